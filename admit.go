@@ -1,13 +1,26 @@
 package seglog
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
 )
+
+// This file has the checks of an append under the append lock: producers, conditions and size limits.
 
 // admission is what a log needs to admit appends.
 type admission struct {
@@ -107,4 +120,281 @@ func (l *Log) stampLocked(b record.Batch) error {
 		return nil
 	}
 	return b.SetMaxTimestamp(record.LogAppendTime, l.append.lastStamp)
+}
+
+// A Condition must hold for an append to happen; see AppendOptions.If. The check and
+// the append are one atomic step. The zero value always holds.
+type Condition struct {
+	onEnd, onKey bool
+	key          string
+	offset       int64
+}
+
+// EndsAt returns a condition that holds if the log end equals offset, so that the first new record
+// gets that offset. Aborted records and transaction markers occupy offsets too.
+func EndsAt(offset int64) Condition { return Condition{onEnd: true, offset: offset} }
+
+// KeyAt returns a condition that holds if the last record with the given key is at offset. If offset
+// is NoOffset, the condition holds if the log has no record with the key. Tombstones count as
+// records. A transactional record counts for all writers as soon as it is appended, and stops
+// counting if its transaction is aborted.
+//
+// Set Options.KeyIndex; otherwise each check scans the log backwards to the key's last record.
+func KeyAt(key []byte, offset int64) Condition {
+	return Condition{onKey: true, key: string(key), offset: offset}
+}
+
+// ConflictError says what a Condition found. It matches ErrConflict.
+type ConflictError struct {
+	// Key is the key that was passed to KeyAt, or nil for EndsAt.
+	Key []byte
+	// Expected is the offset of the condition. Actual is the log end, or the offset of
+	// the key's last record, or NoOffset.
+	Expected, Actual int64
+}
+
+func (e *ConflictError) Error() string {
+	switch {
+	case e.Key == nil:
+		return fmt.Sprintf("%v: the log ends at offset %d, expected %d", ErrConflict, e.Actual, e.Expected)
+	case e.Actual == NoOffset:
+		return fmt.Sprintf("%v: key %.64q has no record, expected one at offset %d", ErrConflict, e.Key, e.Expected)
+	case e.Expected == NoOffset:
+		return fmt.Sprintf("%v: key %.64q has a record at offset %d, expected none", ErrConflict, e.Key, e.Actual)
+	}
+	return fmt.Sprintf("%v: the last record of key %.64q is at offset %d, expected %d", ErrConflict, e.Key, e.Actual, e.Expected)
+}
+
+// Unwrap returns ErrConflict.
+func (e *ConflictError) Unwrap() error { return ErrConflict }
+
+// keyLookup holds the last offset of a key, and counters that detect whether that offset has become
+// stale.
+type keyLookup struct {
+	offset                      int64
+	unstable                    bool // the record's transaction may still be aborted
+	generation, changes, aborts int64
+	watch                       *keyindex.Watch
+}
+
+// lookUpKey finds the last record of a key without holding the append lock. The result has a watch,
+// which records concurrent appends of the key. On success the caller must remove the watch.
+func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
+	a := &l.admission
+	l.append.Lock()
+	watch, stable, end := a.watches.Add(key), l.lastStable(), l.end.Load()
+	k := keyLookup{offset: NoOffset, generation: l.generation(), changes: watch.Changes, aborts: a.aborts, watch: watch}
+	l.append.Unlock()
+
+	wanted := []byte(key)
+	last, found, err := l.lastUnstableOfKey(ctx, wanted, stable, end)
+	if k.unstable = found; err == nil && !found {
+		last, found, err = l.lastOfKey(ctx, wanted, 0, stable, ReadCommitted)
+	}
+	if err != nil {
+		l.append.Lock()
+		a.watches.Remove(watch)
+		l.append.Unlock()
+		return keyLookup{}, err
+	}
+	if found {
+		k.offset = last.Offset
+	}
+	return k, nil
+}
+
+// lastUnstableOfKey returns the newest record of a key in [stable, end). It skips records whose ABORT
+// marker has an offset < end. A ReadCommitted search cannot be used, because it stops at the last
+// stable offset.
+func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int64) (Record, bool, error) {
+	swaps := l.view.Load().swaps
+	for to := end; ; {
+		last, found, err := l.lastOfKey(ctx, key, stable, to, ReadLogEnd)
+		if err != nil || !found {
+			return Record{}, false, err
+		}
+		var counts bool
+		err = l.retrying(func() (err error) {
+			counts, err = l.notAborted(last.Offset, end)
+			return err
+		})
+		if errors.Is(err, io.EOF) || errors.Is(err, ErrOffsetOutOfRange) || l.view.Load().swaps != swaps {
+			return Record{}, false, errStale // retention, compaction or packing may have removed the record
+		}
+		if err != nil || counts {
+			return last, counts, err
+		}
+		to = last.Offset
+	}
+}
+
+// notAborted returns false if the record at offset was aborted by a marker with an offset < end.
+func (l *Log) notAborted(offset, end int64) (bool, error) {
+	r := lookup.Get()
+	defer r.Put()
+	if err := l.seek(&r.Scan, offset); err != nil {
+		return false, err
+	}
+	s := r.Scan.Segment()
+	defer s.Release()
+	b, err := r.Scan.Checked()
+	switch {
+	case err != nil:
+		return false, err
+	case !b.IsTransactional():
+		return true, nil
+	}
+	aborted, err := l.abortedFrom(nil, l.view.Load(), s, offset, offset+1, tier.Access{})
+	return err == nil && !slices.ContainsFunc(aborted, func(t segment.AbortedTxn) bool {
+		return t.ProducerID == b.ProducerID() && t.FirstOffset <= offset && offset < t.LastOffset && t.LastOffset < end
+	}), err
+}
+
+// checkConditionLocked returns a *ConflictError if c does not hold, and errStale if its key must be
+// looked up again.
+func (l *Log) checkConditionLocked(c *Condition, k *keyLookup) error {
+	if end := l.end.Load(); c.onEnd && end != c.offset {
+		return &ConflictError{Expected: c.offset, Actual: end}
+	}
+	if !c.onKey {
+		return nil
+	}
+	changed := k.watch.Changes != k.changes
+	if changed {
+		k.offset = k.watch.Last
+	}
+	maybeAborted := (changed || k.unstable) && k.aborts != l.admission.aborts
+	if k.generation != l.generation() || changed && k.offset < 0 || maybeAborted {
+		return errStale
+	}
+	if k.offset != c.offset {
+		return &ConflictError{Key: []byte(c.key), Expected: c.offset, Actual: k.offset}
+	}
+	return nil
+}
+
+// admitSizeLocked enforces MaxBytes for a batch of n bytes.
+func (l *Log) admitSizeLocked(n int, limit int64) error {
+	if _, err := l.checkSpaceLocked(n); err != nil {
+		return err
+	}
+	if l.set().Active.End() > limit/8 { // keep segments small, since space is freed a segment at a time
+		return l.rollLocked(l.end.Load())
+	}
+	return nil
+}
+
+// checkSpaceLocked returns the size of the log, and ErrFull if n more bytes exceed MaxBytes.
+func (l *Log) checkSpaceLocked(n int) (size int64, err error) {
+	a, set, limit := &l.admission, l.set(), l.settings().MaxBytes
+	if a.counted != set {
+		if size, err = l.size(); err != nil {
+			return 0, err
+		}
+		a.counted, a.sealedBytes = set, size-set.Active.End()
+	}
+	switch size = a.sealedBytes + set.Active.End(); {
+	case limit == 0 || int64(n) <= limit-size:
+		return size, nil
+	case int64(n) > limit:
+		return size, tooLarge(int64(n), limit, "MaxBytes")
+	}
+	return size, fmt.Errorf("%w: the log has %d bytes, the batch has %d, and Options.MaxBytes is %d", ErrFull, size, n, limit)
+}
+
+// reclaimSpace removes the oldest segments until n more bytes fit. It removes only segments that
+// every hold has moved past.
+func (l *Log) reclaimSpace(ctx context.Context, n int) error {
+	for progress := true; ; {
+		l.append.Lock()
+		size, set, err := int64(0), l.set(), l.writableLocked()
+		if err == nil {
+			size, err = l.checkSpaceLocked(n)
+		}
+		l.append.Unlock()
+		if !errors.Is(err, ErrFull) {
+			return err
+		}
+		facts := l.retentionFacts(set)
+		first, _ := l.plannerSegment(set, set.First()) // removePassed reports the error
+		switch {
+		case !l.settings().CleanupPolicy.Deletes():
+			return fmt.Errorf("%w; its CleanupPolicy deletes nothing, so call Compact or DeleteBefore", err)
+		case !progress || !facts.Passed(first, size):
+			return fmt.Errorf("%w; %s", err, facts.Remedy(first, size))
+		}
+		removed, err := l.removePassed(ctx, n)
+		l.notifyRemoved(removed)
+		if err != nil {
+			return err
+		}
+		progress = l.set() != set
+	}
+}
+
+// removePassed detaches segments for reclaimSpace, and removes their files in the background. A
+// removal costs two fsyncs regardless of the number of segments, so it pays to let removals
+// accumulate. removePassed waits for the queued removals only if they exceed MaxBytes/2 or are
+// urgent.
+func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	size, err := l.size()
+	if err = errors.Join(err, l.mayMaintain()); err == nil && (l.removalIsUrgent() || l.queuedBytes() > l.settings().MaxBytes/2) {
+		err = l.finishRemoval()
+	}
+	if err != nil {
+		return RetentionResult{}, err
+	}
+	set := l.set()
+	facts := l.retentionFacts(set)
+	chosen, chooseErr := facts.Choose(ctx, func(s retention.Segment) (bool, error) {
+		remove := size+int64(n) > l.settings().MaxBytes && facts.Passed(s, size)
+		size -= s.Size
+		return remove, nil
+	})
+	removed, err := l.detach(set, chosen)
+	if removed.Start = l.logStart(); removed.Segments > 0 {
+		l.holds.Lose(l.set().First().Base())
+	}
+	l.startRemoval()
+	return removed, errors.Join(chooseErr, err)
+}
+
+// spaceCheckInterval is how often a writer that waits for space checks whether a compaction or a new
+// limit has made space available.
+const spaceCheckInterval = 250 * time.Millisecond
+
+// WaitForRoom blocks until a batch of the given size fits within Options.MaxBytes. It does not
+// reserve the space. If ctx ends first, the error matches both ErrFull and ctx.Err(). AppendContext
+// calls WaitForRoom for you.
+func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
+	a := &l.admission
+	a.makeQueue.Do(func() { a.queue = make(chan struct{}, 1) })
+	err := l.reclaimSpace(ctx, bytes)
+	if !errors.Is(err, ErrFull) {
+		return err
+	}
+	select {
+	case a.queue <- struct{}{}:
+		defer func() { <-a.queue }()
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil && errors.Is(err, ErrFull) {
+		changed, moved := l.arrivals.Subscribe(), l.holds.Moved.Subscribe()
+		if err = l.reclaimSpace(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
+			select {
+			case <-changed:
+			case <-moved:
+			case <-time.After(spaceCheckInterval):
+			case <-ctx.Done():
+			}
+		}
+		l.arrivals.Unsubscribe()
+		l.holds.Moved.Unsubscribe()
+	}
+	if errors.Is(err, ErrFull) {
+		return fmt.Errorf("%w: %w", waiting.Err(ctx), err)
+	}
+	return err
 }

@@ -4,9 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
+	"time"
 
+	"github.com/seglog/seglog/internal/journal"
+	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/linger"
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
@@ -16,10 +22,9 @@ import (
 // An append goes through the following steps. This file calls them in order, and no step calls an
 // earlier step.
 //
-//  1. Parse and validate, without a lock: append_validate.go for an encoded batch,
-//     append_encode.go for records.
+//  1. Parse and validate, without a lock: append_encode.go.
 //  2. Admit, under the append lock: admit.go.
-//  3. Write, under the same lock: append_write.go.
+//  3. Write, under the same lock: the second half of this file.
 //  4. Wait for the fsync, without the lock: finishAppend.
 
 // appending is the state of the write path. Its lock also guards producers, epochs, admission and
@@ -210,4 +215,401 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 		return l.commitLocally(lastOffset + 1)
 	}
 	return nil
+}
+
+// AppendOptions are choices for one append. nil means none.
+type AppendOptions struct {
+	// Sync overrides Options.Sync if not nil.
+	Sync *SyncPolicy
+	// Producer makes Append idempotent or transactional. AppendBatch reads it from the batch.
+	Producer *Producer
+	// LeaderEpoch, if not nil, must equal the log's current epoch; otherwise the error is an
+	// *EpochError. AppendReplicated also accepts a newer epoch.
+	LeaderEpoch *int32
+	// CoordinatorEpoch applies to transaction markers. The log refuses a marker if this epoch is
+	// older than the last coordinator epoch recorded for the producer.
+	CoordinatorEpoch int32
+	// If makes the append conditional; see EndsAt and KeyAt. When the condition does not hold, the
+	// error is a *ConflictError. AppendReplicated and transaction markers do not accept a condition.
+	If Condition
+	// MaxProducers, if above 0, limits the number of producers that the log tracks. At the limit the
+	// log first forgets producers that have been idle for 15 minutes. If it is still at the limit, it
+	// refuses a new idempotent producer with ErrTooManyProducers.
+	MaxProducers int
+	// FirstSequence, if not nil, is the sequence number that the first batch of an unknown producer
+	// must have. By default, a log that never had a record requires sequence 0, and any other log
+	// accepts any sequence.
+	FirstSequence *int32
+	// Recompress makes AppendBatch re-encode the batch as a broker does: with the codec
+	// Options.Compression, or without compression if Options.Uncompressed is set. MaxMessageBytes
+	// then applies to both the original and the re-encoded batch. If the log sets neither option, the
+	// batch is stored unchanged.
+	Recompress bool
+}
+
+// unconditional returns an error if o.If is set. Appends that do not support conditions call it.
+func (o *AppendOptions) unconditional() error {
+	if o == nil || o.If == (Condition{}) {
+		return nil
+	}
+	return &OptionError{Field: "If", Value: "set", Want: "none for replicated batches and transaction markers"}
+}
+
+func (o *AppendOptions) firstSequence() *int32 {
+	if o == nil {
+		return nil
+	}
+	return o.FirstSequence
+}
+
+func (o *AppendOptions) producer() *Producer {
+	if o == nil {
+		return nil
+	}
+	return o.Producer
+}
+
+func (o *AppendOptions) coordinatorEpoch() int32 {
+	if o == nil {
+		return 0
+	}
+	return o.CoordinatorEpoch
+}
+
+func (o *AppendOptions) leaderEpoch() *int32 {
+	if o == nil {
+		return nil
+	}
+	return o.LeaderEpoch
+}
+
+// check rejects option values that are out of range.
+func (o *AppendOptions) check() error {
+	if o == nil || o.Sync == nil {
+		return nil
+	}
+	return inRange("Sync", *o.Sync, SyncAlways, SyncNever)
+}
+
+func (o *AppendOptions) sync(log SyncPolicy) SyncPolicy {
+	if o != nil && o.Sync != nil {
+		return *o.Sync
+	}
+	return log
+}
+
+// write is a set of batches to append, with the metadata extracted from them.
+type write struct {
+	segment.Set
+	first     int64                 // offset of the first record
+	waits     bool                  // the caller may wait for durability
+	producers []producerstate.Batch // the batches that have a producer id
+	epochs    leaderepoch.Starts    // where leader epochs start; only for replicated batches
+}
+
+// writeLocked rolls the segment if needed, writes the set and publishes it. The log must be writable.
+func (l *Log) writeLocked(w *write) error {
+	if err := w.fits(l.settings().SegmentBytes); err != nil {
+		return err
+	}
+	if err := l.readyLocked(w); err != nil {
+		return err
+	}
+	if len(w.producers) > 0 {
+		w.Aborted = replay.AbortedIn(l.producers.Manager, w.producers)
+	}
+	if len(w.Aborted) > 0 {
+		if err := l.listActiveLocked(); err != nil {
+			return err
+		}
+	}
+	active := l.set().Active
+	if err := active.Append(w.Set); err != nil {
+		return l.writeFailedLocked(active, err)
+	}
+	l.writtenLocked(active, w)
+	if l.files.Points.Due(len(w.Bytes)) {
+		l.savePointLocked()
+	}
+	return nil
+}
+
+// fits refuses a set that no segment can hold.
+func (w *write) fits(segmentBytes int64) error {
+	switch {
+	case w.LastOffset < w.first || w.LastOffset == math.MaxInt64:
+		// The new log end, LastOffset+1, must fit in an int64 too.
+		return fmt.Errorf("%w: the offsets after %d would overflow", ErrUnexpectedOffset, w.first)
+	case int64(len(w.Bytes)) > segmentBytes:
+		return fmt.Errorf("%w (Options.SegmentBytes)", &SizeError{ErrSetTooLarge, len(w.Bytes), int(segmentBytes)})
+	case w.LastOffset-w.first > math.MaxInt32:
+		return fmt.Errorf("%w: %w: offsets %d to %d", ErrUnexpectedOffset, segment.ErrOffsetOverflow, w.first, w.LastOffset)
+	}
+	return nil
+}
+
+// readyLocked prepares for a write: it finishes deferred writes, reopens an idle active segment and
+// rolls if needed.
+func (l *Log) readyLocked(w *write) error {
+	if w.waits { // detect a full disk before the records are in the log
+		if err := l.writeTailLocked(); err != nil {
+			return err
+		}
+	}
+	if err := l.writePendingStateLocked(); err != nil {
+		return err
+	}
+	if err := l.wakeLocked(); err != nil {
+		return err
+	}
+	return l.maybeRollLocked(&w.Set, w.first)
+}
+
+// writeFailedLocked cleans up after a failed write. It fails the log if the write could not be
+// rolled back.
+func (l *Log) writeFailedLocked(active *segment.Segment, err error) error {
+	if active.Base() > l.end.Load() { // the segment was created for this set, after a gap
+		err = errors.Join(err, l.withdrawLocked())
+	}
+	if errors.Is(err, segment.ErrAppendNotUndone) {
+		return l.failLocked(err)
+	}
+	l.append.pending.set(pendingUndo, true)
+	l.sync.journal.Interrupt()
+	return err
+}
+
+// writtenLocked updates the log's state for a written set, and makes the set visible to readers.
+func (l *Log) writtenLocked(active *segment.Segment, w *write) {
+	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the roll over a gap is final now
+		l.startFlush()
+	}
+	l.markUnsyncedLocked(active)
+	l.applyLocked(w.producers, w.LastOffset+1)
+	if l.append.beforeUnlock != nil { // a backup must have the records before it has anything that a reader did with them
+		l.settleLocked(w.LastOffset + 1)
+	}
+	before := l.end.Swap(w.LastOffset + 1)
+	l.append.bytes.Add(int64(len(w.Bytes))) // after l.end is updated; see commit
+	if stream := l.sync.journal; stream != nil {
+		stream.Add(journal.Write{Segment: active.Base(), Position: active.End() - int64(len(w.Bytes)), Bytes: w.Bytes, From: before, To: w.LastOffset + 1})
+	}
+	if watches := &l.admission.watches; watches.Any() {
+		watches.Note(w.Bytes, &l.producers.control)
+		l.admission.aborts += int64(len(w.Aborted))
+	}
+	l.advanced()
+}
+
+// noteFull returns err unchanged. On ENOSPC it sets diskFull, so that the next DeleteBefore removes
+// files immediately instead of in the background.
+func (l *Log) noteFull(err error) error {
+	if err != nil && vfs.IsNoSpace(err) {
+		l.removal.diskFull.Store(true)
+	}
+	return err
+}
+
+// AppendReplicated writes batches and preserves their offsets and leader epochs. It is meant for
+// followers and restores. The offsets must increase, and the first offset must be >= the log end.
+// Either all batches are written or none is.
+//
+// Unlike a Kafka follower, AppendReplicated refuses a partial batch at the end of b. It also refuses
+// a batch that decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing
+// else about records, sequences or transactions.
+func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
+	at, err := l.appendReplicated(b, opts)
+	if err != nil {
+		return AppendResult{}, fmt.Errorf("append replicated: %w", err)
+	}
+	return at, nil
+}
+
+func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
+	if err := errors.Join(opts.check(), opts.unconditional()); err != nil {
+		return AppendResult{}, err
+	}
+	w, err := l.parseReplicated(b)
+	if err != nil {
+		return AppendResult{}, err
+	}
+	w.waits = l.waits(opts)
+	l.append.later.Push()
+	l.append.Lock()
+	if err = l.fenceLocked(opts.leaderEpoch(), true); err == nil {
+		err = l.writeReplicatedLocked(w)
+	}
+	l.append.Unlock()
+	if err != nil && l.freedSpaceFor(err) {
+		return l.appendReplicated(b, opts)
+	}
+	if err != nil {
+		return AppendResult{}, err
+	}
+	at := AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}
+	return at, l.finishAppend(w.LastOffset, opts)
+}
+
+func (l *Log) writeReplicatedLocked(w write) error {
+	if end := l.end.Load(); w.first < end {
+		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
+	}
+	if err := l.writableLocked(); err != nil {
+		return err
+	}
+	err := l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	if r := &l.append.replicated; err == nil {
+		if r.Next <= r.First {
+			r.First = w.first
+		}
+		r.Next = w.LastOffset + 1
+	}
+	return err
+}
+
+// parseReplicated checks a set of batches as Kafka does for a follower
+// (UnifiedLog.analyzeAndValidateRecords): checksums hold and offsets increase.
+func (l *Log) parseReplicated(b []byte) (write, error) {
+	w := write{Set: segment.Set{Bytes: b, MaxTimestamp: record.NoTimestamp, LastOffset: -1}}
+	if len(b) == 0 {
+		return w, invalid(record.ErrEmpty)
+	}
+	it := l.iterator(true)
+	defer putIterator(it)
+	for pos := 0; pos < len(b); {
+		batch, err := record.Parse(b[pos:])
+		if err == nil {
+			err = batch.Check()
+		}
+		if err == nil && batch.Magic() != record.MagicV2 {
+			err = fmt.Errorf("magic %d, want %d: %w", batch.Magic(), record.MagicV2, record.ErrUnsupported)
+		}
+		if err == nil {
+			err = readable(batch, it)
+		}
+		if err != nil {
+			return w, fmt.Errorf("batch at byte %d: %w", pos, invalid(err))
+		}
+		if batch.BaseOffset() <= w.LastOffset || batch.LastOffset() < batch.BaseOffset() || batch.BaseOffset() < 0 {
+			return w, fmt.Errorf("batch at byte %d: %w", pos,
+				&AppendOffsetError{batch.BaseOffset(), batch.LastOffset(), w.LastOffset + 1})
+		}
+		if pos == 0 {
+			w.first = batch.BaseOffset()
+		}
+		w.addBatch(batch, it)
+		pos += batch.Size()
+	}
+	return w, nil
+}
+
+func (w *write) addBatch(b record.Batch, it *record.Iterator) {
+	w.LastOffset = b.LastOffset()
+	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
+		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
+	}
+	if b.HasProducerID() {
+		w.producers = append(w.producers, replay.Describe(b, it))
+	}
+	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
+}
+
+// TransactionResult is how a transaction ends.
+type TransactionResult int8
+
+const (
+	// Abort hides the records of the transaction from readers of committed records.
+	Abort TransactionResult = iota
+	// Commit makes the records of the transaction visible to readers of committed records.
+	Commit
+)
+
+func (r TransactionResult) String() string {
+	switch r {
+	case Abort:
+		return "abort"
+	case Commit:
+		return "commit"
+	}
+	return fmt.Sprintf("TransactionResult(%d)", int8(r))
+}
+
+// EndTransaction writes the marker that ends the open transaction of producer p, and returns the
+// marker's offset. Only p.ID and p.Epoch are used. As on a broker, the marker is written even if no
+// transaction is open. The call is refused if the producer was fenced by a newer epoch, or if a
+// coordinator with a newer epoch has already written a marker for the producer.
+func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendOptions) (AppendResult, error) {
+	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
+	if err == nil {
+		err = l.settings().batchFits(marker)
+	}
+	var at AppendResult
+	if err == nil {
+		at, err = l.admitAndWrite(context.Background(), false, marker, opts)
+	}
+	if err != nil {
+		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
+	}
+	return at, nil
+}
+
+// endMarker builds the batch that ends a transaction. It gets the append time like any other batch
+// (LogValidator.assignOffsetsNonCompressed).
+func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordinatorEpoch int32) (record.Batch, error) {
+	m := record.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
+	switch result {
+	case Abort:
+		m.Type = record.Abort
+	case Commit:
+		m.Type = record.Commit
+	default:
+		return record.Batch{}, invalid(fmt.Errorf("a transaction ends with %d or %d", Abort, Commit))
+	}
+	if id < 0 || epoch < 0 || coordinatorEpoch < 0 {
+		return record.Batch{}, invalid(fmt.Errorf("producer %d, epoch %d, coordinator epoch %d: want 0 or above", id, epoch, coordinatorEpoch))
+	}
+	bytes, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
+		Timestamp: time.Now().UnixMilli(), ProducerID: id, ProducerEpoch: epoch, Marker: m,
+	})
+	if err != nil {
+		return record.Batch{}, invalid(err)
+	}
+	b, err := record.Parse(bytes)
+	if err == nil && l.settings().TimestampType == record.LogAppendTime {
+		err = b.SetMaxTimestamp(record.LogAppendTime, b.MaxTimestamp())
+	}
+	return b, err
+}
+
+// AbortTransaction aborts a hanging transaction, which would otherwise block ReadCommitted readers
+// for ever. First make sure that no producer or coordinator is going to end the transaction.
+// AbortTransaction returns ErrNoTransaction if the producer has no open transaction.
+func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	l.append.Lock()
+	at, err := l.abortTransactionLocked(producerID, opts)
+	l.append.Unlock()
+	if err == nil {
+		err = l.finishAppend(at.LastOffset, opts)
+	}
+	if err != nil {
+		return AppendResult{}, fmt.Errorf("abort transaction of producer %d: %w", producerID, err)
+	}
+	return at, nil
+}
+
+// abortTransactionLocked writes the ABORT marker. It uses the producer's last coordinator epoch,
+// unless opts has a newer coordinator epoch.
+func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	if err := l.writableLocked(); err != nil {
+		return AppendResult{}, err
+	}
+	known, found := l.producers.Producer(producerID)
+	if !found || !known.HasOpenTxn() {
+		return AppendResult{}, ErrNoTransaction
+	}
+	marker, err := l.endMarker(producerID, known.ProducerEpoch, Abort, max(opts.coordinatorEpoch(), known.CoordinatorEpoch))
+	if err != nil {
+		return AppendResult{}, err
+	}
+	return l.admitAndWriteLocked(marker, opts, nil)
 }

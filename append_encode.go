@@ -1,12 +1,21 @@
 package seglog
 
 import (
+	"bytes"
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/linger"
 	"github.com/seglog/seglog/record"
 )
+
+// This file has the work that an append does before it takes the lock: encoding, validation, recompression
+// and buffering.
 
 // encoder is the pooled scratch state of one Append.
 type encoder struct {
@@ -126,3 +135,330 @@ func (o *Options) compressedRecordFits(r *Record) error {
 
 // maxRecordOverhead is the maximum encoded size of a record's lengths, deltas and attributes.
 const maxRecordOverhead = 36
+
+// parseBatch parses b, which must hold exactly one batch.
+func parseBatch(b []byte) (record.Batch, error) {
+	batch, err := record.Parse(b)
+	if err == nil && len(b) != batch.Size() {
+		err = fmt.Errorf("%d bytes follow the batch", len(b)-batch.Size())
+	}
+	if err != nil {
+		return record.Batch{}, invalid(err)
+	}
+	return batch, nil
+}
+
+// validateBatch checks a batch that the caller has encoded, as Kafka's LogValidator.java does, and
+// sets its timestamp type and largest timestamp.
+func (l *Log) validateBatch(o *Options, b record.Batch) error {
+	if err := o.batchFits(b); err != nil { // before anything is decompressed
+		return err
+	}
+	err := validateHeader(b)
+	if err == nil {
+		err = l.validateContents(o, b)
+	}
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, record.ErrTooLarge) {
+		err = fmt.Errorf("%w: %w", ErrMessageTooLarge, err)
+	}
+	return invalid(err)
+}
+
+func validateHeader(b record.Batch) error {
+	switch {
+	case b.Magic() != record.MagicV2:
+		return fmt.Errorf("magic %d, want %d: %w", b.Magic(), record.MagicV2, record.ErrUnsupported)
+	case b.Count() <= 0 || int64(b.Count()) != int64(b.LastOffsetDelta())+1:
+		return fmt.Errorf("the record count %d does not match the last offset delta %d", b.Count(), b.LastOffsetDelta())
+	case b.IsControl():
+		return errors.New("a producer cannot append a control batch")
+	case b.HasProducerID() && b.BaseSequence() < 0:
+		return fmt.Errorf("producer %d has the negative base sequence %d", b.ProducerID(), b.BaseSequence())
+	}
+	return nil
+}
+
+// validateContents checks the checksum and the records, and then sets the timestamps in the header.
+func (l *Log) validateContents(o *Options, b record.Batch) error {
+	it := l.iterator(true)
+	defer putIterator(it)
+	if err := b.Check(); err != nil {
+		return err
+	}
+	newest, err := o.validateRecords(b, it)
+	// b.Verify decodes the batch a second time, so it runs only when needed: to get a more precise
+	// error, or to check a base offset that could overflow.
+	if base := b.BaseOffset(); err != nil || base < 0 || base > math.MaxInt64/2 {
+		err = cmp.Or(b.Verify(it), err)
+	}
+	if err != nil {
+		return err
+	}
+	if o.TimestampType == record.LogAppendTime {
+		return b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
+	}
+	return b.SetMaxTimestamp(record.CreateTime, newest)
+}
+
+// validateRecords checks each record of b, and returns the largest timestamp.
+func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, error) {
+	newest := record.NoTimestamp
+	if err := it.Reset(b); err != nil {
+		return newest, err
+	}
+	var rules rules
+	rules.set(o, time.Now().UnixMilli())
+	if b.TimestampType() == record.LogAppendTime {
+		rules.stamped()
+	}
+	if b.Codec() == record.None || o.MaxDecompressedRecordBytes <= 0 {
+		if all, ok := it.Skim(); ok && rules.allow(all) {
+			return all.Newest, rules.err()
+		}
+	}
+	for i := 0; it.Next(); i++ {
+		r := it.Record()
+		if r.Offset != b.BaseOffset()+int64(i) {
+			return newest, fmt.Errorf("record %d has offset delta %d", i, r.Offset-b.BaseOffset())
+		}
+		if err := o.recordFits(b.Codec(), r); err != nil {
+			return newest, err
+		}
+		rules.check(i, r)
+		newest = max(newest, r.Timestamp)
+	}
+	if err := it.Err(); err != nil {
+		return newest, err
+	}
+	return newest, rules.err()
+}
+
+// batchFits enforces MaxMessageBytes.
+func (o *Options) batchFits(b record.Batch) error {
+	if b.Size() > o.MaxMessageBytes {
+		return tooLarge(int64(b.Size()), int64(o.MaxMessageBytes), "MaxMessageBytes")
+	}
+	return nil
+}
+
+// tooLarge refuses a batch and names the option that sets the limit.
+func tooLarge(size, limit int64, option string) error {
+	return fmt.Errorf("%w (Options.%s)", &SizeError{ErrMessageTooLarge, int(min(size, math.MaxInt)), int(limit)}, option)
+}
+
+// recompresses reports whether compression.type requires a codec other than the batch's.
+func (o *Options) recompresses(b record.Batch) bool {
+	return (o.Compression != record.None || o.Uncompressed) && b.Codec() != o.Compression
+}
+
+// largeRebuildBytes is a threshold for the decompressed size of a batch. The process rebuilds only
+// one larger batch at a time. This bounds memory, because a small request can decompress to
+// Options.MaxDecompressedBytes.
+const largeRebuildBytes = 8 << 20
+
+var (
+	largeRebuild    sync.Mutex
+	errLargeRebuild = errors.New("the batch is too large to recompress concurrently")
+)
+
+// recompress re-encodes the valid batch b with the codec o.Compression. The result may point into e.
+func (l *Log) recompress(e *encoder, o *Options, b record.Batch) (record.Batch, error) {
+	encoded, err := l.rebuild(&e.Builder, o, b, largeRebuildBytes)
+	if errors.Is(err, errLargeRebuild) {
+		largeRebuild.Lock()
+		defer largeRebuild.Unlock()
+		encoded, err = l.rebuild(new(record.Builder), o, b, math.MaxInt64)
+		if len(encoded) <= o.MaxMessageBytes {
+			encoded = bytes.Clone(encoded) // frees the builder's memory before the append waits
+		}
+	}
+	switch {
+	case err != nil:
+		return b, err
+	case len(encoded) > o.MaxMessageBytes:
+		return b, tooLarge(int64(len(encoded)), int64(o.MaxMessageBytes), "MaxMessageBytes")
+	}
+	return record.Parse(encoded)
+}
+
+// rebuild encodes the records of b into a new batch. It preserves the producer, the sequence and the
+// timestamps, as Kafka's LogValidator.java does.
+func (l *Log) rebuild(to *record.Builder, o *Options, b record.Batch, mostBytes int64) ([]byte, error) {
+	opts := record.BuilderOptions{
+		Codec: o.Compression, Level: o.CompressionLevel, Transactional: b.IsTransactional(),
+		TimestampType: b.TimestampType(), LogAppendTime: b.MaxTimestamp(),
+	}
+	if b.HasProducerID() {
+		opts.Producer = &record.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()}
+	}
+	to.Reset(opts)
+	it := l.iterator(true)
+	defer putIterator(it)
+	for r, err := range b.Records(it) {
+		if err != nil {
+			return nil, invalid(err)
+		}
+		size := int64(to.RecordsSize()) + int64(record.RecordSize(*r, 0, 0)) // a lower bound
+		switch {
+		case o.Compression == record.None && record.HeaderSize+size > int64(o.MaxMessageBytes):
+			return nil, tooLarge(record.HeaderSize+size, int64(o.MaxMessageBytes), "MaxMessageBytes")
+		case size > mostBytes:
+			return nil, errLargeRebuild
+		}
+		if err := o.recordFits(o.Compression, r); err != nil {
+			return nil, err
+		}
+		if err := to.Append(*r); err != nil {
+			return nil, invalid(err)
+		}
+	}
+	if size := int64(to.RecordsSize()); o.Compression != record.None && size > o.MaxDecompressedBytes {
+		// Readers would refuse the batch.
+		return nil, tooLarge(size, o.MaxDecompressedBytes, "MaxDecompressedBytes")
+	}
+	encoded, err := to.Build()
+	if err != nil {
+		return nil, invalid(err)
+	}
+	return encoded, nil
+}
+
+// AppendLater validates records and copies them into a buffer. Within Options.Linger the log appends
+// them in one batch together with the records of other AppendLater calls. This makes small appends
+// nearly as cheap as large appends. Buffered records are invisible to readers, and a crash of the
+// process loses them. The other append methods, Flush, Sync and Close write the buffered records
+// first.
+//
+// If the batch cannot be written, Pending.Wait returns the error. AppendLater, Sync and Close return
+// the error too, until a call of Flush has reported it.
+func (l *Log) AppendLater(records []Record) (Pending, error) {
+	o := l.settings()
+	now, size := l.clock(o, records), linger.Size(records)
+	p, err := Pending{log: l, count: len(records)}, error(nil)
+	if !o.plainlyValid(records, size, now) {
+		err = o.checkRecords(records, now)
+	}
+	if err == nil {
+		p.batch, p.index, err = l.append.later.Add(records, size, now)
+	}
+	if err != nil {
+		return Pending{}, fmt.Errorf("append later: %w", err)
+	}
+	return p, nil
+}
+
+// Flush immediately writes the records that AppendLater has buffered, and syncs them if Options.Sync
+// requires it. It returns an error if any buffered records were lost since the last Flush.
+//
+// Flush is unrelated to flush.ms (Options.FlushInterval). To fsync the log, call Sync.
+func (l *Log) Flush() error {
+	if err := l.append.later.Flush(); err != nil {
+		return fmt.Errorf("flush: %w", err)
+	}
+	return nil
+}
+
+// Pending represents the records of one AppendLater call. Calling Wait is optional.
+type Pending struct {
+	log          *Log
+	batch        *linger.Batch
+	index, count int
+}
+
+// Wait returns the offsets of the records once they are as durable as Options.Sync requires. If ctx
+// ends first, the records are still appended.
+func (p Pending) Wait(ctx context.Context) (at AppendResult, err error) {
+	if p.batch == nil {
+		return at, errors.New("append later: nothing is pending")
+	}
+	if err := p.batch.Wait(ctx); err != nil {
+		return at, fmt.Errorf("append later: %w", err)
+	}
+	base := p.batch.BaseOffset + int64(p.index)
+	at = AppendResult{BaseOffset: base, LastOffset: base + int64(p.count) - 1, Timestamp: p.batch.Timestamp}
+	if p.log.settings().Sync == SyncAlways && p.log.durableOffset() <= at.LastOffset {
+		err = p.log.WaitDurable(ctx, at.LastOffset+1)
+	}
+	return at, err
+}
+
+// lingering implements linger.Log.
+type lingering struct{ *Log }
+
+func (l lingering) Settings() (linger.Settings, error) {
+	o := l.settings()
+	// Use only half of the size limit, because compression can make records larger.
+	most := min(int64(o.joinedBytes()/2), cmp.Or(o.MaxBytes, math.MaxInt64)/8)
+	l.append.Lock()
+	defer l.append.Unlock()
+	return linger.Settings{
+		Linger: cmp.Or(o.Linger, 5*time.Millisecond), Bytes: min(cmp.Or(o.LingerBytes, 16<<10), int(most)),
+		Batch: record.BuilderOptions{Codec: o.Compression, Level: o.CompressionLevel, TimestampType: o.TimestampType},
+	}, l.writableLocked()
+}
+
+func (l lingering) Write(b record.Batch) error {
+	err := l.settings().batchFits(b)
+	if err == nil && b.TimestampType() == record.LogAppendTime {
+		err = b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
+	}
+	if err != nil {
+		return err
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	_, err = l.admitAndWriteLocked(b, nil, nil)
+	return err
+}
+
+func (l lingering) MakeRoom(cause error, bytes int) error {
+	if errors.Is(cause, ErrFull) {
+		return l.reclaimSpace(context.Background(), bytes)
+	} else if l.freedSpaceFor(cause) {
+		return nil
+	}
+	return cause
+}
+
+func (l lingering) Finish(lastOffset int64, sync bool) error {
+	l.notifyReplicaChanged()
+	policy := SyncNever
+	if sync {
+		policy = l.settings().Sync
+	}
+	return l.finishAppend(min(lastOffset, l.end.Load()-1), &AppendOptions{Sync: &policy})
+}
+
+// plainlyValid is a fast check that lets most records skip checkRecords, which costs as much as
+// encoding them.
+func (o *Options) plainlyValid(records []Record, size, now int64) bool {
+	for i := range records {
+		if r := &records[i]; r.Timestamp < 0 || r.Timestamp > now || r.Key == nil && o.CleanupPolicy.Compacts() {
+			return false
+		}
+	}
+	return len(records) > 0 && o.TimestampBeforeMax == noTimeLimit && size <= int64(o.joinedBytes())
+}
+
+// checkRecords rejects everything that encode would, so that one caller cannot fail a shared batch.
+func (o *Options) checkRecords(records []Record, now int64) error {
+	if len(records) == 0 {
+		return invalid(record.ErrEmpty)
+	}
+	if err := o.recordsFit(records, now); err != nil {
+		return err
+	}
+	var rules rules
+	rules.set(o, now)
+	for i := range records {
+		r := &records[i]
+		if err := o.recordFits(o.Compression, r); err != nil {
+			return err
+		}
+		rules.check(i, &Record{Key: r.Key, Timestamp: cmp.Or(r.Timestamp, now)})
+	}
+	return rules.err()
+}

@@ -3,12 +3,28 @@ package seglog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"iter"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/rewrite"
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
 )
+
+// This file has compaction and packing of one log, and the Cleaner that schedules them.
 
 // CompactOptions are choices for Compact. nil means none.
 type CompactOptions struct {
@@ -127,4 +143,447 @@ func (l *Log) ResumeCompaction() { l.rewriter.Resume() }
 func (l *Log) Dirtiness() (Dirtiness, error) {
 	d, err := l.rewriter.Dirtiness(context.Background(), time.Now(), false)
 	return Dirtiness(d), err
+}
+
+// PackOptions are choices for Pack. nil means none.
+type PackOptions struct {
+	// DryRun computes the result and changes nothing. A read-only log allows only a dry run.
+	DryRun bool
+	// Active seals the active segment first, so that it is packed too.
+	Active bool
+	// Compression is the codec of the new batches. Default: Options.PackCompression.
+	Compression record.Codec
+	// BatchBytes is the size of a new batch before compression. Larger batches compress better, but
+	// make Get slower. Default: 16 KiB. The size is capped by Options.MaxMessageBytes.
+	BatchBytes int
+	// BytesPerSecond limits the combined rate of reads and writes. Default: no limit.
+	BytesPerSecond int64
+	// Progress, if not nil, is called periodically with the number of bytes done. It must not
+	// truncate, compact or close the log.
+	Progress func(done, total int64)
+}
+
+// Pack merges the small batches of sealed segments into large batches, which use less disk space and
+// are faster to read. Every record keeps its offset, timestamp, key, value, headers and leader epoch.
+// Pack does not change batches that a producer may still retry, and it stops at the segment in which
+// the first open transaction begins. Each call reads the whole log, whereas background packing
+// (Options.Pack) reads each segment only once.
+//
+// Pack and Compact never run at the same time. Like Compact, Pack runs concurrently with appends and
+// reads, and can fail with the same errors. Pack skips a damaged segment, packs the other segments,
+// and returns the damage as its error. It refuses a log with Options.Replicated, because followers
+// must have the same batches as their leader.
+func (l *Log) Pack(ctx context.Context, opts *PackOptions) (PackResult, error) {
+	if err := packFits(true, l.opts.Replicated); err != nil {
+		return PackResult{}, fmt.Errorf("pack: %w", err)
+	}
+	opts = cmp.Or(opts, &PackOptions{})
+	res, err := l.rewriter.Pack(ctx, rewrite.PackOptions(*opts))
+	return l.notifyPacked(res, opts.DryRun, err)
+}
+
+func (l *Log) notifyPacked(done rewrite.PackResult, dryRun bool, err error) (PackResult, error) {
+	r := PackResult{Before: done.Before, After: done.After, WaitingBytes: done.WaitingBytes, NextOffset: done.NextOffset, Elapsed: done.Elapsed}
+	for _, s := range done.Segments {
+		r.Segments = append(r.Segments, PackedSegment(s))
+	}
+	if !dryRun && len(r.Segments) > 0 {
+		l.notifyReplicaChanged()
+		l.logger().Info("packed", "segments", len(r.Segments), "bytes", r.Before.Bytes, "left", r.After.Bytes, "elapsed", r.Elapsed)
+		if f := l.opts.Events.Packed; f != nil {
+			f(r)
+		}
+	}
+	if err != nil {
+		return r, fmt.Errorf("pack %s: %w", l.files.Path, l.notifyDamaged(err))
+	}
+	return r, nil
+}
+
+func (l *Log) packDue(ctx context.Context, bytesPerSecond int64) error {
+	res, err := l.rewriter.PackDue(ctx, bytesPerSecond, l.opts.ProducerIDExpiration/4)
+	if errors.Is(err, ErrClosed) || errors.Is(err, ErrFailed) { // a failed log has already reported its error
+		err = nil
+	}
+	_, err = l.notifyPacked(res, false, err)
+	return err
+}
+
+// keepPacked runs background packing for a log without a Dir. It polls, so that appends need not wake
+// it.
+func (l *Log) keepPacked() {
+	for {
+		if err := l.packDue(context.Background(), 0); err != nil {
+			l.logger().Error("packing failed", "cause", err)
+		}
+		select {
+		case <-time.After(500 * time.Millisecond):
+		case <-l.life.stop:
+			return
+		}
+	}
+}
+
+// rewritten implements rewrite.Log.
+type rewritten struct{ *Log }
+
+func (l rewritten) Lock()                            { l.maintain.Lock() }
+func (l rewritten) Unlock()                          { l.maintain.Unlock() }
+func (l rewritten) Logger() *slog.Logger             { return l.logger() }
+func (l rewritten) Stable() (int64, error)           { return l.stableAsIs() }
+func (l rewritten) Writable() error                  { return l.mayMaintain() }
+func (l rewritten) Acquire(s *segment.Segment) error { return l.acquireHere(s) }
+func (l rewritten) Fail(cause error) error           { return l.fail(cause) }
+
+func (l rewritten) Look() rewrite.View {
+	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.view.Load().localStart(), End: l.end.Load()}
+}
+
+func (l rewritten) Settings() rewrite.Settings {
+	o := l.settings()
+	return rewrite.Settings{
+		Policy:   compaction.Policy{MinDirtyRatio: max(0, o.MinCleanableDirtyRatio), MinLag: o.MinCompactionLag, MaxLag: o.MaxCompactionLag},
+		ReadOnly: l.opts.ReadOnly, Deletes: o.CleanupPolicy.Deletes(), DeleteRetention: max(0, o.DeleteRetention),
+		SegmentBytes: o.SegmentBytes, IndexBytes: int64(o.SegmentIndexBytes),
+	}
+}
+
+func (l rewritten) Stored(ctx context.Context, from, to int64) iter.Seq2[record.Batch, error] {
+	return l.Batches(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
+}
+
+func (l rewritten) Retrying(read func() error) error {
+	return l.retrying(func() error {
+		if err := read(); !errors.Is(err, rewrite.ErrRemoved) {
+			return err
+		}
+		return errStale
+	})
+}
+
+func (l rewritten) FlushSealed() error {
+	base, err := l.flushSealed()
+	if err == nil && base != l.notified.sealed.Load() {
+		l.startFlush() // raise Events.Sealed in the background, because the callback may call Compact
+	}
+	return err
+}
+
+func (l rewritten) LastRecords() (func() map[int64]compaction.LastRecord, error) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.knowProducersLocked(); err != nil {
+		return nil, err
+	}
+	if !l.producers.any && l.producers.IsEmpty() {
+		return nil, nil
+	}
+	return func() map[int64]compaction.LastRecord {
+		l.append.Lock()
+		defer l.append.Unlock()
+		last := make(map[int64]compaction.LastRecord, l.producers.Len())
+		for e := range l.producers.Producers() {
+			last[e.ProducerID] = compaction.LastRecord{Offset: e.LastOffset, Epoch: e.ProducerEpoch}
+		}
+		return last
+	}, nil
+}
+
+// Aborted lists the aborted transactions in the segment `from` and later segments, up to the offset
+// `upper`. If the transaction index of a segment is missing, Aborted rebuilds it.
+func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int64) ([]segment.AbortedTxn, error) {
+	for {
+		if err := l.acquire(from); err != nil {
+			return nil, err
+		}
+		all, err := replay.Listed(nil, set, from, 0, upper, l.acquireHere)
+		from.Release()
+		var lost *replay.UnlistedError
+		if !errors.As(err, &lost) {
+			return all, err
+		}
+		if err := l.listAborted(lost.Segment); err != nil {
+			return nil, err
+		}
+		if !l.set().Has(lost.Segment) {
+			return nil, rewrite.ErrRemoved
+		}
+	}
+}
+
+// Announce uploads the new segments before the swap. Otherwise the next shipment would have to upload
+// them, which would delay the upload of records appended meanwhile.
+func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
+	if l.shipping.to == nil {
+		return func() {}
+	}
+	// The error can be ignored, because the topic id is used only in object names.
+	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName))
+	cut := backup.Cut{Path: filepath.Base(l.files.Path), TopicID: meta.TopicID}
+	for _, base := range bases {
+		path := filepath.Join(l.files.Path, layout.SegmentFileName(layout.Log, base, layout.Cleaned))
+		if info, err := l.opts.FS.Stat(path); err == nil {
+			source := backup.StaticSource(l.opts.FS, path, info.Size())
+			source.Name = layout.LogName(base)
+			cut.Files = append(cut.Files, source)
+		}
+	}
+	return l.shipping.to.Preload(ctx, cut)
+}
+
+func (l rewritten) Publish(old, fresh []*segment.Segment) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	l.publish(func(v *view) { v.set, v.swaps = v.set.Replace(old, fresh...), v.swaps+1 })
+}
+
+func (l rewritten) Dispose(paths []string, snapshots []int64) error {
+	err := l.removeFiles(paths)
+	if len(snapshots) == 0 {
+		return err
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	return errors.Join(err, l.producers.DeleteSnapshots(snapshots...))
+}
+
+// Cleaned updates the Dir's cleaner checkpoint. If the update fails, the only cost is that the log
+// may be compacted again.
+func (l rewritten) Cleaned() {
+	if l.owner != nil {
+		l.owner.compacted()
+	}
+}
+
+func (l rewritten) Packing(codec record.Codec) (compaction.Packing, error) {
+	o := l.settings()
+	p := compaction.Packing{Codec: cmp.Or(codec, o.PackCompression, o.Compression), MaxBytes: o.joinedBytes(), KeepFirst: o.CleanupPolicy.Compacts()}
+	if p.Codec == o.Compression {
+		p.Level = o.CompressionLevel
+	}
+	// An idle log has not expired its producers; a failure only leaves more batches unpacked.
+	_, _ = l.expireIdleProducers()
+	l.append.Lock()
+	defer l.append.Unlock()
+	err := l.knowProducersLocked()
+	if err == nil {
+		p.Resendable = l.producers.Resendable()
+	}
+	return p, err
+}
+
+// CleanerOptions are the settings of a Cleaner.
+type CleanerOptions struct {
+	// MapBytes is log.cleaner.dedupe.buffer.size, and BytesPerSecond is
+	// log.cleaner.io.max.bytes.per.second. They work as in CompactOptions, but are shared by all
+	// logs.
+	MapBytes, BytesPerSecond int64
+	// LoadFactor is log.cleaner.io.buffer.load.factor: how full the map of keys may get. A
+	// fuller map holds more keys and is slower. Default: 0.9.
+	LoadFactor float64
+}
+
+// Cleaner compacts many logs, the dirtiest first, and reuses one key map for all of them. Call
+// CleanWorst in a loop, and pause when it finds nothing to compact. A Dir has its own Cleaner. A
+// Cleaner is safe for concurrent use.
+type Cleaner struct {
+	working chan struct{} // semaphore: one compaction at a time
+	cleaner *compaction.Cleaner
+
+	// retry is the delay before an uncleanable log is retried. 0 means never. A damaged log is not
+	// retried.
+	retry time.Duration
+	// report is called after a log was compacted, or with an error after a log was marked
+	// uncleanable. It may be nil.
+	report func(*Log, CompactResult, error)
+
+	mu    sync.Mutex
+	aside map[*Log]putAside
+	stats CleanerStats
+}
+
+type putAside struct {
+	err       error
+	at        time.Time
+	succeeded int64 // the log's count of successful compactions when it was set aside
+}
+
+// stands reports whether l is still set aside. A later successful compaction clears that state, and
+// so does a reopen, which creates another Log.
+func (a putAside) stands(l *Log) bool { return !l.closed() && l.rewriter.Compactions() == a.succeeded }
+
+// CleanerStats are the statistics of a Cleaner since it was created.
+type CleanerStats struct {
+	// Runs counts the successful compactions, and Failed counts the failed attempts.
+	Runs, Failed int64
+	// Read is the total volume that the compactions have read, and Kept is the volume that they
+	// retained.
+	Read, Kept Volume
+	// Looked is when the logs were last checked. Cleaned is when the last compaction finished, and
+	// LastRun is how long that compaction took. Each field is zero until the first such event.
+	Looked, Cleaned time.Time
+	LastRun         time.Duration
+	// DirtiestRatio is the largest dirty ratio at the last check. MostOverdue is the longest time by
+	// which a log exceeded Options.MaxCompactionLag at that check.
+	DirtiestRatio float64
+	MostOverdue   time.Duration
+	// MapFill is the fraction of the key map that the most recent compaction filled, from 0 to 1.
+	MapFill float64
+	// Uncleanable has the error of each log that is set aside because its compaction failed. The key
+	// is the log's directory or, in a Dir, the partition name, such as "orders-0".
+	Uncleanable map[string]error
+}
+
+// NewCleaner returns a Cleaner.
+func NewCleaner(o CleanerOptions) (*Cleaner, error) {
+	c, err := compaction.New(compaction.Options{MapBytes: o.MapBytes, LoadFactor: o.LoadFactor, BytesPerSecond: o.BytesPerSecond})
+	if err != nil {
+		return nil, fmt.Errorf("cleaner: %w: %w", ErrOption, err)
+	}
+	return &Cleaner{working: make(chan struct{}, 1), cleaner: c, aside: map[*Log]putAside{}}, nil
+}
+
+// CleanWorst compacts the dirtiest log that needs compaction, and returns that log. It returns nil if
+// no log needs compaction. If a compaction fails, CleanWorst sets the log aside until Retry is
+// called, and tries the next log. It skips a log that is closed, paused, already being compacted or
+// not configured for compaction, and a log whose compaction is aborted. It returns an error only if
+// ctx ends.
+func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
+	select {
+	case c.working <- struct{}{}:
+		defer func() { <-c.working }()
+	case <-ctx.Done():
+		return nil, waiting.Err(ctx)
+	}
+	passed := map[*Log]bool{}
+	for {
+		if err := waiting.Err(ctx); err != nil {
+			return nil, err
+		}
+		l := c.worst(ctx, logs, passed)
+		if l == nil {
+			return nil, nil
+		}
+		res, err := l.compact(ctx, c.cleaner, CompactOptions{})
+		switch cause := waiting.Err(ctx); {
+		case err == nil && res.Passes > 0:
+			c.count(l, res)
+			return l, nil
+		case cause != nil:
+			return nil, cause
+		case err == nil, // the dirty part is not durable yet, or another caller has cleaned it
+			errors.Is(err, ErrClosed), errors.Is(err, ErrCompactionAborted), errors.Is(err, ErrCompactionPaused):
+			passed[l] = true
+		default:
+			c.setAside(l, err)
+			passed[l] = true
+		}
+	}
+}
+
+// worst returns the dirtiest log that needs compaction. If the dirtiness of a log cannot be
+// determined, worst sets that log aside.
+func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) *Log {
+	now := time.Now()
+	c.takeBack()
+	var worst *Log
+	var ratio, dirtiest float64
+	var overdue time.Duration
+	for _, l := range logs {
+		if passed[l] || l.opts.ReadOnly || l.closed() || !l.settings().CleanupPolicy.Compacts() || c.isAside(l, now) {
+			continue
+		}
+		d, err := l.rewriter.Dirtiness(ctx, now, true)
+		if err != nil {
+			if !l.closed() {
+				c.setAside(l, err)
+			}
+			continue
+		}
+		dirtiest, overdue = max(dirtiest, d.Ratio), max(overdue, d.Overdue)
+		busy := d.Paused || l.rewriter.Busy()
+		if d.Due && !busy && (worst == nil || d.Ratio > ratio) {
+			worst, ratio = l, d.Ratio
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stats.Looked, c.stats.DirtiestRatio, c.stats.MostOverdue = now, dirtiest, overdue
+	return worst
+}
+
+func (c *Cleaner) isAside(l *Log, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	aside, is := c.aside[l]
+	return is && (c.retry == 0 || errors.Is(aside.err, ErrCorrupt) || now.Sub(aside.at) < c.retry)
+}
+
+// setAside marks l as uncleanable. It does not report a retry that fails with the same error.
+func (c *Cleaner) setAside(l *Log, err error) {
+	c.mu.Lock()
+	before, again := c.aside[l]
+	c.aside[l] = putAside{err: err, at: time.Now(), succeeded: l.rewriter.Compactions()}
+	c.stats.Failed++
+	c.mu.Unlock()
+	if again && before.err.Error() == err.Error() {
+		return
+	}
+	l.logger().Error("compaction failed; the log is marked uncleanable", "cause", err)
+	l.tellOwnerOfDamage(err)
+	if c.report != nil {
+		c.report(l, CompactResult{}, err)
+	}
+}
+
+// takeBack removes from c.aside the logs that have since been closed or compacted successfully.
+func (c *Cleaner) takeBack() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.aside, func(l *Log, a putAside) bool { return !a.stands(l) })
+}
+
+func (c *Cleaner) count(l *Log, r CompactResult) {
+	c.mu.Lock()
+	delete(c.aside, l)
+	c.stats.Runs++
+	c.stats.Read = c.stats.Read.Plus(r.Read)
+	c.stats.Kept = c.stats.Kept.Plus(r.Kept)
+	c.stats.Cleaned, c.stats.LastRun = time.Now(), r.Elapsed
+	c.stats.MapFill = r.MapFill
+	c.mu.Unlock()
+	if c.report != nil {
+		c.report(l, r, nil)
+	}
+}
+
+// release frees the key map, unless a compaction is using it.
+func (c *Cleaner) release() {
+	select {
+	case c.working <- struct{}{}:
+		c.cleaner.Release()
+		<-c.working
+	default:
+	}
+}
+
+// Retry makes a log that was set aside eligible for compaction again.
+func (c *Cleaner) Retry(l *Log) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.aside, l)
+}
+
+// Stats returns a copy of the cleaner's statistics.
+func (c *Cleaner) Stats() CleanerStats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.stats
+	s.Uncleanable = map[string]error{}
+	for l, aside := range c.aside {
+		if aside.stands(l) {
+			s.Uncleanable[l.files.Path] = aside.err
+		}
+	}
+	return s
 }

@@ -4,14 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/upkeep"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 )
+
+// This file has the background work of a Dir: retention, compaction, syncs, and the reserve of disk space.
 
 // maintenance is the state of a Dir's background tasks, which run in one goroutine.
 type maintenance struct {
@@ -280,6 +287,359 @@ func (d *Dir) watchTransactions() error {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {
 			l.watchTransactions()
+		}
+	}
+	return nil
+}
+
+// retryAside is the delay before the Dir retries a log that it could not open or compact. Retrying is
+// useful because causes such as a full disk are temporary. A damaged log is not retried.
+const retryAside = 5 * time.Minute
+
+func (d *Dir) newCleaner() (*Cleaner, error) {
+	c, err := NewCleaner(d.opts.Cleaner)
+	if err != nil {
+		return nil, err
+	}
+	c.retry, c.report = retryAside, d.notifyCleaner
+	return c, nil
+}
+
+func (d *Dir) notifyCleaner(l *Log, r CompactResult, err error) {
+	p, e := l.owner.(*partition), &d.opts.Events
+	switch {
+	case err != nil && e.Uncleanable != nil:
+		e.Uncleanable(p.topic, p.partition, err)
+	case err == nil && e.Cleaned != nil:
+		e.Cleaned(p.topic, p.partition, r)
+	}
+}
+
+// keepClean compacts logs until the Dir is closed. It has its own goroutine, because compacting a log
+// of many gigabytes takes minutes and must not delay flushes. Like retention, it first waits for
+// InitialTaskDelay, so that opening a directory briefly does not compact it.
+func (d *Dir) keepClean() {
+	for wait := d.opts.InitialTaskDelay; waiting.Sleep(d.running, wait) == nil; {
+		seal := wait > 0
+		wait = 0
+		if l, err := d.cleanWorst(d.running, seal); l == nil && err == nil {
+			d.cleaner.release()
+			wait = d.opts.CleanerBackoff
+		}
+		d.packDue(d.running)
+	}
+}
+
+// Clean compacts the logs that need compaction, the dirtiest first, until no such log is left. A Dir
+// does this automatically unless DirOptions.ManualCleaning is set. A log that cannot be compacted is
+// set aside and does not affect the other logs; CleanerStats and DirEvents report the failure. Clean
+// itself fails only if ctx ends, or the Dir is closed or read-only.
+//
+// Clean first seals an active segment if the log would then need compaction. For the dirty ratio this
+// applies once the segment has 64 KiB. For MaxCompactionLag it applies at any size.
+//
+// After compacting, Clean packs the logs that have Options.Pack. Clean opens every log that is
+// configured for compaction or packing.
+func (d *Dir) Clean(ctx context.Context) error {
+	if d.opts.ReadOnly {
+		return fmt.Errorf("clean: %w", ErrReadOnly)
+	}
+	if err := d.begin(); err != nil {
+		return fmt.Errorf("clean: %w", err)
+	}
+	defer d.working.Done()
+	ctx, cancel := waiting.WithStop(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	for seal := true; ; seal = false {
+		if l, err := d.cleanWorst(ctx, seal); err != nil {
+			return fmt.Errorf("clean: %w", err)
+		} else if l == nil {
+			d.packDue(ctx)
+			return waiting.Err(ctx)
+		}
+	}
+}
+
+// CleanerStats returns a copy of the statistics of the Dir's cleaner.
+func (d *Dir) CleanerStats() CleanerStats {
+	s := d.cleaner.Stats()
+	partitions := make(map[string]error, len(s.Uncleanable))
+	for path, err := range s.Uncleanable {
+		partitions[filepath.Base(path)] = err
+	}
+	s.Uncleanable = partitions
+	return s
+}
+
+// cleanWorst compacts one log and returns it, or returns nil if no log needs compaction. Only the
+// first call of a round should set `seal`; otherwise a busy writer would keep the round from ending.
+func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
+	var logs []*Log
+	now := time.Now()
+	for _, p := range d.all() {
+		if ctx.Err() != nil {
+			break
+		}
+		if !d.TopicOptions(p.topic).CleanupPolicy.Compacts() {
+			continue
+		}
+		l := p.openForMaintenance()
+		if l == nil {
+			continue
+		}
+		if seal {
+			l.rewriter.SealIfDue(now)
+		}
+		logs = append(logs, l)
+	}
+	l, err := d.cleaner.CleanWorst(ctx, logs)
+	d.closeExcessFiles(true)
+	return l, err
+}
+
+// packDue packs the new segments of the logs that have Options.Pack.
+func (d *Dir) packDue(ctx context.Context) {
+	for _, p := range d.all() {
+		if ctx.Err() != nil || !d.TopicOptions(p.topic).Pack {
+			continue
+		}
+		if l := p.openForMaintenance(); l != nil {
+			_ = d.report("packing", l.packDue(ctx, d.opts.Cleaner.BytesPerSecond))
+			d.closeExcessFiles(true)
+		}
+	}
+}
+
+// Limits on the compaction that Close performs.
+const (
+	closeCleaningTime  = 5 * time.Second
+	closeCleaningBytes = 256 << 20
+)
+
+// cleanBriefly compacts the small logs that this Dir has appended to, if they need compaction.
+func (d *Dir) cleanBriefly() {
+	if d.opts.ManualCleaning || d.opts.Cleaner.BytesPerSecond > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeCleaningTime)
+	defer cancel()
+	for _, p := range d.all() {
+		l := p.log.Load()
+		if l == nil || l.append.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
+			continue
+		}
+		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
+			l.rewriter.SealIfDue(time.Now())
+			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the only possible error is the timeout
+		}
+	}
+}
+
+const (
+	// backgroundSyncDelay is the wait before a background sync. It lets several appends share the
+	// sync, and avoids the sync if a writer is about to sync anyway.
+	backgroundSyncDelay = 2 * time.Millisecond
+	// backgroundSyncs is how many logs are synced at a time.
+	backgroundSyncs = 16
+)
+
+// KeepSynced syncs appended records in the background, in all partitions, if no writer is waiting to
+// sync them. A sync starts about 2 ms after the append. Readers that set Durable then see each record
+// promptly, regardless of the sync policy of its append. A server with SyncAlways calls KeepSynced.
+//
+// It returns when ctx ends or the Dir is closed. It also works with ManualMaintenance.
+func (d *Dir) KeepSynced(ctx context.Context) {
+	if d.opts.ReadOnly || d.begin() != nil {
+		return
+	}
+	defer d.working.Done()
+	q := &d.unsynced
+	q.workers.Add(1)
+	defer q.workers.Add(-1)
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil {
+			l.queueUnsynced()
+		}
+	}
+	var due []queuedSync
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, backgroundSyncs)
+	for {
+		select {
+		case <-q.added:
+		case <-ctx.Done():
+			return
+		case <-d.running.Done():
+			return
+		}
+		time.Sleep(backgroundSyncDelay)
+		due = q.take(due)
+		for _, s := range due {
+			// No round waits for the previous one, so a slow partition delays only itself.
+			ownSync := s.needed() && !s.log.SharesSync(s.log.end.Load())
+			running.Go(func() {
+				if ownSync {
+					slots <- struct{}{}
+					defer func() { <-slots }()
+				}
+				s.run()
+			})
+		}
+	}
+}
+
+const (
+	// reserveCheckInterval is how often a Dir with a reserve looks at the free space while nobody appends.
+	reserveCheckInterval = time.Second
+	// leastFreeSpace is the free space below which the disk of a Dir without a reserve counts as full.
+	leastFreeSpace = 1 << 20
+	// newPartitionBytes is about the space that an empty partition takes.
+	newPartitionBytes = 32 << 10
+)
+
+// openReserve opens the reserve, unless it is open. An existing reserve is opened before the first write.
+// A new one is created later, so that a directory that is refused does not get the file.
+func (d *Dir) openReserve(create bool) (err error) {
+	if d.reserve != nil || d.opts.ReserveBytes == 0 {
+		return nil
+	}
+	if _, err := d.opts.FS.Stat(d.file(layout.ReserveName)); !create && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	d.reserve, err = upkeep.OpenReserve(d.opts.FS, d.path, d.opts.ReserveBytes)
+	return err
+}
+
+// CheckSpace returns an error that matches ErrNoSpace while the disk is full, and nil again when there is
+// room. With DirOptions.ReserveBytes, the disk is full for as long as appends are refused. Without a
+// reserve, it is full if less than 1 MiB is free.
+func (d *Dir) CheckSpace() error {
+	if d.begin() != nil { // the reserve belongs to the holder of the lock
+		return nil
+	}
+	defer d.working.Done()
+	if d.reserve != nil {
+		return d.reserve.Check()
+	}
+	if free, err := d.opts.FS.FreeSpace(d.path); err == nil && free < leastFreeSpace {
+		return fmt.Errorf("%w: %d bytes are free", ErrNoSpace, free)
+	}
+	return nil
+}
+
+// admitBytes refuses an ordinary write if the disk is full. The coordinators' topics may use the reserve.
+func (p *partition) admitBytes(n int) error {
+	if p.dir.reserve == nil || brokermeta.IsInternal(p.topic) {
+		return nil
+	}
+	return p.dir.reserve.Admit(n)
+}
+
+// drawOnReserve handles an append that failed for lack of space, and reports whether to try it once more.
+// The second attempt is refused unless the append may use the reserve.
+func (p *partition) drawOnReserve(cause error) bool {
+	if p.dir.reserve == nil || errors.Is(cause, upkeep.ErrReserved) {
+		return false
+	}
+	p.dir.reserve.Draw()
+	return true
+}
+
+// relieveDisk empties the cache and removes deleted data without its delay if the disk is full. It keeps
+// some space free for the writes that may use the reserve.
+func (d *Dir) relieveDisk() error {
+	err := d.CheckSpace()
+	if !errors.Is(err, ErrNoSpace) {
+		return err
+	}
+	d.remote.cache.Empty()
+	d.removeDeleted()
+	d.reserve.Release()
+	return nil
+}
+
+// urgentRetention holds the topics whose settings were changed on a full disk.
+type urgentRetention struct {
+	upkeep.Alarm
+	mu     sync.Mutex
+	topics []string
+}
+
+// retainSoon has retention applied to a topic now, if the disk is full. Otherwise the next round applies it,
+// as in Kafka, which leaves time to correct a wrong setting.
+func (d *Dir) retainSoon(topics ...string) {
+	if d.opts.ManualMaintenance || !errors.Is(d.CheckSpace(), ErrNoSpace) {
+		return
+	}
+	u := &d.maintenance.urgent
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.topics = append(u.topics, topics...)
+	u.Set(time.Now())
+	d.maintenance.Wake()
+}
+
+// retainUrgently applies retention to the topics of retainSoon.
+func (d *Dir) retainUrgently(ctx context.Context, _ time.Time) error {
+	u := &d.maintenance.urgent
+	u.mu.Lock()
+	topics := u.topics
+	u.topics = nil
+	u.Clear()
+	u.mu.Unlock()
+	var errs []error
+	for _, p := range d.all() {
+		if slices.Contains(topics, p.topic) && ctx.Err() == nil {
+			errs = append(errs, d.retain(ctx, p))
+		}
+	}
+	d.maintenance.removals.RemoveAllNow()
+	return errors.Join(errs...)
+}
+
+// deletionCheckInterval is the time between checks for deleted segment files. It bounds how long a
+// log that is never synced can keep appending to a deleted file.
+const deletionCheckInterval = 5 * time.Second
+
+// CheckFiles is meant for health checks. It returns ErrMoved if the directory, or the directory of an
+// open partition, was deleted or moved. A log whose active segment was deleted enters the failed
+// state, as it would at its next sync. CheckFiles makes a few system calls for each open log.
+func (d *Dir) CheckFiles() error {
+	if d.opts.ReadOnly {
+		return fmt.Errorf("check files: %w", ErrReadOnly)
+	}
+	if err := d.begin(); err != nil {
+		return fmt.Errorf("check files: %w", err)
+	}
+	defer d.working.Done()
+	var errs []error
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil && !l.closed() {
+			err := l.checkExists()
+			if err == nil {
+				err = l.files.CheckPath()
+			}
+			if err != nil && !l.closed() { // DeletePartition closes the log, and then renames it
+				errs = append(errs, fmt.Errorf("%s: %w", p.topicPartition, err))
+			}
+		}
+	}
+	if named, err := vfs.LockNamed(d.lock); err == nil && !named {
+		// This one cause explains the errors of all partitions.
+		return fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, d.path)
+	}
+	return errors.Join(errs...)
+}
+
+// checkUnsyncedFiles checks each log that has unsynced records. If the log's active segment was
+// deleted, the log enters the failed state, as it would at its next sync. Each log reports its own
+// failure.
+func (d *Dir) checkUnsyncedFiles() error {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil && !l.closed() && l.safeOffset() < l.end.Load() {
+			_ = l.checkExists()
 		}
 	}
 	return nil

@@ -4,13 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"math"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
+
+// This file has the shipments of a Dir to its remote store.
 
 // dirShipping is a Dir's state for its remote store.
 type dirShipping struct {
@@ -152,4 +162,463 @@ func (d *Dir) RemoteStats() RemoteStats {
 		}
 	}
 	return stats
+}
+
+// dirSource implements backup.Live for a Dir. Cut must not be called concurrently.
+type dirSource struct {
+	*Dir
+	// `continuous` is true for background shipping, and false for a one-time backup. Background
+	// shipping skips a partition that cannot be opened or read, and leaves the partition's copy in the
+	// store unchanged. A one-time backup fails on such a partition.
+	continuous  bool
+	independent bool // see capture.independent
+	closed      bool // Dir.Close has closed the logs; do not reopen them
+	top         *backup.TopFiles
+
+	// The next three fields describe the state that was last shipped to the store.
+	marks    map[*partition]captureMark
+	revision int64
+	topFiles int64
+
+	// The next three fields track the partitions that shipments leave out.
+	faults   map[*partition]*readFault
+	reported map[*partition]bool
+	opening  map[*partition]chan struct{} // closed when openBriefly's attempt has ended
+
+	skipped atomic.Pointer[error] // why the last shipment skipped partitions
+}
+
+func newDirSource(d *Dir, mode backup.Mode) *dirSource {
+	continuous := mode == backup.Continuous
+	return &dirSource{
+		Dir: d, continuous: continuous, independent: mode == backup.OnceOpen, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger()),
+		faults: map[*partition]*readFault{}, reported: map[*partition]bool{}, opening: map[*partition]chan struct{}{},
+	}
+}
+
+// Cut takes a point-in-time snapshot of the directory. It reads the directory's top-level files before
+// and after it captures the logs. If the files did not change in between, they are consistent with the
+// captured logs.
+func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
+	revision := s.changes()
+	all := s.present()
+	chosen := s.newSelection(full)
+	// The first shipment waits for all logs, because any of them may have records that the store lacks.
+	parts, logs, err := chosen.openAll(all, !s.continuous || s.marks == nil)
+	if err != nil {
+		return m, err
+	}
+	before, err := s.top.Refresh(full)
+	if err != nil {
+		return m, err
+	}
+	mayBeClosed := func(i int) bool {
+		return s.closed || parts[i].phase.Load() == phaseDeleting || s.opening[parts[i]] != nil && !logs[i].settled.failed
+	}
+	at, captures, err := captureAll(logs, mayBeClosed, func() bool { return s.changes() == revision && chosen.stillSkipped() })
+	if err != nil {
+		return m, err
+	}
+	if after, err := s.top.RefreshOwn(); err != nil {
+		return m, err
+	} else if after != before {
+		return m, fmt.Errorf("%w: a file of the directory was replaced", backup.ErrChanged)
+	}
+	m.Time = at
+	if full || before != s.topFiles || revision != s.revision {
+		if m.Cuts, m.Folders, err = s.ownFolders(full); err != nil {
+			return m, err
+		}
+		for _, p := range all {
+			m.Folders = append(m.Folders, filepath.Base(p.path))
+		}
+		if m.Deleted, err = s.recordedDeletions(m.Folders); err != nil {
+			return m, err
+		}
+	}
+	for i, p := range parts {
+		if err := chosen.add(p, &captures[i]); err != nil {
+			return m, err
+		}
+	}
+	m.Cuts, m.Unreadable = append(m.Cuts, chosen.finish(parts)...), chosen.unreadable
+	for _, p := range chosen.sortedLeftOut() {
+		m.LeftOut = append(m.LeftOut, filepath.Base(p.path))
+	}
+	m.Shipped = func() {
+		if s.marks == nil {
+			s.marks = map[*partition]captureMark{}
+		}
+		for p, c := range chosen.changed {
+			if s.marks[p] = c.captureMark; s.continuous {
+				c.shipped()
+			}
+		}
+		if len(s.marks) > len(parts) {
+			kept := make(map[*partition]captureMark, len(parts))
+			for _, p := range parts {
+				kept[p] = s.marks[p]
+			}
+			s.marks = kept
+		}
+		s.revision, s.topFiles = revision, before
+		chosen.report()
+		if s.continuous {
+			s.recordShipped(m.Deleted, func(p *partition) bool { return s.marks[p] != captureMark{} })
+		}
+	}
+	return m, nil
+}
+
+// ownFolders describes the folders that are not partitions: the top-level directory and, if present, a
+// broker's metadata log.
+func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, err error) {
+	if err := s.checkLock(); err != nil { // if the directory is being deleted, do not ship it as an empty directory
+		return nil, nil, err
+	}
+	cuts, folders = []backup.Cut{s.topCut()}, []string{"."}
+	metadata, err := backup.StaticFolder(s.opts.FS, s.path, brokermeta.DirName)
+	if metadata != nil {
+		if folders = append(folders, metadata.Path); full {
+			cuts = append(cuts, *metadata)
+		}
+	}
+	return cuts, folders, err
+}
+
+// checkLock returns ErrMoved if the whole directory is gone.
+func (s *dirSource) checkLock() error {
+	if s.lock != nil && !s.closed {
+		if named, err := vfs.LockNamed(s.lock); err == nil && !named {
+			return fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, s.path)
+		}
+	}
+	return nil
+}
+
+// topCut returns the files of the top-level directory. Without RemoteOptions.Sync, writes are
+// acknowledged before they are shipped, so a restored copy may lack acknowledged writes. In that case,
+// if the Dir has a transaction log, topCut adds the marker file layout.RewoundName. The marker is added
+// only in the store, not locally. Every restored copy then contains the marker, which makes the
+// transaction coordinator reset its clients.
+func (s *dirSource) topCut() backup.Cut {
+	cut := s.top.Cut()
+	if s.continuous && !s.opts.Remote.Sync && slices.ContainsFunc(s.all(), func(p *partition) bool { return p.topic == brokermeta.TransactionsTopic }) &&
+		!slices.ContainsFunc(cut.Files, func(f backup.Source) bool { return f.Name == layout.RewoundName }) {
+		cut.Files = append(cut.Files, backup.Source{Name: layout.RewoundName, Data: []byte{}, ID: layout.RewoundName})
+	}
+	return cut
+}
+
+// openAll opens and returns the logs of the partitions, and skips those that do not open. Unless the argument
+// `wait` is true, it does not wait for a slow open. It then returns the closed log, if there is one.
+func (s *selection) openAll(all []*partition, wait bool) (parts []*partition, logs []*Log, err error) {
+	var unopened, unhurried []*partition
+	for _, p := range all {
+		switch l := p.log.Load(); {
+		case s.closed || l != nil && !l.closed() || p.phase.Load() != phaseLive:
+		case wait || l != nil && p.setAside.Load() == nil && l.settledNow().failed: // recovery may change the records of a failed log
+			unopened = append(unopened, p)
+		default:
+			unhurried = append(unhurried, p)
+		}
+	}
+	s.openBriefly(unhurried)
+	errs := make([]error, len(unopened))
+	inParallel(s.opts.RecoveryThreads, len(unopened), func(i int) {
+		if s.continuous {
+			unopened[i].openForMaintenance()
+		} else if _, err := unopened[i].open(); err != nil && !errors.Is(err, ErrNoPartition) {
+			errs[i] = fmt.Errorf("partition %s: %w", unopened[i].topicPartition, err)
+		}
+	})
+	if err := errors.Join(errs...); err != nil {
+		return nil, nil, err
+	}
+	parts, logs = make([]*partition, 0, len(all)), make([]*Log, 0, len(all))
+	for _, p := range all {
+		switch l, aside := p.log.Load(), p.setAside.Load(); {
+		case aside != nil && s.continuous && p.phase.Load() == phaseLive:
+			s.skip(p, l, aside.err)
+		case l == nil && (p.phase.Load() == phaseDeleting || s.opening[p] != nil): // it was never opened, so it has not changed
+			s.skip(p, l, nil)
+		case l == nil:
+			return nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
+		default:
+			if err := s.checkShippable(l); err != nil {
+				s.skip(p, l, err)
+				continue
+			}
+			parts, logs = append(parts, p), append(logs, l)
+		}
+	}
+	return parts, logs, nil
+}
+
+// checkShippable returns an error if shipping the log would remove records that it has not deleted.
+func (s *dirSource) checkShippable(l *Log) error {
+	if !s.continuous {
+		return nil
+	}
+	return l.checkAgainstCopy()
+}
+
+// changes increases whenever a partition is added or removed, or enters another phase.
+func (s *dirSource) changes() int64 { return s.Revision() + s.phaseChanges.Load() }
+
+// present returns the partitions whose directories exist.
+func (s *dirSource) present() []*partition {
+	all, absent := s.all(), func(p *partition) bool { return p.phase.Load() == phaseAbsent }
+	if !slices.ContainsFunc(all, absent) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), absent)
+}
+
+// The rest of this file decides which partitions a shipment leaves out, so that the others go on. A partition
+// that is left out keeps its last state in the store, and every shipment tries it again.
+
+const (
+	// faultAttempts is how often a read of a partition's files fails before a shipment goes on without them.
+	faultAttempts = 3
+	// faultPatience is how long a file may be missing while its log shows no change. A compaction or a
+	// truncation changes the files before or after the log's state.
+	faultPatience = 500 * time.Millisecond
+	// openPatience is how long a shipment waits for logs to open.
+	openPatience = 100 * time.Millisecond
+)
+
+// readFault is the failure to read the files of a partition.
+type readFault struct {
+	err      error
+	attempts int
+	files    captureFiles // what the log showed at the time `since`
+	since    time.Time
+	// lasting makes the current shipment use only capture.tail. noTail says that this has failed too.
+	lasting, noTail bool
+}
+
+// selection is the partitions' part of one shipment.
+type selection struct {
+	*dirSource
+	full     bool
+	captured map[*partition]*capture // those that have changed, or have a fault
+	changed  map[*partition]*capture // those that have a cut
+	cuts     map[*partition]backup.Cut
+	leftOut  map[*partition]error // includes the partitions of which only the tail is shipped
+	unopened map[*partition]*Log  // those that are not captured, with their most recent logs
+}
+
+func (s *dirSource) newSelection(full bool) *selection {
+	return &selection{
+		dirSource: s, full: full, captured: map[*partition]*capture{}, changed: map[*partition]*capture{},
+		cuts: map[*partition]backup.Cut{}, leftOut: map[*partition]error{}, unopened: map[*partition]*Log{},
+	}
+}
+
+// skip leaves out a partition before the capture. cause is nil if that needs no report.
+func (s *selection) skip(p *partition, l *Log, cause error) {
+	if s.unopened[p] = l; cause != nil {
+		s.leftOut[p] = cause
+	}
+}
+
+// stillSkipped reports whether none of the skipped partitions has been opened since, and may have taken appends.
+func (s *selection) stillSkipped() bool {
+	for p, l := range s.unopened {
+		if p.log.Load() != l {
+			return false
+		}
+	}
+	return true
+}
+
+// add describes the changes of a partition, or leaves it out.
+func (s *selection) add(p *partition, c *capture) error {
+	last, fault := s.marks[p], s.faults[p]
+	known := !s.full && fault == nil
+	if known && c.captureMark == last {
+		return nil
+	}
+	s.captured[p] = c
+	if fault != nil && fault.lasting {
+		s.leftOut[p] = fault.err
+		// With RemoteOptions.Sync the unshipped records are not acknowledged, so only another log can need them.
+		if !fault.noTail && (!s.opts.Remote.Sync || c.files.log.isAwaited(c.state.End)) {
+			if tail, cut := c.tail(filepath.Base(p.path), last); tail != nil {
+				s.cuts[p], s.changed[p] = cut, tail
+			}
+		}
+		return nil
+	}
+	c.overtaken, c.independent = c.overtaken && s.continuous, s.independent
+	cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), known && c.files == last.files)
+	if err != nil && (s.noteFault(p, err) || p.phase.Load() != phaseLive) {
+		return fmt.Errorf("%w: %v", backup.ErrChanged, err)
+	}
+	s.cuts[p], s.changed[p] = cut, c
+	return err
+}
+
+// unreadable implements backup.Moment.Unreadable.
+func (s *selection) unreadable(dir string, err error) bool {
+	for p, cut := range s.cuts {
+		if cut.Path == dir {
+			return s.noteFault(p, err)
+		}
+	}
+	return false
+}
+
+// noteFault records that the files of a captured partition could not be read. It returns false if the cause
+// lies outside the partition, or if this is a single backup. The whole shipment then fails.
+func (s *selection) noteFault(p *partition, err error) bool {
+	if !s.continuous || vfs.IsShortage(err) || s.checkLock() != nil {
+		return false
+	}
+	f, files := s.faults[p], s.captured[p].files
+	if f == nil {
+		f = new(readFault)
+		s.faults[p] = f
+	}
+	if f.lasting {
+		f.noTail = true
+		return true
+	}
+	if f.files != files {
+		f.files, f.since = files, time.Now()
+	}
+	if !errors.Is(err, backup.ErrChanged) && !errors.Is(err, fs.ErrNotExist) {
+		f.attempts++
+	} else if moved := files.log.files.CheckPath(); moved != nil && p.phase.Load() == phaseLive {
+		err, f.attempts = moved, faultAttempts
+	}
+	f.err, f.lasting = err, s.reported[p] || f.attempts >= faultAttempts || time.Since(f.since) >= faultPatience
+	return true
+}
+
+// finish returns the cuts, in the order of parts. If a log is left out although later writes depend on its
+// records (see Log.OrderShipment), finish leaves out the logs that may have those writes. Otherwise a restore
+// could have half a transaction, or a committed offset beyond the end of its log.
+func (s *selection) finish(parts []*partition) (cuts []backup.Cut) {
+	if causes := s.awaited(); len(causes) > 0 {
+		s.holdBack(causes[0], (*partition).hasCoordinator)
+		// Records and markers of transactions depend on the transaction log in turn.
+		if slices.ContainsFunc(s.awaited(), func(p *partition) bool { return p.topic == brokermeta.TransactionsTopic }) {
+			s.holdBack(causes[0], func(p *partition) bool { return s.captured[p].transactional })
+		}
+	}
+	if s.opts.Remote.Sync {
+		s.awaited() // end the waits for the logs that were held back last
+	}
+	for _, p := range parts {
+		if s.changed[p] != nil {
+			cuts = append(cuts, s.cuts[p])
+		}
+	}
+	return cuts
+}
+
+// awaited tells the logs that are left out, and returns those on whose unshipped records other writes depend.
+func (s *selection) awaited() (parts []*partition) {
+	for _, p := range s.sortedLeftOut() {
+		l, end := s.unopened[p], int64(math.MaxInt64)
+		if c := s.captured[p]; c != nil {
+			l, end = c.files.log, c.state.End
+		}
+		if l == nil || s.changed[p] != nil {
+			continue
+		}
+		// Without RemoteOptions.Sync, a healthy log that is held back goes on as in an outage of the store.
+		if s.opts.Remote.Sync || !errors.Is(s.leftOut[p], errHeldBack) {
+			l.leaveOut(s.leftOut[p])
+		}
+		if l.isAwaited(end) {
+			parts = append(parts, p)
+		}
+	}
+	return parts
+}
+
+var errHeldBack = errors.New("it may depend on records that cannot be shipped")
+
+// holdBack leaves out the changed partitions that `depends` selects.
+func (s *selection) holdBack(cause *partition, depends func(*partition) bool) {
+	for p := range s.changed {
+		if !depends(p) {
+			continue
+		}
+		if s.leftOut[p] == nil {
+			s.leftOut[p] = fmt.Errorf("%w, in %s", errHeldBack, cause.topicPartition)
+		}
+		if delete(s.changed, p); s.full {
+			delete(s.marks, p) // its next cut must list all files
+		}
+	}
+}
+
+func (s *selection) sortedLeftOut() []*partition {
+	return slices.SortedFunc(maps.Keys(s.leftOut), func(a, b *partition) int { return a.compare(b.topicPartition) })
+}
+
+// report runs once the store has the shipment. It reports the partitions that were left out.
+func (s *selection) report() {
+	of := func(p *partition) condition.Condition {
+		return condition.Condition{Cause: condition.RemoteStore, Subject: "ship " + p.String()}
+	}
+	for p := range s.reported {
+		if s.leftOut[p] == nil || s.captured[p] == nil {
+			of(p).Clear(s.logger())
+			delete(s.reported, p)
+		}
+	}
+	var all []error
+	for _, p := range s.sortedLeftOut() {
+		all = append(all, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, s.leftOut[p]))
+		if s.captured[p] != nil && !s.reported[p] { // a partition that does not open has been reported
+			s.reported[p] = true
+			of(p).Raise(s.logger(), "cannot ship a partition; the store keeps its last state", "topic", p.topic, "partition", p.partition, "cause", s.leftOut[p])
+		}
+	}
+	skipped := errors.Join(all...)
+	s.skipped.Store(&skipped)
+	for p := range s.faults {
+		if s.faults[p] = new(readFault); s.leftOut[p] == nil || s.captured[p] == nil {
+			delete(s.faults, p)
+		}
+	}
+}
+
+// openBriefly opens logs in the background, and waits for them for at most openPatience. Afterwards
+// s.opening has the partitions that are still being opened.
+func (s *dirSource) openBriefly(parts []*partition) {
+	var started []*partition
+	var done []chan struct{}
+	for _, p := range parts {
+		if s.opening[p] == nil {
+			s.opening[p] = make(chan struct{})
+			started, done = append(started, p), append(done, s.opening[p])
+		}
+	}
+	if len(started) > 0 {
+		all := make(chan struct{})
+		go func() {
+			defer close(all)
+			inParallel(s.opts.RecoveryThreads, len(started), func(i int) {
+				defer close(done[i])
+				started[i].openForMaintenance()
+			})
+		}()
+		select {
+		case <-all:
+		case <-time.After(openPatience):
+		}
+	}
+	for p, done := range s.opening {
+		select {
+		case <-done:
+			delete(s.opening, p)
+		default:
+		}
+	}
 }

@@ -2,12 +2,22 @@ package seglog
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/repair"
 	"github.com/seglog/seglog/verify"
 )
+
+// This file has verifying, repairing, reindexing and tracing.
 
 // Verify checks the log in a directory, or a single file of a log. It checks checksums, records, the
 // order of offsets, every index entry, and the metadata files. Damage is returned in the report, not
@@ -296,4 +306,132 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 		}
 	}
 	return report
+}
+
+// Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
+// uses the Dir's file system and store, whatever opts has. If records are damaged and the store does not answer,
+// it returns ErrRemoteUnavailable.
+//
+// Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
+// the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
+// from then on. Until Repair returns, Partition returns ErrOffline, and DeletePartition waits. The other
+// partitions are not affected. Repair then opens the log again, also after an error. The new log has the
+// holds of the old one, and recognizes the same retries of producers.
+//
+// Repair does not take a partition of __consumer_offsets, __transaction_state or __share_group_state
+// offline, because a coordinator keeps their content in memory. Close the Dir to repair those.
+func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOptions) (report RepairReport, err error) {
+	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
+		var sound, derived bool
+		if report, sound, derived = p.verifyInUse(ctx, opts); sound {
+			return nil
+		}
+		if o := d.opts.Remote; o.Store != nil && !derived { // wait for the store while the partition is online
+			if err := backup.NewReader(o.Store, o.Timeout).Ping(ctx); err != nil {
+				return fmt.Errorf("%s is not repaired, because the store may have its records intact: %w: %w", p.topicPartition, ErrRemoteUnavailable, err)
+			}
+		}
+		what := changesNothing
+		if opts.Apply {
+			what = changesRecords
+		}
+		return p.whileOffline(ctx, what, func(fsys FS) (err error) {
+			opts.FS, opts.Remote = fsys, d.opts.Remote.Store
+			report, err = Repair(ctx, p.path, opts)
+			return err
+		})
+	})
+	return report, err
+}
+
+// Reindex is like the function [Reindex] for a partition of an open Dir. It ignores opts.FS, and always
+// takes the partition offline, as [Dir.Repair] describes.
+func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOptions) (report ReindexReport, err error) {
+	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
+		what := changesIndexes
+		if opts.DryRun {
+			what = changesNothing
+		}
+		return p.whileOffline(ctx, what, func(fsys FS) (err error) {
+			opts.FS = fsys
+			report, err = Reindex(ctx, p.path, opts)
+			return err
+		})
+	})
+	return report, err
+}
+
+// verifyInUse reports whether the partition needs no repair. If so, it returns the report of such a repair.
+// The result `derived` says that all faults found are in files that can be rebuilt.
+func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound, derived bool) {
+	l, err := p.open()
+	if err != nil || l.mayMaintain() != nil || l.lacksSegmentFile() {
+		return report, false, false
+	}
+	for _, damage := range p.dir.Damage() { // only the next open removes a segment from that list
+		if damage.Topic == p.topic && damage.Partition == p.partition {
+			return report, false, false
+		}
+	}
+	found, err := Verify(ctx, p.path, VerifyOptions{FS: p.dir.opts.FS, Jobs: opts.Jobs, Progress: opts.Progress, FailFast: true})
+	if err != nil || found.Damage > 0 || found.Warnings > 0 && !p.hasCoordinator() {
+		return report, false, err == nil && !slices.ContainsFunc(found.Problems, isInRecords)
+	}
+	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true, false
+}
+
+// lacksSegmentFile finds what Verify cannot tell from a deletion: a first segment that the open log still uses.
+func (l *Log) lacksSegmentFile() bool {
+	first := l.set().First()
+	_, err := l.opts.FS.Stat(filepath.Join(l.files.Path, layout.LogName(first.Base())))
+	return errors.Is(err, fs.ErrNotExist) && l.set().First() == first
+}
+
+func isInRecords(p Problem) bool {
+	f, _ := layout.ParseFile(p.File)
+	return f.Kind == layout.Log
+}
+
+func init() {
+	trace.Get = func(l any, offset int64) ([]trace.Step, error) { return l.(*Log).traceGet(offset) }
+	trace.OffsetForTime = func(l any, timestamp int64) ([]trace.Step, error) { return l.(*Log).traceTime(timestamp) }
+}
+
+// traceGet runs the search of Get and returns its steps.
+func (l *Log) traceGet(offset int64) ([]trace.Step, error) {
+	return l.traced(func(r *lookup.Reader) error {
+		r.Scan.Trace.Target = offset
+		rec, _, err := l.get(r, offset, nil)
+		if err == nil {
+			r.Scan.Trace.Found(rec.Offset, rec.Timestamp, nil)
+		}
+		return err
+	})
+}
+
+// traceTime runs the search of OffsetForTime for a timestamp >= 0, and returns its steps.
+func (l *Log) traceTime(timestamp int64) ([]trace.Step, error) {
+	if timestamp < 0 {
+		return nil, &OptionError{Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above"}
+	}
+	return l.traced(func(r *lookup.Reader) error {
+		r.Records.SetOptions(l.decodeOptions(false))
+		at, found, err := l.publishedAt(context.Background(), lookup.TimeSearch{Reader: r, Log: readSegments{l}, Markers: true}, timestamp)
+		if found {
+			r.Scan.Trace.Found(at.Offset, at.Timestamp, nil)
+		}
+		return err
+	})
+}
+
+// traced runs search with tracing on, and returns the steps of the last attempt. It does not use a
+// pooled Reader, so that no other look-up can inherit the trace.
+func (l *Log) traced(search func(*lookup.Reader) error) ([]trace.Step, error) {
+	var r lookup.Reader
+	defer r.Records.Close()
+	err := l.retrying(func() error {
+		r.Scan.Trace = new(trace.Trace)
+		return search(&r)
+	})
+	return r.Scan.Trace.Steps(), err
 }

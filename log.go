@@ -1,12 +1,14 @@
 package seglog
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
@@ -15,6 +17,8 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
+
+// This file has the Log type, its lifetime, its limit on open segments, and the results of its methods.
 
 // Log is one partition: an ordered sequence of records, each with an offset. All methods
 // may be called from any goroutine.
@@ -49,17 +53,17 @@ type Log struct {
 	append    appending           // append.go
 	admission admission           // admit.go
 	producers producers           // producers.go
-	epochs    leaderepoch.History // epochs.go
-	settled   settled             // settled.go
+	epochs    leaderepoch.History // producers.go
+	settled   settled             // producers.go
 	sync      syncing             // sync.go
-	shipping  shipping            // sync_remote.go
-	tiers     tiers               // offsets_tiers.go
-	tasks     tasks               // sync_tasks.go
+	shipping  shipping            // sync.go
+	tiers     tiers               // offsets.go
+	tasks     tasks               // roll.go
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
-	holds     *retention.Holds    // hold.go; shared by all logs of a partition
-	keys      keys                // keys.go
-	opened    *handles.Log        // handles.go
+	holds     *retention.Holds    // retention.go; shared by all logs of a partition
+	keys      keys                // lookup.go
+	opened    *handles.Log        // log.go
 	notified  notifiedEvents      // events.go
 
 	source       *logSource // nil unless the log is standalone, writable and has a store
@@ -282,3 +286,189 @@ func inParallel(limit, n int, do func(i int)) {
 	}
 	wg.Wait()
 }
+
+// newPositionCache creates the position cache. It lets idle segments keep their mmaps, unless the
+// user has lowered the limit on open segments.
+func newPositionCache(lookupBytes int64, maxOpen int) *segment.Places {
+	p := segment.NewPlaces(lookupBytes)
+	if p != nil && maxOpen >= handles.LogLimit() {
+		p.KeepMappings()
+	}
+	return p
+}
+
+func (l *Log) segmentOptions() segment.Options {
+	settings := l.settings()
+	return segment.Options{
+		FS:                 l.opts.FS,
+		IndexIntervalBytes: int64(settings.IndexIntervalBytes),
+		IndexMaxBytes:      settings.SegmentIndexBytes,
+		ReadOnly:           l.opts.ReadOnly,
+		Places:             l.places,
+		AheadBytes:         settings.aheadBytes(),
+		Open:               l.opened,
+	}
+}
+
+// tryCloseExcessFiles closes idle files without waiting, so the caller may hold a segment or a lock.
+// If it returns true, release all segments and locks, and then call closeExcessFiles.
+func (l *Log) tryCloseExcessFiles() (tooMany bool) {
+	if l.owner != nil {
+		return l.owner.closeExcessFiles(false)
+	}
+	l.closeIdle()
+	return false
+}
+
+// wakeLocked opens the active segment again, if it was closed because it was idle.
+func (l *Log) wakeLocked() error {
+	active := l.set().Active
+	err := active.Wake()
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, segment.ErrAppendNotUndone) {
+		return l.failLocked(err)
+	}
+	if deleted := active.CheckExists(); deleted != nil {
+		return l.failLocked(deleted)
+	}
+	return err
+}
+
+// checkExists fails the log if someone has deleted its active segment.
+func (l *Log) checkExists() error {
+	if err := l.set().Active.CheckExists(); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// acquireHere is like acquire, but does not wait for other files to be closed. Use it if the caller
+// has acquired another segment or holds a lock of the log.
+func (l *Log) acquireHere(s *segment.Segment) error {
+	err := s.Acquire()
+	if err == nil && !l.opts.ReadOnly {
+		l.tryCloseExcessFiles()
+	}
+	return err
+}
+
+// closeIdle does nothing unless the number of open segments exceeds the limit. It then closes
+// segments that were not used since its previous pass, until the number is down to 7/8 of the limit.
+// It never waits for a reader.
+func (l *Log) closeIdle() {
+	limit := int64(l.opts.MaxOpenSegments)
+	if l.opened.Count() <= limit || !l.opened.Closing.TryLock() {
+		return
+	}
+	defer l.opened.Closing.Unlock()
+	set := l.set()
+	for s := range l.opened.Candidates() {
+		if l.opened.Count() <= limit-limit/8 {
+			return
+		}
+		if set.Has(s) {
+			s.CloseIdle() // ignore the error: the file was only read, so no data can be lost
+		}
+	}
+}
+
+// The following result types are both returned by methods and passed to event callbacks.
+
+// AppendResult says where appended records are.
+type AppendResult struct {
+	// BaseOffset is the offset of the first record, and LastOffset is the offset of the last record.
+	BaseOffset, LastOffset int64
+	// Timestamp is the largest timestamp of the batch, in milliseconds since the Unix epoch, or -1 if
+	// no record has a timestamp. With record.LogAppendTime it is the time of the append.
+	Timestamp int64
+	// Duplicate is true if the producer had sent the batch before. Nothing was written then, and the
+	// other fields describe the original batch.
+	Duplicate bool
+}
+
+// Transaction is a transaction that has not ended.
+type Transaction struct {
+	ProducerID    int64
+	ProducerEpoch int16
+	FirstOffset   int64
+	// Started and LastWrite are the timestamps of the transaction's first and last batch, in
+	// milliseconds since the Unix epoch, or -1 if unknown.
+	Started, LastWrite int64
+}
+
+// RetentionResult says what ApplyRetention removed.
+type RetentionResult struct {
+	Segments int   // the number of segments removed
+	Bytes    int64 // the total size of the removed segments
+	// Start is the log start offset afterwards.
+	Start int64
+	// HeldBy is set if retention was blocked by a timestamp more than an hour in the future. It holds
+	// that timestamp, and the last offset of the batch with that timestamp. See
+	// Options.RetentionCapsTime.
+	HeldBy *TimestampOffset
+}
+
+// CompactResult says what Compact has done or, in a dry run, would do.
+type CompactResult struct {
+	// Passes is the number of passes over the log. It is 1 unless the keys of the dirty part did not
+	// fit in the key map.
+	Passes int
+	// FirstDirty is the offset below which the log is clean afterwards.
+	FirstDirty int64
+	// Read and Kept are the volume of the cleaned segments before and after compaction. With several
+	// passes, some segments are counted more than once.
+	Read, Kept Volume
+	// These count the removed records. Superseded: a later record has the same key. Expired:
+	// tombstones past DeleteRetention. Aborted: records of aborted transactions. Keyless: records
+	// without a key, which a compacted log does not keep. Markers: markers of transactions with no
+	// records left.
+	Superseded, Expired, Aborted, Keyless, Markers int64
+	// Keys is the largest number of keys that a pass held in the key map. MapFill is the fraction of
+	// the key map that was filled.
+	Keys    int
+	MapFill float64
+	// Segments lists the cleaned segments, with one entry for each group that was merged into one
+	// segment.
+	Segments []CompactedSegments
+	// Elapsed is the duration of the compaction.
+	Elapsed time.Duration
+}
+
+// CompactedSegments are neighbouring segments that were cleaned together.
+type CompactedSegments struct {
+	// BaseOffset is the base offset of the first segment in the group. NextOffset is the base offset
+	// of the segment that follows the group.
+	BaseOffset, NextOffset int64
+	// Segments is the number of segments before compaction, and Left is the number afterwards. Left
+	// is 1 unless the offsets span more than 31 bits. For an unchanged segment both counts are 1, and
+	// Before equals After.
+	Segments, Left int
+	Before, After  Volume
+}
+
+// PackResult says what Pack has done or, in a dry run, would do.
+type PackResult struct {
+	// Before and After cover all segments that were looked at, changed or not.
+	Before, After Volume
+	// Segments lists the segments that were rewritten.
+	Segments []PackedSegment
+	// WaitingBytes is the size of the small batches that were left unpacked because their producers
+	// may still retry them.
+	WaitingBytes int64
+	// NextOffset is where packing has stopped: at the active segment, or at the segment in
+	// which an open transaction begins.
+	NextOffset int64
+	Elapsed    time.Duration
+}
+
+// PackedSegment is a segment that was rewritten.
+type PackedSegment struct {
+	// NextOffset is the base offset of the next segment.
+	BaseOffset, NextOffset int64
+	Before, After          Volume
+}
+
+// Volume is an amount of log: Records, Batches and Bytes. See [compaction.Volume].
+type Volume = compaction.Volume

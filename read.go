@@ -1,12 +1,16 @@
 package seglog
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/trace"
@@ -14,6 +18,8 @@ import (
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
+
+// This file has reads by offset from local and offloaded segments, and the high watermark that limits them.
 
 var iterators = sync.Pool{New: func() any { return new(record.Iterator) }}
 
@@ -445,4 +451,282 @@ func (l *Log) iterator(keepBudget bool) *record.Iterator {
 func putIterator(it *record.Iterator) {
 	it.Release()
 	iterators.Put(it)
+}
+
+// A reader of an offloaded segment gets a segment.Segment of its own, which reads through the cache. So
+// it uses the same scanner and the same checks as for a local segment, but holds nothing that another
+// goroutine could wait for.
+
+// remoteFile returns the .log object of s for one reader.
+func (l *Log) remoteFile(v *view, s *tier.Segment, c *segment.Scanner, a tier.Access) *tier.File {
+	a.Closed, a.Trace, a.Until = l.life.stop, c.Trace, min(a.Until, v.local)
+	return l.tiers.cache.File(a, v.remote, s)
+}
+
+// seekRemote is like seek, for an offloaded offset. It returns io.EOF if the next batch is local.
+func (l *Log) seekRemote(v *view, c *segment.Scanner, offset int64, a tier.Access) error {
+	for s := range v.offloaded(offset) {
+		f := l.remoteFile(v, s, c, a)
+		if c.Trace != nil {
+			c.Trace.Segment(f.Name(), s.BaseOffset, record.NoTimestamp)
+		}
+		err := f.SeekOffset(c, offset)
+		if err == nil || errors.Is(err, io.EOF) {
+			err = l.checkFound(c, offset, err)
+		}
+		if err == nil {
+			return c.Segment().Acquire()
+		}
+		if !errors.Is(err, io.EOF) {
+			return err
+		}
+	}
+	return io.EOF
+}
+
+// abortedFrom appends to dst the aborted transactions that have records in [from, to). The caller has
+// acquired s, the segment that holds the offset `from`.
+func (l *Log) abortedFrom(dst []segment.AbortedTxn, v *view, s *segment.Segment, from, to int64, a tier.Access) ([]segment.AbortedTxn, error) {
+	if s.Source() == nil {
+		if !v.set.Has(s) {
+			return dst, errStale
+		}
+		dst, err := replay.Listed(dst, v.set, s, from, to, l.acquireHere)
+		if err == nil {
+			// Check that compaction has not replaced s. Once compaction has removed a transaction's
+			// records, the indexes of later segments stop listing that transaction.
+			err = s.CheckName()
+		}
+		return dst, err
+	}
+	if !v.offloads() || !v.remote.Has(tier.FileOf(s).Segment) || s.Base() >= v.local {
+		return dst, errStale
+	}
+	a.Closed = l.life.stop
+	dst, complete, err := l.tiers.cache.Aborted(a, dst, v.remote, from, to, v.local)
+	if err != nil || complete {
+		return dst, err
+	}
+	first := v.set.Floor(v.local)
+	if err := l.acquireHere(first); err != nil {
+		return dst, err
+	}
+	defer first.Release()
+	return replay.Listed(dst, v.set, first, from, to, l.acquireHere)
+}
+
+// copyChecked is the second half of a Read in an offloaded segment. It appends the batches that Measure
+// would choose to buf, and verifies their checksums. It stops at the first batch that is not in the cache
+// yet, unless that is the first batch.
+func copyChecked(c *segment.Scanner, buf []byte, maxBytes int, limit int64, hard bool) (e lookup.Extent, _ []byte, _ error) {
+	for ; ; c.Advance() {
+		h, err := c.Header()
+		if err == nil && h.LastOffset >= limit {
+			return e, buf, nil
+		}
+		if err == nil && int64(e.Bytes)+int64(h.Size) > int64(maxBytes) && (e.Bytes > 0 || hard) {
+			if e.Bytes == 0 {
+				e.Needed = h.Size
+			}
+			return e, buf, nil
+		}
+		var b record.Batch
+		if err == nil {
+			b, err = c.Checked()
+		}
+		if err != nil && (e.Bytes > 0 || errors.Is(err, io.EOF)) {
+			return e, buf, nil // the next read reports the error
+		} else if err != nil {
+			return e, buf, err
+		}
+		if e.Bytes == 0 {
+			buf = slices.Grow(buf, int(min(int64(max(maxBytes, 0)), c.End()-c.Position(), maxRemoteRead)))
+		}
+		buf = append(buf, b.Bytes()...)
+		if e.Bytes, e.Next, e.Transactional = len(buf), h.LastOffset+1, e.Transactional || h.Transactional; e.Bytes >= maxRemoteRead {
+			return e, buf, nil
+		}
+	}
+}
+
+// maxRemoteRead is the size at which a Read of offloaded records stops, whatever its limit is.
+const maxRemoteRead = 16 << 20
+
+// firstOffloaded is TimeSearch.First for the offloaded segments.
+func (l *Log) firstOffloaded(ctx context.Context, r lookup.TimeSearch, v *view, timestamp int64) (at TimestampOffset, found bool, err error) {
+	for s := range v.offloaded(v.start) {
+		if at, found, err = l.firstInRemote(ctx, r, v, s, timestamp); found || err != nil {
+			break
+		}
+	}
+	return at, found, err
+}
+
+func (l *Log) firstInRemote(ctx context.Context, r lookup.TimeSearch, v *view, s *tier.Segment, timestamp int64) (TimestampOffset, bool, error) {
+	if s.MaxTimestamp < timestamp {
+		return TimestampOffset{}, false, nil
+	}
+	f := l.remoteFile(v, s, &r.Scan, tier.Access{Ctx: ctx})
+	if t := r.Scan.Trace; t != nil {
+		t.Segment(f.Name(), s.BaseOffset, s.MaxTimestamp)
+	}
+	return r.FirstFrom(f.SeekTime(&r.Scan, timestamp, v.start), timestamp, v.start)
+}
+
+// newestOffloaded is TimeSearch.Newest for the offloaded segments. It finds only a record whose timestamp
+// is at least `least`.
+func (l *Log) newestOffloaded(ctx context.Context, r lookup.TimeSearch, v *view, least int64) (newest TimestampOffset, found bool, _ error) {
+	candidates := slices.DeleteFunc(slices.Collect(v.offloaded(v.start)), func(s *tier.Segment) bool { return s.MaxTimestamp < least })
+	slices.SortStableFunc(candidates, func(a, b *tier.Segment) int { return cmp.Compare(b.MaxTimestamp, a.MaxTimestamp) })
+	for _, s := range candidates {
+		if found && (s.MaxTimestamp < newest.Timestamp || s.MaxTimestamp == newest.Timestamp && s.BaseOffset > newest.Offset) {
+			break
+		}
+		at, ok, err := l.firstInRemote(ctx, r, v, s, s.MaxTimestamp)
+		if err == nil && !ok { // that timestamp is below the log start, or is that of a marker
+			f := l.remoteFile(v, s, &r.Scan, tier.Access{Ctx: ctx, Scan: tier.ScanBytes, Until: s.Next})
+			var largest int64
+			if largest, err = r.LargestFrom(f.SeekOffset(&r.Scan, v.start), v.start); err == nil && largest >= least {
+				at, ok, err = l.firstInRemote(ctx, r, v, s, largest)
+			}
+		}
+		if err != nil {
+			return newest, false, err
+		}
+		if ok && (!found || at.Timestamp > newest.Timestamp || at.Timestamp == newest.Timestamp && at.Offset < newest.Offset) {
+			newest, found = at, true
+		}
+	}
+	return newest, found, nil
+}
+
+// access returns how the walk reads offloaded segments.
+func (w *walk) access() tier.Access {
+	return tier.Access{Ctx: w.ctx, Scan: tier.ScanBytes, Until: w.to}
+}
+
+// loadRemote is loadHere for an offloaded segment.
+func (w *walk) loadRemote(f *tier.File) error {
+	v := w.log.view.Load()
+	if w.log.closed() {
+		return ErrClosed
+	}
+	if v.generation != w.generation || w.from < v.start {
+		return errStale
+	}
+	w.boundIn = v.set
+	err := w.takeBatch()
+	if errors.Is(err, io.EOF) {
+		w.from, err = max(w.from, f.Next), errStale // seek the next segment
+	}
+	return err
+}
+
+// stepOverRemote is stepOver for an offloaded segment. If the object cannot be read at all, the walk
+// continues with the next segment. That is so too if the damage is in the transaction index of a later
+// segment, without which the walk cannot tell which records are aborted.
+func (w *walk) stepOverRemote(v *view, s *tier.Segment, damage *CorruptionError) {
+	for here := range v.offloaded(w.from) {
+		if here.BaseOffset < s.BaseOffset && damage.File == s.Key+tier.IndexesSuffix {
+			w.from = here.Next
+			return
+		}
+		break
+	}
+	if f := tier.FileOf(w.scan.Segment()); f != nil && f.Segment == s && damage.File == f.Name() && w.scan.Position() == damage.Position {
+		switch err := tier.Reported(w.scan.SkipDamage()); {
+		case err == nil:
+			w.phase = positioned
+			return
+		case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt):
+			w.phase, w.err = failing, fmt.Errorf("records: %w", err)
+			return
+		}
+	}
+	w.from = max(w.from, s.Next)
+}
+
+// SetHighWatermark sets the high watermark of a log with Options.Replicated, and wakes readers. It
+// clamps offset to the range from the log start to the log end, and returns the new high watermark.
+// Only a Dir stores high watermarks on disk. A standalone log opens with its high watermark at the
+// log start.
+func (l *Log) SetHighWatermark(offset int64) (int64, error) {
+	if !l.opts.Replicated {
+		return l.end.Load(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.writableLocked(); err != nil {
+		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
+	}
+	offset = max(l.logStart(), min(offset, l.end.Load()))
+	l.watermark.Store(offset)
+	if l.producers.any {
+		l.publishStableLocked(offset)
+	}
+	l.advanced()
+	return offset, nil
+}
+
+// LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
+// high watermark and the first offset of the oldest unfinished transaction. A transaction is
+// unfinished until its marker is below the high watermark.
+func (l *Log) LastStableOffset() (int64, error) {
+	if l.opts.ReadOnly {
+		if err := l.lockProducers(); err != nil {
+			return 0, fmt.Errorf("last stable offset: %w", err)
+		}
+		l.append.Unlock()
+	}
+	return l.lastStable(), nil
+}
+
+// stableAsIs is like LastStableOffset, but never calls Refresh. It is for callers that hold the
+// maintain lock, because Refresh takes that lock.
+func (l *Log) stableAsIs() (int64, error) {
+	if l.opts.ReadOnly {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if err := l.knowProducersLocked(); err != nil {
+			return 0, err
+		}
+	}
+	return l.lastStable(), nil
+}
+
+// Notify sends to ch whenever the log may have more to read, was truncated or was closed, until
+// StopNotify is called. The send never blocks, so give ch a buffer of size 1. One goroutine can wait
+// for many logs by passing the same channel to each.
+func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
+
+// StopNotify undoes Notify.
+func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.Watch(ch, false) }
+
+// Wait returns once the log end is above offset, or with ctx's error or ErrClosed. It keeps
+// waiting through a truncation.
+func (l *Log) Wait(ctx context.Context, offset int64) error {
+	_, err := l.waitFor(ctx, offset, -1, readLimit{isolation: ReadLogEnd})
+	return err
+}
+
+// waitFor waits until the read limit b is above offset. If generation >= 0, waitFor also returns when
+// the log has been truncated since that generation, and sets the result `truncated`.
+func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit) (truncated bool, err error) {
+	for {
+		w := l.arrivals.offsets.Add(b, offset)
+		switch {
+		case l.closed():
+			err = ErrClosed
+		case generation >= 0 && l.generation() != generation:
+			truncated = true
+		case l.limit(b) > offset:
+		default:
+			if err := l.arrivals.offsets.Sleep(ctx, w); err != nil {
+				return false, err
+			}
+			continue
+		}
+		l.arrivals.offsets.Remove(w)
+		return truncated, err
+	}
 }

@@ -3,7 +3,7 @@
 //
 // To add a setting, add a row to table_topic.go, table_dir.go or table_server.go, and run
 //
-//	go test . -run ThePageOfSettings -update.config
+//	go test ./tests/repo -run ThePageOfSettings -update.config
 //
 // in the repository root. A row names the Go field that holds its value; field.go stores and reads
 // it.

@@ -4,14 +4,178 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 	"github.com/seglog/seglog/verify"
 )
+
+// This file has damage in an open Dir: taking a partition offline, scrubbing, and health problems.
+
+// workOn calls work with a partition, and with a context that Close ends.
+func (d *Dir) workOn(ctx context.Context, tp topicPartition, work func(context.Context, *partition) error) error {
+	p, err := d.partition(tp)
+	if err != nil {
+		return fmt.Errorf("partition %.300s-%d: %w", tp.topic, tp.partition, err)
+	}
+	return d.untilClose(ctx, func(ctx context.Context) error { return work(ctx, p) })
+}
+
+// untilClose calls work with a context that Close ends. Close waits for work.
+func (d *Dir) untilClose(ctx context.Context, work func(context.Context) error) error {
+	if d.opts.ReadOnly {
+		return ErrReadOnly
+	}
+	if err := d.begin(); err != nil {
+		return err
+	}
+	defer d.working.Done()
+	ctx, cancel := waiting.WithStop(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	return work(ctx)
+}
+
+func (p *partition) hasCoordinator() bool {
+	return p.topic == brokermeta.OffsetsTopic || p.topic == brokermeta.TransactionsTopic || p.topic == brokermeta.ShareTopic
+}
+
+// changes says which files of a partition some work may change.
+type changes int
+
+const (
+	changesNothing changes = iota
+	changesIndexes
+	changesRecords
+)
+
+// whileOffline closes the log, calls work, and opens the log again. The function `work` gets the file
+// system through which package repair accepts the Dir's lock as its own.
+//
+// Unless the work changes records, shipments keep reading the closed log, and nothing waits for the store.
+func (p *partition) whileOffline(ctx context.Context, what changes, work func(FS) error) (err error) {
+	if err := waiting.Err(ctx); err != nil {
+		return err
+	}
+	if p.hasCoordinator() {
+		return fmt.Errorf("%s cannot be taken offline, because a coordinator keeps its content in memory: stop the server, or close the directory, first", p.topicPartition)
+	}
+	// Most of the wait for the store happens here, while the partition is online.
+	began, answers := time.Now(), false
+	if what == changesRecords {
+		if answers, err = p.shipEnd(ctx, p.dir.opts.Remote.Timeout); err != nil {
+			return err
+		}
+	}
+	patience := time.Second + 2*time.Since(began)
+	l, err := p.takeOffline()
+	if err != nil {
+		return fmt.Errorf("partition %s: %w", p.topicPartition, err)
+	}
+	defer func() {
+		if failed := p.bringOnline(); err == nil && failed != nil && what != changesNothing {
+			err = fmt.Errorf("partition %s does not open: %w", p.topicPartition, failed)
+		}
+	}()
+	if answers {
+		if _, err := p.shipEnd(ctx, patience); err != nil {
+			return err
+		}
+	}
+	wasAside := p.setAside.Swap(&setAside{ErrOffline, time.Now()}) != nil
+	if what == changesRecords || wasAside {
+		// From here on shipments skip the partition, and those that have captured its files start again.
+		p.setPhase(phaseLive)
+		if l != nil {
+			l.publish(func(v *view) { v.truncate(l.end.Load()) })
+			l.endWaits()
+		}
+	}
+	return work(logfiles.Hosted{FS: p.dir.opts.FS, Host: p})
+}
+
+// endWaits makes the callers that wait on a closed log return an error.
+func (l *Log) endWaits() {
+	l.life.resumes.Store(false)
+	l.arrivals.announce()
+}
+
+// takeOffline closes the log and returns it. It returns nil if the log was never opened.
+func (p *partition) takeOffline() (*Log, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.gone:
+		return nil, ErrNoPartition
+	case p.online != nil:
+		return nil, ErrOffline
+	}
+	p.online = make(chan struct{})
+	p.setPhase(phaseDeleting) // a shipment now accepts the closed log, and does not open it again
+	p.dir.logger().Warn("partition taken offline for a repair", "topic", p.topic, "partition", p.partition)
+	l := p.log.Load()
+	if l != nil && !l.closed() {
+		l.life.offline.Store(true)
+		l.life.resumes.Store(true)
+		if err := l.close(); err != nil { // the repair and the next open treat a failed close as a crash
+			l.endWaits()
+		}
+		l.arrivals.announce() // the close has synced the log
+	}
+	return l, nil
+}
+
+// shipEnd waits until the remote store has the end of the log. Otherwise later points could have the commit
+// of a transaction without its records in this partition. It reports whether the store has answered within
+// the limit. If not, only RemoteOptions.Sync makes that an error.
+func (p *partition) shipEnd(ctx context.Context, limit time.Duration) (answers bool, _ error) {
+	d, l := p.dir, p.log.Load()
+	if d.remote.Shipper == nil || l == nil || p.setAside.Load() != nil || !l.hasUnshipped() {
+		return true, nil
+	}
+	if !d.opts.Remote.Sync && d.remote.Status().Err != nil {
+		return false, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := d.Ship(limited) // it succeeds if the partition cannot be read, which a repair may be about to fix
+	if err != nil && d.opts.Remote.Sync && ctx.Err() == nil {
+		return false, fmt.Errorf("%s cannot be taken offline: %w", p.topicPartition, errors.Join(ErrNotShipped, err))
+	}
+	return err == nil, waiting.Err(ctx)
+}
+
+func (p *partition) bringOnline() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.setPhase(phaseLive)
+	close(p.online)
+	p.online, p.brokerClosed = nil, false
+	if _, err := p.openLocked(p.dir.TopicOptions(p.topic)); err != nil {
+		if l := p.log.Load(); l != nil {
+			l.endWaits()
+		}
+		return err
+	}
+	p.dir.logger().Warn("partition is online again", "topic", p.topic, "partition", p.partition)
+	return nil
+}
+
+// lockOnline takes p.mu as soon as the partition is not offline.
+func (p *partition) lockOnline() {
+	for p.mu.Lock(); p.online != nil; p.mu.Lock() {
+		online := p.online
+		p.mu.Unlock()
+		<-online
+	}
+}
 
 // SegmentDamage describes a local segment in whose records or indexes a Dir has found damage.
 type SegmentDamage struct {
@@ -209,4 +373,41 @@ func (d scrubbedLogs) Segment(name scrub.Partition, offset int64) (scrub.Segment
 			failed = l.mayMaintain() != nil
 		},
 	}, nil
+}
+
+// HealthProblem is a problem that was logged, and that needs an operator.
+type HealthProblem struct {
+	// Cause is the kind of problem, such as "missing_segment". docs/monitoring.md lists them.
+	Cause string
+	// Text is the logged message with its fields, as one line.
+	Text string
+	// Since is when the problem was first logged.
+	Since time.Time
+}
+
+// HealthProblems is meant for health checks. It lists the logged problems that last: those of the Dir and its
+// logs, and of a server, coordinators and forwarders on it. It works without a Logger. A problem whose end
+// cannot be seen is listed for 15 minutes after its last line.
+//
+// It leaves out what CheckFiles, CheckSpace, Partitions, Damage, CleanerStats and RemoteStats show.
+func (d *Dir) HealthProblems() []HealthProblem {
+	var all []HealthProblem
+	for _, r := range d.conditions.Reports() {
+		all = append(all, HealthProblem{Cause: string(r.Cause), Text: r.Text, Since: r.Since})
+	}
+	return all
+}
+
+// ReportingLogger returns a logger that writes to log, which may be nil, and whose warnings and errors
+// also appear in HealthProblems. It is for code that runs on a Dir, as packages server and txn do.
+func (d *Dir) ReportingLogger(log *slog.Logger) *slog.Logger { return d.conditions.Logger(log) }
+
+func (d *Dir) logger() *slog.Logger { return d.ReportingLogger(d.opts.Logger).With("dir", d.path) }
+
+func (p *partition) reportingLogger(log *slog.Logger) *slog.Logger { return p.dir.ReportingLogger(log) }
+
+// isChecked reports whether CheckSpace, Partitions or RemoteStats shows the state that has caused err.
+func isChecked(err error) bool {
+	return vfs.IsNoSpace(err) || errors.Is(err, ErrFailed) || errors.Is(err, ErrOffline) || errors.Is(err, ErrClosed) ||
+		errors.Is(err, ErrNotShipped)
 }

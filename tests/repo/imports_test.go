@@ -1,4 +1,4 @@
-package seglog_test
+package repo_test
 
 import (
 	"encoding/json"

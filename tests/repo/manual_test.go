@@ -1,4 +1,4 @@
-package seglog_test
+package repo_test
 
 import (
 	"go/token"
@@ -24,7 +24,7 @@ func manualPages(t *testing.T) map[string]string {
 	}
 	tops, err := filepath.Glob("*.md")
 	require.NoError(t, err)
-	for _, path := range tops {
+	for _, path := range append(tops, ".github/CONTRIBUTING.md", ".github/SECURITY.md") {
 		add(path)
 	}
 	require.NoError(t, filepath.WalkDir("docs", func(path string, _ fs.DirEntry, err error) error {

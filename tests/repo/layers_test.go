@@ -1,4 +1,4 @@
-package seglog_test
+package repo_test
 
 import (
 	"go/ast"
@@ -16,21 +16,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// layers orders the source files of this package, from the lowest up. A function may use the
+// layers orders the source files of the root package, from the lowest up. A function may use the
 // functions, types, constants and variables of its own layer and of those below. A name also stands
-// for the files that have it as a prefix: "dir" for dir.go and dir_list.go.
+// for the files that have it as a prefix: "dir" for dir.go and dir_topic.go.
 var layers = []struct{ name, files string }{
-	{"state", "log offsets results events handles options validate config errors"},
-	{"producers", "producers epochs settled"},
+	{"state", "log offsets events options config errors"},
+	{"producers", "producers"},
 	{"syncing and rolling", "sync roll"},
-	{"removing", "retention removal truncate hold"},
-	{"recovering", "recover refresh"},
-	{"reading", "read iterate timestamp committed keys stats"},
-	{"appending", "append admit transact"},
-	{"compacting", "compact cleaner"},
+	{"removing", "retention removal truncate"},
+	{"recovering", "recover"},
+	{"reading", "read iterate lookup stats"},
+	{"appending", "append admit"},
+	{"compacting", "compact"},
 	{"shipping", "capture tiering"},
-	{"opening and closing", "open close"},
-	{"many logs", "dir partitioner"},
+	{"opening and closing", "open"},
+	{"many logs", "dir"},
 	{"tools", "inspect backup doc"},
 }
 
@@ -66,7 +66,7 @@ func TestCallsPointDown(t *testing.T) {
 	require.Greater(t, calls, 500)
 }
 
-// typeCheck reads the sources of this package, and what it imports from the compiler's output.
+// typeCheck reads the sources of the root package, and what it imports from the compiler's output.
 func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Ident]types.Object) {
 	out, err := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", ".").Output()
 	require.NoError(t, err)

@@ -1,4 +1,4 @@
-package seglog
+package repo_test
 
 import (
 	"cmp"
@@ -15,13 +15,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/properties"
 )
 
 var updateConfig = flag.Bool("update.config", false, "rewrite the tables of docs/settings.md")
 
 // The tables of the page come from the table of settings:
-// go test . -run ThePageOfSettings -update.config
+// go test ./tests/repo -run ThePageOfSettings -update.config
 func TestThePageOfSettingsIsComplete(t *testing.T) {
 	const path = "docs/settings.md"
 	page, err := os.ReadFile(path)
@@ -181,48 +182,11 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 func TestTheManualNamesEveryOption(t *testing.T) {
 	page, err := os.ReadFile("docs/configuration.md")
 	require.NoError(t, err)
-	for _, options := range []any{Options{}, DirOptions{}} {
+	for _, options := range []any{seglog.Options{}, seglog.DirOptions{}} {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
 			if field.IsExported() {
 				assert.True(t, regexp.MustCompile("`"+field.Name+"[`.]").Match(page), "no row for %s", field.Name)
 			}
 		}
 	}
-}
-
-// A field at zero has the default that the table names.
-func TestDefaultsAreThoseOfTheTableOfSettings(t *testing.T) {
-	o, err := DirOptions{}.resolve()
-	require.NoError(t, err)
-	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
-		switch {
-		case s.Log != "" && s.Default != properties.Null:
-			assert.Equal(t, s.Default, s.Get(&o.Log, s.Log), s.Name)
-		case s.Dir != "" && s.Default != "" && s.Origin != properties.Seglog:
-			assert.Equal(t, s.Default, s.Get(&o, s.Dir), s.Name)
-		}
-	}
-}
-
-// FuzzOptionsFromProperties: never panics; what is refused leaves the options as they
-// were and says why; what is accepted is accepted by Open too.
-func FuzzOptionsFromProperties(f *testing.F) {
-	for _, seed := range [][2]string{{"segment.bytes", "14"}, {"segment.jitter.ms", "9223372036854775807"},
-		{"compression.zstd.level", "-131072"}, {"compression.lz4.level", "17"}, {"compression.gzip.level", "9"},
-		{"retention.ms", "-1"}, {"cleanup.policy", "compact,delete"}, {"message.timestamp.after.max.ms", "0"}, {"x", ""}} {
-		f.Add(seed[0], seed[1], "zstd")
-		f.Add(seed[0], seed[1], "lz4")
-		f.Add(seed[0], seed[1], "gzip")
-	}
-	f.Fuzz(func(t *testing.T, key, value, codec string) {
-		base := Options{SegmentBytes: 1000}
-		o, err := OptionsFromProperties(base, map[string]string{key: value, "compression.type": codec})
-		if err != nil {
-			require.ErrorIs(t, err, ErrOption)
-			require.Equal(t, base, o)
-			return
-		}
-		_, err = o.resolve()
-		require.NoError(t, err)
-	})
 }

@@ -1,0 +1,99 @@
+package seglog
+
+import (
+	"io"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/properties"
+)
+
+// A reader tries again while another process changes the damaged file, but not for ever.
+func TestDamageInAFileThatChangesIsBelievedInTheEnd(t *testing.T) {
+	l, err := Open(t.TempDir(), Options{AheadBytes: -1})
+	require.NoError(t, err)
+	defer l.Close()
+	ro, err := Open(l.Dir(), Options{ReadOnly: true})
+	require.NoError(t, err)
+	defer ro.Close()
+
+	reads := func(meanwhile func()) (n int) {
+		require.ErrorIs(t, ro.retrying(func() error {
+			n++
+			meanwhile()
+			return &CorruptionError{File: "00000000000000000000.log", Position: 10, Err: io.ErrUnexpectedEOF}
+		}), ErrCorrupt)
+		return n
+	}
+	require.Equal(t, 1+maxRetries, reads(func() {
+		_, err := l.Append([]Record{{Value: []byte("value")}}, nil)
+		require.NoError(t, err)
+	}))
+	require.Equal(t, 2, reads(func() {}), "once more, for the last append")
+	require.Equal(t, 1, reads(func() {}))
+}
+
+// An iteration that was at the end of a segment when that got one more batch and was sealed
+// goes on with that.
+func TestASegmentIsNotLeftBeforeItsLastBatch(t *testing.T) {
+	l, err := Open(t.TempDir(), Options{})
+	require.NoError(t, err)
+	add := func() {
+		_, err := l.Append([]Record{{Timestamp: 1, Value: []byte("v")}}, nil)
+		require.NoError(t, err)
+	}
+	add()
+	w := l.walk(t.Context(), 0, &IterOptions{Follow: true})
+	require.True(t, w.next())
+	w.from, w.phase = 1, positioned
+	w.scan.Advance()
+	require.ErrorIs(t, w.loadHere(), io.EOF)
+	add()
+	_, err = l.Roll()
+	require.NoError(t, err)
+	add()
+	w.leaveSegment()
+	require.NoError(t, w.load())
+	require.EqualValues(t, 1, w.batch.BaseOffset())
+	require.NoError(t, l.Close())
+}
+
+// A field at zero has the default that the table names.
+func TestDefaultsAreThoseOfTheTableOfSettings(t *testing.T) {
+	o, err := DirOptions{}.resolve()
+	require.NoError(t, err)
+	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
+		switch {
+		case s.Log != "" && s.Default != properties.Null:
+			assert.Equal(t, s.Default, s.Get(&o.Log, s.Log), s.Name)
+		case s.Dir != "" && s.Default != "" && s.Origin != properties.Seglog:
+			assert.Equal(t, s.Default, s.Get(&o, s.Dir), s.Name)
+		}
+	}
+}
+
+// FuzzOptionsFromProperties: never panics; what is refused leaves the options as they
+// were and says why; what is accepted is accepted by Open too.
+func FuzzOptionsFromProperties(f *testing.F) {
+	for _, seed := range [][2]string{{"segment.bytes", "14"}, {"segment.jitter.ms", "9223372036854775807"},
+		{"compression.zstd.level", "-131072"}, {"compression.lz4.level", "17"}, {"compression.gzip.level", "9"},
+		{"retention.ms", "-1"}, {"cleanup.policy", "compact,delete"}, {"message.timestamp.after.max.ms", "0"}, {"x", ""}} {
+		f.Add(seed[0], seed[1], "zstd")
+		f.Add(seed[0], seed[1], "lz4")
+		f.Add(seed[0], seed[1], "gzip")
+	}
+	f.Fuzz(func(t *testing.T, key, value, codec string) {
+		base := Options{SegmentBytes: 1000}
+		o, err := OptionsFromProperties(base, map[string]string{key: value, "compression.type": codec})
+		if err != nil {
+			require.ErrorIs(t, err, ErrOption)
+			require.Equal(t, base, o)
+			return
+		}
+		_, err = o.resolve()
+		require.NoError(t, err)
+	})
+}
