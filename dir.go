@@ -785,7 +785,7 @@ func (d *Dir) Load(ctx context.Context, progress func(LoadProgress)) error {
 	all := d.all()
 	var mu sync.Mutex
 	done := 0
-	inParallel(d.opts.RecoveryThreads, len(all), func(i int) {
+	waiting.ForEach(d.opts.RecoveryThreads, len(all), func(i int) {
 		if ctx.Err() != nil || d.running.Err() != nil {
 			return
 		}

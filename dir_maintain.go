@@ -92,16 +92,11 @@ func (d *Dir) report(what string, err error) error {
 // checkpoints, and removes deleted files whose delay has expired. It opens every log. It continues
 // after an error, and returns all errors joined.
 func (d *Dir) Maintain(ctx context.Context) error {
-	if d.opts.ReadOnly {
-		return fmt.Errorf("maintain: %w", ErrReadOnly)
-	}
-	if err := d.begin(); err != nil {
+	ctx, done, err := d.beginWork(ctx)
+	if err != nil {
 		return fmt.Errorf("maintain: %w", err)
 	}
-	defer d.working.Done()
-	ctx, cancel := waiting.WithStop(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	defer done()
 	var errs []error
 	if !d.opts.ManualCleaning {
 		errs = append(errs, d.Clean(ctx))
@@ -341,16 +336,11 @@ func (d *Dir) keepClean() {
 // After compacting, Clean packs the logs that have Options.Pack. Clean opens every log that is
 // configured for compaction or packing.
 func (d *Dir) Clean(ctx context.Context) error {
-	if d.opts.ReadOnly {
-		return fmt.Errorf("clean: %w", ErrReadOnly)
-	}
-	if err := d.begin(); err != nil {
+	ctx, done, err := d.beginWork(ctx)
+	if err != nil {
 		return fmt.Errorf("clean: %w", err)
 	}
-	defer d.working.Done()
-	ctx, cancel := waiting.WithStop(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	defer done()
 	for seal := true; ; seal = false {
 		if l, err := d.cleanWorst(ctx, seal); err != nil {
 			return fmt.Errorf("clean: %w", err)

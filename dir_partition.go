@@ -23,6 +23,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // This file has the life of a partition: creation, opening, deletion, and the services that its log gets from
@@ -296,7 +297,7 @@ func (d *Dir) forEach(parts []*partition, do func(p *partition) error, also ...s
 	var left atomic.Int64
 	left.Store(int64(len(parts)))
 	group.AddWorkers(min(workers, len(parts)))
-	inParallel(workers, len(parts), func(i int) {
+	waiting.ForEach(workers, len(parts), func(i int) {
 		defer group.Share(parts[i].path)()
 		if errs[i] = do(parts[i]); left.Add(-1) < int64(workers) {
 			group.AddWorkers(-1)

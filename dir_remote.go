@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // This file has the shipments of a Dir to its remote store.
@@ -89,7 +90,7 @@ func (d *Dir) keepTiers(ctx context.Context) {
 			logs = append(logs, l)
 		}
 	}
-	inParallel(parallelTiering, len(logs), func(i int) { logs[i].keepTiers(ctx, filepath.Base(logs[i].files.Path)) })
+	waiting.ForEach(parallelTiering, len(logs), func(i int) { logs[i].keepTiers(ctx, filepath.Base(logs[i].files.Path)) })
 }
 
 // stopShipping stops the background uploads, and opens the logs that the final shipment needs.
@@ -325,7 +326,7 @@ func (s *selection) openAll(all []*partition, wait bool) (parts []*partition, lo
 	}
 	s.openBriefly(unhurried)
 	errs := make([]error, len(unopened))
-	inParallel(s.opts.RecoveryThreads, len(unopened), func(i int) {
+	waiting.ForEach(s.opts.RecoveryThreads, len(unopened), func(i int) {
 		if s.continuous {
 			unopened[i].openForMaintenance()
 		} else if _, err := unopened[i].open(); err != nil && !errors.Is(err, ErrNoPartition) {
@@ -604,7 +605,7 @@ func (s *dirSource) openBriefly(parts []*partition) {
 		all := make(chan struct{})
 		go func() {
 			defer close(all)
-			inParallel(s.opts.RecoveryThreads, len(started), func(i int) {
+			waiting.ForEach(s.opts.RecoveryThreads, len(started), func(i int) {
 				defer close(done[i])
 				started[i].openForMaintenance()
 			})

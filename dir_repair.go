@@ -30,17 +30,29 @@ func (d *Dir) workOn(ctx context.Context, tp topicPartition, work func(context.C
 
 // untilClose calls work with a context that Close ends. Close waits for work.
 func (d *Dir) untilClose(ctx context.Context, work func(context.Context) error) error {
-	if d.opts.ReadOnly {
-		return ErrReadOnly
-	}
-	if err := d.begin(); err != nil {
+	ctx, done, err := d.beginWork(ctx)
+	if err != nil {
 		return err
 	}
-	defer d.working.Done()
-	ctx, cancel := waiting.WithStop(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	defer done()
 	return work(ctx)
+}
+
+// beginWork returns a context that Close ends. Close waits until done is called.
+func (d *Dir) beginWork(ctx context.Context) (_ context.Context, done func(), err error) {
+	if d.opts.ReadOnly {
+		return nil, nil, ErrReadOnly
+	}
+	if err := d.begin(); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := waiting.WithStop(ctx)
+	stop := context.AfterFunc(d.running, func() { cancel(ErrClosed) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+		d.working.Done()
+	}, nil
 }
 
 func (p *partition) hasCoordinator() bool {
@@ -209,16 +221,11 @@ type ScrubStats struct {
 // Damage is no error of Scrub: call [Dir.Damage]. An error means that ctx has ended, or that
 // something could not be checked. Scrub opens every log, and skips those that do not open or have failed.
 func (d *Dir) Scrub(ctx context.Context) error {
-	if d.opts.ReadOnly {
-		return fmt.Errorf("scrub: %w", ErrReadOnly)
-	}
-	if err := d.begin(); err != nil {
+	ctx, done, err := d.beginWork(ctx)
+	if err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}
-	defer d.working.Done()
-	ctx, cancel := waiting.WithStop(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	defer done()
 	d.scrubber.Recheck(ctx)
 	if err := d.scrubber.Round(ctx); err != nil {
 		return fmt.Errorf("scrub: %w", err)

@@ -272,21 +272,6 @@ func newLog(dir string, opts Options) *Log {
 // any file while the caller holds the maintain lock.
 func (l *Log) abortCompaction(cause error) { l.rewriter.Abort(cause) }
 
-// inParallel calls do(i) for i in [0, n), on at most limit goroutines, and waits for all calls to
-// return.
-func inParallel(limit, n int, do func(i int)) {
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(limit, n) {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
-				do(i)
-			}
-		})
-	}
-	wg.Wait()
-}
-
 // newPositionCache creates the position cache. It lets idle segments keep their mmaps, unless the
 // user has lowered the limit on open segments.
 func newPositionCache(lookupBytes int64, maxOpen int) *segment.Places {

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -293,7 +294,7 @@ func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin)
 	}
 	files, err := w.Whole(ctx, folder, sources)
 	copies, errs := make([]*tier.Segment, len(files)), make([]error, len(files))
-	inParallel(parallelTiering, len(files), func(i int) {
+	waiting.ForEach(parallelTiering, len(files), func(i int) {
 		var d *tier.Description
 		if d, errs[i] = l.describeSealed(ctx, ready[i], sources[i], files[i]); errs[i] == nil {
 			copies[i], errs[i] = w.Complete(ctx, d, files[i])

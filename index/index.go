@@ -48,7 +48,7 @@ var (
 	// ErrReadOnly means that the index was opened for reading.
 	ErrReadOnly = mapped.ErrReadOnly
 	// ErrFault means that the mapped memory of the index failed: its file was
-	// cut short by someone else, or its disk could not be read. See Faulted.
+	// truncated by another process, or its disk could not be read. See Faulted.
 	ErrFault = mapped.ErrFault
 )
 
@@ -88,22 +88,49 @@ type Options struct {
 // Sync. A Trim that follows a TruncateTo comes after every reader that began
 // before the TruncateTo.
 //
-// If the mapped memory fails, because someone else cut the file short or its
+// If the mapped memory fails, because another process truncated the file or its
 // disk cannot be read, the call says so and the index is Faulted for good: calls
 // with an error result fail with a *FaultError, and look-ups answer as those of
 // an empty index do, which is slow and right.
-type Index struct {
-	base  int64
-	table *mapped.Table
+//
+// Index also has these methods, which the two indexes share:
+//
+//	At(i int) Entry                 entry i; it panics unless 0 <= i < Len
+//	Base() int64                    the base offset
+//	Len() int                       the number of entries
+//	Cap() int                       the maximum number; Len if the index is trimmed or read-only
+//	Padding() int                   the zero slots after the entries when the file was opened
+//	Faulted() bool                  whether the mapped memory has failed
+//	Reserve() error                 preallocates one entry, so that a full disk cannot fail the next append
+//	TruncateTo(offset int64) error  removes the entries at or above offset
+//	Reset() error                   removes all entries
+//	Trim() error                    truncates the file after its entries; the index is then full
+//	Grow() error                    makes a trimmed index usable up to MaxBytes again
+//	Check() error                   checks every entry, and returns a *CorruptError or a *FaultError
+//	Sync() error                    fsyncs the entries
+//	Close() error                   trims and releases the index, without a sync
+//	Drop() error                    releases it without trimming
+type Index struct{ shared }
+
+type shared = mapped.Index[Entry]
+
+var kind = mapped.Kind[Entry]{
+	Name:   "index",
+	Layout: mapped.Layout{EntrySize: entrySize, Key: offsetField, Broken: broken},
+	Offset: offsetField,
+	Entry:  entry,
+	None:   none,
 }
+
+func (x *Index) table() *mapped.Table { return mapped.TableOf(&x.shared) }
 
 // Create makes an empty index at path, or empties the one that is there.
 func Create(path string, base int64, o Options) (*Index, error) {
 	return open(mapped.Create, path, base, o)
 }
 
-// Open opens an existing index for appending. Zeros behind the entries are cut
-// off. An index that cannot be right is reported as a *CorruptError and left as
+// Open opens an existing index for appending. Zeros after the entries are
+// truncated. An index that cannot be right is reported as a *CorruptError and left as
 // it is: an odd length, a first or last entry below base or out of order. What
 // lies between is left to Check.
 func Open(path string, base int64, o Options) (*Index, error) {
@@ -118,11 +145,11 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 }
 
 func open(how mapped.Opener, path string, base int64, o Options) (*Index, error) {
-	t, err := how.Index(path, base, mapped.Layout{EntrySize: entrySize, Key: offsetField, Broken: broken}, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes, CopyBelow: o.CopyBelow})
+	x, err := mapped.OpenIndex(how, &kind, path, base, mapped.Options(o))
 	if err != nil {
 		return nil, err
 	}
-	return &Index{base: base, table: t}, nil
+	return &Index{x}, nil
 }
 
 // Append adds an entry. Offset must be above the last one's, or at or above
@@ -132,10 +159,10 @@ func open(how mapped.Opener, path string, base int64, o Options) (*Index, error)
 func (x *Index) Append(offset, position int64) error {
 	e := Entry{offset, position}
 	last, some := x.Last()
-	if err := admit(e, last, some, x.base); err != nil {
-		return fmt.Errorf("%s: append: %w", x.table.Path(), err)
+	if err := admit(e, last, some, x.Base()); err != nil {
+		return fmt.Errorf("%s: append: %w", x.table().Path(), err)
 	}
-	return x.table.Append(e.words(x.base))
+	return x.table().Append(e.words(x.Base()))
 }
 
 // admit decides whether e may follow last, or be the first if there is none.
@@ -157,47 +184,41 @@ func (e Entry) words(base int64) (offset, position uint32) {
 	return uint32(e.Offset - base), uint32(e.Position)
 }
 
-// Reserve preallocates one more entry in the file and touches its mapped page, so
-// that the next Append fails neither with ENOSPC nor with a memory fault.
-// Calling it before the batch is written to the log keeps a full disk from
-// leaving the two apart.
-func (x *Index) Reserve() error { return x.table.Reserve() }
-
 // Lookup returns the last entry at or below offset. If there is none it returns
 // {base, 0}, from where a scan will still find the record. It does not allocate
 // and takes no lock.
 func (x *Index) Lookup(offset int64) Entry {
 	var e Entry
-	if err := x.table.Read(func(v mapped.View) { e = x.floor(v, offset) }); err != nil {
-		return x.none()
+	if err := x.table().Read(func(v mapped.View) { e = x.floor(v, offset) }); err != nil {
+		return none(x.Base())
 	}
 	return e
 }
 
 // none is what an empty index answers, and one that cannot be read or is
 // damaged: the scan from the beginning is always right.
-func (x *Index) none() Entry { return Entry{Offset: x.base} }
+func none(base int64) Entry { return Entry{Offset: base} }
 
 func (x *Index) floor(v mapped.View, offset int64) Entry {
-	if offset < x.base {
-		return x.none()
+	if offset < x.Base() {
+		return none(x.Base())
 	}
-	slot := v.Floor(offsetField, offset-x.base)
+	slot := v.Floor(offsetField, offset-x.Base())
 	if slot < 0 {
-		return x.none()
+		return none(x.Base())
 	}
-	if e := x.entry(v, slot); e.Offset >= x.base && e.Position >= 0 {
+	if e := entry(v, slot, x.Base()); e.Offset >= x.Base() && e.Position >= 0 {
 		return e
 	}
-	return x.none()
+	return none(x.Base())
 }
 
 // SlotAbove returns the slot of the first entry at or above offset; Len if there is
 // none, or if the index is faulted. first is the least offset with the same answer. It
 // does not allocate and takes no lock.
 func (x *Index) SlotAbove(offset int64) (slot int, first int64) {
-	err := x.table.Read(func(v mapped.View) {
-		slot, first = v.Below(offsetField, offset-x.base), x.base
+	err := x.table().Read(func(v mapped.View) {
+		slot, first = v.Below(offsetField, offset-x.Base()), x.Base()
 		if slot > 0 {
 			first += v.Int(slot-1, offsetField) + 1
 		}
@@ -213,12 +234,12 @@ func (x *Index) SlotAbove(offset int64) (slot int, first int64) {
 // transactions: the caller adds the fetch size to the position it starts at.
 //
 // One quirk is Kafka's and kept: if position is exactly that of the first entry,
-// the second is returned, or none. Since the answer only has to lie behind the
+// the second is returned, or none. Since the answer only has to lie after the
 // fetched range, too late is as good.
 func (x *Index) UpperBound(position int64) (Entry, bool) {
 	var e Entry
 	var found bool
-	if err := x.table.Read(func(v mapped.View) { e, found = x.ceiling(v, position) }); err != nil {
+	if err := x.table().Read(func(v mapped.View) { e, found = x.ceiling(v, position) }); err != nil {
 		return Entry{}, false
 	}
 	return e, found
@@ -232,65 +253,26 @@ func (x *Index) ceiling(v mapped.View, position int64) (Entry, bool) {
 	if slot == v.Len {
 		return Entry{}, false
 	}
-	return x.entry(v, slot), true
+	return entry(v, slot, x.Base()), true
 }
-
-// Len returns the number of entries.
-func (x *Index) Len() int { return x.table.Len() }
-
-// Cap returns the number of entries there may be. That is Len for an index that
-// was trimmed, or opened for reading.
-func (x *Index) Cap() int { return x.table.Cap() }
 
 // Full reports whether Append would fail with ErrFull.
 func (x *Index) Full() bool { return x.Len() >= x.Cap() }
 
-// Padding returns how many zero slots behind the entries Open or OpenReadOnly
-// found: none in an index that was trimmed, as it is when a segment is sealed.
-func (x *Index) Padding() int { return x.table.Padding() }
-
-// Faulted reports whether the mapped memory has failed. To recover, reopen
-// or rebuild the file.
-func (x *Index) Faulted() bool { return x.table.Faulted() }
-
-// Base returns the base offset.
-func (x *Index) Base() int64 { return x.base }
-
-// At returns entry i. It panics unless 0 <= i < Len. The entry of a faulted
-// index is {base, 0}.
-func (x *Index) At(i int) Entry {
-	e, found := x.IfAt(i)
-	if !found && !x.Faulted() {
-		panic(fmt.Sprintf("index: entry %d of %d", i, x.Len()))
-	}
-	return e
-}
-
 // IfAt is At for an index that may be truncated concurrently. It reports false, with
 // {base, 0}, if there is no entry i, or the index is faulted.
-func (x *Index) IfAt(i int) (e Entry, found bool) {
-	e = x.none()
-	err := x.table.Read(func(v mapped.View) {
-		if found = 0 <= i && i < v.Len; found {
-			e = x.entry(v, i)
-		}
-	})
-	if err != nil {
-		return x.none(), false
-	}
-	return e, found
-}
+func (x *Index) IfAt(i int) (e Entry, found bool) { return mapped.EntryAt(&x.shared, i) }
 
 // Last returns the last entry, or {base, 0} and false.
 func (x *Index) Last() (Entry, bool) {
-	e, length := x.none(), 0
-	err := x.table.Read(func(v mapped.View) {
+	e, length := none(x.Base()), 0
+	err := x.table().Read(func(v mapped.View) {
 		if length = v.Len; length > 0 {
-			e = x.entry(v, length-1)
+			e = entry(v, length-1, x.Base())
 		}
 	})
 	if err != nil || length == 0 {
-		return x.none(), false
+		return none(x.Base()), false
 	}
 	return e, true
 }
@@ -301,52 +283,12 @@ func (x *Index) LastOffset() int64 {
 	return last.Offset
 }
 
-func (x *Index) entry(v mapped.View, slot int) Entry {
+func entry(v mapped.View, slot int, base int64) Entry {
 	return Entry{
-		Offset:   x.base + v.Int(slot, offsetField),
+		Offset:   base + v.Int(slot, offsetField),
 		Position: v.Int(slot, positionField),
 	}
 }
-
-// TruncateTo removes all entries at or above offset. The index keeps its
-// capacity; one that was trimmed needs Grow before the next Append.
-func (x *Index) TruncateTo(offset int64) error {
-	keep := 0
-	if offset > x.base {
-		err := x.table.Read(func(v mapped.View) { keep = v.Below(offsetField, offset-x.base) })
-		if err != nil {
-			return err
-		}
-	}
-	return x.table.TruncateTo(keep)
-}
-
-// Reset removes all entries and makes the index usable up to MaxBytes.
-func (x *Index) Reset() error { return x.table.Reset() }
-
-// Trim cuts the file to its entries, as is done when a segment is sealed. After
-// it the index is full. A file that is as long as it should be is not touched.
-func (x *Index) Trim() error { return x.table.Trim() }
-
-// Grow makes a trimmed index usable up to MaxBytes again.
-func (x *Index) Grow() error { return x.table.Grow() }
-
-// Check reads the whole index and returns a *CorruptError for the first rule it
-// breaks: whole entries, offsets at or above base and strictly increasing,
-// positions not negative and not decreasing; or a *FaultError if it cannot be
-// read. It does not look at the log.
-func (x *Index) Check() error { return x.table.Check() }
-
-// Sync makes all entries durable. It costs an fsync and may run beside Append.
-func (x *Index) Sync() error { return x.table.Sync() }
-
-// Close trims the index, if it is open for appending, and releases its memory
-// and its file. It does not sync. A closed index looks empty; closing it again
-// does nothing.
-func (x *Index) Close() error { return x.table.Close() }
-
-// Drop is Close without trimming, for an index that is about to be removed.
-func (x *Index) Drop() error { return x.table.Drop() }
 
 // Rebuild replaces the index at path, which no one may have open, with one of
 // exactly these entries, durably and in one step. The old file stays if an entry
@@ -370,7 +312,7 @@ func Rebuild(path string, base int64, entries iter.Seq[Entry], o Options) error 
 	return vfs.WriteFileAtomic(o.FS, path, data)
 }
 
-// broken is the rules of Check, for mapped.Layout.
+// broken has the rules of Check, for mapped.Layout.
 func broken(v mapped.View, slot, before int) string {
 	offset, position := v.Int(slot, offsetField), v.Int(slot, positionField)
 	switch {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/server/internal/limit"
 )
 
@@ -145,7 +146,7 @@ func (c *conn) awaitQuota() error {
 		if waited >= c.opts.Limits.TransferTimeout {
 			return fmt.Errorf("user %q is %v ahead of the quota", c.may.User(), due-waited)
 		}
-		sleep(c.ctx, min(due-waited, time.Second)) // the quota may be lifted meanwhile
+		_ = waiting.Sleep(c.ctx, min(due-waited, time.Second)) // the quota may be lifted meanwhile
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 type address struct {
@@ -74,7 +75,8 @@ func (s *Server) admit(socket net.Conn, e *endpoint) {
 
 // accept outlasts a shortage of descriptors.
 func (s *Server) accept(l net.Listener) (net.Conn, error) {
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	backoff := waiting.Backoff{First: 5 * time.Millisecond, Max: time.Second}
+	for {
 		socket, err := l.Accept()
 		var passing interface{ Temporary() bool }
 		switch {
@@ -89,13 +91,6 @@ func (s *Server) accept(l net.Listener) (net.Conn, error) {
 			vfs.FreeDescriptors()
 		}
 		s.log.Error("cannot accept a connection", "cause", err)
-		sleep(s.running, pause)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		_ = waiting.Sleep(s.running, backoff.Next())
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/server/internal/admin"
 	"github.com/seglog/seglog/server/internal/shape"
 )
@@ -169,7 +170,7 @@ func (c *conn) dispatch(b []byte) error {
 	}
 	if c.opts.Faults != nil {
 		if h.fault = c.opts.Faults(h.key); h.fault.Delay > 0 {
-			sleep(c.ctx, h.fault.Delay)
+			_ = waiting.Sleep(c.ctx, h.fault.Delay)
 		}
 	}
 	return r.handle(c, b)

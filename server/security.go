@@ -17,6 +17,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/admin"
 	"github.com/seglog/seglog/server/internal/certs"
@@ -60,7 +61,7 @@ const (
 // followUsers takes in changes of the users file until Shutdown.
 func (s *Server) followUsers() {
 	problem := ""
-	for ; s.running.Err() == nil; sleep(s.running, time.Second) {
+	for ; s.running.Err() == nil; _ = waiting.Sleep(s.running, time.Second) {
 		problem = fmt.Sprint(s.reloadUsers(problem))
 		s.usage.produced.Sweep()
 		s.usage.fetched.Sweep()
@@ -178,7 +179,7 @@ func (c *conn) loginStep(message []byte) ([]byte, error) {
 	reply, err := c.may.Step(message)
 	if c.may.Ended() != nil {
 		c.refused = true
-		sleep(c.ctx, failureDelay)
+		_ = waiting.Sleep(c.ctx, failureDelay)
 	} else if err == nil && !c.may.Pending() {
 		c.log.Debug("logged in", "user", c.may.User(), "peer", c.socket.RemoteAddr().String(), "client", c.clientID)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/dynamic"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
@@ -177,7 +178,7 @@ func (s *Server) openGroups() (err error) {
 		}
 		unloaded.Raise(s.log, "some consumer groups are unavailable", "cause", err)
 	}
-	var defaults catalog.Defaults
+	var defaults serverfile.Defaults
 	if s.opts.given != nil { // a program without Kafka's settings may set each topic's retention in its code
 		defaults = s.topics.DefaultsOf(opts.Retention)
 	}

@@ -52,7 +52,7 @@ var (
 	// ErrReadOnly means that the index was opened for reading.
 	ErrReadOnly = mapped.ErrReadOnly
 	// ErrFault means that the mapped memory of the index failed: its file was
-	// cut short by someone else, or its disk could not be read. See Faulted.
+	// truncated by another process, or its disk could not be read. See Faulted.
 	ErrFault = mapped.ErrFault
 )
 
@@ -91,22 +91,49 @@ type Options struct {
 // Sync. A Trim that follows a TruncateTo comes after every reader that began
 // before the TruncateTo.
 //
-// If the mapped memory fails, because someone else cut the file short or its
+// If the mapped memory fails, because another process truncated the file or its
 // disk cannot be read, the call says so and the index is Faulted for good: calls
 // with an error result fail with a *FaultError, and look-ups answer as those of
 // an empty index do, which is slow and right.
-type Index struct {
-	base  int64
-	table *mapped.Table
+//
+// Index also has these methods, which the two indexes share:
+//
+//	At(i int) Entry                 entry i; it panics unless 0 <= i < Len
+//	Base() int64                    the base offset
+//	Len() int                       the number of entries
+//	Cap() int                       the maximum number; Len if the index is trimmed or read-only
+//	Padding() int                   the zero slots after the entries when the file was opened
+//	Faulted() bool                  whether the mapped memory has failed
+//	Reserve() error                 preallocates one entry, so that a full disk cannot fail the next append
+//	TruncateTo(offset int64) error  removes the entries at or above offset
+//	Reset() error                   removes all entries
+//	Trim() error                    truncates the file after its entries; the index is then full
+//	Grow() error                    makes a trimmed index usable up to MaxBytes again
+//	Check() error                   checks every entry, and returns a *CorruptError or a *FaultError
+//	Sync() error                    fsyncs the entries
+//	Close() error                   trims and releases the index, without a sync
+//	Drop() error                    releases it without trimming
+type Index struct{ shared }
+
+type shared = mapped.Index[Entry]
+
+var kind = mapped.Kind[Entry]{
+	Name:   "timeindex",
+	Layout: mapped.Layout{EntrySize: entrySize, Key: timestampField, Broken: broken},
+	Offset: offsetField,
+	Entry:  entry,
+	None:   none,
 }
+
+func (x *Index) table() *mapped.Table { return mapped.TableOf(&x.shared) }
 
 // Create makes an empty time index at path, or empties the one that is there.
 func Create(path string, base int64, o Options) (*Index, error) {
 	return open(mapped.Create, path, base, o)
 }
 
-// Open opens an existing time index for appending. Zeros behind the entries are
-// cut off. An index that cannot be right is reported as a *CorruptError and left
+// Open opens an existing time index for appending. Zeros after the entries are
+// truncated. An index that cannot be right is reported as a *CorruptError and left
 // as it is: an odd length, a first or last entry that is negative or out of
 // order. What lies between is left to Check.
 func Open(path string, base int64, o Options) (*Index, error) {
@@ -121,11 +148,11 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 }
 
 func open(how mapped.Opener, path string, base int64, o Options) (*Index, error) {
-	t, err := how.Index(path, base, mapped.Layout{EntrySize: entrySize, Key: timestampField, Broken: broken}, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes, CopyBelow: o.CopyBelow})
+	x, err := mapped.OpenIndex(how, &kind, path, base, mapped.Options(o))
 	if err != nil {
 		return nil, err
 	}
-	return &Index{base: base, table: t}, nil
+	return &Index{x}, nil
 }
 
 // MaybeAppend adds an entry if timestamp is later than the last one's, and does
@@ -139,18 +166,18 @@ func open(how mapped.Opener, path string, base int64, o Options) (*Index, error)
 // if there is nothing to add.
 func (x *Index) MaybeAppend(timestamp, offset int64, closing bool) error {
 	if !closing && x.Full() {
-		return fmt.Errorf("%s: append: %w: %d entries", x.table.Path(), ErrFull, x.Len())
+		return fmt.Errorf("%s: append: %w: %d entries", x.table().Path(), ErrFull, x.Len())
 	}
 	e := Entry{timestamp, offset}
 	last, some := x.Last()
-	add, err := admit(e, last, some, x.base)
+	add, err := admit(e, last, some, x.Base())
 	if err != nil {
-		return fmt.Errorf("%s: append: %w", x.table.Path(), err)
+		return fmt.Errorf("%s: append: %w", x.table().Path(), err)
 	}
 	if !add {
 		return nil
 	}
-	return x.table.Append(e.words(x.base))
+	return x.table().Append(e.words(x.Base()))
 }
 
 // admit decides whether e is to follow last, which is {-1, base} if there is
@@ -173,10 +200,6 @@ func (e Entry) words(base int64) (high, low, offset uint32) {
 	return uint32(e.Timestamp >> 32), uint32(e.Timestamp), uint32(e.Offset - base)
 }
 
-// Reserve preallocates one more entry in the file and touches its mapped page, so
-// that the next MaybeAppend fails neither with ENOSPC nor with a memory fault.
-func (x *Index) Reserve() error { return x.table.Reserve() }
-
 // Lookup returns the last entry at or below timestamp, or {-1, base}. Records up
 // to its offset are not later than timestamp, so a scan for a record at or after
 // a timestamp t may start at the offset Lookup(t) returns: if the entry's
@@ -187,136 +210,59 @@ func (x *Index) Lookup(timestamp int64) Entry { return x.floor(timestampField, t
 // LookupOffset returns the last entry whose offset is at or below offset, or
 // {-1, base}.
 func (x *Index) LookupOffset(offset int64) Entry {
-	if offset < x.base {
-		return x.none()
+	if offset < x.Base() {
+		return none(x.Base())
 	}
-	return x.floor(offsetField, offset-x.base)
+	return x.floor(offsetField, offset-x.Base())
 }
 
 func (x *Index) floor(f mapped.Field, target int64) Entry {
-	e := x.none()
-	err := x.table.Read(func(v mapped.View) {
-		e = x.none()
+	e := none(x.Base())
+	err := x.table().Read(func(v mapped.View) {
+		e = none(x.Base())
 		if slot := v.Floor(f, target); slot >= 0 {
-			e = x.entry(v, slot)
+			e = entry(v, slot, x.Base())
 		}
 	})
-	if err != nil || e.Offset < x.base || e.Timestamp < 0 {
-		return x.none()
+	if err != nil || e.Offset < x.Base() || e.Timestamp < 0 {
+		return none(x.Base())
 	}
 	return e
 }
 
 // none is what an empty index answers, and one that cannot be read or is
 // damaged: the scan from base is always right.
-func (x *Index) none() Entry { return Entry{Timestamp: noTimestamp, Offset: x.base} }
-
-// Len returns the number of entries.
-func (x *Index) Len() int { return x.table.Len() }
-
-// Cap returns the number of entries there may be, the reserved one included.
-// That is Len for an index that was trimmed, or opened for reading.
-func (x *Index) Cap() int { return x.table.Cap() }
+func none(base int64) Entry { return Entry{Timestamp: noTimestamp, Offset: base} }
 
 // Full reports whether only the reserved slot is left, or none.
 func (x *Index) Full() bool { return x.Len() >= x.Cap()-1 }
 
-// Padding returns how many zero slots behind the entries Open or OpenReadOnly
-// found: none in an index that was trimmed, as it is when a segment is sealed.
-func (x *Index) Padding() int { return x.table.Padding() }
-
-// Faulted reports whether the mapped memory has failed. To recover, reopen
-// or rebuild the file.
-func (x *Index) Faulted() bool { return x.table.Faulted() }
-
-// Base returns the base offset.
-func (x *Index) Base() int64 { return x.base }
-
-// At returns entry i. It panics unless 0 <= i < Len. The entry of a faulted
-// index is {-1, base}.
-func (x *Index) At(i int) Entry {
-	e, length := x.none(), 0
-	err := x.table.Read(func(v mapped.View) {
-		if length = v.Len; 0 <= i && i < length {
-			e = x.entry(v, i)
-		}
-	})
-	if err != nil {
-		return x.none()
-	}
-	if i < 0 || i >= length {
-		panic(fmt.Sprintf("timeindex: entry %d of %d", i, length))
-	}
-	return e
-}
-
 // Last returns the last entry, which after closing holds the segment's largest
 // timestamp, or {-1, base} and false.
 func (x *Index) Last() (Entry, bool) {
-	e, length := x.none(), 0
-	err := x.table.Read(func(v mapped.View) {
+	e, length := none(x.Base()), 0
+	err := x.table().Read(func(v mapped.View) {
 		if length = v.Len; length > 0 {
-			e = x.entry(v, length-1)
+			e = entry(v, length-1, x.Base())
 		}
 	})
 	switch {
 	case err != nil || length == 0:
-		return x.none(), false
+		return none(x.Base()), false
 	case length > 1 && e.Timestamp == 0:
-		// Zeros behind the new end of a file that someone cut short. They must
+		// Zeros after the new end of a file that another process truncated. They must
 		// not make 1970 the newest time of the segment.
-		return x.none(), false
+		return none(x.Base()), false
 	}
 	return e, true
 }
 
-func (x *Index) entry(v mapped.View, slot int) Entry {
+func entry(v mapped.View, slot int, base int64) Entry {
 	return Entry{
 		Timestamp: v.Int(slot, timestampField),
-		Offset:    x.base + v.Int(slot, offsetField),
+		Offset:    base + v.Int(slot, offsetField),
 	}
 }
-
-// TruncateTo removes all entries whose offset is at or above offset. The index
-// keeps its capacity; one that was trimmed needs Grow before the next append.
-func (x *Index) TruncateTo(offset int64) error {
-	keep := 0
-	if offset > x.base {
-		err := x.table.Read(func(v mapped.View) { keep = v.Below(offsetField, offset-x.base) })
-		if err != nil {
-			return err
-		}
-	}
-	return x.table.TruncateTo(keep)
-}
-
-// Reset removes all entries and makes the index usable up to MaxBytes.
-func (x *Index) Reset() error { return x.table.Reset() }
-
-// Trim cuts the file to its entries, as is done when a segment is sealed. After
-// it the index is full. A file that is as long as it should be is not touched.
-func (x *Index) Trim() error { return x.table.Trim() }
-
-// Grow makes a trimmed index usable up to MaxBytes again.
-func (x *Index) Grow() error { return x.table.Grow() }
-
-// Check reads the whole index and returns a *CorruptError for the first rule it
-// breaks: whole entries, timestamps not negative and strictly increasing,
-// offsets at or above base and not decreasing; or a *FaultError if it cannot be
-// read. It does not look at the log.
-func (x *Index) Check() error { return x.table.Check() }
-
-// Sync makes all entries durable. It costs an fsync and may run beside
-// MaybeAppend.
-func (x *Index) Sync() error { return x.table.Sync() }
-
-// Close trims the index, if it is open for appending, and releases its memory
-// and its file. It does not sync. A closed index looks empty; closing it again
-// does nothing.
-func (x *Index) Close() error { return x.table.Close() }
-
-// Drop is Close without trimming, for an index that is about to be removed.
-func (x *Index) Drop() error { return x.table.Drop() }
 
 // Rebuild replaces the time index at path, which no one may have open, with one
 // of these entries, durably and in one step. Entries that MaybeAppend would
@@ -344,7 +290,7 @@ func Rebuild(path string, base int64, entries iter.Seq[Entry], o Options) error 
 	return vfs.WriteFileAtomic(o.FS, path, data)
 }
 
-// broken is the rules of Check, for mapped.Layout.
+// broken has the rules of Check, for mapped.Layout.
 func broken(v mapped.View, slot, before int) string {
 	timestamp, offset := v.Int(slot, timestampField), v.Int(slot, offsetField)
 	switch {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -107,11 +108,8 @@ func identityOf(fsys vfs.FS, dir string) string {
 	if m, err := checkpoint.ReadMetaProperties(fsys, filepath.Join(dir, layout.MetaPropertiesName)); err == nil {
 		return fmt.Sprintf("cluster %s, node %d", m.ClusterID, m.NodeID)
 	}
-	var server struct {
-		ClusterID string `json:"cluster_id"`
-	}
-	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, layout.ServerStateName), 1<<20)
-	if json.Unmarshal(data, &server) != nil || server.ClusterID == "" {
+	server, err := serverfile.Read(fsys, dir)
+	if err != nil || server.ClusterID == "" {
 		return ""
 	}
 	return "cluster " + server.ClusterID

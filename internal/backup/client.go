@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/pages"
-	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -231,24 +230,4 @@ func (c *client) probe(ctx context.Context, from int64) error {
 	}
 	_ = c.delete(ctx, []string{key}) // the clean-up tries again, and reports a failure
 	return err
-}
-
-// inParallel calls the function `do` for each i in [0, n), with at most `limit` calls at a time. The
-// first error cancels the other calls.
-func inParallel(ctx context.Context, limit, n int, do func(ctx context.Context, i int) error) error {
-	ctx, stop := waiting.WithStop(ctx)
-	defer stop(nil)
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(limit, n) {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if err := do(ctx, i); err != nil {
-					stop(err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return waiting.Err(ctx)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -49,7 +50,7 @@ func (c *client) replay(ctx context.Context, s *State, last int64, accept func(*
 	for s.Seq < last {
 		entries := make([]*entry, min(last-s.Seq, parallelHeaders))
 		errs := make([]error, len(entries))
-		err := inParallel(ctx, len(entries), len(entries), func(ctx context.Context, i int) error {
+		err := waiting.InParallel(ctx, len(entries), len(entries), func(ctx context.Context, i int) error {
 			entries[i], errs[i] = c.readEntry(ctx, s.Seq+1+int64(i))
 			return nil
 		})

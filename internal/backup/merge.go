@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // Shipping leaves a file in many small extents, in objects that it shares with other files.
@@ -143,7 +144,7 @@ func toRepack(extents []Extent, used map[string]int64) []bool {
 
 // moveAll performs the uploads, and then commits each move whose file still has the old extents.
 func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []*upload) error {
-	err := inParallel(ctx, mergeTransfers, len(uploads), func(ctx context.Context, i int) error {
+	err := waiting.InParallel(ctx, mergeTransfers, len(uploads), func(ctx context.Context, i int) error {
 		u := uploads[i]
 		for len(u.pieces) > 0 {
 			err := w.put(ctx, u, nil)

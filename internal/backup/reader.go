@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -39,7 +40,7 @@ func (r Reader) ReadExtents(ctx context.Context, extents []Extent, request func(
 	for _, xs := range ranges {
 		request(span(xs))
 	}
-	return data, InParallel(ctx, parallelHeaders, len(ranges), func(ctx context.Context, i int) error {
+	return data, waiting.InParallel(ctx, parallelHeaders, len(ranges), func(ctx context.Context, i int) error {
 		key, at, length := span(ranges[i])
 		got, err := r.c.readAll(ctx, key, at, length)
 		if err == nil && int64(len(got)) < length {
@@ -52,10 +53,4 @@ func (r Reader) ReadExtents(ctx context.Context, extents []Extent, request func(
 		}
 		return err
 	})
-}
-
-// InParallel calls the function `do` for each i in [0, n), with at most `limit` calls at a time. The
-// first error cancels the other calls.
-func InParallel(ctx context.Context, limit, n int, do func(ctx context.Context, i int) error) error {
-	return inParallel(ctx, limit, n, do)
 }

@@ -188,7 +188,7 @@ func (r *Restore) Run(ctx context.Context, p *Point) error {
 // restore downloads the given folders. It finishes each folder as soon as the folder has all its bytes.
 func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 	folders, needs := make([]*targetFolder, len(dirs)), make([][]wanted, len(dirs))
-	err := inParallel(ctx, parallelTransfers, len(dirs), func(ctx context.Context, i int) (err error) {
+	err := waiting.InParallel(ctx, parallelTransfers, len(dirs), func(ctx context.Context, i int) (err error) {
 		folders[i], needs[i], err = r.prepare(ctx, p.State, dirs[i])
 		return err
 	})
@@ -212,7 +212,7 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 		}
 	}
 	download := func(ctx context.Context, parallel int, ranges [][]wanted) error {
-		return inParallel(ctx, parallel, len(ranges), func(ctx context.Context, i int) error {
+		return waiting.InParallel(ctx, parallel, len(ranges), func(ctx context.Context, i int) error {
 			return p.client.fetch(ctx, ranges[i], func(x wanted) {
 				r.Downloaded.Add(x.Size)
 				r.progress.add(x.Size)
@@ -230,14 +230,14 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 			return waiting.Err(ctx)
 		}
 	}
-	return inParallel(ctx, 3, 3, func(ctx context.Context, i int) error {
+	return waiting.InParallel(ctx, 3, 3, func(ctx context.Context, i int) error {
 		switch i {
 		case 0:
 			return download(ctx, parallelTransfers, large)
 		case 1:
 			return download(ctx, parallelHeaders, small)
 		}
-		return inParallel(ctx, parallelTransfers, len(folders), finish)
+		return waiting.InParallel(ctx, parallelTransfers, len(folders), finish)
 	})
 }
 

@@ -79,7 +79,8 @@ func (c *client) do(ctx context.Context, r request, try attempt) error {
 		r.position = func() int { return 0 }
 	}
 	var giveUp time.Time
-	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
+	backoff := waiting.Backoff{First: firstBackoff, Max: maxBackoff}
+	for {
 		if err := waiting.Err(ctx); err != nil {
 			return err
 		}
@@ -106,12 +107,14 @@ func (c *client) do(ctx context.Context, r request, try attempt) error {
 		}
 		switch {
 		case r.position() != position:
-			giveUp, pause = time.Now().Add(c.patience), firstBackoff
+			giveUp = time.Now().Add(c.patience)
+			backoff.Reset()
 		case giveUp.IsZero():
 			giveUp = time.Now().Add(c.patience)
 		case time.Now().After(giveUp) && !(longer && c.answers(ctx)):
 			return err
 		}
+		pause := backoff.Next()
 		if ended := waiting.Sleep(ctx, pause/2+rand.N(pause/2)); ended != nil {
 			return fmt.Errorf("%w; before that: %v", ended, err)
 		}

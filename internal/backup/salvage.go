@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -57,7 +58,7 @@ func (h history) salvage(ctx context.Context) (*State, error) {
 	last := max(s.Seq, h.newest().seq)
 	for some := range slices.Chunk(numbers, parallelHeaders) {
 		entries := make([]*entry, len(some))
-		err := inParallel(ctx, len(some), len(some), func(ctx context.Context, i int) (err error) {
+		err := waiting.InParallel(ctx, len(some), len(some), func(ctx context.Context, i int) (err error) {
 			if entries[i], err = h.readEntry(ctx, some[i]); isDamage(err) {
 				return nil
 			}
@@ -238,7 +239,7 @@ func (w *Writer) checkEntries(ctx context.Context) error {
 	}
 	ranges := requests(all[:n])
 	errs := make([]error, len(ranges))
-	err := inParallel(ctx, parallelHeaders, len(ranges), func(ctx context.Context, i int) error {
+	err := waiting.InParallel(ctx, parallelHeaders, len(ranges), func(ctx context.Context, i int) error {
 		if errs[i] = w.fetch(ctx, ranges[i], func(wanted) {}); isDamage(errs[i]) {
 			return nil
 		}

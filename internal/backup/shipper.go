@@ -171,14 +171,15 @@ func (s *Shipper) shipRound(ctx context.Context) {
 	s.mu.next = &round{done: make(chan struct{})}
 	s.mu.Unlock()
 	defer close(r.done)
-	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
+	backoff := waiting.Backoff{First: firstBackoff, Max: maxBackoff}
+	for {
 		r.err = s.ship(ctx, false)
 		if r.err == nil || ctx.Err() != nil || s.Fenced() != nil {
 			return
 		}
 		s.noteFailure(r.err)
 		signal(s.tidyDue)
-		if r.err = waiting.Sleep(ctx, pause); r.err != nil {
+		if r.err = waiting.Sleep(ctx, backoff.Next()); r.err != nil {
 			return
 		}
 	}

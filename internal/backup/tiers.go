@@ -182,7 +182,7 @@ func (w *Writer) uploadAgain(ctx context.Context, key string) error {
 // It has the local files of all such segments uploaded again.
 func (w *Writer) FindLost(ctx context.Context, segments []*tier.Segment) (*tier.Segment, error) {
 	lost := make([]bool, len(segments))
-	err := inParallel(ctx, parallelHeaders, len(segments), func(ctx context.Context, i int) error {
+	err := waiting.InParallel(ctx, parallelHeaders, len(segments), func(ctx context.Context, i int) error {
 		for _, x := range objectsOf(segments[i]) {
 			last, err := w.readAll(ctx, x.Object, x.Size-1, 1)
 			if lost[i] = isDamage(err) || err == nil && len(last) == 0; lost[i] {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 const (
@@ -189,12 +190,12 @@ func (s *shipment) uploadLarge(ctx context.Context) error {
 	}
 	finished := make(chan *upload, len(uploads))
 	var changed atomic.Pointer[error]
-	err := inParallel(ctx, 2, 2, func(ctx context.Context, part int) error {
+	err := waiting.InParallel(ctx, 2, 2, func(ctx context.Context, part int) error {
 		if part == 1 {
 			return s.record(ctx, finished, items)
 		}
 		defer close(finished)
-		return inParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
+		return waiting.InParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
 			switch err := s.put(ctx, uploads[i], p.add); {
 			case err == nil:
 				finished <- uploads[i]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -239,7 +240,7 @@ func (v *verifying) flush(ctx context.Context) error {
 	}
 	ranges := requests(unread)
 	v.pending = nil
-	err = inParallel(ctx, parallelTransfers, len(ranges), func(ctx context.Context, i int) error {
+	err = waiting.InParallel(ctx, parallelTransfers, len(ranges), func(ctx context.Context, i int) error {
 		return v.note(v.fetch(ctx, ranges[i], v.count))
 	})
 	for _, damage := range damaged { // last, because the object itself may be damaged

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -81,7 +82,7 @@ func (v *verifying) addRemoved(s *State, e *entry) {
 func (v *verifying) checkSegments(ctx context.Context) (sound map[Extent]bool, damaged []error, err error) {
 	segments := v.segments
 	v.segments, sound = nil, map[Extent]bool{}
-	err = inParallel(ctx, parallelTransfers, len(segments), func(ctx context.Context, i int) error {
+	err = waiting.InParallel(ctx, parallelTransfers, len(segments), func(ctx context.Context, i int) error {
 		s := segments[i]
 		file := Reader{v.client}.Open(ctx, layout.LogName(s.base), s.File)
 		err := tier.EachBatch(file, s.base, s.upper, s.Size, func(_ record.Batch, _ int64, damage *segment.CorruptionError) error {

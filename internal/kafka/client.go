@@ -23,6 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 const (
@@ -310,7 +312,8 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 	limited, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var last error
-	for pause := retryPause / 4; c.lost == nil; pause = min(2*pause, 5*retryPause) {
+	backoff := waiting.Backoff{First: retryPause / 4, Max: 5 * retryPause}
+	for c.lost == nil {
 		err := attempt(limited)
 		failed := c.dialer.lastFailure()
 		switch {
@@ -330,7 +333,7 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 		}
 		last = err
 		select {
-		case <-time.After(pause):
+		case <-time.After(backoff.Next()):
 		case <-limited.Done():
 			if ctx.Err() != nil {
 				return ctx.Err()

@@ -198,14 +198,3 @@ func allZero(b []byte) bool {
 	}
 	return true
 }
-
-// Opener is Create, Open or OpenReadOnly.
-type Opener func(path string, layout Layout, o Options) (*Table, error)
-
-// Index opens the table for an index of the segment with the given base offset.
-func (open Opener) Index(path string, base int64, layout Layout, o Options) (*Table, error) {
-	if base < 0 {
-		return nil, fmt.Errorf("open %s: negative base offset %d", path, base)
-	}
-	return open(path, layout, o)
-}

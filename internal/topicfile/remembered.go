@@ -1,11 +1,9 @@
 package topicfile
 
 import (
-	"encoding/json"
 	"maps"
-	"path/filepath"
 
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -54,34 +52,9 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 	return next
 }
 
-// ServerDefaults are the settings with which the last server has run, from seglog.server.
-type ServerDefaults struct {
-	Topics          map[string]string // the policy and the retention; nil if they are unknown
-	Offsets         int64             `json:"offsets_retention_ms"`
-	MaxMessageBytes string            `json:"message_max_bytes"`
-}
-
-// ReadServerDefaults returns nothing for a file that cannot be read, which a server refuses.
-func ReadServerDefaults(fsys vfs.FS, dir string) ServerDefaults {
-	var state struct{ Defaults ServerDefaults }
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.ServerStateName), 1<<16)
-	if err != nil || json.Unmarshal(data, &state) != nil {
-		return ServerDefaults{}
-	}
-	return state.Defaults
-}
-
-// OfTopics returns all defaults that a topic inherits.
-func (d ServerDefaults) OfTopics() map[string]string {
-	if d.MaxMessageBytes == "" {
-		return d.Topics
-	}
-	return with(d.Topics, "max.message.bytes", d.MaxMessageBytes)
-}
-
 // RememberedByServer returns the defaults in seglog.server, which is all that releases up to 0.3.0 have
 // remembered.
 func RememberedByServer(fsys vfs.FS, dir string) Remembered {
-	d := ReadServerDefaults(fsys, dir)
-	return Remembered{Defaults: d.Topics}.WithLimit(OffsetsRetention, d.Offsets)
+	d := serverfile.ReadDefaults(fsys, dir)
+	return Remembered{Defaults: d.Retention()}.WithLimit(OffsetsRetention, d.OffsetsMillis)
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/serverfile"
 )
 
 // Topic describes a topic at one moment. Its exported fields never change.
@@ -30,8 +31,8 @@ type Catalog struct {
 
 	dir *seglog.Dir
 
-	changing sync.Mutex // held while a topic is created, extended, configured or deleted
-	state    state      // guarded by changing
+	changing sync.Mutex       // held while a topic is created, extended, configured or deleted
+	state    serverfile.State // guarded by changing
 
 	scanning sync.Mutex
 	hidden   string // the topic that is half made or half deleted; guarded by scanning

@@ -8,6 +8,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -44,7 +45,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	if err := c.Room(1, partitions); err != nil {
 		return nil, err
 	}
-	if err := c.mark(unfinished{Topic: name}); err != nil {
+	if err := c.mark(serverfile.Unfinished{Topic: name}); err != nil {
 		return nil, err
 	}
 	t := &Topic{Name: name, ID: NewID(), Partitions: partitions}
@@ -53,7 +54,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 		err = c.dir.CreatePartitions(name, numbersBelow(partitions), &seglog.CreateOptions{TopicID: t.ID})
 	}
 	if err == nil {
-		err = c.note(unfinished{})
+		err = c.note(serverfile.Unfinished{})
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.removeUnfinished())
@@ -132,7 +133,7 @@ func (c *Catalog) Delete(t *Topic) error {
 	return c.change(t, func(*Topic) error {
 		err := c.removeUnfinished()
 		if err == nil {
-			err = c.mark(unfinished{t.Name, checkpoint.UUID(t.ID).String()})
+			err = c.mark(serverfile.Unfinished{Topic: t.Name, ID: checkpoint.UUID(t.ID).String()})
 		}
 		if vfs.IsNoSpace(err) {
 			// Deleting is how an operator makes room, so it goes on without the note.
@@ -181,7 +182,7 @@ func (c *Catalog) removeUnfinished() error {
 	}
 	afterCrash := c.view.Load() == nil
 	if afterCrash && slices.ContainsFunc(c.partitionsOf(u.Topic), c.usedSinceCrash) {
-		return c.mark(unfinished{})
+		return c.mark(serverfile.Unfinished{})
 	}
 	if err := c.deletePartitions(u.Topic); err != nil {
 		return err
@@ -189,7 +190,7 @@ func (c *Catalog) removeUnfinished() error {
 	if err := c.dir.StoreTopicSettings(u.Topic, nil); err != nil {
 		return err
 	}
-	return c.mark(unfinished{})
+	return c.mark(serverfile.Unfinished{})
 }
 
 // usedSinceCrash reports a partition of the unfinished topic with records that no client

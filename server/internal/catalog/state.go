@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,41 +11,12 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-const stateVersion = 1
-
-// state is what a server remembers beside the logs.
-type state struct {
-	Version   int    `json:"version"`
-	ClusterID string `json:"cluster_id"`
-	// OffsetsPartitions cannot be told from the directory while some are unused.
-	OffsetsPartitions int32 `json:"offsets_partitions,omitempty"`
-	// Unfinished is the topic that is being created or deleted.
-	Unfinished unfinished `json:"unfinished,omitzero"`
-	// Defaults are for tools that read the directory. The server itself never uses them.
-	Defaults Defaults `json:"defaults,omitzero"`
-}
-
-// Defaults are the server's settings that decide which records it accepts, and how long records and
-// committed offsets stay.
-type Defaults struct {
-	Topics struct {
-		Policy     string `json:"cleanup.policy"`
-		Time       string `json:"retention.ms"`
-		Bytes      string `json:"retention.bytes"`
-		LocalTime  string `json:"local.retention.ms"`
-		LocalBytes string `json:"local.retention.bytes"`
-	} `json:"topics"`
-	// OffsetsMillis is offsetslog.Options.Retention, with -1 for any negative value.
-	OffsetsMillis int64 `json:"offsets_retention_ms"`
-	// MaxMessageBytes is message.max.bytes, which a copy of a topic needs.
-	MaxMessageBytes string `json:"message_max_bytes,omitempty"`
-}
-
 // DefaultsOf returns the defaults of a server on the Catalog's Dir.
-func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d Defaults) {
+func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d serverfile.Defaults) {
 	given := c.dir.Options().Log // without the stored broker settings, which every Dir applies itself
 	all, t := properties.FormatTopic(&given), &d.Topics
 	t.Policy, t.Time, t.Bytes = all["cleanup.policy"], all["retention.ms"], all["retention.bytes"]
@@ -58,41 +28,29 @@ func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d Defaults) {
 	return d
 }
 
-type unfinished struct {
-	Topic string `json:"topic"`
-	// ID is the id of a topic that is being deleted.
-	ID string `json:"id,omitempty"`
-}
-
 func (c *Catalog) fs() vfs.FS { return c.dir.TopicOptions("").FS }
 
-func (c *Catalog) load() error {
-	path := filepath.Join(c.dir.Path(), layout.ServerStateName)
-	b, err := vfs.ReadFile(c.fs(), path, 1<<16)
-	if errors.Is(err, fs.ErrNotExist) {
-		c.state = state{Version: stateVersion, ClusterID: checkpoint.UUID(NewID()).String()}
+func (c *Catalog) load() (err error) {
+	c.state, err = serverfile.Read(c.fs(), c.dir.Path())
+	var syntax *serverfile.SyntaxError
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		c.state = serverfile.State{Version: serverfile.Version, ClusterID: checkpoint.UUID(NewID()).String()}
 		return nil
+	case errors.As(err, &syntax):
+		return fmt.Errorf("%w: %w; remove the file to start with a new cluster id", seglog.ErrCorrupt, err)
+	case err == nil && c.state.Version != serverfile.Version:
+		path := filepath.Join(c.dir.Path(), layout.ServerStateName)
+		return fmt.Errorf("%s has version %d, and this seglog reads version %d", path, c.state.Version, serverfile.Version)
 	}
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(b, &c.state); err != nil {
-		return fmt.Errorf("%w: %s: %w; remove the file to start with a new cluster id", seglog.ErrCorrupt, path, err)
-	}
-	if c.state.Version != stateVersion {
-		return fmt.Errorf("%s has version %d, and this seglog reads version %d", path, c.state.Version, stateVersion)
-	}
-	return nil
+	return err
 }
 
-func (c *Catalog) save(next state) error {
+func (c *Catalog) save(next serverfile.State) error {
 	if next == c.state {
 		return nil
 	}
-	b, err := json.Marshal(next)
-	if err == nil {
-		err = vfs.WriteFileAtomic(c.fs(), filepath.Join(c.dir.Path(), layout.ServerStateName), append(b, '\n'))
-	}
+	err := serverfile.Write(c.fs(), c.dir.Path(), next)
 	if err == nil {
 		c.state = next
 	}
@@ -100,14 +58,14 @@ func (c *Catalog) save(next state) error {
 }
 
 // note writes the unfinished topic to disk.
-func (c *Catalog) note(u unfinished) error {
+func (c *Catalog) note(u serverfile.Unfinished) error {
 	next := c.state
 	next.Unfinished = u
 	return c.save(next)
 }
 
 // mark notes the unfinished topic and hides it from clients.
-func (c *Catalog) mark(u unfinished) error {
+func (c *Catalog) mark(u serverfile.Unfinished) error {
 	err := c.note(u)
 	if err == nil {
 		c.hide(u.Topic)
@@ -134,7 +92,7 @@ func (c *Catalog) OffsetsPartitions() int32 { return c.state.OffsetsPartitions }
 
 // Start stores the number of partitions of __consumer_offsets and the defaults, and with them
 // the cluster id. Call it before serving.
-func (c *Catalog) Start(offsetsPartitions int32, defaults Defaults) error {
+func (c *Catalog) Start(offsetsPartitions int32, defaults serverfile.Defaults) error {
 	next := c.state
 	next.OffsetsPartitions, next.Defaults = offsetsPartitions, defaults
 	err := c.save(next)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/topicfile"
+	"github.com/seglog/seglog/internal/serverfile"
 )
 
 // serverDefaults are the settings with which logtool serve last ran on a directory.
@@ -22,15 +22,15 @@ func (d *Dir) readServerDefaults() *serverDefaults {
 	if d.App.Broker.Properties != nil || !d.Has(layout.ServerStateName) || d.BelongsToBroker() {
 		return nil
 	}
-	defaults := topicfile.ReadServerDefaults(d.App.FS, d.Path)
-	if defaults.Topics == nil {
+	defaults := serverfile.ReadDefaults(d.App.FS, d.Path)
+	if defaults.Retention() == nil {
 		return nil
 	}
 	topics, err := seglog.OptionsFromProperties(seglog.Options{}, defaults.OfTopics())
 	if err != nil {
 		return nil
 	}
-	return &serverDefaults{topics, times(defaults.Offsets, time.Millisecond)}
+	return &serverDefaults{topics, times(defaults.OffsetsMillis, time.Millisecond)}
 }
 
 // OffsetsRetention returns the offsetslog.Options.Retention of the directory's broker or server. For a

@@ -13,10 +13,10 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/segment"
 )
@@ -70,7 +70,7 @@ func (v *View) addTopic(topic string, byID map[string]map[int32][]objects) error
 			}
 		}
 		times := make([]int64, len(last))
-		err := backup.InParallel(v.ctx, parallelRequests, len(last), func(ctx context.Context, i int) error {
+		err := waiting.InParallel(v.ctx, parallelRequests, len(last), func(ctx context.Context, i int) error {
 			data, err := v.manifest(ctx, last[i])
 			times[i] = uploadTime(data)
 			return err
@@ -112,7 +112,7 @@ func (v *View) manifest(ctx context.Context, o objects) (data []byte, err error)
 // readUploads reads the manifests of a partition. It reports an unusable segment as damage, and omits it.
 func (v *View) readUploads(all []objects) ([]upload, error) {
 	uploads, unusable := make([]upload, len(all)), make([]error, len(all))
-	err := backup.InParallel(v.ctx, parallelRequests, len(all), func(ctx context.Context, i int) error {
+	err := waiting.InParallel(v.ctx, parallelRequests, len(all), func(ctx context.Context, i int) error {
 		data, err := v.manifest(ctx, all[i])
 		if data == nil || err != nil {
 			return err
@@ -142,7 +142,7 @@ func (v *View) loadUploads(name, topicID string, all []objects) (*Partition, err
 	uploads = chain(uploads)
 	p := &Partition{files: folder{}, shortened: map[int64]bool{}}
 	segments := make([]*tier.Segment, len(uploads))
-	err = backup.InParallel(v.ctx, parallelRequests, len(uploads), func(ctx context.Context, i int) (err error) {
+	err = waiting.InParallel(v.ctx, parallelRequests, len(uploads), func(ctx context.Context, i int) (err error) {
 		if segments[i] = uploads[i].Segment; uploads[i].end < uploads[i].Next {
 			segments[i], err = shorten(ctx, v.cache, segments[i], uploads[i].end)
 		}

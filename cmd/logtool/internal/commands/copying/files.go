@@ -19,7 +19,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/mirror"
 	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/topicfile"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -138,7 +138,7 @@ func (f *files) Settings(_ context.Context, topic string) (map[string]string, er
 		stored, err := f.store.Settings()
 		cluster, _ := properties.DefaultsIn(stored.Broker.Cluster)
 		node, _ := properties.DefaultsIn(stored.Broker.Node)
-		served := topicfile.ReadServerDefaults(f.store.SettingsFiles(), f.store.Root).OfTopics()
+		served := serverfile.ReadDefaults(f.store.SettingsFiles(), f.store.Root).OfTopics()
 		for _, defaults := range []map[string]string{served, stored.Remembered.Defaults, cluster, node, stored.Remembered.Topics[topic]} {
 			for _, key := range mirror.Inherited {
 				if value, ok := defaults[key]; ok {

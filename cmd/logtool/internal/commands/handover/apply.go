@@ -86,7 +86,7 @@ func (h *handover) applyTo(ctx context.Context, dir *seglog.Dir, network *networ
 // lived in a program's own process, and a share group's list of its states.
 func (h *handover) settle(ctx context.Context, dir *seglog.Dir) error {
 	var opts server.Options
-	if h.served.Defaults.Topics != nil { // a server records its defaults only if it was started from settings
+	if h.served.Defaults.Retention() != nil { // a server records its defaults only if it was started from settings
 		config, err := server.ConfigFromProperties(nil)
 		if err != nil {
 			return err

@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -28,14 +29,7 @@ import (
 
 // served is what a server has left in the directory. docs/format/server-files.md describes the files.
 type served struct {
-	// These are from seglog.server.
-	ClusterID         string `json:"cluster_id"`
-	OffsetsPartitions int32  `json:"offsets_partitions"`
-	Unfinished        struct{ Topic string }
-	Defaults          struct {
-		Topics        map[string]string // nil if they are unknown
-		OffsetsMillis int64             `json:"offsets_retention_ms"`
-	}
+	serverfile.State `json:"-"`
 	// These are from seglog.settings.
 	Groups   map[string]map[string]string
 	Features map[string]int16
@@ -44,16 +38,22 @@ type served struct {
 func (h *handover) file(name string) string { return filepath.Join(h.path, name) }
 
 func (h *handover) readServed() (s served, err error) {
-	for _, name := range []string{layout.ServerStateName, layout.ServerSettingsName} {
-		data, err := vfs.ReadFile(h.app.FS, h.file(name), 4<<20)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		} else if err != nil {
-			return s, err
-		}
-		if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &s); err != nil {
-			return s, app.Damagef("%s is damaged: %v", h.file(name), err)
-		}
+	s.State, err = serverfile.Read(h.app.FS, h.path)
+	var syntax *serverfile.SyntaxError
+	if errors.As(err, &syntax) {
+		return s, app.Damagef("%s is damaged: %v", syntax.Path, syntax.Err)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return s, err
+	}
+	settings := h.file(layout.ServerSettingsName)
+	data, err := vfs.ReadFile(h.app.FS, settings, 4<<20)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	} else if err != nil {
+		return s, err
+	}
+	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &s); err != nil {
+		return s, app.Damagef("%s is damaged: %v", settings, err)
 	}
 	return s, nil
 }
@@ -61,7 +61,7 @@ func (h *handover) readServed() (s served, err error) {
 // dirOptions returns options with which a Dir removes no record. They have the defaults of the last
 // server, so that the server which settles the directory records them again.
 func (h *handover) dirOptions() (seglog.DirOptions, error) {
-	log, err := seglog.OptionsFromProperties(seglog.Options{RefuseCut: true}, h.served.Defaults.Topics)
+	log, err := seglog.OptionsFromProperties(seglog.Options{RefuseCut: true}, h.served.Defaults.Retention())
 	if err != nil {
 		return seglog.DirOptions{}, app.Damagef("%s is damaged: %v", h.file(layout.ServerStateName), err)
 	}

@@ -204,7 +204,7 @@ func (h *handover) topicSettings(dir *seglog.Dir, topic string, hadDefaults bool
 	}
 	if !brokermeta.IsInternal(topic) {
 		if hadDefaults {
-			inherit(h.served.Defaults.Topics)
+			inherit(h.served.Defaults.Retention())
 		}
 		if !remembered.IsZero() { // a program may have set longer limits since the last server
 			keep(remembered.Defaults)

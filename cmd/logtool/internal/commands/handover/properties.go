@@ -37,7 +37,7 @@ func (h *handover) planProperties(dir *seglog.Dir, p *plan) {
 	defaults, _ := properties.DefaultsIn(p.properties)
 	for key, unknown := range map[string]string{policy: "delete", retentionTime: "-1", retentionBytes: "-1"} {
 		if _, set := defaults[key]; !set {
-			p.properties["log."+key] = cmp.Or(h.served.Defaults.Topics[key], unknown)
+			p.properties["log."+key] = cmp.Or(h.served.Defaults.Retention()[key], unknown)
 		}
 	}
 	// Unless it was given a time, seglog keeps commits as long as their records. Kafka has no such rule.
