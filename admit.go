@@ -188,7 +188,8 @@ func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
 
 	wanted := []byte(key)
 	last, found, err := l.lastUnstableOfKey(ctx, wanted, stable, end)
-	if k.unstable = found; err == nil && !found {
+	k.unstable = found
+	if err == nil && !found {
 		last, found, err = l.lastOfKey(ctx, wanted, 0, stable, ReadCommitted)
 	}
 	if err != nil {
@@ -354,7 +355,8 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 		return remove, nil
 	})
 	removed, err := l.detach(set, chosen)
-	if removed.Start = l.logStart(); removed.Segments > 0 {
+	removed.Start = l.logStart()
+	if removed.Segments > 0 {
 		l.holds.Lose(l.set().First().Base())
 	}
 	l.startRemoval()

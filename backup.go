@@ -414,7 +414,8 @@ func (r *restoring) find(ctx context.Context, store remote.Store) error {
 		return err
 	}
 	if len(r.opts.Topics) > 0 {
-		if point.State, err = selectTopics(point.State, r.opts.Topics); err != nil {
+		point.State, err = selectTopics(point.State, r.opts.Topics)
+		if err != nil {
 			return err
 		}
 	}
@@ -461,7 +462,8 @@ func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
 
 func (r *restoring) begin(store remote.Store, target string) (err error) {
 	r.FS, r.Progress, r.Finish = cmp.Or(r.opts.FS, FS(vfs.OS)), r.opts.Progress, r.finishLog
-	if r.Target, err = vfs.Abs(r.FS, target); err != nil {
+	r.Target, err = vfs.Abs(r.FS, target)
+	if err != nil {
 		return err
 	}
 	if local, ok := store.(*remote.Directory); ok {

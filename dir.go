@@ -137,7 +137,8 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
 	d.scrubber = d.newScrubber()
-	if d.cleaner, err = d.newCleaner(); err != nil {
+	d.cleaner, err = d.newCleaner()
+	if err != nil {
 		return nil, err
 	}
 	d.running, d.stop = waiting.WithStop(context.Background())
@@ -153,7 +154,8 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if err := d.checkDirectory(); err != nil {
 		return nil, err
 	}
-	if d.lock, err = opts.FS.Lock(d.file(layout.LockFileName), vfs.Exclusive); err != nil {
+	d.lock, err = opts.FS.Lock(d.file(layout.LockFileName), vfs.Exclusive)
+	if err != nil {
 		return nil, err
 	}
 	if err := d.start(given); err != nil {

@@ -42,7 +42,8 @@ func (d *Dir) loadExpected() (err error) {
 	x := &d.remote.expected
 	x.copied = d.opts.Remote.ships() || d.exists(d.file(layout.RemoteStateName))
 	x.brokers = d.isBrokers()
-	if x.List, err = partitionlist.Read(d.opts.FS, d.path); err != nil {
+	x.List, err = partitionlist.Read(d.opts.FS, d.path)
+	if err != nil {
 		return err
 	}
 	x.found = len(x.Names()) > 0

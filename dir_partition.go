@@ -250,11 +250,13 @@ func (d *Dir) drop(p *partition) {
 }
 
 func (d *Dir) countLocked(topic string, added int) {
-	if d.mu.perTopic[topic] += added; d.mu.perTopic[topic] == 0 {
+	d.mu.perTopic[topic] += added
+	if d.mu.perTopic[topic] == 0 {
 		delete(d.mu.perTopic, topic)
 	}
 	folded := strings.ToLower(topic)
-	if d.mu.perFolded[folded] += added; d.mu.perFolded[folded] == 0 {
+	d.mu.perFolded[folded] += added
+	if d.mu.perFolded[folded] == 0 {
 		delete(d.mu.perFolded, folded)
 	}
 	d.mu.sorted = nil

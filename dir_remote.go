@@ -40,7 +40,8 @@ func (d *Dir) linkStore() error {
 		return err
 	}
 	r := &d.remote
-	if r.link = newLink(d.opts.Remote, d.opts.FS, d.path, d.opts.ReadOnly, d.logger()); !r.opts.ships() {
+	r.link = newLink(d.opts.Remote, d.opts.FS, d.path, d.opts.ReadOnly, d.logger())
+	if !r.opts.ships() {
 		return nil
 	}
 	r.source = newDirSource(d, backup.Continuous)
@@ -72,7 +73,8 @@ func (d *Dir) findOffloaded() error {
 			continue
 		}
 		if list, _ := tier.ReadList(d.opts.FS, d.file(e.Name())); list != nil {
-			if d.remote.needs = list.Origin; d.opts.Remote.Store == nil {
+			d.remote.needs = list.Origin
+			if d.opts.Remote.Store == nil {
 				return &NeedsStoreError{Path: d.file(e.Name()), Store: list.Store}
 			}
 			return nil
@@ -227,13 +229,15 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	}
 	m.Time = at
 	if full || before != s.topFiles || revision != s.revision {
-		if m.Cuts, m.Folders, err = s.ownFolders(full); err != nil {
+		m.Cuts, m.Folders, err = s.ownFolders(full)
+		if err != nil {
 			return m, err
 		}
 		for _, p := range all {
 			m.Folders = append(m.Folders, filepath.Base(p.path))
 		}
-		if m.Deleted, err = s.recordedDeletions(m.Folders); err != nil {
+		m.Deleted, err = s.recordedDeletions(m.Folders)
+		if err != nil {
 			return m, err
 		}
 	}
@@ -251,7 +255,8 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 			s.marks = map[*partition]captureMark{}
 		}
 		for p, c := range chosen.changed {
-			if s.marks[p] = c.captureMark; s.continuous {
+			s.marks[p] = c.captureMark
+			if s.continuous {
 				c.shipped()
 			}
 		}
@@ -419,7 +424,8 @@ func (s *dirSource) newSelection(full bool) *selection {
 
 // skip leaves out a partition before the capture. cause is nil if that needs no report.
 func (s *selection) skip(p *partition, l *Log, cause error) {
-	if s.unopened[p] = l; cause != nil {
+	s.unopened[p] = l
+	if cause != nil {
 		s.leftOut[p] = cause
 	}
 }
@@ -584,7 +590,8 @@ func (s *selection) report() {
 	skipped := errors.Join(all...)
 	s.skipped.Store(&skipped)
 	for p := range s.faults {
-		if s.faults[p] = new(readFault); s.leftOut[p] == nil || s.captured[p] == nil {
+		s.faults[p] = new(readFault)
+		if s.leftOut[p] == nil || s.captured[p] == nil {
 			delete(s.faults, p)
 		}
 	}

@@ -188,7 +188,8 @@ func (d *Dir) warnOfTiersWithoutStore() {
 // readBroker fills in what a Kafka broker has left in the directory.
 func (d *Dir) readBroker(kafka *topicconfig.Kafka, given Options) (err error) {
 	kafka.HasRetention = given.RetentionTime != 0 || given.RetentionBytes != 0 || given.CleanupPolicy != CleanupDelete
-	switch d.metadata, err = brokermeta.Read(d.opts.FS, cmp.Or(d.opts.MetadataDir, d.path)); {
+	d.metadata, err = brokermeta.Read(d.opts.FS, cmp.Or(d.opts.MetadataDir, d.path))
+	switch {
 	case err == nil:
 	case !errors.Is(err, brokermeta.ErrNone):
 		d.findings = append(d.findings, err)

@@ -90,7 +90,8 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(Record, error) bool)
 			break
 		}
 		w.scan.PassSingle(r.Offset, size)
-		if singles, w.from = singles[size:], r.Offset+1; r.Offset%4 == 0 {
+		singles, w.from = singles[size:], r.Offset+1
+		if r.Offset%4 == 0 {
 			w.scan.Ahead(0)
 		}
 		if !yield(*r, nil) {
@@ -238,8 +239,10 @@ func (w *walk) start() error {
 	if w.opts.To > 0 {
 		w.to = min(w.to, w.opts.To)
 	}
-	if w.atStart = w.from == FromStart; w.atStart {
-		if w.from = w.log.orStart(w.from); !w.log.closed() {
+	w.atStart = w.from == FromStart
+	if w.atStart {
+		w.from = w.log.orStart(w.from)
+		if !w.log.closed() {
 			return nil
 		}
 	}
@@ -255,7 +258,8 @@ func (w *walk) next() (more bool) {
 	if w.err != nil && !w.recoverable() {
 		return false
 	}
-	if w.err = w.leavePhase(); w.err == nil {
+	w.err = w.leavePhase()
+	if w.err == nil {
 		more, w.err = w.step()
 	}
 	return more || w.err != nil

@@ -176,7 +176,8 @@ func (l *Log) searchTiers(ctx context.Context, r lookup.TimeSearch, v *view, tim
 // tierOffset answers the special timestamps of tiered storage.
 func (l *Log) tierOffset(timestamp int64) (at TimestampOffset, found bool) {
 	v := l.view.Load()
-	switch at.Timestamp = -1; {
+	at.Timestamp = -1
+	switch {
 	case timestamp == EarliestLocalTimestamp:
 		at.Offset = min(v.localStart(), l.end.Load())
 	case timestamp == LatestTieredTimestamp && v.remote != nil:

@@ -81,7 +81,8 @@ func (l *Log) open() (opened *Log, err error) {
 			store := newLink(l.opts.Remote, l.opts.FS, l.files.Path, true, l.logger())
 			store.attach(l)
 		}
-		if l.opts.FS, _, err = logfiles.WithJournal(l.opts.FS, l.files.Path); err != nil {
+		l.opts.FS, _, err = logfiles.WithJournal(l.opts.FS, l.files.Path)
+		if err != nil {
 			return nil, err
 		}
 		if opened, err = l.openAgain(false); err == nil && opened.recovery.JournalMissing {
@@ -156,7 +157,8 @@ func (o *opening) plan() (err error) {
 	if err == nil {
 		o.remote, err = o.readRemote(o.found)
 	}
-	if o.clean, o.toRecover = o.files.State.Clean, nil; err != nil || len(o.found.Bases) == 0 {
+	o.clean, o.toRecover = o.files.State.Clean, nil
+	if err != nil || len(o.found.Bases) == 0 {
 		return err
 	}
 	segments := o.files.Open(o.found)

@@ -130,7 +130,8 @@ func (s *logSource) Cut(full bool) (m backup.Moment, err error) {
 		return m, err
 	}
 	c := &captures[0]
-	if m.Time = at; !full && c.captureMark == s.marked {
+	m.Time = at
+	if !full && c.captureMark == s.marked {
 		return m, nil
 	}
 	grown := !full && c.files == s.marked.files
@@ -141,7 +142,8 @@ func (s *logSource) Cut(full bool) (m backup.Moment, err error) {
 	c.overtaken, c.independent = c.overtaken && continuous, !continuous
 	cut, err := c.cut(".", meta.TopicID, grown)
 	m.Cuts, m.Shipped = []backup.Cut{cut}, func() {
-		if s.marked = c.captureMark; continuous {
+		s.marked = c.captureMark
+		if continuous {
 			c.shipped()
 		}
 	}
@@ -298,7 +300,8 @@ func (o *opening) fetchAbsent() (fetched bool, err error) {
 		if err := r.Seed(); err != nil { // only seglog.remote is left
 			return false, err
 		}
-		if o.found, err = o.files.Survey(); err != nil {
+		o.found, err = o.files.Survey()
+		if err != nil {
 			return false, err
 		}
 	}

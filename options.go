@@ -481,10 +481,11 @@ func (o *RemoteOptions) resolve(readOnly bool) error {
 	setDefault(&o.Window, defaultRemoteWindow)
 	setDefault(&o.Timeout, backup.DefaultTimeout)
 	setDefault(&o.CacheBytes, defaultCacheBytes)
+	o.NoShipping = o.NoShipping || readOnly
 	var err error
 	if o.Store == nil {
 		err = &OptionError{Field: "Remote.Sync", Value: "true", Want: "false without Remote.Store"}
-	} else if o.NoShipping = o.NoShipping || readOnly; o.NoShipping && o.Sync {
+	} else if o.NoShipping && o.Sync {
 		err = &OptionError{Field: "Remote.Sync", Value: "true", Want: "false with ReadOnly or Remote.NoShipping"}
 	}
 	return errors.Join(err,

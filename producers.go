@@ -651,7 +651,8 @@ func (l *Log) settleLocked(end int64) {
 	if !slices.Equal(s.queued, l.producers.snapshots) {
 		s.queued = slices.Clone(l.producers.snapshots)
 	}
-	if s.recent = nil; l.producers.Manager != nil {
+	s.recent = nil
+	if l.producers.Manager != nil {
 		s.recent = l.producers.Recent()
 	}
 	if l.opts.ReadOnly { // a read-only log may not have loaded its producers

@@ -197,7 +197,8 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 		rec, next, err := r.RecordFrom(offset)
 		var own Record
 		if err == nil {
-			if own.Offset = rec.Offset; own.Offset == offset {
+			own.Offset = rec.Offset
+			if own.Offset == offset {
 				own, buf = r.Records.Take(buf)
 			}
 		}
@@ -400,7 +401,8 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	} else {
 		e, remote, err = copyChecked(&r.Scan, opts.Buffer[:0], maxBytes, limit, opts.HardLimit)
 	}
-	if res.Needed = e.Needed; err != nil || e.Bytes == 0 {
+	res.Needed = e.Needed
+	if err != nil || e.Bytes == 0 {
 		return res, err
 	}
 	res.NextOffset = e.Next
@@ -417,11 +419,13 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	if l.limit(b) < res.NextOffset || l.generation() != generation {
 		return res, errStale
 	}
-	if res.Batches = remote; remote != nil {
+	res.Batches = remote
+	if remote != nil {
 		return res, nil
 	}
 	if opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes {
-		if res.Section = vfs.OpenSection(s.View().Log, from, e.Bytes); res.Section.Len() > 0 {
+		res.Section = vfs.OpenSection(s.View().Log, from, e.Bytes)
+		if res.Section.Len() > 0 {
 			return res, nil
 		}
 	}
@@ -543,7 +547,8 @@ func copyChecked(c *segment.Scanner, buf []byte, maxBytes int, limit int64, hard
 			buf = slices.Grow(buf, int(min(int64(max(maxBytes, 0)), c.End()-c.Position(), maxRemoteRead)))
 		}
 		buf = append(buf, b.Bytes()...)
-		if e.Bytes, e.Next, e.Transactional = len(buf), h.LastOffset+1, e.Transactional || h.Transactional; e.Bytes >= maxRemoteRead {
+		e.Bytes, e.Next, e.Transactional = len(buf), h.LastOffset+1, e.Transactional || h.Transactional
+		if e.Bytes >= maxRemoteRead {
 			return e, buf, nil
 		}
 	}

@@ -187,7 +187,8 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 		}
 	}
 	l.publish(func(v *view) {
-		if v.remote = list; list != nil && list.Start < v.start {
+		v.remote = list
+		if list != nil && list.Start < v.start {
 			v.local = v.start
 		}
 		if list != nil {
@@ -229,7 +230,8 @@ func (l *Log) restoreFirstSnapshot() error {
 // settleRemoteFiles completes the changes of the list and the marker that a crash has interrupted.
 func (l *Log) settleRemoteFiles(changed bool) (err error) {
 	v := l.view.Load()
-	if l.tiers.marked, err = tier.IsMarked(l.opts.FS, l.files.Path); err != nil {
+	l.tiers.marked, err = tier.IsMarked(l.opts.FS, l.files.Path)
+	if err != nil {
 		return err
 	}
 	if changed || l.tiers.marked != v.offloads() {
@@ -619,7 +621,8 @@ func (l *Log) refreshAfter(a *attempt, cause error) error {
 	if gone {
 		limit *= maxRetries // a writer may replace the same segment repeatedly
 	}
-	switch a.retries++; {
+	a.retries++
+	switch {
 	case a.retries > limit:
 		return cause
 	case !gone:

@@ -108,7 +108,8 @@ func (l *Log) finishRemoval() error {
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	if l.removal.failed = err != nil; err == nil {
+	l.removal.failed = err != nil
+	if err == nil {
 		l.removal.segments = slices.Delete(l.removal.segments, 0, len(gone))
 	}
 	return err

@@ -400,7 +400,8 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 	}
 	rest := l.set().Replace(gone[:n])
 	l.publish(func(v *view) {
-		if v.set = rest; rest.First().Base() > v.localStart() { // otherwise the records are offloaded or deleted
+		v.set = rest
+		if rest.First().Base() > v.localStart() { // otherwise the records are offloaded or deleted
 			v.start = rest.First().Base()
 		}
 	})

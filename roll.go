@@ -369,7 +369,8 @@ func (l *Log) schedule(kind int, do func()) {
 	c := &l.tasks
 	c.Lock()
 	defer c.Unlock()
-	if c.due[kind] = do; !c.running {
+	c.due[kind] = do
+	if !c.running {
 		c.running = true
 		l.start(c.run)
 	}

@@ -73,7 +73,8 @@ func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]Segmen
 	}
 	for s := range set.From(from) {
 		if n := len(infos); n > 0 {
-			if infos[n-1].NextOffset = s.Base(); s.Base() > last && !infos[n-1].Offloaded {
+			infos[n-1].NextOffset = s.Base()
+			if s.Base() > last && !infos[n-1].Offloaded {
 				break
 			}
 		}

@@ -289,7 +289,8 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.shipping.end.Store(min(l.shipping.end.Load(), lowest))
 	l.shipping.ordered = min(l.shipping.ordered, lowest)
 	l.publish(func(v *view) {
-		if v.set = segmentset.New(keep); !v.offloads() {
+		v.set = segmentset.New(keep)
+		if !v.offloads() {
 			v.start, v.local = max(keep[0].Base(), min(v.start, offset)), 0
 		}
 		v.truncate(lowest)

@@ -176,7 +176,8 @@ func (j *joiner) build(r *run, codec record.Codec) []byte {
 		}
 		if len(rest) == len(r.bytes) {
 			o := optionsOf(b, &j.producer)
-			if o.Codec = codec; codec == j.Codec {
+			o.Codec = codec
+			if codec == j.Codec {
 				o.Level = j.Level
 			}
 			if r.mixed {

@@ -49,7 +49,8 @@ func (p *Packer) Pack(ctx context.Context, i int, least int64) (g Group, waiting
 		}
 		return nil
 	})
-	if g.After = g.Before; errors.Is(err, errWorthIt) {
+	g.After = g.Before
+	if errors.Is(err, errWorthIt) {
 		g, err = p.rewrite(i, func(out *packed) error {
 			return p.eachRun(ctx, i, func(r *run) error { return p.write(ctx, r, out) })
 		})
@@ -127,7 +128,8 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 	if err != nil {
 		return err
 	}
-	if p.pace.BytesPerSecond = p.BytesPerSecond; p.Round.Acquire == nil {
+	p.pace.BytesPerSecond = p.BytesPerSecond
+	if p.Round.Acquire == nil {
 		p.Round.Acquire = (*segment.Segment).Acquire
 	}
 	var scan segment.Scanner

@@ -208,7 +208,8 @@ func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	}
 	o.first, o.last = b.BaseOffset(), b.LastOffset()
 	var err error
-	if o.bytes, err = r.builder.Build(); err != nil {
+	o.bytes, err = r.builder.Build()
+	if err != nil {
 		return err
 	}
 	return o.setTimestamp()
@@ -224,7 +225,8 @@ func (r *rewriter) rewrap(b record.Batch, o *outcome) error {
 		return err
 	}
 	var err error
-	if o.bytes, err = r.legacy.Build(); err != nil {
+	o.bytes, err = r.legacy.Build()
+	if err != nil {
 		return err
 	}
 	return o.setTimestamp()

@@ -10,7 +10,8 @@ import (
 // magic 2 and cover that range. The records keep their timestamps and sequence numbers.
 func Slice(b record.Batch, from, to int64) (record.Batch, error) {
 	o := optionsOf(b, new(record.Producer))
-	if o.BaseOffset = from; b.BaseSequence() >= 0 {
+	o.BaseOffset = from
+	if b.BaseSequence() >= 0 {
 		o.Producer.BaseSequence = int32((int64(b.BaseSequence()) + from - b.BaseOffset()) & math.MaxInt32)
 	}
 	var it record.Iterator

@@ -102,7 +102,8 @@ type sameStart struct {
 func (c *Cleaner) write(ctx context.Context, out *writer, b record.Batch, o outcome, p Progress) error {
 	if same := out.same; same != nil {
 		if o.same && o.last-out.sources[0].base <= math.MaxInt32 && same.bytes+int64(b.Size()) <= out.most {
-			if same.bytes += int64(b.Size()); o.aborts != nil {
+			same.bytes += int64(b.Size())
+			if o.aborts != nil {
 				same.aborted = append(same.aborted, *o.aborts)
 			}
 			return c.step(ctx, b.Size(), p)

@@ -287,7 +287,8 @@ func (d *Dedup) forgetLocked(now int64) {
 func (d *Dedup) forgetOldestLocked() {
 	delete(d.mu.known, d.mu.ids[d.mu.head].id)
 	d.mu.ids[d.mu.head].id = ""
-	if d.mu.head++; d.mu.head > len(d.mu.ids)/2 {
+	d.mu.head++
+	if d.mu.head > len(d.mu.ids)/2 {
 		d.mu.ids = d.mu.ids[:copy(d.mu.ids, d.mu.ids[d.mu.head:])]
 		d.mu.head = 0
 	}

@@ -309,7 +309,8 @@ func (c *Consumer) joinOnce(ctx context.Context) (r offsetslog.JoinResult, parti
 			return err != nil
 		})
 		if !r.SkipAssignment {
-			if sync.Assignments, err = r.Assign(c.assignor(r.Protocol), all); err != nil {
+			sync.Assignments, err = r.Assign(c.assignor(r.Protocol), all)
+			if err != nil {
 				return r, nil, err
 			}
 		}

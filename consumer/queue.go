@@ -128,7 +128,8 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 	defer runningQueues.Delete(key)
 	opts := AppOptions(r.Group, store)
 	opts.MaxInFlight, opts.AutoCommitInterval = r.MaxInFlight, time.Hour
-	if r.consumer, err = New(r.dir, opts); err != nil {
+	r.consumer, err = New(r.dir, opts)
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.consumer.Close()) }()

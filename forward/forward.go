@@ -110,7 +110,8 @@ func (o Options) Check(url string) error {
 
 func (o Options) cluster(url string) (c mirror.Cluster, err error) {
 	c.Options = kafka.Options{Security: o.Security, Timeout: o.Timeout}
-	switch c.URL, err = kafka.ParseURL(url); {
+	c.URL, err = kafka.ParseURL(url)
+	switch {
 	case err != nil:
 	case c.URL.Topic != "":
 		err = fmt.Errorf("the URL names a topic, want %s: topics keep their names", c.URL.Cluster())

@@ -141,7 +141,8 @@ func (s *source) advance(l mirror.Log, next int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := l.(*held)
-	if p.next = next; next >= p.hold.Info().Offset {
+	p.next = next
+	if next >= p.hold.Info().Offset {
 		p.hold.Advance(next)
 	} else if lower, err := p.log.Hold("forward", next, s.holdBytes); err == nil { // otherwise the copier finds the cause
 		p.hold.Release()

@@ -171,10 +171,12 @@ func loadCapture(tb testing.TB, dir string) *Capture {
 	tb.Helper()
 	c := &Capture{Topic: filepath.Base(dir)}
 	var found bool
-	if c.Records, found = loadLines[Record](tb, filepath.Join(dir, "expect.jsonl")); !found {
+	c.Records, found = loadLines[Record](tb, filepath.Join(dir, "expect.jsonl"))
+	if !found {
 		c.Records, c.Bulky = loadLines[Record](tb, filepath.Join(dir, "expect.jsonl.gz"))
 	}
-	if c.Committed, found = loadLines[Record](tb, filepath.Join(dir, "expect.committed.jsonl")); !found {
+	c.Committed, found = loadLines[Record](tb, filepath.Join(dir, "expect.committed.jsonl"))
+	if !found {
 		c.Committed = c.Records
 	}
 	if offsets, found := loadLines[Offsets](tb, filepath.Join(dir, "offsets.json")); found {

@@ -41,7 +41,8 @@ func (s *Store) HoldOffsets(group string) (release func()) {
 	add := func(n int) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.mu.held[group] += n; p.mu.held[group] == 0 {
+		p.mu.held[group] += n
+		if p.mu.held[group] == 0 {
 			delete(p.mu.held, group)
 		}
 	}

@@ -77,7 +77,8 @@ func (m *member) count(sign int) {
 	if t == nil {
 		return
 	}
-	if t.bytes += sign * m.size(); m.join != nil {
+	t.bytes += sign * m.size()
+	if m.join != nil {
 		t.joining += sign
 	}
 	names := map[string]bool{} // a client may list a protocol twice
@@ -85,7 +86,8 @@ func (m *member) count(sign int) {
 		names[p.Name] = true
 	}
 	for name := range names {
-		if t.knowing[name] += sign; t.knowing[name] == 0 {
+		t.knowing[name] += sign
+		if t.knowing[name] == 0 {
 			delete(t.knowing, name)
 		}
 	}

@@ -167,7 +167,8 @@ func (r *JoinRequest) complete(opts Options) error {
 		protocols[i] = Protocol{p.Name, bytes.Clone(p.Metadata)}
 		long = max(long, len(p.Name))
 	}
-	if r.Protocols = protocols; long > maxString {
+	r.Protocols = protocols
+	if long > maxString {
 		return fmt.Errorf("%w: a string of %d bytes", ErrInvalidRequest, long)
 	}
 	return nil

@@ -136,7 +136,8 @@ type keyView struct {
 
 func viewKey(b []byte) (k keyView, err error) {
 	r := newReader("key", b)
-	if k.kind = KeyType(r.Int16("type")); r.Err == nil && !k.kind.Known() {
+	k.kind = KeyType(r.Int16("type"))
+	if r.Err == nil && !k.kind.Known() {
 		return k, nil
 	}
 	k.group = r.View("group")

@@ -188,7 +188,8 @@ func (r *ResetRequest) Plan(lags []Lag, search func(i int, t time.Time) (seglog.
 
 func (r *ResetRequest) row(at Lag, search timeSearch) ResetRow {
 	row := ResetRow{Before: at, Offset: -1, Lag: -1, Err: at.Err}
-	if row.Before.Err = nil; r.To.find == nil {
+	row.Before.Err = nil
+	if r.To.find == nil {
 		row.Err = errNoTarget
 	}
 	if row.Err != nil {

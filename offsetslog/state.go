@@ -120,7 +120,8 @@ func (s *state) replayOffset(offset, producerID int64, k keyView, value []byte) 
 		return nil
 	}
 	before, had := g.offsets.get(tp)
-	if c.Metadata = before.Metadata; c.Metadata != string(metadata) {
+	c.Metadata = before.Metadata
+	if c.Metadata != string(metadata) {
 		c.Metadata = string(metadata)
 	}
 	if !had {

@@ -45,7 +45,8 @@ func (e *entries) open(path string, opts Options) (err error) {
 
 func (e *entries) load(segmentBytes int64) (err error) {
 	e.segmentBytes, e.mu.mayBeReplaced = segmentBytes, true
-	if e.mu.commit, err = e.storedCommit(); err != nil {
+	e.mu.commit, err = e.storedCommit()
+	if err != nil {
 		return err
 	}
 	return e.measureLocked()

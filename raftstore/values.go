@@ -29,7 +29,8 @@ type values struct {
 }
 
 func (v *values) open(path string, opts Options) (err error) {
-	if v.log, err = openLog(path, opts, seglog.Options{AheadBytes: -1, LookupBytes: -1}); err != nil {
+	v.log, err = openLog(path, opts, seglog.Options{AheadBytes: -1, LookupBytes: -1})
+	if err != nil {
 		return err
 	}
 	all := map[string][]byte{}

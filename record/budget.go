@@ -45,7 +45,8 @@ func (b *budget) take(n int) {
 func (b *budget) give(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.used -= n; b.freed != nil {
+	b.used -= n
+	if b.freed != nil {
 		close(b.freed)
 		b.freed = nil
 	}

@@ -421,11 +421,13 @@ func (it *Iterator) decode(b []byte) bool {
 		rec.Timestamp = it.appendTime
 	}
 	at = p
-	if rec.Key, p = field(b, p); p < 0 {
+	rec.Key, p = field(b, p)
+	if p < 0 {
 		return it.failVarint("key length", b, at)
 	}
 	at = p
-	if rec.Value, p = field(b, p); p < 0 {
+	rec.Value, p = field(b, p)
+	if p < 0 {
 		return it.failVarint("value length", b, at)
 	}
 	at = p
@@ -493,7 +495,8 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 		if h.Key != string(key) {
 			h.Key = string(key)
 		}
-		if h.Value, p = field(b, q); p < 0 {
+		h.Value, p = field(b, q)
+		if p < 0 {
 			it.failVarint("header value length", b, q)
 			return -1
 		}

@@ -121,7 +121,8 @@ func (it *Iterator) nextLegacy() bool {
 	}
 	rec.Offset = it.baseOffset + int64(be.Uint64(b))
 	var bad string
-	if rec.Key, rec.Value, bad = legacyKeyValue(b); bad != "" {
+	rec.Key, rec.Value, bad = legacyKeyValue(b)
+	if bad != "" {
 		return it.fail(bad, "does not fit in the message")
 	}
 	it.entry = b

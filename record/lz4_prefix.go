@@ -30,7 +30,8 @@ func (it *Iterator) resetLZ4At(b Batch, offset int64) bool {
 		// peek must not reject a record because its end is not decompressed yet.
 		it.data, it.unread = d.out, cap(d.out)-len(d.out)
 		at, end := it.peek()
-		if it.unread = 0; end < 0 {
+		it.unread = 0
+		if end < 0 {
 			return false
 		}
 		if at >= offset {
@@ -61,7 +62,8 @@ type lz4Prefix struct {
 // open reports whether src is a frame that cannot decompress to more than limit bytes.
 func (d *lz4Prefix) open(src []byte, limit int) bool {
 	var err error
-	if d.frame, d.blocks, err = parseLZ4(src, false); err != nil || d.frame.blockChecksum {
+	d.frame, d.blocks, err = parseLZ4(src, false)
+	if err != nil || d.frame.blockChecksum {
 		return false
 	}
 	most, err := d.frame.boundOfAll(d.blocks, limit+1)

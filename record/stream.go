@@ -89,11 +89,13 @@ func (it *Iterator) skipStream(offset int64) bool {
 		if end < 0 || at >= offset {
 			return it.Next()
 		}
-		if it.pos = min(end, len(it.data)); end > it.pos {
+		it.pos = min(end, len(it.data))
+		if end > it.pos {
 			n, _ := io.CopyN(io.Discard, it.stream, int64(end-it.pos)) // see Iterator.want on the ignored error
 			it.unread -= int(n)
 		}
-		if it.index++; !it.complete() {
+		it.index++
+		if !it.complete() {
 			return false
 		}
 	}

@@ -70,7 +70,8 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		if l.Host == nil && l.LockedElsewhere() {
 			return found, &vfs.LockError{Name: filepath.Join(l.Path, layout.LockFileName)}
 		}
-		if l.FS, _, err = logfiles.WithJournal(l.FS, l.Path); err != nil { // a real run replays the journal first
+		l.FS, _, err = logfiles.WithJournal(l.FS, l.Path)
+		if err != nil { // a real run replays the journal first
 			return found, err
 		}
 		return found.WithoutBegun(l.FS, l.Path), l.ReadState()

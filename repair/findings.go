@@ -246,12 +246,14 @@ func (f *findings) sortBadRanges(i int) error {
 	before := int64(0)
 	for _, s := range all {
 		if s.end == s.pos {
-			if s.end, err = endOfBatch(log, s.pos); err != nil {
+			s.end, err = endOfBatch(log, s.pos)
+			if err != nil {
 				return err
 			}
 		}
 		s.end = min(s.end, f.sizes[i])
-		if s.pos = max(s.pos, before); s.pos < s.end {
+		s.pos = max(s.pos, before)
+		if s.pos < s.end {
 			apart = append(apart, s)
 			before = s.end
 		}
@@ -333,7 +335,8 @@ func (f *findings) last(i int) bool { return i == len(f.dir.Bases)-1 }
 
 // advanced adds n bytes to the progress and reports it.
 func (f *findings) advanced(n int64) {
-	if f.done += n; f.onProgress != nil {
+	f.done += n
+	if f.onProgress != nil {
 		f.onProgress(min(f.done, f.total), f.total)
 	}
 }

@@ -114,7 +114,8 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	if err := r.bounds(); err != nil {
 		return err
 	}
-	if r.out, err = newForRepair(newDir, r.opts.FS, r.opts.IndexIntervalBytes); err != nil {
+	r.out, err = newForRepair(newDir, r.opts.FS, r.opts.IndexIntervalBytes)
+	if err != nil {
 		return err
 	}
 	made, err := r.emptyOutput(dir)
@@ -254,7 +255,8 @@ func (r *recovering) copy() (err error) {
 	if err := r.checkLog(); err != nil {
 		return err
 	}
-	if r.txns, err = newAbortedTxns(r.log.FS, r.log.Path, r.dir.Bases[r.scope.first]); err != nil {
+	r.txns, err = newAbortedTxns(r.log.FS, r.log.Path, r.dir.Bases[r.scope.first])
+	if err != nil {
 		return err
 	}
 	defer r.txns.it.Close()

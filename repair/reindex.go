@@ -82,12 +82,14 @@ type reindexing struct {
 }
 
 func (r *reindexing) run(dir string) (err error) {
-	if r.log, err = newForRepair(dir, r.opts.FS, r.opts.IndexIntervalBytes); err != nil {
+	r.log, err = newForRepair(dir, r.opts.FS, r.opts.IndexIntervalBytes)
+	if err != nil {
 		return err
 	}
 	defer r.log.Unlock()
 	r.report.JournalMissing = logfiles.LacksJournal(r.log.FS, r.log.Path)
-	if r.dir, err = r.log.lockAndList(!r.opts.DryRun); err != nil {
+	r.dir, err = r.log.lockAndList(!r.opts.DryRun)
+	if err != nil {
 		return err
 	}
 	bases, err := r.needed()
@@ -138,7 +140,8 @@ func (r *reindexing) needed() ([]int64, error) {
 		for first > 0 && !r.snapshot(bases[first]) {
 			first--
 		}
-		if r.txns, err = newAbortedTxns(r.log.FS, r.log.Path, bases[first]); err != nil {
+		r.txns, err = newAbortedTxns(r.log.FS, r.log.Path, bases[first])
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -248,7 +251,8 @@ func (r *reindexing) txnIndex(base int64, damaged bool) (EntryCounts, error) {
 }
 
 func (r *reindexing) advanced(done int64) {
-	if r.done = done; r.opts.Progress != nil {
+	r.done = done
+	if r.opts.Progress != nil {
 		r.opts.Progress(r.done, r.total)
 	}
 }

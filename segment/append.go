@@ -281,7 +281,8 @@ func (s *Segment) openForWritingLocked() error {
 		return err
 	}
 	s.open.log = f
-	if s.open.index, err = index.Open(s.indexPath(), s.base, s.indexOptions()); err == nil {
+	s.open.index, err = index.Open(s.indexPath(), s.base, s.indexOptions())
+	if err == nil {
 		s.open.time, err = timeindex.Open(s.timeIndexPath(), s.base, s.timeIndexOptions())
 	}
 	if err == nil {

@@ -138,7 +138,8 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 	if s.listed == nil {
 		return nil
 	}
-	if id.shortened = id.lostIn(now); id.shortened {
+	id.shortened = id.lostIn(now)
+	if id.shortened {
 		s.forgetNewest() // the cached value covers only the remaining batches
 		var c Scanner
 		id.lostFrom = s.base

@@ -271,7 +271,8 @@ func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64, last bo
 		return w.takeCopy(b, it, pos)
 	}
 	if count := int64(b.Count()); w.mayGroup && pos == w.start && last && count == int64(b.LastOffsetDelta())+1 {
-		if w.shift = groupShift(count, int64(b.Size())); w.shift > 0 {
+		w.shift = groupShift(count, int64(b.Size()))
+		if w.shift > 0 {
 			return w.takeGroups(b, it)
 		}
 	}

@@ -106,7 +106,8 @@ func (s *Segment) Mark(unsure int64) (Mark, error) {
 	}
 	last, _ := offsets.Last()
 	m.NextOffset, m.Anchor, m.Newest, m.LastIndexed, m.Sealed = s.nextOffset, s.anchor, s.Newest(), last.Position, !s.is(active)
-	if m.Unsure = 0; unsure < m.Position {
+	m.Unsure = 0
+	if unsure < m.Position {
 		m.Unsure = m.Position
 		if e, ok := offsets.UpperBound(m.Position - unsure); ok {
 			m.Unsure = e.Position

@@ -220,7 +220,8 @@ func (s *Segment) openTxnIndex(writable bool) error {
 		open = txnindex.Open
 	}
 	var err error
-	if s.open.txn, err = open(s.txnIndexPath(), s.base, txnindex.Options{FS: s.opts.FS}); err != nil {
+	s.open.txn, err = open(s.txnIndexPath(), s.base, txnindex.Options{FS: s.opts.FS})
+	if err != nil {
 		return err
 	}
 	switch was, exists := s.open.aborted, s.open.txn.Exists(); {

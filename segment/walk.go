@@ -141,7 +141,8 @@ func (w *Walker) Next() bool {
 		return false
 	}
 	part, err := w.classify()
-	if w.err = err; err != nil {
+	w.err = err
+	if err != nil {
 		return false
 	}
 	w.part = part
@@ -263,7 +264,8 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 // data that is not known to be durable.
 func (w *Walker) EndBegun() Part {
 	h, err := w.begun()
-	if w.err = err; h == nil {
+	w.err = err
+	if h == nil {
 		return w.part
 	}
 	var rest Walker
@@ -271,12 +273,14 @@ func (w *Walker) EndBegun() Part {
 	for rest.Next() {
 		if next := rest.Part(); next.Kind == Whole {
 			in, err := rest.holds(h, next.Position)
-			if w.err = err; !in || h.opaque || err != nil {
+			w.err = err
+			if !in || h.opaque || err != nil {
 				return w.part
 			}
 		}
 	}
-	if w.err = rest.Err(); w.err == nil {
+	w.err = rest.Err()
+	if w.err == nil {
 		w.part, w.pos = h.Part, w.end
 		w.part.Kind, w.part.Size = Torn, w.end-h.Position
 	}

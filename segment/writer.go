@@ -148,7 +148,8 @@ func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 		w.wait = math.MaxInt64
 	case err != nil:
 		w.wait = w.written + ahead
-		if w.length = to; f.Truncate(pos) == nil { // free any partly allocated space
+		w.length = to
+		if f.Truncate(pos) == nil { // free any partly allocated space
 			w.length = 0
 		}
 	default:

@@ -17,7 +17,8 @@ type txnResults = []kmsg.AddPartitionsToTxnResponseTransactionTopic
 
 func (c *conn) addPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest, resp *kmsg.AddPartitionsToTxnResponse) {
 	if req.Version >= forBrokers {
-		if resp.ErrorCode = c.code(c.may.Cluster()); resp.ErrorCode != 0 {
+		resp.ErrorCode = c.code(c.may.Cluster())
+		if resp.ErrorCode != 0 {
 			return
 		}
 		for _, in := range req.Transactions {
@@ -49,7 +50,8 @@ func (c *conn) addToTransaction(req kmsg.AddPartitionsToTxnRequestTransaction, d
 		for i, n := range in.Partitions {
 			tp := txn.TopicPartition{Topic: in.Topic, Partition: n}
 			err := cmp.Or(denied, mayWrite(in.Topic), refuseInternal(in.Topic), c.transactions.CheckPartition(tp))
-			if results[i].Partition, results[i].ErrorCode = n, c.code(err); err != nil {
+			results[i].Partition, results[i].ErrorCode = n, c.code(err)
+			if err != nil {
 				code = operationNotAttempted
 				continue
 			}

@@ -111,7 +111,8 @@ func (c *conn) next() (err error) {
 		c.socket.SetWriteDeadline(time.Now().Add(shutdownGrace))
 		return c.bareLoginStep()
 	}
-	if c.size, err = c.readHeader(); err != nil {
+	c.size, err = c.readHeader()
+	if err != nil {
 		return err
 	}
 	if err := c.may.Begin(c.header.key); err != nil {

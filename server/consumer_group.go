@@ -29,7 +29,8 @@ func (c *conn) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, r
 		r.Owned[i] = offsetslog.TopicPartitions{TopicID: t.TopicID, Partitions: t.Partitions}
 	}
 	result, err := c.groups.ConsumerHeartbeat(c.ctx, r)
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		return
 	}
 	resp.MemberID, resp.MemberEpoch = &result.Member.ID, result.Member.Generation
@@ -67,7 +68,8 @@ func (c *conn) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, res
 		}
 		seen[group] = true
 		out := kmsg.ConsumerGroupDescribeResponseGroup{Group: group, AuthorizedOperations: c.may.Operations(req.IncludeAuthorizedOperations, kmsg.ACLResourceTypeGroup, group)}
-		if out.ErrorCode, out.ErrorMessage = c.explain(c.describeConsumerGroup(&out)); out.ErrorCode != 0 {
+		out.ErrorCode, out.ErrorMessage = c.explain(c.describeConsumerGroup(&out))
+		if out.ErrorCode != 0 {
 			out.AuthorizedOperations = noOperations
 		}
 		resp.Groups = append(resp.Groups, out)

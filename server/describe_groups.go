@@ -48,7 +48,8 @@ func describeGroup(d offsetslog.GroupDescription, out *kmsg.DescribeGroupsRespon
 	out.State, out.ProtocolType = d.State.String(), d.ProtocolType
 	for _, m := range d.Members {
 		shown := kmsg.DescribeGroupsResponseGroupMember{MemberID: m.ID, InstanceID: orNull(m.InstanceID), ClientID: m.ClientID, ClientHost: m.ClientHost}
-		if shown.MemberAssignment = m.Assignment; d.State == offsetslog.Stable {
+		shown.MemberAssignment = m.Assignment
+		if d.State == offsetslog.Stable {
 			out.Protocol, shown.ProtocolMetadata = d.Protocol, m.Metadata
 		}
 		out.Members = append(out.Members, shown)

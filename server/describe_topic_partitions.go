@@ -74,7 +74,8 @@ func (c *conn) describeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest,
 			})
 		}
 		out.TopicID = t.ID
-		if resp.Topics = append(resp.Topics, out); n < t.Partitions {
+		resp.Topics = append(resp.Topics, out)
+		if n < t.Partitions {
 			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: n}
 			return
 		}

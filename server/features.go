@@ -78,7 +78,8 @@ func (c *conn) updateFeatures(req *kmsg.UpdateFeaturesRequest, resp *kmsg.Update
 	if err == nil {
 		err = c.dynamic.Update(req.ValidateOnly, func(state *dynamic.State) error { return changeFeatures(req, state) })
 	}
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err == nil && !req.ValidateOnly {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err == nil && !req.ValidateOnly {
 		c.log.Info("changed the features", "user", c.may.User(), "levels", c.dynamic.State().Features)
 		c.shipChanges([]result{{&resp.ErrorCode, &resp.ErrorMessage}})
 	}

@@ -26,7 +26,8 @@ func (c *conn) checkRepeatedFetches(parts []fetchPartition) {
 		hash := (uint64(p.offset) + uint64(p.partition)<<40 + 1) * spread
 		slot := &r.served[hash>>59]
 		if *slot == hash && time.Since(r.checked) >= time.Second {
-			if r.checked = time.Now(); p.offset >= p.log.Tiers().LocalStart {
+			r.checked = time.Now()
+			if p.offset >= p.log.Tiers().LocalStart {
 				for range p.log.Batches(c.ctx, p.offset, &seglog.IterOptions{To: p.offset + 1}) {
 					break
 				}

@@ -105,7 +105,8 @@ func (s *fetchSession) forget(topics []kmsg.FetchRequestForgottenTopic) {
 func (s *fetchSession) sent() {
 	idle, served := s.parts[:0], s.served[:0]
 	for _, p := range s.parts {
-		if p.told = p.bounds; p.size() > 0 {
+		p.told = p.bounds
+		if p.size() > 0 {
 			served = append(served, p)
 		} else {
 			idle = append(idle, p)

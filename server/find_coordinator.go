@@ -30,7 +30,8 @@ func (c *conn) coordinator(kind int8, key string) kmsg.FindCoordinatorResponseCo
 		err = refuse(invalidRequest, "this server has no coordinator of type %d", kind)
 	}
 	out := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
-	if out.ErrorCode, out.ErrorMessage = c.explain(err); err == nil {
+	out.ErrorCode, out.ErrorMessage = c.explain(err)
+	if err == nil {
 		out.NodeID, out.Host, out.Port = c.nodeID, c.advertised.host, c.advertised.port
 	}
 	return out

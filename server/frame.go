@@ -144,7 +144,8 @@ func (buf *buffer) hold(lease *limit.Lease) error {
 }
 
 func (buf *buffer) free() {
-	if buf.b = buf.b[:0]; cap(buf.b) <= maxPooled {
+	buf.b = buf.b[:0]
+	if cap(buf.b) <= maxPooled {
 		buf.pool.Put(buf)
 	}
 }
@@ -166,7 +167,8 @@ func (c *conn) readBody(buf *buffer) error {
 			buf.b = append(make([]byte, 0, have+more), buf.b...)
 		}
 		n, err := io.ReadFull(c.in, buf.b[have:min(c.size, cap(buf.b))])
-		if buf.b = buf.b[:have+n]; err != nil {
+		buf.b = buf.b[:have+n]
+		if err != nil {
 			return err
 		}
 	}

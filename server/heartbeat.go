@@ -5,7 +5,8 @@ import (
 )
 
 func (c *conn) heartbeat(req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
-	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+	resp.ErrorCode = c.code(checkGroupID(req.Group))
+	if resp.ErrorCode != 0 {
 		return
 	}
 	resp.ErrorCode = c.code(c.groups.Heartbeat(c.ctx, req.Group, member(req.MemberID, req.InstanceID, req.Generation)))

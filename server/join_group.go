@@ -23,7 +23,8 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupRespons
 	// A client that knows its id before it waits can leave, and its retries add no
 	// members (KIP-394).
 	if req.Version >= 4 && r.MemberID == "" && r.InstanceID == "" {
-		if resp.ErrorCode = c.code(c.groups.CheckJoin(c.ctx, r)); resp.ErrorCode == 0 {
+		resp.ErrorCode = c.code(c.groups.CheckJoin(c.ctx, r))
+		if resp.ErrorCode == 0 {
 			resp.ErrorCode, resp.MemberID = memberIDRequired, c.memberIDs.offer(r)
 		}
 		return
@@ -33,7 +34,8 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupRespons
 	}
 	defer c.watchPeer()()
 	joined, err := c.groups.JoinGroup(c.ctx, r)
-	if resp.ErrorCode = c.code(err); err != nil {
+	resp.ErrorCode = c.code(err)
+	if err != nil {
 		return
 	}
 	resp.MemberID, resp.Generation, resp.LeaderID = joined.ID, joined.Generation, joined.Leader

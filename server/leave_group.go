@@ -5,7 +5,8 @@ import (
 )
 
 func (c *conn) leaveGroup(req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
-	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+	resp.ErrorCode = c.code(checkGroupID(req.Group))
+	if resp.ErrorCode != 0 {
 		return
 	}
 	if req.Version < 3 {

@@ -26,7 +26,8 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetComm
 			if err == nil {
 				err = c.prepareCommit(t, p.Partition, p.Offset)
 			}
-			if results[i].Partition, results[i].ErrorCode = p.Partition, c.code(err); err != nil {
+			results[i].Partition, results[i].ErrorCode = p.Partition, c.code(err)
+			if err != nil {
 				continue
 			}
 			codes = append(codes, &results[i].ErrorCode)

@@ -9,7 +9,8 @@ import (
 )
 
 func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
-	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+	resp.ErrorCode = c.code(checkGroupID(req.Group))
+	if resp.ErrorCode != 0 {
 		return
 	}
 	var partitions []offsetslog.TopicPartition

@@ -72,11 +72,13 @@ func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, asked kmsg.OffsetFetch
 		g.Topics = append(g.Topics, out)
 	}
 	committed, err := c.groups.Fetch(c.ctx, r)
-	if g.ErrorCode = c.code(err); err != nil && req.Version > 1 {
+	g.ErrorCode = c.code(err)
+	if err != nil && req.Version > 1 {
 		return kmsg.OffsetFetchResponseGroup{Group: group, ErrorCode: g.ErrorCode}
 	}
 	for i, result := range results {
-		if result.ErrorCode = g.ErrorCode; err == nil { // version 1 has no error for the group
+		result.ErrorCode = g.ErrorCode
+		if err == nil { // version 1 has no error for the group
 			*result = c.committedOffset(committed[i])
 		}
 	}

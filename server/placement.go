@@ -100,7 +100,8 @@ func (c *conn) checkReassignment(topic string, p kmsg.AlterPartitionAssignmentsR
 
 // listPartitionReassignments lists nothing, because a valid reassignment is complete at once.
 func (c *conn) listPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse) {
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(c.may.Cluster()); resp.ErrorCode == 0 {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(c.may.Cluster())
+	if resp.ErrorCode == 0 {
 		return
 	}
 	for _, in := range req.Topics { // Kafka's refusal repeats the request
@@ -136,7 +137,8 @@ func (c *conn) alterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest, resp *k
 
 // describeQuorum shows the broker as the only voter. It has no metadata log, so the offsets are 0.
 func (c *conn) describeQuorum(req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) {
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(c.may.Cluster()); resp.ErrorCode != 0 {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(c.may.Cluster())
+	if resp.ErrorCode != 0 {
 		return
 	}
 	if len(req.Topics) != 1 || req.Topics[0].Topic != metadataTopic || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].Partition != 0 {

@@ -68,7 +68,8 @@ func (c *conn) shipChanges(results []result, repeated ...int16) {
 		return
 	}
 	for _, r := range results {
-		if *r.code = c.code(err); r.message != nil {
+		*r.code = c.code(err)
+		if r.message != nil {
 			*r.message = messageOf(err)
 		}
 	}

@@ -169,7 +169,8 @@ func (c *conn) dispatch(b []byte) error {
 		c.referrals.heard(c, h.key)
 	}
 	if c.opts.Faults != nil {
-		if h.fault = c.opts.Faults(h.key); h.fault.Delay > 0 {
+		h.fault = c.opts.Faults(h.key)
+		if h.fault.Delay > 0 {
 			_ = waiting.Sleep(c.ctx, h.fault.Delay)
 		}
 	}

@@ -170,7 +170,8 @@ func (c *conn) saslHandshake(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHand
 func (c *conn) saslAuthenticate(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 	reply, err := c.loginStep(req.SASLAuthBytes)
 	resp.SASLAuthBytes = reply
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err == nil && !c.may.Pending() {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err == nil && !c.may.Pending() {
 		resp.SessionLifetimeMillis = c.opts.Security.Reauthenticate.Milliseconds()
 	}
 }

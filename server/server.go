@@ -111,7 +111,8 @@ func (s *Server) open(nodeGiven bool) (err error) {
 	if err := s.openRemote(); err != nil {
 		return err
 	}
-	if s.topics, err = catalog.Open(s.dir); err != nil {
+	s.topics, err = catalog.Open(s.dir)
+	if err != nil {
 		return err
 	}
 	s.topics.TopicLimit, s.topics.PartitionLimit = s.opts.Limits.Topics, s.opts.Limits.Partitions
@@ -167,7 +168,8 @@ func (s *Server) openGroups() (err error) {
 			opts.Partitions = t.Partitions
 		}
 	}
-	if s.groups, err = offsetslog.Open(s.dir, opts); err != nil {
+	s.groups, err = offsetslog.Open(s.dir, opts)
+	if err != nil {
 		return err
 	}
 	// Some clients give up on COORDINATOR_LOAD_IN_PROGRESS, so nothing is loaded later.

@@ -19,7 +19,8 @@ import (
 
 // openSettings reads what clients have changed before this start.
 func (s *Server) openSettings() (err error) {
-	if s.dynamic, err = dynamic.Open(s.dir.Options().FS, s.dir.Path()); err != nil {
+	s.dynamic, err = dynamic.Open(s.dir.Options().FS, s.dir.Path())
+	if err != nil {
 		return err
 	}
 	if m, err := brokermeta.Read(s.dir.Options().FS, cmp.Or(s.dir.Options().MetadataDir, s.dir.Path())); err == nil { // the Dir reports an error

@@ -76,7 +76,8 @@ func (c *conn) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg.Sh
 	} else if err == nil {
 		session, err = c.shareSession(who, req.ShareSessionEpoch)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		return
 	}
 	var all []share.Acks
@@ -99,7 +100,8 @@ func (c *conn) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg.Sh
 		last := &resp.Topics[len(resp.Topics)-1]
 		last.Partitions = append(last.Partitions, out)
 	}
-	if resp.AcquisitionLockTimeoutMillis = c.lockMillis(who.group); req.ShareSessionEpoch == closeSession {
+	resp.AcquisitionLockTimeoutMillis = c.lockMillis(who.group)
+	if req.ShareSessionEpoch == closeSession {
 		c.endShareSession(session)
 	}
 }

@@ -138,7 +138,8 @@ func (c *conn) acquire(session *shareSession, req *kmsg.ShareFetchRequest, parti
 			r.MaxWait = min(r.MaxWait, share.ErrorPause)
 			continue
 		}
-		if r.Partitions = append(r.Partitions, p); req.ShareSessionEpoch == openSession {
+		r.Partitions = append(r.Partitions, p)
+		if req.ShareSessionEpoch == openSession {
 			resp.of(p) // the first response names every partition
 		}
 	}

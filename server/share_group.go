@@ -40,14 +40,16 @@ func (c *conn) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, resp *k
 	if err == nil && req.RackID != nil && *req.RackID == "" {
 		err = refuse(invalidRequest, "the rack is empty: send null for none")
 	}
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		return
 	}
 	result, interval, err := c.shares.Heartbeat(c.ctx, offsetslog.ShareHeartbeatRequest{
 		Group: req.GroupID, Member: member(req.MemberID, nil, req.MemberEpoch),
 		ClientID: c.clientID, ClientHost: "/" + c.peerHost, Rack: orEmpty(req.RackID), Topics: req.SubscribedTopicNames,
 	})
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		return
 	}
 	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &result.Member.ID, result.Member.Generation, int32(interval.Milliseconds())
@@ -68,7 +70,8 @@ func (c *conn) shareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, resp *kms
 			continue
 		}
 		out := kmsg.ShareGroupDescribeResponseGroup{GroupID: group, AuthorizedOperations: c.may.Operations(req.IncludeAuthorizedOperations, kmsg.ACLResourceTypeGroup, group)}
-		if out.ErrorCode, out.ErrorMessage = c.explain(c.describeShareGroup(&out)); out.ErrorCode != 0 {
+		out.ErrorCode, out.ErrorMessage = c.explain(c.describeShareGroup(&out))
+		if out.ErrorCode != 0 {
 			out.AuthorizedOperations = noOperations
 		}
 		resp.Groups = append(resp.Groups, out)

@@ -29,7 +29,8 @@ func (c *conn) describeShareGroupOffsets(req *kmsg.DescribeShareGroupOffsetsRequ
 		if err == nil {
 			all, err = c.shares.Progress(c.ctx, in.GroupID)
 		}
-		if out.ErrorCode, out.ErrorMessage = c.explain(err); err == nil {
+		out.ErrorCode, out.ErrorMessage = c.explain(err)
+		if err == nil {
 			out.Topics = c.shareOffsets(c.askedFor(all, in.Topics), withInFlight)
 		}
 		resp.Groups = append(resp.Groups, out)
@@ -69,7 +70,8 @@ func (c *conn) shareOffsets(all []share.Progress, withInFlight bool) (topics []k
 			topics = append(topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: p.Topic, TopicID: p.TopicID})
 		}
 		out := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: p.Partition, StartOffset: p.Start, LeaderEpoch: p.LeaderEpoch, Lag: p.Lag}
-		if out.ErrorCode, out.ErrorMessage = c.explain(p.Err); withInFlight {
+		out.ErrorCode, out.ErrorMessage = c.explain(p.Err)
+		if withInFlight {
 			out.UnknownTags.Set(wire.InFlightTag, binary.BigEndian.AppendUint64(nil, uint64(p.InFlight)))
 		}
 		last := &topics[len(topics)-1]
@@ -80,7 +82,8 @@ func (c *conn) shareOffsets(all []share.Progress, withInFlight bool) (topics []k
 
 func (c *conn) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest, resp *kmsg.AlterShareGroupOffsetsResponse) {
 	err := cmp.Or(c.checkShareGroups(), c.may.Group(req.GroupID), checkGroupID(req.GroupID))
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		return
 	}
 	var starts []share.Start
@@ -94,7 +97,8 @@ func (c *conn) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest, r
 		for i, p := range in.Partitions {
 			result := &out.Partitions[i]
 			result.Partition = p.Partition
-			if result.ErrorCode, result.ErrorMessage = c.explain(missing); missing == nil {
+			result.ErrorCode, result.ErrorMessage = c.explain(missing)
+			if missing == nil {
 				tp := offsetslog.TopicPartition{Topic: in.Topic, Partition: p.Partition}
 				starts, results = append(starts, share.Start{TopicPartition: tp, Offset: p.StartOffset}), append(results, result)
 			}
@@ -103,7 +107,8 @@ func (c *conn) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest, r
 	}
 	// A change that has begun is finished, also during Shutdown.
 	refused, err := byPartition(c.shares.SetStarts(context.Background(), req.GroupID, starts))
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		resp.Topics = nil
 		return
 	}
@@ -114,7 +119,8 @@ func (c *conn) alterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest, r
 
 func (c *conn) deleteShareGroupOffsets(req *kmsg.DeleteShareGroupOffsetsRequest, resp *kmsg.DeleteShareGroupOffsetsResponse) {
 	err := cmp.Or(c.checkShareGroups(), c.may.Group(req.GroupID), checkGroupID(req.GroupID))
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil || len(req.Topics) == 0 {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil || len(req.Topics) == 0 {
 		return
 	}
 	var names []string
@@ -125,7 +131,8 @@ func (c *conn) deleteShareGroupOffsets(req *kmsg.DeleteShareGroupOffsetsRequest,
 		}
 	}
 	had, err := c.shares.DeleteStarts(context.Background(), req.GroupID, names)
-	if resp.ErrorCode, resp.ErrorMessage = c.explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+	if err != nil {
 		return
 	}
 	for i, in := range req.Topics {

@@ -7,7 +7,8 @@ import (
 )
 
 func (c *conn) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
-	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+	resp.ErrorCode = c.code(checkGroupID(req.Group))
+	if resp.ErrorCode != 0 {
 		return
 	}
 	r := offsetslog.SyncRequest{
@@ -20,7 +21,8 @@ func (c *conn) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupRespons
 	}
 	defer c.watchPeer()()
 	assignment, err := c.groups.SyncGroup(c.ctx, r)
-	if resp.ErrorCode = c.code(err); err == nil {
+	resp.ErrorCode = c.code(err)
+	if err == nil {
 		resp.MemberAssignment, resp.ProtocolType, resp.Protocol = assignment, req.ProtocolType, req.Protocol
 	}
 }

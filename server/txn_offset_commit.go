@@ -24,7 +24,8 @@ func (c *conn) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnO
 			if err == nil {
 				err = c.prepareCommit(t, p.Partition, p.Offset)
 			}
-			if results[i].Partition, results[i].ErrorCode = p.Partition, c.code(err); err != nil {
+			results[i].Partition, results[i].ErrorCode = p.Partition, c.code(err)
+			if err != nil {
 				continue
 			}
 			codes = append(codes, &results[i].ErrorCode)

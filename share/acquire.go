@@ -115,7 +115,8 @@ func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 			a.stopped = true
 			return nil
 		}
-		if a.next = s.first; b.LastOffset() < a.next {
+		a.next = s.first
+		if b.LastOffset() < a.next {
 			continue
 		}
 		before := a.left
@@ -200,12 +201,14 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 		s.last = min(s.last, last)
 		isNew := s.first >= a.end()
 		n, alone := a.portion(s, isNew, batchRecords)
-		if a.stopped = n < s.len() || alone; n <= 0 {
+		a.stopped = n < s.len() || alone
+		if n <= 0 {
 			return
 		}
 		s.last = s.first + n - 1
 		a.between(s.first, s.last)[0].status = status{state: acquired, count: s.count + 1, unsaved: s.unsaved, member: a.Member, deadline: a.deadline}
-		if a.left, a.next = a.left-n, s.last+1; isNew {
+		a.left, a.next = a.left-n, s.last+1
+		if isNew {
 			a.room -= n
 		}
 		if i := len(a.Acquired) - 1; i >= 0 && a.Acquired[i].Last+1 == s.first && a.Acquired[i].Deliveries == s.count+1 {

@@ -93,13 +93,16 @@ func parseKey(b []byte) (k key, kind int16, err error) {
 
 func parseValue(b []byte, kind int16) (v value, err error) {
 	r := wire.NewReader("share state value", b, decodeError)
-	if r.Flexible = true; r.Int16("version") != 0 {
+	r.Flexible = true
+	if r.Int16("version") != 0 {
 		r.Fail("version", "only 0 is supported")
 	}
-	if v.snapshot = r.Int32("snapshot epoch"); kind == snapshotKey {
+	v.snapshot = r.Int32("snapshot epoch")
+	if kind == snapshotKey {
 		v.state = r.Int32("state epoch")
 	}
-	if v.leader, v.start = r.Int32("leader epoch"), r.Int64("start offset"); v.start < noStart || v.start >= endless {
+	v.leader, v.start = r.Int32("leader epoch"), r.Int64("start offset")
+	if v.start < noStart || v.start >= endless {
 		r.Fail("start offset", fmt.Sprint(v.start))
 	}
 	if kind == snapshotKey {

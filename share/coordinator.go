@@ -231,11 +231,13 @@ type source struct {
 }
 
 func (c *Coordinator) source(id Partition) (src source, err error) {
-	if src.topic = c.topics.Name(id.TopicID); src.topic == "" {
+	src.topic = c.topics.Name(id.TopicID)
+	if src.topic == "" {
 		return src, offsetslog.ErrUnknownTopicID
 	}
 	src.serial = c.dir.Incarnation(src.topic, id.Number).Serial
-	if src.log, err = c.dir.Partition(src.topic, id.Number); err != nil {
+	src.log, err = c.dir.Partition(src.topic, id.Number)
+	if err != nil {
 		return src, err
 	}
 	if c.topics.Name(id.TopicID) != src.topic || c.dir.Incarnation(src.topic, id.Number).Serial != src.serial {

@@ -113,7 +113,8 @@ func (c *Coordinator) archive(p *partition) error {
 			due, n = append(due, s), n+s.len()
 		}
 	}
-	if p.mu.Unlock(); n == 0 {
+	p.mu.Unlock()
+	if n == 0 {
 		return nil
 	}
 	written, err := c.send(p, due)
@@ -274,7 +275,8 @@ type letterWriter struct {
 
 func (w *letterWriter) add(letter seglog.Record) {
 	w.letters = append(w.letters, letter)
-	if w.bytes += len(letter.Key) + len(letter.Value); w.bytes >= letterBytes {
+	w.bytes += len(letter.Key) + len(letter.Value)
+	if w.bytes >= letterBytes {
 		w.flush()
 	}
 }

@@ -97,10 +97,12 @@ func (f *fetch) note(pt *part, err error) {
 
 // open finds a partition, and gives the group a start offset if it has none.
 func (f *fetch) open(pt *part, id Partition) (err error) {
-	if pt.src, err = f.c.source(id); err != nil {
+	pt.src, err = f.c.source(id)
+	if err != nil {
 		return err
 	}
-	if pt.partition, err = f.c.find(f.Group, id); err != nil {
+	pt.partition, err = f.c.find(f.Group, id)
+	if err != nil {
 		return err
 	}
 	if err := pt.lock(); err != nil {
@@ -108,7 +110,8 @@ func (f *fetch) open(pt *part, id Partition) (err error) {
 	}
 	pt.follow(pt.src)
 	start, started := pt.start, pt.start != noStart && !pt.starting
-	if pt.mu.Unlock(); started {
+	pt.mu.Unlock()
+	if started {
 		return nil
 	}
 	if start == noStart {
@@ -131,7 +134,8 @@ func (p *partition) startAt(ctx context.Context, start int64) error {
 	}
 	err := p.save()
 	at := p.position()
-	if p.mu.Unlock(); err == nil {
+	p.mu.Unlock()
+	if err == nil {
 		err = p.c.await(ctx, at)[0]
 	}
 	p.mu.Lock()
@@ -169,14 +173,16 @@ func (c *Coordinator) syncSource(src source, start int64) error {
 // try acquires what is available, and reports whether the fetch is done. Unless this is the last try, it
 // acquires nothing before there are MinBytes, so that no lock runs while the fetch waits.
 func (f *fetch) try(last bool) bool {
-	if f.again = false; !last && f.MinBytes > 1 && !f.hasMinBytes() {
+	f.again = false
+	if !last && f.MinBytes > 1 && !f.hasMinBytes() {
 		return false
 	}
 	for i := range f.parts {
 		if pt := &f.parts[i]; pt.Err == nil && f.left > 0 && (len(f.Buffer) == 0 || len(f.Buffer) < f.MaxBytes) {
 			pt.from = len(f.Buffer)
 			err := f.acquire(pt)
-			if pt.to = len(f.Buffer); len(pt.Acquired) == 0 { // otherwise the next fetch meets the error
+			pt.to = len(f.Buffer)
+			if len(pt.Acquired) == 0 { // otherwise the next fetch meets the error
 				f.note(pt, err)
 			}
 		}
@@ -190,7 +196,8 @@ func (f *fetch) hasMinBytes() bool {
 		if pt := &f.parts[i]; pt.Err == nil && pt.lock() == nil {
 			from := pt.nextAvailable(pt.start).first
 			full := from >= pt.end() && pt.locks() >= int64(f.set.MaxLocks)
-			if pt.mu.Unlock(); full {
+			pt.mu.Unlock()
+			if full {
 				continue
 			}
 			opts := f.readOptions()

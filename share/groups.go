@@ -104,7 +104,8 @@ func (c *Coordinator) begin(ctx context.Context, keys []key, starts []int64, epo
 		p.state, p.created, p.serial = epoch, time.Now().UnixMilli(), serial
 		err := p.save()
 		positions[i] = p.position()
-		if p.mu.Unlock(); err != nil {
+		p.mu.Unlock()
+		if err != nil {
 			return err
 		}
 	}

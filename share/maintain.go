@@ -105,7 +105,8 @@ func (c *Coordinator) prune(log *seglog.Log) error {
 		}
 		p.outdated = true
 		err := p.save()
-		if p.mu.Unlock(); err != nil {
+		p.mu.Unlock()
+		if err != nil {
 			return err
 		}
 	}

@@ -73,7 +73,8 @@ func (p *partition) follow(src source) {
 	if p.serial != 0 && p.serial != src.serial { // a program has created a topic without an id again
 		p.replace(noStart)
 	}
-	if p.serial = src.serial; p.start == noStart {
+	p.serial = src.serial
+	if p.start == noStart {
 		return
 	}
 	at := src.log.Offsets()
@@ -143,7 +144,8 @@ func (p *partition) watch(deadline time.Time) {
 }
 
 func (p *partition) stopTimer() {
-	if p.due = (time.Time{}); p.timer != nil {
+	p.due = (time.Time{})
+	if p.timer != nil {
 		p.timer.Stop()
 	}
 }
@@ -197,10 +199,12 @@ func (p *partition) save() error {
 	if cap(p.encoded) > 4<<10 {
 		p.encoded = nil
 	}
-	if p.outdated = err != nil; err != nil {
+	p.outdated = err != nil
+	if err != nil {
 		return err
 	}
-	if p.snapshot, p.updates = v.snapshot, p.updates+1; kind == snapshotKey {
+	p.snapshot, p.updates = v.snapshot, p.updates+1
+	if kind == snapshotKey {
 		p.updates = 0
 	}
 	return nil

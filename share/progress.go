@@ -123,7 +123,8 @@ func ReadProgress(ctx context.Context, logs offsetslog.Logs, statePartitions []i
 			continue
 		}
 		log, err := logs.Partition(p.Topic, p.Partition)
-		if p.Err = err; errors.Is(err, seglog.ErrNoPartition) {
+		p.Err = err
+		if errors.Is(err, seglog.ErrNoPartition) {
 			p.Err = offsetslog.ErrUnknownPartition
 		}
 		p.measure(s, log)

@@ -151,7 +151,8 @@ func (w *window) tidy() {
 		}
 	}
 	clear(w.spans[len(kept):])
-	if w.spans = kept; len(kept) == 0 && cap(kept) > 64 {
+	w.spans = kept
+	if len(kept) == 0 && cap(kept) > 64 {
 		w.spans = nil
 	}
 }

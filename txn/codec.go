@@ -49,12 +49,14 @@ func parseValue(id string, b []byte) (Metadata, error) {
 	}
 	r.Flexible = version == 1
 	m := newMetadata(id)
-	if m.ProducerID, m.Epoch = r.Int64("producer id"), r.Int16("epoch"); m.ProducerID < 0 || m.Epoch < 0 {
+	m.ProducerID, m.Epoch = r.Int64("producer id"), r.Int16("epoch")
+	if m.ProducerID < 0 || m.Epoch < 0 {
 		r.Fail("producer", "negative id or epoch")
 	}
 	m.Timeout = time.Duration(r.Int32("timeout")) * time.Millisecond
 	if s := r.Take("state", 1); s != nil {
-		if m.State = State(s[0]); s[0] > byte(PrepareEpochFence) {
+		m.State = State(s[0])
+		if s[0] > byte(PrepareEpochFence) {
 			r.Fail("state", fmt.Sprintf("%d is not known", s[0]))
 		}
 	}

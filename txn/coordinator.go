@@ -273,7 +273,8 @@ func (c *Coordinator) remove(e *entry) {
 // append makes next the state of e, or writes a tombstone if next is Dead. It does not sync.
 func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 	if e.log == nil {
-		if e.log, err = c.state.logFor(e.ID); err != nil {
+		e.log, err = c.state.logFor(e.ID)
+		if err != nil {
 			return unavailable(err)
 		}
 	}

@@ -64,8 +64,10 @@ func (c *Coordinator) decide(e *entry, result seglog.TransactionResult, version 
 		next.State = PrepareCommit
 	}
 	if version >= 2 {
-		if next.Epoch = min(e.Epoch, lastEpoch) + 1; next.Epoch > lastEpoch {
-			if next.nextID, err = c.ids.Next(); err != nil {
+		next.Epoch = min(e.Epoch, lastEpoch) + 1
+		if next.Epoch > lastEpoch {
+			next.nextID, err = c.ids.Next()
+			if err != nil {
 				return unavailable(err)
 			}
 		}
@@ -117,7 +119,8 @@ func (c *Coordinator) writeMarkers(e *entry) (failed error) {
 				continue
 			}
 			err := c.mark(e, tp, m)
-			if e.marked[tp] = err == nil; err != nil {
+			e.marked[tp] = err == nil
+			if err != nil {
 				failed = errors.Join(failed, fmt.Errorf("marker for %s: %w", tp, err))
 			}
 		}

@@ -130,7 +130,8 @@ func classify(ctx context.Context, dirs []*seglog.Dir, open []OpenTransaction) e
 	for i := range open {
 		o := &open[i]
 		owner, known := owners[o.ProducerID]
-		if o.ID, o.Status = owner.ID, Unknown; known || complete {
+		o.ID, o.Status = owner.ID, Unknown
+		if known || complete {
 			o.Status = owner.StatusIn(o.TopicPartition, o.ProducerEpoch)
 		}
 	}

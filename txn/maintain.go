@@ -160,10 +160,12 @@ func (c *Coordinator) maintainOnTheClock(ctx context.Context) {
 
 func (c *Coordinator) report(err error) {
 	last := c.alarms.lastFailure
-	if c.alarms.lastFailure = ""; err == nil {
+	c.alarms.lastFailure = ""
+	if err == nil {
 		return
 	}
-	if c.alarms.lastFailure = err.Error(); last == err.Error() {
+	c.alarms.lastFailure = err.Error()
+	if last == err.Error() {
 		return
 	}
 	c.logger.Error("transaction coordinator", "cause", err)

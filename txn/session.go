@@ -86,7 +86,8 @@ func (c *Coordinator) InitProducerID(ctx context.Context, s Session, timeout tim
 		return s, err
 	}
 	defer e.mu.Unlock()
-	if s.ID = e.ID; s.ProducerID >= 0 && e.exists() {
+	s.ID = e.ID
+	if s.ProducerID >= 0 && e.exists() {
 		if s == e.renewed { // it missed the answer
 			return s.of(e.Metadata), nil
 		}
@@ -115,7 +116,8 @@ func (c *Coordinator) renew(e *entry, s Session, timeout time.Duration) (err err
 		next.previousID, next.ProducerID, next.Epoch = e.previousID, e.ProducerID, e.Epoch+1
 	} else {
 		next.previousID, next.Epoch = e.ProducerID, 0
-		if next.ProducerID, err = c.ids.Next(); err != nil {
+		next.ProducerID, err = c.ids.Next()
+		if err != nil {
 			return unavailable(err)
 		}
 	}

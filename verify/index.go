@@ -198,7 +198,8 @@ func (e *entries) bad(severity Severity, kind string, i, offset int64, detail st
 	if e.alike == nil {
 		e.alike = map[string]int{}
 	}
-	if e.alike[kind]++; e.alike[kind] > maxAlike {
+	e.alike[kind]++
+	if e.alike[kind] > maxAlike {
 		return nil
 	}
 	return e.s.emit(e.of, Problem{

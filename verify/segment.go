@@ -125,7 +125,8 @@ func (s *segmentCheck) confirm() error {
 func (s *segmentCheck) attempt() {
 	// Open the indexes first. A writer appends to the log before it adds an entry, so every entry seen
 	// now refers to data that is in the log file when that is opened.
-	if s.err = s.openIndexes(); s.err != nil {
+	s.err = s.openIndexes()
+	if s.err != nil {
 		return
 	}
 	defer s.closeIndexes()
@@ -133,9 +134,11 @@ func (s *segmentCheck) attempt() {
 		s.err = s.readIndexes()
 		return
 	}
-	if s.err = s.open(); s.err != nil {
+	s.err = s.open()
+	if s.err != nil {
 		// A writer may have removed the segment since the directory was listed.
-		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.size != nil {
+		s.gone = errors.Is(s.err, fs.ErrNotExist)
+		if s.gone && s.size != nil {
 			s.err = s.report(Damage, "read_error", -1, s.base, 0, "the file of the segment is missing")
 		} else if s.gone && s.v.writer() {
 			s.err = nil
@@ -375,7 +378,8 @@ func (s *segmentCheck) advanced(n int64) {
 	if s.confirming {
 		return
 	}
-	if s.unreported += n; s.unreported >= reportEvery {
+	s.unreported += n
+	if s.unreported >= reportEvery {
 		s.v.read(s.unreported)
 		s.unreported = 0
 	}

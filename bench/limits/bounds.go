@@ -138,7 +138,8 @@ func csvOf(bytes int64) io.Reader {
 func (c *csvLines) Read(p []byte) (n int, err error) {
 	for n < len(p) {
 		copied := copy(p[n:], c.line[c.at:])
-		if n, c.at = n+copied, (c.at+copied)%len(c.line); c.at == 0 {
+		n, c.at = n+copied, (c.at+copied)%len(c.line)
+		if c.at == 0 {
 			digit := len(c.line) - len(",0\n") - 1
 			for ; c.line[digit] == '9'; digit-- {
 				c.line[digit] = '0'

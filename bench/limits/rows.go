@@ -194,7 +194,8 @@ func bounded(t *trial, n int) {
 func keys(t *trial, n int) {
 	l, batch := t.open(seglog.Options{}), make([]seglog.Record, 100)
 	for i := range n {
-		if batch[i%100].Key = strconv.AppendInt(nil, int64(i), 10); i%100 == 99 {
+		batch[i%100].Key = strconv.AppendInt(nil, int64(i), 10)
+		if i%100 == 99 {
 			must(l.Append(batch, nil))
 		}
 	}

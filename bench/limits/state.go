@@ -32,7 +32,8 @@ func compactionKeys(t *trial, n int) {
 	l, batch := t.open(seglog.Options{CleanupPolicy: seglog.CleanupCompact}), slices.Repeat(one, 100)
 	defer l.Close()
 	for i := range 2 * n {
-		if batch[i%100].Key = fmt.Append(nil, i/2); i%100 == 99 {
+		batch[i%100].Key = fmt.Append(nil, i/2)
+		if i%100 == 99 {
 			must(l.Append(batch, nil))
 		}
 	}

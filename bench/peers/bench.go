@@ -224,7 +224,8 @@ func (f flags) run(ctx context.Context) (*report.Run, error) {
 	}
 	r.Machine.Took = earlier.Machine.Took + time.Since(r.Machine.Date)
 	stolen, others := usage().since(begin)
-	if r.Machine.Stolen, r.Machine.Others = stolen, others; stolen >= 0 { // the less quiet part counts
+	r.Machine.Stolen, r.Machine.Others = stolen, others
+	if stolen >= 0 { // the less quiet part counts
 		r.Machine.Stolen, r.Machine.Others = max(stolen, earlier.Machine.Stolen), max(others, earlier.Machine.Others)
 	}
 	return r, nil
@@ -376,7 +377,8 @@ func (f flags) child(ctx context.Context, job work.Job) work.Result {
 		}
 		job.Profile = filepath.Join(f.profile, fmt.Sprintf("%s-%s-%d.pprof", strings.ReplaceAll(job.Store, "/", "-"), job.Work, job.Seed))
 	}
-	if f.cold = job.Cold; job.Store == report.Before {
+	f.cold = job.Cold
+	if job.Store == report.Before {
 		f.program, job.Store = f.before, report.Ours
 	}
 	if reason := work.Lacks(job, adapters.All()); reason != "" {

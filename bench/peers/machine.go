@@ -43,7 +43,8 @@ func machine(dir string) report.Machine {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	if m.Commit = git("rev-parse", "--short=12", "HEAD"); m.Commit == "" {
+	m.Commit = git("rev-parse", "--short=12", "HEAD")
+	if m.Commit == "" {
 		m.Commit = "unknown"
 	}
 	// A run that is repeated into docs/benchmarks changes nothing that is measured.

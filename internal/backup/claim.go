@@ -219,7 +219,8 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	}
 	copied := t.Histories[s.History].Restored
 	claim.Earlier = !w.restoring && (s.Claim.Earlier || copied != nil && copied.Earlier)
-	if claim.Owner = s.Claim.Owner; tied {
+	claim.Owner = s.Claim.Owner
+	if tied {
 		claim.Owner = w.id
 		// Write seglog.remote before the entry, so that the directory recognizes its own claim after a
 		// crash.

@@ -179,18 +179,24 @@ func Find(ctx context.Context, store remote.Store, timeout time.Duration, at tim
 	if err != nil && (at.IsZero() || !isDamage(err)) {
 		return nil, h.withAdvice(err, err)
 	}
-	if p.State = p.Head; p.Head == nil || !at.IsZero() && at.Before(p.Head.Time) {
-		if p.State, err = h.state(ctx, at); err != nil {
+	p.State = p.Head
+	if p.Head == nil || !at.IsZero() && at.Before(p.Head.Time) {
+		p.State, err = h.state(ctx, at)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if p.Head != nil && p.Head.Time.IsZero() {
-		if p.State, err = h.readVersion1(ctx); err != nil {
+		p.State, err = h.readVersion1(ctx)
+		if err != nil {
 			return nil, err
 		}
 		p.Head, p.Oldest = p.State, p.Time
-	} else if p.Oldest, err = h.oldest(ctx, max(p.Seq, p.headSeq())); err != nil && !isDamage(err) {
-		return nil, err
+	} else {
+		p.Oldest, err = h.oldest(ctx, max(p.Seq, p.headSeq()))
+		if err != nil && !isDamage(err) {
+			return nil, err
+		}
 	}
 	if p.Time.IsZero() || !at.IsZero() && p.Time.After(at) {
 		return nil, fmt.Errorf("%w at %s: the oldest point is at %s", ErrNoPoint, FormatTime(at), FormatTime(p.Oldest))

@@ -87,7 +87,8 @@ func (r *Restore) Begin() error {
 // Close releases the lock on the target.
 func (r *Restore) Close() error {
 	lock := r.lock
-	if r.lock = nil; lock == nil {
+	r.lock = nil
+	if lock == nil {
 		return nil
 	}
 	return lock.Close()
@@ -392,7 +393,8 @@ func (r *Restore) Tie(p *Point, earlier bool) error {
 func TakeOver(ctx context.Context, c Config, restoring bool) error {
 	c.Mode, c.Directory = takeOver, true
 	w := NewWriter(c)
-	if w.restoring = restoring; !restoring {
+	w.restoring = restoring
+	if !restoring {
 		t, err := readTies(c.FS, c.Source)
 		if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(t.Histories)), func(t tie) bool { return t.Restored != nil }) {
 			return err

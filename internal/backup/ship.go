@@ -92,7 +92,8 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	// A single backup adds a point even if nothing has changed, because the caller has asked for a
 	// backup with the current time.
 	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier || !slices.Equal(e.LeftOut, w.state.LeftOut)
-	if e.Closes = closes; len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || needsPoint {
+	e.Closes = closes
+	if len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || needsPoint {
 		if err := w.commit(ctx, e, payload); err != nil {
 			return err
 		}
@@ -210,7 +211,8 @@ func (s *shipment) match(ctx context.Context, it *item) (err error) {
 		stamp.Modified = s.Time.UnixNano()
 	}
 	// Stage the result, so that the next cut need not compare the file again if this shipment fails.
-	if it.stored.Stamp = stamp; !known && it.ID != nil {
+	it.stored.Stamp = stamp
+	if !known && it.ID != nil {
 		s.stage(it)
 	}
 	return nil
@@ -319,7 +321,8 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 		}
 		if !cut.Grown {
 			revives, err := s.diffRemote(&c, cut)
-			if e.Revives = e.Revives || revives; err != nil {
+			e.Revives = e.Revives || revives
+			if err != nil {
 				return nil, nil, err
 			}
 		}
@@ -377,7 +380,8 @@ func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
 	defer it.release()
 	for position := it.stored.Size; position < it.Size; position += maxExtent {
 		e := Extent{At: at + position - it.stored.Size, Size: min(maxExtent, it.Size-position)}
-		if e.CRC, err = it.checksum(s.buffer(), position, e.Size); err != nil {
+		e.CRC, err = it.checksum(s.buffer(), position, e.Size)
+		if err != nil {
 			return nil, err
 		}
 		extents = append(extents, e)

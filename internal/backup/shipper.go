@@ -179,7 +179,8 @@ func (s *Shipper) shipRound(ctx context.Context) {
 		}
 		s.noteFailure(r.err)
 		signal(s.tidyDue)
-		if r.err = waiting.Sleep(ctx, backoff.Next()); r.err != nil {
+		r.err = waiting.Sleep(ctx, backoff.Next())
+		if r.err != nil {
 			return
 		}
 	}

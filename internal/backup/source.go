@@ -88,7 +88,8 @@ type reader struct {
 
 func (r *reader) open() (err error) {
 	if r.file == nil && r.Open != nil {
-		if r.file, err = r.Open(); err != nil {
+		r.file, err = r.Open()
+		if err != nil {
 			r.file = nil
 		}
 	}

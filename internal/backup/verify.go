@@ -174,7 +174,8 @@ func (v *verifying) snapshot(ctx context.Context, replayed *State, ref snapshotR
 	if err != nil {
 		return replayed, v.note(err)
 	}
-	if v.report.Objects++; replayed == nil {
+	v.report.Objects++
+	if replayed == nil {
 		v.adopt(s)
 		return s, nil
 	}
@@ -219,7 +220,8 @@ func (v *verifying) addRemote(r *tier.Segment, queued bool) {
 }
 
 func (v *verifying) notePoint(t time.Time) {
-	if v.report.Points++; v.report.Oldest.IsZero() {
+	v.report.Points++
+	if v.report.Oldest.IsZero() {
 		v.report.Oldest = t
 	}
 	v.report.Newest = t

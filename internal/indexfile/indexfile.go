@@ -68,7 +68,8 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 	if !padded || e.Count < 2 {
 		return nil
 	}
-	if e.Count, err = e.used(); err != nil {
+	e.Count, err = e.used()
+	if err != nil {
 		return errors.Join(err, e.Close())
 	}
 	e.Padding = slots - e.Count

@@ -59,7 +59,8 @@ func (s *Stream) BeginWait(durable, bytes int64) bool {
 		return false
 	}
 	j.mu.Lock()
-	if s.demand.waiters++; s.demand.waiters == 1 {
+	s.demand.waiters++
+	if s.demand.waiters == 1 {
 		j.demand.waiting++
 	}
 	// Callers that share one sync of their log count once.
@@ -81,7 +82,8 @@ func (s *Stream) BeginWait(durable, bytes int64) bool {
 func (s *Stream) EndWait() {
 	s.journal.mu.Lock()
 	defer s.journal.mu.Unlock()
-	if s.demand.waiters--; s.demand.waiters == 0 {
+	s.demand.waiters--
+	if s.demand.waiters == 0 {
 		s.journal.demand.waiting--
 	}
 }
@@ -100,7 +102,8 @@ func (j *Journal) countLocked(s *Stream) {
 		s.demand.countedIn = d.since
 		return
 	}
-	if d.shared++; d.shared < engageAt || j.stopped.Load() {
+	d.shared++
+	if d.shared < engageAt || j.stopped.Load() {
 		return
 	}
 	j.phase = engaged
@@ -130,7 +133,8 @@ func (j *Journal) watch() {
 		}
 		j.mu.Lock()
 		wanted := j.phase == engaged && j.demand.shared >= retireBelow && !j.stopped.Load()
-		if j.demand.shared = 0; !wanted {
+		j.demand.shared = 0
+		if !wanted {
 			j.phase = retiring
 		}
 		j.mu.Unlock()

@@ -66,7 +66,8 @@ func (f *file) write(b []byte, at int64) error {
 	if end := at + int64(len(b)); end > f.size {
 		for want := min(end+min(end, maxGrowth), f.limit); f.size < want; {
 			n, err := vfs.WriteFull(f.handle, zeros[:min(want-f.size, int64(len(zeros)))], f.size)
-			if f.size += int64(n); err != nil {
+			f.size += int64(n)
+			if err != nil {
 				return err
 			}
 		}

@@ -181,7 +181,8 @@ func (j *Journal) syncEarlierLocked() {
 		streams = slices.DeleteFunc(streams, func(s *Stream) bool { return s.syncLog() == nil || !s.hasTagOnDisk() })
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		if j.earlier, j.syncing = streams, false; len(streams) > 0 {
+		j.earlier, j.syncing = streams, false
+		if len(streams) > 0 {
 			j.retryAt = time.Now().Add(syncRetry)
 		}
 	})

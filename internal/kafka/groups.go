@@ -67,14 +67,16 @@ func (g *Groups) Names(ctx context.Context) (committing, shares []string, err er
 // DescribeGroup returns the listing of a group, without its members.
 func (g *Groups) DescribeGroup(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
 	for _, describe := range []func(context.Context, string) (offsetslog.GroupListing, error){g.describeClassic, g.describeConsumer, g.describeShare, g.describeOther} {
-		if d.GroupListing, err = describe(ctx, group); !errors.Is(err, offsetslog.ErrGroupNotFound) {
+		d.GroupListing, err = describe(ctx, group)
+		if !errors.Is(err, offsetslog.ErrGroupNotFound) {
 			break
 		}
 	}
 	if err != nil {
 		return d, fmt.Errorf("group %q: %w", group, err)
 	}
-	if d.Group = group; d.Type == offsetslog.ShareGroup {
+	d.Group = group
+	if d.Type == offsetslog.ShareGroup {
 		return d, nil
 	}
 	fetched, err := g.Fetch(ctx, offsetslog.FetchRequest{Group: group})
@@ -161,7 +163,8 @@ func (g *Groups) Fetch(ctx context.Context, r offsetslog.FetchRequest) (all []of
 					return err
 				}
 				c := none
-				if c.Offset, c.LeaderEpoch = p.Offset, p.LeaderEpoch; p.Metadata != nil {
+				c.Offset, c.LeaderEpoch = p.Offset, p.LeaderEpoch
+				if p.Metadata != nil {
 					c.Metadata = *p.Metadata
 				}
 				committed[offsetslog.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = c
@@ -222,7 +225,8 @@ func (g *Groups) measure(ctx context.Context, r offsetslog.FetchRequest) ([]offs
 	for i, f := range fetched {
 		lags[i] = offsetslog.Lag{TopicPartition: f.TopicPartition, Committed: f.Committed, Start: -1, End: -1, Lag: -1}
 		parts[i], err = g.Partition(ctx, f.TopicPartition)
-		if lags[i].Err = err; err != nil && !errors.Is(err, seglog.ErrNoPartition) && !IsDenied(err) {
+		lags[i].Err = err
+		if err != nil && !errors.Is(err, seglog.ErrNoPartition) && !IsDenied(err) {
 			return nil, nil, err
 		}
 	}

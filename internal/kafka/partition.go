@@ -172,7 +172,8 @@ func askLeader[Resp kmsg.Response](ctx context.Context, p *Partition, req kmsg.R
 func (c *Client) listOffsets(ctx context.Context, parts []*Partition, timestamp int64, committed bool, found func(*Partition, seglog.TimestampOffset)) (map[*Partition]error, error) {
 	return c.askLeaders(ctx, parts, func(asked answers) kmsg.Request {
 		req := kmsg.NewPtrListOffsetsRequest()
-		if req.TimeoutMillis = c.timeoutMillis(); committed {
+		req.TimeoutMillis = c.timeoutMillis()
+		if committed {
 			req.IsolationLevel = 1
 		}
 		for topic, partitions := range asked {

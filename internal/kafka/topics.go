@@ -314,7 +314,8 @@ func (c *Client) Problems(ctx context.Context) ([]error, error) {
 			}
 			return nil
 		})
-		if c.lost = nil; err != nil {
+		c.lost = nil
+		if err != nil {
 			problems = append(problems, fmt.Errorf("broker %d: %w", b.NodeID, err))
 		}
 	}

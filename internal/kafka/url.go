@@ -55,7 +55,8 @@ func ParseURL(arg string) (URL, error) {
 		u.Seeds = append(u.Seeds, net.JoinHostPort(host, port))
 	}
 	topic, partition, numbered := strings.Cut(strings.TrimSuffix(path, "/"), "/")
-	if u.Topic = topic; numbered {
+	u.Topic = topic
+	if numbered {
 		n, err := strconv.ParseUint(partition, 10, 31)
 		if err != nil || topic == "" {
 			return u, fmt.Errorf("%.300q is not a topic and a partition number; want %s", path, urlForm)

@@ -189,7 +189,8 @@ func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
 	}
 	r.To = to
 	var err error
-	if r.Mark, err = x.log.Mark(to - 1); err == nil && (!r.takes(to) || i < len(x.runs)-1) {
+	r.Mark, err = x.log.Mark(to - 1)
+	if err == nil && (!r.takes(to) || i < len(x.runs)-1) {
 		r.seal()
 		x.save()
 	}

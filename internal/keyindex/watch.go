@@ -38,7 +38,8 @@ func (ws *Watches) Add(key string) *Watch {
 
 // Remove undoes one Add.
 func (ws *Watches) Remove(w *Watch) {
-	if w.users--; w.users == 0 {
+	w.users--
+	if w.users == 0 {
 		delete(ws.byKey, w.key)
 	}
 }

@@ -98,7 +98,8 @@ func ParseDir(name string) (Dir, error) {
 	if rule := brokenTopicRule(dir.Topic); rule != "" {
 		return Dir{}, &NameError{name, rule}
 	}
-	if dir.Partition, err = ParsePartition(plain[dash+1:]); err != nil {
+	dir.Partition, err = ParsePartition(plain[dash+1:])
+	if err != nil {
 		return Dir{}, &NameError{name, RulePartition}
 	}
 	if len(name) > MaxName {

@@ -44,13 +44,15 @@ func (h *History) Read(setAside func(path string) error) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !damaged {
 		return err
 	}
-	if h.Cache, err = New(entries); err != nil {
+	h.Cache, err = New(entries)
+	if err != nil {
 		h.Cache, damaged = new(Cache), true
 	}
 	if h.ReadOnly {
 		return nil
 	}
-	if h.lost = damaged || len(entries) == 0; damaged { // a crash may leave a broker's file empty
+	h.lost = damaged || len(entries) == 0
+	if damaged { // a crash may leave a broker's file empty
 		return setAside(h.Path)
 	}
 	return nil

@@ -135,7 +135,8 @@ func (q *Queue) beginLocked() (err error) {
 	if q.lost != nil { // appending later records would hide the loss
 		return fmt.Errorf("%w; call Flush to continue", q.lost)
 	}
-	if q.settings, err = q.Log.Settings(); err != nil {
+	q.settings, err = q.Log.Settings()
+	if err != nil {
 		return err
 	}
 	q.builder = builders.Get().(*record.Builder)
@@ -255,7 +256,8 @@ func (q *Queue) Close(cause error) error {
 	defer q.timers.Wait()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed = cause; q.timer != nil && q.timer.Stop() {
+	q.closed = cause
+	if q.timer != nil && q.timer.Stop() {
 		q.timers.Done()
 	}
 	q.writeLocked()

@@ -219,7 +219,8 @@ func (d *Dir) lockOwn() error {
 			return err
 		}
 		home, err := d.FS.Stat(d.Path)
-		if d.dirInfo = home; err != nil || !Linked(d.FS, d.Path) {
+		d.dirInfo = home
+		if err != nil || !Linked(d.FS, d.Path) {
 			return err
 		}
 		// The Dir's lock does not exclude a process that opens the symlink's target directly.

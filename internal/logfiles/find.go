@@ -65,7 +65,8 @@ func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
 func (d *Dir) describe(s *Segments) (err error) {
 	s.Logs = make(map[int64]fs.FileInfo, len(s.Bases))
 	for _, base := range s.Bases {
-		if s.Logs[base], err = d.statLog(base, s.Suffix[base]); err != nil {
+		s.Logs[base], err = d.statLog(base, s.Suffix[base])
+		if err != nil {
 			return err
 		}
 	}

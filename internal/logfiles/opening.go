@@ -80,7 +80,8 @@ func (d *Dir) cacheListing() error {
 // to the log.
 func (d *Dir) Prepare(found Segments, open func(entries []fs.DirEntry) error) error {
 	defer func() { d.mode, d.listed = writeNow, nil }()
-	if d.mode = deferWrite; d.Foreign() {
+	d.mode = deferWrite
+	if d.Foreign() {
 		d.mode = allowFullDisk
 	}
 	if err := d.cleanUp(found); err != nil {

@@ -48,14 +48,16 @@ func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
 		return nil, err
 	}
 	p := &Pinned{FS: fsys, InJournal: inJournal, dir: New(fsys, path, true), pins: map[int64]*pin{}, free: vfs.FileLimit() / 2}
-	if p.dirInfo, err = fsys.Stat(path); err != nil {
+	p.dirInfo, err = fsys.Stat(path)
+	if err != nil {
 		return nil, err
 	}
 	if abs, err := vfs.Abs(fsys, path); err == nil {
 		p.resolved = Located(fsys, abs)
 	}
 	p.dir.Retry(func() bool {
-		if p.Found, err = p.dir.Find(p.Bases, true); err == nil {
+		p.Found, err = p.dir.Find(p.Bases, true)
+		if err == nil {
 			p.Segments = p.WithoutBegun(fsys, path)
 			err = p.hold(from, to)
 		}

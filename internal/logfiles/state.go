@@ -22,7 +22,8 @@ const UnknownOffset = math.MaxInt64
 // the state files take precedence, because the checkpoints were then written by a Dir and may be
 // stale.
 func (d *Dir) ReadState() (err error) {
-	if d.noBrokerSince, err = d.has(layout.UntouchedName); err != nil {
+	d.noBrokerSince, err = d.has(layout.UntouchedName)
+	if err != nil {
 		return err
 	}
 	state, err := d.stateFiles.Read()

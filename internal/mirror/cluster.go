@@ -98,7 +98,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	if err := s.readState(ctx, reader); err != nil {
 		return err
 	}
-	if s.producer, err = s.client.Producer(ctx, "seglog-copy-"+s.name, transactionTimeout); err != nil {
+	s.producer, err = s.client.Producer(ctx, "seglog-copy-"+s.name, transactionTimeout)
+	if err != nil {
 		return err
 	}
 	if err := s.readState(ctx, reader); err != nil {
@@ -108,7 +109,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 		return fmt.Errorf("%w: %s has no marker for an earlier transaction of the copy %q", ErrHanging, s.state.URL(), s.name)
 	}
 	s.others = reader.others
-	if s.positions, err = reader.positions(); err != nil {
+	s.positions, err = reader.positions()
+	if err != nil {
 		return fmt.Errorf("%s: %w", s.state.URL(), err)
 	}
 	if !s.owned {

@@ -89,7 +89,8 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 		return nil, err
 	}
 	err = s.packer.flush()
-	if sh.batches = s.packer.batches; err != nil {
+	sh.batches = s.packer.batches
+	if err != nil {
 		return nil, err
 	}
 	return sh, pos.checkLast(ctx, p, &s.c.it)
@@ -135,12 +136,14 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			open = append(open, b.ProducerID())
 		}
 		m.noteLast(b, last) // it survives the one step that ended the loop
-		if m.Open = slices.Clone(open); k.pending() >= budget {
+		m.Open = slices.Clone(open)
+		if k.pending() >= budget {
 			m.Next = from
 			return nil
 		}
 	}
-	if m.Next = max(p.until, m.Last+1); m.Last < 0 {
+	m.Next = max(p.until, m.Last+1)
+	if m.Last < 0 {
 		m.Skipped = max(0, m.Next-from)
 	}
 	return nil

@@ -208,7 +208,8 @@ func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size
 		if err != nil {
 			return size, errors.Join(err, s.settle(ctx, p, r.Next, records, size))
 		}
-		if r.Next, size = b.NextOffset(), size+b.Size(); !b.IsControl() {
+		r.Next, size = b.NextOffset(), size+b.Size()
+		if !b.IsControl() {
 			records += min(int64(b.Count()), b.NextOffset()-from) // the first batch may begin below `from`
 		}
 		if size >= budget {

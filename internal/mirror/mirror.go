@@ -198,7 +198,8 @@ func (c *Copier) Run(ctx context.Context) error {
 	defer c.it.Close()
 	for {
 		err := c.session(ctx)
-		switch c.sessions++; {
+		c.sessions++
+		switch {
 		case ctx.Err() != nil:
 			return waiting.Err(ctx)
 		case err == errRestart:
@@ -280,7 +281,8 @@ func (c *Copier) session(ctx context.Context) (err error) {
 
 // list brings the partitions up to date with the source's topics.
 func (c *Copier) list(ctx context.Context) (err error) {
-	if c.topics, err = c.source.Topics(ctx); err != nil {
+	c.topics, err = c.source.Topics(ctx)
+	if err != nil {
 		return err
 	}
 	before := c.parts
@@ -288,7 +290,8 @@ func (c *Copier) list(ctx context.Context) (err error) {
 	for _, t := range c.topics {
 		for n, log := range t.Logs {
 			tp := offsetslog.TopicPartition{Topic: t.Name, Partition: n}
-			if c.parts[tp] = before[tp]; before[tp] == nil || before[tp].log != log {
+			c.parts[tp] = before[tp]
+			if before[tp] == nil || before[tp].log != log {
 				c.parts[tp] = &partition{TopicPartition: tp, id: idText(t.ID), log: log, goal: -1, oldestGroup: -1}
 			}
 		}
@@ -354,7 +357,8 @@ func (c *Copier) step(ctx context.Context, s sink) (behind bool, err error) {
 		if p.goal < 0 {
 			p.goal = math.MaxInt64
 		}
-		if p.until = min(p.goal, s.limit(p.bounds)); !c.opts.Follow {
+		p.until = min(p.goal, s.limit(p.bounds))
+		if !c.opts.Follow {
 			p.goal = p.until
 		}
 		idle := p.until <= p.next && p.bounds.End >= p.next
@@ -384,7 +388,8 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 		return nil, err
 	}
 	for _, p := range parts {
-		if p.bounds, err = p.log.Bounds(); err == nil && p.goal < 0 && c.opts.To != nil {
+		p.bounds, err = p.log.Bounds()
+		if err == nil && p.goal < 0 && c.opts.To != nil {
 			p.goal, err = c.seek(ctx, p, c.opts.To)
 		}
 		if err == nil {
@@ -454,7 +459,8 @@ func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error
 	}
 	for _, p := range parts {
 		wasActive := p.active
-		if p.active = false; wasActive && c.forced(p, err) {
+		p.active = false
+		if wasActive && c.forced(p, err) {
 			continue // attach moves its position
 		}
 		if c.opts.Follow && errors.Is(err, seglog.ErrOffline) {

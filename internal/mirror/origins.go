@@ -56,7 +56,8 @@ func (in *inflows) read(ctx context.Context, log Log, it *record.Iterator) error
 		if err != nil {
 			return err
 		}
-		if in.next = b.NextOffset(); b.IsControl() {
+		in.next = b.NextOffset()
+		if b.IsControl() {
 			continue
 		}
 		for r, err := range b.Records(it) {

@@ -87,7 +87,8 @@ type position struct {
 // pair adds a run. It reports whether that has filled a page, which is then the last of p.full.
 func (p *position) pair(r run) (filled bool) {
 	p.add(r)
-	if p.TargetEnd = r.target + r.count; len(p.Runs) < pageBytes {
+	p.TargetEnd = r.target + r.count
+	if len(p.Runs) < pageBytes {
 		return false
 	}
 	p.full, p.page = append(p.full, p.page), page{}

@@ -144,10 +144,12 @@ func (s *dirSink) shares() (_ shareStore, err error) {
 		partitions = append(partitions, offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition})
 	}
 	d := &s.shared
-	if d.topics = dirtopics.Of(partitions, s.dir.Incarnation); d.Coordinator != nil { // the copy may have added topics
+	d.topics = dirtopics.Of(partitions, s.dir.Incarnation)
+	if d.Coordinator != nil { // the copy may have added topics
 		return d, nil
 	}
-	if d.settings, err = dynamic.Open(s.dir.Options().FS, s.dir.Path()); err != nil {
+	d.settings, err = dynamic.Open(s.dir.Options().FS, s.dir.Path())
+	if err != nil {
 		return nil, err
 	}
 	d.store = s.store

@@ -30,7 +30,8 @@ type clusterSource struct {
 
 func (s *clusterSource) Topics(ctx context.Context) (topics []Topic, err error) {
 	if s.client == nil {
-		if s.client, err = kafka.Connect(ctx, s.URL, s.Options); err != nil {
+		s.client, err = kafka.Connect(ctx, s.URL, s.Options)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -64,7 +64,8 @@ type stateReader struct {
 func (s *stateReader) noteOther(r *record.Record) {
 	var m mark
 	if fields := strings.Split(string(r.Key), "/"); len(fields) == 3 && json.Unmarshal(r.Value, &m) == nil {
-		if s.others[fields[1]] = fields[0]; m.SourceID != "" {
+		s.others[fields[1]] = fields[0]
+		if m.SourceID != "" {
 			s.others[fields[1]+"/"+m.SourceID] = fields[0]
 		}
 	}
@@ -106,7 +107,8 @@ func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.I
 
 func (s *stateReader) apply(records ...record.Record) {
 	for _, r := range records {
-		if s.values[string(r.Key)] = r.Value; r.Value == nil {
+		s.values[string(r.Key)] = r.Value
+		if r.Value == nil {
 			delete(s.values, string(r.Key))
 		}
 	}

@@ -89,12 +89,14 @@ func applyCompression(c compression, given map[string]string) {
 		if err != nil {
 			codec = record.None
 		}
-		if *c.uncompressed = name == "uncompressed"; codec != *c.codec {
+		*c.uncompressed = name == "uncompressed"
+		if codec != *c.codec {
 			*c.codec, *c.level = codec, 0
 		}
 	}
 	if s := LevelOf(*c.codec); s != nil && given[s.Name] != "" {
-		if *c.level = int(s.number(given[s.Name])); s.Normal(given[s.Name]) == s.Default {
+		*c.level = int(s.number(given[s.Name]))
+		if s.Normal(given[s.Name]) == s.Default {
 			*c.level = 0
 		}
 	}

@@ -76,7 +76,8 @@ func (l *Log) Plan(segments []*segment.Segment) (*Plan, error) {
 	*l.Epochs = leaderepoch.Collector{}
 	for i := first; ; i++ {
 		found, err := l.planSegment(p, segments[i])
-		if p.overflow = errors.Is(err, segment.ErrOffsetOverflow); p.overflow {
+		p.overflow = errors.Is(err, segment.ErrOffsetOverflow)
+		if p.overflow {
 			return p, nil
 		}
 		if err != nil {
@@ -99,7 +100,8 @@ func (l *Log) planSegment(p *Plan, s *segment.Segment) (found SegmentPlan, err e
 		if h.ProducerID <= record.NoProducerID {
 			return nil
 		}
-		if p.kept++; p.kept > maxPlannedBatches {
+		p.kept++
+		if p.kept > maxPlannedBatches {
 			found.producers, found.tooMany = nil, true
 			return nil
 		}

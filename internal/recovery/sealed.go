@@ -36,7 +36,8 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 		return nil
 	}}
 	// If the indexes prove that data was lost, do not rebuild them, so that readers get an error.
-	if o.DryRun, err = l.noteLostEnd(segments, i); err != nil {
+	o.DryRun, err = l.noteLostEnd(segments, i)
+	if err != nil {
 		return false, err
 	}
 	r, err := s.Reindex(o)

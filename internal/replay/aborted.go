@@ -40,7 +40,8 @@ func (a *Aborted) Holds(b record.Batch) bool {
 func (a *Aborted) Collect(from, to int64, list func([]segment.AbortedTxn) ([]segment.AbortedTxn, error)) (err error) {
 	a.Forget()
 	clear(a.spans)
-	if a.found, err = list(a.found[:0]); err != nil {
+	a.found, err = list(a.found[:0])
+	if err != nil {
 		return err
 	}
 	if len(a.found) > 0 && a.spans == nil {

@@ -83,10 +83,12 @@ func (f *Files) Save(of Source) {
 		size += s.End()
 	}
 	// Skip an empty segment: it may be removed and recreated, and no checksum would detect that.
-	if f.left = Interval - size; f.left > 0 || of.Active.End() == 0 {
+	f.left = Interval - size
+	if f.left > 0 || of.Active.End() == 0 {
 		return
 	}
-	if f.left = Interval; f.cacheID() == "" {
+	f.left = Interval
+	if f.cacheID() == "" {
 		return
 	}
 	marks, err := marksOf(append(slices.Clip(of.Sealed), of.Active))

@@ -76,7 +76,8 @@ func decode(data []byte) *Point {
 	if _, err := binary.Decode(data[n+len(p.cache):], be, p.Marks); err != nil {
 		return nil
 	}
-	if p.Producers, err = producerstate.ParseImage(data[least:h.Length]); err != nil {
+	p.Producers, err = producerstate.ParseImage(data[least:h.Length])
+	if err != nil {
 		return nil
 	}
 	return p

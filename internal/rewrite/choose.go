@@ -81,8 +81,10 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 	if err != nil {
 		return e, err
 	}
-	if e.Largest = newest.Timestamp; e.Largest < 0 { // as for retention (LogSegment.largestTimestamp)
-		if e.Largest, err = s.ModTime(); err != nil {
+	e.Largest = newest.Timestamp
+	if e.Largest < 0 { // as for retention (LogSegment.largestTimestamp)
+		e.Largest, err = s.ModTime()
+		if err != nil {
 			return e, err
 		}
 	}

@@ -54,7 +54,8 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 func (w *Rewriter) remember(outcome error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.uncleanable = outcome; outcome == nil {
+	w.uncleanable = outcome
+	if outcome == nil {
 		w.succeeded++
 	}
 }

@@ -89,10 +89,12 @@ func (p *packRun) plan() error {
 	}
 	p.generation, p.res = v.Generation, PackResult{NextOffset: upper}
 	k := &p.packer
-	if k.Round, err = p.newRound(v, from, upper); err != nil {
+	k.Round, err = p.newRound(v, from, upper)
+	if err != nil {
 		return err
 	}
-	if k.Packing, err = p.log.Packing(p.opts.Compression); err != nil {
+	k.Packing, err = p.log.Packing(p.opts.Compression)
+	if err != nil {
 		return err
 	}
 	k.Round.FirstDirty, k.DryRun, k.BytesPerSecond = p.files.StateNow().FirstDirty, p.opts.DryRun, p.opts.BytesPerSecond

@@ -227,7 +227,8 @@ func (w *Rewriter) newRound(v View, from, upper int64) (r compaction.Round, err 
 		}
 		r.Sources = append(r.Sources, s)
 	}
-	if r.Producers, err = w.log.LastRecords(); r.Producers != nil {
+	r.Producers, err = w.log.LastRecords()
+	if r.Producers != nil {
 		r.Transactions = true
 		r.Aborted, err = w.log.Aborted(v.Set, first, upper)
 	}

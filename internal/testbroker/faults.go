@@ -65,7 +65,8 @@ func (f *Faults) Next(kind kmsg.Key) (fault server.Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := f.of(kind)
-	if p.seen++; p.left > 0 {
+	p.seen++
+	if p.left > 0 {
 		p.left--
 		fault = p.fault
 	}

@@ -122,7 +122,8 @@ type Meanwhile struct {
 }
 
 func (m *Meanwhile) Err() error {
-	if m.Asked++; m.Asked == 2 {
+	m.Asked++
+	if m.Asked == 2 {
 		m.Do()
 	}
 	return m.Context.Err()

@@ -250,7 +250,8 @@ func (c *Cache) admitLocked(wake func()) bool {
 	if excess <= 0 {
 		return true
 	}
-	if c.refused = append(c.refused, wake); len(c.refused) == 1 {
+	c.refused = append(c.refused, wake)
+	if len(c.refused) == 1 {
 		time.AfterFunc(abandonedAfter, func() {
 			c.mu.Lock()
 			refused := c.refused
@@ -317,7 +318,8 @@ func (c *Cache) finish(p *piece) {
 	c.mu.Lock()
 	p.ended, p.at, p.loaded = true, time.Now(), time.Now()
 	if p.err == nil {
-		if p.element = c.lru.PushBack(p); p.data != nil {
+		p.element = c.lru.PushBack(p)
+		if p.data != nil {
 			c.inMemory++
 		}
 	} else if p.wake == nil {
@@ -355,7 +357,8 @@ func (c *Cache) dropLocked(files []string, p *piece) []string {
 	}
 	p.dropped, c.used = true, c.used-p.cost()
 	delete(c.unread, p)
-	if c.pieces[p.object] = slices.DeleteFunc(c.pieces[p.object], func(q *piece) bool { return q == p }); len(c.pieces[p.object]) == 0 {
+	c.pieces[p.object] = slices.DeleteFunc(c.pieces[p.object], func(q *piece) bool { return q == p })
+	if len(c.pieces[p.object]) == 0 {
 		delete(c.pieces, p.object)
 	}
 	if p.element == nil {

@@ -101,7 +101,8 @@ func (x *indexer) add(h record.Summary, position int64) {
 	if large && position > 0 {
 		x.index(x.previous)
 	}
-	if x.LastOffset, x.previous = h.LastOffset, position; h.MaxTimestamp > x.newest.Timestamp {
+	x.LastOffset, x.previous = h.LastOffset, position
+	if h.MaxTimestamp > x.newest.Timestamp {
 		x.newest = segment.TimestampOffset{Timestamp: h.MaxTimestamp, Offset: h.LastOffset}
 	}
 	if large || position-x.indexed >= indexInterval {

@@ -157,7 +157,8 @@ type response struct {
 
 func (r *response) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	if r.bytes += int64(n); err != nil && err != io.EOF {
+	r.bytes += int64(n)
+	if err != nil && err != io.EOF {
 		r.err = err
 	}
 	return n, err

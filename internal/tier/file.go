@@ -133,7 +133,8 @@ func (f *File) pin(suffix string, position, need int64) (*piece, error) {
 	if p == nil || ready {
 		return p, err
 	}
-	if f.failed = f.wait(p); f.failed != nil {
+	f.failed = f.wait(p)
+	if f.failed != nil {
 		f.cache.unpin(p, false, true)
 		return nil, f.failed
 	}
@@ -149,7 +150,8 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 	case p != nil && p.element != nil:
 		c.hits.Add(1)
 		c.lru.MoveToBack(p.element)
-		if p.pins, p.at, p.wake = p.pins+1, time.Now(), nil; suffix == IndexesSuffix {
+		p.pins, p.at, p.wake = p.pins+1, time.Now(), nil
+		if suffix == IndexesSuffix {
 			delete(c.unread, p)
 		}
 		if f.access.Wake != nil && !slices.Contains(f.used, p) {

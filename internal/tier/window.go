@@ -24,7 +24,8 @@ func (w *Window) ReadAt(b []byte, position int64) (n int, err error) {
 	for n < len(b) {
 		at := position + int64(n)
 		if at < w.from || at >= w.from+int64(len(w.data)) {
-			if w.from, w.data, err = w.Load(at); err != nil {
+			w.from, w.data, err = w.Load(at)
+			if err != nil {
 				w.data = nil
 				return n, err
 			}

@@ -46,7 +46,8 @@ func (s *Set[O]) newBaseline(broker topicfile.Broker) (*baseline[O], error) {
 	})
 	if len(b.changed) > 0 {
 		var err error
-		if b.defaults, err = s.owner.With(s.static, b.changed); err != nil {
+		b.defaults, err = s.owner.With(s.static, b.changed)
+		if err != nil {
 			return nil, err
 		}
 	}

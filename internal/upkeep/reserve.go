@@ -118,7 +118,8 @@ func (r *Reserve) check(n int64) error {
 		free += 2*r.margin - needed
 	}
 	// A write may take half of the margin, so that the disk counts as full when writes are refused.
-	if r.full = r.full || free < r.margin; r.full || free-n < r.margin/2 {
+	r.full = r.full || free < r.margin
+	if r.full || free-n < r.margin/2 {
 		return fmt.Errorf("%w: %w: %d bytes are free, and writing needs %d", vfs.ErrNoSpace, ErrReserved, free, max(needed, n+r.margin))
 	}
 	r.credit.Store(min(checkEvery, free-n-r.margin))
@@ -161,7 +162,8 @@ func (r *Reserve) Draw() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.releaseLocked()
-	if r.failed = time.Now(); time.Since(r.drawn) >= pauseAfterFailure { // the free space does not show a quota
+	r.failed = time.Now()
+	if time.Since(r.drawn) >= pauseAfterFailure { // the free space does not show a quota
 		r.shortenLocked(r.margin)
 	}
 	r.full = true
@@ -189,7 +191,8 @@ func (r *Reserve) resize(allocate, length int64) (err error) {
 			return err
 		}
 	}
-	if r.held = max(r.held, allocate); r.held == length {
+	r.held = max(r.held, allocate)
+	if r.held == length {
 		return nil
 	}
 	if err := f.Truncate(length); err != nil {

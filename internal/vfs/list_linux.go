@@ -92,7 +92,8 @@ func parseDirents(dir string, buf []byte) (entries []fs.DirEntry, ok bool) {
 		if e.name == "." || e.name == ".." {
 			continue
 		}
-		if e.mode, ok = direntTypes[record[typeAt]]; !ok {
+		e.mode, ok = direntTypes[record[typeAt]]
+		if !ok {
 			info, err := e.Info()
 			if err != nil {
 				return nil, false

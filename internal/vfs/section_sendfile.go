@@ -45,7 +45,8 @@ func WriteSection(w io.Writer, head []byte, s Section) (int64, error) {
 	defer transfers.Put(t)
 	t.head, t.left, t.err = head, s, nil
 	err := t.send(w)
-	if head, t.head = t.head, nil; err == nil && len(head) > 0 {
+	head, t.head = t.head, nil
+	if err == nil && len(head) > 0 {
 		_, err = w.Write(head)
 	}
 	if err == nil && t.left.length > 0 {

@@ -151,7 +151,8 @@ func (g *SyncGroup) startLocked() {
 		close(r.done)
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if g.running = false; g.next != nil { // the callers of this round may join the next one
+		g.running = false
+		if g.next != nil { // the callers of this round may join the next one
 			g.next.ripe = false
 			g.next.timer.Reset(gatherTime)
 		}

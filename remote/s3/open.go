@@ -102,7 +102,8 @@ func parse(storeURL string) (at location, err error) {
 	if strings.Contains(at.bucket, ":") || strings.HasSuffix(at.bucket, ".amazonaws.com") {
 		return at, errors.New("the URL must begin with the bucket, as in s3://bucket/prefix; put the server's address in AWS_ENDPOINT_URL")
 	}
-	if at.prefix, err = url.PathUnescape(rest); err != nil || strings.Contains(rest, "#") {
+	at.prefix, err = url.PathUnescape(rest)
+	if err != nil || strings.Contains(rest, "#") {
 		return at, errors.New("in a URL, write % as %25 and # as %23")
 	}
 	return at, nil

@@ -119,7 +119,8 @@ func (d *download) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n, err := d.ReadCloser.Read(p[:min(int64(len(p)), d.left)])
-	if d.left -= int64(n); d.left == 0 {
+	d.left -= int64(n)
+	if d.left == 0 {
 		return n, nil
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {

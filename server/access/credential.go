@@ -104,7 +104,8 @@ func (p *Policy) SetPassword(user, password string) (err error) {
 	}
 	u := User{p.Users[user].Admin, map[Mechanism]Credential{}}
 	for _, m := range []Mechanism{ScramSHA256, ScramSHA512} {
-		if u.Credentials[m], err = derive(m, password, []byte(rand.Text()), MinIterations); err != nil {
+		u.Credentials[m], err = derive(m, password, []byte(rand.Text()), MinIterations)
+		if err != nil {
 			return err
 		}
 	}

@@ -67,7 +67,8 @@ func Create(path string) (*Store, error) { return open(path, true) }
 
 func open(path string, create bool) (s *Store, err error) {
 	s = InMemory()
-	if s.path, err = vfs.Abs(vfs.OS, path); err != nil {
+	s.path, err = vfs.Abs(vfs.OS, path)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := s.Reload(); err != nil {

@@ -123,7 +123,8 @@ func (r *badgerReader) Get(offset int64, into *work.Record) error {
 func (l *badgerLog) Scan(from int64, f func(*work.Record) error) error {
 	return eachBadger(l.DB, offsetKey(from), func(key []byte, r *work.Record) error {
 		var err error
-		if r.Offset, err = offsetOf(key); err != nil {
+		r.Offset, err = offsetOf(key)
+		if err != nil {
 			return err
 		}
 		return f(r)

@@ -143,7 +143,8 @@ func (l *bboltLog) Scan(from int64, f func(*work.Record) error) error {
 		c := tx.Bucket(bboltBucket).Cursor()
 		for key, value := c.Seek(offsetKey(from)); key != nil; key, value = c.Next() {
 			var err error
-			if r.Offset, err = offsetOf(key); err != nil {
+			r.Offset, err = offsetOf(key)
+			if err != nil {
 				return err
 			}
 			if err := decodeRecord(value, &r); err != nil {

@@ -138,7 +138,8 @@ func (l *etcdLog) Scan(from int64, f func(*work.Record) error) error {
 	}
 	var r work.Record
 	for _, e := range entries {
-		if r.Offset = int64(e.GetIndex()) - 1; r.Offset < from {
+		r.Offset = int64(e.GetIndex()) - 1
+		if r.Offset < from {
 			continue
 		}
 		if err := decodeRecord(e.GetData(), &r); err != nil {

@@ -56,10 +56,12 @@ func openNATS(dir string, o work.Options) (work.Log, error) {
 }
 
 func (l *natsLog) connect() (err error) {
-	if l.conn, err = nats.Connect("", nats.InProcessServer(l.server)); err != nil {
+	l.conn, err = nats.Connect("", nats.InProcessServer(l.server))
+	if err != nil {
 		return err
 	}
-	if l.js, err = jetstream.New(l.conn, jetstream.WithPublishAsyncMaxPending(10_000)); err != nil {
+	l.js, err = jetstream.New(l.conn, jetstream.WithPublishAsyncMaxPending(10_000))
+	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -44,7 +44,8 @@ func openSeglogPartitions(path string, partitions int, opts seglog.DirOptions) (
 	}
 	s := seglogPartitions{dir, make([]*seglog.Log, partitions)}
 	for p := range s.logs {
-		if s.logs[p], err = dir.EnsurePartition("events", int32(p)); err != nil {
+		s.logs[p], err = dir.EnsurePartition("events", int32(p))
+		if err != nil {
 			return nil, errors.Join(err, dir.Close())
 		}
 	}

@@ -140,7 +140,8 @@ func (l *pebbleLog) Scan(from int64, f func(*work.Record) error) error {
 	}
 	var r work.Record
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		if r.Offset, err = offsetOf(it.Key()); err != nil {
+		r.Offset, err = offsetOf(it.Key())
+		if err != nil {
 			break
 		}
 		if err = decodeRecord(it.Value(), &r); err != nil {

@@ -52,7 +52,8 @@ func openSeglog(dir string, o work.Options, opts seglog.Options) (*seglogLog, er
 	opts.SegmentBytes = o.SegmentBytes
 	if o.Codec != "" {
 		var err error
-		if opts.Compression, err = record.ParseCodec(o.Codec); err != nil {
+		opts.Compression, err = record.ParseCodec(o.Codec)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -116,7 +116,8 @@ func (c *Classes) Start(ctx context.Context) (*Driver, error) {
 	d := &Driver{cmd: c.java(ctx, "seglog.peer.Driver")}
 	d.cmd.Stderr = &d.stderr
 	var err error
-	if d.in, err = d.cmd.StdinPipe(); err != nil {
+	d.in, err = d.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	out, err := d.cmd.StdoutPipe()

@@ -81,7 +81,8 @@ func printJob(ctx context.Context, text string, out io.Writer, run func(context.
 	}
 	if res.Skipped == "" {
 		figures, err := run(ctx, j)
-		if res.Figures = figures; err != nil {
+		res.Figures = figures
+		if err != nil {
 			res.Figures, res.Error = nil, err.Error()
 		}
 	}

@@ -119,7 +119,8 @@ func measure(parent string, open func(string) (store, error), entries uint64) (m
 	for range entryBytes {
 		t.filler = append(t.filler, byte(t.random.Uint32()))
 	}
-	if t.store, err = t.open(); err != nil {
+	t.store, err = t.open()
+	if err != nil {
 		return nil, err
 	}
 	for _, row := range rows {
@@ -181,7 +182,8 @@ func (t *trial) reopen() (_ uint64, err error) {
 		if err := t.Close(); err != nil {
 			return 0, err
 		}
-		if t.store, err = t.open(); err != nil {
+		t.store, err = t.open()
+		if err != nil {
 			return 0, err
 		}
 		if err := t.GetLog(t.last, new(raft.Log)); err != nil {

@@ -248,7 +248,8 @@ func (t *task) drop(l Log, before int64) error {
 	if err != nil {
 		return err
 	}
-	if t.figures["freed"] = float64(before-after) / float64(before) * 100; t.figures["freed"] < 10 {
+	t.figures["freed"] = float64(before-after) / float64(before) * 100
+	if t.figures["freed"] < 10 {
 		delete(t.figures, "ms freed") // it is not free
 	}
 	t.measured()

@@ -169,7 +169,8 @@ func growth() []Work {
 			w.Log, w.Params, w.Segments, w.Stores = name, p, segments, largeStores
 			w.Large, w.Growth = true, !slices.Contains(inEveryRun, w.ID)
 			// The gets themselves would warm a smaller log.
-			if w.Cold = w.ID == "cold-"+name; !w.Cold || bytes >= 16<<30 {
+			w.Cold = w.ID == "cold-"+name
+			if !w.Cold || bytes >= 16<<30 {
 				all = append(all, w)
 			}
 		}

@@ -84,7 +84,8 @@ func (s *Store) Objects() map[string][]byte { return s.Clone().objects }
 func (s *Store) Set(key string, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.objects[key] = data; data == nil {
+	s.objects[key] = data
+	if data == nil {
 		delete(s.objects, key)
 	}
 }

@@ -150,7 +150,8 @@ func (c *change) keep(to *content, t *token, ch choice) {
 
 // write copies the bytes of s that lie within the file's length.
 func (c *change) write(to *content, t *token, s span) {
-	if s.to = min(s.to, to.size); s.from < s.to {
+	s.to = min(s.to, to.size)
+	if s.from < s.to {
 		to.writeAt(t, c.data[s.from-c.Off:s.to-c.Off], s.from)
 	}
 }

@@ -54,7 +54,8 @@ func (s *share) give(o *offer, n int32) {
 
 func (s *share) takeBack(o *offer) int32 {
 	held := s.held[o]
-	if s.held[o] = held[:len(held)-1]; len(held) == 1 {
+	s.held[o] = held[:len(held)-1]
+	if len(held) == 1 {
 		delete(s.held, o)
 	}
 	s.load--
@@ -124,7 +125,8 @@ func rankTakers(offers []*offer) {
 		for _, s := range o.takers {
 			places = binary.AppendUvarint(places, uint64(s.place))
 		}
-		if o.emptiest = rankings[string(places)]; o.emptiest == nil {
+		o.emptiest = rankings[string(places)]
+		if o.emptiest == nil {
 			o.emptiest = newRanking(o.takers, func(s *share) int { return s.load })
 			rankings[string(places)] = o.emptiest
 		}

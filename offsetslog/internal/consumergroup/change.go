@@ -11,7 +11,8 @@ func (g *Group) set(id string, m *Member) {
 	if _, noted := g.edited[id]; !noted && g.before != nil {
 		g.edited[id] = g.Members[id]
 	}
-	if g.Members[id] = m; m == nil {
+	g.Members[id] = m
+	if m == nil {
 		delete(g.Members, id)
 	}
 }

@@ -60,7 +60,8 @@ func (g *Share) Put(m *Member, known int32) (records []Record) {
 	if value := m.shareValue(); old == nil || !bytes.Equal(value, old.shareValue()) {
 		records = append(records, Record{shareMemberKey, m.ID, value})
 	}
-	if m.Epoch = epoch; old != nil && old.Epoch == epoch {
+	m.Epoch = epoch
+	if old != nil && old.Epoch == epoch {
 		return records
 	}
 	m.PreviousEpoch = known
@@ -147,7 +148,8 @@ func (g *Share) replayTopics(r *reader) {
 		for range r.Count("topics", 18) {
 			t := SharedTopic{Deleting: deleting}
 			copy(t.ID[:], r.Take("topic id", len(t.ID)))
-			if t.Name = r.String("topic"); !deleting {
+			t.Name = r.String("topic")
+			if !deleting {
 				t.Partitions = make([]int32, r.Count("partitions", 4))
 			}
 			for i := range t.Partitions {

@@ -29,7 +29,8 @@ func (g *Group) SubscribePattern(m *Member, pattern string) {
 func (g *Group) Match(m *Member, topics []string, visible func(string) bool) (err error) {
 	before := g.matches(m)
 	if m.compiled == nil {
-		if m.compiled, err = regexp.Compile(m.Pattern); err != nil {
+		m.compiled, err = regexp.Compile(m.Pattern)
+		if err != nil {
 			return err
 		}
 		m.compiled.Longest()

@@ -31,7 +31,8 @@ func (c Call) CreateACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsRespo
 	})
 	for i, err := range errs {
 		var out kmsg.CreateACLsResponseResult
-		if out.ErrorCode, out.ErrorMessage = c.Explain(err); err == nil {
+		out.ErrorCode, out.ErrorMessage = c.Explain(err)
+		if err == nil {
 			c.Changed("added an ACL", "acl", acl(i))
 		}
 		resp.Results = append(resp.Results, out)
@@ -57,7 +58,8 @@ func (c Call) DeleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsRespo
 	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(errs))
 	for i, err := range errs {
 		out := &resp.Results[i]
-		if out.ErrorCode, out.ErrorMessage = c.Explain(err); err != nil {
+		out.ErrorCode, out.ErrorMessage = c.Explain(err)
+		if err != nil {
 			continue
 		}
 		for _, a := range removed[i] {
@@ -80,7 +82,8 @@ func (c Call) DescribeACLs(req *kmsg.DescribeACLsRequest, resp *kmsg.DescribeACL
 	if c.Users == nil { // MirrorMaker 2 asks, and expects this code
 		err = errNoUsers
 	}
-	if resp.ErrorCode, resp.ErrorMessage = c.Explain(err); err != nil {
+	resp.ErrorCode, resp.ErrorMessage = c.Explain(err)
+	if err != nil {
 		return
 	}
 	places := map[access.ACL]int{}

@@ -39,7 +39,8 @@ func (c Call) DescribeCredentials(req *kmsg.DescribeUserSCRAMCredentialsRequest,
 				out.CredentialInfos = append(out.CredentialInfos, kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: n, Iterations: int32(stored.Iterations)})
 			}
 		}
-		if out.ErrorCode, out.ErrorMessage = c.Explain(cmp.Or(c.Denied, err)); c.Denied != nil {
+		out.ErrorCode, out.ErrorMessage = c.Explain(cmp.Or(c.Denied, err))
+		if c.Denied != nil {
 			out.User = "" // as with Kafka
 		}
 		resp.Results = append(resp.Results, out)
@@ -64,7 +65,8 @@ func (c Call) AlterCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, resp 
 	errs := c.update(len(names), func(p *access.Policy, i int) error { return alterUser(p, names[i], changes[names[i]]) })
 	for i, err := range errs {
 		out := kmsg.AlterUserSCRAMCredentialsResponseResult{User: names[i]}
-		if out.ErrorCode, out.ErrorMessage = c.Explain(err); err == nil {
+		out.ErrorCode, out.ErrorMessage = c.Explain(err)
+		if err == nil {
 			c.Changed("changed a password", "of", names[i])
 		}
 		resp.Results = append(resp.Results, out)

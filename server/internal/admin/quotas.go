@@ -21,7 +21,8 @@ const (
 // DescribeQuotas serves "kafka-configs --describe --entity-type users".
 func (c Call) DescribeQuotas(req *kmsg.DescribeClientQuotasRequest, resp *kmsg.DescribeClientQuotasResponse) {
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // Java fails on null
-	if resp.ErrorCode, resp.ErrorMessage = c.Explain(cmp.Or(c.Denied, checkComponents(req.Components))); resp.ErrorCode != 0 {
+	resp.ErrorCode, resp.ErrorMessage = c.Explain(cmp.Or(c.Denied, checkComponents(req.Components)))
+	if resp.ErrorCode != 0 {
 		return
 	}
 	quotas := c.policy().Quotas
@@ -93,7 +94,8 @@ func (c Call) AlterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterCl
 		for _, e := range req.Entries[i].Entity {
 			out.Entity = append(out.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: e.Type, Name: e.Name})
 		}
-		if out.ErrorCode, out.ErrorMessage = c.Explain(err); err == nil && !req.ValidateOnly {
+		out.ErrorCode, out.ErrorMessage = c.Explain(err)
+		if err == nil && !req.ValidateOnly {
 			c.Changed("changed a quota", "of", userOf(req.Entries[i]))
 		}
 		resp.Entries = append(resp.Entries, out)

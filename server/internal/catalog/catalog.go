@@ -141,7 +141,8 @@ func (c *Catalog) hide(name string) {
 func (c *Catalog) show(t *Topic, began *view) {
 	c.scanning.Lock()
 	c.hidden = ""
-	if c.revision += int64(t.Partitions); c.view.Load() == began && c.revision == c.dir.Revision() {
+	c.revision += int64(t.Partitions)
+	if c.view.Load() == began && c.revision == c.dir.Revision() {
 		began.add(t)
 	} else {
 		c.revision = outdated

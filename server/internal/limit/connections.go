@@ -50,7 +50,8 @@ func (c *Connections) Remove(peer netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.total--
-	if c.counts[peer]--; c.counts[peer] == 0 {
+	c.counts[peer]--
+	if c.counts[peer] == 0 {
 		delete(c.counts, peer)
 	}
 }

@@ -178,7 +178,8 @@ func (l *Lease) Complete() {
 func (l *Lease) Release() {
 	l.Complete()
 	m, held := l.memory, l.held
-	if l.small, l.held, l.ticket = 0, 0, 0; held == 0 {
+	l.small, l.held, l.ticket = 0, 0, 0
+	if held == 0 {
 		return
 	}
 	if m.used.Add(-held); m.waiters.Load() > 0 {

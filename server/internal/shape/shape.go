@@ -187,7 +187,8 @@ func (w *walker) tags(ofFetch bool) {
 }
 
 func (w *walker) enter() bool {
-	if w.entries++; w.entries > MaxEntries {
+	w.entries++
+	if w.entries > MaxEntries {
 		w.err = errEntries
 	}
 	return w.err == nil

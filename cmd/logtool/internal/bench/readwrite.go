@@ -75,7 +75,8 @@ func appendTo(sync seglog.SyncPolicy, batch int) func(context.Context, *bench, *
 		if len(b.records) < batch {
 			return notPossible(fmt.Sprintf("%d records take more than %d MiB", batch, maxBatchBytes>>20))
 		}
-		if r.Codec, err = b.codec(ctx); err != nil {
+		r.Codec, err = b.codec(ctx)
+		if err != nil {
 			return err
 		}
 		dir, err := os.MkdirTemp(b.opts.Scratch, "logtool-bench-")

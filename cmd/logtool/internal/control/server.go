@@ -164,7 +164,8 @@ func (s *Server) work(conn net.Conn) {
 		if err != nil && s.running.Err() != nil {
 			err = errStopping
 		}
-		if res.Err = toWire(err); err != nil {
+		res.Err = toWire(err)
+		if err != nil {
 			log.Warn("a command for logtool failed", "cause", err)
 		}
 		ended <- &res

@@ -154,7 +154,8 @@ func (s callersStore) Create(ctx context.Context, key string, body io.Reader, si
 	r := storeRequest{Method: "Create", Key: key, Length: size}
 	if d, ok := body.(remote.Digester); ok && strings.HasPrefix(s.url, "s3:") {
 		var err error
-		if r.MD5, err = d.MD5(); err != nil {
+		r.MD5, err = d.MD5()
+		if err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,8 @@ func (c *check) checkpoints() error {
 		switch {
 		case errors.Is(err, checkpoint.ErrCorrupt):
 			f := c.add(seglog.Damage, "checkpoint_bad", name, "mv "+c.word(name)+" "+c.word(name+".bad"), cause(err))
-			if f.Stops = c.Broker; !c.Broker {
+			f.Stops = c.Broker
+			if !c.Broker {
 				f.Severity, f.Fix = seglog.Warning, "" // a seglog.Dir rewrites it
 			}
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -89,7 +90,8 @@ func cause(err error) string {
 
 func (c *check) identity() (err error) {
 	const name = layout.MetaPropertiesName
-	switch c.id, err = checkpoint.ReadMetaProperties(c.fsys, c.path(name)); {
+	c.id, err = checkpoint.ReadMetaProperties(c.fsys, c.path(name))
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		c.stops("meta_properties_missing", name, c.writeIdentity(), "the file is missing")
 	case errors.Is(err, checkpoint.ErrCorrupt):

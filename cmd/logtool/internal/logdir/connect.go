@@ -104,8 +104,11 @@ func Connect(a *app.App, arg string) (*kafka.Client, kafka.URL, error) {
 	opts := kafka.Options{Timeout: a.Timeout, Dial: a.Dialers[u.Cluster()]}
 	if opts.Dial != nil {
 		opts.Timeout = cmp.Or(opts.Timeout, kafka.MaxTimeout)
-	} else if opts.Security, err = Security(a); err != nil {
-		return nil, u, err
+	} else {
+		opts.Security, err = Security(a)
+		if err != nil {
+			return nil, u, err
+		}
 	}
 	a.Verbosef("connecting to %s", u.Cluster())
 	c, err := kafka.Connect(a.Context(), u, opts)

@@ -60,7 +60,8 @@ func (p *Locator) Close() error {
 
 func (p *Locator) list() (err error) {
 	if len(p.found.Bases) == 0 {
-		if p.found, err = logfiles.New(p.fs, p.dir, true).Find(nil, true); err == nil && len(p.found.Bases) == 0 {
+		p.found, err = logfiles.New(p.fs, p.dir, true).Find(nil, true)
+		if err == nil && len(p.found.Bases) == 0 {
 			err = seglog.ErrNotALog
 		}
 	}
@@ -118,7 +119,8 @@ func (p *Locator) seek(offset int64) error {
 		return err
 	}
 	h, err := p.scan.Header()
-	if p.first, p.last = h.BaseOffset, h.LastOffset; err == nil && h.Magic == record.MagicV2 && p.first > offset {
+	p.first, p.last = h.BaseOffset, h.LastOffset
+	if err == nil && h.Magic == record.MagicV2 && p.first > offset {
 		return io.EOF
 	}
 	return err

@@ -98,7 +98,8 @@ func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
 		d.warnOfMissing()
 		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults, Remote: d.App.ReadRemote(d.Path)}
-		if d.server = d.readServerDefaults(); d.server != nil {
+		d.server = d.readServerDefaults()
+		if d.server != nil {
 			opts.Log = d.server.topics
 		}
 		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)

@@ -76,7 +76,8 @@ func (f *clientFile) overridden(flag string, prefixes ...string) {
 // complete adds the AWS credentials if the mechanism needs them, and checks the settings.
 func (f *clientFile) complete(a *app.App, s kafka.Security) (_ kafka.Security, err error) {
 	if s.SASL && s.Mechanism == kafka.MSKIAM {
-		if s.AWS, err = stores.AWSCredentials(a.Context(), s.AWSProfile); err != nil {
+		s.AWS, err = stores.AWSCredentials(a.Context(), s.AWSProfile)
+		if err != nil {
 			return s, f.locate(&kafka.SettingError{Keys: []string{"sasl.jaas.config"}, Err: err})
 		}
 	}
@@ -127,7 +128,8 @@ func Security(a *app.App) (s kafka.Security, err error) {
 			return s, err
 		}
 		line, _, _ := strings.Cut(strings.TrimPrefix(string(text), "\ufeff"), "\n")
-		if s.Password = strings.TrimSuffix(line, "\r"); s.Password == "" {
+		s.Password = strings.TrimSuffix(line, "\r")
+		if s.Password == "" {
 			return s, app.UsageErrorf("the first line of %s is empty, want the password", a.PasswordFile)
 		}
 	}

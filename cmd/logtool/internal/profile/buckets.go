@@ -64,7 +64,8 @@ func (t *timeline) add(ms, records, bytes int64) {
 		if t.periods == nil {
 			t.periods = map[int64]*Period{}
 		}
-		if t.last = t.periods[start]; t.last == nil {
+		t.last = t.periods[start]
+		if t.last == nil {
 			t.last = &Period{StartMs: start}
 			t.periods[start] = t.last
 		}

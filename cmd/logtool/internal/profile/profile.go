@@ -139,7 +139,8 @@ func (p *Profile) Summary() *Summary {
 		Timeline: p.timeline.sorted(), PeriodMinutes: 1 << p.timeline.shift,
 	}
 	for i, c := range p.codecs {
-		if c.Codec = record.Codec(i).String(); c.Batches > 0 {
+		c.Codec = record.Codec(i).String()
+		if c.Batches > 0 {
 			s.Codecs = append(s.Codecs, c)
 		}
 	}

@@ -158,7 +158,8 @@ func (v *View) loadUploads(name, topicID string, all []objects) (*Partition, err
 		return nil, fmt.Errorf("%w: no segment of %s is usable", segment.ErrCorrupt, name)
 	}
 	for i, s := range segments[:len(segments)-1] {
-		if s.Next = segments[i+1].BaseOffset; s.LastOffset+1 < s.Next {
+		s.Next = segments[i+1].BaseOffset
+		if s.LastOffset+1 < s.Next {
 			v.warn("%s: the store lacks %v", name, segment.OffsetRange{First: s.LastOffset + 1, Next: s.Next})
 		}
 	}

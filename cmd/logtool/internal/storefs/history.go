@@ -157,7 +157,8 @@ func (s *storedFile) download(position int64) ([]byte, error) {
 	holding := func(position int64) int {
 		return sort.Search(len(s.ends)-1, func(i int) bool { return s.ends[i] > position })
 	}
-	if s.ahead = min(max(2*s.ahead, firstWindow), maxWindow); position != s.next {
+	s.ahead = min(max(2*s.ahead, firstWindow), maxWindow)
+	if position != s.next {
 		s.ahead = firstWindow
 	}
 	first, last := holding(position), holding(position+s.ahead-1)

@@ -39,7 +39,8 @@ type listing struct {
 // be added in the order of their keys.
 func (l *listing) add(o remote.Object, only int32) {
 	m := segmentKey.FindStringSubmatch(o.Key)
-	if l.old = l.old || o.Key == layout.BackupManifestName; m == nil {
+	l.old = l.old || o.Key == layout.BackupManifestName
+	if m == nil {
 		return
 	}
 	topic, id := m[2], m[3]

@@ -106,7 +106,8 @@ func shorten(ctx context.Context, cache *tier.Cache, s *tier.Segment, end int64)
 		}
 		short.LastOffset, short.MaxTimestamp = h.LastOffset, max(short.MaxTimestamp, h.MaxTimestamp)
 	}
-	if short.Size = c.Position(); short.Size == 0 {
+	short.Size = c.Position()
+	if short.Size == 0 {
 		return nil, nil
 	}
 	if c := s.Chunks; c != nil {

@@ -132,7 +132,8 @@ func (v *View) Mount(fsys vfs.FS) (vfs.FS, error) {
 		only, _ = layout.ParseDir(v.below[0])
 	}
 	ours, err := v.HasHistory()
-	if v.Cluster = !ours; err == nil && ours {
+	v.Cluster = !ours
+	if err == nil && ours {
 		err = v.findLogs()
 	} else if err == nil {
 		err = v.findUploads(only)
@@ -227,10 +228,12 @@ func (v *View) complete(p *Partition, list *tier.List, state checkpoint.State) {
 			MaxTimestamp: s.MaxTimestamp, Remote: true, Offloaded: true, Object: s.Key + tier.LogSuffix,
 		})
 	}
-	if p.Segments = append(tiered, p.Segments...); len(tiered) > 0 {
+	p.Segments = append(tiered, p.Segments...)
+	if len(tiered) > 0 {
 		p.files[layout.TiersName] = nodeOf(list.Encode())
 	}
-	if p.padded = p.files[layout.LogName(p.End)] == nil; p.padded {
+	p.padded = p.files[layout.LogName(p.End)] == nil
+	if p.padded {
 		p.files[layout.LogName(p.End)] = nodeOf(nil)
 	}
 	state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = max(p.Start, local), p.End, p.End

@@ -101,7 +101,8 @@ func (o *restoreOptions) run(cmd *cobra.Command, args []string) (err error) {
 			return err
 		}
 	}
-	if o.store, err = openToRead(ctx, o.app, args[0]); err != nil {
+	o.store, err = openToRead(ctx, o.app, args[0])
+	if err != nil {
 		return err
 	}
 	if len(args) == 2 {
@@ -127,7 +128,8 @@ func (o *restoreOptions) run(cmd *cobra.Command, args []string) (err error) {
 
 func (o *restoreOptions) parseTime() (err error) {
 	text, now := strings.TrimPrefix(o.at, "@"), o.app.Now()
-	if o.At, err = typed.Time(text, now); err != nil {
+	o.At, err = typed.Time(text, now)
+	if err != nil {
 		return app.UsageErrorf("--at %q: %w", o.at, err)
 	}
 	if o.At.Unix() <= 0 { // this includes the zero time, which would select the newest point

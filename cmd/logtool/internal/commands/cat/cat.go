@@ -132,7 +132,8 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	c := &catter{catOptions: o}
 	defer c.it.Close()
-	if c.text, err = parseFormat(o.format, o.key.Value, o.value.Value); err != nil {
+	c.text, err = parseFormat(o.format, o.key.Value, o.value.Value)
+	if err != nil {
 		return app.UsageErrorf("--format: %v", err)
 	}
 	if err := o.check(cmd); err != nil {
@@ -155,7 +156,8 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 		c.text, _ = parseFormat(labelledFormat, o.key.Value, o.value.Value)
 	}
 	if o.groupName != "" {
-		if c.group, err = openGroup(cmd.Context(), s, o.groupName); err != nil {
+		c.group, err = openGroup(cmd.Context(), s, o.groupName)
+		if err != nil {
 			return err
 		}
 	}

@@ -67,7 +67,8 @@ func (s *source) locateOffloaded() (err error) {
 	if !s.text.position {
 		return nil
 	}
-	if s.flat, err = s.app.Flat(s.Path); s.flat != nil {
+	s.flat, err = s.app.Flat(s.Path)
+	if s.flat != nil {
 		s.locator = logdir.NewLocator(s.flat, s.Path)
 	}
 	return err
@@ -87,7 +88,8 @@ func (s *source) bound() (err error) {
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
 		from.N = min(max(from.N, at.Start), at.End)
 	}
-	if s.next, _, err = (&app.Range{From: from}).Resolve(s.log); err != nil {
+	s.next, _, err = (&app.Range{From: from}).Resolve(s.log)
+	if err != nil {
 		return err
 	}
 	s.to = math.MaxInt64
@@ -133,7 +135,8 @@ func (s *source) end() (int64, error) {
 
 // scan calls take for each matching record in [from, to). A record is valid until take returns.
 func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error) error {
-	if s.scanned = 0; from >= to {
+	s.scanned = 0
+	if from >= to {
 		return nil
 	}
 	var stats seglog.Stats
@@ -197,12 +200,14 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 		}
 		if !asked {
 			var err error
-			if h.aborted, err = s.outcomes.aborted(ctx, b); err != nil || h.aborted && s.committed {
+			h.aborted, err = s.outcomes.aborted(ctx, b)
+			if err != nil || h.aborted && s.committed {
 				return err
 			}
 			asked = true
 		}
-		if h.Record = *r; s.wantsValue(h, b.IsControl()) {
+		h.Record = *r
+		if s.wantsValue(h, b.IsControl()) {
 			if err := take(h); err != nil {
 				return err
 			}
@@ -216,7 +221,8 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 
 // wantsValue decodes the value, if there is a schema, and matches it.
 func (s *source) wantsValue(h *hit, control bool) bool {
-	if h.decoded = nil; s.filter.decode != nil && h.Value != nil && !control {
+	h.decoded = nil
+	if s.filter.decode != nil && h.Value != nil && !control {
 		decoded, err := s.filter.decode(h.Value)
 		if err == nil {
 			h.decoded = decoded
@@ -265,7 +271,8 @@ func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
 		if err != nil {
 			return nil, err
 		}
-		if s.stride = to - s.to; size < budget/2 && s.scanned < reverseBytes && s.stride < math.MaxInt64/2 {
+		s.stride = to - s.to
+		if size < budget/2 && s.scanned < reverseBytes && s.stride < math.MaxInt64/2 {
 			s.stride *= 2
 		}
 	}
@@ -304,7 +311,8 @@ func (s *source) print(h *hit) (err error) {
 	if err == nil {
 		s.consumed = h.Offset + 1
 	}
-	if s.printed++; err == nil && s.printed == s.limit {
+	s.printed++
+	if err == nil && s.printed == s.limit {
 		return errEnough
 	}
 	return err
@@ -324,7 +332,8 @@ func (s *source) printText(h *hit) (err error) {
 	}
 	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted}
 	if s.text.position {
-		if at.position, err = s.locator.Position(h.Offset); err != nil {
+		at.position, err = s.locator.Position(h.Offset)
+		if err != nil {
 			return err
 		}
 	}

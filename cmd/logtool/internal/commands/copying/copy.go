@@ -190,7 +190,8 @@ func (c *copyCommand) checkTopics(ctx context.Context, source mirror.Source) err
 }
 
 func (c *copyCommand) cluster(arg string, security func(*app.App) (kafka.Security, error)) (cluster mirror.Cluster, err error) {
-	if cluster.URL, err = kafka.ParseURL(arg); err != nil {
+	cluster.URL, err = kafka.ParseURL(arg)
+	if err != nil {
 		return cluster, app.UsageErrorf("%w", err)
 	}
 	cluster.Timeout = c.app.Timeout

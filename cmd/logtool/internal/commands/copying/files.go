@@ -59,7 +59,8 @@ func openFiles(a *app.App, path string, topics mirror.Patterns, follow bool) (_ 
 	if follow {
 		return nil, app.UsageErrorf("--follow needs a directory or a cluster as FROM: a store is read at its newest point")
 	}
-	if f.store, err = a.OpenURL(path); err != nil {
+	f.store, err = a.OpenURL(path)
+	if err != nil {
 		return nil, err
 	}
 	f.path = f.store.Path
@@ -202,7 +203,8 @@ func (f *files) Positions(ctx context.Context) (mirror.Log, error) {
 	if f.state != nil && f.state.log != nil {
 		return f.state, f.Refresh(ctx, []mirror.Log{f.state})
 	}
-	if f.state = f.open(f.statePath, [16]byte{}); f.state == nil {
+	f.state = f.open(f.statePath, [16]byte{})
+	if f.state == nil {
 		return nil, nil
 	}
 	return f.state, nil

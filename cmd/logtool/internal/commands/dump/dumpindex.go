@@ -67,7 +67,8 @@ func (d *dumper) index(path string, f layout.File) error {
 		if at.offset < d.from || at.offset >= d.to {
 			continue
 		}
-		if d.left--; d.left < 0 {
+		d.left--
+		if d.left < 0 {
 			return nil
 		}
 		if wrong != "" {
@@ -180,7 +181,8 @@ func (d *dumper) txnIndex(path string, f layout.File) error {
 	b := make([]byte, txnindex.EntrySize)
 	last := f.Base - 1
 	for i := range size / txnindex.EntrySize {
-		if d.left--; d.left < 0 {
+		d.left--
+		if d.left < 0 {
 			return nil
 		}
 		if _, err := vfs.ReadFull(file, b, i*txnindex.EntrySize); err != nil {

@@ -27,7 +27,8 @@ func (d *dumper) snapshot(path string) error {
 			app.Right("LAST OFFSET"), app.Left("TIME"), app.Right("TXN START"), app.Right("COORDINATOR EPOCH"))
 	}
 	for _, e := range entries {
-		if d.left--; d.left < 0 {
+		d.left--
+		if d.left < 0 {
 			break
 		}
 		if err := d.producer(table, e); err != nil {
@@ -63,7 +64,8 @@ func (d *dumper) leaderEpochs(path string) error {
 		table = d.out.Table(app.Right("EPOCH"), app.Right("START OFFSET"))
 	}
 	for _, e := range entries {
-		if d.left--; d.left < 0 {
+		d.left--
+		if d.left < 0 {
 			break
 		}
 		if table == nil {
@@ -93,7 +95,8 @@ func (d *dumper) offsetCheckpoint(path string) error {
 		table = d.out.Table(app.Left("TOPIC"), app.Right("PARTITION"), app.Right("OFFSET"))
 	}
 	for _, e := range entries {
-		if d.left--; d.left < 0 {
+		d.left--
+		if d.left < 0 {
 			break
 		}
 		if table == nil {

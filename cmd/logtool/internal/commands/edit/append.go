@@ -333,7 +333,8 @@ func (a *appender) flushLane(l *lane) {
 	if err == nil {
 		at, err = l.log.AppendBatch(b, nil)
 	}
-	if a.failed = err; err != nil {
+	a.failed = err
+	if err != nil {
 		return
 	}
 	if l.records == 0 {

@@ -440,7 +440,8 @@ func (o *trimOptions) freeFullDisks(plans []trimmed) error {
 			continue
 		}
 		// After ENOSPC the next log may still free space, and trim tries this one again.
-		if plans[i].removed, err = o.removeUnopened(plan); err != nil && !vfs.IsNoSpace(err) {
+		plans[i].removed, err = o.removeUnopened(plan)
+		if err != nil && !vfs.IsNoSpace(err) {
 			return err
 		}
 	}

@@ -48,7 +48,8 @@ func (h *handover) applyTo(ctx context.Context, dir *seglog.Dir, network *networ
 	if err := h.settle(ctx, dir); err != nil {
 		return nil, err
 	}
-	if h.served, err = h.readServed(); err != nil {
+	h.served, err = h.readServed()
+	if err != nil {
 		return nil, err
 	}
 	if p, err = h.plan(dir, network); err != nil {

@@ -74,7 +74,8 @@ func (h *handover) preview(network *network) (_ *plan, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.home = home; !isLogDir {
+	h.home = home
+	if !isLogDir {
 		return nil, app.Hint(fmt.Errorf("%s is not a log directory: Kafka needs a directory of partitions, each named TOPIC-NUMBER", h.path),
 			"the parent directory; or move a single log into a new directory, as DIR/TOPIC-0")
 	}
@@ -88,7 +89,8 @@ func (h *handover) preview(network *network) (_ *plan, err error) {
 	if err := h.checkOwner(); err != nil {
 		return nil, err
 	}
-	if h.served, err = h.readServed(); err != nil {
+	h.served, err = h.readServed()
+	if err != nil {
 		return nil, err
 	}
 	opts, err := h.dirOptions()

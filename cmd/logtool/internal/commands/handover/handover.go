@@ -111,7 +111,8 @@ func (h *handover) configure(cmd *cobra.Command) (err error) {
 		if err != nil {
 			return err
 		}
-		if h.given, err = logdir.ParseServerProperties(text); err != nil {
+		h.given, err = logdir.ParseServerProperties(text)
+		if err != nil {
 			return app.UsageErrorf("%s: %v", h.configFile, err)
 		}
 	}
@@ -140,7 +141,8 @@ func (h *handover) configure(cmd *cobra.Command) (err error) {
 		delete(h.given, "listeners")
 		delete(h.given, "advertised.listeners")
 	}
-	if h.config, err = server.ConfigFromProperties(h.given); err != nil {
+	h.config, err = server.ConfigFromProperties(h.given)
+	if err != nil {
 		return app.UsageErrorf("%v", err)
 	}
 	for _, e := range h.config.Ignored {

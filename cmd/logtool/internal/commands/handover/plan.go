@@ -144,7 +144,8 @@ func (h *handover) planTopics(dir *seglog.Dir, p *plan, remembered topicfile.Rem
 		}
 		for _, n := range numbers[name] {
 			id := checkpoint.UUID(dir.Incarnation(name, n).TopicID)
-			if t.ID, byProgram = cmp.Or(t.ID, id), byProgram || id.IsZero(); !id.IsZero() && id != t.ID {
+			t.ID, byProgram = cmp.Or(t.ID, id), byProgram || id.IsZero()
+			if !id.IsZero() && id != t.ID {
 				h.app.WarnOnce("topic %s: partition %d has another topic id than the first partition, and gets that one's", name, n)
 			}
 		}

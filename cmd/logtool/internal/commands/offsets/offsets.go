@@ -266,7 +266,8 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 	if err != nil {
 		return nil, errors.Join(err, d.dir.Close())
 	}
-	if d.coordinator = d.store; p.broker && !p.certain {
+	d.coordinator = d.store
+	if p.broker && !p.certain {
 		if err := d.confirmCount(ctx, p.count); err != nil {
 			return nil, d.Close(err)
 		}

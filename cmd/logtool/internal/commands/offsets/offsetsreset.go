@@ -277,7 +277,8 @@ func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error
 		return app.NotFoundf("group %q has no committed offset", r.Group)
 	}
 	for _, row := range rows {
-		if t.rows++; row.Err != nil {
+		t.rows++
+		if row.Err != nil {
 			t.failed++
 			t.damage = t.damage || app.IsDamage(row.Err)
 			if errors.Is(row.Err, seglog.ErrRemoteUnavailable) {

@@ -178,7 +178,8 @@ func (d *Dir) shareLag(p share.Progress) offsetslog.Lag {
 		return l
 	}
 	log, err := d.reader(p.TopicPartition)
-	if l.Err = err; errors.Is(err, seglog.ErrNoPartition) {
+	l.Err = err
+	if errors.Is(err, seglog.ErrNoPartition) {
 		l.Err = offsetslog.ErrUnknownPartition
 	} else if err == nil {
 		if l.Measure(log.Offsets().Start, log.Offsets().End); p.Lag >= 0 { // before 4.2, Kafka reports no lag

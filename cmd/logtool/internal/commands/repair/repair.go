@@ -78,7 +78,8 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 		if err != nil {
 			return notALogHint(err)
 		}
-		if o.partition = s.Label(t); !s.Single && !r.Needed() && r.Damage == 0 && !o.app.Out.JSON() {
+		o.partition = s.Label(t)
+		if !s.Single && !r.Needed() && r.Damage == 0 && !o.app.Out.JSON() {
 			sound++
 			return nil
 		}

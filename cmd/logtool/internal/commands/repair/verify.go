@@ -98,7 +98,8 @@ func (o *verifyOptions) dispatch(cmd *cobra.Command, args []string) error {
 		}
 		return backup.Verify(cmd.Context(), o.app, args[0], o.timeout)
 	}
-	if o.app.StoreTimeout = o.timeout; o.timeout != 0 && o.app.Remote == nil {
+	o.app.StoreTimeout = o.timeout
+	if o.timeout != 0 && o.app.Remote == nil {
 		return app.UsageErrorf("--timeout applies only to a URL or to --remote")
 	}
 	for _, path := range args {
@@ -211,7 +212,8 @@ func (o *verifyOptions) problem(f health.Finding, withDir bool) error {
 		return nil
 	}
 	if f.Severity == seglog.Warning && f.Kind == "zero_tail" && f.Partition != "" && !o.app.Verbose {
-		if o.zeroTails++; o.zeroTails > 1 { // a kill leaves one in every partition
+		o.zeroTails++
+		if o.zeroTails > 1 { // a kill leaves one in every partition
 			return nil
 		}
 	}

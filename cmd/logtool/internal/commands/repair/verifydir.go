@@ -102,7 +102,8 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 		o.place = fmt.Sprintf(" %s (%d of %d)", t.Name(), i+1, len(logs))
 		one, err := o.check(ctx, cmp.Or(t.File, t.Path), func(p seglog.Problem) error {
 			f := health.OfLog(p, t.Path, cluster)
-			if f.Dir = o.app.Shown(f.Dir); isRemote(o.app, t.Path, p) {
+			f.Dir = o.app.Shown(f.Dir)
+			if isRemote(o.app, t.Path, p) {
 				f.Fix = ""
 			}
 			return take(f)
@@ -138,7 +139,8 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 		}
 		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
 		dir.Missing = d.Missing()
-		if dir.Cluster, dir.ClusterErr = d.Cluster(); errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
+		dir.Cluster, dir.ClusterErr = d.Cluster()
+		if errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
 			r.doubt = "no " + brokermeta.DirName + " was found; pass all log directories of the broker"
 		}
 		r.broker, r.running = r.broker || dir.Broker && len(o.topics) == 0, r.running || dir.Running

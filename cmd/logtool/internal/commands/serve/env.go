@@ -111,7 +111,8 @@ func (v *variables) add(name, key, value string) error {
 		}
 		value = parsed["value"]
 	case setting != nil && setting.Inert != "":
-		if v.unused = append(v.unused, name); !valid {
+		v.unused = append(v.unused, name)
+		if !valid {
 			return nil
 		}
 	}

@@ -49,7 +49,8 @@ func (s *serve) checkForwarding(cmd *cobra.Command) (err error) {
 	if err != nil || f.url == "" {
 		return err
 	}
-	if f.Security, err = logdir.Security(s.app); err != nil {
+	f.Security, err = logdir.Security(s.app)
+	if err != nil {
 		return err
 	}
 	f.Timeout = s.app.Timeout
@@ -64,7 +65,8 @@ func (s *serve) startForwarding(dir *seglog.Dir, srv *server.Server, log *slog.L
 		return func() {}, nil
 	}
 	opts := s.forward.Options
-	if opts.Logger = log; !s.forward.noGroups {
+	opts.Logger = log
+	if !s.forward.noGroups {
 		opts.Groups, opts.Shares = srv.Groups(), srv.Shares()
 	}
 	f, err := forward.Start(dir, s.forward.url, opts)

@@ -73,7 +73,8 @@ func (p *jaasParser) skip(mark string) (found bool) {
 func (p *jaasParser) word(what string) string {
 	p.more()
 	word := jaasWord.FindString(p.rest)
-	if p.rest = p.rest[len(word):]; word == "" {
+	p.rest = p.rest[len(word):]
+	if word == "" {
 		p.want(what)
 	} else if word[0] == '"' || word[0] == '\'' {
 		return jaasEscape.ReplaceAllString(word[1:len(word)-1], "$1")

@@ -30,7 +30,8 @@ func (f *reserveFlag) Set(s string) error {
 // fitResources gives the server a reserve on its disk, and fits it into --memory or the limit of its
 // container.
 func (s *serve) fitResources(cmd *cobra.Command, config *server.Config) error {
-	if config.Dir.ReserveBytes = defaultReserve; cmd.Flags().Changed("disk-reserve") {
+	config.Dir.ReserveBytes = defaultReserve
+	if cmd.Flags().Changed("disk-reserve") {
 		config.Dir.ReserveBytes = cmp.Or(int64(s.reserve.SizeFlag), -1)
 	}
 	memory := int64(s.memory)

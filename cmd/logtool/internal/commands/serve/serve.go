@@ -177,11 +177,13 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	if config.Path == "" {
-		if config.Path, err = os.MkdirTemp("", "seglog-"); err != nil {
+		config.Path, err = os.MkdirTemp("", "seglog-")
+		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(config.Path)
-		if s.test.temporary = true; !s.test.on {
+		s.test.temporary = true
+		if !s.test.on {
 			s.app.Warnf("no DIR given: the data is removed when the server stops")
 		}
 	}

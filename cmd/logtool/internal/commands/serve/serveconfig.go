@@ -59,7 +59,8 @@ func (s *serve) configure(args []string) (server.Config, error) {
 		config.Path = args[0]
 	}
 	config.Dir.Served, config.Dir.AutoJournal = true, !s.journalGiven
-	if config.Dir.Journal = s.journal; s.sync.Value == "never" {
+	config.Dir.Journal = s.journal
+	if s.sync.Value == "never" {
 		if s.journal {
 			return config, app.UsageErrorf("--journal cannot be combined with --sync never: it only speeds up fsync")
 		}
@@ -75,7 +76,8 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	config.Server.AllowUnauthenticatedNetwork = config.Server.AllowUnauthenticatedNetwork || s.network
 	config.Server.AllowUnencryptedNetwork = config.Server.AllowUnencryptedNetwork || s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
-	if config.Listeners, err = s.listeners(config); err != nil {
+	config.Listeners, err = s.listeners(config)
+	if err != nil {
 		return config, err
 	}
 	return config, s.checkLogins(users, config.Listeners)
@@ -150,7 +152,8 @@ func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
 		}
 	}
 	if len(all)+len(s.listen) == 0 {
-		if s.listen = []string{defaultListen}; s.test.on {
+		s.listen = []string{defaultListen}
+		if s.test.on {
 			s.listen = []string{testListen}
 		}
 	}

@@ -125,7 +125,8 @@ func (s *serve) runTestCommand(line []byte, dir *seglog.Dir, srv *server.Server)
 		return nil
 	}
 	answer, reason := testcontrol.Broker{Dir: dir, Server: srv, Faults: &s.test.faults}.Run(line)
-	if s.test.restarting = reason == testcontrol.ErrRestart; !s.test.restarting {
+	s.test.restarting = reason == testcontrol.ErrRestart
+	if !s.test.restarting {
 		s.answer(answer)
 	}
 	return reason

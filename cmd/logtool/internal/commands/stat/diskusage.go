@@ -154,7 +154,8 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	var heldByReplicas string
 	for i, info := range infos {
 		s := segmentUse{SegmentInfo: info, due: never, part: list.part(info)}
-		if s.first, err = list.firstTime(info); err != nil {
+		s.first, err = list.firstTime(info)
+		if err != nil {
 			return l, err
 		}
 		if info.Offloaded && i > 0 { // an estimate that needs no request

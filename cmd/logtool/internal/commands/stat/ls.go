@@ -310,7 +310,8 @@ type partitionFigures struct {
 // figuresOf returns what is known of a log without reading its batches.
 func figuresOf(a *app.App, log *seglog.Log) (f partitionFigures, err error) {
 	f.lastTime = record.NoTimestamp
-	if f.Stats, f.tiers, err = statsOf(a, log); err != nil {
+	f.Stats, f.tiers, err = statsOf(a, log)
+	if err != nil {
 		return f, err
 	}
 	if f.tiers.OffloadedSegments > 0 || a.InStore(log.Dir()) != nil { // a search might need the store

@@ -133,7 +133,8 @@ func newFigures(a *app.App, dir string, p *profile.Profile) *figures {
 
 // read collects the figures of all segments of a log.
 func (s *figures) read(ctx context.Context, log *seglog.Log) (segments []seglog.SegmentInfo, err error) {
-	if s.stats, s.tiers, err = statsOf(s.app, log); err != nil {
+	s.stats, s.tiers, err = statsOf(s.app, log)
+	if err != nil {
 		return nil, err
 	}
 	if segments, err = s.app.Segments(log); err != nil {

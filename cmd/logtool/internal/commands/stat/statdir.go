@@ -64,7 +64,8 @@ func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dir
 	for topic, logs := range s.ByTopic {
 		sum := new(logSums)
 		var p *profile.Profile
-		if f.topics[topic] = sum; scan {
+		f.topics[topic] = sum
+		if scan {
 			p = profile.New(topic, values)
 		}
 		for _, t := range logs {

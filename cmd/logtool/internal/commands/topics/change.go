@@ -28,7 +28,8 @@ func (c *change) addFlags(cmd *cobra.Command, run func(context.Context) error) *
 	c.AddForceFlag(cmd)
 	cmd.Args, cmd.Annotations = dirAndTopic, app.ExitStatus(writeStatus)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if c.where, c.name, err = locate(c.app, args); err != nil {
+		c.where, c.name, err = locate(c.app, args)
+		if err != nil {
 			return err
 		}
 		if c.partitions > math.MaxInt32 || c.replicas > math.MaxInt16 {
