@@ -27,19 +27,19 @@ const maxSmallFile = 64 << 20
 // capture is the state of a log at one moment, for a backup. The log's files are read later without a
 // lock, so each read checks that the file has not been replaced since the capture.
 type capture struct {
-	captureMark
+	captureFingerprint
 	queued    []*producerstate.Snapshot // not yet on disk
 	recent    []byte                    // see producerstate.RecentName; nil if the log has not read it
 	overtaken bool
 	// transactional says that the log may have records of transactions.
 	transactional bool
-	// independent makes the cut list offloaded segments as files, for a backup in another store.
+	// independent makes the method folder list offloaded segments as files, for a backup in another store.
 	independent bool
 }
 
-// captureMark is compared between captures. It changes whenever the content of the log's backup would
+// captureFingerprint is compared between captures. It changes whenever the content of the log's backup would
 // change.
-type captureMark struct {
+type captureFingerprint struct {
 	files      captureFiles
 	activeSize int64
 	state      backup.Log
@@ -55,11 +55,11 @@ type captureFiles struct {
 	closed bool
 }
 
-// captureAll captures the state of each log. The result is a consistent cut: if it includes an append, it
-// includes all earlier appends to any log. It waits for no log's I/O, because a call that holds the append
-// lock counts as not begun. A closed log is an error unless mayBeClosed accepts its index. The function
-// `still`, if not nil, is called while no append can finish, and returns false if the list of partitions has
-// changed.
+// captureAll captures the state of each log. The result is consistent across the logs: if it includes an
+// append, it includes all earlier appends to any log. It waits for no log's I/O, because a call that holds
+// the append lock counts as not begun. A closed log is an error unless mayBeClosed accepts its index. The
+// function `still`, if not nil, is called while no append can finish, and returns false if the list of
+// partitions has changed.
 func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (at time.Time, all []capture, err error) {
 	all = make([]capture, len(logs))
 	for _, l := range logs {
@@ -132,42 +132,42 @@ func (f captureFiles) valid() bool {
 	return f.log.generation() == f.view.generation && f.log.closed() == f.closed && f.log.life.next.Load() == nil
 }
 
-// cut lists the files for a backup. If the argument `grown` is true, it lists only the active
+// folder lists the files for a backup. If the argument `grown` is true, it lists only the active
 // segment.
-func (c *capture) cut(path string, topicID [16]byte, grown bool) (backup.Cut, error) {
+func (c *capture) folder(path string, topicID [16]byte, grown bool) (backup.FolderCapture, error) {
 	state, set := c.state, c.files.view.set
-	cut := backup.Cut{Path: path, Log: &state, TopicID: topicID, Grown: grown, Overtaken: c.overtaken}
-	cut.Files = append(cut.Files, c.files.segmentSource(set.Active, c.activeSize))
+	folder := backup.FolderCapture{Path: path, Log: &state, TopicID: topicID, Grown: grown, Overtaken: c.overtaken}
+	folder.Files = append(folder.Files, c.files.segmentSource(set.Active, c.activeSize))
 	if grown {
-		return cut, nil
+		return folder, nil
 	}
 	err := c.files.log.files.CheckPath()
 	from := int64(math.MinInt64)
 	if v := c.files.view; !c.independent {
-		cut.Remote = v.remote
+		folder.Remote = v.remote
 	} else if v.offloads() {
 		from, state.LocalStart = v.local, 0
 		for s := range v.offloaded(v.start) {
-			if len(cut.Files) == 1 { // an empty first segment has no remote copy
+			if len(folder.Files) == 1 { // an empty first segment has no remote copy
 				state.Start = max(state.Start, s.BaseOffset)
 			}
-			cut.Files = append(cut.Files, c.files.remoteSource(s))
+			folder.Files = append(folder.Files, c.files.remoteSource(s))
 		}
 	}
 	for s := range set.From(from) {
 		if s != set.Active && err == nil {
 			var size int64
 			size, err = s.Size()
-			cut.Files = append(cut.Files, c.files.segmentSource(s, size))
+			folder.Files = append(folder.Files, c.files.segmentSource(s, size))
 		}
 	}
 	if err == nil {
-		cut.Files, err = c.appendSmallFiles(cut.Files)
+		folder.Files, err = c.appendSmallFiles(folder.Files)
 	}
 	if !c.files.valid() || errors.Is(err, fs.ErrNotExist) {
-		return cut, fmt.Errorf("%w: %s: %v", backup.ErrChanged, path, cmp.Or(err, ErrTruncated))
+		return folder, fmt.Errorf("%w: %s: %v", backup.ErrChanged, path, cmp.Or(err, ErrTruncated))
 	}
-	return cut, err
+	return folder, err
 }
 
 func (f captureFiles) segmentSource(s *segment.Segment, size int64) backup.Source {
@@ -205,15 +205,15 @@ func (f captureFiles) remoteSource(s *tier.Segment) backup.Source {
 // tail describes what was appended since the capture `last`, which the store has. It reads through the
 // log's open descriptors, so it works after the directory was removed or made unreadable. The result is nil if
 // the log has changed in a way that needs more than that.
-func (c *capture) tail(path string, last captureMark) (*capture, backup.Cut) {
+func (c *capture) tail(path string, last captureFingerprint) (*capture, backup.FolderCapture) {
 	f, set := last.files, c.files.view.set
 	if f.log != c.files.log || f.closed || !f.valid() || !set.Has(f.view.set.Active) {
-		return nil, backup.Cut{}
+		return nil, backup.FolderCapture{}
 	}
-	t := &capture{captureMark: captureMark{f, c.activeSize, last.state}}
+	t := &capture{captureFingerprint: captureFingerprint{f, c.activeSize, last.state}}
 	t.state.End, t.state.HighWatermark, t.state.LeaderEpoch = c.state.End, c.state.HighWatermark, c.state.LeaderEpoch
 	t.state.Producers, t.state.KnownGaps = c.state.Producers, c.state.KnownGaps
-	cut := backup.Cut{Path: path, Log: &t.state, Grown: true}
+	folder := backup.FolderCapture{Path: path, Log: &t.state, Grown: true}
 	for s := range set.From(f.view.set.Active.Base()) {
 		size := c.activeSize
 		if s != set.Active {
@@ -222,9 +222,9 @@ func (c *capture) tail(path string, last captureMark) (*capture, backup.Cut) {
 		source := f.segmentSource(s, size)
 		source.Sealed = false
 		source.Open = func() (vfs.File, error) { return vfs.ReadOnlyFile(source.Name, size, time.Now(), openSegment{s}), nil }
-		cut.Files = append(cut.Files, source)
+		folder.Files = append(folder.Files, source)
 	}
-	return t, cut
+	return t, folder
 }
 
 // openSegment reads a segment's log file through the segment's own descriptor.

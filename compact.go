@@ -319,16 +319,16 @@ func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
 	}
 	// The error can be ignored, because the topic id is used only in object names.
 	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName))
-	cut := backup.Cut{Path: filepath.Base(l.files.Path), TopicID: meta.TopicID}
+	folder := backup.FolderCapture{Path: filepath.Base(l.files.Path), TopicID: meta.TopicID}
 	for _, base := range bases {
 		path := filepath.Join(l.files.Path, layout.SegmentFileName(layout.Log, base, layout.Cleaned))
 		if info, err := l.opts.FS.Stat(path); err == nil {
 			source := backup.StaticSource(l.opts.FS, path, info.Size())
 			source.Name = layout.LogName(base)
-			cut.Files = append(cut.Files, source)
+			folder.Files = append(folder.Files, source)
 		}
 	}
-	return l.shipping.to.Preload(ctx, cut)
+	return l.shipping.to.Preload(ctx, folder)
 }
 
 func (l rewritten) Publish(old, fresh []*segment.Segment) {

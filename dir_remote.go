@@ -69,7 +69,7 @@ func (d *Dir) findOffloaded() error {
 		if name, err := layout.ParseDir(e.Name()); err != nil || name.State != layout.Live || !vfs.IsDir(d.opts.FS, d.path, e) {
 			continue
 		}
-		if marked, _ := tier.IsMarked(d.opts.FS, d.file(e.Name())); !marked {
+		if offloaded, _ := tier.HasOffloadedFile(d.opts.FS, d.file(e.Name())); !offloaded {
 			continue
 		}
 		if list, _ := tier.ReadList(d.opts.FS, d.file(e.Name())); list != nil {
@@ -167,7 +167,7 @@ func (d *Dir) RemoteStats() RemoteStats {
 	return stats
 }
 
-// dirSource implements backup.Live for a Dir. Cut must not be called concurrently.
+// dirSource implements backup.Live for a Dir. Capture must not be called concurrently.
 type dirSource struct {
 	*Dir
 	// `continuous` is true for background shipping, and false for a one-time backup. Background
@@ -179,9 +179,9 @@ type dirSource struct {
 	top         *backup.TopFiles
 
 	// The next three fields describe the state that was last shipped to the store.
-	marks    map[*partition]captureMark
-	revision int64
-	topFiles int64
+	fingerprints map[*partition]captureFingerprint
+	revision     int64
+	topFiles     int64
 
 	// The next three fields track the partitions that shipments leave out.
 	faults   map[*partition]*readFault
@@ -199,15 +199,15 @@ func newDirSource(d *Dir, mode backup.Mode) *dirSource {
 	}
 }
 
-// Cut takes a point-in-time snapshot of the directory. It reads the directory's top-level files before
+// Capture describes the directory at one moment. It reads the directory's top-level files before
 // and after it captures the logs. If the files did not change in between, they are consistent with the
 // captured logs.
-func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
+func (s *dirSource) Capture(full bool) (m backup.Capture, err error) {
 	revision := s.changes()
 	all := s.present()
 	chosen := s.newSelection(full)
 	// The first shipment waits for all logs, because any of them may have records that the store lacks.
-	parts, logs, err := chosen.openAll(all, !s.continuous || s.marks == nil)
+	parts, logs, err := chosen.openAll(all, !s.continuous || s.fingerprints == nil)
 	if err != nil {
 		return m, err
 	}
@@ -229,14 +229,14 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	}
 	m.Time = at
 	if full || before != s.topFiles || revision != s.revision {
-		m.Cuts, m.Folders, err = s.ownFolders(full)
+		m.Folders, m.AllFolders, err = s.ownFolders(full)
 		if err != nil {
 			return m, err
 		}
 		for _, p := range all {
-			m.Folders = append(m.Folders, filepath.Base(p.path))
+			m.AllFolders = append(m.AllFolders, filepath.Base(p.path))
 		}
-		m.Deleted, err = s.recordedDeletions(m.Folders)
+		m.Deleted, err = s.recordedDeletions(m.AllFolders)
 		if err != nil {
 			return m, err
 		}
@@ -246,31 +246,31 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 			return m, err
 		}
 	}
-	m.Cuts, m.Unreadable = append(m.Cuts, chosen.finish(parts)...), chosen.unreadable
+	m.Folders, m.Unreadable = append(m.Folders, chosen.finish(parts)...), chosen.unreadable
 	for _, p := range chosen.sortedLeftOut() {
 		m.LeftOut = append(m.LeftOut, filepath.Base(p.path))
 	}
 	m.Shipped = func() {
-		if s.marks == nil {
-			s.marks = map[*partition]captureMark{}
+		if s.fingerprints == nil {
+			s.fingerprints = map[*partition]captureFingerprint{}
 		}
 		for p, c := range chosen.changed {
-			s.marks[p] = c.captureMark
+			s.fingerprints[p] = c.captureFingerprint
 			if s.continuous {
 				c.shipped()
 			}
 		}
-		if len(s.marks) > len(parts) {
-			kept := make(map[*partition]captureMark, len(parts))
+		if len(s.fingerprints) > len(parts) {
+			kept := make(map[*partition]captureFingerprint, len(parts))
 			for _, p := range parts {
-				kept[p] = s.marks[p]
+				kept[p] = s.fingerprints[p]
 			}
-			s.marks = kept
+			s.fingerprints = kept
 		}
 		s.revision, s.topFiles = revision, before
 		chosen.report()
 		if s.continuous {
-			s.recordShipped(m.Deleted, func(p *partition) bool { return s.marks[p] != captureMark{} })
+			s.recordShipped(m.Deleted, func(p *partition) bool { return s.fingerprints[p] != captureFingerprint{} })
 		}
 	}
 	return m, nil
@@ -278,18 +278,18 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 
 // ownFolders describes the folders that are not partitions: the top-level directory and, if present, a
 // broker's metadata log.
-func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, err error) {
+func (s *dirSource) ownFolders(full bool) (folders []backup.FolderCapture, paths []string, err error) {
 	if err := s.checkLock(); err != nil { // if the directory is being deleted, do not ship it as an empty directory
 		return nil, nil, err
 	}
-	cuts, folders = []backup.Cut{s.topCut()}, []string{"."}
+	folders, paths = []backup.FolderCapture{s.topFolder()}, []string{"."}
 	metadata, err := backup.StaticFolder(s.opts.FS, s.path, brokermeta.DirName)
 	if metadata != nil {
-		if folders = append(folders, metadata.Path); full {
-			cuts = append(cuts, *metadata)
+		if paths = append(paths, metadata.Path); full {
+			folders = append(folders, *metadata)
 		}
 	}
-	return cuts, folders, err
+	return folders, paths, err
 }
 
 // checkLock returns ErrMoved if the whole directory is gone.
@@ -302,18 +302,18 @@ func (s *dirSource) checkLock() error {
 	return nil
 }
 
-// topCut returns the files of the top-level directory. Without RemoteOptions.Sync, writes are
+// topFolder returns the files of the top-level directory. Without RemoteOptions.Sync, writes are
 // acknowledged before they are shipped, so a restored copy may lack acknowledged writes. In that case,
-// if the Dir has a transaction log, topCut adds the marker file layout.RewoundName. The marker is added
-// only in the store, not locally. Every restored copy then contains the marker, which makes the
+// if the Dir has a transaction log, topFolder adds the empty file layout.RewoundName. The file is added
+// only in the store, not locally. Every restored copy then contains the file, which makes the
 // transaction coordinator reset its clients.
-func (s *dirSource) topCut() backup.Cut {
-	cut := s.top.Cut()
+func (s *dirSource) topFolder() backup.FolderCapture {
+	folder := s.top.Capture()
 	if s.continuous && !s.opts.Remote.Sync && slices.ContainsFunc(s.all(), func(p *partition) bool { return p.topic == brokermeta.TransactionsTopic }) &&
-		!slices.ContainsFunc(cut.Files, func(f backup.Source) bool { return f.Name == layout.RewoundName }) {
-		cut.Files = append(cut.Files, backup.Source{Name: layout.RewoundName, Data: []byte{}, ID: layout.RewoundName})
+		!slices.ContainsFunc(folder.Files, func(f backup.Source) bool { return f.Name == layout.RewoundName }) {
+		folder.Files = append(folder.Files, backup.Source{Name: layout.RewoundName, Data: []byte{}, ID: layout.RewoundName})
 	}
-	return cut
+	return folder
 }
 
 // openAll opens and returns the logs of the partitions, and skips those that do not open. Unless the argument
@@ -409,8 +409,8 @@ type selection struct {
 	*dirSource
 	full     bool
 	captured map[*partition]*capture // those that have changed, or have a fault
-	changed  map[*partition]*capture // those that have a cut
-	cuts     map[*partition]backup.Cut
+	changed  map[*partition]*capture // those that have an element in folders
+	folders  map[*partition]backup.FolderCapture
 	leftOut  map[*partition]error // includes the partitions of which only the tail is shipped
 	unopened map[*partition]*Log  // those that are not captured, with their most recent logs
 }
@@ -418,7 +418,7 @@ type selection struct {
 func (s *dirSource) newSelection(full bool) *selection {
 	return &selection{
 		dirSource: s, full: full, captured: map[*partition]*capture{}, changed: map[*partition]*capture{},
-		cuts: map[*partition]backup.Cut{}, leftOut: map[*partition]error{}, unopened: map[*partition]*Log{},
+		folders: map[*partition]backup.FolderCapture{}, leftOut: map[*partition]error{}, unopened: map[*partition]*Log{},
 	}
 }
 
@@ -442,9 +442,9 @@ func (s *selection) stillSkipped() bool {
 
 // add describes the changes of a partition, or leaves it out.
 func (s *selection) add(p *partition, c *capture) error {
-	last, fault := s.marks[p], s.faults[p]
+	last, fault := s.fingerprints[p], s.faults[p]
 	known := !s.full && fault == nil
-	if known && c.captureMark == last {
+	if known && c.captureFingerprint == last {
 		return nil
 	}
 	s.captured[p] = c
@@ -452,25 +452,25 @@ func (s *selection) add(p *partition, c *capture) error {
 		s.leftOut[p] = fault.err
 		// With RemoteOptions.Sync the unshipped records are not acknowledged, so only another log can need them.
 		if !fault.noTail && (!s.opts.Remote.Sync || c.files.log.isAwaited(c.state.End)) {
-			if tail, cut := c.tail(filepath.Base(p.path), last); tail != nil {
-				s.cuts[p], s.changed[p] = cut, tail
+			if tail, folder := c.tail(filepath.Base(p.path), last); tail != nil {
+				s.folders[p], s.changed[p] = folder, tail
 			}
 		}
 		return nil
 	}
 	c.overtaken, c.independent = c.overtaken && s.continuous, s.independent
-	cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), known && c.files == last.files)
+	folder, err := c.folder(filepath.Base(p.path), p.readTopicID(), known && c.files == last.files)
 	if err != nil && (s.noteFault(p, err) || p.phase.Load() != phaseLive) {
 		return fmt.Errorf("%w: %v", backup.ErrChanged, err)
 	}
-	s.cuts[p], s.changed[p] = cut, c
+	s.folders[p], s.changed[p] = folder, c
 	return err
 }
 
-// unreadable implements backup.Moment.Unreadable.
+// unreadable implements backup.Capture.Unreadable.
 func (s *selection) unreadable(dir string, err error) bool {
-	for p, cut := range s.cuts {
-		if cut.Path == dir {
+	for p, folder := range s.folders {
+		if folder.Path == dir {
 			return s.noteFault(p, err)
 		}
 	}
@@ -504,10 +504,10 @@ func (s *selection) noteFault(p *partition, err error) bool {
 	return true
 }
 
-// finish returns the cuts, in the order of parts. If a log is left out although later writes depend on its
-// records (see Log.OrderShipment), finish leaves out the logs that may have those writes. Otherwise a restore
-// could have half a transaction, or a committed offset beyond the end of its log.
-func (s *selection) finish(parts []*partition) (cuts []backup.Cut) {
+// finish returns the captured folders, in the order of parts. If a log is left out although later writes
+// depend on its records (see Log.OrderShipment), finish leaves out the logs that may have those writes.
+// Otherwise a restore could have half a transaction, or a committed offset beyond the end of its log.
+func (s *selection) finish(parts []*partition) (folders []backup.FolderCapture) {
 	if causes := s.awaited(); len(causes) > 0 {
 		s.holdBack(causes[0], (*partition).hasCoordinator)
 		// Records and markers of transactions depend on the transaction log in turn.
@@ -520,10 +520,10 @@ func (s *selection) finish(parts []*partition) (cuts []backup.Cut) {
 	}
 	for _, p := range parts {
 		if s.changed[p] != nil {
-			cuts = append(cuts, s.cuts[p])
+			folders = append(folders, s.folders[p])
 		}
 	}
-	return cuts
+	return folders
 }
 
 // awaited tells the logs that are left out, and returns those on whose unshipped records other writes depend.
@@ -559,7 +559,7 @@ func (s *selection) holdBack(cause *partition, depends func(*partition) bool) {
 			s.leftOut[p] = fmt.Errorf("%w, in %s", errHeldBack, cause.topicPartition)
 		}
 		if delete(s.changed, p); s.full {
-			delete(s.marks, p) // its next cut must list all files
+			delete(s.fingerprints, p) // its next capture must list all files
 		}
 	}
 }

@@ -108,12 +108,12 @@ func (k *link) finishShipping(unshipped func() bool) error {
 // logSource implements backup.Live for one log.
 type logSource struct {
 	*Log
-	link        // zero for a single backup
-	shut   bool // Close has closed the log
-	marked captureMark
+	link             // zero for a single backup
+	shut        bool // Close has closed the log
+	fingerprint captureFingerprint
 }
 
-func (s *logSource) Cut(full bool) (m backup.Moment, err error) {
+func (s *logSource) Capture(full bool) (m backup.Capture, err error) {
 	continuous := s.Shipper != nil
 	if !continuous {
 		if err := s.mayMaintain(); err != nil {
@@ -131,18 +131,18 @@ func (s *logSource) Cut(full bool) (m backup.Moment, err error) {
 	}
 	c := &captures[0]
 	m.Time = at
-	if !full && c.captureMark == s.marked {
+	if !full && c.captureFingerprint == s.fingerprint {
 		return m, nil
 	}
-	grown := !full && c.files == s.marked.files
+	grown := !full && c.files == s.fingerprint.files
 	var meta checkpoint.PartitionMetadata
 	if !grown { // the error can be ignored, because the topic id is used only in object names
 		meta, _ = checkpoint.ReadPartitionMetadata(s.Log.opts.FS, filepath.Join(s.files.Path, layout.PartitionMetadataName))
 	}
 	c.overtaken, c.independent = c.overtaken && continuous, !continuous
-	cut, err := c.cut(".", meta.TopicID, grown)
-	m.Cuts, m.Shipped = []backup.Cut{cut}, func() {
-		s.marked = c.captureMark
+	folder, err := c.folder(".", meta.TopicID, grown)
+	m.Folders, m.Shipped = []backup.FolderCapture{folder}, func() {
+		s.fingerprint = c.captureFingerprint
 		if continuous {
 			c.shipped()
 		}

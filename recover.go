@@ -230,7 +230,7 @@ func (l *Log) restoreFirstSnapshot() error {
 // settleRemoteFiles completes the changes of the list and the marker that a crash has interrupted.
 func (l *Log) settleRemoteFiles(changed bool) (err error) {
 	v := l.view.Load()
-	l.tiers.marked, err = tier.IsMarked(l.opts.FS, l.files.Path)
+	l.tiers.marked, err = tier.HasOffloadedFile(l.opts.FS, l.files.Path)
 	if err != nil {
 		return err
 	}

@@ -569,11 +569,11 @@ func (l *Log) writeRemote(list *tier.List) error {
 
 // setMarker creates or removes the marker of offloaded segments.
 func (l *Log) setMarker(marked bool) error {
-	t, change := &l.tiers, tier.Unmark
+	t, change := &l.tiers, tier.RemoveOffloadedFile
 	if marked == t.marked && !t.markerInDoubt {
 		return nil
 	} else if marked {
-		change = tier.Mark
+		change = tier.CreateOffloadedFile
 	}
 	var err error
 	if !marked {

@@ -30,9 +30,9 @@ type tie struct {
 	// Owners has the Claim.Owner of the directory's last completed claim, and of each claim that the
 	// directory has attempted since. The owner of the store's newest claim must be in this list.
 	Owners []string `json:"owners,omitempty"`
-	// Mark increases every few seconds while the directory ships, and entries repeat it. A directory
-	// with a lower Mark than the store's is an outdated copy, such as a snapshot of its disk.
-	Mark int64 `json:"mark,omitempty"`
+	// Freshness increases every few seconds while the directory ships, and entries repeat it. A directory
+	// with a lower Freshness than the store's is an outdated copy, such as a snapshot of its disk.
+	Freshness int64 `json:"mark,omitempty"`
 	// Store is the URL of the store at the last completed claim.
 	Store string `json:"store,omitempty"`
 	// Restored is set in a restored directory that has not claimed the store yet.
@@ -140,7 +140,7 @@ func (w *Writer) Claim(ctx context.Context) error {
 func (w *Writer) claim(ctx context.Context) error {
 	var s *State
 	var asked yieldRequest
-	lost := 0
+	lostRaces := 0
 	for probed := false; w.state == nil; probed = true {
 		var err error
 		if s, err = w.newestState(ctx, s); err != nil {
@@ -153,7 +153,7 @@ func (w *Writer) claim(ctx context.Context) error {
 		if err == nil && !probed {
 			err = w.probe(ctx, s.Seq+1)
 		}
-		if err == nil && lost > 1 {
+		if err == nil && lostRaces > 1 {
 			err = w.askToYield(ctx, &asked)
 		}
 		if err == nil {
@@ -161,7 +161,7 @@ func (w *Writer) claim(ctx context.Context) error {
 		}
 		switch {
 		case errors.Is(err, errNumberTaken):
-			lost++
+			lostRaces++
 		case errors.Is(err, errOutdated):
 			s = nil
 		case err != nil:
@@ -263,22 +263,22 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	return w.begin(ctx, s, h)
 }
 
-// markInterval is how often a writer that adds entries increases tie.Mark.
-const markInterval = 5 * time.Second
+// freshnessInterval is how often a writer that adds entries increases tie.Freshness.
+const freshnessInterval = 5 * time.Second
 
-// advanceMark returns the mark for the next entry. It first stores a higher one in seglog.remote if
-// markInterval has passed, or if the entry is the writer's last. On a full disk the mark stays.
-func (w *Writer) advanceMark(history string, last bool) int64 {
-	if w.Mode != Continuous || !last && time.Since(w.marked) < markInterval {
-		return w.mark
+// advanceFreshness returns the mark for the next entry. It first stores a higher one in seglog.remote if
+// freshnessInterval has passed, or if the entry is the writer's last. On a full disk the mark stays.
+func (w *Writer) advanceFreshness(history string, last bool) int64 {
+	if w.Mode != Continuous || !last && time.Since(w.freshnessTime) < freshnessInterval {
+		return w.freshness
 	}
 	t, err := readTies(w.FS, w.Source)
 	next := t.Histories[history]
-	next.Mark, w.marked = w.mark+1, time.Now()
+	next.Freshness, w.freshnessTime = w.freshness+1, time.Now()
 	if err == nil && slices.Contains(next.Owners, w.id) && t.write(w.FS, w.Source, history, next) == nil {
-		w.mark++
+		w.freshness++
 	}
-	return w.mark
+	return w.freshness
 }
 
 func (w *Writer) newClaim() Claim {
@@ -313,7 +313,7 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	last, ours := s.Claim, w.newClaim()
 	switch copied := tie.Restored; {
 	case last.Directory != w.Directory && !s.Time.IsZero():
-	case slices.Contains(tie.Owners, last.Owner) && tie.Mark < s.Mark && !w.restoring:
+	case slices.Contains(tie.Owners, last.Owner) && tie.Freshness < s.Freshness && !w.restoring:
 		return t, fmt.Errorf("%w: this directory is an outdated copy of the one that wrote to it until %s; restore into an empty directory",
 			ErrTakenOver, s.Written.Format(time.RFC3339))
 	case slices.Contains(tie.Owners, last.Owner), w.restoring:

@@ -44,7 +44,7 @@ func (w *Writer) window() time.Duration {
 	if !w.WindowOmitted {
 		return w.Window
 	}
-	ms := min(max(w.recalled.Load(), 0), math.MaxInt64/int64(time.Millisecond))
+	ms := min(max(w.claimedWindow.Load(), 0), math.MaxInt64/int64(time.Millisecond))
 	return max(w.Window, time.Duration(ms)*time.Millisecond)
 }
 
@@ -114,7 +114,7 @@ func (w *Writer) snapshot(ctx context.Context) error {
 	err := w.inTurn(ctx, func() error {
 		// An entry whose write has an unknown outcome may refer to any earlier upload, so resolve it
 		// first.
-		if err := w.settle(ctx); err != nil {
+		if err := w.resolveOutcome(ctx); err != nil {
 			return err
 		}
 		s = w.forSnapshot()

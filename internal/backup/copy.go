@@ -75,7 +75,7 @@ func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, 
 		t, _ := readTies(fsys, root) // a damaged file ties the directory to nothing
 		tie := t.Histories[s.History]
 		restored := tie.Restored != nil && !tie.Restored.Earlier && tie.Restored.Head == s.Seq
-		if restored || slices.Contains(tie.Owners, s.Claim.Owner) && tie.Mark >= s.Mark {
+		if restored || slices.Contains(tie.Owners, s.Claim.Owner) && tie.Freshness >= s.Freshness {
 			return s.copyOf(dir, r.c.store), nil
 		}
 		if s.History == "" && slices.Contains(ShippedTo(fsys, root), r.c.store.String()) {

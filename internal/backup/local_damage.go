@@ -34,12 +34,12 @@ func (w *Writer) reportLocalDamage(key fileKey, cause error) {
 // extents in which the local batches are damaged. The store then keeps its bytes, for a repair.
 func (it *item) differsOnlyByDamage(buf []byte, f File) bool {
 	name, _ := layout.ParseFile(it.Name)
-	if name.Kind != layout.Log || it.cut.Log == nil || f.Size > it.Size || it.open() != nil || it.file == nil {
+	if name.Kind != layout.Log || it.folder.Log == nil || f.Size > it.Size || it.open() != nil || it.file == nil {
 		return false
 	}
 	var damaged [][2]int64 // from, to
 	inDamage := false
-	err := tier.EachBatch(it.file, name.Base, it.cut.Log.End, it.Size, func(_ record.Batch, position int64, damage *segment.CorruptionError) error {
+	err := tier.EachBatch(it.file, name.Base, it.folder.Log.End, it.Size, func(_ record.Batch, position int64, damage *segment.CorruptionError) error {
 		if damage != nil && !inDamage {
 			damaged = append(damaged, [2]int64{position, it.Size})
 		} else if damage == nil && inDamage {

@@ -76,8 +76,8 @@ func (r *Restore) writeEpochFloor(p *Point) error {
 	return checkpoint.WriteEpochFloor(r.FS, r.Target, cappedEpoch(floor))
 }
 
-// markRewound writes layout.RewoundName to a target that has transactions.
-func (r *Restore) markRewound() error {
+// writeRewoundFile writes layout.RewoundName to a target that has transactions.
+func (r *Restore) writeRewoundFile() error {
 	entries, err := r.FS.ReadDir(r.Target)
 	for _, e := range entries {
 		if d, err := layout.ParseDir(e.Name()); err == nil && d.Topic == "__transaction_state" {

@@ -73,7 +73,7 @@ func (w *Writer) planSealed(sealed []fileKey) (moves map[*reader]move, uploads [
 	for i, key := range sealed {
 		f, _ := w.state.file(key.dir, key.name)
 		if source := w.local[key.dir][key.name]; !source.Sealed || source.Size != f.Size || f.isWhole() {
-			delete(w.unmerged, key) // if w.local was reset, the next cut adds the key again
+			delete(w.unmerged, key) // if w.local was reset, the next capture adds the key again
 			continue
 		}
 		m := w.newMove(key, 0, f.Extents)
@@ -106,12 +106,12 @@ func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
 				continue
 			}
 			var position int64
-			marked := toRepack(f.Extents, used)
-			for from, to := 0, 0; from < len(marked); from = to {
-				for to < len(marked) && marked[to] == marked[from] {
+			selected := toRepack(f.Extents, used)
+			for from, to := 0, 0; from < len(selected); from = to {
+				for to < len(selected) && selected[to] == selected[from] {
 					to++
 				}
-				if marked[from] {
+				if selected[from] {
 					m := w.newMove(fileKey{dir, name}, position, f.Extents[from:to])
 					moves[m.from], pieces = m, append(pieces, m.piece)
 				}
@@ -126,20 +126,20 @@ func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
 // or marked extents that directly follow it total at least its size. So a file keeps a logarithmic
 // number of small extents, and each byte moves a logarithmic number of times.
 func toRepack(extents []Extent, used map[string]int64) []bool {
-	marked := make([]bool, len(extents))
+	selected := make([]bool, len(extents))
 	var after int64 // total size of the small or marked extents that directly follow e
 	for i, e := range slices.Backward(extents) {
 		small := e.Size < smallExtent
-		marked[i] = 4*used[e.Object] < 3*e.Of || small && (strings.HasPrefix(e.Object, entriesPrefix) || after >= e.Size)
-		if after += e.Size; !small && !marked[i] {
+		selected[i] = 4*used[e.Object] < 3*e.Of || small && (strings.HasPrefix(e.Object, entriesPrefix) || after >= e.Size)
+		if after += e.Size; !small && !selected[i] {
 			after = 0
 		}
 	}
 	// Also mark a small extent that follows a marked extent. Otherwise it could split one run into two.
 	for i := 1; i < len(extents); i++ {
-		marked[i] = marked[i] || marked[i-1] && extents[i].Size < smallExtent
+		selected[i] = selected[i] || selected[i-1] && extents[i].Size < smallExtent
 	}
-	return marked
+	return selected
 }
 
 // moveAll performs the uploads, and then commits each move whose file still has the old extents.
@@ -165,7 +165,7 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 		return err
 	}
 	return w.inTurn(ctx, func() error {
-		if err := w.settle(ctx); err != nil {
+		if err := w.resolveOutcome(ctx); err != nil {
 			return err
 		}
 		e := new(entry)

@@ -76,11 +76,11 @@ func (r *Restore) Begin() error {
 	if !vacant {
 		return fmt.Errorf("%w: the target holds %q; restore to a new directory", fs.ErrExist, found)
 	}
-	marker := filepath.Join(r.Target, layout.RestoringName)
-	if err := vfs.MakeDirectory(r.FS, marker); err != nil {
+	restoringDir := filepath.Join(r.Target, layout.RestoringName)
+	if err := vfs.MakeDirectory(r.FS, restoringDir); err != nil {
 		return err
 	}
-	r.lock, err = r.FS.Lock(filepath.Join(marker, layout.LockFileName), vfs.Exclusive)
+	r.lock, err = r.FS.Lock(filepath.Join(restoringDir, layout.LockFileName), vfs.Exclusive)
 	return err
 }
 
@@ -183,7 +183,7 @@ func (r *Restore) Run(ctx context.Context, p *Point) error {
 	if err := r.restore(ctx, p, logs); err != nil || !p.Async {
 		return err
 	}
-	return r.markRewound()
+	return r.writeRewoundFile()
 }
 
 // restore downloads the given folders. It finishes each folder as soon as the folder has all its bytes.
@@ -374,7 +374,7 @@ func (r *Restore) writeCheckpoints(s *State, logs []string) error {
 // earlier says that the user chose the point by its time.
 func (r *Restore) Tie(p *Point, earlier bool) error {
 	if earlier {
-		if err := r.markRewound(); err != nil {
+		if err := r.writeRewoundFile(); err != nil {
 			return err
 		}
 	}

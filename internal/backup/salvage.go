@@ -92,7 +92,7 @@ func (s *State) applyAfterHole(e *entry) {
 	if e.Seq != s.Seq+1 {
 		s.Closed = false
 		if e.Claim == nil && e.Writer != s.Claim.Owner { // the hole has this writer's claim
-			s.Claim.Owner, s.Mark = e.Writer, 0
+			s.Claim.Owner, s.Freshness = e.Writer, 0
 		}
 	}
 	head := *e

@@ -20,9 +20,9 @@ const (
 	// maxPinned is the most files that a shipment keeps open. An open file stays readable even if the
 	// log removes it.
 	maxPinned = 64
-	// maxCuts is the most cuts that one call of Ship takes. Ship takes a new cut whenever a file has
-	// changed since the last cut.
-	maxCuts = 200
+	// maxCaptures is the most captures that one call of Ship takes. Ship takes a new capture whenever a file has
+	// changed since the last capture.
+	maxCaptures = 200
 )
 
 // Ship adds the current state of `live` to the history as a point, unless that state equals the last
@@ -34,11 +34,11 @@ func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 			err = w.checkEntries(ctx)
 			w.checked = err == nil
 		}
-		for cuts := 1; err == nil; cuts++ {
-			if err = w.shipOnce(ctx, live, closes); !errors.Is(err, ErrChanged) || cuts == maxCuts {
+		for captures := 1; err == nil; captures++ {
+			if err = w.shipOnce(ctx, live, closes); !errors.Is(err, ErrChanged) || captures == maxCaptures {
 				break
 			}
-			err = waiting.Sleep(ctx, time.Duration(cuts/10)*time.Millisecond)
+			err = waiting.Sleep(ctx, time.Duration(captures/10)*time.Millisecond)
 		}
 		return err
 	})
@@ -47,8 +47,8 @@ func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 // shipment is the work for one point.
 type shipment struct {
 	*Writer
-	Moment
-	items [][]*item // items[i] has the files of Cuts[i]
+	Capture
+	items [][]*item // items[i] has the files of Folders[i]
 	buf   []byte
 	held  int64
 	pins  int
@@ -58,25 +58,25 @@ type shipment struct {
 // has. The bytes from stored.Size to Size remain to be uploaded.
 type item struct {
 	reader
-	cut    *Cut
+	folder *FolderCapture
 	stored File
 }
 
-func (it *item) key() fileKey     { return fileKey{it.cut.Path, it.Name} }
+func (it *item) key() fileKey     { return fileKey{it.folder.Path, it.Name} }
 func (it *item) remaining() int64 { return it.Size - it.stored.Size }
 
 func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err error) {
-	var used []fileKey // preloaded segments that compaction has swapped in or abandoned before this cut
+	var used []fileKey // preloaded segments that compaction has swapped in or abandoned before this capture
 	for key, p := range w.preloads {
 		if p.released.Load() {
 			used = append(used, key)
 		}
 	}
-	m, err := live.Cut(w.local == nil || closes)
+	m, err := live.Capture(w.local == nil || closes)
 	if err != nil {
 		return err
 	}
-	s := &shipment{Writer: w, Moment: m}
+	s := &shipment{Writer: w, Capture: m}
 	defer s.close()
 	defer func() { err = s.reportUnreadable(ctx, err) }()
 	if err := s.compare(ctx); err != nil {
@@ -93,7 +93,7 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	// backup with the current time.
 	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier || !slices.Equal(e.LeftOut, w.state.LeftOut)
 	e.Closes = closes
-	if len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || needsPoint {
+	if len(e.Changes) > 0 || closes || w.outcomeUnknown || w.Mode != Continuous || needsPoint {
 		if err := w.commit(ctx, e, payload); err != nil {
 			return err
 		}
@@ -131,10 +131,10 @@ func (s *shipment) close() {
 // compare finds out how much of each file the store already has, and calls hold for the remaining
 // bytes.
 func (s *shipment) compare(ctx context.Context) error {
-	s.items = make([][]*item, len(s.Cuts))
-	for i := range s.Cuts {
-		for _, source := range s.Cuts[i].Files {
-			it := &item{reader: reader{Source: source}, cut: &s.Cuts[i]}
+	s.items = make([][]*item, len(s.Folders))
+	for i := range s.Folders {
+		for _, source := range s.Folders[i].Files {
+			it := &item{reader: reader{Source: source}, folder: &s.Folders[i]}
 			s.items[i] = append(s.items[i], it)
 			if err := errors.Join(waiting.Err(ctx), s.match(ctx, it)); err != nil {
 				return inFolder(it, err)
@@ -157,10 +157,10 @@ func (e folderError) Error() string { return e.dir + ": " + e.error.Error() }
 func (e folderError) Unwrap() error { return e.error }
 
 func inFolder(it *item, err error) error {
-	if it.cut.Path == "." {
+	if it.folder.Path == "." {
 		return err
 	}
-	return folderError{it.cut.Path, err}
+	return folderError{it.folder.Path, err}
 }
 
 func (s *shipment) buffer() []byte {
@@ -210,7 +210,7 @@ func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	if stamp.Modified == 0 {
 		stamp.Modified = s.Time.UnixNano()
 	}
-	// Stage the result, so that the next cut need not compare the file again if this shipment fails.
+	// Stage the result, so that the next capture need not compare the file again if this shipment fails.
 	it.stored.Stamp = stamp
 	if !known && it.ID != nil {
 		s.stage(it)
@@ -296,11 +296,11 @@ func (s *shipment) hold(it *item) (err error) {
 func (s *shipment) entry() (e *entry, payload []piece, err error) {
 	e = &entry{Time: s.Time.UTC(), Point: true, LeftOut: s.LeftOut}
 	var size int64
-	for i, cut := range s.Cuts {
-		c := change{Path: cut.Path}
-		folder := s.state.Folders[cut.Path]
-		if cut.Log != nil && (folder == nil || folder.Log == nil || *folder.Log != *cut.Log) {
-			c.Log = cut.Log
+	for i, captured := range s.Folders {
+		c := change{Path: captured.Path}
+		folder := s.state.Folders[captured.Path]
+		if captured.Log != nil && (folder == nil || folder.Log == nil || *folder.Log != *captured.Log) {
+			c.Log = captured.Log
 		}
 		for _, it := range s.items[i] {
 			sp, changed := s.spliceOf(it)
@@ -316,25 +316,25 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 				c.Splices = append(c.Splices, sp)
 			}
 		}
-		if folder != nil && !cut.Grown {
-			c.Removed = absent(folder.Files, cut.Files, func(s Source) string { return s.Name })
+		if folder != nil && !captured.Grown {
+			c.Removed = absent(folder.Files, captured.Files, func(s Source) string { return s.Name })
 		}
-		if !cut.Grown {
-			revives, err := s.diffRemote(&c, cut)
+		if !captured.Grown {
+			revives, err := s.diffRemote(&c, captured)
 			e.Revives = e.Revives || revives
 			if err != nil {
 				return nil, nil, err
 			}
 		}
-		if gap, found := s.gapOf(cut); found {
+		if gap, found := s.gapOf(captured); found {
 			e.Gaps = append(e.Gaps, gap)
 		}
 		if folder == nil || c.Log != nil || len(c.Splices)+len(c.Removed)+len(c.Tiered)+len(c.Untiered) > 0 {
 			e.Changes = append(e.Changes, c)
 		}
 	}
-	if s.Folders != nil {
-		for _, dir := range absent(s.state.Folders, s.Folders, func(dir string) string { return dir }) {
+	if s.AllFolders != nil {
+		for _, dir := range absent(s.state.Folders, s.AllFolders, func(dir string) string { return dir }) {
 			if s.isDeleted(dir) {
 				e.Changes = append(e.Changes, change{Path: dir, Deleted: true})
 			}
@@ -361,7 +361,7 @@ func absent[V, E any](have map[string]V, present []E, name func(E) string) []str
 // spliceOf returns the splice that turns the state's version of the file into it.stored. `changed` is
 // true if the splice changes anything, or if the file has bytes that remain to be uploaded.
 func (s *shipment) spliceOf(it *item) (sp splice, changed bool) {
-	old, exists := s.state.file(it.cut.Path, it.Name)
+	old, exists := s.state.file(it.folder.Path, it.Name)
 	sp = splice{Name: it.Name, To: old.Size, Stamp: it.stored.Stamp}
 	rest := it.stored.Extents
 	if len(rest) > 0 && len(rest) == len(old.Extents) && &rest[0] == &old.Extents[0] { // the same slice: fast path for appends
@@ -397,20 +397,20 @@ func (s *shipment) finish(e *entry) {
 	if s.local == nil {
 		s.local = map[string]map[string]Source{}
 	}
-	for _, cut := range s.Cuts {
-		if !cut.Grown || s.local[cut.Path] == nil {
-			s.local[cut.Path] = make(map[string]Source, len(cut.Files))
+	for _, captured := range s.Folders {
+		if !captured.Grown || s.local[captured.Path] == nil {
+			s.local[captured.Path] = make(map[string]Source, len(captured.Files))
 		}
-		if folder := s.state.Folders[cut.Path]; !cut.Grown && len(folder.Remote) > 0 {
+		if folder := s.state.Folders[captured.Path]; !captured.Grown && len(folder.Remote) > 0 {
 			s.stateMu.Lock()
-			folder.Remote = cut.Remote.Slice() // equal, but shares its memory with the log
+			folder.Remote = captured.Remote.Slice() // equal, but shares its memory with the log
 			s.stateMu.Unlock()
 		}
-		for _, source := range cut.Files {
-			s.local[cut.Path][source.Name] = source
-			if f, _ := s.state.file(cut.Path, source.Name); source.Sealed && !f.isWhole() {
-				s.unmerged[fileKey{cut.Path, source.Name}] = true
-				s.tidy.topicIDs.Store(cut.Path, cut.TopicID)
+		for _, source := range captured.Files {
+			s.local[captured.Path][source.Name] = source
+			if f, _ := s.state.file(captured.Path, source.Name); source.Sealed && !f.isWhole() {
+				s.unmerged[fileKey{captured.Path, source.Name}] = true
+				s.tidy.topicIDs.Store(captured.Path, captured.TopicID)
 			}
 		}
 	}
@@ -432,12 +432,12 @@ func (s *shipment) finish(e *entry) {
 
 // gapOf returns the offsets of a log that were removed before they were shipped. It ignores what
 // DeleteBefore removes while the writer runs, because the caller wanted those records gone.
-func (s *shipment) gapOf(cut Cut) (gap Gap, found bool) {
-	if cut.Log == nil {
+func (s *shipment) gapOf(captured FolderCapture) (gap Gap, found bool) {
+	if captured.Log == nil {
 		return gap, false
 	}
-	gap, found = Gap{Log: cut.Path, To: cut.Log.Start, Time: s.Time.UTC()}, cut.Overtaken
-	if folder := s.state.Folders[cut.Path]; folder != nil && folder.Log != nil {
+	gap, found = Gap{Log: captured.Path, To: captured.Log.Start, Time: s.Time.UTC()}, captured.Overtaken
+	if folder := s.state.Folders[captured.Path]; folder != nil && folder.Log != nil {
 		// After a restart nothing says why the log starts past the shipped end.
 		gap.From, found = folder.Log.End, found || s.Mode == Continuous && s.local == nil
 	}

@@ -207,15 +207,15 @@ func (s *Shipper) ship(ctx context.Context, closes bool) error {
 	return nil
 }
 
-// observed is a Live that also calls the function `shipped` once the store has a Moment. The call
+// observed is a Live that also calls the function `shipped` once the store has a Capture. The call
 // happens while Writer.turn is held.
 type observed struct {
 	Live
 	shipped func()
 }
 
-func (o observed) Cut(full bool) (Moment, error) {
-	m, err := o.Live.Cut(full)
+func (o observed) Capture(full bool) (Capture, error) {
+	m, err := o.Live.Capture(full)
 	inner := m.Shipped
 	m.Shipped = func() {
 		if o.shipped(); inner != nil {
@@ -265,18 +265,18 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 }
 
 // Preload is like Writer.Preload, but skips small segments, and uploads nothing while shipping fails.
-func (s *Shipper) Preload(ctx context.Context, cut Cut) (release func()) {
+func (s *Shipper) Preload(ctx context.Context, captured FolderCapture) (release func()) {
 	var large []Source
-	for _, source := range cut.Files {
+	for _, source := range captured.Files {
 		if source.Size >= minPreload {
 			large = append(large, source)
 		}
 	}
-	cut.Files = large
+	captured.Files = large
 	if status := s.Status(); status.Err != nil || status.Point.IsZero() {
-		cut.Files = nil
+		captured.Files = nil
 	}
-	release, _ = s.Writer.Preload(ctx, cut) // the next point uploads what is missing
+	release, _ = s.Writer.Preload(ctx, captured) // the next point uploads what is missing
 	return release
 }
 

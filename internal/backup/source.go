@@ -14,24 +14,24 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// ErrChanged means that a file was removed or truncated after the cut. The writer then takes a new cut.
+// ErrChanged means that a file was removed or truncated after the capture. The writer then takes a new capture.
 var ErrChanged = errors.New("the files have changed since the cut")
 
 // Live is a directory or a log that may be written to while it is shipped.
 type Live interface {
-	// Cut describes all logs as they are at one moment. Unless `full` is true, Cut may omit whatever
-	// has not changed since the last Moment that was shipped.
-	Cut(full bool) (Moment, error)
+	// Capture describes all logs as they are at one moment. Unless `full` is true, Capture may omit whatever
+	// has not changed since the last Capture that was shipped.
+	Capture(full bool) (Capture, error)
 }
 
-// Moment is a consistent view of a Live.
-type Moment struct {
-	Time time.Time
-	Cuts []Cut
-	// Folders has the path of every folder. It may be nil if no folder was removed. A folder that has
-	// no element in Cuts stays unchanged in the store.
-	Folders []string
-	// Deleted has the logs whose deletion is recorded. Any other log that is not in Folders is only absent,
+// Capture is a consistent view of a Live.
+type Capture struct {
+	Time    time.Time
+	Folders []FolderCapture
+	// AllFolders has the path of every folder. It may be nil if no folder was removed. A folder that has
+	// no element in Folders stays unchanged in the store.
+	AllFolders []string
+	// Deleted has the logs whose deletion is recorded. Any other log that is not in AllFolders is only absent,
 	// and stays in the store.
 	Deleted map[string]bool
 	// LeftOut has the logs that may have changed, but cannot be read or depend on one that cannot. It is sorted.
@@ -39,12 +39,12 @@ type Moment struct {
 	// Shipped, if not nil, is called once the store has the moment.
 	Shipped func()
 	// Unreadable, if not nil, gets the error of reading a file in a folder. If it returns true, the writer takes
-	// a new cut, which may leave that folder out.
+	// a new capture, which may leave that folder out.
 	Unreadable func(dir string, err error) (again bool)
 }
 
-// Cut is a folder at one moment.
-type Cut struct {
+// FolderCapture is a folder at one moment.
+type FolderCapture struct {
 	Path    string // "." or the name of a subdirectory
 	Log     *Log   // nil unless the folder is a log
 	TopicID checkpoint.UUID
@@ -64,10 +64,10 @@ type Source struct {
 	// the content of one source is a prefix of the content of the other.
 	ID any
 	// Open opens the file. It returns ErrChanged or fs.ErrNotExist if the file has been replaced or
-	// removed since the cut. If Open is nil, Data is the content.
+	// removed since the capture. If Open is nil, Data is the content.
 	Open func() (vfs.File, error)
 	Data []byte
-	// Valid, if not nil, reports whether the file has not been truncated since the cut.
+	// Valid, if not nil, reports whether the file has not been truncated since the capture.
 	Valid func() bool
 	// Sealed marks a segment that is no longer appended to. It gets an object of its own.
 	Sealed bool
@@ -97,7 +97,7 @@ func (r *reader) open() (err error) {
 }
 
 // failure wraps the error of a read. A missing or short file becomes ErrChanged, because the log may
-// have removed or truncated the file. The next cut shows whether it has.
+// have removed or truncated the file. The next capture shows whether it has.
 func (r *reader) failure(err error) error {
 	switch {
 	case err == nil:
@@ -125,7 +125,7 @@ func (r *reader) readAt(p []byte, position int64) error {
 	return r.failure(err)
 }
 
-// check returns ErrChanged if the file was truncated since the cut. Call it after reading, and before
+// check returns ErrChanged if the file was truncated since the capture. Call it after reading, and before
 // relying on the bytes that were read.
 func (r *reader) check() error {
 	if r.Valid != nil && !r.Valid() {

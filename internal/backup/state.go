@@ -148,13 +148,13 @@ const maxGaps = 1000
 
 // State is the result of applying the entries up to Seq. A snapshot holds one State.
 type State struct {
-	History string    `json:"history"` // a random id; empty if there is no entry
-	Seq     int64     `json:"seq"`
-	Written time.Time `json:"written"`       // the time of the entry Seq
-	Time    time.Time `json:"time,omitzero"` // the time of the last point; zero if there is none
-	Claim   Claim     `json:"claim"`
-	Mark    int64     `json:"mark,omitempty"`   // the highest tie.Mark of Claim.Owner
-	Closed  bool      `json:"closed,omitempty"` // the writer has marked the entry Seq as its last
+	History   string    `json:"history"` // a random id; empty if there is no entry
+	Seq       int64     `json:"seq"`
+	Written   time.Time `json:"written"`       // the time of the entry Seq
+	Time      time.Time `json:"time,omitzero"` // the time of the last point; zero if there is none
+	Claim     Claim     `json:"claim"`
+	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness of Claim.Owner
+	Closed    bool      `json:"closed,omitempty"` // the writer has marked the entry Seq as its last
 	// Fences has the numbers of the claims that displaced a writer which may still be running. The
 	// clean-up never removes these entries, because the displaced writer's next entry has the same
 	// number, and creating that entry must fail.
@@ -181,13 +181,13 @@ type State struct {
 
 // entry is the header of one object in the chain.
 type entry struct {
-	History string    `json:"history"`
-	Seq     int64     `json:"seq"`
-	Writer  string    `json:"writer"` // random for each claim
-	ID      string    `json:"id"`     // random; lets a writer recognize its own earlier attempt
-	Time    time.Time `json:"time"`
-	Claim   *Claim    `json:"claim,omitempty"`
-	Mark    int64     `json:"mark,omitempty"` // see tie.Mark
+	History   string    `json:"history"`
+	Seq       int64     `json:"seq"`
+	Writer    string    `json:"writer"` // random for each claim
+	ID        string    `json:"id"`     // random; lets a writer recognize its own earlier attempt
+	Time      time.Time `json:"time"`
+	Claim     *Claim    `json:"claim,omitempty"`
+	Freshness int64     `json:"mark,omitempty"` // see tie.Freshness
 	// Point says that the state after this entry is the directory as it was at Time.
 	Point   bool            `json:"point,omitempty"`
 	Closes  bool            `json:"closes,omitempty"`
@@ -240,13 +240,13 @@ func (s *State) apply(e *entry) error {
 			s.Fences = append(s.Fences, e.Seq)
 		}
 		if e.Claim.Owner != s.Claim.Owner {
-			s.Mark = 0
+			s.Freshness = 0
 		}
 		s.Claim = *e.Claim
 		s.LeaderEpoch = max(s.LeaderEpoch, s.Claim.LeaderEpoch)
 		s.Async = s.Async || s.Claim.Async
 	}
-	s.Mark = max(s.Mark, e.Mark)
+	s.Freshness = max(s.Freshness, e.Freshness)
 	s.History, s.Seq, s.Written, s.Closed = e.History, e.Seq, e.Time, e.Closes
 	if e.Revives {
 		s.Revived = e.Seq

@@ -260,17 +260,17 @@ func (f *Folder) changeRemote(c change) error {
 // ErrOtherStore means that the offloaded segments of a log are not in the store that it ships to.
 var ErrOtherStore = errors.New("has segments that are only in another store")
 
-// diffRemote adds to c what turns the folder's remote segments into those of the cut. The result `revives`
-// is true if the cut adds a segment whose objects the last point does not use.
-func (s *shipment) diffRemote(c *change, cut Cut) (revives bool, err error) {
+// diffRemote adds to c what turns the folder's remote segments into those of the capture. The result `revives`
+// is true if the capture adds a segment whose objects the last point does not use.
+func (s *shipment) diffRemote(c *change, captured FolderCapture) (revives bool, err error) {
 	var old, now []*tier.Segment
-	if folder := s.state.Folders[cut.Path]; folder != nil {
+	if folder := s.state.Folders[captured.Path]; folder != nil {
 		old = folder.Remote
 	}
-	if cut.Remote != nil && cut.Remote.History == s.state.History {
-		now = cut.Remote.Slice()
-	} else if cut.Log != nil && cut.Log.LocalStart > cut.Log.Start {
-		return false, fmt.Errorf("%s %w", cut.Path, ErrOtherStore)
+	if captured.Remote != nil && captured.Remote.History == s.state.History {
+		now = captured.Remote.Slice()
+	} else if captured.Log != nil && captured.Log.LocalStart > captured.Log.Start {
+		return false, fmt.Errorf("%s %w", captured.Path, ErrOtherStore)
 	}
 	for len(old) > 0 || len(now) > 0 {
 		switch {
@@ -279,7 +279,7 @@ func (s *shipment) diffRemote(c *change, cut Cut) (revives bool, err error) {
 		case len(now) == 0 || len(old) > 0 && old[0].BaseOffset <= now[0].BaseOffset:
 			c.Untiered, old = append(c.Untiered, old[0].BaseOffset), old[1:]
 		default:
-			f, _ := s.state.file(cut.Path, layout.LogName(now[0].BaseOffset))
+			f, _ := s.state.file(captured.Path, layout.LogName(now[0].BaseOffset))
 			revives = revives || !f.isStoredAs(now[0])
 			c.Tiered, now = append(c.Tiered, now[0]), now[1:]
 		}

@@ -138,13 +138,13 @@ func (f *topFile) isCurrent(now fs.FileInfo) bool {
 	return now.Size() == f.info.Size() && now.ModTime().Equal(modified) && f.read.Sub(modified) > modTimeStep && vfs.SameFile(now, f.info)
 }
 
-// Cut returns the files as Refresh has read them.
-func (t *TopFiles) Cut() Cut {
-	cut := Cut{Path: "."}
+// Capture returns the files as Refresh has read them.
+func (t *TopFiles) Capture() FolderCapture {
+	captured := FolderCapture{Path: "."}
 	for _, name := range slices.Sorted(maps.Keys(t.files)) {
-		cut.Files = append(cut.Files, t.files[name].Source)
+		captured.Files = append(captured.Files, t.files[name].Source)
 	}
-	return cut
+	return captured
 }
 
 func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
@@ -167,7 +167,7 @@ func StaticSource(fsys vfs.FS, path string, size int64) Source {
 
 // StaticFolder describes a subdirectory that nothing writes to. It returns nil if the subdirectory does
 // not exist.
-func StaticFolder(fsys vfs.FS, parent, name string) (*Cut, error) {
+func StaticFolder(fsys vfs.FS, parent, name string) (*FolderCapture, error) {
 	dir := filepath.Join(parent, name)
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -175,7 +175,7 @@ func StaticFolder(fsys vfs.FS, parent, name string) (*Cut, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	cut := &Cut{Path: name}
+	captured := &FolderCapture{Path: name}
 	for _, e := range entries {
 		if !isBackedUp(fsys, dir, e) {
 			continue
@@ -185,7 +185,7 @@ func StaticFolder(fsys vfs.FS, parent, name string) (*Cut, error) {
 		if err != nil {
 			return nil, err
 		}
-		cut.Files = append(cut.Files, StaticSource(fsys, path, info.Size()))
+		captured.Files = append(captured.Files, StaticSource(fsys, path, info.Size()))
 	}
-	return cut, nil
+	return captured, nil
 }

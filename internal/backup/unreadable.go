@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// reportUnreadable passes the error of a local file to Moment.Unreadable. It returns ErrChanged if the source
-// wants a new cut, and otherwise err.
+// reportUnreadable passes the error of a local file to Capture.Unreadable. It returns ErrChanged if the source
+// wants a new capture, and otherwise err.
 func (s *shipment) reportUnreadable(ctx context.Context, err error) error {
 	if err == nil || s.Unreadable == nil || ctx.Err() != nil {
 		return err
@@ -16,7 +16,7 @@ func (s *shipment) reportUnreadable(ctx context.Context, err error) error {
 	if inPiece := new(pieceError); !errors.As(err, &inFile) && errors.As(err, &inPiece) {
 		for it := range s.all {
 			if &it.reader == inPiece.from {
-				inFile = folderError{it.cut.Path, inPiece.error}
+				inFile = folderError{it.folder.Path, inPiece.error}
 			}
 		}
 	}

@@ -166,7 +166,7 @@ func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 		case it.remaining() == 0:
 			continue
 		case whole && (everything || s.local == nil):
-			uploads = append(uploads, &upload{newKey: names.segment(it.key(), it.cut.TopicID), pieces: []piece{{from: &it.reader, size: it.Size}}})
+			uploads = append(uploads, &upload{newKey: names.segment(it.key(), it.folder.TopicID), pieces: []piece{{from: &it.reader, size: it.Size}}})
 		case everything:
 			packed = append(packed, piece{from: &it.reader, position: it.stored.Size, size: it.remaining()})
 		default:
@@ -178,7 +178,7 @@ func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 }
 
 // uploadLarge uploads the files that planLarge chooses. If a file has changed, the other uploads still
-// finish, so that the next cut has less to upload.
+// finish, so that the next capture has less to upload.
 func (s *shipment) uploadLarge(ctx context.Context) error {
 	uploads, items := s.planLarge()
 	if len(uploads) == 0 {
@@ -234,7 +234,7 @@ func (s *shipment) record(ctx context.Context, finished <-chan *upload, items ma
 				it.stored.Size, it.stored.Extents = it.Size, slices.Concat(it.stored.Extents, u.extents[i])
 				it.close()
 				s.stage(it)
-				unrecorded[path.Join(it.cut.Path, it.Name)] = it.stored
+				unrecorded[path.Join(it.folder.Path, it.Name)] = it.stored
 			}
 		case <-ticker.C:
 			if len(unrecorded) == 0 || ctx.Err() != nil {
@@ -262,15 +262,15 @@ func (s *shipment) recordInterrupted(ctx context.Context, unrecorded map[string]
 // Preload uploads the segments that a compaction is about to swap in, so that the first point after the
 // swap does not have to wait for their upload. Call release after the swap, or when the swap is
 // abandoned. If Preload fails, that point uploads the segments.
-func (w *Writer) Preload(ctx context.Context, cut Cut) (release func(), err error) {
+func (w *Writer) Preload(ctx context.Context, captured FolderCapture) (release func(), err error) {
 	var held []*staged
 	release = func() {
 		for _, p := range held {
 			p.released.Store(true)
 		}
 	}
-	for _, source := range cut.Files {
-		key, p := fileKey{cut.Path, source.Name}, new(staged)
+	for _, source := range captured.Files {
+		key, p := fileKey{captured.Path, source.Name}, new(staged)
 		r := &reader{Source: source}
 		u := &upload{pieces: []piece{{from: r, size: source.Size}}}
 		held = append(held, p)
@@ -278,7 +278,7 @@ func (w *Writer) Preload(ctx context.Context, cut Cut) (release func(), err erro
 			if w.state == nil {
 				return errors.New("the store is not claimed yet")
 			}
-			p.from, w.preloads[key], u.newKey = w.state.Seq+1, p, w.naming().segment(key, cut.TopicID)
+			p.from, w.preloads[key], u.newKey = w.state.Seq+1, p, w.naming().segment(key, captured.TopicID)
 			return nil
 		})
 		var stamp Stamp

@@ -52,11 +52,11 @@ type Writer struct {
 	id        string
 	restoring bool // the directory is empty, and may take over any history
 
-	uploaded atomic.Int64 // bytes of files
-	recalled atomic.Int64 // Claim.WindowMillis of the writer's claim
-	fenced   atomic.Pointer[error]
-	yielded  atomic.Int64                // how many requests to yield are handled, but could not be deleted
-	origin   atomic.Pointer[tier.Origin] // nil before the claim
+	uploaded      atomic.Int64 // bytes of files
+	claimedWindow atomic.Int64 // Claim.WindowMillis of the writer's claim
+	fenced        atomic.Pointer[error]
+	yielded       atomic.Int64                // how many requests to yield are handled, but could not be deleted
+	origin        atomic.Pointer[tier.Origin] // nil before the claim
 
 	tidying chan struct{} // a mutex that is taken before turn; see whileTidying
 
@@ -68,15 +68,15 @@ type Writer struct {
 	stateMu sync.Mutex
 	// checked is true once checkEntries has succeeded.
 	checked bool
-	// doubt is true while it is unknown whether the last attempt to write an entry has succeeded.
-	doubt bool
+	// outcomeUnknown is true while it is unknown whether the last attempt to write an entry has succeeded.
+	outcomeUnknown bool
 	// attempts counts the requests that have tried to create the entry after state.
 	attempts int
-	// mark is the value of tie.Mark in seglog.remote, which was written at the time marked.
-	mark   int64
-	marked time.Time
+	// mark is the value of tie.Freshness in seglog.remote, which was written at the time marked.
+	freshness     int64
+	freshnessTime time.Time
 	// local has, by folder and name, the local files that w.state describes. If local is nil, the next
-	// cut lists every file, and each file is compared with w.state.
+	// capture lists every file, and each file is compared with w.state.
 	local    map[string]map[string]Source
 	staged   map[fileKey]*staged
 	preloads map[fileKey]*staged
@@ -129,7 +129,7 @@ func (w *Writer) inTurn(ctx context.Context, do func() error) error {
 
 // begin adopts the state after the writer's claim.
 func (w *Writer) begin(ctx context.Context, s *State, h history) error {
-	w.recalled.Store(s.Claim.WindowMillis)
+	w.claimedWindow.Store(s.Claim.WindowMillis)
 	if len(h.snapshots) == 0 && !s.salvaged { // every history begins with a snapshot
 		s.UploadsFrom = s.Seq + 1
 		ref, err := w.writeSnapshot(ctx, s)
@@ -156,7 +156,7 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	}
 	w.stateMu.Lock()
 	defer w.stateMu.Unlock()
-	w.state, w.tidy.snapshots, w.attempts, w.marked = s, h.snapshots, 0, time.Now()
+	w.state, w.tidy.snapshots, w.attempts, w.freshnessTime = s, h.snapshots, 0, time.Now()
 	w.origin.Store(&tier.Origin{History: s.History, Store: w.Store.String()})
 	return nil
 }
@@ -201,7 +201,7 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	if e.Time.IsZero() {
 		e.Time = time.Now().UTC()
 	}
-	e.Mark, w.doubt = w.advanceMark(e.History, e.Closes), true
+	e.Freshness, w.outcomeUnknown = w.advanceFreshness(e.History, e.Closes), true
 	stored, err := w.createEntry(ctx, e, payload)
 	switch {
 	case err != nil:
@@ -222,7 +222,7 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	if err != nil {
 		return w.fence(&DamageError{entryKey(e.Seq), err})
 	}
-	w.doubt, w.attempts = false, 0
+	w.outcomeUnknown, w.attempts = false, 0
 	if stored != e {
 		w.compareAgain()
 		return ErrChanged
@@ -247,10 +247,10 @@ func (w *Writer) compareAgain() {
 	clear(w.staged)
 }
 
-// settle resolves w.doubt by trying to write an empty entry. That write shows whether the previous
+// resolveOutcome resolves w.outcomeUnknown by trying to write an empty entry. That write shows whether the previous
 // entry is in the store.
-func (w *Writer) settle(ctx context.Context) error {
-	if !w.doubt {
+func (w *Writer) resolveOutcome(ctx context.Context) error {
+	if !w.outcomeUnknown {
 		return nil
 	}
 	if err := w.commit(ctx, &entry{}, nil); !errors.Is(err, ErrChanged) {

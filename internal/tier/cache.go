@@ -45,11 +45,11 @@ const (
 	keepFree = 128 << 20
 	// leastCost is the size that a smaller piece counts as. It bounds the number of pieces.
 	leastCost = 64 << 10
-	// unreadFor is how long a piece is protected from eviction while it waits for its reader.
-	unreadFor = 10 * time.Second
-	// abandonedAfter replaces unreadFor if the cache has no room for a reader, for the pieces that were
+	// unreadTimeout is how long a piece is protected from eviction while it waits for its reader.
+	unreadTimeout = 10 * time.Second
+	// unreadTimeoutWhenFull replaces unreadTimeout if the cache has no room for a reader, for the pieces that were
 	// read ahead or partly read. A reader for which there is still no room is woken after this time.
-	abandonedAfter = 100 * time.Millisecond
+	unreadTimeoutWhenFull = 100 * time.Millisecond
 	// The numbers of parallel downloads that a reader waits for, and that read ahead. The limits are
 	// separate, so that scans do not delay look-ups.
 	parallelDemands, parallelAhead = 64, 16
@@ -102,10 +102,10 @@ type piece struct {
 	pins    int           // readers that use the piece or wait for it
 	dropped bool
 	wake    func() // called when the download ends; nil again once the piece was read
-	// run is how many bytes a scan has read in sequence when it reaches the end of the piece. continued
+	// run is how many bytes a scan has read in sequence when it reaches the end of the piece. aheadStarted
 	// says that the read-ahead after the piece has begun.
-	run       int64
-	continued bool
+	run          int64
+	aheadStarted bool
 }
 
 func (p *piece) cost() int64 { return max(p.to-p.from, leastCost) }
@@ -225,7 +225,7 @@ func (c *Cache) findLocked(o object, position int64) (best *piece) {
 func (c *Cache) unreadLocked() (cost int64) {
 	for p := range c.unread {
 		switch {
-		case !p.ended || time.Since(p.at) < unreadFor:
+		case !p.ended || time.Since(p.at) < unreadTimeout:
 			cost += p.cost()
 		case p.err != nil:
 			c.dropLocked(nil, p)
@@ -242,7 +242,7 @@ func (c *Cache) admitLocked(wake func()) bool {
 	excess := c.unreadLocked() - c.limitLocked()*3/4
 	for e := c.lru.Front(); e != nil && excess > 0; e = e.Next() {
 		p := e.Value.(*piece)
-		if _, unread := c.unread[p]; unread && p.wake == nil && time.Since(p.at) >= abandonedAfter {
+		if _, unread := c.unread[p]; unread && p.wake == nil && time.Since(p.at) >= unreadTimeoutWhenFull {
 			delete(c.unread, p)
 			excess -= p.cost()
 		}
@@ -252,7 +252,7 @@ func (c *Cache) admitLocked(wake func()) bool {
 	}
 	c.refused = append(c.refused, wake)
 	if len(c.refused) == 1 {
-		time.AfterFunc(abandonedAfter, func() {
+		time.AfterFunc(unreadTimeoutWhenFull, func() {
 			c.mu.Lock()
 			refused := c.refused
 			c.refused = nil
@@ -310,7 +310,7 @@ func (c *Cache) reuseFileLocked(size int64) string {
 
 func (c *Cache) evictableLocked(p *piece) bool {
 	_, unread := c.unread[p]
-	return p.pins == 0 && (!unread || time.Since(p.at) >= unreadFor)
+	return p.pins == 0 && (!unread || time.Since(p.at) >= unreadTimeout)
 }
 
 // finish publishes the result of a download. A failure stays only for a reader that does not wait.

@@ -88,7 +88,7 @@ func (f *File) ReadAtLeast(b []byte, position int64, least int) (n int, err erro
 		var m int64
 		err := f.use(LogSuffix, position, int64(least-n), func(p *piece, r io.ReaderAt) error {
 			m = min(int64(len(b)-n), p.to-position)
-			f.cache.passed(f, p, position+m)
+			f.cache.noteRead(f, p, position+m)
 			_, err := vfs.ReadFull(r, b[n:n+int(m)], position-p.from)
 			return err
 		})
@@ -165,7 +165,7 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 	case c.ctx.Err() != nil:
 		return nil, false, errClosed
 	case p != nil && p.ended: // the download has failed
-		if c.dropLocked(nil, p); f.access.Wake != nil && time.Since(p.at) < unreadFor {
+		if c.dropLocked(nil, p); f.access.Wake != nil && time.Since(p.at) < unreadTimeout {
 			f.failed = p.err
 			return nil, false, p.err
 		}
@@ -233,17 +233,17 @@ func (f *File) wait(p *piece) error {
 	}
 }
 
-// passed notes that f reads p up to the position. Once a scan has read half of a piece, the cache reads
+// noteRead notes that f reads p up to the position. Once a scan has read half of a piece, the cache reads
 // ahead of that piece.
-func (c *Cache) passed(f *File, p *piece, position int64) {
+func (c *Cache) noteRead(f *File, p *piece, position int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The first piece of a scan is a little larger than the scan may need.
 	if p.to-position <= 4*indexInterval {
 		delete(c.unread, p)
 	}
-	if f.access.Scan > 0 && !p.continued && position-p.from > (p.to-p.from)/2 && c.ctx.Err() == nil {
-		p.continued = c.readAheadLocked(f, p)
+	if f.access.Scan > 0 && !p.aheadStarted && position-p.from > (p.to-p.from)/2 && c.ctx.Err() == nil {
+		p.aheadStarted = c.readAheadLocked(f, p)
 	}
 }
 

@@ -202,12 +202,12 @@ func ReadList(fsys vfs.FS, dir string) (*List, error) {
 	name := filepath.Join(dir, layout.TiersName)
 	data, err := vfs.ReadFile(fsys, name, maxListFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		if marked, err := IsMarked(fsys, dir); !marked {
+		if offloaded, err := HasOffloadedFile(fsys, dir); !offloaded {
 			return nil, err
 		}
 		// A writer in another process creates the marker after the list, and removes it first.
 		if data, err = vfs.ReadFile(fsys, name, maxListFile); errors.Is(err, fs.ErrNotExist) {
-			if marked, err := IsMarked(fsys, dir); !marked {
+			if offloaded, err := HasOffloadedFile(fsys, dir); !offloaded {
 				return nil, err
 			}
 			return nil, listDamage(errors.New("it is missing"))
@@ -303,8 +303,8 @@ func RemoveSpare(fsys vfs.FS, dir string) error {
 	return removeDurably(fsys, dir, layout.TiersSpareName)
 }
 
-// IsMarked reports whether the log in dir has the marker of offloaded segments.
-func IsMarked(fsys vfs.FS, dir string) (bool, error) {
+// HasOffloadedFile reports whether the log in dir has the marker of offloaded segments.
+func HasOffloadedFile(fsys vfs.FS, dir string) (bool, error) {
 	_, err := fsys.Stat(filepath.Join(dir, layout.OffloadedName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -312,14 +312,16 @@ func IsMarked(fsys vfs.FS, dir string) (bool, error) {
 	return err == nil, err
 }
 
-// Mark durably creates the marker of offloaded segments. The marker is empty, so that it needs no free
+// CreateOffloadedFile durably creates the marker of offloaded segments. The marker is empty, so that it needs no free
 // block on a full disk.
-func Mark(fsys vfs.FS, dir string) error {
+func CreateOffloadedFile(fsys vfs.FS, dir string) error {
 	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.OffloadedName), nil)
 }
 
-// Unmark durably removes the marker of offloaded segments.
-func Unmark(fsys vfs.FS, dir string) error { return removeDurably(fsys, dir, layout.OffloadedName) }
+// RemoveOffloadedFile durably removes the marker of offloaded segments.
+func RemoveOffloadedFile(fsys vfs.FS, dir string) error {
+	return removeDurably(fsys, dir, layout.OffloadedName)
+}
 
 func removeDurably(fsys vfs.FS, dir, name string) error {
 	if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
