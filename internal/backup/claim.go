@@ -25,13 +25,14 @@ type ties struct {
 	Histories map[string]tie `json:"histories"`
 }
 
-// tie is the directory's relation to one history.
+// tie is what a directory records about one history, to prove later that it may continue that history.
 type tie struct {
 	// Owners has the Claim.Owner of the directory's last completed claim, and of each claim that the
 	// directory has attempted since. The owner of the store's newest claim must be in this list.
 	Owners []string `json:"owners,omitempty"`
-	// Freshness increases every few seconds while the directory ships, and entries repeat it. A directory
-	// with a lower Freshness than the store's is an outdated copy, such as a snapshot of its disk.
+	// Freshness is a counter that increases every few seconds while the directory ships. Each entry records
+	// its current value. If a directory has a lower value than the store, the directory is an outdated copy
+	// of the writer's directory, such as a disk snapshot.
 	Freshness int64 `json:"mark,omitempty"`
 	// Store is the URL of the store at the last completed claim.
 	Store string `json:"store,omitempty"`
@@ -39,6 +40,7 @@ type tie struct {
 	Restored *restored `json:"restored,omitempty"`
 }
 
+// restored records how a directory was restored from a history.
 type restored struct {
 	Head    int64 `json:"head"`              // the number of the newest entry at the time of the restore
 	Earlier bool  `json:"earlier,omitempty"` // the user chose a point by its time
@@ -124,10 +126,10 @@ const (
 	// OnceOpen is a single backup by the process that has the directory open. Such a backup never
 	// continues a continuous history, because the same process may be writing that history.
 	OnceOpen
-	// OnceClosed is a single backup of a directory that nobody has open. It changes no local file.
+	// OnceClosed is a single backup of a directory that no process has open. It changes no local file.
 	OnceClosed
-	// takeOver only fences the store's current writer, on behalf of a directory that has been or will
-	// be restored.
+	// takeOver ships nothing, and only fences the store's current writer. It is used for a directory that has
+	// been restored or is about to be restored.
 	takeOver
 )
 
@@ -168,8 +170,8 @@ func (w *Writer) claim(ctx context.Context) error {
 			return err
 		}
 	}
-	if asked.key != "" && w.Mode == takeOver { // other writers have done it in begin
-		_ = w.delete(ctx, []string{asked.key}) // the next writer skips an object that stays
+	if asked.key != "" && w.Mode == takeOver { // in the other modes, begin has deleted the request
+		_ = w.delete(ctx, []string{asked.key}) // if this fails, the next writer skips the request
 	}
 	return nil
 }
@@ -180,8 +182,8 @@ var (
 	errOutdated    = errors.New("the clean-up has removed the entries after the state")
 )
 
-// newestState returns the state after the newest entry. If known is not nil, it reads only the
-// entries after that state.
+// newestState returns the state after the newest entry. If `known` is not nil, newestState starts from that
+// state, and reads only the later entries.
 func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) {
 	if known != nil {
 		last, err := w.lastEntry(ctx, known.Seq)
@@ -263,11 +265,12 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	return w.begin(ctx, s, h)
 }
 
-// freshnessInterval is how often a writer that adds entries increases tie.Freshness.
+// freshnessInterval is how often a writer increases tie.Freshness while it adds entries.
 const freshnessInterval = 5 * time.Second
 
-// advanceFreshness returns the mark for the next entry. It first stores a higher one in seglog.remote if
-// freshnessInterval has passed, or if the entry is the writer's last. On a full disk the mark stays.
+// advanceFreshness returns the tie.Freshness for the next entry. If freshnessInterval has passed, or if the
+// entry is the writer's last, it first increases the value in seglog.remote. If that file cannot be written,
+// as on a full disk, the value stays unchanged.
 func (w *Writer) advanceFreshness(history string, last bool) int64 {
 	if w.Mode != Continuous || !last && time.Since(w.freshnessTime) < freshnessInterval {
 		return w.freshness
@@ -287,7 +290,39 @@ func (w *Writer) newClaim() Claim {
 	return Claim{Source: source, Identity: identityOf(w.FS, w.Source), Directory: w.Directory, Time: time.Now().UTC()}
 }
 
-// admit returns an error unless the directory may continue the history whose newest state is s.
+// admit decides whether the directory may continue the history whose newest state is s. It returns nil if so,
+// and otherwise the reason for the refusal. It also returns the content of seglog.remote. In the mode
+// OnceOpen, admit does not read that file and treats it as empty.
+//
+// The table uses these terms:
+//
+//   - tied: seglog.remote has a tie for this history.
+//   - owner: that tie lists the owner of the store's newest claim.
+//   - restored copy: that tie has Restored set, and the mode is not OnceClosed.
+//   - unchanged: the store has gained no entry since the restore.
+//   - earlier: the user chose the restored point by its time.
+//   - same source: the newest claim has this directory's path, and has its identity or no identity.
+//
+// The first row that applies gives the result:
+//
+//	situation                                                       result
+//	--------------------------------------------------------------  -----------------------------------
+//	seglog.remote is unreadable or damaged                          that error
+//	the store has no history, but Config.Needs names this store     refused: mount the store
+//	Config.Needs names another history                              errForeign and ErrOtherStore
+//	the store has no history, but seglog.remote has its URL         refused: mount the store
+//	the store has no point and no staged file; not tied             admitToEmpty decides
+//	the store has a point; Claim.Directory differs from the Config  errForeign
+//	owner with a lower Freshness than the store; not w.restoring    ErrTakenOver: an outdated copy
+//	owner, or w.restoring                                           admitted
+//	restored copy, not earlier; unchanged                           admitted
+//	restored copy, earlier; unchanged, or the mode is takeOver      refuseExpired decides
+//	restored copy, earlier                                          ErrNeedsTakeOver
+//	restored copy                                                   ErrTakenOver: restore again
+//	tied, and the tie does not have Restored set                    ErrTakenOver: another writer
+//	history of single backups, same source; mode is not Continuous  admitted
+//	history of single backups, same source; hasLogsOf(s) is true    admitted
+//	otherwise                                                       errForeign
 func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	if w.Mode != OnceOpen {
 		if t, err = readTies(w.FS, w.Source); err != nil {
@@ -337,7 +372,9 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	return t, heldBy(last)
 }
 
-// ErrNeedsTakeOver refuses a copy that was restored to an earlier time. It matches ErrTakenOver.
+// ErrNeedsTakeOver means that the directory was restored to an earlier time, and that the store has changed
+// since the restore. The directory may continue the history only after TakeOver. The error matches
+// ErrTakenOver.
 var ErrNeedsTakeOver error = needsTakeOver{}
 
 type needsTakeOver struct{}
@@ -370,9 +407,9 @@ func (w *Writer) hasLogsOf(s *State) bool {
 	return true
 }
 
-// admitToEmpty is admit for a store that has no point. Such a store may hold a version 1 backup of the
-// same directory, and objects left by a writer that was killed while starting. The argument `claimed`
-// is true if the store already has a claim.
+// admitToEmpty decides whether the directory may use a store that has no point. The store may hold a version
+// 1 backup of the same directory, and objects from a writer that was killed while it started. The argument
+// `claimed` is true if the store already has a claim.
 func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	old, err := w.readVersion1(ctx)
 	if err != nil && err != errEmpty {

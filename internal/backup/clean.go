@@ -15,16 +15,16 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// A restore makes two requests for each entry after the newest snapshot, so these constants bound its time.
-// A snapshot is written after snapshotEntries entries, but not more often than once in snapshotPause unless
-// there are maxEntries.
+// These constants say when a snapshot is written. They bound the duration of a restore, which makes two
+// requests for each entry after the newest snapshot. A snapshot is due when snapshotEntries entries have
+// accumulated and snapshotPause has passed. With maxEntries entries it is due at once.
 const (
 	snapshotEntries = 100
 	snapshotPause   = 100 * time.Second
 	maxEntries      = 1000
 )
 
-// tidying is the state of merging, snapshots and clean-up.
+// tidying is the state of the work that Tidy does: merging, snapshots and the clean-up.
 type tidying struct {
 	snapshots []snapshotRef // in the store, oldest first
 	changed   time.Time     // when Tidy first saw an entry after the newest snapshot
@@ -35,11 +35,12 @@ type tidying struct {
 	topicIDs  sync.Map      // the topic id of each folder, by the folder's path
 }
 
-// period is the longest time between a change and a snapshot, and the time between two clean-ups. An object can
-// outlive the window by up to two periods.
+// period returns the time between two clean-ups, which is also the longest time from a change to the next
+// snapshot. So an object can outlive the window by up to two periods.
 func (w *Writer) period() time.Duration { return w.window() / 24 }
 
-// window returns how long a point stays restorable. A default never shortens the window of the history.
+// window returns how long a point stays restorable. If Config.Window is only a default, and the history has
+// recorded a longer window, the result is the recorded window.
 func (w *Writer) window() time.Duration {
 	if !w.WindowOmitted {
 		return w.Window
@@ -48,14 +49,15 @@ func (w *Writer) window() time.Duration {
 	return max(w.Window, time.Duration(ms)*time.Millisecond)
 }
 
-// Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is
-// pending, Tidy makes no request. If shipping is failing, Tidy only cleans up, which may be what a
-// full store needs.
+// Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is pending,
+// Tidy makes no request. The argument `failing` says that shipping is failing. Tidy then only cleans up,
+// because the cause may be a full store.
 func (w *Writer) Tidy(ctx context.Context, failing bool) error {
 	return w.whileTidying(ctx, func() error { return w.tidyUp(ctx, failing) })
 }
 
-// whileTidying excludes other merging, tiering and clean-up during the call of the function `do`.
+// whileTidying calls the function `do` while it holds the mutex w.tidying. No other merging, tiering or
+// clean-up runs during that call.
 func (w *Writer) whileTidying(ctx context.Context, do func() error) error {
 	select {
 	case w.tidying <- struct{}{}:
@@ -159,8 +161,9 @@ func (w *Writer) writeSnapshot(ctx context.Context, s *State) (snapshotRef, erro
 	return ref, err
 }
 
-// horizon returns the index of the newest snapshot from which all points of the window can be reached.
-// It skips snapshots that a wrong clock has dated more than one window into the future.
+// horizon returns the index of the horizon snapshot. That is the newest snapshot from which every point in
+// the window can be restored. horizon skips a snapshot whose time is more than one window in the future,
+// because a wrong clock must have dated it.
 func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 	window := w.window()
 	if window <= 0 {
@@ -176,12 +179,12 @@ func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 	return n
 }
 
-// clean removes the objects that no point since the horizon snapshot needs.
+// clean is the clean-up. It removes the objects that neither the horizon snapshot nor a later point needs.
 //
-// A point uses only objects that the previous point uses, and newly uploaded objects. So an object is
-// needed only if the horizon snapshot uses it, or if it was uploaded after that snapshot. The entries
-// of later writers follow the same rule, so the clean-up is safe even in a writer that has been fenced
-// and has not noticed yet. The exception is an entry that revives remote segments; see mayBeRevived.
+// A point uses only the objects of the previous point, and newly uploaded objects. So an object is needed
+// only if the horizon snapshot uses it, or if it was uploaded after that snapshot. The entries of later
+// writers follow the same rule. The clean-up is therefore safe even if this writer has been fenced and has
+// not noticed yet. The one exception to the rule is an entry that revives remote segments; see mayBeRevived.
 func (w *Writer) clean(ctx context.Context) error {
 	h, err := w.listHistory(ctx)
 	if err != nil {
@@ -222,7 +225,7 @@ func (w *Writer) clean(ctx context.Context) error {
 	if errors.Is(err, ErrDeletionRefused) {
 		refusal, err = err, nil
 	} else if err == nil {
-		w.yielded.Store(0) // the requests are gone
+		w.yielded.Store(0) // removeBefore has removed the yield requests
 	}
 	if err == nil {
 		err = w.addUsedEntries(ctx, now, sizes)
@@ -239,10 +242,11 @@ func (w *Writer) clean(ctx context.Context) error {
 	})
 }
 
-// mayBeRevived reports whether the clean-up must keep all tiered segments. Normally no later point uses an
-// old segment that the horizon snapshot s lacks. But a writer that goes on from an earlier point adds such
-// segments again. That may have happened if an entry after s has Revives set, or if the store has entries
-// that this writer has not seen.
+// mayBeRevived reports whether the clean-up must keep all tiered segments. s is the horizon snapshot.
+//
+// Normally, if s does not use an old segment, no later point uses it either. But a writer that continues from
+// an earlier point adds such segments to the state again: it revives them. A segment may have been revived if
+// an entry after s has Revives set, or if the store has entries that this writer has not seen.
 func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[string]int64) (bool, error) {
 	tiered := false
 	for key := range uploads {
@@ -261,9 +265,9 @@ func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[st
 	return tiered, err
 }
 
-// removeBefore removes the objects that neither the snapshot s nor a later point needs. It removes the
-// older snapshots first, so that no point loses its objects while it still seems restorable. It also keeps
-// the segments in `listed`.
+// removeBefore removes the objects that neither the snapshot s nor a later point needs. It keeps the segments
+// in `listed`, and all tiered segments if keepTiered is true. It removes the older snapshots first, so that
+// no point loses its objects while it still seems restorable.
 func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64, keepTiered bool, listed []*tier.Segment) error {
 	needed := s.objects()
 	for _, r := range listed {
@@ -293,7 +297,8 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 	return w.removeVersion1(ctx)
 }
 
-// objects returns the keys of the objects that s uses. Of a tiered segment it has only the .log object.
+// objects returns the keys of the objects that s uses. For a tiered segment, the result has only the key of
+// the .log object.
 func (s *State) objects() map[string]bool {
 	keys := map[string]bool{}
 	for _, f := range s.files {
@@ -310,8 +315,8 @@ func (s *State) objects() map[string]bool {
 	return keys
 }
 
-// supersedes reports whether neither the snapshot s nor a later point needs an object. `needed` includes
-// s.objects().
+// supersedes reports whether the snapshot s makes an object obsolete, which means that neither s nor a later
+// point needs the object. `needed` has the keys to keep, and must include s.objects().
 func (s *State) supersedes(key string, needed map[string]bool) bool {
 	if seq, _, ok := seqIn(key, snapshotsPrefix); ok {
 		return seq < s.Seq
@@ -371,8 +376,8 @@ func (c *client) listUploads(ctx context.Context) (map[string]int64, error) {
 	return sizes, c.list(ctx, segmentsPrefix, "", add)
 }
 
-// addUsedEntries adds to `sizes` the entries that hold bytes of the files of s. It skips the pages of the
-// listing that have none of them.
+// addUsedEntries adds to `sizes` the size of each entry that holds bytes of a file of s. It requests only
+// those pages of the listing that should contain such an entry.
 func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]int64) error {
 	var used []int64
 	for _, f := range s.files {
@@ -399,9 +404,9 @@ func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]
 	return nil
 }
 
-// noteMissing finds the objects that s uses and the store has lost, and makes the next point upload
-// their files again. `uploads` is the result of listUploads and addUsedEntries, and s must be older than
-// those listings.
+// noteMissing finds the objects that s uses but the store has lost. It makes the next point upload the
+// affected files again. `uploads` is the result of listUploads and addUsedEntries. s must be older than those
+// listings.
 func (w *Writer) noteMissing(s *State, uploads map[string]int64) {
 	missing := map[string]bool{}
 	for _, f := range s.files {

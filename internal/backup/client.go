@@ -19,7 +19,8 @@ import (
 const (
 	// parallelTransfers is how many large objects are uploaded or downloaded at a time.
 	parallelTransfers = 8
-	// pageBytes is the size that is assumed for a page of a listing, and for a request that deletes as many keys.
+	// pageBytes is the assumed size of one page of a listing, and of a request that deletes a full page of
+	// keys. The sizes of requests determine their timeouts; see link.
 	pageBytes = 1 << 20
 )
 
@@ -30,7 +31,7 @@ type client struct {
 	// patience is how long a failing request is retried. It is 0 for a local directory, whose errors
 	// are unlikely to clear within seconds.
 	patience time.Duration
-	failed   func(error) // if not nil, is called with the error of each attempt that the store has failed
+	failed   func(error) // if not nil, is called with the error of each attempt that fails at the store
 
 	requests, failures atomic.Int64
 	link               link
@@ -84,8 +85,9 @@ func (b *body) end() error {
 	return b.err
 }
 
-// content opens the bytes of an object, once for each pass over them. The argument `sending` is false for
-// the pass that computes a digest. The caller calls `release` after the pass.
+// content is a function that opens the bytes of an object for one pass over them. The argument `sending` is
+// true for the pass that uploads the bytes, and false for the pass that computes their digest. The caller
+// calls `release` after the pass.
 type content func(sending bool) (r io.Reader, release func())
 
 // uploadBody implements remote.Digester.
@@ -206,16 +208,18 @@ func (c *client) delete(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// probe returns an error if the store lets a second Create replace an object, because two writers could
-// then both extend the chain.
+// probe checks that the store supports conditional writes. It returns an error if a second Create can replace
+// an object, because two writers could then both extend the chain.
 func (c *client) probe(ctx context.Context, from int64) error {
-	key := packKey(from) // named like a pack, so that the clean-up removes the object after a kill
+	key := packKey(from) // a pack's key, so that the clean-up removes the object if this process is killed
 	if err := c.createBytes(ctx, key, []byte("first")); err != nil && !isExists(err) {
 		return err
 	}
 	err := c.createBytes(ctx, key, []byte("second"))
 	replaced := err == nil
-	if isExists(err) { // a store may also say so after it has lost the answer to a write that it has performed
+	// ErrExists alone proves nothing. A store may also return it after it has performed the write and lost
+	// the response. So check the object's content.
+	if isExists(err) {
 		var found []byte
 		found, err = c.readAll(ctx, key, 0, 16)
 		replaced = string(found) == "second"

@@ -15,14 +15,16 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// Copy is one folder of the newest point of a history, for the directory that has written that point.
+// Copy is the store's copy of one folder, as of the newest point. It is meant for the directory that has
+// written that point.
 type Copy struct {
 	tier.Origin
 	Folder
 }
 
-// copyOf returns nil if s has no such folder, or if the writer has gone back to an earlier point, so that s
-// describes a state that it has given up.
+// copyOf returns the copy of the folder dir, or nil if s has no such folder. It also returns nil if the
+// directory was restored to an earlier point and has not shipped since. s then describes a state that the
+// directory has abandoned.
 func (s *State) copyOf(dir string, store remote.Store) *Copy {
 	f := s.Folders[dir]
 	if f == nil || s.Claim.Earlier {
@@ -42,7 +44,7 @@ func (w *Writer) Copy(dir string) (_ *Copy, known bool) {
 	return w.state.copyOf(dir, w.Store), true
 }
 
-// Logs returns the folders of the logs for which Copy has a result.
+// Logs returns the paths of the logs for which Copy does not return nil.
 func (w *Writer) Logs() (dirs []string) {
 	w.stateMu.Lock()
 	defer w.stateMu.Unlock()
@@ -57,8 +59,8 @@ func (w *Writer) Logs() (dirs []string) {
 	return dirs
 }
 
-// FindCopy is like Writer.Copy for a process that does not ship. path is the directory of a log, or a log
-// directory. FindCopy returns nil unless that directory, or its parent, is the store's current writer.
+// FindCopy is like Writer.Copy, for a process that does not ship. `path` is either the directory of one log
+// or a log directory. FindCopy returns nil unless the store's current writer is that directory or its parent.
 func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, error) {
 	h, err := r.c.listHistory(ctx)
 	if err != nil {
@@ -72,7 +74,7 @@ func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, 
 		return nil, err
 	}
 	for root, dir := range map[string]string{path: ".", filepath.Dir(path): filepath.Base(path)} {
-		t, _ := readTies(fsys, root) // a damaged file ties the directory to nothing
+		t, _ := readTies(fsys, root) // a damaged seglog.remote counts as empty
 		tie := t.Histories[s.History]
 		restored := tie.Restored != nil && !tie.Restored.Earlier && tie.Restored.Head == s.Seq
 		if restored || slices.Contains(tie.Owners, s.Claim.Owner) && tie.Freshness >= s.Freshness {
@@ -97,9 +99,11 @@ func TieredFile(s *tier.Segment) File {
 	return File{Stamp{Modified: time.UnixMilli(s.Modified).UnixNano()}, s.Size, objects[:1]}
 }
 
-// Open returns a stored file for reading. A read gives a *DamageError for a lost or damaged extent. An
-// extent that is a whole object may be too large for one request. It is then checked by the read of its
-// end, and only if it was read in sequence.
+// Open opens a stored file for reading. A read returns a *DamageError if an extent is lost or damaged.
+//
+// An extent that covers a whole object may be too large for one request. The checksum of such an extent is
+// verified only if the extent is read sequentially from its start. The read that reaches the extent's end
+// then reports a mismatch.
 func (r Reader) Open(ctx context.Context, name string, f File) vfs.File {
 	ends := make([]int64, len(f.Extents))
 	var size int64

@@ -72,9 +72,10 @@ func (c *client) replay(ctx context.Context, s *State, last int64, accept func(*
 	return nil
 }
 
-// base returns the state of the newest undamaged snapshot among the first n, and in `skipped` the
-// errors of the damaged snapshots that it tried. If none is usable, base returns the empty state.
-// Replaying from the empty state works only if the clean-up has not removed any entry.
+// base returns the state from which a replay starts: that of the newest undamaged snapshot among the first n.
+// The result `skipped` has the errors of the damaged snapshots that base tried. If no snapshot is usable,
+// base returns the empty state. A replay from the empty state works only if the clean-up has not removed any
+// entry.
 func (h history) base(ctx context.Context, n int) (s *State, skipped, err error) {
 	for _, ref := range slices.Backward(h.snapshots[:n]) {
 		s, err := h.readSnapshot(ctx, ref)
@@ -119,8 +120,8 @@ func (h history) state(ctx context.Context, at time.Time) (*State, error) {
 	return s, nil
 }
 
-// head lists the history, and returns the state after its newest entry. It starts again if a clean-up has
-// removed what it was reading.
+// head lists the history, and returns the state after its newest entry. It starts again if a concurrent
+// clean-up has removed an object that it needed.
 func (c *client) head(ctx context.Context) (h history, s *State, err error) {
 	if h, err = c.listHistory(ctx); err != nil {
 		return h, nil, err
@@ -156,7 +157,7 @@ func (h history) oldest(ctx context.Context, last int64) (time.Time, error) {
 	return s.Time, nil
 }
 
-// FormatTime writes the time of a point in full, so that a restore to it finds that point.
+// FormatTime formats the time of a point with full precision, so that a restore to that time finds the point.
 func FormatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
 // Point is a state that can be restored.

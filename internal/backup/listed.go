@@ -12,11 +12,12 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// A directory that was restored to an earlier point may list remote segments that the newest point does
-// not use. Until the directory has shipped a point, only its files say that those segments are needed.
+// This file protects the remote segments of a directory that was restored to an earlier point. The
+// directory's seglog.tiers files may list segments that the newest point does not use. Until the directory
+// has shipped a point, those files are the only record that the segments are needed.
 
-// listedSegments returns the remote segments that the logs of the directory list. It skips a list that it
-// cannot read, because that log cannot be opened either.
+// listedSegments returns the remote segments of the given history that are in the directory's seglog.tiers
+// files. It skips an unreadable file, because the log of that file cannot be opened either.
 func (w *Writer) listedSegments(history string) (all []*tier.Segment, err error) {
 	entries, err := w.FS.ReadDir(w.Source)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

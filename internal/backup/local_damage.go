@@ -14,7 +14,8 @@ import (
 
 // This file keeps damage on the local disk from replacing an intact copy in the store.
 
-// localDamage lasts until the file is compared again, which a repair causes, or until it is deleted.
+// localDamage returns the condition that reports a damaged local file. The condition ends when the file is
+// deleted, or when a new comparison with the store finds no damage. A repair causes such a comparison.
 func (w *Writer) localDamage(key fileKey) condition.Condition {
 	stored := func() bool {
 		w.stateMu.Lock()
@@ -30,8 +31,10 @@ func (w *Writer) reportLocalDamage(key fileKey, cause error) {
 		"file", path.Join(key.dir, key.name), "cause", cause)
 }
 
-// differsOnlyByDamage reports whether the file is a segment that begins with the stored version f, except for
-// extents in which the local batches are damaged. The store then keeps its bytes, for a repair.
+// differsOnlyByDamage reports whether local damage explains every difference between a segment and its stored
+// version f. That is so if each extent of f either matches the local bytes or overlaps a damaged local batch.
+// The local file may be longer than f. If the result is true, the caller keeps the stored bytes, so that a
+// repair can use them.
 func (it *item) differsOnlyByDamage(buf []byte, f File) bool {
 	name, _ := layout.ParseFile(it.Name)
 	if name.Kind != layout.Log || it.folder.Log == nil || f.Size > it.Size || it.open() != nil || it.file == nil {

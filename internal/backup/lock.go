@@ -36,7 +36,7 @@ func LockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The lock file marks the directory as a backup, so the file must be durable before any object is.
+	// The lock file identifies the directory as a backup, so it must be durable before any object is.
 	if err := fsys.SyncDir(dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}

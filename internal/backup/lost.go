@@ -12,25 +12,29 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// This file decides what a restored directory assumes about the directory that it replaces. That one may
-// have served clients after its last point, and the store knows nothing of that time.
+// This file decides what a restored directory must assume about the lost directory that it replaces. The lost
+// directory may have served clients after its last point, and the store has no record of that period.
 
 const (
-	// EpochsPerClaim is how many leader epochs a writer may use without telling the store. A crash uses one.
+	// EpochsPerClaim is how many leader epochs a writer may use without recording them in the store. Each
+	// crash uses up one epoch.
 	EpochsPerClaim = 10_000
-	// unreadableEpochs stands for the epochs of the entries that damage hides.
+	// unreadableEpochs is added to the epoch floor if damage makes the newest entries unreadable. It allows
+	// for the epochs that those entries may have recorded.
 	unreadableEpochs = 1 << 24
-	// maxElapsedEpochs limits the effect of a wrong clock. It lasts for eight years.
+	// maxElapsedEpochs is the most that the age of the last point adds to the epoch floor. It limits the
+	// effect of a wrong clock. With a correct clock, the limit is reached after eight years.
 	maxElapsedEpochs = 1 << 28
-	// maxEpochFloor leaves room for later crashes and elections.
+	// maxEpochFloor is the highest epoch floor. It leaves room for later crashes and elections.
 	maxEpochFloor = math.MaxInt32 - 1<<20
 )
 
-// epochFloor returns a leader epoch above all that a directory of this history may have used.
+// epochFloor returns a leader epoch that is higher than any epoch that a directory of this history may have
+// used.
 //
-// A copy that was restored and served without the store has left no claim. So the result also grows
-// with the age of the last point, faster than crashes raise an epoch: by one for each millisecond of
-// the first minute, and by one for each second.
+// A restored copy may have served clients without the store, and such a copy has left no claim. So the result
+// also grows with the age of the last point, faster than crashes can raise an epoch. It grows by one for each
+// second, and also by one for each millisecond of the first minute.
 func (s *State) epochFloor(now time.Time) int64 {
 	highest := s.LeaderEpoch
 	for _, folder := range s.Folders { // a snapshot of 0.3.0 has no State.LeaderEpoch
@@ -45,8 +49,9 @@ func (s *State) epochFloor(now time.Time) int64 {
 
 func cappedEpoch(epoch int64) int32 { return int32(min(epoch, maxEpochFloor)) }
 
-// reserveEpochs returns the directory's epoch floor, for a claim that follows the state s. A directory
-// that takes over from another one first gets a floor above the epochs of that one.
+// reserveEpochs returns the directory's epoch floor, for a claim that follows the state s. If the directory
+// takes the store over from another directory, reserveEpochs first raises the floor above all epochs that the
+// other directory may have used.
 func (w *Writer) reserveEpochs(s *State, takesOver bool) (int32, error) {
 	if !w.Directory {
 		return 0, nil
@@ -62,7 +67,8 @@ func (w *Writer) reserveEpochs(s *State, takesOver bool) (int32, error) {
 	return floor, checkpoint.WriteEpochFloor(w.FS, w.Source, floor)
 }
 
-// writeEpochFloor gives the target a floor above the epochs of all points, also of those after p.
+// writeEpochFloor writes the target's epoch floor. The floor is above the epochs of all points, including the
+// points after p.
 func (r *Restore) writeEpochFloor(p *Point) error {
 	var floor int64
 	switch {
@@ -76,7 +82,7 @@ func (r *Restore) writeEpochFloor(p *Point) error {
 	return checkpoint.WriteEpochFloor(r.FS, r.Target, cappedEpoch(floor))
 }
 
-// writeRewoundFile writes layout.RewoundName to a target that has transactions.
+// writeRewoundFile creates the file layout.RewoundName in the target, if the target has a transaction log.
 func (r *Restore) writeRewoundFile() error {
 	entries, err := r.FS.ReadDir(r.Target)
 	for _, e := range entries {
@@ -87,8 +93,9 @@ func (r *Restore) writeRewoundFile() error {
 	return err
 }
 
-// NoteSync keeps the file layout.SyncedName up to date. Call it after the first attempt to claim the
-// store, and before the first point. Without Config.Sync the file stays unless that claim has succeeded.
+// NoteSync updates the file layout.SyncedName. With Config.Sync, it creates the file. Without Config.Sync, it
+// removes the file, but only if the writer has claimed the store. Call NoteSync after the first attempt to
+// claim the store, and before the first point.
 func (w *Writer) NoteSync() error {
 	path := filepath.Join(w.Source, layout.SyncedName)
 	_, err := w.FS.Stat(path)

@@ -31,9 +31,9 @@ type move struct {
 	piece
 }
 
-// merge uploads each sealed segment as an object of its own. If repack is true, it also merges the
-// extents of the other files. Segments that are sealed meanwhile wait for the next call, so that a busy
-// log cannot keep snapshots and the clean-up from running.
+// merge uploads each sealed segment as an object of its own. If repack is true, it also merges the extents of
+// the other files. A segment that is sealed during the call waits for the next call. Otherwise a busy log
+// could keep snapshots and the clean-up from ever running.
 func (w *Writer) merge(ctx context.Context, repack bool) error {
 	var sealed []fileKey
 	for first := true; ; first = false {
@@ -66,7 +66,8 @@ func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
 	return move{key, piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
 }
 
-// planSealed plans the uploads of the first of the sealed segments, and returns the remaining segments.
+// planSealed plans one round of uploads, for as many segments from the start of `sealed` as a round may have.
+// The result `rest` has the remaining segments.
 func (w *Writer) planSealed(sealed []fileKey) (moves map[*reader]move, uploads []*upload, rest []fileKey) {
 	moves = map[*reader]move{}
 	var size int64
@@ -122,12 +123,19 @@ func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
 	return moves, w.naming().packs(pieces)
 }
 
-// toRepack marks the extents of a file that planRepack moves. It also marks a small extent if the small
-// or marked extents that directly follow it total at least its size. So a file keeps a logarithmic
-// number of small extents, and each byte moves a logarithmic number of times.
+// toRepack reports for each extent of a file whether planRepack moves it. `used` has the number of bytes in
+// use for each object. An extent is selected if
+//
+//   - more than a quarter of its object is unused,
+//   - it is small and lies in an entry,
+//   - it is small, and the small or selected extents directly after it total at least its size, or
+//   - it is small and directly follows a selected extent.
+//
+// Because of the third rule, a file keeps a logarithmic number of small extents, and each byte moves a
+// logarithmic number of times.
 func toRepack(extents []Extent, used map[string]int64) []bool {
 	selected := make([]bool, len(extents))
-	var after int64 // total size of the small or marked extents that directly follow e
+	var after int64 // total size of the small or selected extents that directly follow e
 	for i, e := range slices.Backward(extents) {
 		small := e.Size < smallExtent
 		selected[i] = 4*used[e.Object] < 3*e.Of || small && (strings.HasPrefix(e.Object, entriesPrefix) || after >= e.Size)
@@ -135,7 +143,7 @@ func toRepack(extents []Extent, used map[string]int64) []bool {
 			after = 0
 		}
 	}
-	// Also mark a small extent that follows a marked extent. Otherwise it could split one run into two.
+	// Also select a small extent that follows a selected extent. Otherwise it could split one run into two.
 	for i := 1; i < len(extents); i++ {
 		selected[i] = selected[i] || selected[i-1] && extents[i].Size < smallExtent
 	}
@@ -152,8 +160,8 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 			if !errors.As(err, &bad) {
 				return err
 			}
-			// Drop the piece and retry without it. If the local file is damaged, the store thus keeps
-			// its good copy.
+			// Drop the piece and retry without it. So if the local file is damaged, the store keeps its good
+			// copy.
 			if from := bad.from; (errors.Is(err, errMismatch) || !errors.Is(err, ErrChanged)) && from.check() == nil {
 				w.reportLocalDamage(moves[from].key, err)
 			}

@@ -55,7 +55,7 @@ func seqIn(key, prefix string) (seq int64, rest string, ok bool) {
 	return int64(n), name[seqDigits:], err == nil
 }
 
-// snapshotRef is what the key of a snapshot says about the snapshot.
+// snapshotRef is the parsed key of a snapshot.
 type snapshotRef struct {
 	key     string
 	seq     int64
@@ -120,8 +120,8 @@ func uploadedFrom(history, key string) (seq int64, ok bool) {
 	return int64(binary.BigEndian.Uint64(id[segmentSeqEnd-8:])), true
 }
 
-// Entries and snapshots begin with a header: the magic, a checksum of the rest, the version, a
-// length, and that many bytes of JSON compressed with gzip.
+// Entries and snapshots begin with a header. Its fields are the magic, a checksum of the rest of the header,
+// the version, the length of the last field, and JSON that is compressed with gzip.
 const (
 	magic         = "seglogbk"
 	formatVersion = 2 // version 1 is in version1.go
@@ -131,7 +131,7 @@ const (
 	jsonAt        = lengthAt + 4
 
 	maxJSON     = 1 << 30
-	headerGuess = 16 << 10 // most headers are shorter, and take one request
+	headerGuess = 16 << 10 // the size of the first read; most headers fit, and need only one request
 )
 
 var gzipWriters = sync.Pool{New: func() any {

@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// This file has what logtool needs to read a store in place.
+// This file has the methods with which logtool reads a store directly, without a restore.
 
 // List is like remote.Store.List, with retries.
 func (r Reader) List(ctx context.Context, prefix, after string) (page []remote.Object, more bool, err error) {

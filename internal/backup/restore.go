@@ -23,9 +23,9 @@ import (
 
 // Restore writes a point to a directory.
 //
-// It works in place, so the target can be a mount point. Until the restore has finished, the target
-// contains the marker directory seglog.restoring, which keeps seglog and Kafka from opening the target.
-// A restore that follows an interrupted restore keeps the bytes that match their checksums.
+// It works in place, so the target can be a mount point. Until the restore has finished, the target contains
+// the directory seglog.restoring, which keeps seglog and Kafka from opening the target. If an earlier restore
+// was interrupted, the bytes that it wrote are kept where they match their checksums.
 type Restore struct {
 	FS     vfs.FS
 	Target string // an absolute path
@@ -43,8 +43,9 @@ type Restore struct {
 	progress progress
 }
 
-// IsVacant reports whether a restore may write to a directory, which is so if the directory is missing,
-// is empty, or holds an unfinished restore. Otherwise `found` is the name of one of its entries.
+// IsVacant reports whether a restore may write to a directory. A restore may do so if the directory is
+// missing, is empty, or holds an unfinished restore. Otherwise `found` is the name of one of the directory's
+// entries.
 func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +68,8 @@ func isIgnored(name string) bool {
 	return name == "lost+found" || strings.HasPrefix(name, ".") && notPartition != nil && name != layout.CleanShutdownName && name != layout.StoreLockName
 }
 
-// Begin creates the marker directory in the target, and locks the target. The caller must call Close.
+// Begin creates the directory seglog.restoring in the target, and locks the target. The caller must call
+// Close.
 func (r *Restore) Begin() error {
 	vacant, found, err := IsVacant(r.FS, r.Target)
 	if err != nil {
@@ -94,7 +96,7 @@ func (r *Restore) Close() error {
 	return lock.Close()
 }
 
-// End releases the lock and removes the marker directory, so that the target can be opened.
+// End releases the lock and removes the directory seglog.restoring, so that the target can be opened.
 func (r *Restore) End() error {
 	if err := errors.Join(r.FS.SyncDir(r.Target), r.Close()); err != nil {
 		return err
@@ -102,7 +104,8 @@ func (r *Restore) End() error {
 	return errors.Join(vfs.RemoveTree(r.FS, filepath.Join(r.Target, layout.RestoringName)), r.FS.SyncDir(r.Target))
 }
 
-// IsEmpty reports whether no restore has written a file of a point to the target yet.
+// IsEmpty reports whether the target is still empty, which means that no restore has written a file of a
+// point to it.
 func (r *Restore) IsEmpty() (bool, error) {
 	entries, err := r.FS.ReadDir(r.Target)
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
@@ -126,8 +129,8 @@ type target struct {
 	folder *targetFolder
 }
 
-// open creates a file that is neither seglog's nor Kafka's for its owner only, because it may hold
-// secrets, as a users file does.
+// open opens the file, and creates it if needed. A top-level file that belongs to neither seglog nor Kafka is
+// created with mode 0600, because it may hold secrets. A server's users file is an example.
 func (t *target) open() (vfs.File, error) {
 	name, mode := filepath.Base(t.path), fs.FileMode(0o644)
 	if t.folder.dir == "." && t.folder.log == nil && !slices.Contains(ownFiles, name) && !strings.HasSuffix(name, "checkpoint") {
@@ -202,8 +205,8 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 			complete <- f
 		}
 	}
-	// The time of a small range is the store's latency, and each recent shipment is such a range. So they
-	// are read with many more requests at a time.
+	// The store's latency, not its bandwidth, determines how long a small range takes. Each recent shipment
+	// is such a range. So the small ranges are read with many more parallel requests than the large ranges.
 	var small, large [][]wanted
 	for _, extents := range requests(slices.Concat(needs...)) {
 		if last := extents[len(extents)-1]; last.At+last.Size-extents[0].At < smallExtent {
@@ -242,8 +245,8 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 	})
 }
 
-// prepare removes the files of a folder that are not in the state s, which an earlier restore may have
-// left. It returns the extents that still have to be downloaded.
+// prepare creates the folder dir in the target, and returns the extents that still have to be downloaded. It
+// removes the folder's files that are not in the state s. An earlier restore may have left such files.
 func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFolder, []wanted, error) {
 	folder, path := s.Folders[dir], filepath.Join(r.Target, dir)
 	if err := r.FS.MkdirAll(path, 0o755); err != nil {
@@ -369,9 +372,9 @@ func (r *Restore) writeCheckpoints(s *State, logs []string) error {
 	return nil
 }
 
-// Tie writes seglog.remote, so that the restored directory may continue the history of p. If p is nil
-// or cannot be continued, Tie removes any seglog.remote that an earlier restore has written.
-// earlier says that the user chose the point by its time.
+// Tie writes seglog.remote, so that the restored directory may continue the history of p. If p is nil, or if
+// its history cannot be continued, Tie instead removes any seglog.remote that an earlier restore has written.
+// The argument `earlier` says that the user chose the point by its time.
 func (r *Restore) Tie(p *Point, earlier bool) error {
 	if earlier {
 		if err := r.writeRewoundFile(); err != nil {
@@ -403,8 +406,9 @@ func TakeOver(ctx context.Context, c Config, restoring bool) error {
 	return w.Claim(ctx)
 }
 
-// spareHidden drops from s the hidden files and folders that the target has already. They do not
-// keep a directory from counting as empty, so they may be the user's own.
+// spareHidden keeps the restore from overwriting the hidden files and folders that the target already has. It
+// does so by removing their names from s. A target with such files still counts as empty (see isIgnored), so
+// the files may be the user's own.
 func (r *Restore) spareHidden(s *State) error {
 	entries, err := r.FS.ReadDir(r.Target)
 	for _, e := range entries {

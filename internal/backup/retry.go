@@ -20,35 +20,41 @@ const (
 	firstBackoff = 10 * time.Millisecond
 	maxBackoff   = 2 * time.Second
 
-	// bytesPerTimeout is the least that a link must carry within one timeout: 4 KiB a second at 10 seconds.
+	// bytesPerTimeout is the fewest bytes that the network is assumed to carry within one timeout. With a
+	// timeout of 10 seconds, that is 4 KiB a second.
 	bytesPerTimeout = 40 << 10
-	// maxDoublings keeps the time of an attempt from overflowing.
+	// maxDoublings is the most times that the timeout of an attempt is doubled. It prevents an overflow.
 	maxDoublings = 14
 )
 
 var errStalled = errors.New("the store does not answer")
 
-// request describes what client.do repeats.
+// request describes a request to the store, which client.do may attempt several times.
 type request struct {
 	verb, key string
-	size      int64 // the bytes that it transfers at most
-	// position, if not nil, returns a number that grows when an attempt leaves less for the next one to do.
+	size      int64 // the most bytes that the request transfers
+	// position, if not nil, measures progress across attempts. Its result grows whenever an attempt has
+	// completed work that the next attempt need not repeat.
 	position func() int
 }
 
 // attempt makes one request. It must call alive whenever it transfers bytes, to reset the stall timer.
 type attempt func(ctx context.Context, alive func()) error
 
-// link decides how long an attempt may be silent. A proxy that buffers a whole request or answer hides
-// the progress of a slow transfer. So each stall doubles the time, up to what the bytes in flight justify.
-// The doublings outlast a request, because the next one uses the same link.
+// link adapts the timeout of attempts to the speed of the network connection to the store.
+//
+// An attempt stalls if it shows no progress for the timeout. But a slow transfer also shows no progress if a
+// proxy buffers the whole request or response. So each stall doubles the timeout, up to the time that the
+// bytes in flight need at the rate bytesPerTimeout. The doubled timeout also applies to later requests,
+// because they use the same network.
 type link struct {
 	mu        sync.Mutex
 	doublings int
 	inFlight  int64
 }
 
-// begin returns how often the timeout is doubled for an attempt, and the highest useful number.
+// begin registers an attempt that transfers `size` bytes. It returns how many times the attempt's timeout is
+// doubled, and the most doublings that the bytes in flight justify.
 func (l *link) begin(size int64) (doublings, limit int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,7 +65,8 @@ func (l *link) begin(size int64) (doublings, limit int) {
 	return min(l.doublings, limit), limit
 }
 
-// end follows begin. Later attempts get more time than this one if it has stalled, and less if it was quick.
+// end records the outcome of an attempt that begin has registered. Later attempts get a longer timeout if
+// this attempt has stalled, and a shorter timeout if it was quick.
 func (l *link) end(size int64, doublings int, stalled, quick bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +128,8 @@ func (c *client) do(ctx context.Context, r request, try attempt) error {
 	}
 }
 
-// once makes one attempt. The result `longer` is true if it has stalled, and the next one gets more time.
+// once makes one attempt. The result `longer` is true if the attempt has stalled and the next attempt will
+// get a longer timeout.
 func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool, err error) {
 	c.requests.Add(1)
 	size = min(size, bytesPerTimeout<<maxDoublings)
@@ -135,7 +143,8 @@ func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool
 	err = try(ctx, func() { watchdog.Reset(timeout) })
 	stalled := err != nil && errors.Is(context.Cause(ctx), errStalled)
 	longer = stalled && doublings < limit
-	// A small request says nothing about the time that a large one needs.
+	// The speed of a small request does not show how long a large request needs. So an attempt counts as
+	// quick only if the bytes in flight would have justified a longer timeout.
 	quick := err == nil && doublings > 0 && doublings < limit && time.Since(began) < timeout/8
 	c.link.end(size, doublings, longer, quick)
 	if stalled {
@@ -144,7 +153,8 @@ func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool
 	return longer, err
 }
 
-// answers reports whether the store answers a small request. That tells a slow link from an outage.
+// answers reports whether the store answers a small request. The result distinguishes a slow network from an
+// outage.
 func (c *client) answers(ctx context.Context) bool {
 	_, err := c.once(ctx, 0, func(ctx context.Context, _ func()) error {
 		r, err := c.store.Read(ctx, yieldKey(0), 0, 1)

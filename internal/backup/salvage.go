@@ -15,18 +15,20 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// A lost or damaged entry leaves a hole in the chain, which no restore can pass. The directory that wrote
-// the chain still has everything, so it goes on: it claims the number after the last entry, ships what
-// the readable entries do not describe, and writes a snapshot from which readers start.
+// This file recovers from a hole in the chain, which is a lost or damaged entry. No restore can replay the
+// chain past a hole. But the directory that wrote the chain still has all the data, so it can continue the
+// history. It claims the number after the last entry, and ships everything that the readable entries do not
+// describe. Then it closes the hole: it writes a snapshot, from which readers of later points start.
 
-// The conditions of a store that has lost objects. The first two end with the next point.
+// These conditions report that the store has lost objects. The next point clears lostHistory and lostObjects.
 var (
 	lostHistory   = condition.Condition{Cause: condition.RemoteStore, Subject: "lost history"}
 	lostObjects   = condition.Condition{Cause: condition.RemoteStore, Subject: "lost objects"}
 	lostOffloaded = condition.Condition{Cause: condition.RemoteStore, Subject: "lost offloaded segments", Level: slog.LevelError}
 )
 
-// withAdvice adds the remedy to err, if `cause` is the loss of an entry that no snapshot follows.
+// withAdvice adds the remedy to the text of err, if `cause` reports a missing entry that is newer than the
+// newest snapshot. Otherwise it returns err unchanged.
 func (h history) withAdvice(err, cause error) error {
 	var damage *DamageError
 	if !errors.As(cause, &damage) || !errors.Is(damage, remote.ErrNotFound) {
@@ -38,8 +40,9 @@ func (h history) withAdvice(err, cause error) error {
 	return fmt.Errorf("%w; if the directory that wrote it still exists, a restart of its writer ships the contents again", err)
 }
 
-// salvage returns what the readable snapshots and entries say. The result is no point. It has the number of
-// the newest entry and its writer, and files that may be those of different moments.
+// salvage builds a state from the snapshots and entries that are still readable. The state has the number and
+// the writer of the newest entry. It is not a restorable point, because its files may come from different
+// moments.
 func (h history) salvage(ctx context.Context) (*State, error) {
 	s, _, err := h.base(ctx, len(h.snapshots))
 	if err != nil {
@@ -91,14 +94,14 @@ func (h history) salvage(ctx context.Context) (*State, error) {
 func (s *State) applyAfterHole(e *entry) {
 	if e.Seq != s.Seq+1 {
 		s.Closed = false
-		if e.Claim == nil && e.Writer != s.Claim.Owner { // the hole has this writer's claim
+		if e.Claim == nil && e.Writer != s.Claim.Owner { // the claim of e.Writer is among the lost entries
 			s.Claim.Owner, s.Freshness = e.Writer, 0
 		}
 	}
 	head := *e
 	head.Changes, head.Staged = nil, nil
 	s.History, s.Seq = e.History, e.Seq-1
-	_ = s.apply(&head) // it fails only for the fields above
+	_ = s.apply(&head) // apply can fail only because of the fields that were set above
 	for _, c := range e.Changes {
 		_ = s.change(change{Path: c.Path, Deleted: c.Deleted, Log: c.Log, Removed: c.Removed})
 		folder := s.Folders[c.Path]
@@ -114,9 +117,9 @@ func (s *State) applyAfterHole(e *entry) {
 	}
 }
 
-// salvageOwn returns the salvaged state if the directory has written the history. Otherwise it returns
-// `damage`, the error that reading the history has given. The method admit then checks that the directory
-// is still the writer.
+// salvageOwn returns the salvaged state if this directory has written the history. Otherwise it returns the
+// argument `damage`, which is the error from reading the history. The caller then uses admit to check that
+// the directory is still the writer.
 func (w *Writer) salvageOwn(ctx context.Context, h history, damage error) (*State, error) {
 	if w.Mode != Continuous {
 		return nil, damage
@@ -142,7 +145,8 @@ func (w *Writer) salvageOwn(ctx context.Context, h history, damage error) (*Stat
 	return s, nil
 }
 
-// closeHole writes the snapshot that makes the first point after a hole readable.
+// closeHole writes a snapshot if the chain has a hole. Call it after a point. The snapshot makes that point
+// and all later points readable.
 func (w *Writer) closeHole(ctx context.Context) error {
 	if !w.state.salvaged {
 		return nil
@@ -158,13 +162,14 @@ func (w *Writer) closeHole(ctx context.Context) error {
 const (
 	// listPause is the time between two listings of the newest entries.
 	listPause = time.Minute
-	// listedEntries is how many entries such a listing covers at least. They fit in one page.
+	// listedEntries is the fewest entries that such a listing covers. That many entries fit in one page.
 	listedEntries = 900
 )
 
-// findLostEntries lists the newest entries, once in listPause and only if the writer has just added one.
-// If a restore needs one that is lost, the next point ships its bytes again and closes the hole. The caller
-// holds w.tidying, so no clean-up removes entries meanwhile.
+// findLostEntries lists the newest entries to detect lost ones. It does so at most once per listPause, and
+// only if the writer has added an entry since the previous call. If a restore would need a lost entry, the
+// next point ships the entry's bytes again and closes the hole. The caller holds w.tidying, so no clean-up
+// removes entries during the call.
 func (w *Writer) findLostEntries(ctx context.Context) error {
 	var snapshot, last int64
 	err := w.inTurn(ctx, func() error {
@@ -212,7 +217,8 @@ func (w *Writer) findLostEntries(ctx context.Context) error {
 	})
 }
 
-// noteHole makes the next point after s write a snapshot, from which readers start.
+// noteHole records in s that the chain has a hole. The writer then writes a snapshot after the next point,
+// and readers start from that snapshot.
 func (w *Writer) noteHole(s *State, damage error) {
 	s.salvaged = true
 	lostHistory.Raise(w.Logger, "the history in the store has lost an object; the directory ships again, and later points are complete", "cause", damage)
@@ -221,8 +227,9 @@ func (w *Writer) noteHole(s *State, damage error) {
 // maxChecked bounds the bytes that checkEntries downloads.
 const maxChecked = 16 << 20
 
-// checkEntries reads the newest extents that lie in entries, and has the files shipped again whose entries
-// are lost or damaged. A writer calls it once, before its first point.
+// checkEntries downloads and verifies the file bytes that are stored in the newest entries. If an entry is
+// lost or damaged, the next point ships the affected files again. A writer calls checkEntries once, before
+// its first point.
 func (w *Writer) checkEntries(ctx context.Context) error {
 	var all []wanted
 	for _, f := range w.state.files {
@@ -255,7 +262,7 @@ func (w *Writer) checkEntries(ctx context.Context) error {
 	return err
 }
 
-// shipAgain makes the next point upload the files that use the objects.
+// shipAgain records that the given objects are lost. The next point uploads the affected files again.
 func (w *Writer) shipAgain(objects map[string]bool) {
 	if len(objects) == 0 {
 		return

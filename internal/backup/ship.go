@@ -15,18 +15,18 @@ const (
 	// maxPayload is the most bytes of files in one entry. A larger shipment first uploads its bytes in
 	// parallel, as packs and segment objects.
 	maxPayload = 128 << 20
-	// maxHeld bounds the bytes of a shipment that are read into memory, to save a second read.
+	// maxHeld is the most bytes that a shipment keeps in memory, so that it need not read them twice.
 	maxHeld = 4 << 20
 	// maxPinned is the most files that a shipment keeps open. An open file stays readable even if the
 	// log removes it.
 	maxPinned = 64
-	// maxCaptures is the most captures that one call of Ship takes. Ship takes a new capture whenever a file has
-	// changed since the last capture.
+	// maxCaptures is the most captures that one call of Ship takes. Ship takes a new capture whenever a file
+	// has changed since the last capture.
 	maxCaptures = 200
 )
 
-// Ship adds the current state of `live` to the history as a point, unless that state equals the last
-// point. If `closes` is true, the entry is marked as the writer's last entry.
+// Ship adds the current state of `live` to the history as a point. A Continuous writer normally adds no point
+// if that state equals the last point. If `closes` is true, the entry records that it is the writer's last.
 func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 	return w.inTurn(ctx, func() error {
 		err := w.claim(ctx)
@@ -44,7 +44,7 @@ func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 	})
 }
 
-// shipment is the work for one point.
+// shipment is one attempt to turn a Capture into a point.
 type shipment struct {
 	*Writer
 	Capture
@@ -66,7 +66,7 @@ func (it *item) key() fileKey     { return fileKey{it.folder.Path, it.Name} }
 func (it *item) remaining() int64 { return it.Size - it.stored.Size }
 
 func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err error) {
-	var used []fileKey // preloaded segments that compaction has swapped in or abandoned before this capture
+	var used []fileKey // the preloads that compaction swapped in or abandoned before this capture
 	for key, p := range w.preloads {
 		if p.released.Load() {
 			used = append(used, key)
@@ -170,8 +170,40 @@ func (s *shipment) buffer() []byte {
 	return s.buf
 }
 
-// match sets it.stored to the longest prefix of the file that the store is known to have, and gives
-// it.stored the file's current stamp.
+// match finds out how much of a file the store already has. It sets it.stored to the longest prefix of the
+// file that the store is known to have, and sets it.stored.Stamp to the stamp that the point will record.
+//
+// Step 1 chooses the prefix. A stored version "fits" if it was made from a Source with the same non-nil
+// ID, and is not longer than the file. The first row that applies wins:
+//
+//	situation                                            prefix
+//	---------------------------------------------------  --------------------------------------------
+//	the version in Writer.staged fits                    that version
+//	the version in Writer.state fits                     that version
+//	neither fits                                         the result of compareContent
+//
+// Step 2 chooses a stamp. Again the first row that applies wins:
+//
+//	situation                                            stamp
+//	---------------------------------------------------  --------------------------------------------
+//	neither version fits, or the file is Closed          read from the file
+//	Sealed, and the prefix's stamp has no Edges          read from the file
+//	Sealed, and bytes remain to be uploaded              read from the file
+//	bytes remain to be uploaded                          zero
+//	otherwise                                            the prefix's stamp
+//
+// If either step fails to read the file, match returns that error. Step 3 applies every row, in order:
+//
+//	situation                                            result
+//	---------------------------------------------------  --------------------------------------------
+//	the file was truncated since the capture, and        match returns ErrChanged
+//	  no version fits or the stamp is not the prefix's
+//	the file is neither Closed nor Sealed, and           the stamp becomes zero
+//	  the stamp is not the prefix's
+//	Modified is 0, no bytes remain to be uploaded, and   the stamp becomes the prefix's stamp
+//	  the version in Writer.state has the file's size
+//	Modified is still 0                                  Modified becomes the time of the capture
+//	neither version fits, and the file has an ID         the prefix is put into Writer.staged
 func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	key := it.key()
 	current, _ := s.state.file(key.dir, key.name)
@@ -210,7 +242,7 @@ func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	if stamp.Modified == 0 {
 		stamp.Modified = s.Time.UnixNano()
 	}
-	// Stage the result, so that the next capture need not compare the file again if this shipment fails.
+	// Stage the result. If this shipment fails, the next shipment then need not compare the file again.
 	it.stored.Stamp = stamp
 	if !known && it.ID != nil {
 		s.stage(it)
@@ -273,8 +305,9 @@ func (s *shipment) lacksAny(f File) bool {
 	return slices.ContainsFunc(f.Extents, func(e Extent) bool { return s.missing[e.Object] })
 }
 
-// hold protects the new bytes of a file against the file's removal. It reads them into memory if they
-// fit within maxHeld, and otherwise keeps the file open if maxPinned allows that.
+// hold keeps the new bytes of a file readable even if the log removes the file. It reads the bytes into
+// memory if they fit within maxHeld. Otherwise it keeps the file open, unless maxPinned files are already
+// kept open.
 func (s *shipment) hold(it *item) (err error) {
 	defer it.release()
 	switch n := it.remaining(); {
@@ -343,13 +376,17 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 	return e, payload, nil
 }
 
-// isDeleted reports whether a folder that the directory lacks may leave the store. A history of single
-// backups needs no record of that, because it may be a broker's, and never has a log's only copy.
+// isDeleted reports whether the point deletes a folder that the store has and the directory no longer has.
+// Normally a log is deleted only if the directory has recorded its deletion. No such record is needed for a
+// folder that is not a log, or in the first point after a restore to an earlier point.
+//
+// A history of single backups needs no record either. Its directory may belong to a Kafka broker, which keeps
+// no such record, and such a history never holds the only copy of a log.
 func (s *shipment) isDeleted(dir string) bool {
 	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier || s.state.Claim.Owner == ""
 }
 
-// absent returns, sorted, the keys of the map `have` that are not the name of any element of `present`.
+// absent returns the sorted keys of the map `have`, without the names of the elements of `present`.
 func absent[V, E any](have map[string]V, present []E, name func(E) string) []string {
 	gone := maps.Clone(have)
 	for _, e := range present {
@@ -392,7 +429,8 @@ func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
 	return extents, it.check()
 }
 
-// finish records that the writer's state now matches the shipment's local files.
+// finish updates the writer after a successful shipment. It records the local files that the state now
+// describes, queues the sealed segments for merging, and calls Capture.Shipped.
 func (s *shipment) finish(e *entry) {
 	if s.local == nil {
 		s.local = map[string]map[string]Source{}
@@ -403,7 +441,7 @@ func (s *shipment) finish(e *entry) {
 		}
 		if folder := s.state.Folders[captured.Path]; !captured.Grown && len(folder.Remote) > 0 {
 			s.stateMu.Lock()
-			folder.Remote = captured.Remote.Slice() // equal, but shares its memory with the log
+			folder.Remote = captured.Remote.Slice() // the same segments; this slice shares memory with the log
 			s.stateMu.Unlock()
 		}
 		for _, source := range captured.Files {
@@ -430,15 +468,16 @@ func (s *shipment) finish(e *entry) {
 	}
 }
 
-// gapOf returns the offsets of a log that were removed before they were shipped. It ignores what
-// DeleteBefore removes while the writer runs, because the caller wanted those records gone.
+// gapOf returns the offsets of a log that were removed before they were shipped. Records that DeleteBefore
+// removes while the writer runs are not a gap, because the application asked for their removal.
 func (s *shipment) gapOf(captured FolderCapture) (gap Gap, found bool) {
 	if captured.Log == nil {
 		return gap, false
 	}
 	gap, found = Gap{Log: captured.Path, To: captured.Log.Start, Time: s.Time.UTC()}, captured.Overtaken
 	if folder := s.state.Folders[captured.Path]; folder != nil && folder.Log != nil {
-		// After a restart nothing says why the log starts past the shipped end.
+		// After a restart, the writer cannot tell whether retention or DeleteBefore has moved the log start
+		// past the shipped end. So it reports a gap in both cases.
 		gap.From, found = folder.Log.End, found || s.Mode == Continuous && s.local == nil
 	}
 	return gap, found && gap.From < gap.To

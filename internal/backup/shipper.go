@@ -14,8 +14,8 @@ import (
 const (
 	// maxGatherDelay bounds the pause before a shipment that was requested during the previous one.
 	maxGatherDelay = 2 * time.Millisecond
-	// minPreload is the size below which a compacted segment is not preloaded, but shipped in the
-	// entry.
+	// minPreload is the size of the smallest compacted segment that is preloaded. A smaller segment is
+	// shipped in the entry.
 	minPreload = 1 << 20
 	// outageReport is the interval between two warnings that shipping fails.
 	outageReport = time.Minute
@@ -53,8 +53,8 @@ type round struct {
 
 // Status describes a Shipper.
 type Status struct {
-	// Current is when the last successful shipment began: the store has everything that the directory
-	// held at that time. Before the first shipment it is when the Shipper was created.
+	// Current is when the last successful shipment began. The store has everything that the directory held at
+	// that time. Before the first shipment, Current is when the Shipper was created.
 	Current time.Time
 	// Point is the time of the newest point, or zero if it is not known yet.
 	Point   time.Time
@@ -142,8 +142,9 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 		began := time.Now()
 		s.shipRound(ctx)
 		signal(s.tidyDue)
-		// If several producers were waiting, pause briefly. Otherwise the first one to append again
-		// would get a shipment to itself, and the others would wait for two.
+		// If several producers were waiting, pause briefly, so that their next appends share one shipment.
+		// Otherwise the first append would start a shipment alone, and the other producers would have to wait
+		// for two shipments.
 		if s.callers.Swap(0) > 2 || len(s.requested) > 0 {
 			_ = waiting.Sleep(ctx, min(time.Since(began)/10, maxGatherDelay))
 		}
@@ -207,8 +208,8 @@ func (s *Shipper) ship(ctx context.Context, closes bool) error {
 	return nil
 }
 
-// observed is a Live that also calls the function `shipped` once the store has a Capture. The call
-// happens while Writer.turn is held.
+// observed wraps a Live, and also calls the function `shipped` once the store has a Capture. The call happens
+// while Writer.turn is held.
 type observed struct {
 	Live
 	shipped func()
@@ -246,14 +247,15 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 		}
 		err := s.Tidy(ctx, s.Status().Err != nil)
 		if ctx.Err() != nil || s.Fenced() != nil {
-			s.Request() // so that keepShipping reports it
+			s.Request() // wake keepShipping, which reports why shipping has ended
 			return
 		}
 		s.mu.Lock()
 		before := s.mu.TidyErr
 		s.mu.TidyErr = err
 		s.mu.Unlock()
-		pause := s.interval                                    // so that Tidy runs at most once per interval, however frequent shipments are
+		// Tidy runs at most once per interval, however frequent shipments are.
+		pause := s.interval
 		if err != nil && !errors.Is(err, ErrDeletionRefused) { // a refusal must not delay merging and tiering
 			pause = max(pause, min(s.period(), outageReport))
 		}

@@ -14,36 +14,39 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// ErrChanged means that a file was removed or truncated after the capture. The writer then takes a new capture.
+// ErrChanged means that a file was removed or truncated after the capture. The writer then takes a new
+// capture.
 var ErrChanged = errors.New("the files have changed since the cut")
 
-// Live is a directory or a log that may be written to while it is shipped.
+// Live is what a Writer ships: a log directory or a single log, which may be written to during the shipment.
 type Live interface {
-	// Capture describes all logs as they are at one moment. Unless `full` is true, Capture may omit whatever
-	// has not changed since the last Capture that was shipped.
+	// Capture describes all logs as they are at one moment. Unless `full` is true, the result may omit
+	// anything that has not changed since the last capture that was shipped.
 	Capture(full bool) (Capture, error)
 }
 
-// Capture is a consistent view of a Live.
+// Capture is a consistent description of a Live at one moment. It has the names and sizes of the files. The
+// writer reads their bytes later.
 type Capture struct {
 	Time    time.Time
 	Folders []FolderCapture
-	// AllFolders has the path of every folder. It may be nil if no folder was removed. A folder that has
-	// no element in Folders stays unchanged in the store.
+	// AllFolders has the path of every folder that exists, whether or not it has changed. It may be nil if no
+	// folder was removed. An existing folder that has no element in Folders stays unchanged in the store.
 	AllFolders []string
-	// Deleted has the logs whose deletion is recorded. Any other log that is not in AllFolders is only absent,
-	// and stays in the store.
+	// Deleted has the logs whose deletion the directory has recorded. A log that is in neither AllFolders nor
+	// Deleted counts as absent, not as deleted, and stays in the store.
 	Deleted map[string]bool
-	// LeftOut has the logs that may have changed, but cannot be read or depend on one that cannot. It is sorted.
+	// LeftOut has the sorted paths of the logs that may have changed but are not shipped. Such a log either
+	// cannot be read, or depends on a log that cannot be read.
 	LeftOut []string
-	// Shipped, if not nil, is called once the store has the moment.
+	// Shipped, if not nil, is called once the store has the captured state.
 	Shipped func()
-	// Unreadable, if not nil, gets the error of reading a file in a folder. If it returns true, the writer takes
-	// a new capture, which may leave that folder out.
+	// Unreadable, if not nil, is called with the error when a file in the folder dir cannot be read. If it
+	// returns true, the writer takes a new capture, which may leave that folder out.
 	Unreadable func(dir string, err error) (again bool)
 }
 
-// FolderCapture is a folder at one moment.
+// FolderCapture is the part of a Capture that describes one folder.
 type FolderCapture struct {
 	Path    string // "." or the name of a subdirectory
 	Log     *Log   // nil unless the folder is a log
@@ -69,14 +72,14 @@ type Source struct {
 	Data []byte
 	// Valid, if not nil, reports whether the file has not been truncated since the capture.
 	Valid func() bool
-	// Sealed marks a segment that is no longer appended to. It gets an object of its own.
+	// Sealed is true for a segment that is no longer appended to. Such a segment gets an object of its own.
 	Sealed bool
-	// Closed marks a file that nothing writes to, other than a sealed segment.
+	// Closed is true for a file that nothing writes to and that is not a sealed segment.
 	Closed bool
 }
 
-// reader reads a Source. It opens the file on first use, and keeps the file open until release or close
-// is called.
+// reader reads a Source. It opens the file on first use, and keeps the file open until release or close is
+// called.
 type reader struct {
 	Source
 	file vfs.File
@@ -159,8 +162,9 @@ func (r *reader) checksum(buf []byte, position, size int64) (sum uint32, err err
 
 const edgeBytes = 4096
 
-// stamp returns the file's current Stamp. It returns the zero Stamp if the file's size differs from
-// r.Size. That happens briefly after a roll, while the segment still has its preallocated space.
+// stamp returns the file's current Stamp. It returns the zero Stamp if the Source is in memory, or if the
+// file's size differs from r.Size. The sizes differ briefly after a roll, while the segment still has its
+// preallocated space.
 func (r *reader) stamp(buf []byte) (Stamp, error) {
 	if err := r.open(); err != nil || r.file == nil {
 		return Stamp{}, err

@@ -1,12 +1,71 @@
 // Package backup keeps the history of a log directory, or of one log, in a remote store.
 //
-// The history is a chain of numbered entries. Each entry is one immutable object that holds the changes
-// since the previous entry, and usually the new bytes too. An entry is written only if no object has
-// its number yet, so the chain has one writer at a time. Applying the entries in order gives a State,
-// which describes every file as a list of byte ranges in objects. Snapshots of the state let a reader
-// skip old entries, and let the clean-up remove those entries.
+// # Model
 //
-// docs/format/remote-store.md describes the objects.
+// The history is a chain of numbered entries. Each entry is one immutable object that holds the changes since
+// the previous entry, and usually the new bytes too. An entry is written only if no object has its number
+// yet, so the chain has one writer at a time. A writer's first entry is its claim. The claim fences the
+// previous writer, whose next write finds its number taken.
+//
+// Applying the entries in order gives a State. A State lists folders and their files, and describes each file
+// as a list of extents, which are byte ranges in objects. Those objects are entries, packs (bytes of several
+// files), and segment objects (one sealed segment each).
+//
+// A shipment takes a Capture, which describes the local files at one moment. It uploads the bytes that the
+// store lacks, and adds an entry. The state after that entry is a point: the directory can be restored to it.
+// A point stays restorable for a configured time, the window.
+//
+// Three kinds of background work keep the history small. Merging uploads scattered extents again in fewer
+// objects. A snapshot stores a whole State, so that a reader can skip the earlier entries. The clean-up
+// removes the objects that no point in the window needs.
+//
+// # Files
+//
+// The stored history:
+//
+//	state.go           State, entries, and how an entry changes a State
+//	object.go          the keys of objects, and the header of entries and snapshots
+//	history.go         reading the chain, and finding the point for a time
+//	version1.go        reading a backup of version 1
+//
+// Writing:
+//
+//	source.go          Live and Capture, which the caller provides; reading the local files
+//	top_files.go       capturing the files at the top of a log directory
+//	shipper.go         Shipper, which runs a Writer in the background
+//	writer.go          Writer, and adding one entry to the chain
+//	claim.go           which directory may continue a history; the file seglog.remote
+//	yield.go           making a busy writer pause, so that another process can claim the store
+//	lock.go            locking a backup that is in a local directory
+//	ship.go            one shipment: comparing the files with the State, and building the entry
+//	upload.go          uploading packs and segment objects
+//	merge.go           merging
+//	clean.go           snapshots and the clean-up
+//	tiers.go           tiered segments, whose format is in package tier
+//	listed.go          protecting the tiered segments of a directory restored to an earlier point
+//
+// Damage:
+//
+//	salvage.go         continuing after the store has lost objects
+//	local_damage.go    keeping a damaged local file from replacing its good copy
+//	unreadable.go      telling the caller about a local file that cannot be read
+//
+// Reading:
+//
+//	restore.go         writing a point to a directory
+//	lost.go            leader epochs and transactions of a restored directory
+//	copy.go            the store's copy of one folder, for checking or repairing the local folder
+//	reader.go          reading a store without a restore, for logtool
+//	verify.go          checking a whole history
+//	verify_batches.go  checking the batches of stored segments
+//
+// Requests to the store:
+//
+//	client.go          creating, reading, listing and deleting objects
+//	retry.go           retries and timeouts
+//	fetch.go           downloading many extents with few requests
+//
+// docs/reference/format/remote-store.md describes the objects.
 package backup
 
 import (
@@ -63,7 +122,8 @@ func sizeOf(extents []Extent) (size int64) {
 	return size
 }
 
-// Stamp lets a writer recognize an unchanged local file without reading the whole file.
+// Stamp is a file's modification time and a partial checksum. It lets a writer recognize an unchanged local
+// file without reading the whole file.
 type Stamp struct {
 	Modified int64 `json:"modified"` // nanoseconds since the epoch
 	// Edges has the checksums of the first and the last edgeBytes of the file. It is empty while the
@@ -116,22 +176,25 @@ type Folder struct {
 
 // Claim describes a writer of the history. It is stored in the writer's first entry.
 type Claim struct {
-	// Owner is the id that a directory's seglog.remote must list for the directory to continue the
-	// history. Owner is empty if the history consists of single backups. Source and Identity must then
-	// match instead.
+	// Owner identifies the directory that may continue the history: that directory has this id in its file
+	// seglog.remote. Owner is empty if the history consists of single backups. A directory may then continue
+	// the history if its Source and Identity match.
 	Owner     string    `json:"owner,omitempty"`
 	Source    string    `json:"source"`             // the path of the directory
 	Identity  string    `json:"identity,omitempty"` // the directory's cluster and node, if known
 	Directory bool      `json:"directory"`          // true for a log directory, false for a single log
 	Time      time.Time `json:"time"`
-	// LeaderEpoch is the directory's epoch floor, or 0 if it was never restored.
+	// LeaderEpoch is the directory's epoch floor: the lowest leader epoch that it gives to new batches. It is
+	// 0 if the directory was never restored.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 	// Async says that the directory acknowledges writes before the store has them.
 	Async bool `json:"async,omitempty"`
-	// WindowMillis is the last window that this writer or an earlier one was given explicitly, or 0.
+	// WindowMillis is the most recent Config.Window that was set explicitly, for this writer or an earlier
+	// writer. It is 0 if no writer has had an explicit window.
 	WindowMillis int64 `json:"window_ms,omitempty"`
-	// Earlier says that the directory goes on from an earlier point. A state has it until the next point, which
-	// removes all that the directory lacks.
+	// Earlier says that the directory was restored to an earlier point, and continues the history from there.
+	// The flag stays set in State.Claim until the next point. That point removes everything that the
+	// directory does not have.
 	Earlier bool `json:"earlier,omitempty"`
 }
 
@@ -153,29 +216,31 @@ type State struct {
 	Written   time.Time `json:"written"`       // the time of the entry Seq
 	Time      time.Time `json:"time,omitzero"` // the time of the last point; zero if there is none
 	Claim     Claim     `json:"claim"`
-	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness of Claim.Owner
-	Closed    bool      `json:"closed,omitempty"` // the writer has marked the entry Seq as its last
-	// Fences has the numbers of the claims that displaced a writer which may still be running. The
-	// clean-up never removes these entries, because the displaced writer's next entry has the same
-	// number, and creating that entry must fail.
+	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness that Claim.Owner has written
+	Closed    bool      `json:"closed,omitempty"` // the entry Seq is its writer's last entry
+	// Fences has the entry numbers of the claims that displaced a writer which may still be running. The
+	// displaced writer will try to create its next entry under the number of such a claim, and that attempt
+	// must fail. So the clean-up never removes these entries.
 	Fences  []int64            `json:"fences,omitempty"`
 	Folders map[string]*Folder `json:"folders"`
 	// Staged are files that were uploaded for the next point, by path.
 	Staged map[string]File `json:"staged,omitempty"`
 	Gaps   []Gap           `json:"gaps,omitempty"`
-	// LeftOut has the logs whose state is older than the last point.
+	// LeftOut has the logs that the last point could not ship. The state has an older version of them.
 	LeftOut []string `json:"left_out,omitempty"`
-	// UploadsFrom is set in a snapshot. A later entry may use a pack or segment object that the
-	// snapshot does not use only if the entry number in the object's key is >= UploadsFrom.
+	// UploadsFrom matters only in a snapshot, where it tells the clean-up which uploads may still come into
+	// use. The key of each pack and segment object contains an entry number. If that number is < UploadsFrom
+	// and the snapshot does not use the object, then no later entry may use the object either.
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
 	// Revived is the number of the last entry that has Revives set.
 	Revived int64 `json:"revived,omitempty"`
 	// LeaderEpoch is the highest leader epoch that any claim or log of the history has had.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
-	// Async says that the last point may lack acknowledged writes: its writer, or a later one, has Claim.Async.
+	// Async says that the last point may lack acknowledged writes. It is true if the writer of that point, or
+	// a later writer, has Claim.Async set.
 	Async bool `json:"async,omitempty"`
 
-	salvaged bool // read past a hole in the chain, and no snapshot closes the hole yet
+	salvaged bool // the chain has a hole that no snapshot follows yet; see salvage.go
 	version1 bool // read from the manifest of a backup of version 1
 }
 
@@ -195,8 +260,8 @@ type entry struct {
 	Staged  map[string]File `json:"staged,omitempty"`
 	Gaps    []Gap           `json:"gaps,omitempty"`
 	LeftOut []string        `json:"left_out,omitempty"` // see State.LeftOut
-	// Revives says that the entry adds remote segments which the previous point does not use, and which
-	// are not new. That happens when a writer goes on from an earlier point.
+	// Revives says that the entry adds old remote segments: they were uploaded earlier, but the previous
+	// point does not use them. That happens when a writer continues from an earlier point.
 	Revives bool `json:"revives,omitempty"`
 }
 
@@ -207,8 +272,8 @@ type change struct {
 	Log     *Log     `json:"log,omitempty"`
 	Removed []string `json:"removed,omitempty"`
 	Splices []splice `json:"splices,omitempty"`
-	// Untiered has the base offsets of the remote segments that are removed, in order. Tiered has those
-	// that are then added.
+	// Untiered has the base offsets of the remote segments to remove, in order. Tiered has the remote
+	// segments to add after that removal.
 	Untiered []int64         `json:"untiered,omitempty"`
 	Tiered   []*tier.Segment `json:"tiered,omitempty"`
 }
@@ -407,7 +472,7 @@ func (s *State) Bytes() (size int64) {
 	return size
 }
 
-// clone returns a copy that later entries do not change.
+// clone returns a copy of s. Applying further entries to s does not change the copy.
 func (s *State) clone() *State {
 	c := *s
 	c.Staged, c.Folders = maps.Clone(s.Staged), make(map[string]*Folder, len(s.Folders))

@@ -19,15 +19,15 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// A tiered segment is a sealed segment that merging has uploaded whole, and that has its indexes and its
-// manifest beside it. It goes through these steps:
+// A tiered segment is a sealed segment that the store has as an object of its own, together with an indexes
+// object and a manifest. After merging has uploaded the segment, it goes through these steps:
 //
 //  1. Config.Tier calls Writer.Whole and Writer.Complete, and adds the segment to the log's list.
-//  2. The next point records that list as Folder.Remote. The clean-up now keeps the objects, whether or
-//     not the folder still has the file.
+//  2. The next point records that list as Folder.Remote. From then on the clean-up keeps the objects, even
+//     if the folder no longer has the segment's file.
 //  3. Config.Tier calls Writer.FindLost, and then removes the local file.
 //
-// Steps 1 and 3 never overlap the clean-up.
+// Steps 1 and 3 never run at the same time as the clean-up.
 
 // readPatience is how long a Reader retries a failing request. It is short, because a consumer waits.
 const readPatience = 3 * time.Second
@@ -42,7 +42,8 @@ func NewReader(store remote.Store, timeout time.Duration) Reader {
 	return Reader{c}
 }
 
-// Read calls the function `use` with a range of an object, and again after a failure.
+// Read calls the function `use` with a range of an object. Each retry calls `use` again, from the start of
+// the range.
 func (r Reader) Read(ctx context.Context, key string, position, length int64, use func(io.Reader) error) error {
 	return r.c.read(ctx, key, position, length, use)
 }
@@ -53,9 +54,9 @@ func (r Reader) Requests() (all, failed int64) { return r.c.requests.Load(), r.c
 // Origin returns the origin of the segments that w tiers. It is zero before the claim.
 func (w *Writer) Origin() tier.Origin { return *cmp.Or(w.origin.Load(), &tier.Origin{}) }
 
-// Whole returns the stored files of the sources, and stops at the first source that has no object of its
-// own. It also returns an error if merging has given up on that source. The sources are sealed segments
-// of the folder dir, and are not empty.
+// Whole returns the stored File of each source that the store has as an object of its own. It stops at the
+// first source that has no such object. If merging has given up on that source, Whole also returns an error.
+// The sources must be non-empty sealed segments of the folder dir.
 func (w *Writer) Whole(ctx context.Context, dir string, sources []Source) (files []File, err error) {
 	err = w.inTurn(ctx, func() error {
 		for _, s := range sources {
@@ -116,10 +117,11 @@ func (c *comparer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Complete uploads the indexes and the manifest of the segment that is stored as the file f.
+// Complete uploads the indexes object and the manifest of the segment that is stored as the file f.
 //
-// An earlier attempt may have left other indexes, which earlier points may use. Complete then has the
-// segment uploaded again under a new key, and returns ErrChanged.
+// The store may already have a different indexes object from an earlier attempt. Complete must not replace
+// that object, because earlier points may use it. Instead, Complete makes the next point upload the segment
+// again under a new key, and returns ErrChanged.
 func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*tier.Segment, error) {
 	key := f.Extents[0].Object
 	if !tier.IsLogKey(key) { // the history is damaged, or another program has written it
@@ -143,8 +145,9 @@ func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*ti
 	return s, nil
 }
 
-// ReplaceIndexes replaces the indexes object and the manifest of a tiered segment. A reader that finds the
-// object missing, or has the checksum of the old one, rebuilds the indexes for itself.
+// ReplaceIndexes replaces the indexes object and the manifest of a tiered segment. A reader may find the
+// indexes object missing meanwhile, or may still expect the old object's checksum. Such a reader rebuilds the
+// indexes for its own use.
 func (w *Writer) ReplaceIndexes(ctx context.Context, s *tier.Segment, indexes, manifest []byte) error {
 	if err := w.Fenced(); err != nil {
 		return err
@@ -166,7 +169,8 @@ func (w *Writer) ReplaceIndexes(ctx context.Context, s *tier.Segment, indexes, m
 	return nil
 }
 
-// uploadAgain makes the next point upload the local file of an object under a new key.
+// uploadAgain treats the object `key` as lost. The next point uploads the object's local file under a new
+// key.
 func (w *Writer) uploadAgain(ctx context.Context, key string) error {
 	return w.inTurn(ctx, func() error {
 		if w.missing == nil {
@@ -178,8 +182,9 @@ func (w *Writer) uploadAgain(ctx context.Context, key string) error {
 	})
 }
 
-// FindLost returns the first of the segments whose records or indexes are missing or too short, or nil.
-// It has the local files of all such segments uploaded again.
+// FindLost checks that the store still has the .log object and the indexes object of each segment. It returns
+// the first segment with a missing or short object, or nil if there is none. It also makes the next point
+// upload the local files of all such segments again.
 func (w *Writer) FindLost(ctx context.Context, segments []*tier.Segment) (*tier.Segment, error) {
 	lost := make([]bool, len(segments))
 	err := waiting.InParallel(ctx, parallelHeaders, len(segments), func(ctx context.Context, i int) error {
@@ -260,8 +265,9 @@ func (f *Folder) changeRemote(c change) error {
 // ErrOtherStore means that the offloaded segments of a log are not in the store that it ships to.
 var ErrOtherStore = errors.New("has segments that are only in another store")
 
-// diffRemote adds to c what turns the folder's remote segments into those of the capture. The result `revives`
-// is true if the capture adds a segment whose objects the last point does not use.
+// diffRemote compares the folder's remote segments in the state with those in the capture, and adds the
+// differences to c. The result `revives` is true if the capture adds a segment whose objects the last point
+// does not use.
 func (s *shipment) diffRemote(c *change, captured FolderCapture) (revives bool, err error) {
 	var old, now []*tier.Segment
 	if folder := s.state.Folders[captured.Path]; folder != nil {
@@ -287,8 +293,8 @@ func (s *shipment) diffRemote(c *change, captured FolderCapture) (revives bool, 
 	return revives, nil
 }
 
-// withFolders returns a copy of s in which `change` has modified a copy of each folder that has remote
-// segments.
+// withFolders returns a modified copy of s. It copies each folder that has remote segments, and calls the
+// function `change` with the copy.
 func (s *State) withFolders(change func(*Folder)) *State {
 	c := *s
 	c.Folders = maps.Clone(s.Folders)
@@ -302,7 +308,8 @@ func (s *State) withFolders(change func(*Folder)) *State {
 	return &c
 }
 
-// dropBelow removes the segments and producer snapshots below the segment that holds the offset.
+// dropBelow finds the segment that holds the offset, and removes all earlier segments and producer snapshots
+// from f.Files.
 func (f *Folder) dropBelow(offset int64) {
 	var first int64
 	for _, base := range f.bases() {
@@ -327,7 +334,8 @@ func (f *Folder) bases() (bases []int64) {
 	return bases
 }
 
-// AllLocal returns the state of an independent copy, in which each offloaded segment is a file again.
+// AllLocal returns the state to restore for a directory that must not depend on the store. In the result,
+// each offloaded segment is an ordinary file again.
 func (s *State) AllLocal() *State {
 	return s.withFolders(func(f *Folder) {
 		f.dropBelow(f.Log.LocalStart)
@@ -343,9 +351,10 @@ func (s *State) AllLocal() *State {
 	})
 }
 
-// AllOffloaded returns the state of a copy that has only the segments which it cannot read from the
-// remote tier. If the log has producers, its first segment must have a producer snapshot, so the copy
-// may begin earlier.
+// AllOffloaded returns the state to restore for a directory that reads as much as possible from the remote
+// tier. In the result, a log has files only for the segments that the remote tier cannot serve. If the log
+// has producers, its first local segment must have a producer snapshot, so the files may begin at an earlier
+// segment.
 func (s *State) AllOffloaded() *State {
 	return s.withFolders(func(f *Folder) {
 		list := tier.NewList(tier.Origin{}, f.Log.Start, f.Remote)
@@ -354,8 +363,8 @@ func (s *State) AllOffloaded() *State {
 			if base <= from {
 				continue
 			}
-			// A file that is in another object was packed, or was uploaded again because the store has lost
-			// the remote copy.
+			// Stop at a file that is not stored in its remote segment's object. Such a file was either
+			// packed, or uploaded again because the store had lost the remote segment.
 			copies := slices.Collect(list.Between(from, base))
 			if !list.Covers(from, base) || !f.Files[layout.LogName(copies[0].BaseOffset)].isStoredAs(copies[0]) {
 				break
@@ -379,7 +388,7 @@ func (p *Point) RemoteList(dir string) *tier.List {
 	return tier.NewList(tier.Origin{History: p.History, Store: p.client.store.String()}, 0, f.Remote).From(f.Log.Start)
 }
 
-// TierNow merges, and calls Config.Tier, without waiting for the next interval.
+// TierNow runs merging and calls Config.Tier at once, instead of at the next interval.
 func (s *Shipper) TierNow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

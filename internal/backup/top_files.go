@@ -35,9 +35,9 @@ const (
 	modTimeStep = 2 * time.Second
 )
 
-// TopFiles tracks the files at the top of a log directory: seglog's own files, and any others, such as
-// a server's users file. It omits the offset checkpoints, because a restore generates them,
-// and the state of the scrub, the reserve and the list of partitions, which concern this disk only.
+// TopFiles tracks the files at the top of a log directory. These are seglog's own files and any others, such
+// as a server's users file. TopFiles omits the offset checkpoints, because a restore generates them. It also
+// omits the files that concern only this disk: the scrub state, the reserve file and the partition list.
 type TopFiles struct {
 	fs         vfs.FS
 	dir        string
@@ -61,9 +61,9 @@ func NewTopFiles(fsys vfs.FS, dir string, continuous bool, logger *slog.Logger) 
 	return &TopFiles{fs: fsys, dir: dir, continuous: continuous, logger: logger, files: map[string]*topFile{}, warned: map[string]bool{}}
 }
 
-// Refresh reads the files that have changed. It returns a version that increases whenever a file has
-// changed. Unless `all` is true, it checks the files that are not in ownFiles at most once per
-// otherFilesInterval.
+// Refresh reads the files that have changed. It returns a version that increases whenever a file has changed.
+// Every call checks the files in ownFiles. The other files are checked at most once per otherFilesInterval,
+// unless `all` is true.
 func (t *TopFiles) Refresh(all bool) (version int64, err error) {
 	if !all && time.Since(t.listed) < otherFilesInterval {
 		return t.RefreshOwn()

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// reportUnreadable passes the error of a local file to Capture.Unreadable. It returns ErrChanged if the source
-// wants a new capture, and otherwise err.
+// reportUnreadable calls Capture.Unreadable if err comes from reading a local file. It returns ErrChanged if
+// that callback asks for a new capture. Otherwise it returns err.
 func (s *shipment) reportUnreadable(ctx context.Context, err error) error {
 	if err == nil || s.Unreadable == nil || ctx.Err() != nil {
 		return err

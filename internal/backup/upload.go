@@ -19,18 +19,19 @@ import (
 const (
 	// packBytes is the size limit of a pack. A single larger piece gets a pack of its own.
 	packBytes = 64 << 20
-	// stagingInterval is how often a long upload writes an entry that lists the finished files, so that
-	// the upload need not start over after a kill.
+	// stagingInterval is how often a long upload writes an entry that lists the finished files. If the
+	// process is killed, the next upload can then skip those files.
 	stagingInterval = 3 * time.Second
 	// interruptedTimeout is how long such an entry may delay the end of an interrupted backup.
 	interruptedTimeout = 2 * time.Second
 )
 
-// staged is a version of a file that has been uploaded, but that no point uses yet.
+// staged is a version of a file that has been uploaded, but that no point uses yet. A preload is a staged
+// segment that compaction has not swapped in yet; see Writer.Preload.
 type staged struct {
 	File
 	id       any         // Source.ID
-	from     int64       // lower bound of the entry numbers in the keys of its uncommitted objects
+	from     int64       // at most the lowest entry number in its objects' keys; see State.UploadsFrom
 	released atomic.Bool // for a preload: the swap has happened or was abandoned
 }
 
@@ -93,8 +94,8 @@ func (n naming) packs(pieces []piece) (uploads []*upload) {
 	return uploads
 }
 
-// put stores an upload. Each attempt uses a new key, so the checksums that the successful attempt
-// computed are certain to describe the object. The clean-up removes any objects of failed attempts.
+// put stores an upload. Each attempt uses a new key, so the object is certain to hold the bytes from which
+// the successful attempt computed its checksums. The clean-up removes any objects of failed attempts.
 func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 	key, size := u.newKey(), totalSize(u.pieces)
 	return w.do(ctx, request{verb: "write", key: path.Dir(key), size: size}, func(ctx context.Context, alive func()) error {
@@ -177,8 +178,8 @@ func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 	return append(names.packs(packed), uploads...), items
 }
 
-// uploadLarge uploads the files that planLarge chooses. If a file has changed, the other uploads still
-// finish, so that the next capture has less to upload.
+// uploadLarge uploads the files that planLarge chooses. If one file has changed, the other uploads still
+// finish, so that the next shipment has less to upload.
 func (s *shipment) uploadLarge(ctx context.Context) error {
 	uploads, items := s.planLarge()
 	if len(uploads) == 0 {
@@ -248,8 +249,9 @@ func (s *shipment) record(ctx context.Context, finished <-chan *upload, items ma
 	}
 }
 
-// recordInterrupted lists the files that an interrupted backup of a closed directory has finished since
-// its last entry. If that fails, the next backup uploads them again.
+// recordInterrupted writes one more entry if a backup of a closed directory was interrupted. The entry lists
+// the files that were uploaded since the previous entry. If the write fails, the next backup uploads those
+// files again.
 func (s *shipment) recordInterrupted(ctx context.Context, unrecorded map[string]File) {
 	if ctx.Err() == nil || s.Mode != OnceClosed || len(unrecorded) == 0 {
 		return
@@ -259,9 +261,9 @@ func (s *shipment) recordInterrupted(ctx context.Context, unrecorded map[string]
 	_ = s.commit(ctx, &entry{Staged: unrecorded}, nil)
 }
 
-// Preload uploads the segments that a compaction is about to swap in, so that the first point after the
-// swap does not have to wait for their upload. Call release after the swap, or when the swap is
-// abandoned. If Preload fails, that point uploads the segments.
+// Preload uploads the segments that a compaction is about to swap in, so that the first point after the swap
+// does not have to wait for their upload. Call release after the swap, or when the swap is abandoned. If
+// Preload fails, the first point after the swap uploads the segments.
 func (w *Writer) Preload(ctx context.Context, captured FolderCapture) (release func(), err error) {
 	var held []*staged
 	release = func() {

@@ -33,9 +33,10 @@ type verifying struct {
 	pending  []wanted
 	segments []storedSegment
 	queued   map[string]bool // the keys of the whole segments that were added to `segments`
-	// indexes has the newest description of each indexes object. A rebuilt object has a new checksum.
+	// indexes has the newest extent for each indexes object. Only the newest is valid, because rebuilding an
+	// indexes object changes its checksum.
 	indexes map[string]Extent
-	last    *State // the state after the last entry, or nil if damage hides it
+	last    *State // the state after the last entry, or nil if damage makes it unreadable
 
 	mu     sync.Mutex
 	report Report
@@ -47,7 +48,8 @@ func (v *verifying) reset(h history) {
 	*v = verifying{history: h, queued: map[string]bool{}, indexes: map[string]Extent{}, seen: map[string]bool{}, damage: map[string]*DamageError{}}
 }
 
-// Verify reads every entry and snapshot, and checks every byte that any point uses, and every batch.
+// Verify checks a whole history. It reads every entry and snapshot, verifies the checksum of every extent
+// that any point uses, and checks every batch.
 func Verify(ctx context.Context, store remote.Store, timeout time.Duration, report func(done, total int64)) (Report, error) {
 	h, err := newClient(store, timeout).listHistory(ctx)
 	if err != nil {
@@ -207,7 +209,8 @@ func (v *verifying) adopt(s *State) {
 	}
 }
 
-// addRemote queues the objects of a tiered segment, except a .log object that is `queued` already.
+// addRemote queues the objects of a tiered segment for verification. If `queued` is true, the .log object has
+// already been queued as a file, and addRemote skips it.
 func (v *verifying) addRemote(r *tier.Segment, queued bool) {
 	if r.Check() != nil { // applying the entry reports it
 		return
@@ -262,10 +265,12 @@ func (v *verifying) count(x wanted) {
 	}
 }
 
-// dropCleanedUp forgets the missing objects that a concurrent clean-up has removed with their points. The
-// clean-up removes old snapshots first, so the oldest snapshot tells which objects those are. If the walk
-// has not reached the last entry, or no point that it has checked is left whole, dropCleanedUp verifies the
-// remaining history again.
+// dropCleanedUp removes false reports from v.damage. A concurrent clean-up may have removed old points
+// together with their objects, and those objects then seem lost. The clean-up removes old snapshots first, so
+// the oldest remaining snapshot shows which objects it was allowed to remove.
+//
+// dropCleanedUp verifies the remaining history again in two cases: if the verification did not reach the last
+// entry, or if none of the verified points is still complete.
 func (v *verifying) dropCleanedUp(ctx context.Context) error {
 	for len(v.damage) > 0 {
 		now, err := v.listHistory(ctx)
@@ -284,7 +289,7 @@ func (v *verifying) dropCleanedUp(ctx context.Context) error {
 			continue
 		}
 		needed := oldest.objects()
-		if v.last.Seq > oldest.Seq { // it may have revived older objects
+		if v.last.Seq > oldest.Seq { // an entry after `oldest` may have revived older objects
 			maps.Copy(needed, v.last.objects())
 		}
 		maps.DeleteFunc(v.damage, func(key string, damage *DamageError) bool {

@@ -13,8 +13,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// The checksum of an extent shows only that the store has what was shipped. So Verify also checks the
-// batches of each segment, in the last version that any point has.
+// The checksum of an extent shows only that the store has the bytes that were shipped. Those bytes may
+// already have been damaged. So Verify also checks the batches of each segment. It uses the last version of
+// the segment that any point has.
 
 // storedSegment is a segment whose offsets are in [base, upper).
 type storedSegment struct {
@@ -50,7 +51,7 @@ func (v *verifying) addSegment(s storedSegment) {
 		return
 	}
 	if key := s.Extents[0].Object; tier.IsLogKey(key) && s.Extents[0].Of == s.Size {
-		if v.queued[key] { // as a file, and as a tiered segment
+		if v.queued[key] { // the same object can occur both as a file and as a tiered segment
 			return
 		}
 		v.queued[key] = true
@@ -77,8 +78,10 @@ func (v *verifying) addRemoved(s *State, e *entry) {
 	}
 }
 
-// checkSegments checks the queued segments. It returns the extents of the sound ones, which need not be
-// read again, and the damaged batches. An unreadable segment is left to the check of its extents.
+// checkSegments checks the batches of the queued segments. The result `sound` has the extents of the
+// undamaged segments, which need not be read again. The result `damaged` has an error for each segment with a
+// damaged batch. checkSegments skips a segment that it cannot read, because the check of its extents reports
+// that.
 func (v *verifying) checkSegments(ctx context.Context) (sound map[Extent]bool, damaged []error, err error) {
 	segments := v.segments
 	v.segments, sound = nil, map[Extent]bool{}

@@ -24,23 +24,26 @@ type Config struct {
 	Source    string // an absolute path
 	Directory bool   // Source is a log directory, not one log
 	Mode      Mode
-	// Sync says that the source acknowledges no write before the store has it.
+	// Sync says that the source acknowledges a write only after the store has it.
 	Sync bool
 	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
-	// WindowOmitted says that Window is only a default. A longer window of an earlier writer then stays.
+	// WindowOmitted says that the user did not set Window, which therefore holds a default. If an earlier
+	// writer has set a longer window, that window stays in effect.
 	WindowOmitted bool
 	// Timeout is how long a request may stall, and how long a failing request is retried.
 	Timeout time.Duration
 	// Progress, if not nil, is called with the byte counts of large uploads. Calls do not overlap.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
-	// Needs, if not zero, is where the source's offloaded segments are. Any other history is refused.
+	// Needs, if not zero, names the history and the store that hold the source's offloaded segments. The
+	// writer refuses to claim any other history.
 	Needs tier.Origin
-	// Tier, if not nil, is called whenever merging may have given sealed segments objects of their own,
-	// and at least once for each Tidy. Calls do not overlap.
+	// Tier, if not nil, is called after each round of merging, because that round may have uploaded sealed
+	// segments as objects of their own. It is called at least once for each Tidy. Calls do not overlap.
 	Tier func(context.Context)
-	// LostIndexes, if not nil, gets the key of each tiered segment whose indexes or manifest the store has lost.
+	// LostIndexes, if not nil, is called with the key of a tiered segment if the store has lost that
+	// segment's indexes object or manifest.
 	LostIndexes func(key string)
 }
 
@@ -50,12 +53,12 @@ type Writer struct {
 	Config
 	*client
 	id        string
-	restoring bool // the directory is empty, and may take over any history
+	restoring bool // the directory is about to be restored, so it may take over any history
 
 	uploaded      atomic.Int64 // bytes of files
 	claimedWindow atomic.Int64 // Claim.WindowMillis of the writer's claim
 	fenced        atomic.Pointer[error]
-	yielded       atomic.Int64                // how many requests to yield are handled, but could not be deleted
+	yielded       atomic.Int64                // the number of yield requests that were handled but not deleted
 	origin        atomic.Pointer[tier.Origin] // nil before the claim
 
 	tidying chan struct{} // a mutex that is taken before turn; see whileTidying
@@ -64,7 +67,8 @@ type Writer struct {
 	// while an entry is written.
 	turn  chan struct{}
 	state *State // nil before the claim
-	// stateMu is held too while state changes, so that Copy need not wait for a request.
+	// stateMu is held, in addition to turn, while state changes. Copy takes only stateMu, so it does not have
+	// to wait for a request to the store.
 	stateMu sync.Mutex
 	// checked is true once checkEntries has succeeded.
 	checked bool
@@ -72,7 +76,8 @@ type Writer struct {
 	outcomeUnknown bool
 	// attempts counts the requests that have tried to create the entry after state.
 	attempts int
-	// mark is the value of tie.Freshness in seglog.remote, which was written at the time marked.
+	// freshness is the value of tie.Freshness in seglog.remote. freshnessTime is when the writer last tried
+	// to increase the value, or else when it claimed the store.
 	freshness     int64
 	freshnessTime time.Time
 	// local has, by folder and name, the local files that w.state describes. If local is nil, the next
@@ -101,7 +106,8 @@ func NewWriter(c Config) *Writer {
 // Uploaded is how many bytes of files the writer has stored.
 func (w *Writer) Uploaded() int64 { return w.uploaded.Load() }
 
-// Fenced returns the reason why the writer will never add an entry again, or nil.
+// Fenced returns nil while the writer may add entries. Once the writer is fenced, it never adds an entry
+// again, and Fenced returns the reason.
 func (w *Writer) Fenced() error {
 	if err := w.fenced.Load(); err != nil {
 		return *err
@@ -114,6 +120,8 @@ func (w *Writer) fence(err error) error {
 	return w.Fenced()
 }
 
+// inTurn calls the function `do` while it holds the mutex w.turn. It returns an error without that call if
+// ctx ends during the wait, or if the writer is fenced.
 func (w *Writer) inTurn(ctx context.Context, do func() error) error {
 	select {
 	case w.turn <- struct{}{}:
@@ -127,7 +135,7 @@ func (w *Writer) inTurn(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// begin adopts the state after the writer's claim.
+// begin completes a successful claim. It makes s, the state after the claim's entry, the writer's state.
 func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	w.claimedWindow.Store(s.Claim.WindowMillis)
 	if len(h.snapshots) == 0 && !s.salvaged { // every history begins with a snapshot
@@ -139,7 +147,8 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 		h.snapshots = append(h.snapshots, ref)
 	}
 	if w.restoring && s.Seq-h.snapshots[len(h.snapshots)-1].seq > parallelHeaders {
-		// The restore and the next claim would each replay the same entries, as they do if this fails.
+		// Write a snapshot, so that the restore and the next claim need not each replay the same entries. The
+		// error can be ignored, because both still work without the snapshot.
 		s.UploadsFrom = s.Seq + 1
 		_, _ = w.writeSnapshot(ctx, s)
 	}
@@ -193,9 +202,11 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 	return e, nil
 }
 
-// commit adds an entry to the chain and applies it to w.state. If an earlier commit with an unknown
-// outcome turns out to have succeeded, commit applies that entry instead and returns ErrChanged,
-// because e was computed from an outdated state.
+// commit adds the entry e to the chain, and applies it to w.state.
+//
+// An earlier commit may have stored its entry under the same number although it returned an error. In that
+// case commit applies the earlier entry instead of e, and returns ErrChanged, because e was computed from an
+// outdated state.
 func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	e.History, e.Seq, e.Writer, e.ID = w.state.History, w.state.Seq+1, w.id, randomHex(8)
 	if e.Time.IsZero() {
@@ -230,9 +241,13 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	return nil
 }
 
-// checkNotCleanedUp must follow an entry that took several attempts. The first attempt may have
-// succeeded long ago, another writer may have claimed the next number, and its clean-up may have
-// removed the entry. A later attempt then creates an entry that no reader applies.
+// checkNotCleanedUp fences the writer if the store has a snapshot at or after the entry seq. Call it after a
+// write of that entry has taken several attempts. It detects this sequence of events:
+//
+//  1. The first attempt succeeds, but the writer does not learn that.
+//  2. Another writer claims the next number.
+//  3. The other writer's clean-up removes the entry.
+//  4. A later attempt creates the entry again, but no reader will apply it.
 func (w *Writer) checkNotCleanedUp(ctx context.Context, seq int64) error {
 	h, err := w.listHistory(ctx)
 	if err == nil && h.newest().seq >= seq {
@@ -247,8 +262,9 @@ func (w *Writer) compareAgain() {
 	clear(w.staged)
 }
 
-// resolveOutcome resolves w.outcomeUnknown by trying to write an empty entry. That write shows whether the previous
-// entry is in the store.
+// resolveOutcome finds out whether the last entry reached the store, if w.outcomeUnknown is set. It tries to
+// write an empty entry under the same number. That write fails if the last entry exists, and commit then
+// applies the last entry.
 func (w *Writer) resolveOutcome(ctx context.Context) error {
 	if !w.outcomeUnknown {
 		return nil
@@ -259,8 +275,8 @@ func (w *Writer) resolveOutcome(ctx context.Context) error {
 	return nil
 }
 
-// Once makes a single backup: it claims the store, ships one point and cleans up. It returns the
-// state at that point. The point is complete also if the error matches ErrDeletionRefused.
+// Once makes a single backup: it claims the store, ships one point and cleans up. It returns the state at
+// that point. If the error matches ErrDeletionRefused, the point is nevertheless complete.
 func (w *Writer) Once(ctx context.Context, live Live) (*State, error) {
 	err := w.Ship(ctx, live, false)
 	if err == nil {

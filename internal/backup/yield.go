@@ -9,23 +9,26 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// A writer that ships without a pause takes each entry number before another process has learned
-// that the number is next, so a claim would never succeed. The other process therefore creates the
-// object yieldKey(0), and a busy writer that finds it pauses. Only progress depends on this: the
-// conditional write still decides who the writer is.
+// This file lets a process claim a store whose current writer ships continuously. Such a writer uses each
+// entry number before the other process has learned that the number is next, so the claim would never
+// succeed. The claiming process therefore creates a yield request, which is the object yieldKey(0). A busy
+// writer that finds the request pauses. Yielding is needed only for progress, not for safety: the conditional
+// write of the entry still decides which process is the writer.
 //
-// The writer deletes the object. If it may not, the next request has the next number.
+// The writer deletes the request. If the store refuses the deletion, the next request is yieldKey(1), and so
+// on.
 
 const (
-	// yieldCheck is how often a busy writer looks for a request.
+	// yieldCheck is how often a busy writer looks for a yield request.
 	yieldCheck = time.Second
-	// busyEntries is how many entries within yieldCheck make a writer busy.
+	// A writer counts as busy if it adds at least busyEntries entries within yieldCheck.
 	busyEntries = 3
-	// yieldPause is how long a writer adds no entry after it has found a request.
+	// yieldPause is how long a writer pauses after it has found a yield request.
 	yieldPause = 2 * time.Second
 )
 
-// yieldKey sorts among the packs, so that the clean-up removes a request that was left behind.
+// yieldKey returns the key of yield request number n. The key has the form of a pack's key, so that the
+// clean-up removes a leftover request.
 func yieldKey(n int64) string {
 	key := packsPrefix + "00000000000000000000-yield"
 	if n > 0 {
@@ -34,13 +37,14 @@ func yieldKey(n int64) string {
 	return key
 }
 
-// yieldRequest is the last request of a process that claims the store.
+// yieldRequest describes the last yield request that a claiming process has created.
 type yieldRequest struct {
 	key  string
 	time time.Time
 }
 
-// askToYield creates the first request that does not exist, unless the last one may still take effect.
+// askToYield creates a yield request under the first unused key. It does nothing if the request `last` is so
+// recent that it may still take effect.
 func (w *Writer) askToYield(ctx context.Context, last *yieldRequest) error {
 	if time.Since(last.time) < yieldCheck+yieldPause {
 		return nil
@@ -53,20 +57,22 @@ func (w *Writer) askToYield(ctx context.Context, last *yieldRequest) error {
 	}
 }
 
-// skipYieldRequests removes or skips the requests from before this writer's claim. `uploads` is the result
-// of listUploads.
+// skipYieldRequests deletes the yield requests that were created before this writer's claim. If the store
+// refuses the deletion, the writer ignores those requests from now on. `uploads` is the result of
+// listUploads.
 func (w *Writer) skipYieldRequests(ctx context.Context, uploads map[string]int64) {
 	var keys []string
 	for n := int64(0); uploads[yieldKey(n)] > 0; n++ {
 		keys = append(keys, yieldKey(n))
 	}
-	if errors.Is(w.delete(ctx, keys), ErrDeletionRefused) { // after another failure the writer pauses once
+	// If the deletion fails for any other reason, the only effect is one needless pause.
+	if errors.Is(w.delete(ctx, keys), ErrDeletionRefused) {
 		w.yielded.Store(int64(len(keys)))
 	}
 }
 
-// keepYielding pauses the writer whenever another process asks for it. It makes no request unless
-// the writer is busy.
+// keepYielding pauses the writer whenever it finds a yield request. It reads from the store only while the
+// writer is busy.
 func (s *Shipper) keepYielding(ctx context.Context) {
 	for seen := s.Status().Entries; waiting.Sleep(ctx, yieldCheck) == nil; {
 		before := seen
@@ -78,7 +84,9 @@ func (s *Shipper) keepYielding(ctx context.Context) {
 			continue
 		}
 		s.Logger.Warn("another process is taking the store over; shipping pauses", "for", yieldPause)
-		if errors.Is(s.delete(ctx, []string{key}), ErrDeletionRefused) { // after another failure the writer pauses again
+		// If the deletion fails for any other reason, the writer finds the request again and repeats the
+		// pause.
+		if errors.Is(s.delete(ctx, []string{key}), ErrDeletionRefused) {
 			s.yielded.Add(1)
 		}
 		_ = s.inTurn(ctx, func() error { return waiting.Sleep(ctx, yieldPause) })

@@ -39,24 +39,28 @@ type CacheConfig struct {
 }
 
 const (
-	// maxInMemory is the size of a cache that is in memory, or that cannot write its files.
+	// maxInMemory is the size limit of a cache that has no directory, or that cannot write its files.
 	maxInMemory = 64 << 20
-	// keepFree is the disk space that the cache leaves to appends. It allows for parallel downloads.
+	// keepFree is the free disk space below which the cache writes no more files, so that appends have room.
+	// It includes a margin for downloads that run in parallel.
 	keepFree = 128 << 20
-	// leastCost is the size that a smaller piece counts as. It bounds the number of pieces.
+	// leastCost is the least size that a piece counts for against the cache's limit. It bounds the number of
+	// pieces.
 	leastCost = 64 << 10
-	// unreadTimeout is how long a piece is protected from eviction while it waits for its reader.
+	// unreadTimeout is how long an unread piece is protected from eviction; see Cache.unread.
 	unreadTimeout = 10 * time.Second
-	// unreadTimeoutWhenFull replaces unreadTimeout if the cache has no room for a reader, for the pieces that were
-	// read ahead or partly read. A reader for which there is still no room is woken after this time.
+	// unreadTimeoutWhenFull is the shorter protection that applies when the cache has no room for the
+	// download of a non-blocking reader. It applies only to pieces that were read ahead or partly read. It is
+	// also how long a reader that was refused for lack of room waits until it is woken.
 	unreadTimeoutWhenFull = 100 * time.Millisecond
-	// The numbers of parallel downloads that a reader waits for, and that read ahead. The limits are
-	// separate, so that scans do not delay look-ups.
+	// parallelDemands limits the parallel downloads that readers are waiting for. parallelAhead limits the
+	// parallel downloads for read-ahead. The limits are separate, so that scans do not delay look-ups.
 	parallelDemands, parallelAhead = 64, 16
 )
 
-// Cache holds ranges of remote objects, and evicts the least recently used. Indexes and records share
-// it. Nothing in it outlives the process. Its methods may be called from any goroutine.
+// Cache holds downloaded ranges of remote objects, which are called pieces. It evicts the least recently used
+// piece first. Indexes and records share the cache. Its content does not outlive the process. Its methods may
+// be called from any goroutine.
 type Cache struct {
 	CacheConfig
 	ctx            context.Context // ends the downloads
@@ -66,15 +70,18 @@ type Cache struct {
 
 	downloaded, hits atomic.Int64
 
-	mu         sync.Mutex
-	pieces     map[object][]*piece
-	lru        list.List // of the *piece that are ready, least recently used first
+	mu     sync.Mutex
+	pieces map[object][]*piece
+	lru    list.List // has a *piece for each successful download, least recently used first
+	// unread has the pieces that a reader is expected to read soon: those that were read ahead, and those
+	// that a non-blocking reader needs for its next attempt. They are protected from eviction for
+	// unreadTimeout.
 	unread     map[*piece]struct{}
 	used       int64 // the cost of all pieces
 	inMemory   int   // the number of ready pieces that are not in a file
 	serial     int64
 	badIndexes map[string]bool // see NoteBadIndexes
-	refused    []func()        // the Access.Wake of the readers for which there was no room
+	refused    []func()        // the Access.Wake of each reader that admitLocked has refused
 }
 
 // object is the .log object or the indexes object of a segment.
@@ -85,9 +92,9 @@ type object struct{ key, suffix string }
 type piece struct {
 	object
 	segment  *Segment
-	list     *List // has the segment; may be nil
+	list     *List // the list that contains the segment; may be nil
 	from, to int64
-	name     string        // of its file
+	name     string        // the path of the piece's file in the cache
 	done     chan struct{} // closed when the download has ended
 
 	// The download sets data and err before it closes done. data is nil if the bytes are in the file.
@@ -99,11 +106,11 @@ type piece struct {
 	loaded  time.Time     // when the download ended
 	at      time.Time     // when the download ended, or the piece was last read
 	element *list.Element // in Cache.lru
-	pins    int           // readers that use the piece or wait for it
+	pins    int           // the number of readers that use the piece or wait for it
 	dropped bool
-	wake    func() // called when the download ends; nil again once the piece was read
-	// run is how many bytes a scan has read in sequence when it reaches the end of the piece. aheadStarted
-	// says that the read-ahead after the piece has begun.
+	wake    func() // called when the download ends; reset to nil when the piece is read
+	// run is the length of the sequential read that ends with this piece, in bytes. It determines how far the
+	// cache reads ahead. aheadStarted says that the read-ahead after this piece has begun.
 	run          int64
 	aheadStarted bool
 }
@@ -121,7 +128,8 @@ func NewCache(c CacheConfig) *Cache {
 	return cache
 }
 
-// removeDir ignores errors, because a file that stays is never read, and is removed at the next open.
+// removeDir removes the cache's directory. It ignores errors, because a leftover file is never read, and the
+// next NewCache removes it.
 func (c *Cache) removeDir() {
 	if c.Dir != "" {
 		_ = vfs.RemoveTree(c.FS, c.Dir)
@@ -141,7 +149,8 @@ func (c *Cache) Close() {
 	c.removeDir()
 }
 
-// Empty evicts all that is not being read, and reports whether that has freed disk space. c may be nil.
+// Empty evicts every downloaded piece, and reports whether that has freed disk space. The file of a piece
+// that is being read is removed only after the read. c may be nil.
 func (c *Cache) Empty() (freed bool) {
 	if c == nil {
 		return false
@@ -149,9 +158,10 @@ func (c *Cache) Empty() (freed bool) {
 	return c.dropAll(func(*piece) bool { return true })
 }
 
-// Distrust evicts the bytes in which a reader has found damage, because the damage may be the cache's
-// own, or the object may have been repaired. It keeps what was downloaded just now, so that a client
-// which retries does not cause a download each time. It reports whether it has evicted anything.
+// Distrust evicts the pieces that overlap damage which a reader has found, and reports whether there were
+// any. A new download may give good bytes: the damage may be only in the cache, or the object may have been
+// repaired. Distrust keeps a piece that was downloaded within distrustAfter, so that a client's retries do
+// not each cause a download.
 func (c *Cache) Distrust(damage *segment.CorruptionError) (evicted bool) {
 	key, from, to := strings.TrimSuffix(damage.File, LogSuffix), damage.Position, damage.Position+damage.Length
 	c.dropAll(func(p *piece) bool {
@@ -220,8 +230,9 @@ func (c *Cache) findLocked(o object, position int64) (best *piece) {
 	return best
 }
 
-// unreadLocked returns the cost of the pieces that wait for their readers. It ends the protection of the
-// pieces that have waited for too long, and drops old failures.
+// unreadLocked returns the total cost of the pieces in c.unread. It first removes from that set the pieces
+// whose unreadTimeout has passed. If the download of such a piece has failed, it also drops the piece from
+// the cache.
 func (c *Cache) unreadLocked() (cost int64) {
 	for p := range c.unread {
 		switch {
@@ -236,8 +247,9 @@ func (c *Cache) unreadLocked() (cost int64) {
 	return cost
 }
 
-// admitLocked reports whether there is room for a download of a reader that does not wait. Such a reader
-// must find its bytes when it comes back. If there is no room, `wake` is called a little later.
+// admitLocked reports whether the cache has room to start a download for a non-blocking reader. The piece
+// must still be cached when the reader returns, so no download starts while unread pieces take more than
+// three quarters of the cache. If there is no room, `wake` is called within unreadTimeoutWhenFull.
 func (c *Cache) admitLocked(wake func()) bool {
 	excess := c.unreadLocked() - c.limitLocked()*3/4
 	for e := c.lru.Front(); e != nil && excess > 0; e = e.Next() {
@@ -290,9 +302,10 @@ func (c *Cache) startLocked(in *List, s *Segment, suffix string, from, to int64,
 	return p
 }
 
-// reuseFileLocked drops a piece of the given size that evict would drop now, and returns the name of its
-// file. It returns "" if there is no such piece. Overwriting pages in the page cache takes much less CPU
-// time than freeing them and allocating others.
+// reuseFileLocked returns the name of a cache file that a new piece of the given size can overwrite, or "" if
+// there is none. It looks for a piece of that size among the pieces that evict would drop now, and drops that
+// piece. Overwriting pages in the page cache takes much less CPU time than freeing them and allocating
+// others.
 func (c *Cache) reuseFileLocked(size int64) string {
 	for e, excess := c.lru.Front(), c.used-c.limitLocked(); e != nil && excess > 0; e = e.Next() {
 		p := e.Value.(*piece)
@@ -313,7 +326,8 @@ func (c *Cache) evictableLocked(p *piece) bool {
 	return p.pins == 0 && (!unread || time.Since(p.at) >= unreadTimeout)
 }
 
-// finish publishes the result of a download. A failure stays only for a reader that does not wait.
+// finish publishes the result of a download. It drops a failed piece, unless a non-blocking reader will
+// return for the piece and must then see the error.
 func (c *Cache) finish(p *piece) {
 	c.mu.Lock()
 	p.ended, p.at, p.loaded = true, time.Now(), time.Now()
@@ -349,8 +363,9 @@ func (c *Cache) evict() {
 	c.remove(files)
 }
 
-// dropLocked takes a piece whose download has ended out of the cache. If the caller must remove the
-// piece's file, dropLocked appends its name to `files`. Otherwise the last reader removes the file.
+// dropLocked removes a piece from the cache. The piece's download must have ended. If the piece has a file
+// that no reader is using, dropLocked appends the file's name to `files`, and the caller must remove the
+// file. If readers are using the file, the last of them removes it.
 func (c *Cache) dropLocked(files []string, p *piece) []string {
 	if p.dropped {
 		return files
@@ -372,8 +387,9 @@ func (c *Cache) dropLocked(files []string, p *piece) []string {
 	return files
 }
 
-// unpin ends a use of p. If `broken` is true, it also drops p. A reader that does not wait must not
-// evict, because it may yet have to protect p for its next attempt.
+// unpin ends a reader's use of p. If `broken` is true, it also drops p. If `evict` is true, it evicts pieces
+// while the cache exceeds its limit. A non-blocking reader must pass false for `evict`, because the reader
+// may still have to add p to c.unread for its next attempt.
 func (c *Cache) unpin(p *piece, broken, evict bool) {
 	c.mu.Lock()
 	if broken {

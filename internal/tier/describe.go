@@ -21,15 +21,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// The indexes of a remote segment have Kafka's format, but are built for ranged requests, whatever the
-// log's index.interval.bytes is. A batch gets an entry
+// indexInterval is the usual distance in bytes between two entries in the indexes of a remote segment. These
+// indexes have Kafka's format. But their entries are placed to suit ranged requests, regardless of the log's
+// index.interval.bytes. A batch is "large" if it has indexInterval bytes or more. A batch gets an entry
 //
 //   - if it begins indexInterval bytes or more after the last entry,
-//   - if it is large, which means that it has indexInterval bytes or more, or
+//   - if it is large, or
 //   - if the next batch is large.
 //
-// So two entries are 2*indexInterval bytes or more apart only if the first one is a large batch, and
-// the second one is the batch that follows it. A look-up then knows which of the two it needs.
+// So if two consecutive entries are 2*indexInterval bytes or more apart, the first entry is for a large
+// batch, and the second entry is for the batch directly after it. A look-up can then tell from the index
+// alone which of the two batches it needs.
 const indexInterval = 16 << 10
 
 // The sizes of index entries.
@@ -40,11 +42,11 @@ const (
 
 var be = binary.BigEndian
 
-// Description is a sealed segment on its way to the remote tier. Describe fills in what the .log file
-// says, and the caller adds the other exported fields.
+// Description has the data from which the indexes object and the manifest of a sealed segment are built.
+// Describe fills in the fields that follow from the .log file. The caller sets the other exported fields.
 type Description struct {
 	Segment
-	Transactional bool // the segment has batches or markers of transactions
+	Transactional bool // the segment has transactional batches or transaction markers
 
 	Aborted   []txnindex.Entry
 	Producers []byte              // the producer snapshot at the offset Next
@@ -110,8 +112,9 @@ func (x *indexer) add(h record.Summary, position int64) {
 	}
 }
 
-// index adds entries for the batch that was added last, unless it has them. A first batch with one
-// offset gets no entry in the offset index, because an entry of zeros ends an index.
+// index adds index entries for the most recently added batch, unless the batch already has them. If the
+// segment's first batch has only one offset, it gets no entry in the offset index. That entry would be all
+// zeros, which means the end of the index.
 func (x *indexer) index(position int64) {
 	relative := uint32(x.LastOffset - x.BaseOffset)
 	if relative > 0 && (position > x.indexed || len(x.offsets) == 0) {
@@ -127,7 +130,7 @@ func (x *indexer) indexTime() {
 	}
 }
 
-// plainChunk is the chunk size in a manifest. The plugin downloads whole chunks.
+// plainChunk is the chunk size that seglog writes into a manifest. Aiven's plugin downloads whole chunks.
 const plainChunk = 4 << 20
 
 // Objects returns the finished segment, and the content of its indexes object and its manifest. logKey

@@ -22,8 +22,8 @@ var ErrUnavailable = errors.New("the remote store is unavailable")
 // errClosed ends the reads of a closed log or cache.
 var errClosed = segment.ErrRetired
 
-// unavailable keeps only the text of its cause. A broken connection can give an error that matches
-// io.EOF, which a scanner would take for the end of the segment.
+// unavailable returns an ErrUnavailable that has the text of `cause`, but does not wrap it. The error of a
+// broken connection can match io.EOF, and a scanner would take that for the end of the segment.
 func unavailable(cause error) error {
 	if errors.Is(cause, remote.ErrRefused) {
 		return refused{cause.Error()}
@@ -31,13 +31,15 @@ func unavailable(cause error) error {
 	return fmt.Errorf("%w: %s", ErrUnavailable, cause.Error())
 }
 
-// refused is an ErrUnavailable that lasts until somebody changes a setting.
+// refused is an ErrUnavailable for a request that the store has refused. It also matches remote.ErrRefused.
+// Retrying does not help until a setting is changed.
 type refused struct{ text string }
 
 func (e refused) Error() string   { return e.text }
 func (e refused) Unwrap() []error { return []error{ErrUnavailable, remote.ErrRefused} }
 
-// download stores the bytes of p in its file. If that file cannot be written, it returns the bytes.
+// download downloads p into the piece's file, and returns no data. If the piece has no file, or the file
+// cannot be written, download returns the bytes instead.
 func (c *Cache) download(p *piece) (data []byte, err error) {
 	if p.name != "" {
 		var disk error
@@ -63,7 +65,7 @@ func (c *Cache) downloadToFile(p *piece) (disk, err error) {
 	if free, err := c.FS.FreeSpace(filepath.Dir(c.Dir)); err == nil && free < keepFree {
 		return vfs.ErrNoSpace, nil
 	}
-	const flags = os.O_WRONLY | os.O_CREATE // the file may be that of an evicted piece of the same size
+	const flags = os.O_WRONLY | os.O_CREATE // the file may exist; see reuseFileLocked
 	f, disk := c.FS.OpenFile(p.name, flags, 0o600)
 	if disk != nil && c.FS.MkdirAll(c.Dir, 0o755) == nil {
 		f, disk = c.FS.OpenFile(p.name, flags, 0o600)
@@ -80,8 +82,8 @@ func (c *Cache) downloadToFile(p *piece) (disk, err error) {
 
 var buffers = sync.Pool{New: func() any { return new([256 << 10]byte) }}
 
-// transfer downloads p, and passes its bytes to the function `write` with their position in the piece.
-// The result `disk` is the error of that function.
+// transfer downloads p, and passes its bytes to the function `write` with their position in the piece. The
+// result `disk` is the error of `write`, and `err` is the error of the download.
 func (c *Cache) transfer(p *piece, write func(b []byte, at int64) error) (disk, err error) {
 	s, compressed := p.segment, p.compressed()
 	position, length := p.stored()
@@ -122,7 +124,7 @@ func (p *piece) stored() (position, length int64) {
 	return p.from, p.to - p.from
 }
 
-// maxWindow bounds the memory that a zstd frame can claim.
+// maxWindow bounds the memory that decoding a zstd frame may use.
 const maxWindow = 64 << 20
 
 func copyPiece(p *piece, from io.Reader, buf []byte, write func([]byte, int64) error) (disk, invalid error) {
@@ -148,7 +150,8 @@ func copyPiece(p *piece, from io.Reader, buf []byte, write func([]byte, int64) e
 	return nil, nil
 }
 
-// response distinguishes a broken connection, which is retried, from an object that is too short.
+// response wraps the body of a response, and records its read errors. The recorded error distinguishes a
+// broken connection, which is retried, from an object that is too short.
 type response struct {
 	io.Reader
 	bytes int64
@@ -164,7 +167,8 @@ func (r *response) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// frames returns the range of the object that holds the chunks [from, to) of the file.
+// frames returns the range of the compressed object that holds the bytes [from, to) of the original file. The
+// range consists of whole frames.
 func (c *Chunks) frames(from, to int64) (position, length int64) {
 	if first := from / c.Size; first > 0 {
 		position = c.Ends[first-1]

@@ -16,19 +16,21 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// ErrPending means that a reader which does not wait needs a download that has not ended.
+// ErrPending is returned to a non-blocking reader that needs bytes which are not downloaded yet. The reader
+// should try again when Access.Wake is called.
 var ErrPending = errors.New("the download is in progress")
 
-// Access says how one reader uses the cache. The zero value is a look-up that waits.
+// Access says how one reader uses the cache. The zero value describes a blocking look-up.
 type Access struct {
-	// Ctx and Closed, if not nil, end a wait. Closed gives an error that matches segment.ErrRetired.
+	// Ctx and Closed, if not nil, cancel the wait for a download. If Closed cancels it, the error matches
+	// segment.ErrRetired.
 	Ctx    context.Context
 	Closed <-chan struct{}
-	// Scan is 0 for a look-up. Otherwise the reader reads in sequence, and Scan is the size of its first
-	// request. The cache then reads ahead, as far as the offset Until.
+	// Scan is 0 for a look-up. A positive value means a scan, which reads sequentially, and is the size of
+	// the scan's first request in bytes. The cache reads ahead of a scan, at most as far as the offset Until.
 	Scan, Until int64
-	// Wake, if not nil, makes the reader get ErrPending instead of waiting. Wake is called when the
-	// download ends.
+	// Wake, if not nil, makes the reader non-blocking: a read returns ErrPending instead of waiting for a
+	// download. Wake is called when the download ends.
 	Wake  func()
 	Trace *trace.Trace // may be nil
 }
@@ -36,28 +38,31 @@ type Access struct {
 const (
 	// maxPiece is the most bytes of records that one request reads.
 	maxPiece = 4 << 20
-	// maxAhead is how far the cache reads ahead of one scan, and maxAheadPieces limits the requests for
-	// that distance. The distance begins small, and grows with what the scan has read.
+	// These constants control the read-ahead of one scan. Its distance is aheadFactor times the bytes that
+	// the scan has read, so it begins small and grows. maxAhead limits the distance in bytes, and
+	// maxAheadPieces limits the number of requests for that distance.
 	maxAhead, maxAheadPieces, aheadFactor = 48 << 20, 24, 4
-	// ScanBytes suits Access.Scan if the reader does not know how much it will read.
+	// ScanBytes is the value of Access.Scan for a reader that does not know how much it will read.
 	ScanBytes = 256 << 10
 )
 
-// File is the .log object of a segment, for one reader. It implements segment.Source. It holds nothing
-// between two calls, so it need not be closed.
+// File reads the .log object of a segment through the cache, for one reader. It implements segment.Source. It
+// keeps no file open and no piece pinned between calls, so it need not be closed.
 type File struct {
 	*Segment
 	cache  *Cache
 	list   *List
 	access Access
-	// The index says that the batch which the reader seeks lies in the range [from, to).
+	// [from, to) is the range in which the index has located the batch that the reader seeks.
 	from, to int64
 	// more is the size of a look-up's next request outside that range.
 	more int64
-	// failed is the error of a download that the reader has waited for. A scanner ignores an error when
-	// it looks ahead, and must not wait a second time for the same range.
+	// failed is the error of a download that the reader has waited for. Later reads that need a download
+	// return this error at once. A scanner ignores an error when it looks ahead, and would otherwise wait for
+	// the same range a second time.
 	failed error
-	// used has the pieces that a reader which does not wait has read. Its next attempt needs them again.
+	// used has the pieces that a non-blocking reader has read. After ErrPending, the reader's next attempt
+	// needs these pieces again.
 	used []*piece
 }
 
@@ -103,9 +108,9 @@ func (f *File) ReadAtLeast(b []byte, position int64, least int) (n int, err erro
 	return n, nil
 }
 
-// use calls the function `read` with a piece that holds the position. If no such piece is ready and the
-// argument `need` is 0 or less, it does nothing. If the piece's file cannot be read, it downloads the
-// piece once more.
+// use calls the function `read` with a piece that holds the position. `need` is how many bytes the reader
+// must have. If need is <= 0, use starts no download, and does nothing unless the piece is ready. If the
+// piece's cache file cannot be read, use downloads the piece once more.
 func (f *File) use(suffix string, position, need int64, read func(*piece, io.ReaderAt) error) error {
 	for again := true; ; again = false {
 		p, err := f.pin(suffix, position, need)
@@ -141,7 +146,9 @@ func (f *File) pin(suffix string, position, need int64) (*piece, error) {
 	return p, nil
 }
 
-// reserve is the part of pin that does not wait.
+// reserve finds the piece that holds the position, or starts its download. It is the part of pin that does
+// not wait. If it returns a piece, it has pinned that piece, and `ready` says whether the download has
+// finished.
 func (f *File) reserve(suffix string, position, need int64) (p *piece, ready bool, err error) {
 	c := f.cache
 	c.mu.Lock()
@@ -233,12 +240,13 @@ func (f *File) wait(p *piece) error {
 	}
 }
 
-// noteRead notes that f reads p up to the position. Once a scan has read half of a piece, the cache reads
-// ahead of that piece.
+// noteRead records that f reads the piece p up to the position. Once a scan has read more than half of a
+// piece, the cache starts to read ahead of that piece.
 func (c *Cache) noteRead(f *File, p *piece, position int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The first piece of a scan is a little larger than the scan may need.
+	// Count a piece as read slightly before its end. The first piece of a scan is a little larger than the
+	// scan may need (see ScanFor), so the scan may never reach the end.
 	if p.to-position <= 4*indexInterval {
 		delete(c.unread, p)
 	}
@@ -247,15 +255,16 @@ func (c *Cache) noteRead(f *File, p *piece, position int64) {
 	}
 }
 
-// readAheadLocked starts the downloads that follow p, also in later segments. It reports false if the
-// cache has no room for all of them.
+// readAheadLocked starts to download the ranges that follow p, and continues into later segments if needed.
+// It returns false if the cache does not have room for all of those ranges.
 func (c *Cache) readAheadLocked(f *File, p *piece) bool {
 	distance := min(aheadFactor*p.run, maxAhead, c.limitLocked()/4)
 	size := min(max(distance/4, ScanBytes), maxPiece)
 	room := c.limitLocked()/2 - c.unreadLocked()
 	position, run, pieces := p.to, p.run, 0
 	for s := range f.list.Between(f.BaseOffset, f.access.Until) {
-		// A scan that goes on needs no index, but each fetch of a consumer begins with a look-up.
+		// Also download the indexes of a later segment for a non-blocking reader. One long scan would not
+		// need them, but each fetch of a consumer begins with an index look-up.
 		if s != f.Segment && f.access.Wake != nil && s.IndexesSize() <= room && c.findLocked(object{s.Key, IndexesSuffix}, 0) == nil {
 			c.startLocked(f.list, s, IndexesSuffix, 0, s.IndexesSize(), c.ahead)
 		}
@@ -288,5 +297,6 @@ func FileOf(s *segment.Segment) *File {
 	return f
 }
 
-// ScanFor returns the Access.Scan of a reader that wants up to maxBytes from the batch that it seeks.
+// ScanFor returns the Access.Scan for a reader that wants up to maxBytes, starting at the batch that it
+// seeks.
 func ScanFor(maxBytes int) int64 { return int64(min(max(maxBytes, 0), maxPiece)) + 4*indexInterval }

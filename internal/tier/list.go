@@ -18,17 +18,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Origin says where remote segments are.
+// Origin identifies the store and the history that hold a log's remote segments.
 type Origin struct {
 	History string `json:"history"` // the id of the history that keeps the objects
 	Store   string `json:"store"`   // the URL of the store when the list was last extended
 }
 
-// List is the remote segments of a log. It never changes. A nil *List is the empty list.
+// List has the remote segments of a log, in order. A List is immutable. A nil *List is the empty list.
 type List struct {
 	Origin
-	// Start is the log start offset. It may lie inside the first segment, or below it if the log began with
-	// an empty segment.
+	// Start is the log start offset. It may lie inside the first segment. It may also lie below the first
+	// segment, if the log began with an empty segment, which has no remote copy.
 	Start int64
 	set   *segmentset.Of[*Segment]
 }
@@ -65,7 +65,7 @@ func (l *List) Slice() []*Segment {
 	return l.set.Slice()
 }
 
-// Has reports whether s itself is in the list.
+// Has reports whether the pointer s is in the list.
 func (l *List) Has(s *Segment) bool { return l != nil && l.set.Has(s) }
 
 // Between yields, in order, the segments that overlap the offsets [from, to).
@@ -117,7 +117,7 @@ func (l *List) From(start int64) *List {
 	return l.without(gone, start)
 }
 
-// Replace returns the list with another description of the segment `old`.
+// Replace returns a list in which the segment `now` takes the place of the segment `old`.
 func (l *List) Replace(old, now *Segment) *List {
 	return &List{l.Origin, l.Start, l.set.Replace([]*Segment{old}, now)}
 }
@@ -196,8 +196,8 @@ func ParseList(data []byte) (*List, error) {
 	return NewList(h.Origin, h.Start, segments), nil
 }
 
-// ReadList reads the list of the log in dir. A damaged list gives a *segment.CorruptionError. So does a
-// missing list, if the log has the marker of offloaded segments.
+// ReadList reads the list of the log in dir. It returns a *segment.CorruptionError if the list is damaged, or
+// if the list is missing although the log has the offloaded file (see HasOffloadedFile).
 func ReadList(fsys vfs.FS, dir string) (*List, error) {
 	name := filepath.Join(dir, layout.TiersName)
 	data, err := vfs.ReadFile(fsys, name, maxListFile)
@@ -205,7 +205,8 @@ func ReadList(fsys vfs.FS, dir string) (*List, error) {
 		if offloaded, err := HasOffloadedFile(fsys, dir); !offloaded {
 			return nil, err
 		}
-		// A writer in another process creates the marker after the list, and removes it first.
+		// A writer in another process may have created both files since the first read, so read the list
+		// again. A writer creates the offloaded file after the list, and removes it before the list.
 		if data, err = vfs.ReadFile(fsys, name, maxListFile); errors.Is(err, fs.ErrNotExist) {
 			if offloaded, err := HasOffloadedFile(fsys, dir); !offloaded {
 				return nil, err
@@ -230,8 +231,8 @@ func listDamage(cause error) error {
 	}
 }
 
-// WriteList replaces the list of the log in dir, or removes the file if l is empty. The marker must have
-// been removed before the list is.
+// WriteList replaces the list of the log in dir, or removes the list's file if l is empty. Before it passes
+// an empty list, the caller must call RemoveOffloadedFile.
 func WriteList(fsys vfs.FS, dir string, l *List) error {
 	if l == nil {
 		return removeDurably(fsys, dir, layout.TiersName)
@@ -244,8 +245,9 @@ func WriteList(fsys vfs.FS, dir string, l *List) error {
 	return err
 }
 
-// A segment is offloaded only after the list has it, so a disk that filled up during an outage of the store
-// could never be freed. The spare file therefore holds the space for the next list.
+// The spare file reserves disk space for the next version of the list. A segment can be offloaded only after
+// the list on disk includes it. Without the spare file, a disk that filled up during an outage of the store
+// would have no room for the new list, so offloading could never free the disk.
 const (
 	// SpareSegments is how many segments can be added to a list on a full disk.
 	SpareSegments = 32
@@ -277,7 +279,7 @@ func writeIntoSpare(fsys vfs.FS, dir string, data []byte) error {
 		return err
 	}
 	info, err := f.Stat()
-	if err == nil && vfs.Links(f, info) > 1 { // a copy of the directory could overwrite the list
+	if err == nil && vfs.Links(f, info) > 1 { // another copy of the directory shares the file, and could overwrite the list
 		err = fs.ErrPermission
 	}
 	if err == nil {
@@ -303,7 +305,8 @@ func RemoveSpare(fsys vfs.FS, dir string) error {
 	return removeDurably(fsys, dir, layout.TiersSpareName)
 }
 
-// HasOffloadedFile reports whether the log in dir has the marker of offloaded segments.
+// HasOffloadedFile reports whether the log in dir has the offloaded file, layout.OffloadedName. The presence
+// of that file says that some of the log's segments are only in the remote store.
 func HasOffloadedFile(fsys vfs.FS, dir string) (bool, error) {
 	_, err := fsys.Stat(filepath.Join(dir, layout.OffloadedName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -312,13 +315,13 @@ func HasOffloadedFile(fsys vfs.FS, dir string) (bool, error) {
 	return err == nil, err
 }
 
-// CreateOffloadedFile durably creates the marker of offloaded segments. The marker is empty, so that it needs no free
-// block on a full disk.
+// CreateOffloadedFile durably creates the offloaded file. The file is empty, so that it needs no free block
+// on a full disk.
 func CreateOffloadedFile(fsys vfs.FS, dir string) error {
 	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.OffloadedName), nil)
 }
 
-// RemoveOffloadedFile durably removes the marker of offloaded segments.
+// RemoveOffloadedFile durably removes the offloaded file.
 func RemoveOffloadedFile(fsys vfs.FS, dir string) error {
 	return removeDurably(fsys, dir, layout.OffloadedName)
 }

@@ -21,7 +21,8 @@ import (
 
 var errOtherIndexes = errors.New("the records do not give the indexes that the list describes")
 
-// stream returns the .log object of s as a file that is read past the cache.
+// stream returns the .log object of s as a file. Reads of the file go directly to the store, and bypass the
+// cache.
 func (c *Cache) stream(ctx context.Context, s *Segment) vfs.File {
 	load := func(position int64) (_ int64, data []byte, err error) {
 		if position >= s.Size {
@@ -46,9 +47,12 @@ func (c *Cache) stream(ctx context.Context, s *Segment) vfs.File {
 	return vfs.ReadOnlyFile(s.Key+LogSuffix, s.Size, time.UnixMilli(s.Modified), &Window{Load: load})
 }
 
-// Rebuild returns the indexes object and the manifest of the segment s of the list, and the description of
-// s that matches them. Records cannot give the last two arguments, which may be nil: the producer snapshot at
-// s.Next, and the log's leader epochs. A section that stays unknown has zeros, and is empty in the result.
+// Rebuild recomputes the indexes object and the manifest of s from its records. s is a segment of the list.
+// The first result is a copy of s that describes the new objects.
+//
+// Two sections cannot be computed from the records, so the caller supplies them: `producers` is the producer
+// snapshot at s.Next, and `epochs` has the log's leader epochs. Either may be nil. If such a section cannot
+// be reproduced, its bytes in the object are zeros, and its size in the returned Segment is 0.
 func (c *Cache) Rebuild(ctx context.Context, list *List, s *Segment, producers []byte, epochs []leaderepoch.Entry) (_ *Segment, indexes, manifest []byte, err error) {
 	d, err := Describe(ctx, c.stream(ctx, s), s.BaseOffset, s.Next, s.Size, io.Discard)
 	if err == nil && (d.LogCRC != s.LogCRC || !segmentKeys.MatchString(s.Key+LogSuffix)) {
@@ -81,9 +85,11 @@ func (c *Cache) Rebuild(ctx context.Context, list *List, s *Segment, producers [
 	return &rebuilt, indexes, rebuilt.encodeManifest(within), nil
 }
 
-// findAborted returns the transaction index of s. It reads from s.AbortedFrom on, where the earliest of the
-// transactions began. Older transactions may have been open then, so the last stable offsets are unknown.
-// They are 0, which only makes a reader consult more indexes.
+// findAborted recomputes the transaction index of s. It reads the records from s.AbortedFrom on, because the
+// earliest of the aborted transactions began there.
+//
+// Still older transactions may have been open at that offset, so the last stable offset of each entry is
+// unknown. findAborted sets it to 0. The only effect is that a reader consults more transaction indexes.
 func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txnindex.Entry, error) {
 	segments := []*Segment{s}
 	if s.AbortedFrom < s.BaseOffset {
@@ -134,8 +140,9 @@ func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txni
 			return nil, err
 		}
 	}
-	// A marker without records had an entry only if retention has removed those records. Such an entry hides
-	// nothing any more, so any of these markers can fill the remaining slots.
+	// The result must have as many entries as the original index. An ABORT marker whose transaction has no
+	// records had an entry only if the records existed once, and retention has since removed them. Such an
+	// entry no longer filters out any record. So any of these ABORT markers can fill the remaining slots.
 	var entries []txnindex.Entry
 	for _, e := range all {
 		if e.FirstOffset == e.LastOffset {
@@ -148,8 +155,9 @@ func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txni
 	return entries, nil
 }
 
-// rebuildPiece returns the content of an indexes object that the download has found lost or damaged. It
-// returns the error of that download if the records are damaged too.
+// rebuildPiece rebuilds the content of an indexes object after its download has found the object lost or
+// damaged. `cause` is the error of that download. rebuildPiece returns `cause` if the records are damaged
+// too.
 func (c *Cache) rebuildPiece(p *piece, cause error) ([]byte, error) {
 	_, indexes, _, err := c.Rebuild(c.ctx, p.list, p.segment, nil, nil)
 	switch {
@@ -171,7 +179,8 @@ func (c *Cache) NoteBadIndexes(key string) {
 	c.badIndexes[key] = true
 }
 
-// BadIndexes returns the segments of the list that NoteBadIndexes has recorded, until ForgetBadIndexes.
+// BadIndexes returns the segments of the list for which NoteBadIndexes was called, and ForgetBadIndexes has
+// not been called since.
 func (c *Cache) BadIndexes(list *List) (bad []*Segment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -47,15 +47,15 @@ func (t *table) ceiling(key int64) int {
 	})
 }
 
-// target is where a search of the indexes has ended.
+// target is the result of a search of the indexes: the range of the .log file in which to look for a batch.
 type target struct {
-	// The batch begins in the range [from, to), and the header of the next batch ends in it.
+	// The wanted batch begins in the range [from, to). The range also includes the header of the next batch.
 	from, to int64
 	last     int64 // the last offset of the batch at `from` according to the index, or -1
 }
 
-// locate finds the range that holds the batch of an offset, and any batches after the previous index
-// entry. See indexInterval.
+// locate searches the offset index for the batch that holds an offset. The resulting range normally begins at
+// the previous index entry, so it may include earlier batches. See indexInterval.
 func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 	x := f.table(indexes, OffsetIndex, offsetEntrySize)
 	position := func(i int) int64 {
@@ -90,11 +90,13 @@ func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 	return t, x.err
 }
 
-// locateTime is like locate, for the first batch that has a timestamp at or above the given one, and
-// that does not end below the offset `start`.
+// locateTime is like locate, but searches by time. It looks for the first batch that has a timestamp at or
+// above the given timestamp, and whose last offset is at or above the offset `start`.
 //
-// An entry of the time index is added together with an entry of the offset index. So if an entry is the
-// first with a high enough timestamp, all such records are in the same interval as its offset, or later.
+// It finds the first entry of the time index whose timestamp is high enough, and locates that entry's offset.
+// This skips no matching record, because each entry of the time index is added together with an entry of the
+// offset index. So every matching record lies in the same interval of the offset index as that offset, or in
+// a later interval.
 func (f *File) locateTime(indexes io.ReaderAt, timestamp, start int64) (target, error) {
 	x := f.table(indexes, TimeIndex, timeEntrySize)
 	step := trace.Step{Kind: trace.TimeIndex, Entry: min(x.ceiling(timestamp), x.len-1), Entries: x.len, Offset: f.BaseOffset}
@@ -121,8 +123,9 @@ func (f *File) search(find func(io.ReaderAt) (target, error)) (t target, err err
 	return t, err
 }
 
-// SeekOffset positions c at the first batch whose last offset is at or above offset, or returns io.EOF. The
-// scanner's segment belongs to this reader alone. It need not be acquired.
+// SeekOffset positions c at the first batch whose last offset is at or above offset. It returns io.EOF if
+// there is none. The segment.Segment that c then reads is private to this reader, so the caller need not call
+// Acquire on it.
 func (f *File) SeekOffset(c *segment.Scanner, offset int64) error {
 	t, err := target{last: -1}, error(nil)
 	if offset > f.BaseOffset || f.access.Scan == 0 {
@@ -141,7 +144,8 @@ func (f *File) SeekTime(c *segment.Scanner, timestamp, start int64) error {
 	return c.SkipOlder(timestamp)
 }
 
-// scan moves c from the target to the batch of the offset. `failed` is the error of the search.
+// scan positions c at the start of the target, and advances it to the batch that holds the offset. `failed`
+// is the error of the index search. If it is not nil, scan returns it without advancing.
 func (f *File) scan(c *segment.Scanner, t target, offset int64, failed error) error {
 	s, bound := segment.OpenSource(f, f.BaseOffset, f.Size), segment.Bound{Upper: f.Next, Sealed: true}
 	reset := func(position int64) {
@@ -163,7 +167,7 @@ func (f *File) scan(c *segment.Scanner, t target, offset int64, failed error) er
 		}
 		reset(0)
 	case !f.Foreign && err == nil && h.LastOffset != t.last:
-		// No checksum covers the base offset of a batch.
+		// The batch's CRC does not cover its base offset, so only the index can reveal this damage.
 		return &segment.CorruptionError{
 			File: f.Name(), BaseOffset: f.BaseOffset, Position: t.from, Length: int64(h.Size), FirstOffset: -1, LastOffset: t.last,
 			Err: fmt.Errorf("the batch ends at offset %d, but at %d according to the index", h.LastOffset, t.last),
@@ -190,9 +194,9 @@ func (c *Cache) section(a Access, list *List, s *Segment, section int) (data []b
 	return data, Reported(err)
 }
 
-// Aborted appends to dst the aborted transactions that have records in [from, to) and their markers in
-// the segments of the list that begin below the offset `until`. If the result `complete` is false, later
-// segments may list more.
+// Aborted appends to dst the aborted transactions that have records in the offsets [from, to). It finds only
+// the transactions whose ABORT marker is in a segment of the list that begins below the offset `until`. If
+// the result `complete` is false, later segments may have ABORT markers of more such transactions.
 func (c *Cache) Aborted(a Access, dst []txnindex.Entry, list *List, from, to, until int64) (_ []txnindex.Entry, complete bool, _ error) {
 	for s := range list.Between(from, until) {
 		if s.AbortedFrom >= to {

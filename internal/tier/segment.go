@@ -1,9 +1,34 @@
-// Package tier has the remote segments of a log: their objects, the local file that lists them, and
-// the cache through which they are read.
+// Package tier describes the remote segments of a log, and reads them from the remote store.
 //
-// A remote segment is three objects, in the layout of Aiven's plugin for Kafka's tiered storage: the
-// unchanged .log file, all indexes joined, and a manifest. Package backup uploads and deletes these
-// objects. docs/format/remote-segments.md describes the objects and the local files.
+// # Model
+//
+// A remote segment, also called a tiered segment, is a sealed segment that has a readable copy in the store.
+// The segment is offloaded once its local files are removed. The copy is three objects, in the layout of
+// Aiven's plugin for Kafka's tiered storage: the unchanged .log file, all indexes joined in one object, and a
+// manifest. Package backup uploads and deletes these objects.
+//
+// A log keeps a List with one Segment for each remote segment, and stores the List in its file seglog.tiers.
+// A reader gets a File for a Segment, searches the indexes, and then reads the batches with a
+// segment.Scanner.
+//
+// A File reads through a Cache, which downloads ranges of objects. A cached range is called a piece. A reader
+// is either a look-up, which downloads only what it needs, or a scan, for which the cache reads ahead. A
+// reader may also be non-blocking: it then gets ErrPending instead of waiting for a download. See Access.
+//
+// # Files
+//
+//	segment.go   Segment, its validation, and the errors of damaged objects
+//	list.go      List, the file seglog.tiers, the spare file and the offloaded file
+//	describe.go  building the indexes object and the manifest from a .log file
+//	manifest.go  the JSON types of the manifest
+//	seek.go      finding a batch by offset or time, and finding aborted transactions
+//	file.go      File, the size of each download, and read-ahead
+//	cache.go     Cache, its pieces, and eviction
+//	download.go  downloading, decompressing and checking one piece
+//	rebuild.go   rebuilding a lost or damaged indexes object from the records
+//	window.go    reading a whole remote file without the cache, and checking its batches
+//
+// docs/reference/format/remote-segments.md describes the objects and the local files.
 package tier
 
 import (
@@ -42,9 +67,10 @@ type Section struct {
 // NoAborts is the AbortedFrom of a segment without ABORT markers.
 const NoAborts = math.MaxInt64
 
-// Segment describes a remote segment. It is all that stays in memory, and it never changes.
+// Segment describes a remote segment. It is the only data about the segment that stays in memory. A Segment
+// is immutable.
 type Segment struct {
-	Key        string `json:"key"` // of its objects, without a suffix
+	Key        string `json:"key"` // the key of its objects, without a suffix
 	BaseOffset int64  `json:"base"`
 	LastOffset int64  `json:"last"`
 	Next       int64  `json:"next"` // the base offset of the segment that followed it
@@ -52,15 +78,16 @@ type Segment struct {
 
 	MaxTimestamp int64 `json:"max_timestamp"` // -1 if no record has a timestamp
 	Modified     int64 `json:"modified"`      // the time of the .log file, in milliseconds
-	// AbortedFrom is at most the lowest first offset in the segment's transaction index. A reader of
-	// lower offsets need not download that index.
+	// AbortedFrom is a lower bound of the first offsets of the transactions in the segment's transaction
+	// index. A reader that reads only lower offsets need not download that index.
 	AbortedFrom int64 `json:"aborted_from"`
 
 	Sections [Sections]Section `json:"sections"`
 	LogCRC   uint32            `json:"log_crc"`
 	IndexCRC uint32            `json:"indexes_crc"`
 
-	// Foreign marks a segment that Aiven's plugin has written. It has Kafka's indexes and no checksums.
+	// Foreign is true for a segment that Aiven's plugin has written. Such a segment has Kafka's own indexes,
+	// and no LogCRC or IndexCRC.
 	Foreign bool    `json:"foreign,omitempty"`
 	Chunks  *Chunks `json:"chunks,omitempty"` // nil unless the plugin has compressed the .log object
 }
@@ -72,7 +99,7 @@ type Chunks struct {
 	Ends []int64 `json:"ends"`
 }
 
-// Limits for the sizes that a description may claim.
+// The largest sizes that Check accepts for an indexes object and for a chunk.
 const (
 	maxIndexes = 256 << 20
 	maxChunk   = 1 << 30
@@ -127,8 +154,9 @@ func CheckAll(segments []*Segment) error {
 	return nil
 }
 
-// objectError reports an object that is missing, too short or otherwise unreadable. It does not match
-// segment.ErrCorrupt while it passes through a scanner. Reported converts it.
+// objectError reports an object that is missing, too short or otherwise unreadable. It hides its
+// *segment.CorruptionError, so that a scanner does not see segment.ErrCorrupt. Reported extracts that error
+// once the scanner has returned.
 type objectError struct{ damage *segment.CorruptionError }
 
 func (e objectError) Error() string { return e.damage.Error() }
@@ -137,8 +165,9 @@ func (s *Segment) damage(suffix string, position int64, cause error) error {
 	return objectError{&segment.CorruptionError{File: s.Key + suffix, BaseOffset: s.BaseOffset, Position: position, FirstOffset: -1, LastOffset: -1, Err: cause}}
 }
 
-// Reported returns the error that a reader of a File must report. An unreadable object becomes a
-// *segment.CorruptionError that has the object's key as its File.
+// Reported converts an error from reading a File into the error to give to the application. The error of an
+// unreadable object becomes a *segment.CorruptionError whose File is the object's key. Any other error is
+// returned unchanged.
 func Reported(err error) error {
 	var unreadable objectError
 	if errors.As(err, &unreadable) {

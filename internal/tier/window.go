@@ -9,7 +9,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Window reads a remote file in large ranges, and keeps the last one. It implements io.ReaderAt.
+// Window reads a remote file in large ranges, and keeps the most recent range in memory. It implements
+// io.ReaderAt.
 type Window struct {
 	// Load returns a range that holds the position, and where the range begins. At the end of the file it
 	// returns no bytes.
