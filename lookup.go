@@ -331,7 +331,7 @@ func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Reco
 	return x.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
 }
 
-func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
+func (x *indexedLog) BatchID(offset int64) (id keyindex.BatchID, err error) {
 	r := lookup.Get()
 	defer r.Put()
 	if err = x.log.retrying(func() error { return x.log.seek(&r.Scan, offset) }); err == nil {
@@ -339,16 +339,16 @@ func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
 		defer s.Release()
 		b, failed := r.Scan.Checked()
 		if err = failed; err == nil {
-			mark = keyindex.Mark{Segment: s.Base(), Position: r.Scan.Position(), CRC: b.CRC(), Size: uint32(b.Size())}
+			id = keyindex.BatchID{Segment: s.Base(), Position: r.Scan.Position(), CRC: b.CRC(), Size: uint32(b.Size())}
 		}
 	}
 	switch {
 	case x.log.generation() != x.generation:
-		return keyindex.Mark{}, ErrTruncated
+		return keyindex.BatchID{}, ErrTruncated
 	case errors.Is(err, io.EOF):
-		return mark, nil
+		return id, nil
 	}
-	return mark, err
+	return id, err
 }
 
 func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.files.CheckPath() == nil }

@@ -143,8 +143,8 @@ type opening struct {
 	*Log
 	found     logfiles.Segments
 	remote    *tier.List
-	clean     *checkpoint.CleanMark // the mark written by the last clean close, or nil
-	toRecover *recovery.Plan        // nil for a log that is new, or was closed cleanly
+	clean     *checkpoint.CleanClose // the state written by the last clean close, or nil
+	toRecover *recovery.Plan         // nil for a log that is new, or was closed cleanly
 }
 
 // plan reads the log and decides whether it needs recovery or must be refused. Apart from fetching
@@ -291,7 +291,7 @@ func (o *opening) openClosedTail() error {
 			o.toRecover, err = o.recoverer().Plan(segments)
 		}
 	}
-	if err != nil && ours { // restore the clean mark: the next open needs it to detect the problem
+	if err != nil && ours { // restore the clean-close state: the next open needs it to detect the problem
 		return errors.Join(err, o.files.ChangeState(func(st *checkpoint.State) { st.Clean = o.clean }))
 	}
 	return err
@@ -300,7 +300,7 @@ func (o *opening) openClosedTail() error {
 // endsElsewhere returns the error for a log that has the same size as at its clean close, but a
 // different end offset. The base offset of a batch must have been corrupted, since the checksum does
 // not cover that field.
-func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
+func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanClose) error {
 	return &CorruptionError{
 		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
 		Err: fmt.Errorf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", active.NextOffset(), clean.EndOffset),
@@ -453,7 +453,7 @@ func (l *Log) closeLocked() error {
 		return err
 	}
 	if l.epochs.Unsaved() {
-		// The disk is full; omit the clean-close mark, so that the next open begins the unsaved epoch
+		// The disk is full; omit the clean-close state, so that the next open begins the unsaved epoch
 		// again.
 		return nil
 	}
@@ -493,13 +493,13 @@ func (l *Log) keepProducersLocked() error {
 	return err
 }
 
-// markCleanLocked writes the clean-close mark, so that the next open need not read the log.
+// markCleanLocked writes the clean-close state, so that the next open need not read the log.
 func (l *Log) markCleanLocked(active *segment.Segment) error {
 	end := l.end.Load()
 	err := l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = end, end
 		st.Producers = st.Producers || l.producers.any
-		st.Clean = &checkpoint.CleanMark{EndOffset: end, Segment: active.Base(), Size: active.End()}
+		st.Clean = &checkpoint.CleanClose{EndOffset: end, Segment: active.Base(), Size: active.End()}
 	})
 	if err != nil {
 		return err
@@ -507,7 +507,7 @@ func (l *Log) markCleanLocked(active *segment.Segment) error {
 	return l.files.SyncState()
 }
 
-// closedWell reports whether the log is closed, has its clean-close mark, and has the producer
+// closedWell reports whether the log is closed, has its clean-close state, and has the producer
 // snapshot that a broker would need.
 func (l *Log) closedWell() bool {
 	state := l.files.StateNow()

@@ -105,9 +105,9 @@ func (l *Log) writeRecovered(u unwritten, full, last bool) error {
 	return nil
 }
 
-// closedCleanly reports whether the clean-close mark still matches the active segment. The mark can
+// closedCleanly reports whether the clean-close state still matches the active segment. That state can
 // be outdated if a broker has written to the log since the close.
-func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanMark) bool {
+func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanClose) bool {
 	if clean == nil || clean.Segment != active.Base() {
 		return false
 	}

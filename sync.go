@@ -474,7 +474,7 @@ func (l *Log) park(flush bool) {
 	}
 	// Errors are ignored: if one persists, the next append reports it.
 	active.Park()
-	if flush { // the sync marked the segment as used, so the first Park call only cleared that mark
+	if flush { // the sync marked the segment as used, so the first Park call only cleared that flag
 		active.Park()
 	}
 }

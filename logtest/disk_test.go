@@ -171,7 +171,7 @@ func TestCallsFailAsTheyAreTold(t *testing.T) {
 			require.NoError(t, err)
 			row.fault(disk)
 			var got strings.Builder
-			mark := func(word string, err error) {
+			note := func(word string, err error) {
 				if err == nil {
 					word = "-"
 				} else {
@@ -180,13 +180,13 @@ func TestCallsFailAsTheyAreTold(t *testing.T) {
 				got.WriteString(word)
 			}
 			for range 5 {
-				mark("s", f.Sync())
+				note("s", f.Sync())
 				n, err := f.WriteAt([]byte("bytes"), 0)
 				if n == 1 && err == nil {
 					got.WriteString("-short")
 					continue
 				}
-				mark("w", err)
+				note("w", err)
 			}
 			require.Equal(t, row.want, got.String())
 			require.Equal(t, strings.Count(got.String(), "s")+strings.Count(got.String(), "w"), disk.Failed())

@@ -33,9 +33,9 @@ func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	out := bufio.NewWriter(w)
 	for _, o := range offsets {
 		if groups {
-			out.WriteString(csvField(markName(o.Group)) + ",")
+			out.WriteString(csvField(escapeName(o.Group)) + ",")
 		}
-		fmt.Fprintf(out, "%s,%d,%d\n", csvField(markName(o.Topic)), o.Partition, o.Offset)
+		fmt.Fprintf(out, "%s,%d,%d\n", csvField(escapeName(o.Topic)), o.Partition, o.Offset)
 	}
 	return out.Flush()
 }
@@ -113,7 +113,7 @@ func (s *sheet) add(fields []string) error {
 	switch len(fields) {
 	case 3:
 	case 4:
-		o.Group, fields = cmp.Or(unmarkName(fields[0]), s.group), fields[1:]
+		o.Group, fields = cmp.Or(unescapeName(fields[0]), s.group), fields[1:]
 	default:
 		return fmt.Errorf("%d fields, want 3 or 4", len(fields))
 	}
@@ -128,7 +128,7 @@ func (s *sheet) add(fields []string) error {
 	if len(s.offsets) == maxCSVOffsets {
 		return fmt.Errorf("more than %d offsets: split the file", maxCSVOffsets)
 	}
-	o.TopicPartition, o.Offset = TopicPartition{unmarkName(fields[0]), int32(partition)}, offset
+	o.TopicPartition, o.Offset = TopicPartition{unescapeName(fields[0]), int32(partition)}, offset
 	s.offsets = append(s.offsets, o)
 	return nil
 }

@@ -154,7 +154,7 @@ func TestLZ4FramesAreWhatStrictReadersExpect(t *testing.T) {
 					head := binary.LittleEndian.Uint32(frame[p:])
 					p += 4
 					if head == 0 {
-						require.Len(t, frame, p, "the end mark is the end")
+						require.Len(t, frame, p, "the terminator is the end")
 						break
 					}
 					n := int(head &^ (1 << 31))
@@ -224,8 +224,8 @@ func TestDamagedLZ4FramesAreRefused(t *testing.T) {
 		{"reserved descriptor bit", append(header(0x60, 0xc0), good[7:]...), "lz4 frame has flags that are not allowed"},
 		{"header checksum of magic 0", append([]byte{0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x1a}, good[7:]...), "lz4 frame header checksum mismatch"},
 		{"no content size", []byte{0x04, 0x22, 0x4d, 0x18, 0x68, 0x40, 0, 0}, "unexpected EOF"},
-		{"no end mark", good[:len(good)-4], "unexpected EOF"},
-		{"half an end mark", good[:len(good)-2], "unexpected EOF"},
+		{"no terminator", good[:len(good)-4], "unexpected EOF"},
+		{"half a terminator", good[:len(good)-2], "unexpected EOF"},
 		{"block cut off", good[:20], "unexpected EOF"},
 		{"no content checksum", append(header(0x64, 0x40), good[7:]...), "unexpected EOF"},
 		{"wrong block checksum", append(header(0x70, 0x40), append([]byte{1, 0, 0, 0x80, 'x', 0, 0, 0, 0}, 0, 0, 0, 0)...), "lz4 block checksum mismatch"},
@@ -240,8 +240,8 @@ func TestDamagedLZ4FramesAreRefused(t *testing.T) {
 	}
 }
 
-// bomb is an LZ4 block of n zeros, with its length before it and an end mark
-// behind.
+// bomb is an LZ4 block of n zeros, with its length before it and a terminator
+// after it.
 func bomb(n int) []byte {
 	b := []byte{0x1f, 0, 1, 0} // a zero, then all that follows copied from it
 	for n -= 1 + 19 + 5; n >= 255; n -= 255 {

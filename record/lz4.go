@@ -31,7 +31,7 @@ import (
 //	   4  n; with the top bit set the data is not compressed
 //	   n  data
 //	  (4) xxHash32 of the data
-//	   4  end mark, 0
+//	   4  terminator (EndMark in the specification), 0
 //	  (4) content checksum, not looked at
 //
 // This package writes FLG 0x60 and BD 0x40, which gives HC 0x82.
@@ -161,7 +161,7 @@ func parseLZ4(src []byte, old bool) (f lz4Frame, blocks []byte, err error) {
 
 // lz4Part is one block of a frame.
 type lz4Part struct {
-	data   []byte // nil at the end mark
+	data   []byte // nil at the terminator
 	stored bool
 	sum    []byte // the checksum of data, if there is one
 }

@@ -120,6 +120,6 @@ func (l *closedLog) markClosed(end int64) error {
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = end, end
-		st.Clean = &checkpoint.CleanMark{EndOffset: end, Segment: last, Size: info.Size()}
+		st.Clean = &checkpoint.CleanClose{EndOffset: end, Segment: last, Size: info.Size()}
 	})
 }

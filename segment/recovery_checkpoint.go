@@ -83,7 +83,7 @@ func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {
 	return err
 }
 
-var errNoMark = errors.New("the indexes are incomplete")
+var errIndexesIncomplete = errors.New("the indexes are incomplete")
 
 // Mark returns a checkpoint for the current end of the segment. This process must have written or
 // recovered the segment. The argument `unsure` is the number of bytes at the end of the log that must
@@ -95,12 +95,12 @@ func (s *Segment) Mark(unsure int64) (Mark, error) {
 	defer s.Release()
 	offsets, times := s.open.index, s.open.time
 	if s.indexesOwed || offsets == nil || times == nil || offsets.Faulted() || times.Faulted() {
-		return Mark{}, errNoMark
+		return Mark{}, errIndexesIncomplete
 	}
-	if s.marked == nil {
-		s.marked = &Mark{Base: s.base}
+	if s.checkpoint == nil {
+		s.checkpoint = &Mark{Base: s.base}
 	}
-	m := s.marked
+	m := s.checkpoint
 	if size := s.size.Load(); size != m.Position {
 		m.Position, m.Ending = size, Checksum{}
 	}
@@ -121,8 +121,8 @@ func (s *Segment) Mark(unsure int64) (Mark, error) {
 	return *m, err
 }
 
-// SyncMarked fsyncs the log and the indexes, which makes the data of every earlier Mark durable. It
-// may run concurrently with Append.
+// SyncMarked fsyncs the log and the indexes, which makes the data of every earlier checkpoint durable.
+// It may run concurrently with Append.
 func (s *Segment) SyncMarked() error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -211,7 +211,7 @@ func (s *Segment) resumeIndexes(m Mark) (err error) {
 	if m.Aborted.Length >= 0 {
 		s.open.aborted = listOnDisk
 	}
-	s.marked = &m
+	s.checkpoint = &m
 	return err
 }
 

@@ -34,7 +34,7 @@ type replay struct {
 func (p *replay) run(end int64) error {
 	s := p.s
 	p.load = p.walk.Batch
-	s.nextOffset, s.anchor, s.sinceIndex, s.marked = s.base, -1, 0, nil
+	s.nextOffset, s.anchor, s.sinceIndex, s.checkpoint = s.base, -1, 0, nil
 	p.newest = TimestampOffset{-1, s.base}
 	p.out.Bytes = end
 	p.walk.Reset(s.open.log, s.base, 0, end)

@@ -162,7 +162,7 @@ type Segment struct {
 	indexesUnsynced error // see syncIndexes; guarded by trimming
 
 	// Only the writer uses the remaining fields.
-	marked      *Mark     // the last Mark, reused for its checksums; nil after a truncation or rebuild
+	checkpoint  *Mark     // the latest one, reused for its checksums; nil after a truncation or rebuild
 	indexesOwed bool      // recovery left index entries unwritten; see completeIndexes
 	sinceIndex  int64     // bytes since the last index entry
 	nextOffset  int64     // last offset + 1, when writable

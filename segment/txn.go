@@ -148,7 +148,7 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	for _, t := range txns {
 		data = txnindex.AppendEntry(data, t)
 	}
-	s.open.aborted, s.marked = listLost, nil
+	s.open.aborted, s.checkpoint = listLost, nil
 	err := s.open.txn.Close() // not every system lets an open file be replaced
 	if err == nil {
 		err = vfs.WriteFileAtomic(s.opts.FS, s.txnIndexPath(), data)

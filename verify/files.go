@@ -205,14 +205,14 @@ func (v *verification) state(f layout.File, path string) error {
 		return v.parsed(f, err)
 	}
 	v.ended = true
-	if v.damaged[tail.base] || tail.torn { // skip the comparison with the clean-close mark
+	if v.damaged[tail.base] || tail.torn { // skip the comparison with the clean-close state
 		return v.missing(state)
 	}
-	if mark := state.Clean; mark != nil && mark.Segment == tail.base && mark.Size == tail.bytes && mark.EndOffset != tail.next {
+	if clean := state.Clean; clean != nil && clean.Segment == tail.base && clean.Size == tail.bytes && clean.EndOffset != tail.next {
 		// No other check can detect a wrong base offset in the last batch.
 		return v.found(tail.base, Problem{
 			Severity: Damage, Kind: "end_offset", File: tail.name, Position: tail.lastPos, Offset: tail.next - 1, Entry: -1,
-			Detail: fmt.Sprintf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", tail.next, mark.EndOffset),
+			Detail: fmt.Sprintf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", tail.next, clean.EndOffset),
 		})
 	}
 	return v.missing(state)

@@ -96,15 +96,15 @@ type State struct {
 	// log has removed none of that copy's last records on purpose.
 	Truncations int64
 	// Clean is set by a clean close, nil otherwise.
-	Clean *CleanMark
+	Clean *CleanClose
 
 	// Sequence numbers the changes of the state. StateFiles sets it.
 	Sequence int64
 }
 
-// A CleanMark records where the log ended when it was closed. The next write invalidates the mark.
+// A CleanClose records where the log ended when it was closed. The next write invalidates it.
 // Such a write is detected because it changes the size of the segment.
-type CleanMark struct {
+type CleanClose struct {
 	EndOffset int64 // log end offset
 	Segment   int64 // base offset of the active segment
 	Size      int64 // size of the active segment's log file, in bytes
@@ -194,7 +194,7 @@ func stateOf(values map[string]int64) (State, error) {
 		return State{}, &CorruptError{Expected: "all of clean-end-offset, clean-segment and clean-size, or none"}
 	}
 	if hasEnd {
-		s.Clean = &CleanMark{EndOffset: end, Segment: segment, Size: size}
+		s.Clean = &CleanClose{EndOffset: end, Segment: segment, Size: size}
 	}
 	return s, nil
 }

@@ -54,7 +54,7 @@ crc 8d62edd0
 func TestStateFileIsAsDocumented(t *testing.T) {
 	written := fmt.Sprintf(writtenState, strings.Repeat(".", 377))
 	require.Len(t, written, 512)
-	closed := State{RecoveryPoint: 41022, Clean: &CleanMark{EndOffset: 41022, Size: 1 << 20}, Sequence: 3}
+	closed := State{RecoveryPoint: 41022, Clean: &CleanClose{EndOffset: 41022, Size: 1 << 20}, Sequence: 3}
 	require.Equal(t, written, string(AppendState(nil, closed)))
 	require.Equal(t, "head"+written, string(AppendState([]byte("head"), closed)))
 	old := closed
@@ -83,8 +83,8 @@ func TestStateFileIsAsDocumented(t *testing.T) {
 // What is written in place has to have one size, whatever is in it.
 func TestEachStateFillsASector(t *testing.T) {
 	most := State{math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64,
-		math.MaxInt64, math.MaxInt64, true, math.MaxInt64, &CleanMark{math.MaxInt64, math.MaxInt64, math.MaxInt64}, math.MaxInt64}
-	for _, s := range []State{{}, most, {LogStartOffset: 10, Clean: &CleanMark{}}} {
+		math.MaxInt64, math.MaxInt64, true, math.MaxInt64, &CleanClose{math.MaxInt64, math.MaxInt64, math.MaxInt64}, math.MaxInt64}
+	for _, s := range []State{{}, most, {LogStartOffset: 10, Clean: &CleanClose{}}} {
 		require.Len(t, AppendState(nil, s), 512)
 	}
 }
@@ -122,7 +122,7 @@ func TestStateNamesWhatIsWrong(t *testing.T) {
 		{"later version", sealed("1\n0\n"), `line 1: want version 0, found "1"`},
 		{"no recovery point", sealed("0\n1\nlog-start-offset 1\n"), `want a line for recovery-point, found ""`},
 		{"no log start", sealed("0\n1\nrecovery-point 1\n"), `want a line for log-start-offset, found ""`},
-		{"half a clean mark", sealed("0\n4\nlog-start-offset 1\nrecovery-point 1\nclean-end-offset 1\nclean-size 1\n"),
+		{"half a clean-close state", sealed("0\n4\nlog-start-offset 1\nrecovery-point 1\nclean-end-offset 1\nclean-size 1\n"),
 			`want all of clean-end-offset, clean-segment and clean-size, or none, found ""`},
 		{"a key twice", sealed("0\n2\nrecovery-point 1\nrecovery-point 1\n"), `line 4: want each key once, found "recovery-point"`},
 		{"negative", sealed("0\n1\nrecovery-point -1\n"), `line 3: want recovery-point and a number from 0, found "-1"`},

@@ -94,7 +94,7 @@ func (s State) same(t State) bool {
 
 // Says compares s with the state in the files. The result `same` is true if both files hold s, though
 // perhaps not durably. The result `closed` is true if the only difference is that the files have a
-// CleanMark and s does not.
+// CleanClose and s does not.
 func (f *StateFiles) Says(s State) (same, closed bool) {
 	if !f.known || s.same(f.now) {
 		return f.known, false

@@ -33,7 +33,7 @@ func TestStateComesBack(t *testing.T) {
 	for i, s := range []State{
 		{},
 		{LogStartOffset: math.MaxInt64, RecoveryPoint: math.MaxInt64, DurableEnd: math.MaxInt64},
-		{LogStartOffset: 1, RecoveryPoint: 2, DurableEnd: 2, Clean: &CleanMark{EndOffset: 3, Segment: 4, Size: 5}},
+		{LogStartOffset: 1, RecoveryPoint: 2, DurableEnd: 2, Clean: &CleanClose{EndOffset: 3, Segment: 4, Size: 5}},
 		{LogStartOffset: 1, RecoveryPoint: 2},
 	} {
 		require.NoError(t, files.Write(s))
@@ -217,9 +217,9 @@ func TestWriteStateRefusesNegativeNumbers(t *testing.T) {
 		{LogStartOffset: -1},
 		{RecoveryPoint: -1},
 		{DurableEnd: -1},
-		{Clean: &CleanMark{EndOffset: -1}},
-		{Clean: &CleanMark{Segment: -1}},
-		{Clean: &CleanMark{Size: -1}},
+		{Clean: &CleanClose{EndOffset: -1}},
+		{Clean: &CleanClose{Segment: -1}},
+		{Clean: &CleanClose{Size: -1}},
 	} {
 		require.ErrorIs(t, files.Write(s), ErrInvalid)
 		entries, err := os.ReadDir(files.Dir)

@@ -28,9 +28,9 @@ type Log interface {
 	Look() View
 	// Records yields all records in [from, to), committed or not.
 	Records(ctx context.Context, from, to int64) iter.Seq2[record.Record, error]
-	// Mark returns the Mark of the first batch whose last offset is >= offset, or the zero Mark if
+	// BatchID identifies the first batch whose last offset is >= offset. It returns the zero BatchID if
 	// there is no such batch. It fails if the log was truncated since the last call of Look.
-	Mark(offset int64) (Mark, error)
+	BatchID(offset int64) (BatchID, error)
 	// Writable reports whether files may be changed.
 	Writable() bool
 }
@@ -44,9 +44,9 @@ type View struct {
 	Rewritten bool
 }
 
-// Mark identifies a stored batch. It changes when the batch is replaced, or moved by
+// BatchID identifies a stored batch. It changes when the batch is replaced, or moved by
 // compaction.
-type Mark struct {
+type BatchID struct {
 	Segment, Position int64
 	CRC, Size         uint32
 }
@@ -60,7 +60,7 @@ type Index struct {
 	turn    chan struct{} // a cancelable lock that guards the fields below
 	runs    []*run        // sorted by offset and disjoint; only the last run may be open
 	loaded  bool
-	checked bool // the marks of the runs were compared with the log
+	checked bool // the LastBatch of each run was compared with the log
 	buf     [blockEntries * entrySize]byte
 }
 
@@ -98,7 +98,7 @@ func (x *Index) Flush() {
 		return
 	}
 	for _, r := range x.runs {
-		if r.open != nil && r.Mark != (Mark{}) {
+		if r.open != nil && r.LastBatch != (BatchID{}) {
 			r.seal()
 		}
 	}
@@ -132,11 +132,11 @@ func (x *Index) drop(outdated func(*run) bool) {
 // check drops each run whose last batch has been moved or replaced since the run was built.
 func (x *Index) check() (err error) {
 	x.drop(func(r *run) bool {
-		var mark Mark
+		var id BatchID
 		if err == nil {
-			mark, err = x.log.Mark(r.To - 1)
+			id, err = x.log.BatchID(r.To - 1)
 		}
-		return err == nil && (mark != r.Mark || mark == Mark{})
+		return err == nil && (id != r.LastBatch || id == BatchID{})
 	})
 	x.checked = err == nil
 	return err
@@ -173,7 +173,7 @@ func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
 		x.runs = slices.Insert(x.runs, i, newRun(from))
 	}
 	r := x.runs[i]
-	r.Mark = Mark{}
+	r.LastBatch = BatchID{}
 	for rec, err := range x.log.Records(ctx, from, to) {
 		if err != nil {
 			return i, err
@@ -189,7 +189,7 @@ func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
 	}
 	r.To = to
 	var err error
-	r.Mark, err = x.log.Mark(to - 1)
+	r.LastBatch, err = x.log.BatchID(to - 1)
 	if err == nil && (!r.takes(to) || i < len(x.runs)-1) {
 		r.seal()
 		x.save()

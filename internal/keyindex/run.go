@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// The file format is described in docs/format/key-index.md.
+// The file format is described in docs/reference/format/key-index.md.
 const (
 	magic        = 0x534c4b49 // "SLKI"
 	version      = 1
@@ -44,8 +44,8 @@ type header struct {
 	Magic, Version uint32
 	From, To       int64 // the run covers the offsets [From, To)
 	Base           int64
-	Bytes          int64 // total size of the keys and values that the run covers
-	Mark           Mark  // identifies the batch at offset To-1
+	Bytes          int64   // total size of the keys and values that the run covers
+	LastBatch      BatchID // identifies the batch at offset To-1
 	Entries, Words uint32
 }
 

@@ -55,7 +55,7 @@ const (
 	RuleTopicDevice     Rule = "Windows reserves this name for a device"
 	RuleDash            Rule = "a dash must separate topic and partition"
 	RulePartition       Rule = "a partition is a plain decimal number from 0 to 2147483647"
-	RuleMark            Rule = "a deleted, future or stray directory is named topic-partition.id-suffix"
+	RuleSuffix          Rule = "a deleted, future or stray directory is named topic-partition.id-suffix"
 	RuleID              Rule = "a deleted, future or stray directory has an id of 32 hexadecimal digits; a live one has none"
 	RuleState           Rule = "a directory is live, deleted, future or stray"
 	RuleLength          Rule = "a name has at most 255 characters"
@@ -86,7 +86,7 @@ type Dir struct {
 //
 // In a deleted or stray directory, the topic name may have been truncated; see [Dir.Name].
 func ParseDir(name string) (Dir, error) {
-	dir, plain, err := cutMark(name)
+	dir, plain, err := splitSuffix(name)
 	if err != nil {
 		return Dir{}, err
 	}
@@ -108,8 +108,8 @@ func ParseDir(name string) (Dir, error) {
 	return dir, nil
 }
 
-// cutMark splits a directory name into the state and ID in its suffix, and the topic-partition part.
-func cutMark(name string) (dir Dir, plain string, err error) {
+// splitSuffix splits a directory name into the state and ID in its suffix, and the topic-partition part.
+func splitSuffix(name string) (dir Dir, plain string, err error) {
 	for _, state := range []State{Deleted, Future, Stray} {
 		marked, found := strings.CutSuffix(name, dirSuffix(state))
 		if !found {
@@ -117,7 +117,7 @@ func cutMark(name string) (dir Dir, plain string, err error) {
 		}
 		dot := strings.LastIndexByte(marked, '.')
 		if dot < 0 {
-			return Dir{}, "", &NameError{name, RuleMark}
+			return Dir{}, "", &NameError{name, RuleSuffix}
 		}
 		id := marked[dot+1:]
 		if !isID(id) {

@@ -93,7 +93,7 @@ func (l *Log) Plan(segments []*segment.Segment) (*Plan, error) {
 func (l *Log) planSegment(p *Plan, s *segment.Segment) (found SegmentPlan, err error) {
 	var it record.Iterator
 	found.Options = p.options
-	found.Options.From = p.Point.Mark(len(p.Segments))
+	found.Options.From = p.Point.Checkpoint(len(p.Segments))
 	o := found.Options
 	o.Visit = func(h record.Summary, load func() (record.Batch, error)) error {
 		l.NoteEpoch(h.LeaderEpoch, h.BaseOffset, h.LastOffset)

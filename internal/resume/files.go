@@ -91,33 +91,33 @@ func (f *Files) Save(of Source) {
 	if f.cacheID() == "" {
 		return
 	}
-	marks, err := marksOf(append(slices.Clip(of.Sealed), of.Active))
+	checkpoints, err := checkpointsOf(append(slices.Clip(of.Sealed), of.Active))
 	if err != nil {
 		return
 	}
-	data := encode(f.cacheID(), marks, of)
+	data := encode(f.cacheID(), checkpoints, of)
 	f.left = max(Interval, costFactor*int64(len(data)))
 	if f.write(f.turn, data, false) == nil {
 		f.turn = 1 - f.turn
 	}
 }
 
-// marksOf returns a mark for each segment. It flags the last Interval bytes as unsure, because an
-// fsync of those bytes could be failing at the moment when the process dies.
-func marksOf(segments []*segment.Segment) (marks []segment.Mark, _ error) {
+// checkpointsOf returns a recovery checkpoint for each segment. It flags the last Interval bytes as unsure,
+// because an fsync of those bytes could be failing at the moment when the process dies.
+func checkpointsOf(segments []*segment.Segment) (checkpoints []segment.Mark, _ error) {
 	unsure := Interval
 	for i, s := range slices.Backward(segments) {
-		m, err := s.Mark(max(unsure, 0))
+		cp, err := s.Mark(max(unsure, 0))
 		if errors.Is(err, segment.ErrRetired) && i < len(segments)-1 {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		marks, unsure = append(marks, m), unsure-m.Position
+		checkpoints, unsure = append(checkpoints, cp), unsure-cp.Position
 	}
-	slices.Reverse(marks)
-	return marks, nil
+	slices.Reverse(checkpoints)
+	return checkpoints, nil
 }
 
 // Take captures a point of the active segment that must survive a power cut. The returned function
@@ -129,12 +129,12 @@ func (f *Files) Take(of Source) (save func() error) {
 	if of.Active.End() < Interval {
 		return nothing
 	}
-	m, err := of.Active.Mark(0)
+	cp, err := of.Active.Mark(0)
 	if err != nil {
 		return nothing
 	}
-	m.Sealed = false // Close seals the segment, but the next open appends to it
-	data := encode("", []segment.Mark{m}, of)
+	cp.Sealed = false // Close seals the segment, but the next open appends to it
+	data := encode("", []segment.Mark{cp}, of)
 	return func() error {
 		err := of.Active.SyncMarked()
 		if err == nil {
@@ -163,7 +163,7 @@ func (f *Files) write(i int, data []byte, sync bool) error {
 }
 
 // Find returns the latest point that is valid for the segments to be recovered, or nil. Its first
-// mark belongs to the first segment.
+// checkpoint belongs to the first segment.
 func (f *Files) Find(segments []*segment.Segment) *Point {
 	var points []*Point
 	for i := range names {

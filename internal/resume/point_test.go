@@ -19,12 +19,12 @@ func TestOnlyAWholePointIsRead(t *testing.T) {
 		m.Apply(producerstate.Batch{ProducerID: 3, BaseSequence: int32(i), BaseOffset: i, LastOffset: i, Transactional: true})
 	}
 	image := m.AppendImage(nil, nil)
-	marks := []segment.Mark{{Position: 900, NextOffset: 7}}
-	data := encode("boot", marks, Source{Producers: m, Snapshots: []*producerstate.Snapshot{m.Capture(7)}})
-	require.Equal(t, 113, binary.Size(marks), "another layout needs another version")
+	checkpoints := []segment.Mark{{Position: 900, NextOffset: 7}}
+	data := encode("boot", checkpoints, Source{Producers: m, Snapshots: []*producerstate.Snapshot{m.Capture(7)}})
+	require.Equal(t, 113, binary.Size(checkpoints), "another layout needs another version")
 
 	p := decode(append(slices.Clone(data), "the end of an older, longer point"...))
-	require.Equal(t, marks, p.Marks)
+	require.Equal(t, checkpoints, p.Checkpoints)
 	require.NoError(t, m.TruncateFullyAndStartAt(0))
 	require.NoError(t, m.Restore(p.Producers, 7))
 	require.Equal(t, image, m.AppendImage(nil, nil))

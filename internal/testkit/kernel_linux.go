@@ -19,7 +19,7 @@ func CongestionControl(tb testing.TB, c *net.TCPConn) string {
 	return strings.TrimRight(name, "\x00")
 }
 
-// ReceiveBuffer returns the size of the connection's receive buffer and its low-water mark, which is
+// ReceiveBuffer returns the size of the connection's receive buffer and its SO_RCVLOWAT, which is
 // the number of buffered bytes needed to wake a reader.
 func ReceiveBuffer(tb testing.TB, c *net.TCPConn) (size, lowWater int) {
 	file, err := c.File()

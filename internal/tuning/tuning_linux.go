@@ -29,8 +29,8 @@ func (l loopback) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Enlarge the receive buffer by raising the low-water mark briefly: the kernel grows the buffer to
-	// fit the mark, and does not shrink it when the mark is reset. Setting SO_RCVBUF instead would
+	// Enlarge the receive buffer by raising SO_RCVLOWAT briefly: the kernel grows the buffer to fit
+	// that value, and does not shrink it when the value is reset. Setting SO_RCVBUF instead would
 	// disable automatic growth, and most machines cap SO_RCVBUF near 200 KiB.
 	control(c, func(fd int) {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, largeProduce)

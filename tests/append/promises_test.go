@@ -19,13 +19,13 @@ func TestAReaderStopsAtAHighWatermarkBetweenBatchesOfOneRecord(t *testing.T) {
 	opts.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), opts)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
-	for mark := range int64(4) {
-		_, err := l.SetHighWatermark(mark)
+	for watermark := range int64(4) {
+		_, err := l.SetHighWatermark(watermark)
 		require.NoError(t, err)
 		got, err := l.Read(0, 1<<20, nil)
 		require.NoError(t, err)
-		require.Equal(t, mark, got.NextOffset)
-		require.Len(t, testkit.ReadAll(t, l, 0), int(mark))
+		require.Equal(t, watermark, got.NextOffset)
+		require.Len(t, testkit.ReadAll(t, l, 0), int(watermark))
 	}
 }
 

@@ -226,7 +226,7 @@ func TestCloseBesideCloseWaits(t *testing.T) {
 
 // A partition that was deleted may be back after a power cut if the directory could not be
 // synced. If its log had failed, nobody is to take it for sound.
-func TestNoMarkBesideAFailedLogThatMayComeBack(t *testing.T) {
+func TestNoCleanShutdownFileBesideAFailedLogThatMayComeBack(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.DirOptions{ManualMaintenance: true, FS: disk.FS(), Log: seglog.Options{Sync: seglog.SyncNever}}
 	d, err := seglog.OpenDir("logs", opts)

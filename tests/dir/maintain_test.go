@@ -417,7 +417,7 @@ func TestOneLogThatFailsDoesNotKeepOthersFromBeingMaintained(t *testing.T) {
 	})
 }
 
-// A log whose disk has failed is closed without its mark, and so is the directory.
+// A log whose disk has failed is not marked as cleanly closed, and neither is the directory.
 func TestADirWithAFailedLogIsNotMarkedClean(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := testkit.Manual

@@ -86,8 +86,8 @@ func copyDirTree(t *testing.T, from string) string {
 	return to
 }
 
-// A log in a Dir has no lock of its own that would tell that seglog had it; the other
-// mark does. A broker leaves neither that nor a state, and nothing is lost.
+// A log in a Dir has no lock of its own that would tell that seglog had it; the "untouched"
+// file does. A broker leaves neither that file nor a state, and nothing is lost.
 func TestALostStateInADirIsTold(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	l := testkit.Create(t, d, "orders", 0)
@@ -101,8 +101,8 @@ func TestALostStateInADirIsTold(t *testing.T) {
 		"both copies are there":        {func(*testing.T, string) {}, false, 7},
 		"both copies are gone":         {removeStateOf, true, 0},
 		"they are gone, checkpoint":    {func(t *testing.T, dir string) { removeStateOf(t, dir); startCheckpoint(t, dir) }, true, 5},
-		"a broker had it, they remain": {func(t *testing.T, dir string) { removeMark(t, dir) }, false, 7},
-		"a broker had it, not ours":    {func(t *testing.T, dir string) { removeMark(t, dir); removeStateOf(t, dir) }, false, 0},
+		"a broker had it, they remain": {func(t *testing.T, dir string) { removeUntouchedFile(t, dir) }, false, 7},
+		"a broker had it, not ours":    {func(t *testing.T, dir string) { removeUntouchedFile(t, dir); removeStateOf(t, dir) }, false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := killDir(t, d)
@@ -117,7 +117,7 @@ func TestALostStateInADirIsTold(t *testing.T) {
 
 func removeStateOf(t *testing.T, dir string) { testkit.RemoveState(t, dir) }
 
-func removeMark(t *testing.T, dir string) {
+func removeUntouchedFile(t *testing.T, dir string) {
 	require.NoError(t, os.Remove(filepath.Join(dir, untouched)))
 }
 
@@ -126,7 +126,7 @@ func startCheckpoint(t *testing.T, dir string) {
 }
 
 // A log that is opened alone, outside of a log directory, has no checkpoints around it,
-// and no use for the mark.
+// and no use for the "untouched" file.
 func TestOnlyLogsOfALogDirectoryAreMarked(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, filepath.Join(dir, "orders-0"), testkit.Quick)

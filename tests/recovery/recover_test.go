@@ -434,7 +434,7 @@ func TestAFollowerStepsOverDamageAndWaits(t *testing.T) {
 }
 
 // K044
-func TestTheMarkOfACleanCloseIsGoneOnceALogIsWrittenTo(t *testing.T) {
+func TestTheCleanCloseStateIsGoneOnceALogIsWrittenTo(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(5, 100)...)
 	l = testkit.Reopen(t, l, testkit.Quick)
@@ -1070,7 +1070,7 @@ func everything(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// A log that is refused stays as it is: indexes, leftovers, marks of how it was closed,
+// A log that is refused stays as it is: indexes, leftovers, the record of how it was closed,
 // and the directory around it.
 func TestARefusedOpenChangesNothing(t *testing.T) {
 	flip := func(t *testing.T, dir string, base int64) {

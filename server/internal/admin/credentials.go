@@ -98,7 +98,7 @@ func alterUser(p *access.Policy, name string, changes []credentialChange) (err e
 		}
 		seen[m] = true
 	}
-	// Kafka's tools cannot see the mark, so a later user of this name must not inherit it.
+	// Kafka's tools cannot see the Admin flag, so a later user of this name must not inherit it.
 	u.Admin = p.Users[name].Admin && len(u.Credentials) > 0
 	p.Users[name] = u
 	return nil

@@ -78,14 +78,14 @@ func (c *Catalog) WithID(id [16]byte) *Topic {
 
 // current reports whether the Dir has t as it is. It looks once for each revision.
 func (c *Catalog) current(t *Topic) bool {
-	mark := c.dir.Revision() + 1
-	if t.checked.Load() == mark {
+	revision := c.dir.Revision() + 1
+	if t.checked.Load() == revision {
 		return true
 	}
 	if c.serial(t.Name, t.Partitions-1) != t.serial || c.serial(t.Name, t.Partitions) != 0 {
 		return false
 	}
-	t.checked.Store(mark)
+	t.checked.Store(revision)
 	return true
 }
 

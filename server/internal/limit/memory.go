@@ -81,15 +81,15 @@ type Lease struct {
 	ticket    int64 // its place in the queue; 0 until the request has had to wait
 }
 
-// add takes n bytes if no more than mark are in use before.
-func (l *Lease) add(n int, mark int64) bool {
+// add takes n bytes if no more than maxUsed bytes are in use before.
+func (l *Lease) add(n int, maxUsed int64) bool {
 	if n <= Small-l.small {
 		l.small += n
 		return true
 	}
 	for {
 		used := l.memory.Used()
-		if used > mark && !l.overdraws {
+		if used > maxUsed && !l.overdraws {
 			return false
 		}
 		if l.memory.used.CompareAndSwap(used, used+int64(n)) {

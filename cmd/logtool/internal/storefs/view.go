@@ -237,6 +237,6 @@ func (v *View) complete(p *Partition, list *tier.List, state checkpoint.State) {
 		p.files[layout.LogName(p.End)] = nodeOf(nil)
 	}
 	state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = max(p.Start, local), p.End, p.End
-	state.Clean = &checkpoint.CleanMark{EndOffset: p.End, Segment: p.End}
+	state.Clean = &checkpoint.CleanClose{EndOffset: p.End, Segment: p.End}
 	p.files[layout.SeglogStateName] = nodeOf(checkpoint.AppendState(nil, state))
 }

@@ -323,7 +323,7 @@ func (s *source) printText(h *hit) (err error) {
 	if h.decoded != nil {
 		h.Value = h.decoded
 	}
-	if h.aborted && (out.Raw() || !s.text.marks) {
+	if h.aborted && (out.Raw() || !s.text.aborted) {
 		s.unmarked++
 	}
 	if out.Raw() {

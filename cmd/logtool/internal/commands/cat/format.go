@@ -19,7 +19,7 @@ import (
 type recordFormat struct {
 	parts    []formatPart
 	position bool // some part needs the position
-	marks    bool // some part shows that a record was aborted
+	aborted  bool // some part shows that a record was aborted
 }
 
 // recordPlace holds the facts about a record that are not stored in the record.
@@ -104,7 +104,7 @@ func (f *recordFormat) verb(s, key, value string) (rest string, err error) {
 	case part.verb == 'v':
 		part.form = value
 	}
-	f.marks = f.marks || part.verb == 'a'
+	f.aborted = f.aborted || part.verb == 'a'
 	f.position = f.position || part.verb == 'p'
 	f.parts = append(f.parts, part)
 	return rest, nil

@@ -61,10 +61,10 @@ func (p *jaasParser) want(what string) {
 	}
 }
 
-// skip consumes a punctuation mark if it comes next.
-func (p *jaasParser) skip(mark string) (found bool) {
+// skip consumes the given punctuation if it comes next.
+func (p *jaasParser) skip(punctuation string) (found bool) {
 	if p.more() {
-		p.rest, found = strings.CutPrefix(p.rest, mark)
+		p.rest, found = strings.CutPrefix(p.rest, punctuation)
 	}
 	return found
 }

@@ -277,7 +277,7 @@ func (u *topicUse) assumed() bool {
 	return u.name != brokermeta.MetadataTopic && o.CleanupPolicy.Deletes() && !(o.TimeKnown && o.PolicyKnown)
 }
 
-// retentionText formats a topic's retention limits. A question mark marks an assumed value.
+// retentionText formats a topic's retention limits. It flags an assumed value with "?".
 func (u *topicUse) retentionText() string {
 	var words []string
 	o := u.settings
