@@ -23,7 +23,8 @@ const (
 	Renew
 )
 
-// Ack acknowledges the offsets from First to Last. Types has one type for all, or one for each.
+// Ack acknowledges the offsets from First to Last, inclusive. Types has either a single type for all of these
+// offsets, or one type for each offset.
 type Ack struct {
 	First, Last int64
 	Types       []int8
@@ -39,17 +40,18 @@ type Acks struct {
 // are on disk. Concurrent calls share fsyncs.
 //
 // offsetslog.ErrInvalidRecordState means that the member does not hold one of the records. After that error
-// and after ErrInvalidRequest, nothing has changed in the partition. After an error of a log, the outcome
-// is unknown. As in Kafka, offsets below the start offset are ignored.
+// and after offsetslog.ErrInvalidRequest, nothing has changed in the partition. After an error from a log,
+// the acknowledgements may or may not have been stored. As in Kafka, offsets below the start offset are
+// ignored.
 func (c *Coordinator) Acknowledge(ctx context.Context, group, member string, all []Acks) []error {
-	set, errs, positions := c.Settings(group), make([]error, len(all)), make([]position, len(all))
+	set, errs, points := c.Settings(group), make([]error, len(all)), make([]syncPoint, len(all))
 	for i, acks := range all {
 		p, err := c.find(group, acks.Partition)
 		if errs[i] = cmp.Or(checkAcks(acks.Ranges), err); errs[i] == nil {
-			positions[i], errs[i] = p.acknowledge(member, acks.Ranges, &set)
+			points[i], errs[i] = p.acknowledge(member, acks.Ranges, &set)
 		}
 	}
-	for i, err := range c.await(ctx, positions...) {
+	for i, err := range c.await(ctx, points...) {
 		errs[i] = cmp.Or(errs[i], err)
 	}
 	return errs
@@ -77,7 +79,7 @@ func checkAcks(acks []Ack) error {
 	return nil
 }
 
-// runs yields each run of offsets that have the same type.
+// runs splits a into ranges of consecutive offsets with the same type, and yields each range.
 func (a Ack) runs(yield func(Ack) bool) {
 	if len(a.Types) == 1 {
 		yield(a)
@@ -93,28 +95,29 @@ func (a Ack) runs(yield func(Ack) bool) {
 	}
 }
 
-func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (position, error) {
+func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (syncPoint, error) {
 	if err := p.lock(); err != nil {
-		return position{}, err
+		return syncPoint{}, err
 	}
 	defer p.mu.Unlock()
 	now := time.Now()
 	p.expire(now, set)
 	if err := p.checkHeld(member, acks, set); err != nil {
 		p.saveOrLog()
-		return position{}, err
+		return syncPoint{}, err
 	}
 	for _, a := range acks {
 		for run := range a.runs {
 			spans := p.between(run.First, run.Last)
 			for i := range spans {
-				p.settle(&spans[i], run.Types[0], now, set)
+				p.applyAck(&spans[i], run.Types[0], now, set)
 			}
 		}
 	}
-	// Even if nothing has changed, the start offset that made it so may not be on disk yet.
+	// The caller must wait for the disk even if nothing has changed. Offsets below the start offset were
+	// ignored, and that start offset may not be on disk yet.
 	err := p.save()
-	return p.position(), err
+	return p.syncPoint(), err
 }
 
 // checkHeld returns an error unless the member holds all the records.
@@ -142,7 +145,8 @@ func (p *partition) checkHeld(member string, acks []Ack, set *Settings) error {
 	return nil
 }
 
-func (p *partition) settle(s *span, kind int8, now time.Time, set *Settings) {
+// applyAck applies an acknowledgement of the given type to a span.
+func (p *partition) applyAck(s *span, kind int8, now time.Time, set *Settings) {
 	switch {
 	case s.absent():
 	case kind == Accept:
@@ -151,7 +155,7 @@ func (p *partition) settle(s *span, kind int8, now time.Time, set *Settings) {
 		s.become(archived)
 	case kind == Renew:
 		s.deadline = now.Add(set.LockDuration)
-		p.watch(s.deadline)
+		p.armTimer(s.deadline)
 	default:
 		p.fail(s, set, kind == Reject)
 	}

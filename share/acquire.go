@@ -12,21 +12,21 @@ import (
 const (
 	// readBytes bounds one read of the log.
 	readBytes = 1 << 20
-	// maxReads bounds the reads without a record to deliver, such as those of an aborted transaction, for
-	// which a partition stays locked.
+	// maxReads limits how many reads without a deliverable record a fetch makes while it holds the
+	// partition's mutex. A long aborted transaction causes such reads, for example.
 	maxReads = 8
 )
 
-// acquisition walks over the batches of one partition, whose lock it holds. It acquires the available
-// records, and archives the available offsets that have nothing to deliver.
+// acquisition is one pass of a fetch over the batches of one partition, with the partition's mutex held. It
+// acquires the available records. It archives the available offsets that have no record to deliver.
 type acquisition struct {
 	*fetch
 	*part
 	deadline time.Time
 	next     int64 // offsets below it have been dealt with
-	room     int64 // for records after the window
+	room     int64 // how many records beyond the end of the window Settings.MaxLocks still allows
 	stopped  bool
-	// aborted lists the aborted transactions of the last read whose markers are still to come.
+	// aborted lists the aborted transactions of the last read whose markers the pass has not reached yet.
 	aborted []seglog.AbortedTransaction
 }
 
@@ -35,44 +35,46 @@ func (f *fetch) acquire(pt *part) error {
 		return err
 	}
 	defer pt.mu.Unlock()
-	if f.ctx.Err() != nil { // checked under the lock, so that ReleaseAll misses no record
+	if f.ctx.Err() != nil { // checked under the mutex, so that ReleaseAll misses no record
 		return nil
 	}
 	now := time.Now()
 	pt.expire(now, &f.set)
-	pt.follow(pt.src)
-	if pt.tidy(); pt.start == noStart { // replaced since the fetch began
+	pt.adjustToLog(pt.src)
+	if pt.normalize(); pt.start == noStart { // the window was replaced after the fetch began
 		return nil
 	}
 	a := acquisition{fetch: f, part: pt, deadline: now.Add(f.set.LockDuration), room: int64(f.set.MaxLocks) - pt.locks()}
 	err := a.walk()
 	if len(pt.Acquired) > 0 {
-		pt.watch(a.deadline)
+		pt.armTimer(a.deadline)
 	}
 	pt.saveOrLog()
 	return err
 }
 
-// wanted returns the next available offsets, if the limits allow to begin another batch.
+// wanted returns the next span of available offsets, and reports whether the limits allow the fetch to start
+// on another batch.
 func (a *acquisition) wanted() (span, bool) {
 	s := a.nextAvailable(a.next)
 	return s, !a.stopped && a.left > 0 && (a.room > 0 || s.first < a.end())
 }
 
+// walk reads the log and acquires records until it reaches a limit or the visible end of the log.
 func (a *acquisition) walk() error {
-	for barren := 0; ; barren++ {
+	for emptyReads := 0; ; emptyReads++ {
 		s, ok := a.wanted()
 		if !ok || s.first >= a.visibleEnd(a.src.log) {
 			return nil
 		}
-		if barren == maxReads {
-			a.again = true
+		if emptyReads == maxReads {
+			a.retryNow = true
 			return nil
 		}
 		a.next = s.first
 		res, err := a.read(min(a.left, s.len()))
-		if err != nil && a.next < a.src.log.Offsets().Start { // retention has overtaken the read
-			a.follow(a.src)
+		if err != nil && a.next < a.src.log.Offsets().Start { // retention has just deleted the offset
+			a.adjustToLog(a.src)
 			continue
 		}
 		if err != nil || len(res.Batches) == 0 {
@@ -82,12 +84,13 @@ func (a *acquisition) walk() error {
 		if err := a.walkBatches(res); err != nil {
 			return err
 		} else if a.left < before {
-			barren--
+			emptyReads--
 		}
 	}
 }
 
-// read reads about so many records. It asks for one batch more, because a read returns only whole batches.
+// read reads approximately the given number of records, starting at a.next. It asks for the size of one extra
+// batch, because a read returns only whole batches.
 func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 	size := int(min(min(records, mostLocks)*int64(a.recordBytes)+int64(a.batchBytes), readBytes))
 	if len(a.Buffer) > 0 || a.MaxBytes > 0 {
@@ -99,8 +102,9 @@ func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 	return a.src.log.Read(a.next, size, &opts)
 }
 
-// walkBatches keeps the batches that have acquired records. They usually are in their place in the buffer
-// already, or further on in it.
+// walkBatches acquires records from the batches of one read, and appends each batch with an acquired record
+// to the buffer. The read has usually put the batches into the buffer's spare capacity, so the append leaves
+// a batch in place or moves it toward the front.
 func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 	a.aborted = res.Aborted
 	for rest := res.Batches; len(rest) > 0; {
@@ -109,7 +113,7 @@ func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 			return fmt.Errorf("%w: %s-%d at offset %d: %w", seglog.ErrCorrupt, a.src.topic, a.Number, a.next, err)
 		}
 		rest = rest[b.Size():]
-		hidden := a.hides(b)
+		hidden := a.isHidden(b)
 		s, ok := a.wanted()
 		if !ok || !hidden && len(a.Buffer) > 0 && len(a.Buffer)+b.Size() > a.MaxBytes {
 			a.stopped = true
@@ -137,8 +141,9 @@ func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 	return nil
 }
 
-// hides reports a marker or a batch of an aborted transaction. It must see all batches of a read in order.
-func (a *acquisition) hides(b record.Batch) bool {
+// isHidden reports whether b is a transaction marker or belongs to an aborted transaction. It must be called
+// for every batch of a read, in order.
+func (a *acquisition) isHidden(b record.Batch) bool {
 	if !b.IsTransactional() {
 		return b.IsControl()
 	}
@@ -152,6 +157,7 @@ func (a *acquisition) hides(b record.Batch) bool {
 	return slices.ContainsFunc(a.aborted, covers)
 }
 
+// skipTo advances a.next to the offset, and archives the available offsets on the way.
 func (a *acquisition) skipTo(offset int64) {
 	if offset > a.next {
 		a.skip(a.next, offset-1)
@@ -159,7 +165,8 @@ func (a *acquisition) skipTo(offset int64) {
 	}
 }
 
-// offer calls take for each run of records in the batch. Only a batch that may have gaps is decoded.
+// offer calls take for each range of consecutive records in the batch. It decodes the batch only if the batch
+// may have gaps.
 func (a *acquisition) offer(b record.Batch) {
 	first, last, count := b.BaseOffset(), b.LastOffset(), int64(b.Count())
 	if count == last-first+1 {
@@ -187,8 +194,8 @@ func (a *acquisition) offer(b record.Batch) {
 	}
 }
 
-// take acquires the available records from first to last, as far as the limits allow. Their batch has
-// batchRecords records.
+// take acquires the available records from first to last, as far as the limits allow. batchRecords is the
+// number of records in the batch that contains them.
 func (a *acquisition) take(first, last, batchRecords int64) {
 	if a.stopped {
 		return
@@ -219,10 +226,12 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 	}
 }
 
-// portion returns how many records of s the member gets, and whether it gets no others of the partition.
+// portion returns how many records of s the member gets. alone means that the member must get no other
+// records of the partition in this fetch. isNew means that s lies beyond the end of the window.
 //
-// Records that have used half of their deliveries come alone, in portions that halve each time, and singly
-// the last time. So a record that makes its consumer fail does not use up the deliveries of its neighbours.
+// Once records have used half of their deliveries, they are delivered apart from other records. The portions
+// halve with each further delivery, and the last delivery has a single record. This keeps a record that makes
+// its consumer fail from using up the deliveries of its neighbours.
 func (a *acquisition) portion(s span, isNew bool, batchRecords int64) (n int64, alone bool) {
 	n = min(s.len(), mostLocks)
 	if a.Exact {

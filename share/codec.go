@@ -10,13 +10,14 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// This file has the records of __share_group_state: ShareSnapshotKey.json, ShareSnapshotValue.json,
-// ShareUpdateKey.json and ShareUpdateValue.json.
+// This file encodes and decodes the records of __share_group_state. Kafka defines them in
+// ShareSnapshotKey.json, ShareSnapshotValue.json, ShareUpdateKey.json and ShareUpdateValue.json.
 
 // The types of keys. A snapshot replaces the state of its partition, and an update adds to it.
 const snapshotKey, updateKey = 0, 1
 
-// Partition identifies a partition by the id of its topic, so a new topic of the same name has other ones.
+// Partition identifies a partition by topic id and number. A topic that is re-created under the same name has
+// a new id, so its partitions count as different partitions.
 type Partition struct {
 	TopicID [16]byte
 	Number  int32
@@ -28,7 +29,8 @@ type key struct {
 	Partition
 }
 
-// home returns the partition of the state topic that has the key's records (SharePartitionKey.asCoordinatorKey).
+// home returns the number of the state topic's partition that stores the key's records. It follows Kafka's
+// SharePartitionKey.asCoordinatorKey.
 func (k key) home(partitions int32) int32 {
 	return offsetslog.PartitionFor(fmt.Sprintf("%s:%s:%d", k.group, checkpoint.UUID(k.TopicID), k.Number), partitions)
 }
@@ -39,13 +41,14 @@ func (k key) append(b []byte, kind uint16) []byte {
 	return binary.BigEndian.AppendUint32(append(b, k.TopicID[:]...), uint32(k.Number))
 }
 
-// epochs are the fields of a snapshot that only a Kafka cluster needs. It fences old writers with them.
+// epochs are the fields of a snapshot that only a Kafka cluster needs. Kafka uses them to fence old writers.
 type epochs struct {
 	snapshot, state, leader int32
 	created                 int64
 }
 
-// value is a snapshot or an update. An update has only the snapshot and leader epochs.
+// value is the value of a snapshot or an update. Of the fields in epochs, an update stores only snapshot and
+// leader.
 type value struct {
 	epochs
 	start    int64
@@ -79,7 +82,8 @@ func decodeError(what, field string, position int, detail string) error {
 	return &offsetslog.DecodeError{What: what, Field: field, Position: position, Detail: detail}
 }
 
-// parseKey decodes only the type of a key that comes from a newer broker.
+// parseKey decodes a key. For a key of an unknown type, which a newer broker may write, it returns only the
+// type.
 func parseKey(b []byte) (k key, kind int16, err error) {
 	r := wire.NewReader("share state key", b, decodeError)
 	if kind = r.Int16("type"); kind != snapshotKey && kind != updateKey {

@@ -24,8 +24,9 @@ type Coordinator struct {
 	state  *stateLog
 	remote *waiting.Limit // nil unless the Dir has Remote.Sync
 
-	// A group's lock is held for writing while its states are created, replaced or removed, and for reading
-	// while a member joins. Lock order: a group's lock, then mu or partition.mu, then the locks of the logs.
+	// groupLocks has the locks of the groups; see lockOf. A group's lock is held for writing while the
+	// group's states are created, replaced or removed. It is held for reading while a member joins. Lock
+	// order: a group's lock, then mu or partition.mu, then the locks of the logs.
 	groupLocks [64]sync.RWMutex
 	mu         sync.RWMutex
 	groups     map[string]map[Partition]*partition
@@ -41,8 +42,8 @@ type Coordinator struct {
 // inUse has a key for each Dir with an open Coordinator.
 var inUse sync.Map
 
-// Open loads the share groups of a Dir. The store has their members, and its Options.Topics says which
-// topics exist. The state topic is created when a group first needs it.
+// Open loads the share groups of a Dir. The store keeps the members of the groups, and the store's
+// Options.Topics says which topics exist. The state topic is created when a group first needs it.
 //
 // Close the Coordinator first, then the store, and then the Dir.
 func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
@@ -53,7 +54,7 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	for _, p := range c.all() {
 		c.resume(p)
 	}
-	groups, _ := store.Groups(c.running) // the owner of the store reports groups that it cannot load
+	groups, _ := store.Groups(c.running) // the store's owner reports groups that fail to load
 	for _, g := range groups {
 		if g.Type == offsetslog.ShareGroup {
 			_ = store.ResumeShareGroup(c.running, g.Group, c.Settings(g.Group).SessionTimeout) // it writes nothing
@@ -66,13 +67,14 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 		c.working.Go(c.writeDeadLetters)
 	}
 	if c.opts.PruneInterval > 0 {
-		c.working.Go(c.maintainOnTheClock)
+		c.working.Go(c.maintainPeriodically)
 	}
 	return c, nil
 }
 
-// OpenToChange is Open for a tool that calls Progress, SetStarts, DeleteStarts or DeleteGroup. It changes no
-// other group, does no background work, and needs no Options.Topics in the store.
+// OpenToChange is like Open, for a tool that only calls Progress, SetStarts, DeleteStarts or DeleteGroup. The
+// Coordinator changes only the groups named in those calls, and does no background work. The store needs no
+// Options.Topics.
 func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics) (*Coordinator, error) {
 	return open(dir, store, topics, Options{})
 }
@@ -122,13 +124,14 @@ func (c *Coordinator) load() error {
 	return state.configure()
 }
 
-// resume compares a loaded state with its log. That cannot wait for the first fetch: if a power loss has
-// shortened the log, new records would have filled the offsets by then.
+// resume adjusts a loaded state to the log that the group reads, and queues its unwritten dead letters. The
+// adjustment cannot wait for the first fetch: if a power loss has shortened the log, new records could have
+// reused the lost offsets by then.
 func (c *Coordinator) resume(p *partition) {
 	if src, err := c.source(p.Partition); err == nil {
-		p.follow(src)
+		p.adjustToLog(src)
 	}
-	truncated := p.outdated
+	truncated := p.needsSnapshot
 	err := p.save()
 	if err == nil && truncated {
 		err = p.home.SyncLocal(p.written)
@@ -148,8 +151,9 @@ func (c *Coordinator) resume(p *partition) {
 // closeGrace is how long calls may keep waiting for the remote store after Close is called.
 const closeGrace = time.Second
 
-// Close ends the waiting fetches and the background work. Later calls get offsetslog.ErrNotAvailable.
-// Records that members hold are available after the next Open, which also writes the missing dead letters.
+// Close ends the waiting fetches and the background work. Later calls of other methods get
+// offsetslog.ErrNotAvailable. Records that members still hold become available after the next Open. That Open
+// also writes the dead letters that are still missing.
 func (c *Coordinator) Close() error { return c.close() }
 
 func (c *Coordinator) closeOnce() error {
@@ -159,15 +163,17 @@ func (c *Coordinator) closeOnce() error {
 	c.working.Wait()
 	for _, p := range c.all() {
 		p.mu.Lock()
-		if p.stopTimer(); p.outdated && !p.gone {
-			_ = p.save() // the failure was reported when it began, and nothing that it lost was confirmed
+		if p.stopTimer(); p.needsSnapshot && !p.gone {
+			// Ignore the error: the first failure was already reported, and no unsaved change was confirmed
+			// to a member.
+			_ = p.save()
 		}
 		p.mu.Unlock()
 	}
 	var errs []error
 	for _, log := range c.state.all() {
 		if err := log.SyncLocal(log.Offsets().End); c.opts.Sync == seglog.SyncNever && !errors.Is(err, seglog.ErrClosed) {
-			errs = append(errs, err) // with SyncAlways, all that was confirmed is on disk already
+			errs = append(errs, err) // with SyncAlways, every confirmed change is already on disk
 		}
 	}
 	return errors.Join(errs...)
@@ -230,6 +236,7 @@ type source struct {
 	serial int64
 }
 
+// source looks up the log of a partition. It returns offsetslog.ErrUnknownTopicID if the topic was deleted.
 func (c *Coordinator) source(id Partition) (src source, err error) {
 	src.topic = c.topics.Name(id.TopicID)
 	if src.topic == "" {
@@ -246,29 +253,30 @@ func (c *Coordinator) source(id Partition) (src source, err error) {
 	return src, nil
 }
 
-// position is an offset in a log, below which all records must be on disk. The zero value needs nothing.
-type position struct {
+// syncPoint asks await to wait until all records of log below the offset end are on disk. The zero value
+// needs no waiting.
+type syncPoint struct {
 	log *seglog.Log
 	end int64
 }
 
-// await waits until the positions are as durable as Options.Sync asks, and returns the error of each. The
-// logs are synced at the same time.
-func (c *Coordinator) await(ctx context.Context, positions ...position) []error {
-	errs := make([]error, len(positions))
+// await waits until the points are on disk, and returns an error or nil for each point. It syncs the logs
+// concurrently. If Options.Sync is SyncNever, it returns at once.
+func (c *Coordinator) await(ctx context.Context, points ...syncPoint) []error {
+	errs := make([]error, len(points))
 	if c.opts.Sync == seglog.SyncNever {
 		return errs
 	}
 	type wait struct {
-		position
+		syncPoint
 		err error
 	}
 	var waits []wait
-	for _, at := range positions {
+	for _, at := range points {
 		if i := slices.IndexFunc(waits, func(w wait) bool { return w.log == at.log }); i >= 0 {
 			waits[i].end = max(waits[i].end, at.end)
 		} else if at.log != nil && at.log.Offsets().Durable < at.end {
-			waits = append(waits, wait{position: at})
+			waits = append(waits, wait{syncPoint: at})
 		}
 	}
 	ctx, release := c.remote.Bound(ctx)
@@ -284,8 +292,8 @@ func (c *Coordinator) await(ctx context.Context, positions ...position) []error 
 	}
 	others.Wait()
 	for _, w := range waits {
-		for i := 0; w.err != nil && i < len(positions); i++ {
-			if positions[i].log == w.log {
+		for i := 0; w.err != nil && i < len(points); i++ {
+			if points[i].log == w.log {
 				errs[i] = w.err
 			}
 		}

@@ -18,17 +18,20 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// This file writes the dead letters of KIP-1191. Their headers and texts are those of Kafka 4.4.
+// This file writes the dead letters of KIP-1191. A dead letter is a record in the dead-letter topic that
+// describes a record that was rejected or has reached the delivery limit. The headers and their texts match
+// Kafka 4.4.
 
-// enableDeadLetters is the setting with which a topic accepts dead letters.
+// enableDeadLetters is the topic setting that allows a topic to receive dead letters.
 const enableDeadLetters = "errors.deadletterqueue.group.enable"
 
 const (
-	// maxLetters is how many dead letters of a partition are written before those of the next one.
+	// maxLetters is how many dead letters are written for one partition before the next partition has its
+	// turn.
 	maxLetters = 500
 	// letterBytes is the size at which a batch of dead letters is appended.
 	letterBytes = 256 << 10
-	// letterPause follows a failure that may pass, such as a full disk.
+	// letterPause is the pause after a failure that may be temporary, such as a full disk.
 	letterPause = time.Second
 )
 
@@ -60,12 +63,14 @@ func (d *deadLetters) take() (all []*partition) {
 	return all
 }
 
-// DeadLetters counts the dead letters that were written since Open, and the records that were archived
-// without one because their group's dead-letter topic is missing or refuses them.
+// DeadLetters returns two counts since Open. written counts the dead letters that were written. dropped
+// counts the records that were archived without a dead letter, because their group's dead-letter topic was
+// missing or refused the letter.
 func (c *Coordinator) DeadLetters() (written, dropped int64) {
 	return c.deadLetters.written.Load(), c.deadLetters.dropped.Load()
 }
 
+// writeDeadLetters runs in the background until Close, and calls archive for each partition in c.deadLetters.
 func (c *Coordinator) writeDeadLetters() {
 	for failing := false; ; {
 		select {
@@ -95,12 +100,12 @@ func (c *Coordinator) writeDeadLetters() {
 	}
 }
 
-// errUndeliverable marks a failure that no retry helps against. Like Kafka, the coordinator then archives
-// the records without dead letters, so that the group goes on.
+// errUndeliverable marks a failure that a retry cannot fix. Like Kafka, the coordinator then archives the
+// records without dead letters, so that the group can continue.
 var errUndeliverable = errors.New("the dead-letter topic cannot be used")
 
-// archive writes dead letters for the first archiving records of p, and archives the records once the letters
-// are on disk. A crash in between repeats the letters.
+// archive writes dead letters for up to maxLetters archiving records of p, and archives the records once the
+// letters are on disk. After a crash between these two steps, the letters are written again.
 func (c *Coordinator) archive(p *partition) error {
 	if p.lock() != nil {
 		return nil
@@ -146,8 +151,8 @@ func undeliverable(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errUndeliverable, fmt.Sprintf(format, args...))
 }
 
-// CheckDeadLetterTopic returns the reason why a topic would get no dead letters now, or nil. A missing topic
-// is no reason if Options.CreateTopic is set.
+// CheckDeadLetterTopic returns an error that explains why the topic cannot receive dead letters now, or nil
+// if it can. A missing topic is not an error if Options.CreateTopic is set.
 func (c *Coordinator) CheckDeadLetterTopic(name string) error {
 	_, partitions := c.topics.Lookup(name)
 	switch {
@@ -214,7 +219,8 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 			w.add(p.letter(src.topic, s, next))
 		}
 	}
-	// Even with SyncNever, a power loss must not keep the state archived and take the letters.
+	// Sync even with SyncNever. Otherwise a power loss could keep the archived state of the records and lose
+	// their letters.
 	if w.flush(); w.err == nil {
 		w.err = target.SyncLocal(w.end)
 	}
@@ -224,8 +230,8 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 	return w.written, w.refusal
 }
 
-// copyRecords adds letters with the keys and values of the span's records, and returns the offset at which it
-// has stopped. A record that is deleted or damaged gets a letter with only the headers.
+// copyRecords adds letters that have the keys and values of the span's records. It returns the first offset
+// for which it has added no letter. A record that is deleted or damaged gets a letter with only the headers.
 func (c *Coordinator) copyRecords(w *letterWriter, p *partition, src source, s span) (next int64, err error) {
 	next = s.first
 	from := max(s.first, src.log.Offsets().Start)
@@ -287,8 +293,9 @@ func (w *letterWriter) flush() {
 	w.letters, w.bytes = w.letters[:0], 0
 }
 
-// append halves a batch that the topic refuses, to find the letters that it takes. A single letter that is too
-// large loses its key and value.
+// append appends the letters as one batch. If the topic refuses the batch, append tries each half separately,
+// to find the letters that the topic accepts. A single letter that is too large is retried without its key
+// and value.
 func (w *letterWriter) append(letters []seglog.Record) {
 	if len(letters) == 0 || w.err != nil {
 		return

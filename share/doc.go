@@ -7,26 +7,55 @@
 //	fetched, buffer := c.Fetch(ctx, share.FetchRequest{...})
 //	errs := c.Acknowledge(ctx, group, member, acks)
 //
+// # Model
+//
+// Every member of a group is assigned all partitions of its topics. A fetch acquires records for one member,
+// which locks them for a limited time. The member then accepts, releases or rejects each record. A record
+// is finished once it is acknowledged or archived.
+//
+// For each partition that it reads, a group has a state, which Kafka calls a share-partition. It consists of
+// a start offset, below which all records are finished, and a window with the state and the delivery count
+// of each delivered record from there on. The Coordinator keeps these states in memory, and appends their
+// changes to the state topic, __share_group_state. Open replays that topic.
+//
 // # States of a record
 //
 //	available  -> acquired      a fetch; the delivery count rises
 //	acquired   -> acknowledged  Accept
 //	acquired   -> available     Release, an expired lock, or ReleaseAll
-//	acquired   -> archived      Reject; or one of those three at the delivery limit
+//	acquired   -> archived      Reject; or Release, an expired lock or ReleaseAll at the delivery limit
 //
-// With a dead-letter topic, a record is archiving before it is archived, until its dead letter is on
-// disk. The start offset of a partition moves over the acknowledged and archived records at its front.
+// If the group has a dead-letter topic, a record is not archived at once. It stays in the state archiving
+// until its dead letter is on disk. The start offset advances past the finished records at the front of the
+// window.
 //
 // # Promises
 //
-//   - Acknowledge returns when the new states are on disk. A record that it has confirmed as accepted or
-//     rejected is never delivered again, unless you move the start offset back.
+//   - Acknowledge returns when the new states are on disk. Once it has confirmed that a record is accepted
+//     or rejected, that record is never delivered again, unless you move the start offset back.
 //   - Each record is delivered at least once, unless retention or compaction removes it first.
-//   - Locks are not stored. After a crash their records are available, and that delivery is not counted.
+//   - Locks are not stored. After a crash, the records that were locked are available again, and the
+//     interrupted delivery is not counted.
 //   - The memory of a partition depends on Settings.MaxLocks, and not on the backlog.
 //
-// The states are in Kafka's topic __share_group_state, and the members in the offsetslog.Store. A Kafka
-// broker can read both. docs/format/share-state.md describes the records.
+// The states are stored in the state topic, and the members in the offsetslog.Store. A Kafka broker can
+// read both. docs/reference/format/share-state.md describes the records.
 //
-// You may call all methods from any goroutine. Errors are those of offsetslog and of the logs.
+// You may call all methods from any goroutine. The errors come from package offsetslog and from the logs.
+//
+// # Files
+//
+//	coordinator.go  Coordinator: opening, closing, finding a state, waiting for the disk
+//	options.go      Options, and the Settings of a group
+//	groups.go       Heartbeat; creating, replacing and removing the states of a group
+//	fetch.go        Fetch: the first start offset, and waiting for records
+//	acquire.go      choosing and locking the records of one partition for a fetch
+//	acknowledge.go  Acknowledge and ReleaseAll
+//	window.go       the states of a partition's records, as ranges of offsets
+//	partition.go    one share-partition: expiring its locks and saving its changes
+//	statelog.go     creating and loading the state topic
+//	codec.go        the records of the state topic
+//	deadletter.go   writing dead letters
+//	maintain.go     removing obsolete states, and pruning the state topic
+//	progress.go     start offsets and lag, for monitoring
 package share

@@ -13,13 +13,14 @@ type FetchRequest struct {
 	Group, Member string
 	// Partitions are read in this order, until a limit is reached. Rotate them so that none starves.
 	Partitions []Partition
-	// MaxRecords limits the records of all partitions. The last batch is acquired as a whole, unless Exact
-	// is set (KIP-1206). The same holds for Settings.MaxLocks.
+	// MaxRecords limits the total number of records from all partitions. Unless Exact is set (KIP-1206), the
+	// last batch is acquired as a whole, even if that exceeds MaxRecords or Settings.MaxLocks.
 	MaxRecords int
 	Exact      bool
 	// MaxBytes limits the size of the batches, but the first batch may be larger.
 	MaxBytes int
-	// Fetch waits for up to MaxWait until it can acquire a record, and the logs have MinBytes to deliver.
+	// Fetch waits until it can acquire a record and the logs have MinBytes to deliver, but no longer than
+	// MaxWait.
 	MinBytes int
 	MaxWait  time.Duration
 	// Waiting, if not nil, is called before Fetch first waits.
@@ -36,15 +37,15 @@ type Fetched struct {
 	Err      error
 }
 
-// Acquired is a range of offsets that a member holds. Each of them has a record.
+// Acquired is a range of offsets that a member holds. Every offset in the range has a record.
 type Acquired struct {
 	First, Last int64
-	// Deliveries counts this delivery too.
+	// Deliveries is the delivery count of the records, including this delivery.
 	Deliveries int16
 }
 
-// ErrorPause is how long a fetch with an error in a partition still waits for records. Without it, a client
-// that asks again at once would keep a processor busy.
+// ErrorPause is how long a fetch still waits for records if one of its partitions has an error. Without this
+// pause, a client that retries at once would keep a processor busy.
 const ErrorPause = 100 * time.Millisecond
 
 // fetch is one call of Fetch.
@@ -54,10 +55,10 @@ type fetch struct {
 	c     *Coordinator
 	set   Settings
 	parts []part
-	left  int64 // records
-	// again means that a partition has more to look at, without waiting.
-	again  bool
-	failed bool
+	left  int64 // how many more records the fetch may acquire
+	// retryNow means that a partition has stopped at maxReads, so the fetch should try again without waiting.
+	retryNow bool
+	failed   bool // some partition has an error
 }
 
 // part is a partition of a fetch. Its batches are Buffer[from:to].
@@ -108,7 +109,7 @@ func (f *fetch) open(pt *part, id Partition) (err error) {
 	if err := pt.lock(); err != nil {
 		return err
 	}
-	pt.follow(pt.src)
+	pt.adjustToLog(pt.src)
 	start, started := pt.start, pt.start != noStart && !pt.starting
 	pt.mu.Unlock()
 	if started {
@@ -122,8 +123,9 @@ func (f *fetch) open(pt *part, id Partition) (err error) {
 	return pt.startAt(f.ctx, start)
 }
 
-// startAt sets the first start offset, unless another fetch was faster, and waits until it is on disk. If a
-// crash lost a start at the end of the log, the group would skip what was appended in between.
+// startAt sets the group's first start offset in the partition, unless another fetch has already set it, and
+// waits until it is on disk. The wait matters for a group that starts at the log end. If a crash lost that
+// start offset, the group would start at the new log end, and skip the records appended in between.
 func (p *partition) startAt(ctx context.Context, start int64) error {
 	if err := p.lock(); err != nil {
 		return err
@@ -133,7 +135,7 @@ func (p *partition) startAt(ctx context.Context, start int64) error {
 		p.starting = true
 	}
 	err := p.save()
-	at := p.position()
+	at := p.syncPoint()
 	p.mu.Unlock()
 	if err == nil {
 		err = p.c.await(ctx, at)[0]
@@ -144,7 +146,7 @@ func (p *partition) startAt(ctx context.Context, start int64) error {
 	return err
 }
 
-// firstOffset applies Settings.Lookback.
+// firstOffset returns the offset at which a group without a start offset begins; see Settings.Lookback.
 func (f *fetch) firstOffset(src source) (int64, error) {
 	start := src.log.HighWatermark()
 	if f.set.Lookback < 0 {
@@ -161,8 +163,8 @@ func (f *fetch) firstOffset(src source) (int64, error) {
 	return start, f.c.syncSource(src, start)
 }
 
-// syncSource syncs the records below a new start offset. Otherwise a power loss could keep the start
-// offset and take the records.
+// syncSource syncs the records below a new start offset. Otherwise a power loss could keep the start offset
+// and lose the records below it.
 func (c *Coordinator) syncSource(src source, start int64) error {
 	if c.opts.Sync == seglog.SyncNever {
 		return nil
@@ -170,10 +172,11 @@ func (c *Coordinator) syncSource(src source, start int64) error {
 	return src.log.SyncLocal(start)
 }
 
-// try acquires what is available, and reports whether the fetch is done. Unless this is the last try, it
-// acquires nothing before there are MinBytes, so that no lock runs while the fetch waits.
+// try acquires the available records, and reports whether the fetch is done. Unless this is the last try, it
+// acquires nothing until MinBytes are available, so that no record's lock time runs out while the fetch
+// waits.
 func (f *fetch) try(last bool) bool {
-	f.again = false
+	f.retryNow = false
 	if !last && f.MinBytes > 1 && !f.hasMinBytes() {
 		return false
 	}
@@ -182,7 +185,7 @@ func (f *fetch) try(last bool) bool {
 			pt.from = len(f.Buffer)
 			err := f.acquire(pt)
 			pt.to = len(f.Buffer)
-			if len(pt.Acquired) == 0 { // otherwise the next fetch meets the error
+			if len(pt.Acquired) == 0 { // otherwise return the records, and leave the error to the next fetch
 				f.note(pt, err)
 			}
 		}
@@ -220,6 +223,7 @@ func (f *fetch) readOptions() seglog.ReadOptions {
 	return opts
 }
 
+// visibleEnd returns the offset below which records may be delivered.
 func (f *fetch) visibleEnd(log *seglog.Log) int64 {
 	end := log.HighWatermark()
 	if f.set.ReadCommitted {
@@ -231,7 +235,7 @@ func (f *fetch) visibleEnd(log *seglog.Log) int64 {
 	return end
 }
 
-// wait tries again whenever a log or a window changes.
+// wait calls try whenever a log or a window changes, until the fetch is done or MaxWait has passed.
 func (f *fetch) wait() {
 	changed := make(chan struct{}, 1)
 	watched := slices.DeleteFunc(slices.Clone(f.parts), func(pt part) bool { return pt.Err != nil })
@@ -258,7 +262,7 @@ func (f *fetch) wait() {
 		if f.try(left <= 0) || f.ctx.Err() != nil {
 			return
 		}
-		if f.again || f.failed && f.MaxWait > ErrorPause {
+		if f.retryNow || f.failed && f.MaxWait > ErrorPause {
 			continue
 		}
 		timer.Reset(left)

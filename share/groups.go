@@ -14,15 +14,16 @@ import (
 
 // This file creates, replaces and removes the states of a group.
 //
-// The state topic is the truth. The store has a list of the partitions with a state, which Kafka relies on.
-// A state changes first and the list second, and Reconcile corrects the list after a crash.
+// The state topic is authoritative. The store also keeps a list of the partitions in which a group has a
+// state (see offsetslog.Store.SharedTopics), because Kafka relies on that list. A change goes to the state
+// topic first and to the list second. After a crash between the two, Reconcile corrects the list.
 
 // emptyInterval caps the heartbeat interval of a member whose topics do not exist yet.
 const emptyInterval = 500 * time.Millisecond
 
-// Heartbeat joins a group, keeps the membership alive, or leaves the group. It returns once the result is on
-// disk, together with the time until the next heartbeat. The first result already has the assignment: every
-// partition of the member's topics.
+// Heartbeat joins a group, keeps the membership alive, or leaves the group. It returns the result once that
+// is on disk, and also returns the time until the next heartbeat. The first result already has the member's
+// assignment, which is every partition of the member's topics.
 //
 // Leaving does not release the member's records; see ReleaseAll.
 func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeatRequest) (offsetslog.ShareHeartbeatResult, time.Duration, error) {
@@ -44,7 +45,8 @@ func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeat
 	return result, set.HeartbeatInterval, nil
 }
 
-// missing returns the assigned partitions that have no state and can get one.
+// missing returns the assigned partitions that have no state yet. It leaves out a partition whose state
+// belongs in a broken partition of the state topic.
 func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartitions) (keys []key) {
 	for _, t := range assignment {
 		for _, n := range t.Partitions {
@@ -56,8 +58,9 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 	return keys
 }
 
-// prepare gives each assigned partition a state. As in Kafka 4.4, a partition that was added to one of the
-// group's topics starts at 0, so that the records before the next heartbeat are not skipped.
+// prepare creates a state for each assigned partition that has none. As in Kafka 4.4, a partition that was
+// added to a topic that the group already reads starts at offset 0. Otherwise the group would skip the
+// records that were appended to the new partition before this heartbeat.
 func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -73,28 +76,29 @@ func (c *Coordinator) prepare(ctx context.Context, group string, assignment []of
 			starts[i] = noStart
 		}
 	}
-	err = c.begin(ctx, keys, starts, epoch)
+	err = c.initStates(ctx, keys, starts, epoch)
 	if err == nil {
-		err = c.list(ctx, group)
+		err = c.updateSharedTopics(ctx, group)
 	}
 	if err != nil && !errors.As(err, new(offsetslog.Error)) {
-		return fmt.Errorf("%w: %w", offsetslog.ErrNotCoordinator, err) // clients retry this, but no error of a log
+		return fmt.Errorf("%w: %w", offsetslog.ErrNotCoordinator, err) // clients would not retry the log's own error
 	}
 	return err
 }
 
-// begin creates or replaces states, so that each has only its start offset. The group's lock must be held.
-func (c *Coordinator) begin(ctx context.Context, keys []key, starts []int64, epoch int32) error {
+// initStates creates or replaces the state of each key. The new state of keys[i] has the start offset
+// starts[i] and no record states. The group's lock must be held.
+func (c *Coordinator) initStates(ctx context.Context, keys []key, starts []int64, epoch int32) error {
 	homes, err := c.state.logsFor(keys)
 	if err != nil {
 		return err
 	}
-	positions := make([]position, len(keys))
+	points := make([]syncPoint, len(keys))
 	for i, k := range keys {
 		p, _ := c.find(k.group, k.Partition)
 		if p == nil {
 			p = &partition{key: k, c: c, home: homes[i], stored: stored{window: window{start: noStart}}}
-			c.add(p) // before its first record, or Maintain could prune that record
+			c.add(p) // before the state's first record is written, or Maintain could prune that record
 		}
 		serial := c.dir.Incarnation(c.topics.Name(k.TopicID), k.Number).Serial
 		if err := p.lock(); err != nil {
@@ -103,32 +107,32 @@ func (c *Coordinator) begin(ctx context.Context, keys []key, starts []int64, epo
 		p.replace(starts[i])
 		p.state, p.created, p.serial = epoch, time.Now().UnixMilli(), serial
 		err := p.save()
-		positions[i] = p.position()
+		points[i] = p.syncPoint()
 		p.mu.Unlock()
 		if err != nil {
 			return err
 		}
 	}
-	return cmp.Or(c.await(ctx, positions...)...)
+	return cmp.Or(c.await(ctx, points...)...)
 }
 
 // remove removes states. The group's lock must be held.
 func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error {
-	var positions []position
+	var points []syncPoint
 	for _, p := range partitions {
 		at, err := p.remove()
 		if err != nil {
 			return err
 		}
 		c.forget(p)
-		positions = append(positions, at)
+		points = append(points, at)
 	}
-	return cmp.Or(c.await(ctx, positions...)...)
+	return cmp.Or(c.await(ctx, points...)...)
 }
 
-// list makes the store list the partitions that have a state. It keeps the entries whose states are in a
-// broken partition of the state topic. The group's lock must be held.
-func (c *Coordinator) list(ctx context.Context, group string) error {
+// updateSharedTopics updates the store's list of the partitions in which the group has a state. It keeps the
+// entries whose states are in a broken partition of the state topic. The group's lock must be held.
+func (c *Coordinator) updateSharedTopics(ctx context.Context, group string) error {
 	before, _, err := c.store.SharedTopics(ctx, group)
 	if err != nil {
 		return err
@@ -168,7 +172,7 @@ func comparePartitions(a, b Partition) int {
 	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Number, b.Number))
 }
 
-// checkEmpty returns the epoch of a share group that has no members.
+// checkEmpty returns the epoch of a share group, or an error if the group has members.
 func (c *Coordinator) checkEmpty(ctx context.Context, group string) (epoch int32, err error) {
 	if _, epoch, err = c.store.SharedTopics(ctx, group); err != nil {
 		return 0, err
@@ -187,10 +191,11 @@ type Start struct {
 	Offset int64
 }
 
-// SetStarts moves start offsets of a group that has no members, and forgets the states of the records in
+// SetStarts sets start offsets of a group that has no members, and discards the states of the records in
 // those partitions. It creates the group if necessary, and returns once the change is on disk. An offset
-// outside the log counts as the nearest one inside it when the group next reads. An
-// *offsetslog.PartitionsError lists the partitions that were refused; all others were changed.
+// outside the log is clamped to the log when the group next reads. If the error is an
+// *offsetslog.PartitionsError, it lists the partitions that were refused, and all other partitions were
+// changed.
 func (c *Coordinator) SetStarts(ctx context.Context, group string, starts []Start) error {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -214,7 +219,7 @@ func (c *Coordinator) SetStarts(ctx context.Context, group string, starts []Star
 			keys, offsets = append(keys, key{group, id}), append(offsets, s.Offset)
 		}
 	}
-	if err := cmp.Or(c.begin(ctx, keys, offsets, epoch), c.list(ctx, group)); err != nil || refused == nil {
+	if err := cmp.Or(c.initStates(ctx, keys, offsets, epoch), c.updateSharedTopics(ctx, group)); err != nil || refused == nil {
 		return err
 	}
 	return &offsetslog.PartitionsError{Partitions: refused}
@@ -235,8 +240,8 @@ func (c *Coordinator) checkStart(s Start) (id Partition, err error) {
 	return id, err
 }
 
-// DeleteStarts removes the states of a group without members in all partitions of the topics. It returns the
-// topics in which the group had a state.
+// DeleteStarts removes a group's states in all partitions of the given topics. The group must have no
+// members. DeleteStarts returns the topics in which the group had a state.
 func (c *Coordinator) DeleteStarts(ctx context.Context, group string, topics []string) (had []string, err error) {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -258,10 +263,11 @@ func (c *Coordinator) DeleteStarts(ctx context.Context, group string, topics []s
 		had = append(had, meant[p.TopicID])
 	}
 	slices.Sort(had)
-	return slices.Compact(had), cmp.Or(c.remove(ctx, partitions), c.list(ctx, group))
+	return slices.Compact(had), cmp.Or(c.remove(ctx, partitions), c.updateSharedTopics(ctx, group))
 }
 
-// checkReachable returns an error if a state of one of the topics is in a broken partition.
+// checkReachable returns an error if one of the group's states is stored in a broken partition of the state
+// topic. It checks only the topics for which meant returns true.
 func (c *Coordinator) checkReachable(ctx context.Context, group string, meant func(topic [16]byte) bool) error {
 	topics, _, err := c.store.SharedTopics(ctx, group)
 	for _, t := range topics {
@@ -274,8 +280,8 @@ func (c *Coordinator) checkReachable(ctx context.Context, group string, meant fu
 	return err
 }
 
-// DeleteGroup is offsetslog.Store.DeleteGroup for a group of any type. It also removes the states of a share
-// group. A crash during the call may leave the group with some of its states.
+// DeleteGroup deletes a group of any type, as offsetslog.Store.DeleteGroup does. For a share group, it also
+// removes the states. A crash during the call may leave the group with some of its states.
 func (c *Coordinator) DeleteGroup(ctx context.Context, group string) error {
 	lock := c.lockOf(group)
 	lock.Lock()

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-func (c *Coordinator) maintainOnTheClock() {
+func (c *Coordinator) maintainPeriodically() {
 	for waiting.Sleep(c.running, c.opts.PruneInterval) == nil {
 		if err := c.Maintain(c.running); err != nil && c.running.Err() == nil {
 			c.opts.Logger.Error("cannot prune the states of share groups", "cause", err)
@@ -32,12 +32,13 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 // Reconcile removes the states of deleted topics and deleted groups. Call it after you delete a topic, or
 // leave that to Maintain.
 //
-// A topic that was missing at Open may be on another disk. Its states stay until a new topic has its name.
+// A topic that was already missing at Open does not count as deleted, because it may be on another disk. Its
+// states stay until a new topic with the same name is created.
 func (c *Coordinator) Reconcile(ctx context.Context) error {
 	c.mu.RLock()
 	names := slices.Collect(maps.Keys(c.groups))
 	c.mu.RUnlock()
-	groups, _ := c.store.Groups(ctx) // reconcile reports a group with states that cannot be loaded
+	groups, _ := c.store.Groups(ctx) // if a group with states fails to load, reconcile reports it
 	for _, g := range groups {
 		if g.Type == offsetslog.ShareGroup {
 			names = append(names, g.Group)
@@ -61,7 +62,7 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 	if errors.Is(err, offsetslog.ErrGroupNotFound) {
 		home := c.dir.Incarnation(offsetslog.Topic, offsetslog.PartitionFor(group, c.store.Partitions()))
 		if st := c.store.Stats(); st.Damaged+st.Undecodable > 0 || home.Serial == 0 || c.state.clustered {
-			return nil // the records of the group may be lost or elsewhere
+			return nil // the records of the group may be lost, or on another broker or disk
 		}
 		return c.remove(ctx, c.partitionsOf(group))
 	} else if err != nil {
@@ -81,11 +82,12 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 	if err := c.remove(ctx, obsolete); err != nil {
 		return err
 	}
-	return c.list(ctx, group)
+	return c.updateSharedTopics(ctx, group)
 }
 
-// prune writes a snapshot of each state of the log into a new segment, and deletes all records before them.
-// It waits until that removes more records than it writes.
+// prune shortens one partition of the state topic. It rolls a new segment, writes a snapshot of each of the
+// partition's states, and deletes all earlier records. It does nothing unless it would delete more records
+// than it writes.
 func (c *Coordinator) prune(log *seglog.Log) error {
 	living := func() []*partition {
 		return slices.DeleteFunc(c.all(), func(p *partition) bool { return p.home != log })
@@ -97,13 +99,13 @@ func (c *Coordinator) prune(log *seglog.Log) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range living() { // a state that this list lacks has no record below the end
+	for _, p := range living() { // a state that is added after this call has no record below `end`
 		if err := p.lock(); err == errGone {
 			continue
 		} else if err != nil {
 			return err
 		}
-		p.outdated = true
+		p.needsSnapshot = true
 		err := p.save()
 		p.mu.Unlock()
 		if err != nil {

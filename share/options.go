@@ -17,15 +17,16 @@ const Topic = brokermeta.ShareTopic
 
 // Options are the settings of a Coordinator. The zero value is useful.
 type Options struct {
-	// Partitions is share.coordinator.state.topic.num.partitions. It applies to a new topic. Default: 50.
+	// Partitions is share.coordinator.state.topic.num.partitions. It applies only when the state topic is
+	// created. Default: 50.
 	Partitions int32
-	// TopicID is the id of a new topic.
+	// TopicID is the id that the state topic gets when it is created.
 	TopicID [16]byte
 	// Sync determines whether an acknowledgement is on disk when the call returns, and whether members
 	// get only records that are on disk. The zero value is seglog.SyncAlways.
 	Sync seglog.SyncPolicy
 
-	// Defaults are the settings of a group that has none of its own.
+	// Defaults are the settings for groups that do not have their own.
 	Defaults Settings
 	// GroupSettings, if not nil, returns the settings of one group. A field that it leaves at zero is
 	// taken from Defaults. It is called for each request, from several goroutines at a time, and must
@@ -37,14 +38,15 @@ type Options struct {
 	// calls of Maintain. Default: 5 minutes. A negative value disables them.
 	PruneInterval time.Duration
 
-	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix: how the name of a dead-letter topic must
-	// begin. Default: "dlq.". AnyDeadLetterName allows every name.
+	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix: the required prefix of the name of a
+	// dead-letter topic. Default: "dlq.". If AnyDeadLetterName is set, no prefix is required.
 	DeadLetterPrefix  string
 	AnyDeadLetterName bool
 	// CreateTopic, if not nil, is called to create a missing dead-letter topic with the given settings.
 	CreateTopic func(name string, settings map[string]string) error
-	// HoldDeadLetters leaves records in the state archiving, for a later Coordinator or a Kafka broker. Set it
-	// if you do not know the options with which the directory is served.
+	// HoldDeadLetters stops the Coordinator from writing dead letters. The records stay in the state
+	// archiving until a later Coordinator or a Kafka broker writes their letters. Set it if you do not know
+	// which options the directory is normally served with.
 	HoldDeadLetters bool
 
 	// Logger, if not nil, gets the errors of background work.
@@ -54,8 +56,8 @@ type Options struct {
 // Settings are the settings of one share group, with the names that Kafka has for them.
 type Settings struct {
 	// Lookback is share.auto.offset.reset: where the group begins in a partition for which it has no start
-	// offset. 0 is the end of the log, a negative value is its start, and any other value is the first
-	// record that is at most so old.
+	// offset. 0 means the end of the log, and a negative value means the start of the log. A positive value
+	// means the first record that is no older than Lookback.
 	Lookback time.Duration
 	// ReadCommitted is share.isolation.level=read_committed.
 	ReadCommitted bool
@@ -63,14 +65,14 @@ type Settings struct {
 	LockDuration time.Duration
 	// DeliveryLimit is share.delivery.count.limit. Default: 5.
 	DeliveryLimit int
-	// MaxLocks is share.partition.max.record.locks: how many records of a partition may be delivered
-	// from its oldest unfinished one on. Default: 2,000. At most 10,000.
+	// MaxLocks is share.partition.max.record.locks: how many records of a partition may be delivered, counted
+	// from the oldest unfinished record. Default: 2,000. At most 10,000.
 	MaxLocks int
 	// NoRenew is share.renew.acknowledge.enable=false.
 	NoRenew bool
 	// SessionTimeout is share.session.timeout.ms. Default: 45 seconds.
 	SessionTimeout time.Duration
-	// HeartbeatInterval is share.heartbeat.interval.ms. Default: 5 seconds, or a third of the session if
+	// HeartbeatInterval is share.heartbeat.interval.ms. Default: 5 seconds, or a third of SessionTimeout if
 	// that is less.
 	HeartbeatInterval time.Duration
 	// DeadLetterTopic is errors.deadletterqueue.topic.name. The topic needs the setting
@@ -81,8 +83,8 @@ type Settings struct {
 }
 
 const (
-	// mostLocks bounds the records of a window even if one batch has more, so that a snapshot fits in a
-	// batch of the state topic.
+	// mostLocks is the hard limit on the records in a window. Unlike Settings.MaxLocks, it applies even
+	// within one large batch. It makes sure that a snapshot fits in a batch of the state topic.
 	mostLocks     = 10_000
 	maxPartitions = 100_000
 	maxTimeout    = math.MaxInt32 * time.Millisecond
@@ -90,8 +92,8 @@ const (
 
 var standard = Settings{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
 
-// Over returns s with the values of `base` in the fields that s leaves at zero. A heartbeat interval that
-// is not shorter than the session counts as zero.
+// Over returns a copy of s in which each zero field has the value from `base`. A HeartbeatInterval that is
+// not shorter than SessionTimeout is treated as zero.
 func (s Settings) Over(base Settings) Settings {
 	or := func(own, inherited time.Duration) time.Duration {
 		return min(cmp.Or(max(own, 0), inherited), maxTimeout)

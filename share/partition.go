@@ -15,33 +15,36 @@ const updatesPerSnapshot = 500
 
 // partition is the state of one group in one partition. Kafka calls it a share-partition.
 //
-// A change is made in memory first, and then appended. If the append fails, the next one is a snapshot. So
-// the state topic can lag, which makes records come again after a crash, but it is never ahead.
+// A change is made in memory first, and then appended to the state topic. If the append fails, the next
+// append writes a full snapshot. The state topic can therefore lag behind memory, but is never ahead of it.
+// If it lags at a crash, records are delivered again.
 type partition struct {
 	key
 	c    *Coordinator
-	home *seglog.Log // its partition of the state topic
+	home *seglog.Log // the partition of the state topic that stores this state
 
 	mu sync.Mutex
 	stored
-	savedStart int64
-	// outdated means that the next record must be a snapshot.
-	outdated bool
+	savedStart int64 // the start offset at the last save
+	// needsSnapshot means that the next record in the state topic must be a snapshot, not an update.
+	needsSnapshot bool
 	// starting means that the first start offset may not be on disk yet.
 	starting bool
-	// written is the offset after its last record in the state topic.
+	// written is the offset in home after the last record of this state.
 	written int64
-	// serial is the seglog.Incarnation.Serial of the partition, or 0 if it has not been seen.
+	// serial is the seglog.Incarnation.Serial of the log that the group reads, or 0 if that log has not been
+	// seen since Open.
 	serial int64
-	// resets counts how often the window was replaced.
+	// resets counts how often the window was replaced or truncated.
 	resets int
-	gone   bool
+	gone   bool // the state was removed
 
 	timer   *time.Timer // expires locks at `due`
 	due     time.Time   // zero while the timer is stopped
 	waiters []chan<- struct{}
 
-	// recordBytes and batchBytes are sizes in the last batch read. They tell how much to read next.
+	// recordBytes is the average record size in the last batch that was read, and batchBytes is the size of
+	// that batch. They are used to estimate the size of the next read.
 	recordBytes, batchBytes int
 	encoded                 []byte
 }
@@ -61,16 +64,17 @@ func (p *partition) lock() error {
 	return err
 }
 
-// replace begins again at an offset, or at noStart.
+// replace discards the window, and starts an empty one at `start`, which may be noStart.
 func (p *partition) replace(start int64) {
-	p.window, p.outdated = window{start: start}, true
+	p.window, p.needsSnapshot = window{start: start}, true
 	p.resets++
 }
 
-// follow adapts the window to what has happened to the log. The group's start offset must not be beyond
-// the end, because the records that get those offsets would be skipped.
-func (p *partition) follow(src source) {
-	if p.serial != 0 && p.serial != src.serial { // a program has created a topic without an id again
+// adjustToLog updates the window after the log was re-created, truncated or shortened by retention. The start
+// offset must not stay beyond the log end, because the group would skip the records that later get the
+// offsets in between.
+func (p *partition) adjustToLog(src source) {
+	if p.serial != 0 && p.serial != src.serial { // a program has re-created a topic that has no id
 		p.replace(noStart)
 	}
 	p.serial = src.serial
@@ -79,7 +83,7 @@ func (p *partition) follow(src source) {
 	}
 	at := src.log.Offsets()
 	if p.truncate(at.End) {
-		p.outdated = true
+		p.needsSnapshot = true
 		p.resets++
 	}
 	if n := p.skip(p.start, at.Start-1); n > 0 {
@@ -88,7 +92,8 @@ func (p *partition) follow(src source) {
 	}
 }
 
-// fail ends a delivery that has not succeeded.
+// fail ends a delivery that was released, was rejected or has timed out. The records become available again,
+// unless they were rejected or have reached the delivery limit.
 func (p *partition) fail(s *span, set *Settings, rejected bool) {
 	switch {
 	case !rejected && int(s.count) < set.DeliveryLimit:
@@ -102,7 +107,7 @@ func (p *partition) fail(s *span, set *Settings, rejected bool) {
 	}
 }
 
-// expire ends the locks whose time is up.
+// expire releases the acquired records whose locks have expired.
 func (p *partition) expire(now time.Time, set *Settings) {
 	if p.due.IsZero() || now.Before(p.due) {
 		return
@@ -119,12 +124,12 @@ func (p *partition) expire(now time.Time, set *Settings) {
 		}
 	}
 	if !next.IsZero() {
-		p.watch(next)
+		p.armTimer(next)
 	}
 }
 
-// watch makes the timer fire no later than the deadline.
-func (p *partition) watch(deadline time.Time) {
+// armTimer makes the timer fire no later than the deadline.
+func (p *partition) armTimer(deadline time.Time) {
 	switch {
 	case !p.due.IsZero() && !deadline.Before(p.due):
 		return
@@ -150,7 +155,7 @@ func (p *partition) stopTimer() {
 	}
 }
 
-// wake makes the waiting fetches look again.
+// wake signals the waiting fetches to try again.
 func (p *partition) wake() {
 	for _, ch := range p.waiters {
 		select {
@@ -172,22 +177,23 @@ func (p *partition) stopNotify(ch chan<- struct{}) {
 	p.waiters = slices.DeleteFunc(p.waiters, func(other chan<- struct{}) bool { return other == ch })
 }
 
-// save ends a change: it moves the start offset, and appends what has changed. It does not wait for the disk.
+// save completes a change to the window: it advances the start offset, and appends the change to the state
+// topic. It does not wait for the disk.
 func (p *partition) save() error {
-	p.tidy()
+	p.normalize()
 	changed := slices.ContainsFunc(p.spans, func(s span) bool { return s.unsaved })
-	if !changed && p.start == p.savedStart && !p.outdated {
+	if !changed && p.start == p.savedStart && !p.needsSnapshot {
 		return nil
 	}
 	kind := uint16(updateKey)
-	if p.outdated || p.updates >= updatesPerSnapshot {
+	if p.needsSnapshot || p.updates >= updatesPerSnapshot {
 		kind = snapshotKey
 	}
 	v := value{epochs: p.epochs, start: p.start, finished: p.finished(), written: time.Now().UnixMilli(), batches: p.takeBatches(kind == snapshotKey)}
 	if kind == snapshotKey && p.written > 0 {
 		v.snapshot++
 	}
-	p.tidy()
+	p.normalize()
 	if changed || p.start != p.savedStart {
 		p.wake()
 	}
@@ -199,7 +205,7 @@ func (p *partition) save() error {
 	if cap(p.encoded) > 4<<10 {
 		p.encoded = nil
 	}
-	p.outdated = err != nil
+	p.needsSnapshot = err != nil
 	if err != nil {
 		return err
 	}
@@ -210,8 +216,9 @@ func (p *partition) save() error {
 	return nil
 }
 
-// takeBatches returns the unsaved spans, or all, as they are stored. A lock is not stored, and neither is
-// the delivery that it belongs to.
+// takeBatches returns the unsaved spans in their stored form, and marks them as saved. If `all` is true, it
+// also returns the spans that were saved before. Locks are not stored, so an acquired record is stored as
+// available, and its current delivery is not counted.
 func (p *partition) takeBatches(all bool) (batches []span) {
 	for i := range p.spans {
 		s := &p.spans[i]
@@ -242,27 +249,28 @@ func (p *partition) append(key, value []byte) error {
 	return nil
 }
 
-// saveOrLog is save for a change that no caller waits for. Of a series of failures, it logs the first.
+// saveOrLog calls save and logs the error. Use it for a change that no caller waits for. It logs only the
+// first of consecutive failures.
 func (p *partition) saveOrLog() {
-	failedBefore := p.outdated
+	failedBefore := p.needsSnapshot
 	if err := p.save(); err != nil && !failedBefore {
 		p.c.opts.Logger.Error("the state of a share group is only in memory", "cause", err)
 	}
 }
 
-// remove writes the tombstone, and returns where it ends.
-func (p *partition) remove() (position, error) {
+// remove appends a tombstone for the state, and returns the point to await for it.
+func (p *partition) remove() (syncPoint, error) {
 	if err := p.lock(); err != nil {
-		return position{}, err
+		return syncPoint{}, err
 	}
 	defer p.mu.Unlock()
 	if err := p.append(p.key.append(nil, snapshotKey), nil); err != nil {
-		return position{}, err
+		return syncPoint{}, err
 	}
 	p.gone, p.spans = true, nil
 	p.stopTimer()
 	p.wake()
-	return p.position(), nil
+	return p.syncPoint(), nil
 }
 
-func (p *partition) position() position { return position{p.home, p.written} }
+func (p *partition) syncPoint() syncPoint { return syncPoint{p.home, p.written} }

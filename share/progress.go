@@ -18,9 +18,10 @@ type Progress struct {
 	// Start is the start offset: the oldest offset that is not finished. It is -1 until the group has read
 	// the partition.
 	Start int64
-	// LeaderEpoch is the one that a Kafka broker has stored, or 0.
+	// LeaderEpoch is the leader epoch that a Kafka broker has stored with the state, or 0.
 	LeaderEpoch int32
-	// Lag counts the unfinished offsets up to the high watermark. It is -1 if Start is, or if there is an error.
+	// Lag counts the unfinished offsets up to the high watermark. It is -1 if Start is -1 or there is an
+	// error.
 	Lag int64
 	// InFlight counts the records that members hold.
 	InFlight int64
@@ -43,8 +44,8 @@ func (p Progress) Oldest(ctx context.Context) int64 {
 	return record.NoTimestamp
 }
 
-// measure compares a window with its log, which is nil if it cannot be opened. Offsets that retention has
-// removed count as finished.
+// measure fills in p from a state and from the log that the group reads. log is nil if it could not be
+// opened. Offsets that retention has removed count as finished.
 func (p *Progress) measure(s *stored, log *seglog.Log) {
 	p.Start, p.LeaderEpoch, p.Lag, p.log = s.start, s.leader, -1, log
 	p.InFlight = s.count(func(s *span) bool { return s.state == acquired })
@@ -99,11 +100,11 @@ func (c *Coordinator) progress(group string, id Partition) (out Progress, exists
 	return out, src.topic != "" && err != errGone
 }
 
-// ReadProgress reads the progress of all share groups from logs that a server or a broker may be writing, and
-// returns it by group. statePartitions lists the partitions of __share_group_state that logs has. It leaves
-// out the states of topics that `topics` does not know. Locks are not stored, so InFlight is 0.
+// ReadProgress returns the progress of all share groups, by group name. A server or a broker may be writing
+// the logs at the same time. statePartitions lists the partitions of __share_group_state that are in `logs`.
+// States of topics that are not in `topics` are left out. Locks are not stored, so InFlight is 0.
 //
-// If some states cannot be read, it returns the others together with the error.
+// If some states cannot be read, ReadProgress returns the other states together with the error.
 func ReadProgress(ctx context.Context, logs offsetslog.Logs, statePartitions []int32, topics offsetslog.Topics) (map[string][]Progress, error) {
 	all := loaded{states: map[key]*stored{}}
 	for _, n := range statePartitions {

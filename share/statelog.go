@@ -18,7 +18,8 @@ type stateLog struct {
 	dir     *seglog.Dir
 	count   int32
 	topicID [16]byte
-	// broken has the partitions that cannot be loaded or are elsewhere. It is fixed after the load.
+	// broken has an error for each partition that failed to load, or is on another broker or disk. It does
+	// not change after loadStateLog.
 	broken map[int32]error
 	// clustered means that the directory belongs to one of several brokers or disks.
 	clustered bool
@@ -27,7 +28,7 @@ type stateLog struct {
 	logs map[int32]*seglog.Log
 }
 
-// stored is what the state topic has for one key.
+// stored is the part of a share-partition's state that the state topic stores.
 type stored struct {
 	epochs
 	window
@@ -37,7 +38,8 @@ type stored struct {
 // loaded is the result of replaying logs of the state topic.
 type loaded struct {
 	states map[key]*stored
-	// problems has the first records that were skipped. Their changes are lost, so records come again.
+	// problems has the errors of the first few records that were skipped. The changes in skipped records are
+	// lost, so the group may get some records again.
 	problems []error
 }
 
@@ -57,7 +59,8 @@ func (l *loaded) replay(ctx context.Context, log *seglog.Log, n int32) error {
 	return nil
 }
 
-// apply follows ShareCoordinatorShard.replay. After pruning, a log can begin with updates.
+// apply applies one record of the state topic, as Kafka's ShareCoordinatorShard.replay does. A pruned log can
+// begin with updates, so an update may have no snapshot before it.
 func (l *loaded) apply(rawKey, rawValue []byte) error {
 	k, kind, err := parseKey(rawKey)
 	if err != nil || kind != snapshotKey && kind != updateKey {
@@ -92,7 +95,7 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 			numbers, s.count, s.topicID = append(numbers, p.Partition), p.Partition+1, dir.Incarnation(Topic, p.Partition).TopicID
 		}
 	}
-	metadata, _ := brokermeta.Read(dir.TopicOptions(Topic).FS, cmp.Or(dir.Options().MetadataDir, dir.Path())) // nil has no topics
+	metadata, _ := brokermeta.Read(dir.TopicOptions(Topic).FS, cmp.Or(dir.Options().MetadataDir, dir.Path())) // a nil result has no topics
 	if topic := metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
 		s.count, s.topicID = int32(len(topic.Partitions)), topic.ID
 		for n := range s.count {
@@ -132,7 +135,7 @@ func (s *stateLog) load(n int32, all *loaded) error {
 			return s.broken[other]
 		}
 	}
-	if err := log.SyncLocal(log.Offsets().End); err != nil { // a killed process may have left states in memory only
+	if err := log.SyncLocal(log.Offsets().End); err != nil { // a killed process may have left unsynced states
 		return err
 	}
 	for k, state := range one.states {
@@ -150,8 +153,8 @@ func (s *stateLog) check(n int32) error {
 	return nil
 }
 
-// configure stores Kafka's settings for the topic, unless they are in effect. Retention or compaction would
-// remove records that the state needs.
+// configure stores Kafka's settings for the state topic, unless they are already in effect. The topic must
+// have neither retention nor compaction, because either would remove records that the states need.
 func (s *stateLog) configure() error {
 	keepsAll := func() bool {
 		o := s.dir.TopicOptions(Topic)
@@ -193,7 +196,8 @@ func (s *stateLog) logsFor(keys []key) ([]*seglog.Log, error) {
 	return logs, nil
 }
 
-// create begins with the last partition, because that tells the next Open how many there are.
+// create creates and opens the given partitions of the state topic. It always creates the topic's last
+// partition first, because the next Open derives the partition count from the highest partition number.
 func (s *stateLog) create(numbers []int32) error {
 	if err := s.configure(); err != nil {
 		return err

@@ -19,18 +19,19 @@ const (
 
 func (s state) finished() bool { return s == acknowledged || s == archived }
 
-// span is a run of offsets with the same status. first and last are included.
+// span is a range of offsets with the same status. first and last are inclusive.
 type span struct {
 	first, last int64
 	status
 }
 
+// status is the state of a record together with the details of its delivery.
 type status struct {
 	state state
 	count int16 // of deliveries
 	// unsaved marks a change that the state topic does not have yet.
 	unsaved bool
-	// rejected tells why a record is archiving.
+	// rejected is true if an archiving record was rejected, and false if it has reached the delivery limit.
 	rejected bool
 	// An acquired record belongs to the member until the deadline.
 	member   string
@@ -39,10 +40,11 @@ type status struct {
 
 func (s *span) len() int64 { return s.last - s.first + 1 }
 
-// absent reports offsets that were never delivered and never will be: gaps, markers and aborted records.
+// absent reports whether the span's offsets were never delivered and never will be. That is the case for
+// gaps, transaction markers and aborted records.
 func (s *span) absent() bool { return s.state == archived && s.count == 0 }
 
-// become changes the state of records that are no longer held by a member.
+// become sets the state of the span's records, and drops any member's lock on them.
 func (s *span) become(next state) {
 	s.status = status{state: next, count: s.count, unsaved: true}
 }
@@ -50,10 +52,11 @@ func (s *span) become(next state) {
 // noStart is the start offset of a partition that the group has not read yet.
 const noStart = -1
 
-// window has the states of a partition's records. All records below start are finished. The spans follow
-// each other without a gap from start on, and all records after them are available.
+// window has the states of a partition's records. All records below start are finished. The spans cover the
+// offsets from start to end() in order, without gaps. All records after the last span are available.
 //
-// A span takes the same memory whatever its length, so that a gap of any size costs as much as one record.
+// A span takes the same memory whatever its length, so a gap of any size in the log costs as much as one
+// record.
 type window struct {
 	start int64
 	spans []span
@@ -66,13 +69,15 @@ func (w *window) end() int64 {
 	return w.spans[len(w.spans)-1].last + 1
 }
 
-// index returns the span that has the offset, or len(w.spans) for an offset after them.
+// index returns the index of the span that contains the offset, or len(w.spans) if the offset is after the
+// last span.
 func (w *window) index(offset int64) int {
 	return sort.Search(len(w.spans), func(i int) bool { return w.spans[i].last >= offset })
 }
 
-// cut makes a span begin at the offset, and returns its index.
-func (w *window) cut(offset int64) int {
+// splitAt splits the span that contains the offset, if necessary, so that a span begins at the offset. It
+// returns the index of that span.
+func (w *window) splitAt(offset int64) int {
 	i := w.index(offset)
 	if i == len(w.spans) || w.spans[i].first >= offset {
 		return i
@@ -82,8 +87,9 @@ func (w *window) cut(offset int64) int {
 	return i + 1
 }
 
-// between returns spans that have exactly the offsets from first to last, except those below the start.
-// The caller may change their status, until the next call of a method.
+// between returns spans that cover exactly the offsets from first to last, leaving out offsets below w.start.
+// It splits spans and extends the window as needed. The caller may change the status of the returned spans
+// until it next calls a method of w.
 func (w *window) between(first, last int64) []span {
 	if first = max(first, w.start); first > last {
 		return nil
@@ -91,13 +97,13 @@ func (w *window) between(first, last int64) []span {
 	if end := w.end(); last >= end {
 		w.spans = append(w.spans, span{first: end, last: last})
 	}
-	i := w.cut(first)
-	j := w.cut(last + 1)
+	i := w.splitAt(first)
+	j := w.splitAt(last + 1)
 	return w.spans[i:j]
 }
 
-// nextAvailable returns the first available span that has offsets at or after `from`, without those before.
-// After the window, it has no last offset.
+// nextAvailable returns the first range of available offsets at or after `from`. If that range lies beyond
+// the end of the window, its last offset is `endless`.
 func (w *window) nextAvailable(from int64) span {
 	for _, s := range w.spans[w.index(from):] {
 		if s.state == available {
@@ -108,6 +114,7 @@ func (w *window) nextAvailable(from int64) span {
 	return span{first: max(from, w.end()), last: endless}
 }
 
+// endless is the last offset of a span that has no end. It is higher than any valid offset.
 const endless = 1<<63 - 2
 
 // skip archives the available offsets from first to last, and returns their number.
@@ -137,8 +144,9 @@ func (w *window) locks() int64 { return w.count(func(s *span) bool { return !s.a
 
 func (w *window) finished() int64 { return w.count(func(s *span) bool { return s.state.finished() }) }
 
-// tidy moves the start over the finished records at the front, and joins equal neighbours.
-func (w *window) tidy() {
+// normalize advances w.start past the finished records at the front, and merges adjacent spans that have the
+// same status.
+func (w *window) normalize() {
 	kept := w.spans[:0]
 	for _, s := range w.spans {
 		switch n := len(kept); {
@@ -162,19 +170,20 @@ func (w *window) truncate(end int64) bool {
 	if w.end() <= end {
 		return false
 	}
-	i := w.cut(end)
+	i := w.splitAt(end)
 	w.spans, w.start = w.spans[:i], min(w.start, end)
 	return true
 }
 
-// apply merges a stored record into the window. Where batches overlap, the higher delivery count wins, and
-// then the higher state (PersisterStateBatchCombiner).
+// apply merges the start offset and the state batches of a snapshot or an update into the window. Where
+// batches overlap, the higher delivery count wins. With equal counts, the higher state wins. Kafka's
+// PersisterStateBatchCombiner does the same.
 func (w *window) apply(start int64, batches []span) {
 	if w.start == noStart && start == noStart && len(batches) > 0 {
 		start = slices.MinFunc(batches, func(a, b span) int { return int(min(max(a.first-b.first, -1), 1)) }).first
 	}
 	if start > w.start {
-		i := w.cut(start)
+		i := w.splitAt(start)
 		w.spans, w.start = slices.Delete(w.spans, 0, i), start
 	}
 	for _, b := range batches {
@@ -188,5 +197,5 @@ func (w *window) apply(start int64, batches []span) {
 			}
 		}
 	}
-	w.tidy()
+	w.normalize()
 }

@@ -17,7 +17,8 @@ import (
 // DefaultName is the name of a copy that was given none.
 const DefaultName = "default"
 
-// transactionTimeout is how long a killed copy holds up the target's read_committed consumers.
+// transactionTimeout is how long the open transaction of a killed run blocks the target's read_committed
+// consumers.
 const transactionTimeout = time.Minute
 
 // CheckName returns an error if a copy cannot have that name.
@@ -28,40 +29,43 @@ func CheckName(name string) error {
 	return nil
 }
 
-// ToCluster returns a cluster as a target. It gets the committed records, each once. name distinguishes the
-// copies to one cluster. merge allows partitions that already have records.
+// ToCluster returns a cluster as a target. The cluster gets each committed record exactly once. name
+// distinguishes different copies that write to the same cluster. merge allows writing to partitions that
+// already have records.
 func ToCluster(c Cluster, name string, merge bool) Target {
 	return &clusterTarget{
 		Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
 	}
 }
 
+// clusterTarget is the Target for a cluster. It has the state that outlasts a session.
 type clusterTarget struct {
 	Cluster
 	name  string
 	merge bool
-	run   string
-	// owned is true once this run has taken the copy over. It then never does so again.
+	run   string // the random id of this run; see owner
+	// owned is true once this run has stored itself as the owner of the copy. A run does that only once.
 	owned bool
 	// refusedCodecs are the codecs for which the cluster has refused a batch.
 	refusedCodecs map[record.Codec]bool
 	raises        map[string]int // see raiseLimit
 }
 
+// clusterSink is the sink for a cluster.
 type clusterSink struct {
 	*clusterTarget
 	c        *Copier
 	client   *kafka.Client
 	producer *kafka.Producer
-	state    destination
+	state    destination // partition 0 of StateTopic
 
 	positions    map[offsetslog.TopicPartition]*position
 	others       map[string]string // see stateReader
 	destinations map[offsetslog.TopicPartition]destination
-	// unsaved are records of the state topic for the next transaction.
+	// unsaved has the records that the next transaction must write to the state topic.
 	unsaved []record.Record
 	packer  packer
-	// budget is the size of a transaction. It adapts to the speed of the link.
+	// budget is the number of bytes to send in one transaction. It adapts to the speed of the connection.
 	budget int
 }
 
@@ -69,7 +73,8 @@ type clusterSink struct {
 type destination struct {
 	*kafka.Partition
 	maxBatch int
-	// raisable says that the topic's max.message.bytes is its own, and stands for the limit of the source.
+	// raisable means that raiseLimit may raise the topic's max.message.bytes. That requires the setting to be
+	// set on the topic itself, and to be no lower than the source's limit.
 	raisable bool
 }
 
@@ -94,7 +99,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 		return err
 	}
 	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
-	// A run that was replaced must not fence its successor.
+	// Check the owner before creating the producer, so that a run that was replaced does not fence its
+	// successor.
 	if err := s.readState(ctx, reader); err != nil {
 		return err
 	}
@@ -121,6 +127,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	return err
 }
 
+// findState sets s.state, and creates the state topic if it is missing.
 func (s *clusterSink) findState(ctx context.Context) error {
 	t, err := s.client.Topic(ctx, StateTopic)
 	if errors.As(err, new(*kafka.MissingError)) {
@@ -143,6 +150,8 @@ func (s *clusterSink) findState(ctx context.Context) error {
 	return nil
 }
 
+// readState reads the state topic up to its end. It returns an error if this run was the owner and no longer
+// is.
 func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error {
 	if err := reader.read(ctx, s.state.Partition, &s.c.it); err != nil {
 		return fmt.Errorf("%s: %w", s.state.URL(), err)
@@ -158,7 +167,8 @@ func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error 
 	return nil
 }
 
-// findTopic returns a topic of the target, which it creates unless it was there before.
+// findTopic returns a topic of the target, and creates it if it is missing. If the copy has a position in a
+// missing topic, the topic was deleted, and findTopic creates it again only with Options.Force.
 func (s *clusterSink) findTopic(ctx context.Context, t Topic, settings map[string]string) (kafka.Topic, error) {
 	found, err := s.client.Topic(ctx, t.Name)
 	if !errors.As(err, new(*kafka.MissingError)) {
@@ -191,32 +201,34 @@ func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) e
 		return err
 	}
 	s.warnOfDifferences(t.Name, wanted, settings)
-	if found, err = s.widen(ctx, t, found); err != nil {
+	if found, err = s.addMissingPartitions(ctx, t, found); err != nil {
 		return err
 	}
 	for _, p := range parts {
 		d := destination{found.Partitions[p.Partition], settings.maxBatch(), settings.hasLimitOf(wanted)}
 		s.destinations[p.TopicPartition] = d
-		if err := s.c.fail(ctx, s.place(ctx, p, d, idText(found.ID)), p); err != nil {
+		if err := s.c.fail(ctx, s.initPartition(ctx, p, d, idText(found.ID)), p); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// widen adds the partitions that the target lacks, and refreshes all.
-func (s *clusterSink) widen(ctx context.Context, t Topic, found kafka.Topic) (kafka.Topic, error) {
+// addMissingPartitions adds the partitions that the target's topic lacks, and refreshes the offsets of all
+// its partitions.
+func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found kafka.Topic) (kafka.Topic, error) {
 	if err := s.client.Refresh(ctx, found.Partitions); err != nil || len(found.Partitions) >= int(t.Partitions) {
 		return found, err
 	}
-	// Partitions cannot be removed again, so a topic that is not ours stays as it is.
+	// Added partitions cannot be removed again, so leave the topic alone if it belongs to another writer: a
+	// partition has records, and the copy has no position in it.
 	for _, d := range found.Partitions {
-		if err := s.checkVacant(d); err != nil && s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: d.Number}] == nil {
+		if err := s.checkUnoccupied(d); err != nil && s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: d.Number}] == nil {
 			return found, err
 		}
 	}
 	err := s.client.AddPartitions(ctx, t.Name, t.Partitions)
-	if err == nil || kafka.HasPartitions(err) { // an answer was lost, or a broker did not show them yet
+	if err == nil || kafka.HasPartitions(err) { // a response was lost, or the metadata was out of date
 		found, err = s.client.Topic(ctx, t.Name)
 	}
 	if err == nil && len(found.Partitions) < int(t.Partitions) {
@@ -228,7 +240,8 @@ func (s *clusterSink) widen(ctx context.Context, t Topic, found kafka.Topic) (ka
 	return found, s.client.Refresh(ctx, found.Partitions)
 }
 
-func (s *clusterSink) checkVacant(d *kafka.Partition) error {
+// checkUnoccupied returns ErrOccupied if a partition of the target has records, unless merge is set.
+func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 	if o := d.Offsets(); o.End > o.Start && !s.merge {
 		err := fmt.Errorf("%w, and the copy %q has not written them", ErrOccupied, s.name)
 		if other := s.others[d.Topic]; other != "" {
@@ -239,15 +252,16 @@ func (s *clusterSink) checkVacant(d *kafka.Partition) error {
 	return d.Err
 }
 
-// place checks the stored position of a partition, or makes its first one. That is committed before any
-// record, so that the aborted records of a killed run do not make the target look occupied.
-func (s *clusterSink) place(ctx context.Context, p *partition, d destination, targetID string) (err error) {
+// initPartition checks the stored position of a partition, or creates its first position, and activates the
+// partition. The first position is committed before any record is sent. Otherwise the aborted records of a
+// killed run would make the target look occupied.
+func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destination, targetID string) (err error) {
 	pos, from := s.positions[p.TopicPartition], p.bounds.Start
 	switch end := d.Offsets().End; {
 	case d.Err != nil:
 		return d.Err
 	case pos == nil:
-		from, err = s.begin(ctx, p, d, targetID)
+		from, err = s.firstOffset(ctx, p, d, targetID)
 	case differ(pos.TargetID, targetID):
 		err = fmt.Errorf("%w: its id in the target is %s, and the copy began with %s", ErrRecreated, targetID, pos.TargetID)
 	case end < pos.TargetEnd:
@@ -278,7 +292,7 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 		fallthrough
 	default:
 		o := d.Offsets()
-		pos = &position{Version: stateVersion, mark: mark{SourceID: p.id, Next: from, Last: -1}, TargetID: targetID, TargetStart: o.End, TargetEnd: o.End, Foreign: -1}
+		pos = &position{Version: stateVersion, cursor: cursor{SourceID: p.id, Next: from, Last: -1}, TargetID: targetID, TargetStart: o.End, TargetEnd: o.End, Foreign: -1}
 		if o.End > o.Start {
 			pos.Foreign = o.Start
 		}
@@ -289,21 +303,24 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 	return nil
 }
 
-// begin returns the source offset at which a partition without a position begins.
-func (s *clusterSink) begin(ctx context.Context, p *partition, d destination, targetID string) (int64, error) {
+// firstOffset returns the source offset at which a partition without a position begins.
+func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destination, targetID string) (int64, error) {
 	from, err := s.c.seek(ctx, p, s.c.opts.From)
 	if err != nil {
 		return 0, err
 	}
-	// A loop comes first, because the advice for an occupied target would close it.
+	// Report a loop in preference to ErrOccupied. The user is advised to merge into an occupied target, and
+	// merging would complete the loop.
 	_, err = s.c.inflows.origins(p, from, targetID)
-	if err := cmp.Or(err, s.checkVacant(d.Partition)); err != nil {
+	if err := cmp.Or(err, s.checkUnoccupied(d.Partition)); err != nil {
 		return 0, err
 	}
 	if other := s.others[p.Topic+"/"+p.id]; other != "" {
 		s.c.warnf("the copy %.300q has copied the topic %s from a source with the same topic id; if that is this source, its records arrive twice", other, p.Topic)
 	}
-	return from - p.bounds.Missed, nil // the first read then reports ErrOvertaken, and so does a later run
+	// If records were missed, the offset is below the log start. The first read then reports ErrOvertaken,
+	// and so does a later run.
+	return from - p.bounds.Missed, nil
 }
 
 func (*clusterSink) limit(b Bounds) int64 { return b.Stable }
@@ -316,7 +333,8 @@ func (s *clusterSink) translate(p *partition, o offsetslog.GroupOffset) int64 {
 	return pos.translate(o.Offset)
 }
 
-// confirm is needed because a commit names its topic only by name, and the broker accepts any offset.
+// confirm checks the topic ids and the end offsets in the target before groups are moved. The broker checks
+// neither: an offset commit identifies its topic only by name, and may have any offset.
 func (s *clusterSink) confirm(ctx context.Context, parts []*partition) error {
 	all, ids := make([]*kafka.Partition, len(parts)), map[string]string{}
 	for i, p := range parts {

@@ -21,13 +21,14 @@ func (e *tooLargeError) Error() string {
 
 func (e *tooLargeError) Unwrap() error { return ErrTooLarge }
 
-// usualBatch is the size of the batches that are sent, before compression, unless the topic's limit is lower.
+// usualBatch is the uncompressed size at which a batch is full, unless the topic's limit is lower.
 const usualBatch = 1 << 20
 
-// packed is a batch to send. Its runs count their target offsets from the batch's base offset.
+// packed is a batch that is ready to send. The target offsets in runs are relative to the batch's base
+// offset.
 type packed struct {
 	record.Batch
-	runs []run
+	runs []offsetRun
 }
 
 // packer puts records into transactional batches. The batches are valid until reset.
@@ -37,13 +38,13 @@ type packer struct {
 	size    int // of all batches since reset
 
 	maxBatch int
-	runs     []run
+	runs     []offsetRun
 	batches  []packed
 }
 
 func (k *packer) reset() { k.arena, k.size = k.arena[:0], 0 }
 
-// begin begins the batches of one partition.
+// begin starts the batches of the next partition. No batch may be larger than maxBatch bytes.
 func (k *packer) begin(maxBatch int) {
 	k.builder.Reset(record.BuilderOptions{})
 	k.maxBatch, k.runs, k.batches = maxBatch, nil, nil
@@ -51,7 +52,7 @@ func (k *packer) begin(maxBatch int) {
 
 // add adds a record. A batch has the codec of its first record.
 func (k *packer) add(r *record.Record, codec record.Codec) error {
-	// The builder's size is an upper bound. An eighth more covers what a codec can add to the record.
+	// The builder's size is an upper bound. The extra eighth allows for a codec that makes the record larger.
 	size := record.RecordSize(*r, 1<<20, 1<<62)
 	if k.builder.Len() > 0 && k.builder.Size()+size+size/8+64 > min(k.maxBatch, usualBatch) {
 		if err := k.flush(); err != nil {
@@ -64,12 +65,12 @@ func (k *packer) add(r *record.Record, codec record.Codec) error {
 	if n := len(k.runs); n > 0 && k.runs[n-1].source+k.runs[n-1].count == r.Offset {
 		k.runs[n-1].count++
 	} else {
-		k.runs = append(k.runs, run{r.Offset, int64(k.builder.Len()), 1})
+		k.runs = append(k.runs, offsetRun{r.Offset, int64(k.builder.Len()), 1})
 	}
 	return k.builder.Append(*r)
 }
 
-// pending returns the bytes since reset, with the batch that is not finished.
+// pending returns the number of bytes added since reset, including the unfinished batch.
 func (k *packer) pending() int { return k.size + k.builder.RecordsSize() }
 
 // flush finishes the current batch, if there is one.
@@ -84,7 +85,7 @@ func (k *packer) flush() error {
 	if len(encoded) > k.maxBatch {
 		return &tooLargeError{offset: k.runs[0].source, size: len(encoded), limit: k.maxBatch}
 	}
-	if len(encoded) > cap(k.arena)-len(k.arena) { // earlier batches keep the old one
+	if len(encoded) > cap(k.arena)-len(k.arena) { // earlier batches keep the old arena
 		k.arena = make([]byte, 0, max(len(encoded), min(2*cap(k.arena)+len(encoded), maxBudget+usualBatch)))
 	}
 	at := len(k.arena)

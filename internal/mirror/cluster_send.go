@@ -12,8 +12,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// The size of a transaction stays between these. It doubles after a transaction that took less than
-// quickTransaction, and halves after one that took ten times as long.
+// clusterSink.budget stays between minBudget and maxBudget. It doubles after a transaction that used at least
+// half of it and took less than quickTransaction. It halves after a transaction that took ten times that
+// long.
 const (
 	minBudget, maxBudget = 64 << 10, 8 << 20
 	quickTransaction     = time.Second
@@ -24,7 +25,7 @@ type shipment struct {
 	source *partition // nil for the state topic
 	destination
 	batches []packed
-	mark    mark // after the shipment
+	cursor  cursor // the partition's cursor once the shipment is committed
 }
 
 func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
@@ -67,12 +68,13 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 		for _, b := range sh.batches {
 			records, bytes = records+int64(b.Count()), bytes+int64(b.Size())
 		}
-		s.c.advance(sh.source, sh.mark.Next, records, bytes)
+		s.c.advance(sh.source, sh.cursor.Next, records, bytes)
 	}
 	return nil
 }
 
-// gather reads committed records of a partition, until the packer has `budget` bytes.
+// gather builds the shipment for one partition. It reads committed records until the packer has `budget`
+// bytes.
 func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*shipment, error) {
 	pos := s.positions[p.TopicPartition]
 	if err := pos.checkBounds(p); err != nil {
@@ -83,7 +85,7 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 		return nil, err
 	}
 	pos.Origins = slices.Compact(slices.Sorted(slices.Values(append(origins, pos.Origins...))))
-	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], mark: pos.mark}
+	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], cursor: pos.cursor}
 	s.packer.begin(sh.maxBatch)
 	if err := s.pack(ctx, sh, budget); err != nil {
 		return nil, err
@@ -96,11 +98,11 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 	return sh, pos.checkLast(ctx, p, &s.c.it)
 }
 
-// pack gives records to the packer, and moves the shipment's mark past them.
+// pack gives records to the packer, and moves the shipment's cursor past them.
 func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error {
-	p, m, k := sh.source, &sh.mark, &s.packer
-	copied := *m // what earlier shipments have copied
-	open, from := m.stillOpen(p), max(m.unchecked(), p.bounds.Start)
+	p, cur, k := sh.source, &sh.cursor, &s.packer
+	copied := *cur // what earlier shipments have copied
+	open, from := cur.stillOpen(p), max(cur.unchecked(), p.bounds.Start)
 	for b, err := range p.log.Batches(ctx, from, p.until, true) {
 		if err == nil && b.IsControl() {
 			open, err = copied.endTransaction(open, b)
@@ -135,24 +137,25 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 		if b.IsTransactional() && !slices.Contains(open, b.ProducerID()) {
 			open = append(open, b.ProducerID())
 		}
-		m.noteLast(b, last) // it survives the one step that ended the loop
-		m.Open = slices.Clone(open)
+		cur.noteLast(b, last) // last is still valid: the iterator has advanced at most once since
+		cur.Open = slices.Clone(open)
 		if k.pending() >= budget {
-			m.Next = from
+			cur.Next = from
 			return nil
 		}
 	}
-	m.Next = max(p.until, m.Last+1)
-	if m.Last < 0 {
-		m.Skipped = max(0, m.Next-from)
+	cur.Next = max(p.until, cur.Last+1)
+	if cur.Last < 0 {
+		cur.Skipped = max(0, cur.Next-from)
 	}
 	return nil
 }
 
-// transact writes shipments, their positions and the unsaved records in one transaction. After an error the
+// transact writes the shipments, their positions and s.unsaved in one transaction. After an error the
 // positions in memory are wrong, so the session must end.
 func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
-	// An interrupt ends the transaction, if it can: an open one holds up the target's consumers.
+	// Try to end the transaction even after ctx is canceled, because an open transaction blocks the target's
+	// read_committed consumers.
 	late, cancel := kafka.Lingering(ctx)
 	defer cancel()
 	parts := []*kafka.Partition{s.state.Partition}
@@ -176,7 +179,7 @@ func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
 	}
 	for _, sh := range all {
 		if sh.Partition == refusal.Partition {
-			if kafka.MayBeCodec(refusal.Err) && s.giveUpCodec(sh.batches) {
+			if kafka.MayBeCodec(refusal.Err) && s.disableCodec(sh.batches) {
 				return errRestart
 			}
 			if err = refusal.Err; !isForcible(err) {
@@ -188,8 +191,8 @@ func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
 	return err
 }
 
-// acceptedCodec returns the codec for records of a batch that has the codec `own`. Some managed services
-// take only gzip, or no compression.
+// acceptedCodec returns the codec with which to send records whose source batch has the codec `own`. Some
+// managed services accept only gzip, or no compression at all.
 func (s *clusterSink) acceptedCodec(own record.Codec) record.Codec {
 	for _, codec := range []record.Codec{own, record.Gzip} {
 		if !s.refusedCodecs[codec] {
@@ -199,8 +202,9 @@ func (s *clusterSink) acceptedCodec(own record.Codec) record.Codec {
 	return record.None
 }
 
-// giveUpCodec stops using one codec of refused batches, gzip last. It returns false if they have none.
-func (s *clusterSink) giveUpCodec(refused []packed) bool {
+// disableCodec stops the use of one of the codecs in the refused batches. It picks gzip only if they use no
+// other codec. It returns false if none of the batches is compressed.
+func (s *clusterSink) disableCodec(refused []packed) bool {
 	for _, codec := range []record.Codec{record.Zstd, record.LZ4, record.Snappy, record.Gzip} {
 		if slices.ContainsFunc(refused, func(b packed) bool { return b.Codec() == codec }) {
 			s.refusedCodecs[codec] = true
@@ -210,6 +214,7 @@ func (s *clusterSink) giveUpCodec(refused []packed) bool {
 	return false
 }
 
+// write sends the shipments and then the records of the state topic, within the open transaction.
 func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
 	if err := s.send(ctx, all); err != nil {
 		return err
@@ -220,7 +225,7 @@ func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
 		for _, gone := range pos.forget(p.bounds.Start, p.oldestGroup) {
 			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, p.TopicPartition, gone), nil))
 		}
-		pos.mark = sh.mark
+		pos.cursor = sh.cursor
 		s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
 	}
 	s.packer.begin(s.state.maxBatch)
@@ -262,7 +267,8 @@ func (s *clusterSink) send(ctx context.Context, all []*shipment) error {
 	}
 }
 
-// pair notes where the target has put a batch.
+// pair adds the batch sh.batches[round], which the target has stored at the offset base, to the partition's
+// mapping of offsets. If base is higher than expected, pair checks the gap for records of other writers.
 func (s *clusterSink) pair(ctx context.Context, sh *shipment, round int, base int64) error {
 	tp := sh.source.TopicPartition
 	pos := s.positions[tp]
@@ -281,7 +287,7 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, round int, base in
 		}
 	}
 	for _, r := range sh.batches[round].runs {
-		if pos.pair(run{r.source, base + r.target, r.count}) {
+		if pos.pair(offsetRun{r.source, base + r.target, r.count}) {
 			full := pos.full[len(pos.full)-1]
 			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, tp, full), storedPage{stateVersion, full}))
 		}
@@ -289,8 +295,8 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, round int, base in
 	return nil
 }
 
-// hasRecords reports whether a range of the target may have committed records, and not only the aborted
-// ones of a killed run.
+// hasRecords reports whether the target may have committed records in [from, to). The aborted records of a
+// killed run do not count.
 func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, to int64) (bool, error) {
 	if err := s.client.Refresh(ctx, []*kafka.Partition{d}); err != nil || d.Err != nil {
 		return false, cmp.Or(err, d.Err)

@@ -49,21 +49,24 @@ func (t targetSettings) hasLimitOf(source map[string]string) bool {
 	return t[maxBytesKey].Own && !isLower(t[maxBytesKey].Value, source[maxBytesKey])
 }
 
-// isLower compares two limits, of which a negative one means none. It is false if one is unknown.
+// isLower reports whether `limit` is lower than `than`. A negative value means no limit. The result is false
+// if either value is not a number.
 func isLower(limit, than string) bool {
 	a, errA := strconv.ParseInt(strings.TrimSpace(limit), 10, 64)
 	b, errB := strconv.ParseInt(strings.TrimSpace(than), 10, 64)
 	return errA == nil && errB == nil && a >= 0 && (b < 0 && a < math.MaxInt64 || a < b)
 }
 
-// create creates a topic without the settings that the cluster refuses. Managed services refuse many.
+// create creates a topic, and leaves out each setting that the cluster refuses. Managed services refuse many
+// settings.
 func (s *clusterSink) create(ctx context.Context, name string, partitions int32, settings map[string]string) (kafka.Topic, error) {
 	t, err := s.client.CreateTopic(ctx, name, partitions, -1, settings)
 	if kafka.IsBadSetting(err) && s.client.CheckTopic(ctx, name, partitions, nil) == nil {
 		accepted := map[string]string{}
 		for _, key := range slices.Sorted(maps.Keys(settings)) {
 			accepted[key] = settings[key]
-			// With another cleanup policy the target would delete records that the source keeps.
+			// Never leave out the cleanup policy: with another policy, the target would delete records that
+			// the source keeps.
 			if err := s.client.CheckTopic(ctx, name, partitions, accepted); kafka.IsBadSetting(err) && key != policyKey {
 				s.c.warnf("the target's default replaces %s=%s: %v", key, settings[key], err)
 				delete(accepted, key)
@@ -73,7 +76,7 @@ func (s *clusterSink) create(ctx context.Context, name string, partitions int32,
 		}
 		t, err = s.client.CreateTopic(ctx, name, partitions, -1, accepted)
 	}
-	if kafka.IsExisting(err) { // another copy was faster, or an answer was lost
+	if kafka.IsExisting(err) { // another copy was faster, or a response was lost
 		t, err = s.client.AwaitTopic(ctx, name), nil
 	}
 	if err == nil && len(t.Partitions) == 0 {
@@ -82,8 +85,9 @@ func (s *clusterSink) create(ctx context.Context, name string, partitions int32,
 	return t, err
 }
 
-// warnOfDifferences names each setting with which the target deletes, changes or refuses records that the source
-// keeps. Every run compares them, because a run without a warning tells the user that it is safe to switch.
+// warnOfDifferences warns about each setting that makes the target delete, change or refuse records that the
+// source keeps. Every run compares the settings, because a run without warnings tells the user that it is
+// safe to switch to the target.
 func (s *clusterSink) warnOfDifferences(topic string, source map[string]string, target targetSettings) {
 	if target["message.timestamp.type"].Value == "LogAppendTime" {
 		s.c.warnf("the topic %s has message.timestamp.type=LogAppendTime in the target, so its records get new timestamps", topic)
@@ -116,18 +120,21 @@ func (s *clusterSink) warnOfDifferences(topic string, source map[string]string, 
 	}
 }
 
-// warnIfDeleted reports copied records that the source still has, and the target has deleted.
+// warnIfDeleted warns if the target has deleted copied records that the source still has.
 func (s *clusterSink) warnIfDeleted(p *partition, pos *position, d destination) {
 	if start := d.Offsets().Start; p.bounds.Start < pos.Next && start > pos.TargetStart && start > pos.translate(p.bounds.Start) {
 		s.c.warnf("%s: the target has deleted copied records that the source still has", p)
 	}
 }
 
-// maxRaises is how often a limit is raised to one value. The next session may ask a broker that still has the old one.
+// maxRaises is how many times raiseLimit tries the same value for a topic. One attempt may not be enough,
+// because the next session may ask a broker that still has the old value.
 const maxRaises = 5
 
-// raiseLimit makes a topic of the target accept a batch of the given size, if its limit was meant to be that of
-// the source. The source has then accepted the record under a limit that it does not record, or better compressed.
+// raiseLimit raises max.message.bytes of a topic in the target so that a batch of the given size fits, and
+// reports whether it has succeeded. It does so only if the limit was meant to match the source's limit. A
+// record can exceed such a limit for two reasons: the source accepted it under a higher limit that is not
+// recorded, or the record is better compressed in the source.
 func (s *clusterSink) raiseLimit(ctx context.Context, p *partition, size int) bool {
 	limit := strconv.Itoa(size + min(size/4, record.MaxBatchBytes-size))
 	attempt := p.Topic + "=" + limit

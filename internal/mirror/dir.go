@@ -16,8 +16,9 @@ import (
 // dirStep is how many bytes a step appends before it syncs.
 const dirStep = 32 << 20
 
-// ToDir returns a directory as a target. It gets the source's batches as they are, so the end of each log
-// is its position. open is called for each session, after the source has answered.
+// ToDir returns a directory as a target. The directory gets the source's batches unchanged, so the end of
+// each log is the position of the copy. open is called once for each session, after the source has listed its
+// topics.
 func ToDir(open func() (*seglog.Dir, error)) Target { return dirTarget(open) }
 
 type dirTarget func() (*seglog.Dir, error)
@@ -34,7 +35,7 @@ type dirSink struct {
 // replica is a log of the target.
 type replica struct {
 	*seglog.Log
-	mark
+	cursor
 }
 
 func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
@@ -42,7 +43,8 @@ func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Nothing is written if a topic differs: the user may have swapped source and target.
+	// Write nothing if any topic has a different id in the target: the user may have swapped source and
+	// target.
 	for _, t := range c.topics {
 		if err := checkSameTopic(dir, t); err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: %w", t.Name, err), dir.Close())
@@ -94,7 +96,7 @@ func (s *dirSink) attach(ctx context.Context, t Topic, parts []*partition) error
 		}
 	}
 	for _, p := range parts {
-		if err := s.c.fail(ctx, s.place(ctx, p), p); err != nil {
+		if err := s.c.fail(ctx, s.initPartition(ctx, p), p); err != nil {
 			return err
 		}
 	}
@@ -117,14 +119,14 @@ func (s *dirSink) storeSettings(ctx context.Context, topic string) error {
 	return s.dir.StoreTopicSettings(topic, accepted)
 }
 
-// place checks that a log of the target is the beginning of the source's.
-func (s *dirSink) place(ctx context.Context, p *partition) error {
+// initPartition checks that the target's log is a prefix of the source's log, and activates the partition.
+func (s *dirSink) initPartition(ctx context.Context, p *partition) error {
 	log, err := s.dir.Partition(p.Topic, p.Partition)
 	if err != nil {
 		return err
 	}
 	o := log.Offsets()
-	r := &replica{log, mark{Next: o.End, Last: -1}}
+	r := &replica{log, cursor{Next: o.End, Last: -1}}
 	if o.End == 0 || o.End == o.Start && s.c.opts.From != nil {
 		r.Next, err = s.c.seek(ctx, p, s.c.opts.From)
 	} else {
@@ -145,7 +147,7 @@ func (s *dirSink) place(ctx context.Context, p *partition) error {
 	return err
 }
 
-// noteLast reads the last record of the replica into its mark.
+// noteLast reads the last record of the replica into its cursor.
 func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 	o := r.Offsets()
 	for b, err := range r.Batches(ctx, max(o.Start, o.End-1), nil) {
@@ -156,7 +158,7 @@ func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 			if err != nil {
 				return err
 			}
-			r.mark.noteLast(b, last)
+			r.cursor.noteLast(b, last)
 		}
 	}
 	return nil
@@ -197,16 +199,16 @@ func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size
 			err = r.checkLast(ctx, p, &s.c.it)
 		}
 		if err == nil {
-			b, err = s.fit(r, b, from)
+			b, err = s.adapt(r, b, from)
 		}
 		if err == nil {
 			_, err = r.AppendReplicated(b.Bytes(), &seglog.AppendOptions{Sync: &never})
 		}
 		if err == nil && b.BaseOffset() < from && r.Offsets().Start == b.BaseOffset() {
-			err = r.DeleteBefore(from) // the first batch begins below the first offset
+			err = r.DeleteBefore(from) // the first batch has records below `from`
 		}
 		if err != nil {
-			return size, errors.Join(err, s.settle(ctx, p, r.Next, records, size))
+			return size, errors.Join(err, s.syncAndAdvance(ctx, p, r.Next, records, size))
 		}
 		r.Next, size = b.NextOffset(), size+b.Size()
 		if !b.IsControl() {
@@ -217,11 +219,11 @@ func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size
 			break
 		}
 	}
-	return size, s.settle(ctx, p, max(next, r.Next), records, size)
+	return size, s.syncAndAdvance(ctx, p, max(next, r.Next), records, size)
 }
 
-// settle syncs what replicate has appended, and moves the position.
-func (s *dirSink) settle(ctx context.Context, p *partition, next, records int64, size int) error {
+// syncAndAdvance syncs the batches that replicate has appended, and advances the position to next.
+func (s *dirSink) syncAndAdvance(ctx context.Context, p *partition, next, records int64, size int) error {
 	r := s.logs[p.TopicPartition]
 	if size == 0 && next == p.next {
 		return nil
@@ -234,8 +236,9 @@ func (s *dirSink) settle(ctx context.Context, p *partition, next, records int64,
 	return r.noteLast(context.WithoutCancel(ctx), &s.c.it)
 }
 
-// fit returns a batch in the form in which a replica can append it.
-func (s *dirSink) fit(r *replica, b record.Batch, from int64) (_ record.Batch, err error) {
+// adapt prepares a batch and the replica for the append. It converts an old message format, moves the start
+// of an empty replica to the batch, and removes the records that must not be appended.
+func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (_ record.Batch, err error) {
 	if b.Magic() < record.MagicV2 {
 		if b, err = s.convert(b); err != nil {
 			return b, err
@@ -244,7 +247,9 @@ func (s *dirSink) fit(r *replica, b record.Batch, from int64) (_ record.Batch, e
 	switch o := r.Offsets(); {
 	case o.Start == o.End && o.End != b.BaseOffset():
 		return b, r.TruncateFullyAndStartAt(b.BaseOffset())
-	case o.Start < o.End && b.BaseOffset() < max(from, o.End): // the source has packed it with copied batches, or deleted its beginning
+	case o.Start < o.End && b.BaseOffset() < max(from, o.End):
+		// The source has packed the batch together with batches that are already copied, or has deleted the
+		// beginning of the batch.
 		return compaction.Slice(b, max(from, o.End), b.NextOffset())
 	}
 	return b, nil
@@ -279,7 +284,7 @@ func (s *dirSink) translate(p *partition, o offsetslog.GroupOffset) int64 {
 	return max(has.Start, min(o.Offset, has.End))
 }
 
-func (*dirSink) confirm(context.Context, []*partition) error { return nil } // the copy has the lock
+func (*dirSink) confirm(context.Context, []*partition) error { return nil } // the Dir is locked
 
 func (s *dirSink) groups() (groupStore, error) {
 	if s.store == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// groupStore has the groups of a target.
+// groupStore reads and commits the offsets of groups in a target.
 type groupStore interface {
 	fetcher
 	Commit(context.Context, offsetslog.CommitRequest) error
@@ -22,55 +22,59 @@ type groupStore interface {
 type groupMover struct {
 	c    *Copier
 	sink sink
-	due  time.Time
-	// source was read, and is still to be moved if fresh is set.
-	source Groups
-	fresh  bool
-	// reached has the offsets that the target is known to have reached.
+	// nextRead is when the source's groups should be read again. It is zero before the first read.
+	nextRead time.Time
+	// sourceGroups is the result of the last read. pending is true until move has processed that result.
+	sourceGroups Groups
+	pending      bool
+	// reached has the translated offsets that a group is known to be at or beyond in the target. move skips
+	// them.
 	reached map[offsetslog.GroupOffset]bool
 }
 
 func newGroupMover(c *Copier, s sink) *groupMover { return &groupMover{c: c, sink: s} }
 
-// read reads the source's groups once, or with Follow from time to time.
+// read reads the source's groups: once in a session, or periodically with Follow.
 func (g *groupMover) read(ctx context.Context) (err error) {
 	c, began := g.c, time.Now()
 	if c.opts.NoGroups {
-		g.noteOldest()
+		g.setOldestGroups()
 		return nil
 	}
-	if !g.due.IsZero() && (!c.opts.Follow || began.Before(g.due)) {
+	if !g.nextRead.IsZero() && (!c.opts.Follow || began.Before(g.nextRead)) {
 		return nil
 	}
-	g.source, err = c.source.Groups(ctx)
-	// A source with many groups spends at most a tenth of the time on them.
-	g.due, g.fresh = began.Add(max(groupsEvery*c.opts.Interval, 10*time.Since(began))), err == nil
+	g.sourceGroups, err = c.source.Groups(ctx)
+	// Reading many groups is slow, so wait long enough that it takes at most a tenth of the time.
+	g.nextRead, g.pending = began.Add(max(groupsEvery*c.opts.Interval, 10*time.Since(began))), err == nil
 	if err != nil {
 		return g.fail(ctx, fmt.Errorf("read the groups of the source: %w", err))
 	}
-	for _, group := range slices.Sorted(maps.Keys(g.source.Shares)) {
-		if err := g.source.Shares[group]; err != nil {
+	for _, group := range slices.Sorted(maps.Keys(g.sourceGroups.Shares)) {
+		if err := g.sourceGroups.Shares[group]; err != nil {
 			c.warnf("the share group %q is not moved, or only in part: read its start offsets: %v", group, err)
 		}
 	}
-	g.noteOldest()
+	g.setOldestGroups()
 	return nil
 }
 
-func (g *groupMover) noteOldest() {
+// setOldestGroups updates oldestGroup in each partition.
+func (g *groupMover) setOldestGroups() {
 	for _, p := range g.c.parts {
 		p.oldestGroup = math.MaxInt64
 	}
-	for _, o := range g.source.Offsets {
+	for _, o := range g.sourceGroups.Offsets {
 		if p := g.c.parts[o.TopicPartition]; p != nil && o.Offset >= 0 {
 			p.oldestGroup = min(p.oldestGroup, o.Offset)
 		}
 	}
 }
 
-// fail sets the error of the groups, which may be nil. It returns an error that must end the session.
+// fail stores err as the error that Copier.Err reports for the groups. A nil err clears that error. fail
+// returns an error only if the session must end.
 func (g *groupMover) fail(ctx context.Context, err error) error {
-	if ctx.Err() != nil || isPassing(err) {
+	if ctx.Err() != nil || isTransient(err) {
 		return err
 	}
 	if err != nil && g.c.opts.Persist {
@@ -82,14 +86,15 @@ func (g *groupMover) fail(ctx context.Context, err error) error {
 	return nil
 }
 
-// move commits the offsets that were read, as far as the target has their records.
+// move translates the offsets from the last read, and commits them in the target. An offset beyond the copied
+// records is lowered to the end of those records.
 func (g *groupMover) move(ctx context.Context) error {
-	if !g.fresh {
+	if !g.pending {
 		return nil
 	}
 	wanted, reached := map[string][]offsetslog.GroupOffset{}, map[offsetslog.GroupOffset]bool{}
 	concerned := map[*partition]bool{}
-	for _, o := range g.source.Offsets {
+	for _, o := range g.sourceGroups.Offsets {
 		if p := g.c.parts[o.TopicPartition]; p != nil && p.active {
 			if o.Offset >= 0 {
 				o.Offset = g.sink.translate(p, o)
@@ -106,15 +111,16 @@ func (g *groupMover) move(ctx context.Context) error {
 			return err
 		}
 	}
-	g.fresh, g.reached = false, reached
+	g.pending, g.reached = false, reached
 	var first error
-	// Share groups come last, so that a target whose share coordinator is away still gets the others.
+	// Share groups come last, so that the other groups are moved even if the target's share coordinator is
+	// unavailable.
 	names := slices.Sorted(maps.Keys(wanted))
 	for _, group := range slices.Concat(slices.DeleteFunc(slices.Clone(names), g.isShare), slices.DeleteFunc(names, func(name string) bool { return !g.isShare(name) })) {
 		switch err := g.moveGroup(ctx, group, wanted[group]); {
 		case ctx.Err() != nil:
 			return err
-		case isPassing(err):
+		case isTransient(err):
 			return fmt.Errorf("move the group %q: %w", group, err)
 		case errors.Is(err, offsetslog.ErrNonEmptyGroup):
 			g.c.warnf("the group %q has members in the target, so its offsets are not moved", group)
@@ -126,7 +132,7 @@ func (g *groupMover) move(ctx context.Context) error {
 }
 
 func (g *groupMover) isShare(group string) bool {
-	_, is := g.source.Shares[group]
+	_, is := g.sourceGroups.Shares[group]
 	return is
 }
 
@@ -141,7 +147,8 @@ func (g *groupMover) moveGroup(ctx context.Context, group string, offsets []offs
 	return g.moveOffsets(ctx, store, group, offsets)
 }
 
-// moveOffsets moves a group's offsets forward. It never moves one back: the group may have read on in the target.
+// moveOffsets moves a group's offsets forward in the target. It never moves an offset back, because the group
+// may have consumed further in the target.
 func (g *groupMover) moveOffsets(ctx context.Context, store groupStore, group string, offsets []offsetslog.GroupOffset) error {
 	fetched, err := store.Fetch(ctx, offsetslog.FetchRequest{Group: group})
 	if err != nil {
@@ -163,9 +170,9 @@ func (g *groupMover) moveOffsets(ctx context.Context, store groupStore, group st
 		if err := store.Commit(ctx, commit); err != nil {
 			return err
 		}
-		g.c.moved[group] = true
+		g.c.movedGroups[group] = true
 		g.c.mu.Lock()
-		g.c.totals.Groups = len(g.c.moved)
+		g.c.totals.Groups = len(g.c.movedGroups)
 		g.c.mu.Unlock()
 	}
 	for _, o := range offsets {

@@ -1,8 +1,44 @@
-// Package mirror copies topics and the offsets of groups from a source to a cluster or a directory.
-// logtool copy and package forward use it.
+// Package mirror copies topics and the offsets of groups from a source to a target. The source is a cluster,
+// a directory or a remote store. The target is a cluster or a directory. The command logtool copy and package
+// forward use this package.
 //
-// The target alone stores how far the copy is. A run is a series of sessions: each reads that position,
-// and any error ends it. So a kill, an outage and a lost answer all take the same path.
+// # Model
+//
+// A copy has a position in each partition: the source offset up to which the target has the records. Only the
+// target stores positions, and it stores them atomically with the records:
+//
+//   - A directory gets the batches of the source with their offsets unchanged. The end of each log is
+//     therefore its position.
+//   - A cluster assigns its own offsets. It gets the committed records in transactions, and each transaction
+//     also writes the new positions to StateTopic. These positions include the mapping from source offsets
+//     to target offsets, which is needed to translate the offsets of groups.
+//
+// A run is one call of Copier.Run, and consists of sessions. A session opens the source and the target, reads
+// the positions, and then copies in steps of bounded size. An error that is not limited to single partitions
+// or to the groups ends the session, and the next session reads the positions again. The same code therefore
+// recovers from a killed process, an outage and a lost response.
+//
+// Within a session, a partition is first attached: it is created in the target if necessary, and its position
+// is checked against the source. The partition is then active until it fails. To move a group means to commit
+// its translated offsets in the target. The group also stays in the source.
+//
+// # Files
+//
+//	mirror.go            Copier: sessions, steps and retries; the sink interface of the targets
+//	cursor.go            progress in a source partition; the checks that a copy can continue from there
+//	seek.go              Options.From and Options.To
+//	source.go            the Source and Log interfaces; helpers for sources that are directories
+//	source_cluster.go    a cluster as the source
+//	dir.go               a directory as the target
+//	cluster.go           a cluster as the target: fencing earlier runs, attaching partitions
+//	cluster_send.go      the transactions that write to a cluster
+//	cluster_pack.go      building the batches of those transactions
+//	cluster_settings.go  the settings of topics in a target cluster
+//	state.go             the records of StateTopic
+//	pairs.go             the stored position, and its mapping from source offsets to target offsets
+//	origins.go           detecting copies that form a loop
+//	groups.go            moving the offsets of groups
+//	shares.go            moving share groups
 package mirror
 
 import (
@@ -26,9 +62,9 @@ import (
 const (
 	// DefaultInterval is the default of Options.Interval.
 	DefaultInterval = 200 * time.Millisecond
-	// The times between two listings of topics, and two copies of groups, in intervals.
+	// The topics are listed every listEvery intervals, and the groups are copied every groupsEvery intervals.
 	listEvery, groupsEvery = 10, 10
-	// The pause before the next attempt for a failed partition doubles from firstRetry to lastRetry intervals.
+	// The pause before a failed partition is retried doubles from firstRetry up to lastRetry intervals.
 	firstRetry, lastRetry = 2, 150
 	// maxPause limits the pause between two sessions, in intervals.
 	maxPause = 25
@@ -38,27 +74,29 @@ const (
 
 // Options are the settings of a Copier. Callbacks run in the goroutine of Run, and may be nil.
 type Options struct {
-	// Follow continues as records and topics arrive, and waits out outages.
+	// Follow keeps the copy running as new records and topics arrive, and retries until an outage ends.
 	Follow bool
-	// Persist makes Follow continue after every error but ErrFenced. Failed partitions are tried again.
+	// Persist makes Follow continue after every error except ErrFenced. Failed partitions are retried.
 	Persist bool
-	// Interval is the pause when Follow has caught up. Default: 200 ms.
+	// Interval is the pause between two steps once Follow has caught up. Default: 200 ms.
 	Interval time.Duration
-	// From returns where a partition begins if the target has no position for it. To returns where it ends.
+	// From returns the source offset at which to start a partition for which the target has no position. To
+	// returns the source offset at which to stop.
 	From, To func(Seeker) (int64, error)
 	// BytesPerSecond limits the bytes that are written to the target. 0 means no limit.
 	BytesPerSecond int64
-	// Force names the topics that continue after ErrOvertaken, ErrRecreated and ErrDiverged.
+	// Force names the topics that are copied despite ErrOvertaken, ErrRecreated and ErrDiverged.
 	Force    Patterns
 	NoGroups bool
 
 	// Warn gets each warning once.
 	Warn func(text string)
-	// Trouble gets an error that Run waits out, and nil when a later session has begun.
+	// Trouble is called with an error after which Run will retry. It is called with nil once a later session
+	// has completed a step.
 	Trouble func(error)
-	// Advanced says that the target has all of a log below an offset.
+	// Advanced is called when the target has everything in the source log l below the offset next.
 	Advanced func(l Log, next int64)
-	// Progress gets the bytes so far, and an estimate of their total or 0.
+	// Progress gets the bytes written so far and an estimate of the total, which is 0 if there is none.
 	Progress func(done, total int64)
 }
 
@@ -67,14 +105,14 @@ type Target interface {
 	open(context.Context, *Copier) (sink, error)
 }
 
-// sink is a target during one session. An error of a method ends the session. Errors of single
-// partitions go to Copier.fail.
+// sink is an open Target, and lasts for one session. An error that a method returns ends the session. A
+// method reports an error that concerns only single partitions to Copier.fail instead.
 type sink interface {
-	// attach prepares a topic, and calls Copier.begin for each of its partitions that can be copied.
+	// attach prepares a topic in the target, and calls Copier.begin for each of parts that can be copied.
 	attach(ctx context.Context, t Topic, parts []*partition) error
 	// limit returns the offset up to which a log can be copied.
 	limit(Bounds) int64
-	// copy copies a part of what the partitions lack, and calls Copier.advance once it is stored.
+	// copy copies some of the records that the target lacks, and calls Copier.advance once they are stored.
 	copy(ctx context.Context, parts []*partition) error
 	// translate returns the offset in the target for a group's offset in the source.
 	translate(p *partition, o offsetslog.GroupOffset) int64
@@ -82,7 +120,7 @@ type sink interface {
 	confirm(ctx context.Context, parts []*partition) error
 	groups() (groupStore, error)
 	shares() (shareStore, error)
-	// finish ends a complete copy.
+	// finish is called at the end of a copy without Follow, to warn about open transactions.
 	finish(parts []*partition) error
 	close() error
 }
@@ -95,9 +133,12 @@ type partition struct {
 	bounds Bounds
 	// active is true while the partition is attached, and has not failed.
 	active bool
-	// It is copied from first to next in this session. until is the end for now, and goal for good.
+	// These are source offsets. first is where this session started, and next is how far it has copied. until
+	// is the limit of the current step. goal is where the copy ends. It is -1 until it is determined, and
+	// math.MaxInt64 if the copy has no end.
 	first, next, until, goal int64
-	// misses counts the reads in a row whose offset had just left the log.
+	// misses counts the consecutive reads that failed because retention or a truncation had just removed
+	// their offset from the log.
 	misses int
 	// oldestGroup is the lowest offset that a group has committed, or -1 before the groups are known.
 	oldestGroup int64
@@ -108,7 +149,7 @@ func (p *partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Par
 // Totals count what a Copier has done.
 type Totals struct {
 	Topics, Partitions int
-	// Records and Bytes are what was written. Groups counts those of which an offset was moved.
+	// Records and Bytes count what was written. Groups counts the groups with at least one moved offset.
 	Records, Bytes int64
 	Groups         int
 }
@@ -119,17 +160,17 @@ type Copier struct {
 	target Target
 	opts   Options
 
-	parts    map[offsetslog.TopicPartition]*partition
-	topics   []Topic
-	inflows  inflows
-	relist   bool
-	turn     int // rotates the partitions, so that none starves
-	sessions int // that have failed since the last progress
-	pace     waiting.Pace
-	it       record.Iterator
-	warned   map[string]bool
-	moved    map[string]bool                    // groups
-	begun    map[offsetslog.TopicPartition]bool // in any session
+	parts          map[offsetslog.TopicPartition]*partition
+	topics         []Topic
+	inflows        inflows
+	relist         bool
+	turn           int // rotates the partitions, so that none starves
+	failedSessions int // since the last progress
+	pace           waiting.Pace
+	it             record.Iterator
+	warned         map[string]bool
+	movedGroups    map[string]bool                    // by name
+	begun          map[offsetslog.TopicPartition]bool // was active in this or an earlier session
 
 	mu       sync.Mutex
 	totals   Totals
@@ -149,7 +190,7 @@ func New(source Source, target Target, opts Options) *Copier {
 	opts.Interval = cmp.Or(opts.Interval, DefaultInterval)
 	return &Copier{
 		source: source, target: target, opts: opts, pace: waiting.Pace{BytesPerSecond: opts.BytesPerSecond},
-		warned: map[string]bool{}, moved: map[string]bool{}, begun: map[offsetslog.TopicPartition]bool{},
+		warned: map[string]bool{}, movedGroups: map[string]bool{}, begun: map[offsetslog.TopicPartition]bool{},
 		failures: map[offsetslog.TopicPartition]failure{},
 	}
 }
@@ -161,7 +202,8 @@ func (c *Copier) Totals() Totals {
 	return c.totals
 }
 
-// Err returns the errors of partitions and groups that are not copied, and the error that Run is waiting out.
+// Err returns the current errors. failures has the errors of the partitions and groups that could not be
+// copied. trouble is the error after which Run is retrying, or nil.
 func (c *Copier) Err() (failures []error, trouble error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -178,43 +220,48 @@ func compare(a, b offsetslog.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// errRestart ends a session whose transaction has failed for one partition. The others need a new one.
+// errRestart ends a session whose transaction has failed because of one partition. The next session starts at
+// once, so that the other partitions continue.
 var errRestart = errors.New("the session must begin again")
 
-// errStale ends a session because the target is not as the session knows it. The next one finds the cause.
+// errStale ends a session because the target no longer matches the session's view of it. The next session
+// reads the target again and finds the cause.
 var errStale = errors.New("the target has changed")
 
-// ErrHanging means that the target's coordinator has ended a transaction of the copy, but the state topic has no
-// marker for it. The position is then unknown. It is retried, because a new leader may not show the marker yet.
+// ErrHanging means that the target's transaction coordinator has ended a transaction of the copy, but the
+// state topic has no marker for that transaction. The position is then unknown. Run retries after this error,
+// because a new leader may not show the marker yet.
 var ErrHanging = errors.New("the target has a hanging transaction")
 
-func isPassing(err error) bool {
+// isTransient reports whether a new session may succeed after the error.
+func isTransient(err error) bool {
 	return kafka.IsPassing(err) || errors.Is(err, errStale) || errors.Is(err, ErrHanging)
 }
 
-// Run copies until the target has what the source had at the start, or with Follow until ctx ends. Without
-// Follow, a partition that fails does not stop the others, and Run returns the errors of all.
+// Run copies until the target has everything that the source had at the start. With Follow, it copies until
+// ctx ends. Without Follow, a partition that fails does not stop the others, and Run returns the errors of
+// all failed partitions.
 func (c *Copier) Run(ctx context.Context) error {
 	defer c.it.Close()
 	for {
 		err := c.session(ctx)
-		c.sessions++
+		c.failedSessions++
 		switch {
 		case ctx.Err() != nil:
 			return waiting.Err(ctx)
 		case err == errRestart:
-			c.sessions = 0
+			c.failedSessions = 0
 			continue
 		case err == nil:
 			failures, _ := c.Err()
 			return errors.Join(failures...)
-		case errors.Is(err, ErrFenced), !c.opts.Persist && !isPassing(err):
+		case errors.Is(err, ErrFenced), !c.opts.Persist && !isTransient(err):
 			return err
-		case !c.opts.Follow && (c.sessions >= maxSessions || errors.Is(err, kafka.ErrUnreachable)):
+		case !c.opts.Follow && (c.failedSessions >= maxSessions || errors.Is(err, kafka.ErrUnreachable)):
 			return err
 		}
 		c.setTrouble(err)
-		if err := waiting.Sleep(ctx, c.opts.Interval*time.Duration(min(1<<min(c.sessions-1, 8), maxPause))); err != nil {
+		if err := waiting.Sleep(ctx, c.opts.Interval*time.Duration(min(1<<min(c.failedSessions-1, 8), maxPause))); err != nil {
 			return err
 		}
 	}
@@ -230,6 +277,7 @@ func (c *Copier) setTrouble(err error) {
 	}
 }
 
+// session opens the source and the target, and copies until the copy is complete or an error occurs.
 func (c *Copier) session(ctx context.Context) (err error) {
 	defer c.source.Close()
 	c.parts = map[offsetslog.TopicPartition]*partition{}
@@ -257,8 +305,8 @@ func (c *Copier) session(ctx context.Context) (err error) {
 		if err := groups.read(ctx); err != nil {
 			return err
 		}
-		behind, err := c.step(ctx, s)
-		if err == nil && (c.opts.Follow || !behind) {
+		more, err := c.step(ctx, s)
+		if err == nil && (c.opts.Follow || !more) {
 			err = groups.move(ctx)
 		}
 		if err != nil {
@@ -268,7 +316,7 @@ func (c *Copier) session(ctx context.Context) (err error) {
 		switch failures, _ := c.Err(); {
 		case c.opts.Follow && !c.opts.Persist && len(failures) > 0:
 			return nil
-		case behind:
+		case more:
 		case !c.opts.Follow:
 			return s.finish(c.where(func(p *partition) bool { return p.active }))
 		default:
@@ -279,7 +327,7 @@ func (c *Copier) session(ctx context.Context) (err error) {
 	}
 }
 
-// list brings the partitions up to date with the source's topics.
+// list reads the source's topics, and updates c.topics and c.parts to match them.
 func (c *Copier) list(ctx context.Context) (err error) {
 	c.topics, err = c.source.Topics(ctx)
 	if err != nil {
@@ -308,7 +356,7 @@ func (c *Copier) list(ctx context.Context) (err error) {
 	return nil
 }
 
-// where returns some of the partitions, sorted.
+// where returns the partitions for which wanted is true, sorted by topic and number.
 func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 	for _, p := range c.parts {
 		if wanted(p) {
@@ -319,14 +367,16 @@ func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 	return parts
 }
 
-// due reports whether a partition is to be attached.
+// due reports whether a partition should be attached now: it is inactive, and it either has not failed or is
+// ready for a retry.
 func (c *Copier) due(p *partition) bool {
 	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
 	return !p.active && (!failed || c.opts.Persist && time.Since(f.at) > f.pause)
 }
 
-// step copies a bounded amount. It reports whether there is more to copy right away.
-func (c *Copier) step(ctx context.Context, s sink) (behind bool, err error) {
+// step attaches the partitions that are due, and copies a bounded amount of data. It reports whether there is
+// more to copy right away.
+func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 	parts, err := c.refresh(ctx, c.where(func(p *partition) bool { return c.due(p) || p.active && p.next < p.goal }))
 	if err != nil {
 		return false, err
@@ -337,15 +387,15 @@ func (c *Copier) step(ctx context.Context, s sink) (behind bool, err error) {
 			return false, err
 		}
 	}
-	fresh := map[string][]*partition{}
+	unattached := map[string][]*partition{}
 	for _, p := range parts {
 		if !p.active {
-			fresh[p.Topic] = append(fresh[p.Topic], p)
+			unattached[p.Topic] = append(unattached[p.Topic], p)
 		}
 	}
 	for _, t := range c.topics {
-		if fresh[t.Name] != nil {
-			if err := c.fail(ctx, s.attach(ctx, t, fresh[t.Name]), fresh[t.Name]...); err != nil {
+		if unattached[t.Name] != nil {
+			if err := c.fail(ctx, s.attach(ctx, t, unattached[t.Name]), unattached[t.Name]...); err != nil {
 				return false, err
 			}
 		}
@@ -372,10 +422,10 @@ func (c *Copier) step(ctx context.Context, s sink) (behind bool, err error) {
 	if err := s.copy(ctx, slices.Concat(parts[first:], parts[:first])); err != nil {
 		return false, err
 	}
-	c.sessions = 0
+	c.failedSessions = 0
 	c.reportProgress()
-	behind = slices.ContainsFunc(parts, func(p *partition) bool { return p.active && p.next < p.until || !c.opts.Follow && c.due(p) })
-	return behind, c.pace.Take(ctx, int(c.totals.Bytes-written))
+	more = slices.ContainsFunc(parts, func(p *partition) bool { return p.active && p.next < p.until || !c.opts.Follow && c.due(p) })
+	return more, c.pace.Take(ctx, int(c.totals.Bytes-written))
 }
 
 // refresh reads the bounds of partitions, and returns those that have not failed.
@@ -401,10 +451,10 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 	return good, nil
 }
 
-// begin makes a partition active.
+// begin makes a partition active. The copy continues at the source offset next.
 func (c *Copier) begin(p *partition, next int64) {
 	if !c.begun[p.TopicPartition] {
-		c.sessions = 0
+		c.failedSessions = 0
 	}
 	p.active, p.first, p.next, c.begun[p.TopicPartition] = true, next, next, true
 	if c.opts.Advanced != nil {
@@ -412,14 +462,15 @@ func (c *Copier) begin(p *partition, next int64) {
 	}
 }
 
-// warnIfFromIgnored is called for a partition in which the target has a position.
+// warnIfFromIgnored warns that Options.From has no effect. Call it for a partition for which the target
+// already has a position.
 func (c *Copier) warnIfFromIgnored(p *partition) {
 	if c.opts.From != nil && !c.begun[p.TopicPartition] {
 		c.warnf("the topic %s continues where an earlier copy has ended, so --from has no effect on it", p.Topic)
 	}
 }
 
-// advance notes what the target has stored.
+// advance records that the target has stored everything below the source offset next, and updates the totals.
 func (c *Copier) advance(p *partition, next, records, bytes int64) {
 	p.next, p.misses = next, 0
 	c.turn++
@@ -439,7 +490,8 @@ func (c *Copier) succeed(p *partition) {
 	delete(c.failures, p.TopicPartition)
 }
 
-// failSource is fail for an error of reading the source, whose log may just have changed.
+// failSource is like fail, for an error from reading the source. It does not count the error as a failure if
+// the cause may be that the log was just deleted or shortened.
 func (c *Copier) failSource(ctx context.Context, err error, p *partition) error {
 	switch {
 	case c.opts.Follow && isGone(err):
@@ -452,16 +504,17 @@ func (c *Copier) failSource(ctx context.Context, err error, p *partition) error 
 	return c.fail(ctx, err, p)
 }
 
-// fail stops partitions because of an error, which may be nil. It returns an error that must end the session.
+// fail deactivates partitions because of err, and does nothing if err is nil. It returns an error only if the
+// session must end.
 func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error {
-	if err == nil || ctx.Err() != nil || isPassing(err) {
+	if err == nil || ctx.Err() != nil || isTransient(err) {
 		return err
 	}
 	for _, p := range parts {
 		wasActive := p.active
 		p.active = false
 		if wasActive && c.forced(p, err) {
-			continue // attach moves its position
+			continue // the next attach moves the partition's position
 		}
 		if c.opts.Follow && errors.Is(err, seglog.ErrOffline) {
 			c.relist = true
@@ -479,11 +532,13 @@ func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error
 	return nil
 }
 
+// forced reports whether Options.Force lets the partition continue after err.
 func (c *Copier) forced(p *partition, err error) bool {
 	return isForcible(err) && c.opts.Force.Match(p.Topic)
 }
 
-// maxWarnings limits the memory for warnings. After that many, earlier ones may be repeated.
+// maxWarnings limits how many warnings are remembered to suppress duplicates. After that many, earlier
+// warnings may be repeated.
 const maxWarnings = 10000
 
 func (c *Copier) warnf(format string, args ...any) {
@@ -515,7 +570,8 @@ func (c *Copier) reportProgress() {
 	c.opts.Progress(c.totals.Bytes, total)
 }
 
-// stepBytes returns how much one step may write, so that a rate limit holds over a fraction of a second.
+// stepBytes returns how many bytes one step may write, up to `most`. With a rate limit it keeps the steps
+// small, so that the limit also holds over a fraction of a second.
 func (c *Copier) stepBytes(most int) int {
 	if rate := c.opts.BytesPerSecond; rate > 0 {
 		return int(min(int64(most), rate/4+1))

@@ -13,31 +13,33 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// ErrLoop means that the source has records that other copies have brought there from the target.
+// ErrLoop means that the source has records that came from the target, through one or more other copies.
 var ErrLoop = errors.New("the copies form a loop")
 
-// inflows are the positions of the copies that write to the source. They say where its records came from.
+// inflows has the positions of the other copies that write to this copy's source. Those positions show which
+// topics the source's records came from.
 //
 // A copy writes its position before it commits its records, and the position lists the origins of those
-// records. So a caller that reads the bounds of a log first, and then the positions, knows every origin of the
-// records within those bounds, however many copies lie in between.
+// records. A caller must therefore read the bounds of a log first, and the positions second. It then knows
+// every origin of the records within those bounds, even if the records have passed through several copies.
 type inflows struct {
 	log  Log // of the source's StateTopic
 	next int64
-	// positions has the latest position of each copy, committed or not, by "TOPIC/PARTITION" and name.
+	// positions has the latest position of each copy, committed or not. The keys are "TOPIC/PARTITION" and
+	// then the name of the copy.
 	positions map[string]map[string]*position
 }
 
-// readInflows brings c.inflows up to date. It returns only an error that must end the session.
+// readInflows brings c.inflows up to date. It returns an error only if the session must end.
 func (c *Copier) readInflows(ctx context.Context) error {
 	log, err := c.source.Positions(ctx)
 	if err == nil && log != nil {
 		err = c.inflows.read(ctx, log, &c.it)
 	}
 	switch {
-	case err == nil, kafka.IsDenied(err): // a cluster denies also a topic that does not exist
+	case err == nil, kafka.IsDenied(err): // a cluster may deny access even if the topic does not exist
 		return nil
-	case ctx.Err() != nil || isPassing(err):
+	case ctx.Err() != nil || isTransient(err):
 		return err
 	}
 	c.warnf("a loop of copies cannot be detected, because the source's topic %s cannot be read: %v", StateTopic, err)
@@ -82,8 +84,8 @@ func (in *inflows) note(r *record.Record) {
 	in.positions[partition][name] = pos
 }
 
-// origins returns the ids of the topics from which the records of p at and after an offset may have come.
-// It returns ErrLoop if the target's topic is among them.
+// origins returns the ids of the topics in which the records of p may have originated. It considers only the
+// records at or after the offset `from`. It returns ErrLoop if targetID is among those ids.
 func (in *inflows) origins(p *partition, from int64, targetID string) (ids []string, err error) {
 	for name, pos := range in.positions[partitionKey(p.TopicPartition)] {
 		if differ(pos.TargetID, p.id) || pos.TargetEnd <= max(from, pos.TargetStart) || p.goal >= 0 && p.goal <= pos.TargetStart {

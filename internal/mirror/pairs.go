@@ -9,53 +9,56 @@ import (
 )
 
 const (
-	// pageBytes is the size from which a page of pairs is full.
+	// pageBytes is the size at which a page is full.
 	pageBytes = 256
-	// keptPages is how many pages a partition keeps below its oldest group, for groups that are reset.
+	// keptPages is how many of the newest full pages are kept even if every group has read past them. A group
+	// that is reset needs them again.
 	keptPages = 256
 )
 
-// run says that count records from a source offset on have consecutive offsets on both sides.
-type run struct{ source, target, count int64 }
+// offsetRun maps count consecutive source offsets to as many consecutive target offsets. source and target
+// are the first offset on each side. Each source offset and its target offset are called a pair.
+type offsetRun struct{ source, target, count int64 }
 
-// page is a list of runs. Each is three varints: the distances from the end of the previous run in the
-// source and in the target, and the count. The first run's distances are from 0.
+// page is an encoded list of offsetRuns. Each run is three varints: its distance from the end of the previous
+// run in the source, the same distance in the target, and its count. The distances of the first run are from
+// 0.
 type page struct {
 	Runs []byte `json:"runs"`
 	// The offsets after the last run.
 	sourceEnd, targetEnd int64
 }
 
-func (p *page) add(r run) {
+func (p *page) add(r offsetRun) {
 	for _, n := range []int64{r.source - p.sourceEnd, r.target - p.targetEnd, r.count} {
 		p.Runs = binary.AppendUvarint(p.Runs, uint64(n))
 	}
 	p.sourceEnd, p.targetEnd = r.source+r.count, r.target+r.count
 }
 
-// all yields the runs. The last one has a count of 0 if the page is malformed.
-func (p *page) all() iter.Seq[run] {
-	return func(yield func(run) bool) {
-		var r run
+// all yields the runs in order. If the page is malformed, the last run that it yields has a count of 0.
+func (p *page) all() iter.Seq[offsetRun] {
+	return func(yield func(offsetRun) bool) {
+		var r offsetRun
 		for rest := p.Runs; len(rest) > 0; {
 			var fields [3]int64
 			for i := range fields {
 				n, size := binary.Uvarint(rest)
 				if size <= 0 || n > math.MaxInt64 {
-					yield(run{})
+					yield(offsetRun{})
 					return
 				}
 				fields[i], rest = int64(n), rest[size:]
 			}
-			if r = (run{r.source + r.count + fields[0], r.target + r.count + fields[1], fields[2]}); !yield(r) {
+			if r = (offsetRun{r.source + r.count + fields[0], r.target + r.count + fields[1], fields[2]}); !yield(r) {
 				return
 			}
 		}
 	}
 }
 
-// measure checks a page that was read, and finds its ends.
-func (p *page) measure() error {
+// validate checks a page that was read from the state topic, and sets sourceEnd and targetEnd.
+func (p *page) validate() error {
 	for r := range p.all() {
 		if r.count == 0 || min(r.source, r.target, r.source+r.count, r.target+r.count) < 0 {
 			return errors.New("its pairs of offsets are malformed")
@@ -65,27 +68,31 @@ func (p *page) measure() error {
 	return nil
 }
 
-// position is what the target stores about a partition.
+// position is what a target cluster stores about a partition: the cursor in the source, and the mapping from
+// source offsets to target offsets.
 type position struct {
 	Version int `json:"version"`
-	mark
+	cursor
 	TargetID string `json:"target_id,omitempty"`
-	// Origins has the ids of the topics from which other copies had brought records of this one into the source.
+	// Origins has the ids of the topics in which the copied records originated, if other copies had written
+	// those records to the source. See inflows.
 	Origins []string `json:"origins,omitempty"`
-	// The copied records lie in [TargetStart, TargetEnd).
+	// The copied records have the target offsets [TargetStart, TargetEnd).
 	TargetStart int64 `json:"target_start"`
 	TargetEnd   int64 `json:"target_end"`
-	// Foreign is the offset from which the target may have records of other writers, or -1.
+	// Foreign is the target offset from which there may be records of other writers, or -1.
 	Foreign int64 `json:"foreign"`
-	// Forgotten is the source offset below which the pairs were deleted.
+	// Forgotten is the source offset below which forget has deleted the mapping.
 	Forgotten int64 `json:"forgotten"`
-	page            // the last one, which is not full
+	page            // the newest page, which is not full
 
+	// full has the full pages, oldest first. Each is stored in its own record of the state topic.
 	full []page
 }
 
-// pair adds a run. It reports whether that has filled a page, which is then the last of p.full.
-func (p *position) pair(r run) (filled bool) {
+// pair adds a run to the mapping. It reports whether the run has filled a page. That page is then the last
+// element of p.full.
+func (p *position) pair(r offsetRun) (filled bool) {
 	p.add(r)
 	p.TargetEnd = r.target + r.count
 	if len(p.Runs) < pageBytes {
@@ -95,8 +102,9 @@ func (p *position) pair(r run) (filled bool) {
 	return true
 }
 
-// translate returns the target offset of the first copied record at or after a source offset. If there
-// is none yet, that is the end of the copied records. Where it cannot know, the result is lower.
+// translate returns the target offset of the first copied record at or after a source offset. If no such
+// record is copied yet, it returns TargetEnd. If the exact offset is unknown, it returns a lower offset, so
+// that a group repeats records rather than skipping them.
 func (p *position) translate(offset int64) int64 {
 	at := p.TargetEnd
 	last := &p.page
@@ -112,13 +120,15 @@ func (p *position) translate(offset int64) int64 {
 	if offset < p.Forgotten {
 		at = p.TargetStart
 	}
-	if p.Foreign >= 0 { // the group has not read those
+	if p.Foreign >= 0 { // the group has not read the records of other writers
 		at = min(at, p.Foreign)
 	}
 	return at
 }
 
-// forget removes and returns the full pages that no group needs.
+// forget removes and returns the full pages that no group needs. A page is removed if it lies below start,
+// the source's log start. It is also removed if it lies below oldestGroup and is not among the newest
+// keptPages.
 func (p *position) forget(start, oldestGroup int64) []page {
 	n := 0
 	for ; n < len(p.full); n++ {

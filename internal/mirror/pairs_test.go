@@ -32,7 +32,7 @@ func TestTranslationIsExactAboveWhatWasForgotten(t *testing.T) {
 		pos := &position{Version: stateVersion, Foreign: -1}
 		var want []int64 // by source offset
 		for range rapid.IntRange(0, 400).Draw(t, "runs") {
-			r := run{int64(len(want) + rapid.IntRange(0, 3).Draw(t, "gap")), pos.TargetEnd + rapid.Int64Range(0, 300).Draw(t, "shift"), rapid.Int64Range(1, 4).Draw(t, "count")}
+			r := offsetRun{int64(len(want) + rapid.IntRange(0, 3).Draw(t, "gap")), pos.TargetEnd + rapid.Int64Range(0, 300).Draw(t, "shift"), rapid.Int64Range(1, 4).Draw(t, "count")}
 			for offset := int64(len(want)); offset < r.source+r.count; offset++ {
 				want = append(want, r.target+max(0, offset-r.source))
 			}
@@ -52,7 +52,7 @@ func TestTranslationIsExactAboveWhatWasForgotten(t *testing.T) {
 func TestPairsStayForTheOldestGroupAndAreBoundedWithoutOne(t *testing.T) {
 	pos := &position{Foreign: -1}
 	for n := range int64(100000) {
-		pos.pair(run{n, 2 * n, 1})
+		pos.pair(offsetRun{n, 2 * n, 1})
 	}
 	require.Empty(t, pos.forget(0, -1), "the groups are not known yet")
 	require.NotEmpty(t, pos.forget(0, 500))
@@ -73,7 +73,7 @@ func TestMalformedStateIsAnError(t *testing.T) {
 }
 
 func TestTheExampleOfTheFormatsPageIsRead(t *testing.T) {
-	text, err := os.ReadFile("../../docs/format/copy-state.md")
+	text, err := os.ReadFile("../../docs/reference/format/copy-state.md")
 	require.NoError(t, err)
 	example := regexp.MustCompile("(?s)```json\r?\n(.*?)```").FindSubmatch(text)[1]
 	all, err := (&stateReader{values: map[string][]byte{"default/orders/0": example}}).positions()

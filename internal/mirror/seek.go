@@ -6,7 +6,7 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Seeker is a log in which Options.From and Options.To find an offset.
+// Seeker is the view of a source log in which Options.From and Options.To look up an offset.
 type Seeker interface {
 	Offsets() seglog.Offsets
 	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
@@ -21,7 +21,8 @@ func (s seeker) Offsets() seglog.Offsets {
 	return seglog.Offsets{Start: s.bounds.Start, Durable: s.bounds.End, End: s.bounds.End}
 }
 
-// OffsetForTime skips markers. Their time is that of the commit, so among old records they come far too early.
+// OffsetForTime finds the first record at or after a timestamp, and skips transaction markers. A marker has
+// the time of its commit. Among records with older timestamps, a marker would match at far too low an offset.
 func (s seeker) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found bool, err error) {
 	if at, found, err = s.log.OffsetForTime(s.ctx, timestamp); err != nil || !found {
 		return at, false, err
@@ -44,7 +45,8 @@ func (s seeker) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found
 	return at, false, nil
 }
 
-// seek returns the offset that Options.From or Options.To selects within a log. nil selects its start.
+// seek calls find, which is Options.From or Options.To, and clamps the result to the bounds of the log. If
+// find is nil, seek returns the log start.
 func (c *Copier) seek(ctx context.Context, p *partition, find func(Seeker) (int64, error)) (int64, error) {
 	if find == nil {
 		return p.bounds.Start, nil

@@ -16,27 +16,28 @@ import (
 	"github.com/seglog/seglog/share"
 )
 
-// This file has what differs for share groups: they have start offsets instead of commits, and their
-// settings decide which records they get.
+// This file moves share groups. They differ from other groups in two ways: they have start offsets instead of
+// committed offsets, and their settings decide which records they get.
 
-// shareStore has the share groups of a target.
+// shareStore reads and changes the share groups of a target.
 type shareStore interface {
 	DescribeGroup(ctx context.Context, group string) (offsetslog.GroupDescription, error)
 	Progress(ctx context.Context, group string) ([]share.Progress, error)
 	SetStarts(ctx context.Context, group string, starts []share.Start) error
-	// Settings returns a group's own settings. AddSettings sets all or none.
+	// Settings returns the settings that are set on the group itself. AddSettings sets either all of the
+	// given settings or none.
 	Settings(ctx context.Context, group string) (map[string]string, error)
 	AddSettings(ctx context.Context, group string, settings map[string]string) error
 	HasTopic(ctx context.Context, topic string) bool
 }
 
-// isRefusal reports whether a side does not offer or allow something for a share group. That is no reason to
-// fail the copy.
+// isRefusal reports whether the source or the target does not support or allow an operation on a share group.
+// Such an error causes a warning, and does not fail the copy.
 func isRefusal(err error) bool {
-	return !isPassing(err) && (errors.As(err, new(offsetslog.Error)) || kafka.IsUnsupported(err))
+	return !isTransient(err) && (errors.As(err, new(offsetslog.Error)) || kafka.IsUnsupported(err))
 }
 
-// startsAsCommits shows the start offsets of share groups as a groupStore.
+// startsAsCommits adapts a shareStore to groupStore, by treating start offsets as committed offsets.
 type startsAsCommits struct{ shareStore }
 
 func (s startsAsCommits) Fetch(ctx context.Context, r offsetslog.FetchRequest) (all []offsetslog.Fetched, err error) {
@@ -107,7 +108,8 @@ func (g *groupMover) moveSettings(ctx context.Context, store shareStore, group s
 	if len(missing) == 0 {
 		return nil
 	}
-	// Together first, because a heartbeat interval may be valid only with its session timeout.
+	// Try all settings together first, because a heartbeat interval may be valid only with its session
+	// timeout.
 	if err := store.AddSettings(ctx, group, missing); !isBadSetting(err) {
 		return err
 	}

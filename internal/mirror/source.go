@@ -23,15 +23,16 @@ import (
 
 // Source is what a copy reads.
 type Source interface {
-	// Topics lists the topics to copy. A partition keeps its Log for as long as it exists.
+	// Topics lists the topics to copy. As long as a partition exists, every call returns the same Log for it.
 	Topics(context.Context) ([]Topic, error)
 	// Refresh updates the Bounds of logs.
 	Refresh(context.Context, []Log) error
-	// Settings returns what a new topic needs to behave like this one, with Kafka's names.
+	// Settings returns the settings that a new topic needs in order to behave like the given topic. The keys
+	// are Kafka's names.
 	Settings(ctx context.Context, topic string) (map[string]string, error)
 	// Groups returns the offsets of all groups.
 	Groups(context.Context) (Groups, error)
-	// GroupSettings returns a group's own settings.
+	// GroupSettings returns the settings that are set on the group itself.
 	GroupSettings(ctx context.Context, group string) (map[string]string, error)
 	// Positions returns the source's own StateTopic with its current Bounds, or nil if no copy has written to
 	// the source.
@@ -44,7 +45,8 @@ type Source interface {
 type Topic struct {
 	Name string
 	ID   [16]byte // zero if it has none
-	// Logs has the partitions to copy. Partitions also counts the others.
+	// Logs has the partitions to copy. Partitions is the topic's partition count, which includes the
+	// partitions that are not copied.
 	Logs       map[int32]Log
 	Partitions int32
 }
@@ -74,17 +76,18 @@ func (l *Listing) Topics() []Topic {
 type Log interface {
 	// Bounds returns an error that matches seglog.ErrClosed or seglog.ErrNoPartition if the partition is gone.
 	Bounds() (Bounds, error)
-	// Batches yields the batches that overlap [from, to), with control batches. committed leaves aborted ones out.
+	// Batches yields the batches that overlap [from, to), including control batches. If committed is true, it
+	// leaves out the batches of aborted transactions.
 	Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error]
 	OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error)
 	EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error)
 }
 
-// Bounds are the offsets of a log. Below Stable all transactions have ended.
+// Bounds are the log start, the last stable offset and the log end. Below Stable all transactions have ended.
 type Bounds struct {
 	Start, Stable, End int64
-	// Missed is how far Start has moved since the copy began, if the source knows that. It shows a loss
-	// before the target has a position.
+	// Missed is how far Start has advanced since the copy began, or 0 if the source does not track that. It
+	// reveals records that were deleted before the target had a position.
 	Missed int64
 }
 
@@ -95,8 +98,8 @@ func isGone(err error) bool {
 // Local is a log in a directory or a store.
 type Local struct {
 	Log *seglog.Log
-	// Sync is for a log that this process writes. Bounds then syncs it, so that no record is copied that a
-	// power loss could still take.
+	// Sync must be set for a log that this process writes. Bounds then syncs the log, so that the copy gets
+	// no record that the source could still lose in a power failure.
 	Sync bool
 }
 
@@ -160,8 +163,8 @@ func (p Patterns) Match(topic string) bool {
 	})
 }
 
-// Select reports whether a topic is copied. No pattern selects all topics, except for the internal ones,
-// which mean nothing in another cluster.
+// Select reports whether a topic should be copied. An empty list of patterns selects every topic. Internal
+// topics and StateTopic are never selected, because their records mean nothing in another cluster.
 func (p Patterns) Select(topic string) bool {
 	return !brokermeta.IsInternal(topic) && topic != StateTopic && (len(p) == 0 || p.Match(topic))
 }
@@ -171,7 +174,8 @@ type Groups struct {
 	// Offsets has committed offsets, and the start offsets of share groups. A start offset is -1 until the
 	// group has read the partition.
 	Offsets []offsetslog.GroupOffset
-	// Shares has the share groups, each with nil or the reason why start offsets are missing.
+	// Shares has a key for each share group. The value is nil, or the error that explains why some of the
+	// group's start offsets are missing.
 	Shares map[string]error
 }
 
@@ -201,7 +205,8 @@ func GroupsIn(ctx context.Context, c Coordinator, progress ProgressFunc) (all Gr
 	return all, err
 }
 
-// addShare returns only an error that must end the session.
+// addShare adds a share group and its start offsets. It returns an error only if the session must end, and
+// stores other errors in g.Shares.
 func (g *Groups) addShare(ctx context.Context, progress ProgressFunc, group string) error {
 	all, err := progress(ctx, group)
 	if ctx.Err() != nil || errors.Is(err, kafka.ErrUnreachable) {
@@ -221,8 +226,8 @@ func (g *Groups) addShare(ctx context.Context, progress ProgressFunc, group stri
 	return nil
 }
 
-// GroupSettingsIn returns the settings that a server on a directory applies to a group. metadata is that of
-// the directory's Kafka broker, or nil.
+// GroupSettingsIn returns the settings that a group would have if a server served the directory. metadata is
+// the metadata of the Kafka broker that has used the directory, or nil.
 func GroupSettingsIn(fsys vfs.FS, dir string, metadata *brokermeta.Metadata, group string) (map[string]string, error) {
 	stored, err := dynamic.Open(fsys, dir)
 	if err != nil {
@@ -244,12 +249,12 @@ func appendOffsets(ctx context.Context, all []offsetslog.GroupOffset, c fetcher,
 	return all, err
 }
 
-// Inherited has the settings that a copy needs even if the topic has them from its broker: they decide
-// which records it accepts and keeps.
+// Inherited lists the settings that are copied even if the topic only inherits them from its broker. They
+// decide which records the topic accepts and keeps.
 var Inherited = []string{"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes"}
 
-// portable removes the settings that concern only the source's cluster, or would change or refuse the
-// timestamps of copied records.
+// portable returns the settings that can be applied to the target. It leaves out settings that concern only
+// the source's cluster, and settings that would change or refuse the timestamps of copied records.
 func portable(settings map[string]string) map[string]string {
 	kept := map[string]string{}
 	maps.Copy(kept, settings)

@@ -17,12 +17,12 @@ import (
 )
 
 // StateTopic is the compacted topic in which a target cluster stores the positions of all copies.
-// docs/format/copy-state.md describes its records.
+// docs/reference/format/copy-state.md describes its records.
 const StateTopic = "_seglog_copy"
 
 const stateVersion = 1
 
-// owner names the run that has last taken a copy over.
+// owner is the record of the state topic that names the latest run to have taken over a copy.
 type owner struct {
 	Version int    `json:"version"`
 	Run     string `json:"run"`
@@ -50,28 +50,30 @@ func stateRecord(key string, value any) record.Record {
 	return r
 }
 
-// stateReader collects the committed records of one copy. It follows the markers itself, because an open
-// transaction of another copy would hold up a read_committed reader.
+// stateReader collects the committed records that one copy has written to the state topic. It reads
+// uncommitted records and applies the transaction markers itself, because an open transaction of another copy
+// would block a read_committed reader.
 type stateReader struct {
 	name   string
 	next   int64
 	values map[string][]byte
-	open   map[int64][]record.Record // by producer
-	// others has the name of some other copy, by "TOPIC" and by "TOPIC/SOURCE_ID". It is only for messages.
+	open   map[int64][]record.Record // the records of open transactions, by producer id
+	// others maps "TOPIC" and "TOPIC/SOURCE_ID" to the name of another copy that has written to that topic.
+	// It is used only in messages.
 	others map[string]string
 }
 
 func (s *stateReader) noteOther(r *record.Record) {
-	var m mark
-	if fields := strings.Split(string(r.Key), "/"); len(fields) == 3 && json.Unmarshal(r.Value, &m) == nil {
+	var cur cursor
+	if fields := strings.Split(string(r.Key), "/"); len(fields) == 3 && json.Unmarshal(r.Value, &cur) == nil {
 		s.others[fields[1]] = fields[0]
-		if m.SourceID != "" {
-			s.others[fields[1]+"/"+m.SourceID] = fields[0]
+		if cur.SourceID != "" {
+			s.others[fields[1]+"/"+cur.SourceID] = fields[0]
 		}
 	}
 }
 
-// read continues up to the end of the partition.
+// read reads the partition from where the previous call has stopped up to the end.
 func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.Iterator) error {
 	if err := p.Client.Refresh(ctx, []*kafka.Partition{p}); err != nil || p.Err != nil {
 		return cmp.Or(err, p.Err)
@@ -123,8 +125,8 @@ func (s *stateReader) decode(key string, into any) error {
 	if err == nil {
 		err = json.Unmarshal(s.values[key], into)
 	}
-	if paged, ok := into.(interface{ measure() error }); ok && err == nil {
-		err = paged.measure()
+	if paged, ok := into.(interface{ validate() error }); ok && err == nil {
+		err = paged.validate()
 	}
 	if err != nil {
 		return fmt.Errorf("the record %.300q: %w", key, err)

@@ -1,0 +1,206 @@
+package mirror
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/record"
+)
+
+// After these errors, a partition cannot continue without missing or repeating records.
+var (
+	// ErrOvertaken means that the source has deleted records before they were copied.
+	ErrOvertaken = errors.New("retention has overtaken the copy")
+	// ErrRecreated means that a topic was deleted, or created again, on one side.
+	ErrRecreated = errors.New("the topic was re-created")
+	// ErrDiverged means that the source or the target has lost copied records, or the commit of their
+	// transaction.
+	ErrDiverged = errors.New("source and target have diverged")
+	// ErrOccupied means that a partition of the target has records, but the copy has no position in it.
+	ErrOccupied = errors.New("the target already has records")
+)
+
+// ErrFenced means that a later copy with the same name has taken over.
+var ErrFenced = errors.New("another copy with this name has taken over")
+
+// isForcible reports whether Options.Force applies to the error.
+func isForcible(err error) bool {
+	return errors.Is(err, ErrOvertaken) || errors.Is(err, ErrRecreated) || errors.Is(err, ErrDiverged)
+}
+
+// cursor records how far a source partition is copied. It also has enough about the source log to detect that
+// the log was later truncated or re-created. All offsets are source offsets.
+type cursor struct {
+	SourceID string `json:"source_id,omitempty"`
+	// Next is the offset below which everything is copied.
+	Next int64 `json:"next"`
+	// Last is the offset of the last record that was copied, or -1. Digest is the digest of that record.
+	Last   int64  `json:"last"`
+	Digest uint32 `json:"digest"`
+	// Epoch is the leader epoch of the record at Last, or nil if it is unknown. A log that has lost its tail
+	// continues in a higher epoch. So as long as Last lies within Epoch, the log is unchanged up to Last.
+	Epoch *int32 `json:"epoch,omitempty"`
+	// Open has the producers of copied transactions whose commit markers lie after Last.
+	Open []int64 `json:"open,omitempty"`
+	// Skipped counts the offsets just below Next that had no committed record. It is used only while Last is
+	// -1.
+	Skipped int64 `json:"skipped,omitempty"`
+}
+
+// noteLast sets r, a record of the batch b, as the last copied record.
+func (cur *cursor) noteLast(b record.Batch, r *record.Record) {
+	cur.Last, cur.Digest, cur.Epoch, cur.Skipped = r.Offset, digest(r), nil, 0
+	if epoch := b.LeaderEpoch(); epoch >= 0 {
+		cur.Epoch = &epoch
+	}
+}
+
+// unchecked returns the first offset that checkLast does not cover. The offsets from there up to Next had no
+// committed record when they were read. If the source has lost its tail since, they may have records now.
+func (cur *cursor) unchecked() int64 {
+	if cur.Last >= 0 {
+		return cur.Last + 1
+	}
+	return cur.Next - cur.Skipped
+}
+
+// stillOpen returns a copy of Open. It returns nil if retention may have removed the commit marker of one of
+// those transactions, because the producer's next marker would then be mistaken for the removed marker.
+func (cur *cursor) stillOpen(p *partition) []int64 {
+	if p.bounds.Start > cur.unchecked() {
+		return nil
+	}
+	return slices.Clone(cur.Open)
+}
+
+// endTransaction removes the producer of a transaction marker from `open`. It returns an error if the marker
+// aborts a transaction that was copied as committed.
+//
+// An abort marker in the same leader epoch as Last is not an error, because a log cannot lose a commit within
+// one epoch. Such a marker belongs to a later transaction, and compaction has removed the commit marker.
+func (cur *cursor) endTransaction(open []int64, marker record.Batch) ([]int64, error) {
+	i := slices.Index(open, marker.ProducerID())
+	if i < 0 {
+		return open, nil
+	}
+	if kafka.Marker(marker) == record.Abort && (cur.Epoch == nil || *cur.Epoch != marker.LeaderEpoch()) {
+		return nil, fmt.Errorf("%w: the source has lost the commit of a copied transaction, and has aborted it at offset %d", ErrDiverged, marker.BaseOffset())
+	}
+	return slices.Delete(open, i, i+1), nil
+}
+
+func idText(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
+	}
+	return checkpoint.UUID(id).String()
+}
+
+// differ reports whether two topic ids are both known, and are not the same.
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// digest returns a checksum of a record's timestamp, key and value. Compaction and packing never change
+// these.
+func digest(r *record.Record) uint32 {
+	var head [16]byte
+	binary.BigEndian.PutUint64(head[:], uint64(r.Timestamp))
+	binary.BigEndian.PutUint64(head[8:], uint64(len(r.Key)))
+	return crc32.Update(crc32.Update(crc32.Checksum(head[:], castagnoli), castagnoli, r.Key), castagnoli, r.Value)
+}
+
+// checkBounds returns an error if the source's topic id or bounds show that the copy cannot continue at cur.
+func (cur *cursor) checkBounds(p *partition) error {
+	switch b := p.bounds; {
+	case differ(cur.SourceID, p.id):
+		return fmt.Errorf("%w: its id in the source is %s, and the copy began with %s", ErrRecreated, p.id, cur.SourceID)
+	case b.End <= cur.Last || cur.Last < 0 && b.End < cur.Next:
+		return fmt.Errorf("%w: the source ends at offset %d, but was copied up to %d: it was truncated, or created again", ErrDiverged, b.End, cur.Next)
+	case b.Start > cur.Next:
+		return fmt.Errorf("%w: the source has deleted the offsets %d to %d before they were copied", ErrOvertaken, cur.Next, b.Start-1)
+	}
+	return nil
+}
+
+// checkLast returns an error if the source's history no longer includes the last copied record. Call it after
+// reading further records, so that it also detects a truncation just before that read.
+func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Iterator) error {
+	found, err := cur.compareLast(ctx, p, it)
+	if err != nil || found || cur.Epoch == nil {
+		return err
+	}
+	// The source has no record at Last. Retention or compaction has removed either the copied record or a
+	// record that replaced it, so only the leader epochs can show a truncation.
+	shared, err := p.log.EndOffsetForEpoch(ctx, *cur.Epoch)
+	if err == nil && shared.Epoch >= 0 && (shared.Epoch != *cur.Epoch || shared.EndOffset <= cur.Last) {
+		return fmt.Errorf("%w: the source has lost its tail: offset %d was copied in leader epoch %d, but epoch %d now ends at offset %d",
+			ErrDiverged, cur.Last, *cur.Epoch, shared.Epoch, shared.EndOffset)
+	}
+	return err
+}
+
+// compareLast compares the source's record at the offset Last with Digest and Epoch. found is false if the
+// source has no such record. The digest detects a log that was truncated without a new epoch, or re-created.
+func (cur *cursor) compareLast(ctx context.Context, p *partition, it *record.Iterator) (found bool, err error) {
+	if cur.Last < p.bounds.Start {
+		return false, nil
+	}
+	for b, err := range p.log.Batches(ctx, cur.Last, cur.Last+1, false) {
+		if errors.Is(err, seglog.ErrOffsetOutOfRange) {
+			return false, nil // the next checkBounds decides
+		} else if err != nil {
+			return false, err
+		}
+		for r, err := range b.Records(it) {
+			if err != nil {
+				return false, err
+			} else if r.Offset == cur.Last && (digest(r) != cur.Digest || cur.Epoch != nil && *cur.Epoch != b.LeaderEpoch()) {
+				return true, fmt.Errorf("%w: the source has another record at offset %d than the copy: one was truncated, created again or written to", ErrDiverged, cur.Last)
+			} else if r.Offset >= cur.Last {
+				return r.Offset == cur.Last, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// checkTail reads the source after the last copied record. It returns an error if the source has since
+// aborted a copied transaction. If offsets below Next that had no committed record have one now, checkTail
+// lowers Next so that those records are copied.
+func (cur *cursor) checkTail(ctx context.Context, p *partition) error {
+	open, from, to := cur.stillOpen(p), max(cur.unchecked(), p.bounds.Start), p.bounds.Stable
+	if len(open) == 0 {
+		to = min(to, cur.Next)
+	}
+	for b, err := range p.log.Batches(ctx, from, to, true) {
+		switch {
+		case errors.Is(err, seglog.ErrOffsetOutOfRange):
+			return nil // the next checkBounds decides
+		case err != nil:
+		case b.IsControl():
+			open, err = cur.endTransaction(open, b)
+		case b.Count() > 0 && max(from, b.BaseOffset()) < cur.Next:
+			cur.Next, cur.Skipped = from, 0
+		}
+		if err != nil || len(open) == 0 && b.NextOffset() >= cur.Next {
+			return err
+		}
+	}
+	return nil
+}
+
+// check runs checkBounds and checkLast on a cursor that an earlier session has stored.
+func (cur *cursor) check(ctx context.Context, p *partition, it *record.Iterator) error {
+	if err := cur.checkBounds(p); err != nil {
+		return err
+	}
+	return cur.checkLast(ctx, p, it)
+}
