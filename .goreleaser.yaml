@@ -25,7 +25,7 @@ archives:
       - LICENSE
       - README.md
       - CHANGELOG.md
-      - src: docs/man/*.1
+      - src: docs/reference/man/*.1
         dst: man
         strip_parent: true
 

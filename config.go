@@ -35,7 +35,7 @@ func (e *UnknownPropertyError) Error() string {
 func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownProperty, ErrOption} }
 
 // OptionsFromProperties returns base with the topic settings in props applied. props uses Kafka's
-// names and values, which docs/settings.md lists. flush.messages and flush.ms never make the sync
+// names and values, which docs/reference/settings.md lists. flush.messages and flush.ms never make the sync
 // policy weaker than base.Sync.
 //
 // An unknown key gives an *UnknownPropertyError. A value that Kafka rejects or seglog does not

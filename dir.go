@@ -49,6 +49,10 @@ import (
 //   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
 //   - Repair one partition: [Dir.Repair], [Dir.Reindex].
 //   - Back up: [Dir.Backup], [Dir.BackupTo], [Dir.Ship], [Dir.RemoteStats].
+//
+// These methods are hooks for the coordinators of groups and transactions, and for the server. An
+// application does not need them: [Dir.KeepOffsets], [Dir.KeepOffsetsInBulk], [Dir.Incarnation],
+// [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
@@ -109,9 +113,10 @@ type Dir struct {
 // Kafka broker, which can use it again after Close. ErrLocked means that a broker, another Dir or a
 // Log is writing there; with DirOptions.ReadOnly you can open the directory anyway.
 //
-// OpenDir only lists the partitions, so its duration does not depend on the size of the logs. After a
-// crash the logs are recovered in the background, or on first use. A log that cannot be opened is set
-// aside (taken offline), and the other logs keep working.
+// OpenDir only lists the partitions, so its duration does not depend on the size of the logs. The
+// exception is Remote.Sync, with which it first uploads all that the store lacks. After a crash the
+// logs are recovered in the background, or on first use. A log that cannot be opened is set aside
+// (taken offline), and the other logs keep working.
 func OpenDir(path string, opts DirOptions) (*Dir, error) {
 	d, err := openDir(path, opts)
 	if err != nil {

@@ -41,7 +41,7 @@ type DirOptions struct {
 	//
 	// Otherwise the directory remembers each explicit setting that decides what is deleted or tiered.
 	// If a later OpenDir leaves such a setting at zero, and the default would delete more, the
-	// remembered value applies. docs/settings.md lists the settings.
+	// remembered value applies. docs/reference/settings.md lists the settings.
 	TransientSettings bool
 	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0. Set it for a
 	// broker that has several directories. seglog only reads MetadataDir. "" means the Dir's own
@@ -80,7 +80,7 @@ type DirOptions struct {
 	//
 	// Default: the number of active segments that can be open while 4,096 of the process's
 	// descriptors remain free, but at least the default of Options.MaxOpenSegments. See
-	// docs/limits.md.
+	// docs/reference/limits.md.
 	MaxOpenSegments int
 	// LookupBytes is like Options.LookupBytes, but is one limit shared by all logs.
 	LookupBytes int64

@@ -384,7 +384,7 @@ func (d scrubbedLogs) Segment(name scrub.Partition, offset int64) (scrub.Segment
 
 // HealthProblem is a problem that was logged, and that needs an operator.
 type HealthProblem struct {
-	// Cause is the kind of problem, such as "missing_segment". docs/monitoring.md lists them.
+	// Cause is the kind of problem, such as "missing_segment". docs/server/monitoring.md lists them.
 	Cause string
 	// Text is the logged message with its fields, as one line.
 	Text string

@@ -297,7 +297,7 @@ func (d topicOwner) IfUnused(topic string, forget func()) {
 // dynamic. They override the program's options, and Node overrides Cluster.
 //
 // A Dir applies the defaults of topics among them, such as log.retention.ms. It stores the others for a
-// server. docs/settings.md lists the settings that can be stored.
+// server. docs/reference/settings.md lists the settings that can be stored.
 type BrokerSettings struct {
 	// Cluster has the settings for all brokers, as "kafka-configs --entity-default" sets them.
 	Cluster map[string]string

@@ -43,9 +43,38 @@
 // Written records have their offsets, are visible to readers and survive a crash of the process.
 // Durable records also survive a power loss. Buffered records have none of these properties.
 //
-// [Log.Flush] is not Kafka's flush.ms: like a producer's flush, it writes the records that
-// AppendLater has buffered. The fsync is [Log.Sync], and the broker's flush.ms and flush.messages
-// are [Options.FlushInterval] and [Options.FlushMessages].
+// # Ways to sync
+//
+// By default Append syncs, and you need none of these.
+//
+//	call               returns when                                  use it to
+//	Log.Sync           all records so far are durable                sync after appends that did not wait
+//	Log.WaitDurable    the records below an offset are durable       wait for one record, with a context
+//	Ticket.Durable     the records of one AppendAsync are durable    do the same without its offset
+//	Log.SyncLocal      the records below an offset are on the disk   order two writes, and not wait for a store
+//	Log.Flush          the records of AppendLater are written        end a series of AppendLater
+//	Dir.KeepSynced     its context ends                              sync all logs soon after each append
+//
+// Durable means on the disk. With [RemoteOptions.Sync] it means on the disk and in the remote store.
+//
+// [Log.Flush] is not Kafka's flush.ms: it is like a producer's flush. The broker's flush.ms and
+// flush.messages are [Options.FlushInterval] and [Options.FlushMessages].
+//
+// # Ways to back up and restore
+//
+// To back up continuously, set [DirOptions.Remote]: the Dir then ships its changes to that store once a
+// second. With [Options.Tiered], older segments can leave the disk and are read from the store.
+// Call [TakeOver] before OpenDir, so that a lost directory is restored.
+//
+//	call                    from                    to                       use it to
+//	Dir.Ship, Log.Ship      an open Dir or Log      its own store            wait until the store has everything
+//	Dir.BackupTo            an open Dir             another store            add one restore point
+//	BackupTo                a closed directory      a store                  do the same, also for a Kafka broker
+//	Dir.Backup, Log.Backup  an open Dir or Log      a local directory        keep one copy, and update it
+//	TakeOver                a store                 a directory, if empty    restore, and become the store's writer
+//	RestoreFrom             a store, at any point   an empty directory       get a copy; the writer goes on
+//	Restore                 the result of Backup    an empty directory       get that copy back
+//	VerifyBackup            a store                 a report                 check every restore point
 //
 // # Durability
 //

@@ -24,7 +24,7 @@ import (
 // may be called from any goroutine.
 //
 //   - Write: [Log.Append], [Log.AppendContext], [Log.AppendAsync], [Log.AppendBatch],
-//     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.SharesSync], [Log.Close].
+//     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.Close].
 //   - Read: [Log.Get], [Log.Records], [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify],
 //     [Log.Refresh].
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
@@ -36,6 +36,9 @@ import (
 //     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup], [Log.Ship].
 //   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
 //     [Log.Transactions], [Log.Tiers], [Log.RemoteStats].
+//
+// These methods are hooks for the coordinators of groups and transactions, and for the server. An
+// application rarely needs them: [Log.SharesSync], [Log.SyncLocal], [Log.OrderShipment].
 type Log struct {
 	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append. Every other lock
 	// is a leaf: it is taken last, and no call is made while it is held. If a method's name ends in

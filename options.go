@@ -82,7 +82,7 @@ type Options struct {
 	// Tiered is remote.storage.enable. Sealed segments get a readable copy in the remote store, and
 	// local retention may then remove (offload) their local files. Reads cover both tiers, and so do
 	// RetentionBytes and RetentionTime. A tiered log cannot be compacted, and cannot have MaxBytes.
-	// docs/tiered-storage.md has the details.
+	// docs/operate/tiers.md has the details.
 	Tiered bool
 	// LocalRetentionBytes and LocalRetentionTime are local.retention.bytes and local.retention.ms: the
 	// limits for the local segments of a tiered log. They are applied in the background, and only to
@@ -427,7 +427,7 @@ func inRange[T int | int8 | int32 | int64 | SyncPolicy | CleanupPolicy | record.
 
 // RemoteOptions make a Dir or a standalone Log ship (upload) its changes to a remote store. Each shipment adds a restore
 // point to the store's history. [RestoreFrom] can restore the directory to any point within Window.
-// docs/backup.md describes the guarantees and costs.
+// docs/reference/backup.md describes the guarantees and costs.
 //
 // The store must be empty, or hold this directory's own history. OpenDir refuses any other store with
 // ErrInvalidBackup or ErrTakenOver. To replace a lost directory, see [TakeOver].

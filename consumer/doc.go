@@ -31,7 +31,7 @@
 // once, store the position with them: in a database as examples/sqlconsumer does, or in a
 // Dir with [ExactlyOnce].
 //
-// docs/kafka-differences.md lists where this differs from Kafka's consumer.
+// docs/reference/kafka-differences.md lists where this differs from Kafka's consumer.
 //
 // # Concurrency
 //

@@ -1,6 +1,6 @@
 # A development Kafka, replaced by seglog: docker compose -f deploy/compose.yaml up
 # No container engine has run this file. A test starts the server with its variables.
-# docs/compose.md explains them.
+# docs/server/compose.md explains them.
 services:
   kafka:
     # 1. Replace the image, which was:

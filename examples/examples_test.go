@@ -3,6 +3,7 @@ package examples
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -18,12 +19,24 @@ func secondRun(t *testing.T, name string) string {
 	return p.finish("")
 }
 
-func TestTheFirstProgramPrintsWhatThePageSays(t *testing.T) {
-	page, err := os.ReadFile("../docs/getting-started.md")
+// outputOn returns what a page of the manual shows as the output of a program.
+func outputOn(t *testing.T, page, name string) string {
+	text, err := os.ReadFile("../docs/" + page)
 	require.NoError(t, err)
-	want := regexp.MustCompile("(?s)<!-- output: examples/first -->\n```text\n(.*?)```").FindSubmatch(page)
+	want := regexp.MustCompile("(?s)<!-- output: examples/" + name + " -->\n```text\n(.*?)```").FindSubmatch(text)
 	require.NotNil(t, want)
-	require.Equal(t, string(want[1]), secondRun(t, "first"))
+	return string(want[1])
+}
+
+func TestTheFirstProgramPrintsWhatThePageSays(t *testing.T) {
+	require.Equal(t, outputOn(t, "start/embed.md", "first"), secondRun(t, "first"))
+}
+
+func TestTheTieredProgramOutlivesItsDirectory(t *testing.T) {
+	p := build(t, "tiered")
+	require.Contains(t, p.finish(""), "100 records; the first has 100000 bytes, and is on the disk: false")
+	require.NoError(t, os.RemoveAll(filepath.Join(p.dir, "data")))
+	require.Equal(t, outputOn(t, "library/remote-store.md", "tiered"), p.finish(""))
 }
 
 func TestAGroupGoesOnWhereItsLastRunHasStopped(t *testing.T) {

@@ -3,7 +3,7 @@
 //
 // An index is sparse: it holds one entry for every few kilobytes of log. An
 // entry pairs the last offset of what was appended at once, usually a batch,
-// with the position where that starts. docs/format/offset-index.md has the bytes.
+// with the position where that starts. docs/reference/format/offset-index.md has the bytes.
 //
 // The file is <base offset, 20 digits>.index and holds nothing but entries,
 // offsets strictly increasing. It has no checksum; it can always be rebuilt

@@ -20,7 +20,7 @@ import (
 
 var settingTables = map[string]*properties.Table{"topic": properties.OfTopics(), "broker": properties.OfBrokers()}
 
-// otherDefaults are the broker settings whose default is not Kafka's. docs/settings.md has ours.
+// otherDefaults are the broker settings whose default is not Kafka's. docs/reference/settings.md has ours.
 var otherDefaults = []string{
 	// One broker that needs no settings.
 	"node.id", "broker.id", "log.dir", "listeners", "group.initial.rebalance.delay.ms", "transaction.abort.timed.out.transaction.cleanup.interval.ms",

@@ -2,7 +2,7 @@
 //
 // Records travel in batches. A batch is the unit of write, checksum, atomicity
 // and damage: it is written whole, and it is good or bad as a whole.
-// docs/format/record-batch.md has the bytes.
+// docs/reference/format/record-batch.md has the bytes.
 //
 // The checksum covers neither the base offset nor the leader epoch, so a log can set these two fields
 // in an encoded batch by writing twelve bytes. When compaction removes records, it preserves the base

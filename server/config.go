@@ -40,7 +40,7 @@ type Listener struct {
 	ListenerOptions
 }
 
-// ConfigFromProperties reads a broker's settings under Kafka's keys, which docs/settings.md
+// ConfigFromProperties reads a broker's settings under Kafka's keys, which docs/reference/settings.md
 // lists. It refuses wrong values, and settings that ask for a security which the server cannot
 // give. It opens the users file that seglog.users.file names.
 func ConfigFromProperties(props map[string]string) (Config, error) {

@@ -19,7 +19,7 @@ import (
 	"github.com/seglog/seglog/server/internal/limit"
 )
 
-// Limits bound what clients can use. 0 means the default. docs/limits.md says what a client
+// Limits bound what clients can use. 0 means the default. docs/reference/limits.md says what a client
 // sees beyond each.
 type Limits struct {
 	// Connections is max.connections. Default: 10,000, or half of the process's limit of

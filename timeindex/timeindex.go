@@ -4,7 +4,7 @@
 // A time index is sparse. An entry (T, O) says that in this segment every record
 // up to offset O has a timestamp of at most T. T is the largest timestamp seen
 // when the entry was made, in milliseconds since 1970; O is the last offset of
-// the first batch that carried it. docs/format/time-index.md has the bytes.
+// the first batch that carried it. docs/reference/format/time-index.md has the bytes.
 //
 // The file is <base offset, 20 digits>.timeindex and holds nothing but entries,
 // timestamps strictly increasing and offsets with them. It has no checksum; it

@@ -10,7 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/wire"
 )
 
-// The records are laid out in docs/format/transaction-state.md.
+// The records are laid out in docs/reference/format/transaction-state.md.
 
 // Tagged fields of a value of version 1.
 const (

@@ -1,4 +1,4 @@
-// Command limits runs inputs for docs/limits.md at one size and at ten times that size, and
+// Command limits runs inputs for docs/reference/limits.md at one size and at ten times that size, and
 // prints how time, allocation and counted steps grow. It fails if something grows more than
 // 1.5 times as fast as its input, unless the row gives a reason.
 //

@@ -89,9 +89,9 @@ func TestStoresMayHaveACommaInTheirName(t *testing.T) {
 }
 
 func TestTheCommandOfAReportAsksForTheSame(t *testing.T) {
-	f, err := parse([]string{"-works", "^(get|scan)", "-dir", t.TempDir(), "-growth", "-out", "../../docs/benchmarks", "-reps", "7"})
+	f, err := parse([]string{"-works", "^(get|scan)", "-dir", t.TempDir(), "-growth", "-out", "../../docs/reference/benchmarks", "-reps", "7"})
 	require.NoError(t, err)
-	require.Equal(t, "go run . bench -growth=true -out=../../docs/benchmarks -reps=7 -works='^(get|scan)'", f.command)
+	require.Equal(t, "go run . bench -growth=true -out=../../docs/reference/benchmarks -reps=7 -works='^(get|scan)'", f.command)
 }
 
 func TestALogIsMadeForWhatReadsItAlone(t *testing.T) {

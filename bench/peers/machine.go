@@ -47,7 +47,7 @@ func machine(dir string) report.Machine {
 	if m.Commit == "" {
 		m.Commit = "unknown"
 	}
-	// A run that is repeated into docs/benchmarks changes nothing that is measured.
+	// A run that is repeated into docs/reference/benchmarks changes nothing that is measured.
 	if root := git("rev-parse", "--show-toplevel"); root != "" {
 		m.Changed = git("status", "--porcelain", "--", root, ":!"+filepath.Join(root, "docs")) != ""
 	}

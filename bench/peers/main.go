@@ -2,8 +2,8 @@
 
 // Command peers compares logs for Go, and stores that are used as logs, with seglog:
 //
-//	go run . failures    what comes of five small failures; see docs/comparison.md
-//	go run . bench       how fast they are; see docs/benchmarks/README.md
+//	go run . failures    what comes of five small failures; see docs/reference/comparison.md
+//	go run . bench       how fast they are; see docs/reference/benchmarks/README.md
 package main
 
 import (

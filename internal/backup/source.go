@@ -16,7 +16,7 @@ import (
 
 // ErrChanged means that a file was removed or truncated after the capture. The writer then takes a new
 // capture.
-var ErrChanged = errors.New("the files have changed since the cut")
+var ErrChanged = errors.New("the files have changed since they were captured")
 
 // Live is what a Writer ships: a log directory or a single log, which may be written to during the shipment.
 type Live interface {

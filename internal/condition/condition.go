@@ -20,7 +20,7 @@ import (
 // Cause is the kind of a condition, and the label of its metric.
 type Cause string
 
-// The causes. docs/monitoring.md explains each one.
+// The causes. docs/server/monitoring.md explains each one.
 const (
 	MissingSegment   Cause = "missing_segment"
 	MissingPartition Cause = "missing_partition"

@@ -21,12 +21,12 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// The pages in docs/format say that their bytes are real. They are read here with
+// The pages in docs/reference/format say that their bytes are real. They are read here with
 // the packages they describe. This package is the one that knows every kind of
 // file, so the test is here.
 
 func page(t *testing.T, name string) string {
-	text, err := os.ReadFile(filepath.Join("../../docs/format", name))
+	text, err := os.ReadFile(filepath.Join("../../docs/reference/format", name))
 	require.NoError(t, err)
 	return strings.ReplaceAll(string(text), "\r\n", "\n")
 }
@@ -224,7 +224,7 @@ func TestFormatPagesNameEveryFile(t *testing.T) {
 }
 
 func TestFormatPagesAreListed(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/format/*.md")
+	pages, err := filepath.Glob("../../docs/reference/format/*.md")
 	require.NoError(t, err)
 	list := page(t, "README.md")
 	for _, path := range pages {

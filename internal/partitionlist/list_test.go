@@ -54,7 +54,7 @@ func TestADamagedLineCostsOnlyItsEntry(t *testing.T) {
 }
 
 func TestTheFormatPageHasAValidExample(t *testing.T) {
-	page, err := os.ReadFile("../../docs/format/partition-list.md")
+	page, err := os.ReadFile("../../docs/reference/format/partition-list.md")
 	require.NoError(t, err)
 	_, example, _ := strings.Cut(string(page), "```text\n")
 	example, _, _ = strings.Cut(example, "```")

@@ -1,5 +1,5 @@
 // Package properties has the table of all settings under Kafka's names. Parsing, validation,
-// DescribeConfigs and docs/settings.md all come from it.
+// DescribeConfigs and docs/reference/settings.md all come from it.
 //
 // To add a setting, add a row to table_topic.go, table_dir.go or table_server.go, and run
 //

@@ -17,7 +17,7 @@ const (
 	maxStateBytes = 128 << 20
 )
 
-// state is the content of the state file. See docs/format/scrub.md.
+// state is the content of the state file. See docs/reference/format/scrub.md.
 type state struct {
 	Version int `json:"version"`
 	progress

@@ -149,7 +149,7 @@ func TestMetricsAgreeWithTheClients(t *testing.T) {
 	url := "http://" + said(t, shipping.Process, metricsLine) + "/metrics"
 	shipping.Await("the forwarder has the topic", func() bool { return strings.Contains(get(t, url), "seglog_forward_lag{") })
 	page += get(t, url)
-	manual := read(t, "docs/monitoring.md")
+	manual := read(t, "docs/server/monitoring.md") + read(t, "docs/reference/metrics.md")
 	for _, name := range regexp.MustCompile(`\b(seglog|process|go)_\w+`).FindAllString(manual+read(t, dashboardFile), -1) {
 		require.Regexp(t, `\b`+name+`\b`, page)
 	}
@@ -180,7 +180,7 @@ func TestEveryPanelHasData(t *testing.T) {
 	free.Close()
 	cmd := exec.Command("prometheus", "--web.listen-address="+free.Addr().String(), "--config.file=config.yml", "--storage.tsdb.path=data")
 	cmd.Dir = t.TempDir()
-	config := strings.Replace(find(t, "(?s)```yaml\n(.*?)```", read(t, "docs/monitoring.md")), "127.0.0.1:9404", addr, 1)
+	config := strings.Replace(find(t, "(?s)```yaml\n(.*?)```", read(t, "docs/server/monitoring.md")), "127.0.0.1:9404", addr, 1)
 	require.Contains(t, config, addr)
 	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "config.yml"), []byte(config+"global: {scrape_interval: 2s}\n"), 0o644))
 	prometheus := interop.StartProcess(t, cmd)

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-// allowed has the differences that docs/kafka-differences.md lists, by the first cell of their
+// allowed has the differences that docs/reference/kafka-differences.md lists, by the first cell of their
 // row. Each expression matches all of "Request (label) Field: Kafka's value / ours", where
 // Field lacks the keys of its entries. Each must match at least once.
 var allowed = map[string][]string{
@@ -155,7 +155,7 @@ func sortOut(found []difference) (unexpected []difference, unused []string) {
 }
 
 func TestThePageListsTheAllowedDifferences(t *testing.T) {
-	page, err := os.ReadFile(interop.Path("..", "docs", "kafka-differences.md"))
+	page, err := os.ReadFile(interop.Path("..", "docs", "reference", "kafka-differences.md"))
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## The server's answers\n")
 	section, _, _ = strings.Cut(section, "\n## ")

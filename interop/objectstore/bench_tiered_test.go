@@ -25,7 +25,7 @@ const (
 	perBatch     = 16
 )
 
-// tieredBenchmarks asserts the numbers of requests and bytes, and no time. docs/benchmarks/tiered.md has
+// tieredBenchmarks asserts the numbers of requests and bytes, and no time. docs/reference/benchmarks/tiered.md has
 // the method.
 func tieredBenchmarks(t *testing.T, server *interop.S3Server) {
 	large := newOffloaded(t, server, 8, size(200<<10, 128<<20))

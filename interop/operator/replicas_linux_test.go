@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The steps are those of docs/broker.md. The second node has two log directories.
+// The steps are those of docs/operate/kafka-directory.md. The second node has two log directories.
 func TestAChangeSurvivesIfItIsCopiedToAllReplicas(t *testing.T) {
 	t.Parallel()
 	one := newNode(t, map[string]string{"offsets.topic.replication.factor": "2"})

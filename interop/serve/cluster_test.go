@@ -16,12 +16,11 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-// manual runs the commands of a page, by default docs/cluster.md, as they stand there.
+// manual runs the commands of the pages about moving to a cluster, as they stand there.
 type manual struct {
-	t    *testing.T
-	page string
-	dir  string
-	env  []string
+	t   *testing.T
+	dir string
+	env []string
 }
 
 // openManual puts logtool and Kafka's scripts on the path, and sets the page's variables.
@@ -43,13 +42,17 @@ func openManual(t *testing.T, variables ...string) manual {
 		script := "#!/bin/sh\nexec '" + strings.Join(program, "' '") + "' \"$@\"\n"
 		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755))
 	}
-	return manual{t, "cluster.md", t.TempDir(), slices.Concat(os.Environ(), variables, []string{"PATH=" + bin + ":" + os.Getenv("PATH")})}
+	return manual{t, t.TempDir(), slices.Concat(os.Environ(), variables, []string{"PATH=" + bin + ":" + os.Getenv("PATH")})}
 }
 
 // command is the code block after the comment <!-- run: NAME -->.
 func (m manual) command(name, prefix string) *exec.Cmd {
-	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\n```sh\n(.*?)```").FindStringSubmatch(readFile(m.t, "../../docs/"+m.page))
-	require.NotNil(m.t, block, "docs/%s has no step %s", m.page, name)
+	var pages string
+	for _, page := range []string{"docs/server/handover.md", "docs/reference/handover.md", "docs/server/copy.md"} {
+		pages += readFile(m.t, "../../"+page)
+	}
+	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\n```sh\n(.*?)```").FindStringSubmatch(pages)
+	require.NotNil(m.t, block, "the manual has no step %s", name)
 	cmd := exec.Command("bash", "-euc", prefix+block[1])
 	cmd.Dir, cmd.Env = m.dir, m.env
 	return cmd

@@ -67,7 +67,7 @@ func fillForCopy(t *testing.T, path, topic string) {
 	require.NoError(t, dir.Close())
 }
 
-// TestCopyBesideMirrorMaker prints the table of docs/copy.md.
+// TestCopyBesideMirrorMaker prints the table of docs/reference/benchmarks/copy.md.
 func TestCopyBesideMirrorMaker(t *testing.T) {
 	require.Positive(t, *copyRounds)
 	broker := interop.StartKafka(t, interop.BrokerOptions{})

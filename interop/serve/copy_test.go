@@ -152,7 +152,6 @@ func copyShareGroup(t *testing.T, broker *interop.Broker) {
 func followCopyManual(t *testing.T, broker *interop.Broker) {
 	old, to := interop.StartServer(t, ""), at(t, broker.Addr)
 	m := openManual(t, "DIR="+old.LogDir, "KAFKA="+broker.Addr, "LISTEN="+old.Addr)
-	m.page = "copy.md"
 	from := at(t, old.Addr)
 	halfRead(from, "orders")
 	follower := m.start("follow")

@@ -58,7 +58,7 @@ func TestKafkaGoSuite(t *testing.T) {
 
 // kafkaGoExceptions returns the tests that the manual lists with a reason.
 func kafkaGoExceptions(t *testing.T) (names []string) {
-	_, section, _ := strings.Cut(readFile(t, interop.Path("..", "docs", "testing.md")), "\n## kafka-go's test suite\n")
+	_, section, _ := strings.Cut(readFile(t, interop.Path("..", "docs", "internals", "testing.md")), "\n## kafka-go's test suite\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, row := range regexp.MustCompile(`(?m)^\|[^|]*`).FindAllString(section, -1) {
 		names = append(names, regexp.MustCompile(`Test[\w/]+`).FindAllString(row, -1)...)

@@ -125,7 +125,7 @@ func (o onDemand) engage() { o.beside(2, func() { o.append("a", 36) }) }
 
 // rest lets the bubble's clock run until an unused journal must be gone.
 func rest() {
-	time.Sleep(2 * time.Second) // the promise of docs/journal.md
+	time.Sleep(2 * time.Second) // the promise of docs/reference/journal.md
 	synctest.Wait()
 }
 

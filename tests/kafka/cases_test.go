@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// More rows of Kafka's own tests; docs/conformance.md lists them all.
+// More rows of Kafka's own tests; docs/internals/conformance.md lists them all.
 
 // 193: the high watermark does not depend on where segments begin.
 func TestTheHighWatermarkCrossesARoll(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// The five failures of docs/comparison.md, which break other logs. Each begins with ten
+// The five failures of docs/reference/comparison.md, which break other logs. Each begins with ten
 // records that were synced one by one; bench/peers runs them against those logs.
 
 var fiveChecks = seglog.Options{IndexIntervalBytes: 1, SegmentIndexBytes: 4096}

@@ -19,12 +19,12 @@ import (
 	"github.com/seglog/seglog/internal/properties"
 )
 
-var updateConfig = flag.Bool("update.config", false, "rewrite the tables of docs/settings.md")
+var updateConfig = flag.Bool("update.config", false, "rewrite the tables of docs/reference/settings.md")
 
 // The tables of the page come from the table of settings:
 // go test ./tests/repo -run ThePageOfSettings -update.config
 func TestThePageOfSettingsIsComplete(t *testing.T) {
-	const path = "docs/settings.md"
+	const path = "docs/reference/settings.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	const heading = "| setting | type and values | default | meaning |\n| --- | --- | --- | --- |\n"
@@ -135,7 +135,7 @@ func inUnits(n int64, plural string, units ...unit) string {
 func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 	quoted := regexp.MustCompile("`([a-z0-9]+(?:\\.[a-z0-9]+)+)`")
 	checked, pairs := 0, map[string]bool{}
-	for _, path := range []string{"docs/configuration.md", "docs/limits.md", "docs/exactly-once.md", "docs/consumer-protocol.md"} {
+	for _, path := range []string{"docs/reference/options.md", "docs/reference/limits.md", "docs/reference/transactions.md", "docs/reference/groups.md"} {
 		page, err := os.ReadFile(path)
 		require.NoError(t, err)
 		var heading []string
@@ -157,6 +157,9 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 			}
 			for _, m := range quoted.FindAllStringSubmatch(cells[keys], -1) {
 				s := cmp.Or(properties.OfTopics().Get(m[1]), properties.OfBrokers().Get(m[1]))
+				if s == nil && properties.OfGroups().Get(m[1]) != nil {
+					continue // its default is a setting of the broker
+				}
 				require.NotNil(t, s, "%s: %s", path, line)
 				field := strings.TrimPrefix(strings.TrimPrefix(cmp.Or(s.Log, s.Dir), "!"), "Log.")
 				if pairs[s.Name] = pairs[s.Name] || strings.Contains(cells[0], "`"+field+"`"); cmp.Or(s.Log, s.Dir, s.Server) == "" || s.Type == properties.Boolean {
@@ -174,13 +177,13 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 	require.Greater(t, checked, 50)
 	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
 		if cmp.Or(s.Log, s.Dir) != "" && s.Name != "internal.segment.bytes" {
-			assert.True(t, pairs[s.Name], "docs/configuration.md has no row with %s and its field", s.Name)
+			assert.True(t, pairs[s.Name], "docs/reference/options.md has no row with %s and its field", s.Name)
 		}
 	}
 }
 
 func TestTheManualNamesEveryOption(t *testing.T) {
-	page, err := os.ReadFile("docs/configuration.md")
+	page, err := os.ReadFile("docs/reference/options.md")
 	require.NoError(t, err)
 	for _, options := range []any{seglog.Options{}, seglog.DirOptions{}} {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {

@@ -42,7 +42,7 @@ func layerOf(t *testing.T, file string) int {
 			}
 		}
 	}
-	t.Fatalf("%s has no layer: add it to layers, and to docs/architecture.md", file)
+	t.Fatalf("%s has no layer: add it to layers, and to docs/internals/architecture.md", file)
 	return 0
 }
 
@@ -99,5 +99,5 @@ func TestTheManualListsTheLayers(t *testing.T) {
 	for _, layer := range layers {
 		rows = "| " + layer.name + " | `" + strings.ReplaceAll(layer.files, " ", "`, `") + "` |\n" + rows
 	}
-	require.True(t, strings.Contains(manualPages(t)["docs/architecture.md"], rows), "docs/architecture.md lacks:\n%s", rows)
+	require.True(t, strings.Contains(manualPages(t)["docs/internals/architecture.md"], rows), "docs/internals/architecture.md lacks:\n%s", rows)
 }

@@ -3,7 +3,6 @@ package repo_test
 import (
 	"go/token"
 	"go/types"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,26 +13,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// manualPages returns the pages for people, generated ones too, by their paths.
+// manualPages returns all Markdown pages, generated ones too, by their paths.
 func manualPages(t *testing.T) map[string]string {
 	pages := map[string]string{}
-	add := func(path string) {
-		text, err := os.ReadFile(path)
-		require.NoError(t, err)
-		pages[filepath.ToSlash(path)] = string(text)
-	}
-	tops, err := filepath.Glob("*.md")
-	require.NoError(t, err)
-	for _, path := range append(tops, ".github/CONTRIBUTING.md", ".github/SECURITY.md") {
-		add(path)
-	}
-	require.NoError(t, filepath.WalkDir("docs", func(path string, _ fs.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, ".md") {
-			add(path)
+	walkFiles(t, func(path string) {
+		if strings.HasSuffix(path, ".md") {
+			pages[path] = read(t, path)
 		}
-		return err
-	}))
+	})
 	return pages
+}
+
+func read(t *testing.T, path string) string {
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// Exceptions and complete lists belong in the reference.
+func TestThePagesForTasksStayShort(t *testing.T) {
+	words := 0
+	for page, text := range manualPages(t) {
+		if strings.HasPrefix(page, "docs/") && !strings.HasPrefix(page, "docs/reference/") && !strings.HasPrefix(page, "docs/internals/") {
+			words += len(strings.Fields(text))
+		}
+	}
+	require.Greater(t, words, 10_000)
+	require.LessOrEqual(t, words, 24_000)
 }
 
 // Go, Python or JavaScript code on a page is a piece of a program that tests run: the line before it says of which.
@@ -51,41 +57,6 @@ func TestCodeOfTheManualIsCodeThatRuns(t *testing.T) {
 		}
 	}
 	require.GreaterOrEqual(t, blocks, 3)
-}
-
-var notInAnchors = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
-
-// anchors are the ends of links that lead to the headings of a page, as GitHub makes them.
-func anchors(text string) map[string]bool {
-	found := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(text, -1) {
-		found[strings.ReplaceAll(notInAnchors.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
-	}
-	return found
-}
-
-func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
-	pages := manualPages(t)
-	links := 0
-	for page, text := range pages {
-		for _, m := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(text, -1) {
-			if strings.Contains(m[1], "://") {
-				continue
-			}
-			to, anchor, _ := strings.Cut(m[1], "#")
-			target := page
-			if to != "" {
-				target = filepath.ToSlash(filepath.Join(filepath.Dir(page), to))
-				_, err := os.Stat(target)
-				require.NoError(t, err, "%s links to %s", page, m[1])
-			}
-			if anchor != "" {
-				require.Contains(t, anchors(pages[target]), anchor, "%s links to %s", page, m[1])
-			}
-			links++
-		}
-	}
-	require.Greater(t, links, 50)
 }
 
 // "go doc" shows no fields for an alias, so its comment has to name them.

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command raft measures raftstore beside raft-wal, raft-boltdb and a plain file. docs/benchmarks/raft.md
+// Command raft measures raftstore beside raft-wal, raft-boltdb and a plain file. docs/reference/benchmarks/raft.md
 // has the method and the figures.
 //
 //	go run . [-dir DIR] [-rounds 5] [-entries 200000]

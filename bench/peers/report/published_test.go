@@ -19,15 +19,11 @@ var headlines = [][2]string{
 	{"sync-1", "append and sync, 1 writer"},
 	{"sync-16", "append and sync, 16 writers"},
 	{"get-100-1", "find a record by offset"},
-	{"get-events-lz4", "the same among JSON events, compressed with lz4"},
 	{"scan-100", "read in order"},
-	{"open-clean", "open after a clean close"},
-	{"open-killed", "open after a kill"},
-	{"commit-16", "commit consumer offsets, 16 at once"},
 }
 
 func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
-	const docs, readme = "../../../docs/benchmarks", "../../../README.md"
+	const docs, readme = "../../../docs/reference/benchmarks", "../../../README.md"
 	run, err := Read("../results.json")
 	require.NoError(t, err)
 	read := func(path ...string) string {

@@ -31,7 +31,7 @@ type Profile struct {
 	Google, OneHeaderFamily bool
 }
 
-// These profiles model what the providers document and their users report. docs/object-stores.md lists them.
+// These profiles model what the providers document and their users report. docs/reference/object-stores.md lists them.
 var (
 	Amazon       = Profile{Signatures: true, DeletesNeedMD5: true}
 	AmazonLocked = Profile{Signatures: true, DeletesNeedMD5: true, Versioned: true, ObjectLock: true}

@@ -53,7 +53,7 @@ func withScriptClock(env app.Env) app.Env {
 }
 
 func TestTheTasksOfTheManualAreInTheirScript(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/operating.md")
+	manual, err := os.ReadFile("../../../../docs/operate/tasks.md")
 	require.NoError(t, err)
 	script, err := os.ReadFile("testdata/script/tasks.txtar")
 	require.NoError(t, err)

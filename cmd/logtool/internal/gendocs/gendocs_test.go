@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/cli"
 )
 
-const docs = "../../../../docs"
+const docs = "../../../../docs/reference"
 
 func TestRegeneratingChangesNothing(t *testing.T) {
 	want := pages()

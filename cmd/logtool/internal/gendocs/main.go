@@ -1,5 +1,5 @@
 // Command gendocs writes the reference of logtool from the commands themselves:
-// Markdown to docs/logtool.md and manual pages to docs/man. Run it at the top of the
+// Markdown to docs/reference/logtool.md and manual pages to docs/reference/man. Run it at the top of the
 // repository whenever a command or flag has changed:
 //
 //	go run ./cmd/logtool/internal/gendocs
@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	if err := write("docs"); err != nil {
+	if err := write("docs/reference"); err != nil {
 		fmt.Fprintln(os.Stderr, "gendocs:", err)
 		os.Exit(1)
 	}
@@ -40,7 +40,7 @@ func write(dir string) error {
 	return nil
 }
 
-// pages returns all pages by their path relative to docs.
+// pages returns all pages by their path relative to docs/reference.
 func pages() map[string][]byte {
 	root := cli.NewRoot(app.System())
 	pages := map[string][]byte{"logtool.md": markdown(root)}

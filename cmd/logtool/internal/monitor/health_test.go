@@ -100,7 +100,7 @@ func TestEachCauseOfA503HasItsMetric(t *testing.T) {
 }
 
 func TestTheManualNamesEachCause(t *testing.T) {
-	manual := string(testkit.ReadFile(t, "../../../../docs/monitoring.md"))
+	manual := string(testkit.ReadFile(t, "../../../../docs/server/monitoring.md"))
 	for _, c := range causes {
 		require.Contains(t, manual, "| `"+c.name+"` |")
 	}

@@ -1,5 +1,5 @@
 // Package testcontrol runs the commands that a test sends to "logtool serve --test", one JSON object
-// on each line of the standard input. docs/test-broker.md describes them.
+// on each line of the standard input. docs/reference/test-broker.md describes them.
 //
 // The commands have no port on purpose. Only a process that holds the pipe can send one, so neither
 // another user nor a web page can, and the end of the pipe tells the server that its test is gone.

@@ -27,7 +27,7 @@ import (
 
 // This file reads what the directory says about itself, and refuses one that Kafka could not use.
 
-// served is what a server has left in the directory. docs/format/server-files.md describes the files.
+// served is what a server has left in the directory. docs/reference/format/server-files.md describes the files.
 type served struct {
 	serverfile.State `json:"-"`
 	// These are from seglog.settings.
@@ -153,7 +153,7 @@ func (h *handover) checkOwner() error {
 	elsewhere := err == nil && !h.home.Has(brokermeta.DirName) && (identity.Version == 0 || !slices.ContainsFunc(h.home.Partitions, ours))
 	if !unused || elsewhere || h.app.Broker.MetadataDir+h.config.Dir.MetadataDir != "" {
 		return app.Hint(fmt.Errorf("refused: Kafka has formatted or used %s, so it belongs to a cluster already", h.path),
-			"start that broker; docs/cluster.md says what to do first about topics that seglog has created there")
+			"start that broker; docs/reference/handover.md says what to do first about topics that seglog has created there")
 	}
 	if _, err := h.home.Cluster(); err != nil && !errors.Is(err, brokermeta.ErrNone) {
 		return app.Hint(app.Damagef("the metadata of an earlier hand-over is damaged: %v", err),
