@@ -23,7 +23,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// TakeOver restores a missing or empty directory. It does nothing to the store's current writer.
+	// If the directory is missing or empty, TakeOver fences the store's last writer and restores it.
 	restored, err := seglog.TakeOver(ctx, store, "data", seglog.RestoreFromOptions{})
 	if err != nil {
 		return err
