@@ -12,6 +12,7 @@ import (
 
 // docs/internals/testing.md names the tests behind each promise: every one there is exists.
 func TestEveryTestThatADocumentNamesExists(t *testing.T) {
+	t.Chdir(top)
 	defined := map[string]bool{}
 	require.NoError(t, filepath.WalkDir(".", func(path string, d os.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {

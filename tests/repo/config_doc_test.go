@@ -24,6 +24,7 @@ var updateConfig = flag.Bool("update.config", false, "rewrite the tables of docs
 // The tables of the page come from the table of settings:
 // go test ./tests/repo -run ThePageOfSettings -update.config
 func TestThePageOfSettingsIsComplete(t *testing.T) {
+	t.Chdir(top)
 	const path = "docs/reference/settings.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -133,6 +134,7 @@ func inUnits(n int64, plural string, units ...unit) string {
 // Other pages have tables about their own subject. Each setting in them exists, and has the
 // default and the field that the table of settings has.
 func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
+	t.Chdir(top)
 	quoted := regexp.MustCompile("`([a-z0-9]+(?:\\.[a-z0-9]+)+)`")
 	checked, pairs := 0, map[string]bool{}
 	for _, path := range []string{"docs/reference/options.md", "docs/reference/limits.md", "docs/reference/transactions.md", "docs/reference/groups.md"} {
@@ -183,6 +185,7 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 }
 
 func TestTheManualNamesEveryOption(t *testing.T) {
+	t.Chdir(top)
 	page, err := os.ReadFile("docs/reference/options.md")
 	require.NoError(t, err)
 	for _, options := range []any{seglog.Options{}, seglog.DirOptions{}} {

@@ -18,6 +18,7 @@ import (
 // Every category of errors has the code that a broker answers with, or none on
 // purpose: opening, truncating and settings are no requests of clients.
 func TestEveryErrorHasItsKafkaCode(t *testing.T) {
+	t.Chdir(top)
 	rows := map[string]struct {
 		err       error
 		code      int16

@@ -82,6 +82,7 @@ func toolLayerOf(t *testing.T, name string) int {
 }
 
 func TestImportsOfLogtoolPointDown(t *testing.T) {
+	t.Chdir(top)
 	for name, p := range toolPackages(t) {
 		layer := toolLayerOf(t, name)
 		for _, imported := range p.imports {
@@ -93,6 +94,7 @@ func TestImportsOfLogtoolPointDown(t *testing.T) {
 }
 
 func TestPackagesOfLogtoolStaySmall(t *testing.T) {
+	t.Chdir(top)
 	for name, p := range toolPackages(t) {
 		require.LessOrEqual(t, p.lines, maxToolPackageLines, "split %q", name)
 	}

@@ -118,6 +118,7 @@ var notInTheLibrary = []string{"testing", "github.com/stretchr/testify", "pgrego
 var doors = []string{"syscall", "golang.org/x/sys/unix", "golang.org/x/sys/windows", "github.com/edsrzf/mmap-go"}
 
 func TestImportsPointDown(t *testing.T) {
+	t.Chdir(top)
 	requireThatOnlyTheS3PackageLinksTheAWSSDK(t)
 	out, err := exec.Command("go", "list", "-json=ImportPath,Dir,GoFiles,Imports", "./...").Output()
 	require.NoError(t, err)

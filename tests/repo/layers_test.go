@@ -47,6 +47,7 @@ func layerOf(t *testing.T, file string) int {
 }
 
 func TestCallsPointDown(t *testing.T) {
+	t.Chdir(top)
 	fset := token.NewFileSet()
 	pkg, uses := typeCheck(t, fset)
 	calls := 0
@@ -95,6 +96,7 @@ func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Iden
 }
 
 func TestTheManualListsTheLayers(t *testing.T) {
+	t.Chdir(top)
 	rows := ""
 	for _, layer := range layers {
 		rows = "| " + layer.name + " | `" + strings.ReplaceAll(layer.files, " ", "`, `") + "` |\n" + rows

@@ -57,6 +57,7 @@ func checkLink(link string) error {
 }
 
 func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
+	t.Chdir(top)
 	require.NoError(t, checkLink("README.md#limits"))
 	require.Error(t, checkLink("README.md#limit"))
 	require.Error(t, checkLink("README.txt"))
@@ -73,6 +74,7 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 
 // This covers help texts, error messages, comments, scripts and the files in deploy/.
 func TestPagesThatOtherFilesNameExist(t *testing.T) {
+	t.Chdir(top)
 	links := 0
 	walkFiles(t, func(file string) {
 		for _, link := range pageInText.FindAllString(webAddress.ReplaceAllString(read(t, file), ""), -1) {
@@ -85,6 +87,7 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 
 // The formats and the benchmarks have an index of their own.
 func TestEveryPageIsInAnIndex(t *testing.T) {
+	t.Chdir(top)
 	pages := manualPages(t)
 	for page := range pages {
 		if !strings.HasPrefix(page, "docs/") || page == "docs/README.md" {

@@ -32,6 +32,7 @@ func read(t *testing.T, path string) string {
 
 // Exceptions and complete lists belong in the reference.
 func TestThePagesForTasksStayShort(t *testing.T) {
+	t.Chdir(top)
 	words := 0
 	for page, text := range manualPages(t) {
 		if strings.HasPrefix(page, "docs/") && !strings.HasPrefix(page, "docs/reference/") && !strings.HasPrefix(page, "docs/internals/") {
@@ -44,6 +45,7 @@ func TestThePagesForTasksStayShort(t *testing.T) {
 
 // Go, Python or JavaScript code on a page is a piece of a program that tests run: the line before it says of which.
 func TestCodeOfTheManualIsCodeThatRuns(t *testing.T) {
+	t.Chdir(top)
 	flat := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	blocks := 0
 	for page, text := range manualPages(t) {
@@ -61,6 +63,7 @@ func TestCodeOfTheManualIsCodeThatRuns(t *testing.T) {
 
 // "go doc" shows no fields for an alias, so its comment has to name them.
 func TestTheCommentOfAnAliasNamesItsFields(t *testing.T) {
+	t.Chdir(top)
 	pkg, _ := typeCheck(t, token.NewFileSet())
 	names, err := filepath.Glob("*.go")
 	require.NoError(t, err)

@@ -29,6 +29,7 @@ func walkFiles(t *testing.T, visit func(path string)) {
 }
 
 func TestNoHeaderHidesASideEffect(t *testing.T) {
+	t.Chdir(top)
 	files := 0
 	walkFiles(t, func(path string) {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
@@ -46,6 +47,7 @@ func TestNoHeaderHidesASideEffect(t *testing.T) {
 }
 
 func TestSideEffectsInHeadersAreFound(t *testing.T) {
+	t.Chdir(top)
 	for statement, want := range map[string]int{
 		"if p.mu.Unlock(); n == 0 {}":              1,
 		"switch p.mu.RUnlock(); {}":                1,
