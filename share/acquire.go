@@ -89,8 +89,8 @@ func (a *acquisition) walk() error {
 	}
 }
 
-// read reads approximately the given number of records, starting at a.next. It asks for the size of one extra
-// batch, because a read returns only whole batches.
+// read reads approximately the given number of records, starting at a.next. It estimates their size in
+// bytes, and adds room for one more batch, because the log returns only whole batches.
 func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 	size := int(min(min(records, mostLocks)*int64(a.recordBytes)+int64(a.batchBytes), readBytes))
 	if len(a.Buffer) > 0 || a.MaxBytes > 0 {

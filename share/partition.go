@@ -30,7 +30,8 @@ type partition struct {
 	needsSnapshot bool
 	// starting means that the first start offset may not be on disk yet.
 	starting bool
-	// written is the offset in home after the last record of this state.
+	// written is the offset after the last record that save has appended to the log p.home. The saved state is
+	// on disk once that log is synced up to this offset.
 	written int64
 	// serial is the seglog.Incarnation.Serial of the log that the group reads, or 0 if that log has not been
 	// seen since Open.
@@ -70,9 +71,9 @@ func (p *partition) replace(start int64) {
 	p.resets++
 }
 
-// adjustToLog updates the window after the log was re-created, truncated or shortened by retention. The start
-// offset must not stay beyond the log end, because the group would skip the records that later get the
-// offsets in between.
+// adjustToLog updates the window after the log was re-created, truncated or shortened by retention. If the
+// log now ends below the start offset, the start offset moves back to the log end. Otherwise the group would
+// skip new records until the log had grown to the old start offset.
 func (p *partition) adjustToLog(src source) {
 	if p.serial != 0 && p.serial != src.serial { // a program has re-created a topic that has no id
 		p.replace(noStart)

@@ -123,10 +123,10 @@ type Mode int
 const (
 	// Continuous ships until the directory is closed, and records the history in seglog.remote.
 	Continuous Mode = iota
-	// OnceOpen is a single backup by the process that has the directory open. Such a backup never
+	// OnceOpen is a one-time backup by the process that has the directory open. Such a backup never
 	// continues a continuous history, because the same process may be writing that history.
 	OnceOpen
-	// OnceClosed is a single backup of a directory that no process has open. It changes no local file.
+	// OnceClosed is a one-time backup of a directory that no process has open. It changes no local file.
 	OnceClosed
 	// takeOver ships nothing, and only fences the store's current writer. It is used for a directory that has
 	// been restored or is about to be restored.
@@ -320,8 +320,8 @@ func (w *Writer) newClaim() Claim {
 //	restored copy, earlier                                          ErrNeedsTakeOver
 //	restored copy                                                   ErrTakenOver: restore again
 //	tied, and the tie does not have Restored set                    ErrTakenOver: another writer
-//	history of single backups, same source; mode is not Continuous  admitted
-//	history of single backups, same source; hasLogsOf(s) is true    admitted
+//	history of one-time backups, same source; mode is not Continuous  admitted
+//	history of one-time backups, same source; hasLogsOf(s) is true    admitted
 //	otherwise                                                       errForeign
 func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	if w.Mode != OnceOpen {

@@ -411,7 +411,8 @@ func (w *Writer) noteMissing(s *State, uploads map[string]int64) {
 	missing := map[string]bool{}
 	for _, f := range s.files {
 		for _, e := range f.Extents {
-			// For an entry, Extent.Of omits the header.
+			// The object must be long enough for the extent, and have the size e.Of. Entry objects are exempt from the
+			// second check, because e.Of does not count their header.
 			if size := uploads[e.Object]; size < e.At+e.Size || size != e.Of && !strings.HasPrefix(e.Object, entriesPrefix) {
 				missing[e.Object] = true
 			}

@@ -89,7 +89,7 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	if err != nil {
 		return err
 	}
-	// A single backup adds a point even if nothing has changed, because the caller has asked for a
+	// A one-time backup adds a point even if nothing has changed, because the caller has asked for a
 	// backup with the current time.
 	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier || !slices.Equal(e.LeftOut, w.state.LeftOut)
 	e.Closes = closes
@@ -380,7 +380,7 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 // Normally a log is deleted only if the directory has recorded its deletion. No such record is needed for a
 // folder that is not a log, or in the first point after a restore to an earlier point.
 //
-// A history of single backups needs no record either. Its directory may belong to a Kafka broker, which keeps
+// A history of one-time backups needs no record either. Its directory may belong to a Kafka broker, which keeps
 // no such record, and such a history never holds the only copy of a log.
 func (s *shipment) isDeleted(dir string) bool {
 	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier || s.state.Claim.Owner == ""

@@ -177,8 +177,8 @@ type Folder struct {
 // Claim describes a writer of the history. It is stored in the writer's first entry.
 type Claim struct {
 	// Owner identifies the directory that may continue the history: that directory has this id in its file
-	// seglog.remote. Owner is empty if the history consists of single backups. A directory may then continue
-	// the history if its Source and Identity match.
+	// seglog.remote. Owner is empty if the history has only one-time backups. A directory may then continue the
+	// history if its path equals Source and its identity equals Identity.
 	Owner     string    `json:"owner,omitempty"`
 	Source    string    `json:"source"`             // the path of the directory
 	Identity  string    `json:"identity,omitempty"` // the directory's cluster and node, if known

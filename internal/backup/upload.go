@@ -157,8 +157,8 @@ func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 	for it := range s.all {
 		size += it.remaining()
 	}
-	// A single backup puts no bytes of files into entries, so that the next backup can remove the
-	// entries.
+	// A one-time backup uploads all file data as packs or segment objects. Its entries then hold no file data,
+	// so the next backup can remove them.
 	everything := size > maxPayload || s.Mode != Continuous
 	names, items := s.naming(), map[*reader]*item{}
 	var packed []piece

@@ -275,7 +275,7 @@ func (w *Writer) resolveOutcome(ctx context.Context) error {
 	return nil
 }
 
-// Once makes a single backup: it claims the store, ships one point and cleans up. It returns the state at
+// Once makes a one-time backup: it claims the store, ships one point and cleans up. It returns the state at
 // that point. If the error matches ErrDeletionRefused, the point is nevertheless complete.
 func (w *Writer) Once(ctx context.Context, live Live) (*State, error) {
 	err := w.Ship(ctx, live, false)

@@ -133,10 +133,11 @@ type partition struct {
 	bounds Bounds
 	// active is true while the partition is attached, and has not failed.
 	active bool
-	// These are source offsets. first is where this session started, and next is how far it has copied. until
-	// is the limit of the current step. goal is where the copy ends. It is -1 until it is determined, and
-	// math.MaxInt64 if the copy has no end.
-	first, next, until, goal int64
+	// The next four fields are offsets in the source.
+	first int64 // where this session started
+	next  int64 // the next offset to copy
+	until int64 // where the current step stops
+	goal  int64 // where the copy ends; -1 if that is not known yet, and math.MaxInt64 if it has no end
 	// misses counts the consecutive reads that failed because retention or a truncation had just removed
 	// their offset from the log.
 	misses int

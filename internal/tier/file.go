@@ -57,9 +57,9 @@ type File struct {
 	from, to int64
 	// more is the size of a look-up's next request outside that range.
 	more int64
-	// failed is the error of a download that the reader has waited for. Later reads that need a download
-	// return this error at once. A scanner ignores an error when it looks ahead, and would otherwise wait for
-	// the same range a second time.
+	// failed is the error of a download that the reader has waited for. Later reads that need a download return
+	// it at once. Without this field a scanner would wait twice for a failing range: when it looks ahead, where
+	// it ignores errors, and again when it reads.
 	failed error
 	// used has the pieces that a non-blocking reader has read. After ErrPending, the reader's next attempt
 	// needs these pieces again.

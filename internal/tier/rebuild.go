@@ -140,9 +140,9 @@ func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txni
 			return nil, err
 		}
 	}
-	// The result must have as many entries as the original index. An ABORT marker whose transaction has no
-	// records had an entry only if the records existed once, and retention has since removed them. Such an
-	// entry no longer filters out any record. So any of these ABORT markers can fill the remaining slots.
+	// The result must have as many entries as the original index. For some ABORT markers no records were found.
+	// Either the transaction was empty, and had no entry, or retention has removed its records, and it had one.
+	// Such an entry filters out nothing, so any of these markers may make up the number.
 	var entries []txnindex.Entry
 	for _, e := range all {
 		if e.FirstOffset == e.LastOffset {
