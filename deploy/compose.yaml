@@ -11,6 +11,7 @@ services:
     # 2. Remove a healthcheck or command that calls Kafka's scripts. The image has its own health check.
     ports:
       - "127.0.0.1:9092:9092"
+      - "127.0.0.1:9480:9480"
     volumes:
       - kafka-data:/var/lib/kafka/data
     environment:
@@ -18,6 +19,10 @@ services:
       KAFKA_SEGLOG_ALLOW_UNAUTHENTICATED_NETWORK: "true"
       # Optional: accept topics that ask for three replicas, and keep one copy.
       KAFKA_SEGLOG_ACCEPT_ANY_REPLICATION_FACTOR: "true"
+      # Optional: a web console at http://localhost:9480, in place of a console's container.
+      KAFKA_SEGLOG_CONSOLE: 0.0.0.0:9480
+      # Optional: topics that exist before the first client is served, as NAME:PARTITIONS.
+      KAFKA_CREATE_TOPICS: greetings:2
 
       # The other variables stay. Containers connect to kafka:19092, and the host to localhost:9092.
       CLUSTER_ID: c2VnbG9nLWNvbXBvc2UtMQ

@@ -74,6 +74,9 @@ func newConn(s *Server, socket net.Conn, e *endpoint, ip netip.Addr) *conn {
 		security = &auth.Config{}
 	}
 	c.may = auth.NewSession(security, ip, e.SASL, c.denied)
+	if e.client != nil {
+		c.may.ActAs(*e.client)
+	}
 	c.loginBy = time.Now().Add(s.opts.Limits.LoginTimeout)
 	c.lease, c.kept = s.usage.memory.Lease(), s.usage.sessions.Lease()
 	c.ctx, c.cancel = context.WithCancel(s.running)

@@ -8,7 +8,8 @@ import (
 	"strconv"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/server/internal/certs"
+	"github.com/seglog/seglog/internal/certs"
+	"github.com/seglog/seglog/server/access"
 )
 
 var (
@@ -73,7 +74,8 @@ func (o ListenerOptions) Check(addr net.Addr, server Options) error {
 type endpoint struct {
 	ListenerOptions
 	advertised   address
-	certificates *certs.Loader // nil without TLSFiles
+	certificates *certs.Loader  // nil without TLSFiles
+	client       *access.Client // set only by Dial
 }
 
 func (o ListenerOptions) endpoint(addr net.Addr, server Options) (e *endpoint, err error) {
@@ -101,5 +103,5 @@ func (o ListenerOptions) endpoint(addr net.Addr, server Options) (e *endpoint, e
 	case o.TLS == nil && !server.AllowUnencryptedNetwork:
 		return nil, ErrUnencrypted
 	}
-	return &endpoint{o, advertised, certificates}, nil
+	return &endpoint{ListenerOptions: o, advertised: advertised, certificates: certificates}, nil
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/certs"
 	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/admin"
-	"github.com/seglog/seglog/server/internal/certs"
 )
 
 // Security says who may do what. ListenerOptions turn on TLS and SASL.

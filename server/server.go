@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/certs"
 	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/dynamic"
 	"github.com/seglog/seglog/internal/serverfile"
@@ -31,7 +32,6 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
-	"github.com/seglog/seglog/server/internal/certs"
 	"github.com/seglog/seglog/share"
 	"github.com/seglog/seglog/txn"
 )

@@ -85,6 +85,9 @@ func (e *MissingError) Unwrap() []error {
 	return []error{seglog.ErrNoPartition, offsetslog.ErrUnknownPartition}
 }
 
+// IsRefusal reports whether a broker has answered with an error code.
+func IsRefusal(err error) bool { return errors.As(err, new(*kerr.Error)) }
+
 // IsDenied reports whether the broker refused a request because the user lacks a right.
 func IsDenied(err error) bool {
 	var code *kerr.Error

@@ -64,10 +64,10 @@ func (g *Groups) Names(ctx context.Context) (committing, shares []string, err er
 	return committing, shares, err
 }
 
-// DescribeGroup returns the listing of a group, without its members.
+// DescribeGroup returns the listing of a group, and the names and partitions of its members.
 func (g *Groups) DescribeGroup(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
-	for _, describe := range []func(context.Context, string) (offsetslog.GroupListing, error){g.describeClassic, g.describeConsumer, g.describeShare, g.describeOther} {
-		d.GroupListing, err = describe(ctx, group)
+	for _, describe := range []func(context.Context, string) (offsetslog.GroupDescription, error){g.describeClassic, g.describeConsumer, g.describeShare, g.describeOther} {
+		d, err = describe(ctx, group)
 		if !errors.Is(err, offsetslog.ErrGroupNotFound) {
 			break
 		}
@@ -84,44 +84,68 @@ func (g *Groups) DescribeGroup(ctx context.Context, group string) (d offsetslog.
 	return d, err
 }
 
-func (g *Groups) describeClassic(ctx context.Context, group string) (l offsetslog.GroupListing, err error) {
+func (g *Groups) describeClassic(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
 	_, err = ask(ctx, g.c, &kmsg.DescribeGroupsRequest{Groups: []string{group}}, func(resp *kmsg.DescribeGroupsResponse) error {
 		return only(resp.Groups, func(out *kmsg.DescribeGroupsResponseGroup) error {
 			if out.ErrorCode == 0 && out.State == "Dead" {
 				return offsetslog.ErrGroupNotFound
 			}
-			l = offsetslog.GroupListing{State: stateNamed(out.State), ProtocolType: out.ProtocolType, MemberCount: len(out.Members)}
+			d = offsetslog.GroupDescription{}
+			d.GroupListing = offsetslog.GroupListing{State: stateNamed(out.State), ProtocolType: out.ProtocolType, MemberCount: len(out.Members)}
+			for _, m := range out.Members {
+				var assigned offsetslog.Assignment
+				if out.ProtocolType == offsetslog.ConsumerProtocol {
+					assigned, _ = offsetslog.ParseAssignment(m.MemberAssignment) // it is empty during a rebalance
+				}
+				d.Members = append(d.Members, offsetslog.MemberDescription{ID: m.MemberID, ClientID: m.ClientID, ClientHost: m.ClientHost, Partitions: assigned.Partitions})
+			}
 			return refused(out.ErrorCode, out.ErrorMessage)
 		})
 	})
-	return l, err
+	return d, err
 }
 
-func (g *Groups) describeConsumer(ctx context.Context, group string) (l offsetslog.GroupListing, err error) {
+func (g *Groups) describeConsumer(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
 	_, err = ask(ctx, g.c, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{group}}, func(resp *kmsg.ConsumerGroupDescribeResponse) error {
 		return only(resp.Groups, func(out *kmsg.ConsumerGroupDescribeResponseGroup) error {
-			l = offsetslog.GroupListing{Type: offsetslog.ConsumerGroup, State: stateNamed(out.State), ProtocolType: offsetslog.ConsumerProtocol, MemberCount: len(out.Members)}
+			d = offsetslog.GroupDescription{}
+			d.GroupListing = offsetslog.GroupListing{Type: offsetslog.ConsumerGroup, State: stateNamed(out.State), ProtocolType: offsetslog.ConsumerProtocol, MemberCount: len(out.Members)}
+			for _, m := range out.Members {
+				member := offsetslog.MemberDescription{ID: m.MemberID, ClientID: m.ClientID, ClientHost: m.ClientHost}
+				for _, t := range m.Assignment.TopicPartitions {
+					member.Partitions = appendPartitions(member.Partitions, t.Topic, t.Partitions)
+				}
+				d.Members = append(d.Members, member)
+			}
 			return refused(out.ErrorCode, out.ErrorMessage)
 		})
 	})
 	if IsUnsupported(err) {
 		err = offsetslog.ErrGroupNotFound
 	}
-	return l, err
+	return d, err
+}
+
+func appendPartitions(all []offsetslog.TopicPartition, topic string, numbers []int32) []offsetslog.TopicPartition {
+	for _, n := range numbers {
+		all = append(all, offsetslog.TopicPartition{Topic: topic, Partition: n})
+	}
+	return all
 }
 
 // describeOther describes a streams group, or a share group of a broker before 4.1. It does not count their
 // members.
-func (g *Groups) describeOther(ctx context.Context, group string) (offsetslog.GroupListing, error) {
+func (g *Groups) describeOther(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
 	listed, err := g.list(ctx)
 	for _, in := range listed {
 		for _, kind := range []offsetslog.GroupType{offsetslog.ShareGroup, offsetslog.StreamsGroup} {
 			if in.Group == group && strings.EqualFold(in.GroupType, kind.String()) {
-				return offsetslog.GroupListing{Type: kind, State: stateNamed(in.GroupState), ProtocolType: in.ProtocolType}, nil
+				d.GroupListing = offsetslog.GroupListing{Type: kind, State: stateNamed(in.GroupState), ProtocolType: in.ProtocolType}
+				return d, nil
 			}
 		}
 	}
-	return offsetslog.GroupListing{}, cmp.Or(err, error(offsetslog.ErrGroupNotFound))
+	return d, cmp.Or(err, error(offsetslog.ErrGroupNotFound))
 }
 
 // stateNamed returns Stable for an unknown state, because such a group has members.

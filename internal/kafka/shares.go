@@ -17,17 +17,25 @@ import (
 
 // This file has the methods of share.Coordinator for the share groups of a cluster, and their settings.
 
-func (g *Groups) describeShare(ctx context.Context, group string) (l offsetslog.GroupListing, err error) {
+func (g *Groups) describeShare(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
 	_, err = ask(ctx, g.c, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{group}}, func(resp *kmsg.ShareGroupDescribeResponse) error {
 		return only(resp.Groups, func(out *kmsg.ShareGroupDescribeResponseGroup) error {
-			l = offsetslog.GroupListing{Type: offsetslog.ShareGroup, State: stateNamed(out.GroupState), ProtocolType: "share", MemberCount: len(out.Members)}
+			d = offsetslog.GroupDescription{}
+			d.GroupListing = offsetslog.GroupListing{Type: offsetslog.ShareGroup, State: stateNamed(out.GroupState), ProtocolType: "share", MemberCount: len(out.Members)}
+			for _, m := range out.Members {
+				member := offsetslog.MemberDescription{ID: m.MemberID, ClientID: m.ClientID, ClientHost: m.ClientHost}
+				for _, t := range m.Assignment.TopicPartitions {
+					member.Partitions = appendPartitions(member.Partitions, t.Topic, t.Partitions)
+				}
+				d.Members = append(d.Members, member)
+			}
 			return refused(out.ErrorCode, out.ErrorMessage)
 		})
 	})
 	if IsUnsupported(err) {
 		err = offsetslog.ErrGroupNotFound
 	}
-	return l, err
+	return d, err
 }
 
 // Progress lists the partitions that a share group has read, sorted. InFlight is -1 unless the broker is seglog.

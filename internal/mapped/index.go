@@ -35,6 +35,11 @@ func OpenIndex[E any](open Opener, kind *Kind[E], path string, base int64, o Opt
 	return Index[E]{kind, base, t}, err
 }
 
+// Indexed is an Index, or a type that embeds one.
+type Indexed interface{ entries() *Table }
+
+func (x *Index[E]) entries() *Table { return x.table }
+
 // TableOf returns the table of x.
 func TableOf[E any](x *Index[E]) *Table { return x.table }
 

@@ -35,6 +35,8 @@ type View struct {
 	Len   int // number of entries
 	bytes []byte
 	size  int
+
+	probes *[]Probe // nil, except in Probes
 }
 
 // Read calls f with a view of the current entries. If a truncation runs concurrently, f may have seen
@@ -87,6 +89,7 @@ func (v *View) Int(slot int, f Field) int64 {
 func (v *View) Floor(f Field, target int64) int {
 	low, high := -1, v.Len // field(low) <= target < field(high)
 	if warm := v.Len - 1 - warmBytes/v.size; warm > 0 {
+		v.note(warm, f)
 		if v.Int(warm, f) <= target {
 			low = warm
 		} else {
@@ -98,6 +101,7 @@ func (v *View) Floor(f Field, target int64) int {
 	}
 	for high-low > 1 {
 		middle := int(uint(low+high) / 2)
+		v.note(middle, f)
 		if v.Int(middle, f) <= target {
 			low = middle
 		} else {
@@ -129,14 +133,40 @@ func (v *View) narrow(f Field, target int64, low, high int) (int, int) {
 
 // bound probes slot, if it lies between low and high, and returns the narrowed range.
 func (v *View) bound(f Field, target int64, low, high, slot int) (int, int) {
-	switch {
-	case slot <= low || slot >= high:
-	case v.Int(slot, f) <= target:
-		low = slot
-	default:
-		high = slot
+	if slot <= low || slot >= high {
+		return low, high
 	}
-	return low, high
+	v.note(slot, f)
+	if v.Int(slot, f) <= target {
+		return slot, high
+	}
+	return low, slot
+}
+
+// Probe is an entry that a search has compared with its target.
+type Probe struct {
+	Slot int
+	Key  int64
+}
+
+// Probes searches an index for a key, as Floor does, and returns the entries that the search has compared.
+func Probes(x Indexed, target int64) (probes []Probe) {
+	t := x.entries()
+	_ = t.Read(func(v View) { // a faulted table has no entries to compare
+		probes, v.probes = nil, &probes
+		v.Floor(t.layout.Key, target)
+	})
+	return probes
+}
+
+func (v *View) note(slot int, f Field) {
+	if v.probes != nil {
+		v.addProbe(slot, f)
+	}
+}
+
+func (v *View) addProbe(slot int, f Field) {
+	*v.probes = append(*v.probes, Probe{slot, v.Int(slot, f)})
 }
 
 // Below returns the number of leading entries whose field f is < target.

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/mapped"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
 )
@@ -71,6 +72,8 @@ type Step struct {
 	Target                      int64
 	Offset, Position, Timestamp int64
 
+	Probes []mapped.Probe // the offsets or timestamps that the search of a local index has compared
+
 	Count   int64
 	Batches []Batch // the first maxBatches batches and the last batch
 
@@ -132,6 +135,10 @@ func (t *Trace) OffsetIndex(x *index.Index, target int64, e index.Entry) {
 	s := Step{Kind: OffsetIndex, Entry: None, Entries: None, Target: target, Offset: e.Offset, Position: e.Position}
 	if x != nil {
 		s.Entries = x.Len()
+		s.Probes = mapped.Probes(x, target-x.Base())
+		for i := range s.Probes {
+			s.Probes[i].Key += x.Base()
+		}
 		slot, _ := x.SlotAbove(e.Offset)
 		if at, ok := x.IfAt(slot); ok && at == e {
 			s.Entry = slot
@@ -146,6 +153,7 @@ func (t *Trace) TimeIndex(x *timeindex.Index, timestamp, offset int64) {
 	s := Step{Kind: TimeIndex, Entry: None, Entries: None, Offset: offset}
 	if x != nil {
 		s.Entries = x.Len()
+		s.Probes = mapped.Probes(x, timestamp-1)
 		s.Entry = sort.Search(s.Entries, func(i int) bool { return x.At(i).Offset > offset || x.At(i).Timestamp >= timestamp }) - 1
 	}
 	if s.Entry != None {

@@ -4,6 +4,7 @@ package x500
 
 import (
 	"cmp"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/hex"
 	"errors"
@@ -109,4 +110,18 @@ func escape(value string) string {
 		text.WriteRune(r)
 	}
 	return text.String()
+}
+
+// Names returns a subject as Java writes it, and as Go does. Users files have names in both forms. A
+// form is empty if the subject cannot be parsed.
+func Names(der []byte) (java, golang string) {
+	var subject pkix.RDNSequence
+	if _, err := asn1.Unmarshal(der, &subject); err == nil {
+		golang = subject.String()
+	}
+	java, err := Name(der)
+	if err != nil {
+		return "", golang
+	}
+	return java, golang
 }

@@ -65,6 +65,9 @@ func (v variables) onLoopback(root string) (environ []string) {
 		if name == "KAFKA_LISTENERS" {
 			value = regexp.MustCompile(`://[^,]*`).ReplaceAllString(value, "://127.0.0.1:0")
 		}
+		if name == "KAFKA_SEGLOG_CONSOLE" {
+			value = "127.0.0.1:0"
+		}
 		environ = append(environ, name+"="+regexp.MustCompile(`/(etc|tmp|var)/`).ReplaceAllStringFunc(value, func(top string) string { return root + top }))
 	}
 	return environ

@@ -144,6 +144,7 @@ func TestContainerFile(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, v["CLUSTER_ID"], c.use("orders", "kafka:19092", nil).Cluster)
 	c.use("payments", "localhost:9092", nil)
+	require.Contains(t, get(t, said(t, c.Process, `console on (\S+)\n`)+"topics/greetings/partitions"), "greetings-1")
 	described, err := admin.DescribeBrokerConfigs(t.Context(), 1)
 	require.NoError(t, err)
 	require.True(t, slices.ContainsFunc(described[0].Configs, func(s kadm.Config) bool {

@@ -66,6 +66,9 @@ var commands = []action{
 	{"partition of a deleted topic", nil, (*world).moveInDeletedPartition},
 	{"alter a topic", []string{"topics alter"}, (*world).alterTopic},
 	{"change offsets", []string{"offsets set", "offsets reset", "offsets import", "offsets delete"}, (*world).changeOffsets},
+	{"send in the console", []string{"console send"}, (*world).sendInConsole},
+	{"re-create a topic in the console", []string{"console delete", "console new-topic"}, (*world).recreateTopicInConsole},
+	{"reset in the console", []string{"console reset"}, (*world).resetInConsole},
 	{"abort a transaction", []string{"transactions abort"}, (*world).abortTransaction},
 	{"change users", []string{"users add", "users passwd", "users grant", "users revoke", "users quota", "users remove"}, (*world).changeUsers},
 }
@@ -230,8 +233,11 @@ func (w *world) alterTopic() {
 	w.run("topics alter", w.server.dir, topic, "--partitions", count+1)
 }
 
+// parked is a group without members.
+const parked = "parked"
+
 func (w *world) changeOffsets() {
-	const group = "parked"
+	const group = parked
 	w.values[group] = func() string {
 		var committed struct{ Offset json.Number }
 		_ = json.Unmarshal([]byte(w.lookUp("offsets get", w.server.url(), group, plain, 0, "-o", "json")), &committed) // empty without an offset

@@ -100,7 +100,7 @@ func TestTheServerKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
 }
 
 // changesNothing lists the commands that change no directory, store or cluster of a user.
-var changesNothing = strings.Split("bench,cat,completion,demo,dump,health,lookup,ls,producers,report,stat,top,verify,version,users list,"+
+var changesNothing = strings.Split("bench,cat,completion,console,demo,dump,health,lookup,ls,producers,report,stat,top,verify,version,users list,"+
 	"offsets dump,offsets export,offsets get,offsets groups,offsets list,topics describe,topics list,"+
 	"transactions describe,transactions find-hanging,transactions list", ",")
 
@@ -110,6 +110,11 @@ func TestEveryCommandThatChangesDataIsInTheSchedule(t *testing.T) {
 		scheduled = append(scheduled, a.commands...)
 	}
 	found := commandsBelow(t)
+	routes, err := os.ReadFile("../../cmd/logtool/internal/commands/console/console.go")
+	require.NoError(t, err)
+	for _, m := range regexp.MustCompile(`"POST [^"]*/([^/"]+)"`).FindAllSubmatch(routes, -1) {
+		found = append(found, "console "+string(m[1]))
+	}
 	require.ElementsMatch(t, slices.Concat(scheduled, changesNothing), found, "a new command needs an action in commands_test.go")
 	for _, command := range changesNothing {
 		help, err := exec.Command(logtool(t), append(strings.Fields(command), "--help")...).Output()

@@ -23,6 +23,7 @@ var toolLayers = [][]string{
 	{"app"},
 	{"control"},
 	{"logdir"},
+	{"browse"},
 	{"commands/*"},
 	{"cli"},
 	{"gendocs"},
@@ -30,6 +31,8 @@ var toolLayers = [][]string{
 
 // commandImports lists the only imports between packages of commands.
 var commandImports = map[string][]string{
+	"commands/console": {"commands/dump", "commands/offsets", "commands/repair"}, // its pages show their results
+	"commands/serve":   {"commands/console"},
 	"commands/copying": {"commands/offsets"},                                    // copy reads the groups of a directory
 	"commands/edit":    {"commands/offsets"},                                    // trim warns of unread records
 	"commands/repair":  {"commands/backup"},                                     // verify takes a URL

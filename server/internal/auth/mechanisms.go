@@ -76,6 +76,13 @@ func plain(users *access.Store) exchange {
 	}
 }
 
+// CheckPassword checks a password as the mechanism PLAIN does.
+func CheckPassword(users *access.Store, user, password string) error {
+	l := lookUp(users, user, access.ScramSHA512, access.ScramSHA256)
+	_, _, err := l.conclude("", l.credential.Matches(l.stored, password), "")
+	return err
+}
+
 // scramExchange is RFC 5802.
 func scramExchange(users *access.Store, m access.Mechanism) exchange {
 	var l login

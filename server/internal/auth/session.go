@@ -4,8 +4,6 @@ package auth
 import (
 	"bytes"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -72,17 +70,20 @@ func (s *Session) Pending() bool { return s.sasl && (s.login.user == "" || s.exc
 
 // Certified takes the user from a verified certificate. A SASL login replaces that user.
 func (s *Session) Certified(cert *x509.Certificate) error {
-	name, err := x500.Name(cert.RawSubject)
-	if (err != nil || name == "") && !s.sasl {
+	name, alias := x500.Names(cert.RawSubject)
+	if name == "" && !s.sasl {
 		return errors.New("the client's certificate has no subject to name its user")
 	}
 	s.certEnd = cert.NotAfter
 	s.become(name)
-	var subject pkix.RDNSequence
-	if _, err := asn1.Unmarshal(cert.RawSubject, &subject); err == nil {
-		s.client.Alias = subject.String() // users files have names in this form, too
-	}
+	s.client.Alias = alias
 	return nil
+}
+
+// ActAs gives the session the rights of a client that the program has identified itself.
+func (s *Session) ActAs(client access.Client) {
+	s.client, s.policy = client, nil
+	s.client.Host = client.Host.Unmap()
 }
 
 func (s *Session) become(user string) { s.client.User, s.client.Alias, s.policy = user, "", nil }

@@ -200,6 +200,17 @@ func New(env Env) *App {
 	return a
 }
 
+// Fork returns another App with the same flags, for a part of the run that has its own goroutine or
+// lifetime. Its diagnostics go to stderr, and its results nowhere. The caller closes it.
+func (a *App) Fork(ctx context.Context, stderr io.Writer) *App {
+	env := a.Env
+	env.Stdout, env.Stderr, env.StdoutTerminal, env.StderrTerminal = io.Discard, stderr, false, false
+	fork := New(env)
+	fork.ctx, fork.Broker, fork.Remote, fork.StoreTimeout = ctx, a.Broker, a.Remote, a.StoreTimeout
+	fork.ClientConfig, fork.PasswordFile, fork.Security, fork.Timeout = a.ClientConfig, a.PasswordFile, a.Security, a.Timeout
+	return fork
+}
+
 // AddGlobalFlags adds the flags that every command has.
 func (a *App) AddGlobalFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()

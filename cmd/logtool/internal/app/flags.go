@@ -156,3 +156,16 @@ func (f sinceFlag) Set(s string) error {
 	*f.AgeFlag = AgeFlag(now.Sub(at))
 	return nil
 }
+
+// RefuseEmpty returns a PreRunE that refuses an empty value of the named flags. It keeps an unset shell
+// variable from silently disabling authentication or TLS.
+func RefuseEmpty(want string, names ...string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		for _, name := range names {
+			if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
+				return UsageErrorf("--%s is empty, want %s", name, want)
+			}
+		}
+		return nil
+	}
+}

@@ -52,7 +52,7 @@ type offsetValue struct {
 }
 
 func (v *offsetValue) Set(s string) error {
-	f, err := parseOffset(s, v.now())
+	f, err := ParseOffset(s, v.now())
 	if err == nil {
 		*v.OffsetFlag = f
 	}
@@ -62,7 +62,8 @@ func (v *offsetValue) Set(s string) error {
 func (v *offsetValue) String() string { return v.Text }
 func (v *offsetValue) Type() string   { return "OFFSET" }
 
-func parseOffset(s string, now time.Time) (OffsetFlag, error) {
+// ParseOffset parses the value of an OffsetFlag.
+func ParseOffset(s string, now time.Time) (OffsetFlag, error) {
 	switch {
 	case s == "start":
 		return OffsetFlag{Text: s, Base: OffsetFromStart}, nil

@@ -51,7 +51,7 @@ func TestOffsetsAreWrittenInManyWays(t *testing.T) {
 		{"@1970-01-02", 110, false},
 	} {
 		t.Run(tt.text, func(t *testing.T) {
-			f, err := parseOffset(tt.text, now)
+			f, err := ParseOffset(tt.text, now)
 			require.NoError(t, err)
 			require.True(t, f.IsSet())
 			at, found, err := f.Resolve(bounds{})
@@ -65,13 +65,13 @@ func TestOffsetsAreWrittenInManyWays(t *testing.T) {
 func TestOffsetsThatAreNoneAreRefused(t *testing.T) {
 	for _, text := range []string{"", "x", "begin", "1.5", "+1", "--1", "0x10", "1e3", " 1", "9223372036854775808",
 		"-9223372036854775808", "@", "@soon", "@2h", "@2026-13-01", "@-2", "@+5"} {
-		_, err := parseOffset(text, time.Now())
+		_, err := ParseOffset(text, time.Now())
 		require.Error(t, err, "%q", text)
 	}
 }
 
 func TestErrorsOfLookingUpATimeAreReturned(t *testing.T) {
-	f, err := parseOffset("@13", time.Time{})
+	f, err := ParseOffset("@13", time.Time{})
 	require.NoError(t, err)
 	_, _, err = f.Resolve(bounds{})
 	require.ErrorContains(t, err, "find @13: disk")
@@ -117,7 +117,7 @@ func FuzzOffset(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		o, err := parseOffset(text, time.UnixMilli(0))
+		o, err := ParseOffset(text, time.UnixMilli(0))
 		if err != nil {
 			return
 		}

@@ -144,13 +144,13 @@ func (a *App) Report(err error) {
 			"--remote "+Visible(typed.ShellWord(needs.Store))+", if that is your store")
 	}
 	a.Notef("%s", properties.ForOperator(err.Error()))
-	if try := a.advice(err); try != "" {
+	if try := a.Advice(err); try != "" {
 		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", try)
 	}
 }
 
-// advice returns the hint attached to err, or a default for its kind.
-func (a *App) advice(err error) string {
+// Advice returns the hint attached to err, or a default for its kind.
+func (a *App) Advice(err error) string {
 	var hint *hinted
 	var lock *vfs.LockError
 	switch {

@@ -215,6 +215,7 @@ func (d *demo) next() {
 	d.sayf("")
 	dir := shellWord(d.dir)
 	for _, line := range [][2]string{
+		{"logtool console " + dir, "its records and segments in your browser"},
 		{"logtool dump " + dir + " -n 3 --records", "batches as they are stored"},
 		{"logtool dump " + dir + " --kafka", "the same lines as Kafka's own dump tool"},
 		{"logtool cat " + dir + " --from @2026-09-01T18:00:00Z -n 5 -o json", "records as JSON"},

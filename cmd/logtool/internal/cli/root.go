@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/cat"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/console"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/copying"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/edit"
@@ -23,6 +24,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/stat"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/topics"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/txn"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/userfile"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
@@ -32,6 +34,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 	return []func(*app.App) []*cobra.Command{
 		backup.Commands,
 		cat.Commands,
+		console.Commands,
 		copying.Commands,
 		dump.Commands,
 		edit.Commands,
@@ -42,6 +45,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 		stat.Commands,
 		topics.Commands,
 		txn.Commands,
+		userfile.Commands,
 		ownCommands,
 	}
 }

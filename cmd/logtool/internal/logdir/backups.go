@@ -31,6 +31,14 @@ func ReadsStores(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// ReadsStoresItself marks a command that takes the URL of a store, and opens it when it needs to.
+func ReadsStoresItself(cmd *cobra.Command) *cobra.Command {
+	cmd.Annotations[readsStoresKey] = itself
+	return cmd
+}
+
+const itself = "itself"
+
 const readsStoresKey = "reads-stores"
 
 // openRemote opens the store of the global flag --remote. serve has a flag of that name of its own.
@@ -65,6 +73,9 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 	for i, arg := range args {
 		name := names[min(i, len(names)-1)]
 		if logsName.MatchString(name) && kafka.IsURL(arg) {
+			continue
+		}
+		if cmd.Annotations[readsStoresKey] == itself && isURLOn(disk, arg) {
 			continue
 		}
 		if cmd.Annotations[readsStoresKey] != "" && isURLOn(disk, arg) {

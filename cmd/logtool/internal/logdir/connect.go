@@ -19,8 +19,8 @@ import (
 )
 
 // BrokerHelp is the paragraph of the help that explains kafka:// arguments.
-const BrokerHelp = `cat, append, ls, offsets, transactions and topics also work on a running broker, seglog's
-or Kafka's: kafka://HOST:PORT, kafka://HOST:PORT/orders, kafka://HOST:PORT/orders/0.`
+const BrokerHelp = `cat, append, ls, offsets, transactions, topics and console also work on a running broker,
+seglog's or Kafka's: kafka://HOST:PORT, kafka://HOST:PORT/orders, kafka://HOST:PORT/orders/0.`
 
 const reachesBrokersKey = "reaches-brokers"
 

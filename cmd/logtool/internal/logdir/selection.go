@@ -23,9 +23,9 @@ a glob ('data/orders-*'), a list as in log.dirs (/disk1,/disk2), or a broker's
 server.properties.`
 
 // URLHelp is the paragraph of the help that explains URL arguments.
-const URLHelp = `ls, stat, cat, dump, lookup, verify and bench also read a store in place: seglog's own, or
-that of a Kafka cluster with Aiven's plugin. A URL names the store, a partition or a file:
-s3://bucket/prefix, s3://bucket/prefix/orders-0, file:///path/orders-0.`
+const URLHelp = `ls, stat, cat, dump, lookup, verify, console and bench also read a store in place: seglog's
+own, or that of a Kafka cluster with Aiven's plugin. A URL names the store, a partition or
+a file: s3://bucket/prefix, s3://bucket/prefix/orders-0, file:///path/orders-0.`
 
 // Target is one log that a command works on.
 type Target struct {

@@ -35,7 +35,7 @@ func serveDir(t *testing.T, path string, opts seglog.DirOptions) *monitored {
 	m := &monitored{t: t, dir: testkit.OpenDir(t, path, opts)}
 	srv, err := server.New(m.dir, server.Options{})
 	require.NoError(t, err)
-	m.Serving(m.dir, srv)
+	m.Serving(m.dir, srv, nil)
 	m.stop = func() { require.NoError(t, errors.Join(srv.Shutdown(context.Background()), m.dir.Close())) }
 	return m
 }

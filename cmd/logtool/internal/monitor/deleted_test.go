@@ -25,7 +25,7 @@ func TestAServerWithDeletedFilesIsNotHealthy(t *testing.T) {
 		defer srv.Shutdown(context.Background())
 		require.NoError(t, srv.CreateTopic("orders", 1, nil))
 		var m Monitor
-		m.Serving(dir, srv)
+		m.Serving(dir, srv, nil)
 
 		require.NoError(t, vfs.RemoveTree(fsys, path.Join("/data", deleted)))
 		answer := httptest.NewRecorder()

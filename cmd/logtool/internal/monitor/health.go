@@ -7,15 +7,18 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/server"
 )
 
 var (
@@ -80,23 +83,33 @@ func oneOrNone(err error) []error {
 // maxReasons is how many lines /healthz has for one cause.
 const maxReasons = 20
 
+// Reasons returns what /healthz reports for a running server. The forwarder may be nil.
+func Reasons(dir *seglog.Dir, srv *server.Server, forwarder *forward.Forwarder) (reasons []seglog.HealthProblem) {
+	byCause := (&watched{dir, srv, forwarder}).reasons()
+	for _, c := range causes {
+		found := byCause[c.name]
+		if more := len(found) - maxReasons; more > 0 {
+			found = append(found[:maxReasons], fmt.Errorf("and %d more like these", more))
+		}
+		for _, err := range found {
+			reasons = append(reasons, seglog.HealthProblem{Cause: c.name, Text: properties.ForOperator(err.Error())})
+		}
+	}
+	return reasons
+}
+
 func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 	s := m.watched.Load()
 	if s == nil {
 		http.Error(w, "the server is starting or stopping", http.StatusServiceUnavailable)
 		return
 	}
-	var reasons []error
-	byCause := s.reasons()
-	for _, c := range causes {
-		found := byCause[c.name]
-		if more := len(found) - maxReasons; more > 0 {
-			found = append(found[:maxReasons], fmt.Errorf("and %d more like these", more))
-		}
-		reasons = append(reasons, found...)
+	var lines []string
+	for _, r := range Reasons(s.dir, s.srv, s.forwarder) {
+		lines = append(lines, r.Text)
 	}
-	if len(reasons) > 0 {
-		http.Error(w, properties.ForOperator(errors.Join(reasons...).Error()), http.StatusServiceUnavailable)
+	if len(lines) > 0 {
+		http.Error(w, strings.Join(lines, "\n"), http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")

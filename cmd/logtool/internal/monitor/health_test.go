@@ -64,7 +64,7 @@ func TestEachCauseOfA503HasItsMetric(t *testing.T) {
 		dir := testkit.OpenDir(t, path, seglog.DirOptions{FS: disk, ManualMaintenance: true})
 		srv, err := server.New(dir, server.Options{Transactions: txn.Options{Partitions: 1}})
 		require.NoError(t, err)
-		m.Serving(dir, srv)
+		m.Serving(dir, srv, nil)
 		return dir, srv, func() { require.NoError(t, errors.Join(srv.Shutdown(context.Background()), dir.Close())) }
 	}
 	damage := func(partition string) {

@@ -25,8 +25,6 @@ import (
 type Monitor struct {
 	http    http.Server
 	watched atomic.Pointer[watched] // nil while the server starts or stops
-
-	forwarder *forward.Forwarder
 }
 
 type watched struct {
@@ -55,7 +53,7 @@ func Start(l net.Listener, config *server.Config) *Monitor {
 		http.Error(w, "not found: GET /metrics, /healthz or /livez", http.StatusNotFound)
 	})
 	m.http = http.Server{
-		Handler: mux, ErrorLog: logger, ConnState: limitConnections(),
+		Handler: mux, ErrorLog: logger, ConnState: LimitConnections(),
 		ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 	}
 	go func() {
@@ -69,7 +67,8 @@ func Start(l net.Listener, config *server.Config) *Monitor {
 // maxConnections keeps this address from using up the descriptors that the logs need.
 const maxConnections = 64
 
-func limitConnections() func(net.Conn, http.ConnState) {
+// LimitConnections returns an http.Server.ConnState that closes connections beyond maxConnections.
+func LimitConnections() func(net.Conn, http.ConnState) {
 	var open atomic.Int32
 	return func(c net.Conn, state http.ConnState) {
 		if state == http.StateClosed {
@@ -80,17 +79,10 @@ func limitConnections() func(net.Conn, http.ConnState) {
 	}
 }
 
-// Forwarding adds a forwarder's lag and errors. Call it before Serving.
-func (m *Monitor) Forwarding(f *forward.Forwarder) {
+// Serving marks the server as accepting requests. The forwarder may be nil.
+func (m *Monitor) Serving(dir *seglog.Dir, srv *server.Server, forwarder *forward.Forwarder) {
 	if m != nil {
-		m.forwarder = f
-	}
-}
-
-// Serving marks the server as accepting requests.
-func (m *Monitor) Serving(dir *seglog.Dir, srv *server.Server) {
-	if m != nil {
-		m.watched.Store(&watched{dir, srv, m.forwarder})
+		m.watched.Store(&watched{dir, srv, forwarder})
 	}
 }
 

@@ -72,7 +72,7 @@ func TestHealthAndMetricsFollowTheServer(t *testing.T) {
 	srv, err := server.New(dir, config.Server)
 	require.NoError(t, err)
 	defer srv.Shutdown(context.Background())
-	m.Serving(dir, srv)
+	m.Serving(dir, srv, nil)
 	get("/healthz", 200)
 
 	log, err := dir.CreatePartition("orders", 0, nil)

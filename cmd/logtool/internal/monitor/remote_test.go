@@ -53,7 +53,7 @@ func TestHealthAndMetricsFollowTheRemoteStore(t *testing.T) {
 	defer srv.Shutdown(context.Background())
 	m, registry := &Monitor{}, prometheus.NewRegistry()
 	registry.MustRegister(m)
-	m.Serving(dir, srv)
+	m.Serving(dir, srv, nil)
 	get := func(h http.Handler) string {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))

@@ -26,7 +26,7 @@ type source struct {
 	log      logdir.Reader
 	locator  logdir.Locator
 	flat     *storefs.Flat // may be nil
-	outcomes outcomes
+	outcomes logdir.Outcomes
 
 	next, to     int64 // the remaining offset range
 	since, until int64 // the requested time range
@@ -54,7 +54,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64, consumed: -1}
+		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, stride: 64, consumed: -1}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
@@ -77,7 +77,7 @@ func (s *source) locateOffloaded() (err error) {
 func (s *source) close() {
 	s.locator.Close()
 	s.flat.Close()
-	s.outcomes.it.Close()
+	s.outcomes.Close()
 	s.log.Close()
 }
 
@@ -200,7 +200,7 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 		}
 		if !asked {
 			var err error
-			h.aborted, err = s.outcomes.aborted(ctx, b)
+			h.aborted, err = s.outcomes.Aborted(ctx, b)
 			if err != nil || h.aborted && s.committed {
 				return err
 			}
@@ -284,7 +284,7 @@ func (s *source) refresh() error {
 	if err := s.log.Refresh(); err != nil {
 		return err
 	}
-	s.outcomes.open = nil
+	s.outcomes.Refresh()
 	switch at := s.log.Offsets(); {
 	case at.End < s.next:
 		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", at.End, s.next, seglog.ErrTruncated)

@@ -80,9 +80,36 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 		return err
 	}
 	defer log.Close()
+	p, err := o.search(log, byTime, timestamp)
+	if p == nil {
+		return err
+	}
+	return cmp.Or(p.print(err == nil), err)
+}
+
+// Step is a step of a look-up, with the name and the text that logtool lookup prints for it.
+type Step struct {
+	trace.Step
+	Name, Text string
+}
+
+// Lookup finds an offset or a time in a log, as logtool lookup does. It may return steps with an error.
+func Lookup(a *app.App, log *seglog.Log, what app.OffsetFlag) (steps []Step, err error) {
+	p, err := (&lookupOptions{app: a, offset: what}).search(log, what.Base == app.OffsetAtTime, what.N)
+	if p != nil {
+		for _, line := range p.lines {
+			steps = append(steps, line.Step)
+		}
+	}
+	return steps, err
+}
+
+// search returns the described steps, or nil if there are none to show.
+func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*stepPrinter, error) {
+	dir := log.Dir()
 	segments, err := o.app.Segments(log)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var steps []trace.Step
 	search := func() {
@@ -103,10 +130,11 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 		steps = slices.Insert(steps, at, requests...)
 	}
 	if len(steps) == 0 || logdir.ChangedConcurrently(err) || errors.Is(err, seglog.ErrRemoteUnavailable) && !o.app.HasStore(dir) {
-		return err
+		return nil, err
 	}
-	p := stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil}
-	return cmp.Or(p.print(steps, err == nil), err)
+	p := &stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil}
+	p.describeAll(steps)
+	return p, err
 }
 
 func (o *lookupOptions) findOffset(log *seglog.Log) ([]trace.Step, error) {

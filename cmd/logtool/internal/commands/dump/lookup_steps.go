@@ -18,6 +18,7 @@ type stepPrinter struct {
 	segments int64      // in the log
 	segment  trace.Step // the latest Segment step
 	inStore  bool       // a segment that is not tiered has no indexes there
+	current  trace.Step // the step that is being described
 	lines    []stepLine
 
 	remote          bool // the search enters a remote segment
@@ -26,23 +27,27 @@ type stepPrinter struct {
 
 // stepLine is one step, as text and as JSON.
 type stepLine struct {
-	name, text string
-	fields     func(o *app.Object)
+	Step
+	fields func(o *app.Object)
 }
 
 func (p *stepPrinter) add(name string, fields func(o *app.Object), format string, args ...any) {
-	p.lines = append(p.lines, stepLine{name, fmt.Sprintf(format, args...), fields})
+	p.lines = append(p.lines, stepLine{Step{p.current, name, fmt.Sprintf(format, args...)}, fields})
 }
 
-func (p *stepPrinter) print(steps []trace.Step, found bool) error {
+func (p *stepPrinter) describeAll(steps []trace.Step) {
 	p.remote = slices.ContainsFunc(steps, func(s trace.Step) bool { return s.Kind == trace.Segment && isObject(s.File) })
 	for _, s := range steps {
+		p.current = s
 		p.describe(s)
 	}
+}
+
+func (p *stepPrinter) print(found bool) error {
 	out := p.app.Out
 	if !out.JSON() {
 		for _, line := range p.lines {
-			if err := out.Linef("%-9s%s", line.name, line.text); err != nil {
+			if err := out.Linef("%-9s%s", line.Name, line.Text); err != nil {
 				return err
 			}
 		}
@@ -57,7 +62,7 @@ func (p *stepPrinter) print(steps []trace.Step, found bool) error {
 	}
 	obj.Array("steps", func() {
 		for _, line := range p.lines {
-			obj.Element(func() { line.fields(obj.String("step", line.name)) })
+			obj.Element(func() { line.fields(obj.String("step", line.Name)) })
 		}
 	})
 	return out.Emit(obj.Bool("found", found))

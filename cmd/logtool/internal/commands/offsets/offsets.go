@@ -94,7 +94,7 @@ type Dir struct {
 
 	app  *app.App
 	path string
-	logs *readOnlyLogs // set when open for reading
+	logs *logdir.ReadOnlyLogs // set when open for reading
 	dir  *seglog.Dir   // set when open for writing
 	offsetsPlace
 
@@ -183,7 +183,7 @@ func OpenReadOnly(ctx context.Context, a *app.App, path string) (*Dir, error) {
 }
 
 // CloseLogs closes the logs that were opened to compute lags.
-func (d *Dir) CloseLogs() error { return d.logs.close() }
+func (d *Dir) CloseLogs() error { return d.logs.Close() }
 
 // look opens the offsets read-only. The caller closes them.
 func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
@@ -205,7 +205,7 @@ func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
 }
 
 func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *Dir, err error) {
-	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: &readOnlyLogs{app: f.app, targets: p.targets, open: map[offsetslog.TopicPartition]openedLog{}}}
+	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: logdir.NewReadOnlyLogs(f.app, p.targets)}
 	d.store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
 		Partitions: p.count, Elsewhere: p.broker, MembersGone: !logdir.HeldByWriter(f.app.FS, p.dirs[0].Path),
 	})
@@ -225,7 +225,7 @@ func (f *offsetsFlags) inferCount(ctx context.Context, path string, p *offsetsPl
 		return err
 	}
 	groups, _ := d.Groups(ctx) // read errors are reported later
-	if err := errors.Join(ctx.Err(), d.logs.close()); err != nil {
+	if err := errors.Join(ctx.Err(), d.logs.Close()); err != nil {
 		return err
 	}
 	for _, g := range groups {
@@ -309,7 +309,7 @@ func (d *Dir) Close(err error) error {
 	if errs = append(errs, d.store.Close()); d.dir != nil {
 		errs = append(errs, d.dir.Close())
 	} else {
-		errs = append(errs, d.logs.close())
+		errs = append(errs, d.logs.Close())
 	}
 	if err == nil {
 		err = errors.Join(errs...)
@@ -355,54 +355,6 @@ func (d *Dir) reportRecoveries() error {
 		}
 	}
 	return nil
-}
-
-// readOnlyLogs opens the logs of a directory read-only, on demand.
-type readOnlyLogs struct {
-	app     *app.App
-	targets map[offsetslog.TopicPartition]logdir.Target
-	open    map[offsetslog.TopicPartition]openedLog
-}
-
-// openedLog caches the result of opening a log, including an error, because thousands of offsets may
-// refer to one log.
-type openedLog struct {
-	log *seglog.Log
-	err error
-}
-
-// Partition implements offsetslog.Logs. It detects a missing partition from the listing, without I/O.
-func (l *readOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
-	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
-	t, here := l.targets[tp]
-	if !here {
-		return nil, seglog.ErrNoPartition
-	}
-	found, tried := l.open[tp]
-	if !tried {
-		found.log, found.err = logdir.OpenTarget(l.app, t)
-		l.open[tp] = found
-	}
-	return found.log, found.err
-}
-
-// Incarnation lets the store hide the offsets of an earlier topic of the same name.
-func (l *readOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
-	home := l.targets[offsetslog.TopicPartition{Topic: topic, Partition: n}].Home
-	if home == nil || home.Open() != nil {
-		return seglog.Incarnation{}
-	}
-	return home.Logs.Incarnation(topic, n)
-}
-
-func (l *readOnlyLogs) close() error {
-	var errs []error
-	for _, found := range l.open {
-		if found.err == nil {
-			errs = append(errs, found.log.Close())
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // log returns the log of a consumed partition.

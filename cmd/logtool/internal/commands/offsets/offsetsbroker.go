@@ -2,6 +2,7 @@ package offsets
 
 import (
 	"context"
+	"slices"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/kafka"
@@ -52,4 +53,25 @@ func (d *Dir) onBroker(tp offsetslog.TopicPartition) (*kafka.Partition, error) {
 		return nil, err
 	}
 	return p, p.Err
+}
+
+// Names lists the groups, sorted. A broker is not asked to describe each one.
+func (d *Dir) Names(ctx context.Context) (names []string, err error) {
+	if d.cluster != nil {
+		committing, shares, err := d.cluster.Names(ctx)
+		return slices.Sorted(slices.Values(append(committing, shares...))), err
+	}
+	groups, err := d.Groups(ctx)
+	for _, g := range groups {
+		names = append(names, g.Group)
+	}
+	return names, err
+}
+
+// ResetGroup is Reset for a group of any kind. Only the groups of a running broker can be changed.
+func (d *Dir) ResetGroup(ctx context.Context, r offsetslog.ResetRequest) ([]offsetslog.ResetRow, error) {
+	if d.isShare(ctx, r.Group) {
+		return d.resetShare(ctx, r, r.Execute)
+	}
+	return d.Reset(ctx, r)
 }

@@ -321,7 +321,7 @@ func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPl
 	if err != nil {
 		return err
 	}
-	defer d.logs.close()
+	defer d.logs.Close()
 	named := groups != nil
 	if !named {
 		all, _ := d.Groups(ctx) // the command itself reports read errors
@@ -411,7 +411,7 @@ func (d *Dir) groupsAtOpen(ctx context.Context) []offsetslog.GroupListing {
 		if err != nil {
 			return nil
 		}
-		defer look.logs.close()
+		defer look.logs.Close()
 		d = look
 	}
 	groups, _ := d.Groups(ctx)

@@ -198,51 +198,51 @@ func (d *Dir) shareLags(ctx context.Context, group string) (lags []offsetslog.La
 	return lags, err
 }
 
-// shareRow is a partition of a share group.
-type shareRow struct {
+// ShareRow is a partition of a share group.
+type ShareRow struct {
 	offsetslog.Lag
-	inFlight, oldest int64
+	InFlight, Oldest int64
 }
 
-// shareRows returns the partitions of a share group that the function `wanted` selects.
-func (d *Dir) shareRows(ctx context.Context, group string, wanted func(offsetslog.Lag) bool) (rows []shareRow, err error) {
+// ShareRows returns the partitions of a share group that the function `wanted` selects.
+func (d *Dir) ShareRows(ctx context.Context, group string, wanted func(offsetslog.Lag) bool) (rows []ShareRow, err error) {
 	all, err := d.liveProgress(ctx, group)
 	for _, p := range all {
 		if l := d.shareLag(p); wanted(l) {
-			rows = append(rows, shareRow{l, p.InFlight, d.OldestUnread(ctx, l)})
+			rows = append(rows, ShareRow{l, p.InFlight, d.OldestUnread(ctx, l)})
 		}
 	}
 	return rows, err
 }
 
-func (r shareRow) object(out *app.Output, group string) *app.Object {
+func (r ShareRow) object(out *app.Output, group string) *app.Object {
 	obj := out.Object("share_offset").Text("group", group).Text("topic", r.Topic).Int("partition", int64(r.Partition))
 	app.OptionalInt(obj, "offset", r.Offset)
 	app.OptionalInt(obj, "next_offset", r.End)
 	app.OptionalInt(obj, "lag", r.Lag.Lag)
-	app.OptionalInt(obj, "in_flight", r.inFlight)
-	if obj.Time("behind_since", r.oldest); r.Err != nil {
+	app.OptionalInt(obj, "in_flight", r.InFlight)
+	if obj.Time("behind_since", r.Oldest); r.Err != nil {
 		obj.Text("error", r.Err.Error())
 	}
 	return obj
 }
 
-func (d *Dir) oldestText(r shareRow) string {
-	if r.oldest == record.NoTimestamp {
+func (d *Dir) oldestText(r ShareRow) string {
+	if r.Oldest == record.NoTimestamp {
 		return "-"
 	}
-	return fmt.Sprintf("%s (%s)", app.TimeTextSeconds(r.oldest), app.AgeText(d.app.Now().UnixMilli(), r.oldest))
+	return fmt.Sprintf("%s (%s)", app.TimeTextSeconds(r.Oldest), app.AgeText(d.app.Now().UnixMilli(), r.Oldest))
 }
 
 // shareRemark does not call an offset out of range, because a share group goes on at the nearest one.
-func shareRemark(r shareRow) string {
+func shareRemark(r ShareRow) string {
 	r.OutOfRange = false
 	return lagRemark(r.Lag)
 }
 
 // listShare prints up to `limit` rows, and returns what is left of the limit.
 func (d *Dir) listShare(ctx context.Context, table *app.Table, group string, limit int64, behind bool) (int64, error) {
-	rows, err := d.shareRows(ctx, group, func(l offsetslog.Lag) bool {
+	rows, err := d.ShareRows(ctx, group, func(l offsetslog.Lag) bool {
 		if behind && l.Lag <= 0 {
 			return false
 		}
@@ -251,10 +251,10 @@ func (d *Dir) listShare(ctx context.Context, table *app.Table, group string, lim
 	})
 	for i := 0; i < len(rows) && err == nil; i++ {
 		r, remarks := rows[i], []string{"share group"}
-		if r.inFlight >= 0 {
-			remarks = append(remarks, fmt.Sprint(r.inFlight, " in flight"))
+		if r.InFlight >= 0 {
+			remarks = append(remarks, fmt.Sprint(r.InFlight, " in flight"))
 		}
-		if r.oldest != record.NoTimestamp {
+		if r.Oldest != record.NoTimestamp {
 			remarks = append(remarks, "behind since "+d.oldestText(r))
 		}
 		if remark := shareRemark(r); remark != "" {
@@ -270,7 +270,7 @@ func (d *Dir) listShare(ctx context.Context, table *app.Table, group string, lim
 }
 
 func (d *Dir) getShare(ctx context.Context, group string, tp offsetslog.TopicPartition) error {
-	rows, err := d.shareRows(ctx, group, func(l offsetslog.Lag) bool { return l.TopicPartition == tp })
+	rows, err := d.ShareRows(ctx, group, func(l offsetslog.Lag) bool { return l.TopicPartition == tp })
 	switch {
 	case err != nil:
 		return err
@@ -283,7 +283,7 @@ func (d *Dir) getShare(ctx context.Context, group string, tp offsetslog.TopicPar
 	table.Row("start offset", app.OrDash(r.Offset))
 	table.Row("next", app.OrDash(r.End), shareRemark(r))
 	table.Row("lag", app.OrDash(r.Lag.Lag))
-	table.Row("in flight", app.OrDash(r.inFlight))
+	table.Row("in flight", app.OrDash(r.InFlight))
 	table.Row("oldest unfinished", d.oldestText(r))
 	return table.Flush()
 }

@@ -141,6 +141,11 @@ func (s *serve) addVariables(props map[string]string) (err error) {
 		environ = s.app.Environ()
 	}
 	s.variables, err = readVariables(environ)
+	if err != nil {
+		return err
+	}
+	s.console.takeVariables(s.variables)
+	err = s.parseStartTopics()
 	maps.Copy(props, s.variables.values)
 	return err
 }

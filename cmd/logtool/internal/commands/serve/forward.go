@@ -10,7 +10,6 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/server"
 )
@@ -60,19 +59,15 @@ func (s *serve) checkForwarding(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-func (s *serve) startForwarding(dir *seglog.Dir, srv *server.Server, log *slog.Logger, watcher *monitor.Monitor) (stop func(), err error) {
+// startForwarding returns nil without --forward.
+func (s *serve) startForwarding(dir *seglog.Dir, srv *server.Server, log *slog.Logger) (*forward.Forwarder, error) {
 	if s.forward.url == "" {
-		return func() {}, nil
+		return nil, nil
 	}
 	opts := s.forward.Options
 	opts.Logger = log
 	if !s.forward.noGroups {
 		opts.Groups, opts.Shares = srv.Groups(), srv.Shares()
 	}
-	f, err := forward.Start(dir, s.forward.url, opts)
-	if err != nil {
-		return nil, err
-	}
-	watcher.Forwarding(f)
-	return f.Stop, nil
+	return forward.Start(dir, s.forward.url, opts)
 }

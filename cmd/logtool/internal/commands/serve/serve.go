@@ -8,16 +8,17 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/console"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/tuning"
 	"github.com/seglog/seglog/server"
 )
@@ -43,6 +44,9 @@ type serve struct {
 	openMetrics            bool
 	remote                 remoteFlags
 	forward                forwardFlags
+	console                consoleFlags
+	topicFlags             []string
+	topics                 []startTopic
 	test                   testMode
 	hangups                <-chan os.Signal
 	memory                 app.SizeFlag
@@ -83,12 +87,16 @@ With --forward the server copies its topics and groups to a Kafka cluster, as "l
 --follow" does, and waits out outages. Retention keeps the records that are not forwarded
 yet, up to --forward-hold in each partition.
 
+--console serves a web console, which shows topics, records, groups and segments, and can
+create topics, send records and reset groups. It has the server's certificate, users and ACLs.
+
 --test runs a broker for a test, only on loopback. By default it takes a free port, does
 not sync, and accepts any replication factor. It prints its address as JSON, reads commands
 that create topics and inject faults from stdin, and stops when stdin ends.
 
 The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
+			"  logtool serve data --topic orders:3 --console 127.0.0.1:9480\n" +
 			"  logtool serve data --listen :9093 --users users.json --tls-cert cert.pem --tls-key key.pem\n" +
 			"  logtool serve data --remote s3://bucket/prefix --restore --sync remote\n" +
 			"  logtool serve --config server.properties",
@@ -119,8 +127,10 @@ The server logs to stderr. -v logs every request.`,
 	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics and /healthz on `HOST:PORT`")
 	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics on a non-loopback address")
 	app.AddEnumFlag(cmd, flags, s.logFormat, "log-format", "", "format of the log on stderr")
+	flags.StringSliceVar(&s.topicFlags, "topic", nil, "create this topic at the start, unless it exists: `NAME[:PARTITIONS]`")
+	s.console.add(cmd)
 	s.test.add(cmd)
-	cmd.PreRunE = refuseEmptySecurityFlags
+	cmd.PreRunE = app.RefuseEmpty("a file", "users", "tls-cert", "tls-key", "tls-client-ca")
 	s.AddForceFlag(cmd)
 	s.AddReplicasFlag(cmd)
 	return cmd
@@ -170,6 +180,10 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 		defer socket.Close()
 		sockets = append(sockets, socket)
 	}
+	if err := s.startConsole(cmd, config); err != nil {
+		return err
+	}
+	defer s.console.running.Close()
 	if err := s.takeOver(ctx, config.Path); err != nil {
 		return err
 	}
@@ -220,7 +234,10 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	if err != nil {
 		return err
 	}
-	stopForwarding, err := s.startForwarding(dir, srv, log, watcher)
+	var forwarder *forward.Forwarder
+	if err = s.createStartTopics(dir, srv, config); err == nil {
+		forwarder, err = s.startForwarding(dir, srv, log)
+	}
 	if err != nil {
 		return errors.Join(err, shutDown(log, srv, stopPatience))
 	}
@@ -229,7 +246,8 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
 	}
 	stopCommands := s.takeCommands(dir, srv, config)
-	watcher.Serving(dir, srv)
+	watcher.Serving(dir, srv, forwarder)
+	s.console.running.Serving(console.Live{Dir: dir, Server: srv, Forwarder: forwarder})
 	recovered := logStart(log, dir, began, found)
 	s.announce(dir.Path(), sockets, config.Listeners)
 	if err := monitor.NotifyReady(); err != nil {
@@ -242,19 +260,12 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 		logStop(log, stopping, err)
 	}
 	watcher.Stopping()
+	s.console.running.Stopping()
 	stopCommands()
-	stopForwarding()
-	return errors.Join(err, shutDown(log, srv, stopPatience))
-}
-
-// refuseEmptySecurityFlags keeps an unset shell variable from silently disabling authentication or TLS.
-func refuseEmptySecurityFlags(cmd *cobra.Command, _ []string) error {
-	for _, name := range []string{"users", "tls-cert", "tls-key", "tls-client-ca"} {
-		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
-			return app.UsageErrorf("--%s is empty, want a file", name)
-		}
+	if forwarder != nil {
+		forwarder.Stop()
 	}
-	return nil
+	return errors.Join(err, shutDown(log, srv, stopPatience))
 }
 
 // bind checks a listener's security settings and then binds its address.
@@ -325,6 +336,9 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 			if s.remote.store != nil {
 				line["remote"] = s.remote.store.String()
 			}
+			if url := s.console.url(); url != "" {
+				line["console"] = url
+			}
 			json.NewEncoder(out).Encode(line)
 		case advertised != "":
 			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", app.VisibleLines(path), where, advertised)
@@ -344,6 +358,9 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 	}
 	if s.metrics != "" && !out.JSON() {
 		fmt.Fprintf(out, "metrics on http://%s/metrics\n", s.metrics)
+	}
+	if url := s.console.url(); url != "" && !out.JSON() {
+		fmt.Fprintf(out, "console on %s\n", url)
 	}
 	out.Flush()
 	if listeners[0].Protocol() != "PLAINTEXT" {

@@ -114,9 +114,13 @@ func (s *serve) announceTest(path string, sockets []net.Listener) {
 	for _, socket := range sockets {
 		listeners = append(listeners, socket.Addr().String())
 	}
-	s.answer(map[string]any{
+	line := map[string]any{
 		"ok": true, "bootstrap_servers": listeners[0], "listeners": listeners, "metrics": s.metrics, "dir": path, "temporary": s.test.temporary,
-	})
+	}
+	if url := s.console.url(); url != "" {
+		line["console"] = url
+	}
+	s.answer(line)
 }
 
 // runTestCommand runs a line of the standard input. It returns the reason if the server has to stop.

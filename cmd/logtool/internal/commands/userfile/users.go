@@ -1,4 +1,5 @@
-package serve
+// Package userfile has the command users, which edits the users file of a server.
+package userfile
 
 import (
 	"cmp"
@@ -258,3 +259,6 @@ func emitUser(a *app.App, p *access.Policy, name string) error {
 	return a.Out.Emit(a.Out.Object("user").String("name", name).Bool("admin", p.Users[name].Admin).
 		Value("mechanisms", mechanisms).Value("acls", users.ACLs(p, name)).Value("quota", p.QuotaOf(name)))
 }
+
+// Commands returns the commands of this package.
+func Commands(a *app.App) []*cobra.Command { return []*cobra.Command{newUsersCommand(a)} }

@@ -1,0 +1,333 @@
+package browse
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/record"
+)
+
+// This file counts the records that a consumer with read_committed gets. The library leaves out the
+// aborted batches, and the headers of the others have their counts. Counts below the last stable offset
+// stay true until a segment is rewritten, so they are cached for each segment.
+
+const (
+	// countTime is how long one request counts. The next request goes on from there.
+	countTime = 300 * time.Millisecond
+	// fewOffsets is the longest range that is counted on a broker, where nothing can be cached.
+	fewOffsets = 20_000
+	// maxCached is the number of partitions in the cache. Deleted ones leave it only when it is full.
+	maxCached = 50_000
+)
+
+// spanBytes is the size of the ranges that are cached. A count from any offset reads at most one. Tests lower it.
+var spanBytes = 4 << 20
+
+// Count is a number of records.
+type Count struct {
+	N int64
+	// Bound means that N is an upper bound, because some offsets were not read.
+	Bound bool
+}
+
+// Add adds another count.
+func (c *Count) Add(other Count) {
+	c.N += other.N
+	c.Bound = c.Bound || other.Bound
+}
+
+// Unread returns the bound for a range of offsets.
+func Unread(from, to int64) Count { return Count{max(0, to-from), from < to} }
+
+// Counts is the cache of counts. Its zero value is ready, and several goroutines may use it.
+type Counts struct {
+	mu      sync.Mutex
+	tallies map[string]map[int64]*tally // by the path of the log, and by base offset
+}
+
+// Counting is the counting that one request does.
+type Counting struct {
+	App   *app.App
+	Cache *Counts
+	// Began is when the time for counting began.
+	Began time.Time
+	// Pending means that a count is unfinished, so the browser should ask for the page again.
+	Pending bool
+	counted bool // some counting was done; so every request makes progress
+}
+
+// tally has the counts of one segment.
+type tally struct {
+	of    seglog.SegmentInfo // when the counting began
+	spans []span             // without gaps
+	next  int64              // the offset after the last span
+	last  batchID            // of an active segment: the batch at the last counted offset
+	// tails has the counts of ranges that begin inside a span, such as at a group's offset.
+	tails map[[2]int64]Count
+}
+
+// span is the count of the offsets [from, to).
+type span struct {
+	from, to int64
+	Count
+	bytes   int
+	damaged bool
+}
+
+// Count returns the number of committed records in an open partition, from an offset on.
+func (c *Counting) Count(p *Partition, from int64) (total Count) {
+	from = max(from, p.Start)
+	if from >= p.Stable {
+		return Count{}
+	}
+	if p.Log == nil {
+		return c.countUncached(p, from, p.Stable)
+	}
+	segments, err := p.Segments(c.App)
+	if err != nil {
+		return Unread(from, p.Stable)
+	}
+	c.Cache.mu.Lock()
+	defer c.Cache.mu.Unlock()
+	if c.Cache.tallies == nil || len(c.Cache.tallies) >= maxCached {
+		c.Cache.tallies = map[string]map[int64]*tally{}
+	}
+	old, kept := c.Cache.tallies[p.Path], map[int64]*tally{}
+	c.Cache.tallies[p.Path] = kept
+	for _, s := range segments {
+		first, end := max(from, s.BaseOffset), min(p.Stable, s.NextOffset)
+		if s.Offloaded {
+			total.Add(Unread(first, end))
+			continue
+		}
+		t := old[s.BaseOffset]
+		if t == nil || !t.holds(c.App.Context(), p, s) {
+			t = &tally{of: s, next: max(p.Start, s.BaseOffset)}
+		}
+		kept[s.BaseOffset] = t
+		if first < end {
+			total.Add(c.countSegment(p, t, first, end))
+		}
+	}
+	return total
+}
+
+// holds reports whether the tally is still true. Compaction, packing, repair and truncation change the size
+// of a sealed segment. The active one may only have grown, and then still has its last counted batch.
+func (t *tally) holds(ctx context.Context, p *Partition, s seglog.SegmentInfo) bool {
+	if t.of.Active != s.Active || t.next > max(p.Stable, s.BaseOffset) || t.next < p.Start || s.Active && t.next == p.Start {
+		return false
+	}
+	if len(t.spans) > 0 && t.spans[0].from > max(p.Start, s.BaseOffset) {
+		return false
+	}
+	if !s.Active {
+		return t.of.Size == s.Size && t.of.NextOffset == s.NextOffset && t.of.MaxTimestamp == s.MaxTimestamp
+	}
+	if len(t.spans) == 0 {
+		return t.next == max(p.Start, s.BaseOffset)
+	}
+	return t.last == batchAt(ctx, p, t.next-1)
+}
+
+type batchID struct {
+	lastOffset int64
+	crc        uint32
+}
+
+// batchAt returns the zero value if the batch cannot be read.
+func batchAt(ctx context.Context, p *Partition, offset int64) batchID {
+	for b, err := range p.Log.Batches(ctx, offset, nil) {
+		if err == nil {
+			return batchID{b.LastOffset(), b.CRC()}
+		}
+	}
+	return batchID{}
+}
+
+// mayCount reports whether this request has time to read another span. If not, the browser asks again.
+func (c *Counting) mayCount() bool {
+	if c.counted && time.Since(c.Began) > countTime {
+		c.Pending = true
+		return false
+	}
+	c.counted = true
+	return true
+}
+
+// countSegment counts [from, to), which reaches to the end of the segment or to the last stable offset.
+func (c *Counting) countSegment(p *Partition, t *tally, from, to int64) (total Count) {
+	if from > t.next && to-from <= fewOffsets && time.Since(c.Began) < countTime { // a small lag need not wait for the whole segment
+		if n, done := c.countTail(p, t, from, to); done {
+			return n
+		}
+	}
+	for t.next < to && c.mayCount() {
+		s, err := countSpan(c.App.Context(), p, t.next, to)
+		if err != nil {
+			c.App.Warnf("%s cannot be counted: %v", p.Name(), err)
+			break
+		}
+		t.append(s)
+		if t.of.Active {
+			t.last = batchAt(c.App.Context(), p, t.next-1)
+		}
+	}
+	for _, s := range t.spans {
+		if s.from >= from {
+			total.Add(s.Count)
+		} else if s.to > from {
+			n, _ := c.countTail(p, t, from, s.to)
+			total.Add(n)
+		}
+	}
+	total.Add(Unread(max(from, t.next), to))
+	return total
+}
+
+// append adds the span that follows the last one. A log that grows slowly gets no span for each request.
+func (t *tally) append(s span) {
+	t.next = s.to
+	if len(t.spans) == 0 || t.spans[len(t.spans)-1].bytes+s.bytes >= spanBytes {
+		t.spans = append(t.spans, s)
+		return
+	}
+	last := &t.spans[len(t.spans)-1]
+	last.Add(s.Count)
+	last.to, last.bytes, last.damaged = s.to, last.bytes+s.bytes, last.damaged || s.damaged
+}
+
+// countTail counts a range of at most one span, and reports whether it has read all of it.
+func (c *Counting) countTail(p *Partition, t *tally, from, to int64) (_ Count, done bool) {
+	key := [2]int64{from, to}
+	if n, known := t.tails[key]; known {
+		return n, true
+	}
+	if !c.mayCount() {
+		return Unread(from, to), false
+	}
+	s, err := countSpan(c.App.Context(), p, from, to)
+	if err != nil || s.to < to {
+		return Unread(from, to), false
+	}
+	if t.tails == nil || len(t.tails) >= 1000 {
+		t.tails = map[[2]int64]Count{}
+	}
+	if to <= t.next || !t.of.Active { // holds checks only the spans of an active segment
+		t.tails[key] = s.Count
+	}
+	return s.Count, true
+}
+
+func (c *Counting) countUncached(p *Partition, from, to int64) (total Count) {
+	for to-from <= fewOffsets && from < to && (!c.counted || time.Since(c.Began) < 3*countTime) {
+		c.counted = true
+		s, err := countSpan(c.App.Context(), p, from, to)
+		if err != nil {
+			break
+		}
+		total.Add(s.Count)
+		from = s.to
+	}
+	total.Add(Unread(from, to))
+	return total
+}
+
+// committedBatches yields the batches in [from, to) that are not aborted, markers included.
+func committedBatches(ctx context.Context, p *Partition, from, to int64) iter.Seq2[record.Batch, error] {
+	if p.Log == nil {
+		return p.Broker.CommittedBatches(ctx, from, to)
+	}
+	return p.Log.Batches(ctx, from, &seglog.IterOptions{To: to, Isolation: seglog.ReadCommitted, SkipDamaged: true})
+}
+
+// countSpan counts from an offset on, up to the offset `to` or for about spanBytes. The offsets of a
+// damaged range count as records, and make the result a bound.
+func countSpan(ctx context.Context, p *Partition, from, to int64) (span, error) {
+	s, inDamage := span{from: from, to: from}, false
+	var it record.Iterator
+	defer it.Close()
+	for b, err := range committedBatches(ctx, p, from, to) {
+		if errors.Is(err, seglog.ErrCorrupt) {
+			inDamage, s.damaged = true, true
+			continue
+		} else if err != nil {
+			return s, err
+		}
+		if inDamage {
+			s.Add(Unread(s.to, b.BaseOffset()))
+			inDamage = false
+		}
+		if s.bytes >= spanBytes {
+			return s, nil
+		}
+		s.Add(countBatch(&it, b, from, to))
+		s.to, s.bytes = min(to, b.NextOffset()), s.bytes+b.Size()
+	}
+	if inDamage {
+		s.Add(Unread(s.to, to))
+	}
+	s.to = to
+	return s, nil
+}
+
+// countBatch counts the records of a batch within [from, to). It decodes them only if the header does not tell.
+func countBatch(it *record.Iterator, b record.Batch, from, to int64) (c Count) {
+	if b.IsControl() {
+		return Count{}
+	}
+	if b.Magic() >= record.MagicV2 && b.BaseOffset() >= from && b.NextOffset() <= to {
+		return Count{N: int64(b.Count())}
+	}
+	for rec, err := range b.Records(it) {
+		if err != nil {
+			return Unread(max(from, b.BaseOffset()), min(to, b.NextOffset()))
+		}
+		if rec.Offset >= from && rec.Offset < to {
+			c.N++
+		}
+	}
+	return c
+}
+
+// FirstTime returns the timestamp of the first committed record from an offset on, or record.NoTimestamp.
+func (c *Counting) FirstTime(p *Partition, from int64) int64 {
+	from = max(from, p.Start)
+	if from >= p.Stable {
+		return record.NoTimestamp
+	}
+	var it record.Iterator
+	defer it.Close()
+	for b, err := range committedBatches(c.App.Context(), p, from, p.Stable) {
+		if err != nil || b.IsControl() {
+			continue
+		}
+		for rec, err := range b.Records(&it) {
+			if err == nil && rec.Offset >= from {
+				return rec.Timestamp
+			}
+		}
+	}
+	return record.NoTimestamp
+}
+
+// Damaged reports whether counting has met damage in a segment.
+func (c *Counts) Damaged(p *Partition, s seglog.SegmentInfo) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.tallies[p.Path][s.BaseOffset]
+	if t == nil || t.of.Size != s.Size {
+		return false
+	}
+	for _, span := range t.spans {
+		if span.damaged {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,176 @@
+package browse
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+)
+
+// Cursor has an offset for each partition. In a URL it reads "0:41500,1:38000".
+type Cursor map[int32]int64
+
+// ParseCursor parses what String returns.
+func ParseCursor(text string) (Cursor, error) {
+	c := Cursor{}
+	for pair := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
+		first, second, _ := strings.Cut(pair, ":")
+		partition, err := strconv.ParseUint(first, 10, 31)
+		offset, other := strconv.ParseUint(second, 10, 63)
+		if err != nil || other != nil {
+			return nil, app.UsageErrorf("the link has the position %.100q, want PARTITION:OFFSET", pair)
+		}
+		c[int32(partition)] = int64(offset)
+	}
+	return c, nil
+}
+
+func (c Cursor) String() string {
+	var pairs []string
+	for _, p := range slices.Sorted(maps.Keys(c)) {
+		pairs = append(pairs, fmt.Sprintf("%d:%d", p, c[p]))
+	}
+	return strings.Join(pairs, ",")
+}
+
+// Listing is one page of the records of some partitions.
+type Listing struct {
+	Search
+	// Start is where to read forwards from. Without it, the listing runs backwards from the end.
+	Start app.OffsetFlag
+	// At is where this page begins, and Began where the first page did; Fill adds to it. A page that follows
+	// new records reads only those from After on.
+	At, Began, After Cursor
+
+	// Fill sets the other fields.
+	Rows   []Row
+	Failed bool // a partition could not be read
+	// Covered has the offsets that this page and those before it have read. Read is their number.
+	Covered    []Covered
+	Read, Left int64
+	// Next is the At of the next page, if Left is above 0. Ends is the After of the records that arrive later.
+	Next, Ends Cursor
+
+	budget int // in bytes; 0 means searchBytes
+}
+
+// Forward reports whether the oldest record comes first.
+func (l *Listing) Forward() bool { return l.Start.IsSet() }
+
+// Covered is a range of offsets.
+type Covered struct {
+	Partition int32
+	From, To  int64 // inclusive
+}
+
+// pageOf is what one partition contributes to a listing.
+type pageOf struct {
+	partition   int32
+	rows        []Row
+	next, limit int64 // where to continue after all rows, and where the reading ends
+}
+
+// Fill reads each partition with its share of the budget, and merges their rows by time.
+func (l *Listing) Fill(ctx context.Context, partitions []*Partition, explain func(error) string) {
+	var pages []*pageOf
+	l.Next, l.Ends = Cursor{}, Cursor{}
+	end := time.Now().Add(searchTime)
+	for i, p := range partitions {
+		left := len(partitions) - i
+		l.maxBytes, l.deadline = l.bytes+(cmp.Or(l.budget, searchBytes)-l.bytes)/left, time.Now().Add(time.Until(end)/time.Duration(left))
+		page, err := l.readPartition(ctx, p)
+		if err != nil {
+			l.Failed = true
+			l.Rows = append(l.Rows, Row{Partition: p.Partition, Offset: -1, Damage: explain(err)})
+		}
+		if page != nil {
+			pages = append(pages, page)
+		}
+	}
+	for len(l.Rows) < PageRows {
+		page := l.nextPage(pages)
+		if page == nil {
+			break
+		}
+		l.Rows, page.rows = append(l.Rows, page.rows[0]), page.rows[1:]
+	}
+	for _, page := range pages {
+		l.Next[page.partition] = l.advance(page)
+	}
+}
+
+// readPartition may return a page with an error.
+func (l *Listing) readPartition(ctx context.Context, p *Partition) (page *pageOf, err error) {
+	if p.Err != nil {
+		return nil, p.Err
+	}
+	end := p.End
+	if l.Committed {
+		end = p.Stable
+	}
+	l.Ends[p.Partition] = end
+	at, continues := l.At[p.Partition]
+	switch {
+	case continues:
+	case l.Forward():
+		if at, _, err = l.Start.Resolve(p.Reader); err != nil {
+			return nil, err
+		}
+	default:
+		at = end
+	}
+	at = max(p.Start, min(at, end))
+	if _, known := l.Began[p.Partition]; !known {
+		l.Began[p.Partition] = at
+	}
+	reader := l.reader(ctx, p)
+	defer reader.close()
+	page = &pageOf{partition: p.Partition, limit: end}
+	if l.Forward() {
+		page.rows, page.next, err = reader.forward(at, end)
+	} else {
+		page.limit = max(p.Start, min(l.After[p.Partition], at))
+		page.rows, page.next, err = reader.backward(page.limit, at)
+	}
+	return page, err
+}
+
+// nextPage returns the page whose first row comes next, or nil. Damage has no time, and comes at once.
+func (l *Listing) nextPage(pages []*pageOf) (best *pageOf) {
+	for _, page := range pages {
+		switch {
+		case len(page.rows) == 0:
+		case page.rows[0].Damage != "":
+			return page
+		case best == nil, l.Forward() && page.rows[0].Timestamp < best.rows[0].Timestamp, !l.Forward() && page.rows[0].Timestamp > best.rows[0].Timestamp:
+			best = page
+		}
+	}
+	return best
+}
+
+// advance returns where the next page continues in a partition, and adds to the progress.
+func (l *Listing) advance(page *pageOf) (next int64) {
+	next = page.next
+	if len(page.rows) > 0 { // the first row that did not fit
+		if next = page.rows[0].Offset; !l.Forward() {
+			next++
+		}
+	}
+	from, to, left := next, l.Began[page.partition], next-page.limit
+	if l.Forward() {
+		from, to, left = to, from, -left
+	}
+	if from < to {
+		l.Covered = append(l.Covered, Covered{page.partition, from, to - 1})
+		l.Read += to - from
+	}
+	l.Left += max(0, left)
+	return next
+}

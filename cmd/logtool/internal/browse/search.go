@@ -1,0 +1,256 @@
+package browse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/schema"
+	"github.com/seglog/seglog/record"
+)
+
+// This file reads one page of records from one partition, in either direction and within a budget.
+
+const (
+	// searchBytes and searchTime are the budget of one request. The page offers to continue.
+	searchBytes = 256 << 20
+	searchTime  = 500 * time.Millisecond
+	// windowBytes is about how much one backward step reads.
+	windowBytes = 2 << 20
+	// previewBytes is how much of a key or value a list shows.
+	previewBytes = 240
+)
+
+// Row is a record in a list, or a range that cannot be read.
+type Row struct {
+	Partition         int32
+	Offset, Timestamp int64
+	Key, Value        Content
+	Headers           int
+	Matched           *Header // the header in which the search has found its text
+	// State is "aborted", "open", or the type of a marker. It is empty for other records.
+	State  string
+	Damage string
+}
+
+// Search selects records, and keeps track of the budget.
+type Search struct {
+	Pattern *regexp.Regexp // nil selects all records
+	In      string         // "key", "value" or "header"; anything else stands for all three
+	// Committed leaves out aborted and open transactions. Markers includes the markers.
+	Committed, Markers bool
+	Decode             schema.Decoder // may be nil
+
+	bytes    int // read so far
+	maxBytes int
+	deadline time.Time
+}
+
+func (s *Search) spent() bool { return s.bytes >= s.maxBytes || time.Now().After(s.deadline) }
+
+// partitionReader reads one partition for a search.
+type partitionReader struct {
+	*Search
+	ctx      context.Context
+	p        *Partition
+	outcomes logdir.Outcomes
+	it       record.Iterator
+	open     []seglog.Transaction
+	missing  []seglog.OffsetRange
+}
+
+func (s *Search) reader(ctx context.Context, p *Partition) *partitionReader {
+	r := &partitionReader{Search: s, ctx: ctx, p: p, outcomes: logdir.NewOutcomes(p.Reader)}
+	if p.Stable < p.End {
+		r.open, _ = p.Reader.Transactions() // without them, the records of open transactions have no label
+	}
+	if p.Log != nil {
+		stats, _ := p.Log.Stats() // a read reports the error
+		r.missing = stats.Recovery.Missing
+	}
+	return r
+}
+
+func (r *partitionReader) close() {
+	r.outcomes.Close()
+	r.it.Close()
+}
+
+// forward returns the first rows in [from, to), and the offset from which to continue.
+func (r *partitionReader) forward(from, to int64) (rows []Row, next int64, err error) {
+	next, err = r.scan(from, to, r.spent, func(found Row) bool {
+		rows = append(rows, found)
+		return len(rows) < PageRows
+	})
+	return rows, next, err
+}
+
+// backward returns the last rows in [from, to), newest first, and the offset below which to continue. A log
+// can only be read forwards, so it steps back by windows, whose size follows that of the records.
+func (r *partitionReader) backward(from, to int64) (rows []Row, next int64, err error) {
+	for stride, end := int64(PageRows), to; from < to && len(rows) < PageRows && (to == end || !r.spent()); {
+		var window []Row
+		first, before := max(from, to-stride), r.bytes
+		reached, err := r.scan(first, to, func() bool { return r.bytes-before > 8*windowBytes }, func(found Row) bool {
+			window = append(window, found)
+			if len(rows)+len(window) > PageRows {
+				window = window[1:]
+			}
+			return true
+		})
+		if err != nil {
+			return rows, to, err
+		}
+		if reached < to {
+			stride = max(1, (reached-first)/4)
+			continue
+		}
+		for _, found := range slices.Backward(window) {
+			if found.Damage == "" || len(rows) == 0 || rows[len(rows)-1].Damage != found.Damage { // two windows may share it
+				rows = append(rows, found)
+			}
+		}
+		if to = first; len(window) > 0 && len(rows) >= PageRows-1 {
+			return rows, window[0].Offset, nil
+		}
+		if r.bytes-before < windowBytes {
+			stride = min(4*stride, 1<<40)
+		}
+	}
+	return rows, to, nil
+}
+
+// scan passes the rows in [from, to) to take, until take returns false, or until stop returns true after
+// a batch. It returns the offset up to which it has read.
+func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) bool) (next int64, err error) {
+	if from >= to {
+		return from, nil
+	}
+	next = from
+	damaged := func(text string) { take(Row{Partition: r.p.Partition, Offset: min(next, to-1), Damage: text}) }
+	passGaps := func(until int64) {
+		for _, m := range r.missing {
+			if m.First >= next && m.First < until {
+				damaged(fmt.Sprintf("%v are missing: the segment that held them is lost", m))
+			}
+		}
+	}
+	for b, err := range r.p.Reader.Batches(r.ctx, from, &seglog.IterOptions{To: to, SkipDamaged: true}) {
+		if errors.Is(err, seglog.ErrCorrupt) {
+			damaged(err.Error())
+			continue
+		} else if err != nil {
+			return next, err
+		}
+		passGaps(min(to, b.NextOffset()))
+		r.bytes += b.Size()
+		last, err := r.scanBatch(b, from, to, take)
+		if errors.Is(err, errRecords) {
+			damaged(err.Error())
+		} else if err != nil {
+			return next, err
+		} else if last >= 0 {
+			return last + 1, nil
+		}
+		if next = min(to, b.NextOffset()); stop() {
+			return next, nil
+		}
+	}
+	passGaps(to)
+	return to, nil
+}
+
+var errRecords = errors.New("cannot be decoded")
+
+// scanBatch returns the offset of the row for which take has returned false, or -1.
+func (r *partitionReader) scanBatch(b record.Batch, from, to int64, take func(Row) bool) (last int64, err error) {
+	if b.IsControl() && !r.Markers {
+		return -1, nil
+	}
+	for rec, err := range b.Records(&r.it) {
+		if err != nil {
+			return -1, fmt.Errorf("offsets %d to %d %w: %w", b.BaseOffset(), b.LastOffset(), errRecords, err)
+		}
+		if rec.Offset < from || rec.Offset >= to {
+			continue
+		}
+		found, matches := r.match(rec, b.IsControl())
+		if !matches {
+			continue
+		}
+		found.State, err = r.state(b, rec)
+		if err != nil || r.Committed && found.State == "aborted" {
+			return -1, err
+		}
+		if !take(found) {
+			return rec.Offset, nil
+		}
+	}
+	return -1, nil
+}
+
+// state returns the row.State of a record.
+func (r *partitionReader) state(b record.Batch, rec *record.Record) (string, error) {
+	if b.IsControl() {
+		kind, _, _ := record.ParseControl(rec.Key)
+		return kind.String() + " marker", nil
+	}
+	if b.IsTransactional() && slices.ContainsFunc(r.open, func(t seglog.Transaction) bool {
+		return t.ProducerID == b.ProducerID() && t.FirstOffset <= rec.Offset
+	}) {
+		return "open", nil
+	}
+	aborted, err := r.outcomes.Aborted(r.ctx, b)
+	if aborted {
+		return "aborted", err
+	}
+	return "", err
+}
+
+// match applies the search to a record. A value with a schema is searched as its JSON, as cat does.
+func (r *partitionReader) match(rec *record.Record, control bool) (found Row, matches bool) {
+	value, decoded := rec.Value, false
+	if !control {
+		value, decoded = DecodeValue(r.Decode, rec.Value)
+	}
+	var inKey, inValue []int
+	if r.Pattern != nil {
+		inKey, inValue = r.find("key", rec.Key), r.find("value", value)
+		for _, h := range rec.Headers {
+			if inKey != nil || inValue != nil || found.Matched != nil || r.In == "key" || r.In == "value" {
+				break
+			}
+			inName, inHeader := r.find("header", []byte(h.Key)), r.find("header", h.Value)
+			if inName != nil || inHeader != nil || r.findsPair(h) {
+				found.Matched = &Header{Preview([]byte(h.Key), inName), Preview(h.Value, inHeader)}
+			}
+		}
+		if inKey == nil && inValue == nil && found.Matched == nil {
+			return found, false
+		}
+	}
+	found.Partition, found.Offset, found.Timestamp, found.Headers = r.p.Partition, rec.Offset, rec.Timestamp, len(rec.Headers)
+	found.Key, found.Value = Preview(rec.Key, inKey), Preview(value, inValue)
+	found.Value.Size, found.Value.Decoded = len(rec.Value), decoded
+	return found, true
+}
+
+// findsPair matches a header as NAME=VALUE.
+func (s *Search) findsPair(h record.Header) bool {
+	return strings.Contains(s.Pattern.String(), "=") && s.Pattern.Match(slices.Concat([]byte(h.Key), []byte("="), h.Value))
+}
+
+// find returns the position of the first match in a part of a record, or nil.
+func (s *Search) find(part string, b []byte) []int {
+	if b == nil || cmp.Or(s.In, part) != part {
+		return nil
+	}
+	return s.Pattern.FindIndex(b)
+}

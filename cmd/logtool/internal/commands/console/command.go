@@ -1,0 +1,149 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/schema"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/server/access"
+)
+
+const defaultAddress = "127.0.0.1:9480"
+
+// Commands returns the commands of this package.
+func Commands(a *app.App) []*cobra.Command {
+	var opts Options
+	var users string
+	cmd := &cobra.Command{
+		Use:   "console PATH",
+		Short: "browse topics, records, groups and segments in a web browser",
+		Long: `Serve a read-only web console for a log directory, one log, the URL of a store, or
+kafka://HOST:PORT. It takes no lock and changes nothing, so a broker may be running.
+Ctrl-C stops it.
+
+The console counts records exactly, searches and follows them, shows the lag of groups,
+and draws the segments of each partition. "logtool serve --console" has the same pages,
+and can also create topics, send records and reset groups.
+
+A non-loopback address requires --tls-cert, and --users or --tls-client-ca. With --users,
+each user logs in, and sees what the ACLs allow.`,
+		Example: "  logtool console /var/lib/kafka/data\n  logtool console s3://bucket/prefix\n" +
+			"  logtool console kafka://localhost:9092 --schema orders=order.avsc",
+		GroupID:           app.GroupInspect,
+		Args:              app.OneArg("PATH"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus("0 stopped, 1 could not read PATH or listen, 2 usage, 4 no backup in the store."),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.Path = args[0]
+			return run(cmd, a, opts, users)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&opts.Address, "listen", defaultAddress, "listen on `HOST:PORT`; port 0 takes a free one")
+	opts.AddFlags(flags, "")
+	flags.StringVar(&users, "users", "", "require a login, and apply the rights in `FILE`; see logtool users")
+	flags.StringVar(&opts.Listener.TLSFiles.Cert, "tls-cert", "", "the console's certificate and chain, a PEM `FILE`")
+	flags.StringVar(&opts.Listener.TLSFiles.Key, "tls-key", "", "the console's private key, a PEM `FILE`")
+	flags.StringVar(&opts.Listener.TLSFiles.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in `FILE`")
+	flags.BoolVar(&opts.Server.AllowUnauthenticatedNetwork, "allow-unauthenticated-network", false, "allow a non-loopback address without authentication")
+	flags.BoolVar(&opts.Server.AllowUnencryptedNetwork, "allow-unencrypted-network", false, "allow a non-loopback address with passwords but no TLS")
+	cmd.PreRunE = app.RefuseEmpty("a file", "users", "tls-cert", "tls-key", "tls-client-ca")
+	return []*cobra.Command{logdir.ReachesBrokers(logdir.ReadsStoresItself(cmd))}
+}
+
+func run(cmd *cobra.Command, a *app.App, opts Options, users string) (err error) {
+	opts.Server.Logger = slog.New(slog.NewTextHandler(a.Stderr, nil))
+	if users != "" {
+		opts.Server.Security.Users, err = access.Open(users)
+		if err != nil {
+			return err
+		}
+		opts.Listener.SASL = opts.Listener.TLSFiles.ClientCA == ""
+	}
+	if err := checkPath(cmd.Context(), a, opts.Path); err != nil {
+		return err
+	}
+	c, err := Start(a, opts)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if a.Out.JSON() {
+		err = json.NewEncoder(a.Out).Encode(map[string]string{"console": c.URL})
+	} else {
+		err = a.Out.Linef("console on %s", c.URL)
+	}
+	if err != nil {
+		return err
+	}
+	a.Out.Flush()
+	<-cmd.Context().Done()
+	return nil
+}
+
+// checkPath makes the command fail at once if no page could be shown.
+func checkPath(ctx context.Context, a *app.App, path string) error {
+	s, err := openSession(ctx, a, path)
+	if err != nil {
+		return err
+	}
+	defer s.run.Close()
+	selection, err := logdir.SelectWhole(s.run, []string{s.path}, nil)
+	if err != nil || !selection.Single {
+		return err
+	}
+	log, err := logdir.OpenReader(s.run, selection.Logs[0])
+	if app.IsDamage(err) { // the console shows it
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return log.Close()
+}
+
+// Flags are the flags that both commands have for the console.
+type Flags struct {
+	// Hosts are the names that a browser may use, besides localhost and IP addresses.
+	Hosts   []string
+	schemas []string
+	prefix  string
+}
+
+// AddFlags adds the flags, each with the prefix before its name.
+func (f *Flags) AddFlags(flags *pflag.FlagSet, prefix string) {
+	f.prefix = prefix
+	flags.StringSliceVar(&f.Hosts, prefix+"host", nil, "let browsers reach the console under this `NAME`, besides localhost and IP addresses")
+	flags.StringArrayVar(&f.schemas, prefix+"schema", nil, "decode values in the console with an Avro or Protobuf schema: `[TOPIC=]SCHEMA[#MESSAGE]`")
+}
+
+func (f *Flags) loadSchemas(ctx context.Context) (map[string]schema.Decoder, error) {
+	decoders := map[string]schema.Decoder{}
+	for _, arg := range f.schemas {
+		topic, file, found := strings.Cut(arg, "=")
+		if !found || layout.CheckTopic(topic) != nil {
+			topic, file = "", arg
+		}
+		file, message, _ := strings.Cut(file, "#")
+		decode, err := schema.Load(ctx, file, message)
+		if err != nil {
+			return nil, app.UsageErrorf("--%sschema: %w", f.prefix, err)
+		}
+		decoders[topic] = decode
+	}
+	return decoders, nil
+}
+
+func (c *Console) decoderOf(topic string) schema.Decoder {
+	if decode := c.decoders[topic]; decode != nil {
+		return decode
+	}
+	return c.decoders[""]
+}

@@ -1,0 +1,253 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/repair"
+	"github.com/seglog/seglog/cmd/logtool/internal/health"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/remote"
+	"github.com/seglog/seglog/server/access"
+)
+
+func damagedSegment(p *browse.Partition, base int64, text string) browse.Finding {
+	return browse.Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: scrub.RepairCommand(p.Path), Offset: base}
+}
+
+// fixes has the advice for the causes of /healthz whose reasons do not end in a command. %s is the directory.
+var fixes = map[string]string{
+	"disk_full":             "logtool top %[1]s, then logtool trim %[1]s --free SIZE --yes",
+	"failed_partition":      "logtool verify %s; after an I/O error, fix the disk and restart the server",
+	"missing_segment":       "stop the server and put the file back, or run logtool repair %s --yes",
+	"missing_partition":     "put the directory back into %[1]s, or fetch it from the store with logtool repair %[1]s --yes",
+	"files_moved":           "put the directory back at %s, and restart the server",
+	"transaction_state":     "stop the server, and run logtool repair %s --yes",
+	"uncleanable_partition": "logtool verify %s",
+}
+
+// problems returns what a running server or broker reports. Files have problems only after a check.
+func (r *request) problems() (all []browse.Finding, err error) {
+	if r.live != nil {
+		for _, p := range monitor.Reasons(r.live.Dir, r.live.Server, r.live.Forwarder) {
+			f := browse.Finding{Severity: "damage", Where: p.Cause}
+			f.Text, f.Fix, _ = strings.Cut(p.Text, "; run: ")
+			if format := fixes[p.Cause]; f.Fix == "" && format != "" {
+				f.Fix = fmt.Sprintf(format, typed.ShellWord(r.live.Dir.Path()))
+			}
+			all = append(all, f)
+		}
+	} else if kafka.IsURL(r.path) {
+		c, _, err := logdir.Connect(r.run, r.path)
+		if err != nil {
+			return nil, err
+		}
+		errs, err := c.Problems(r.ctx)
+		for _, problem := range errs {
+			all = append(all, browse.Finding{Severity: "damage", Where: "broker", Text: problem.Error()})
+		}
+		return all, err
+	}
+	return all, nil
+}
+
+// checks has the findings of the last check of each log, so that its strip can show them.
+type checks struct {
+	mu    sync.Mutex
+	byLog map[string][]remembered
+}
+
+// remembered is a finding that holds until its file changes.
+type remembered struct {
+	browse.Finding
+	path, version string
+}
+
+// version returns a text that changes when a file is written, replaced or removed, as by a repair.
+func (r *request) version(path string) string {
+	info, err := r.run.FS.Stat(path)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(info.Size(), info.ModTime())
+}
+
+// damageOf returns the known damage of a partition: from the server's scrub, from its open, and from checks.
+func (r *request) damageOf(p *browse.Partition) (all []browse.Finding) {
+	if r.live != nil {
+		for _, d := range r.live.Dir.Damage() {
+			if d.Topic == p.Topic && d.Partition == p.Partition {
+				all = append(all, damagedSegment(p, d.BaseOffset, d.Problem))
+			}
+		}
+	}
+	if r.open(p).Log != nil {
+		stats, _ := p.Log.Stats() // the strip has the error
+		for _, m := range stats.Recovery.Missing {
+			all = append(all, damagedSegment(p, m.First, fmt.Sprintf("%v are missing: the segment that held them is lost", m)))
+		}
+	} else if app.IsDamage(p.Err) {
+		all = append(all, damagedSegment(p, -1, p.Err.Error()))
+	}
+	r.checks.mu.Lock()
+	defer r.checks.mu.Unlock()
+	for _, f := range r.checks.byLog[p.Path] {
+		if f.version == r.version(f.path) && !slices.ContainsFunc(all, func(known browse.Finding) bool { return known.Offset == f.Offset }) {
+			all = append(all, f.Finding)
+		}
+	}
+	return all
+}
+
+// checked is the result of a check of files.
+type checked struct {
+	Findings           []browse.Finding
+	Problems, Warnings int64
+	Partitions         int
+}
+
+// maxFindings is how many findings a page lists.
+const maxFindings = 200
+
+// check runs logtool verify on one partition, or on everything if p is nil. It only reads.
+func (r *request) check(p *browse.Partition) (*checked, error) {
+	path := r.path
+	if p != nil {
+		path = p.Path
+	} else if r.live != nil {
+		path = r.live.Dir.Path()
+	}
+	s, err := logdir.SelectWhole(r.run, []string{path}, nil)
+	if err != nil {
+		return nil, err
+	}
+	c, byLog := &checked{}, map[string][]remembered{}
+	for _, t := range s.Logs {
+		byLog[t.Path] = nil
+	}
+	report, err := repair.VerifyAll(r.ctx, s, nil, func(f health.Finding) error {
+		if f.Severity == seglog.Note || len(c.Findings) >= maxFindings {
+			return nil
+		}
+		found := browse.Finding{Severity: f.Severity.String(), Where: filepath.Join(f.Partition, f.File), Text: f.Text(), Fix: f.Fix, Offset: f.Offset}
+		if file, ok := layout.ParseFile(f.File); ok && file.Kind.Segment() {
+			found.Offset = file.Base
+		}
+		c.Findings = append(c.Findings, found)
+		for _, t := range s.Logs {
+			if f.Severity == seglog.Damage && filepath.Base(t.Path) == f.Partition {
+				file := filepath.Join(t.Path, f.File)
+				byLog[t.Path] = append(byLog[t.Path], remembered{found, file, r.version(file)})
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.Problems, c.Warnings, c.Partitions = report.Problems, report.Warnings, report.Partitions
+	if report.Failed > 0 {
+		r.notef("%s could not be checked.", app.Plural(int64(report.Failed), "partition", "partitions"))
+	}
+	r.checks.mu.Lock()
+	defer r.checks.mu.Unlock()
+	if r.checks.byLog == nil {
+		r.checks.byLog = map[string][]remembered{}
+	}
+	maps.Copy(r.checks.byLog, byLog)
+	return c, nil
+}
+
+func (r *request) healthPage() (*response, error) {
+	if err := r.require(describe, onCluster, access.Cluster); err != nil {
+		return nil, err
+	}
+	problems, err := r.problems()
+	if err != nil {
+		return nil, err
+	}
+	d := data{"Problems": problems, "Running": r.live != nil || kafka.IsURL(r.path), "HasFiles": r.live != nil || !kafka.IsURL(r.path)}
+	if r.live != nil {
+		d["Scrub"] = r.live.Dir.ScrubStats()
+	}
+	if r.query.Has("check") && d["HasFiles"] == true {
+		if d["Checked"], err = r.check(nil); err != nil {
+			return nil, err
+		}
+	}
+	return r.page("health", "Health", d)
+}
+
+// summary is the state of a server, for the top of a page.
+type summary struct {
+	Problems int
+	Remote   seglog.RemoteStats
+}
+
+// summary returns nil without a server, and for a user who may not describe the cluster.
+func (r *request) summary() *summary {
+	if r.live == nil || !r.may(describe, onCluster, access.Cluster) {
+		return nil
+	}
+	problems, _ := r.problems() // only a broker can fail
+	return &summary{len(problems), r.live.Dir.RemoteStats()}
+}
+
+// store returns the store that has the backup, or nil.
+func (r *request) store() remote.Store {
+	if r.view != nil && !r.view.Cluster {
+		return r.view.Store
+	}
+	return r.run.Remote
+}
+
+// backupPage shows the restore points, and what the one at the parameter "at" has.
+func (r *request) backupPage() (*response, error) {
+	if err := r.require(describe, onCluster, access.Cluster); err != nil {
+		return nil, err
+	}
+	store, d := r.store(), data{"Summary": r.summary()}
+	if store == nil {
+		return r.page("backup", "Backup", d)
+	}
+	d["Store"] = store.String()
+	command := "logtool restore " + typed.ShellWord(store.String()) + " NEW_DIR"
+	opts := seglog.RestoreFromOptions{DryRun: true, Timeout: cmp.Or(r.run.StoreTimeout, 5*time.Second), Logger: slog.New(slog.DiscardHandler)}
+	if text := strings.TrimSpace(r.query.Get("at")); text != "" {
+		ms, err := app.ParseTime(text, r.run.Now())
+		if err != nil {
+			return r.refusedForm(app.UsageErrorf("the time %.100q: %v", text, err), "backup", "Backup", d)
+		}
+		opts.At, command = time.UnixMilli(ms), command+" --at "+app.TimeText(ms)
+	}
+	point, err := seglog.RestoreFrom(r.ctx, store, "", opts)
+	if errors.Is(err, seglog.ErrNoPoint) {
+		err = app.NotFoundf("%w", err)
+	}
+	if err != nil {
+		return r.refusedForm(err, "backup", "Backup", d)
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(point.Logs)), func(name string) bool {
+		log, _ := layout.ParseDir(name)
+		return !r.may(describe, onTopic, log.Topic)
+	})
+	from, to, pager := r.paged("page", len(names), pageRows)
+	d["Point"], d["Logs"], d["Pager"], d["Command"] = point, names[from:to], pager, command
+	return r.page("backup", "Backup", d)
+}

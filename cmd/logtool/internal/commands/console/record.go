@@ -1,0 +1,83 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+)
+
+func recordURL(topic string, partition int32, offset int64) string {
+	return fmt.Sprintf("/topics/%s/%d/%d", topic, partition, offset)
+}
+
+func (r *request) record(p *browse.Partition, text string) (*browse.Stored, error) {
+	offset, err := number("the offset", text, 0, math.MaxInt64-1)
+	if err != nil {
+		return nil, err
+	}
+	return p.Record(r.ctx, offset)
+}
+
+func (r *request) recordOfURL() (*browse.Stored, error) {
+	p, err := r.partition(read)
+	if err != nil {
+		return nil, err
+	}
+	return r.record(p, r.http.PathValue("offset"))
+}
+
+// maxHeaders is how many headers the page of a record shows.
+const maxHeaders = 200
+
+func (r *request) recordPage() (*response, error) {
+	s, err := r.recordOfURL()
+	if err != nil {
+		return nil, err
+	}
+	text, decoded := browse.DecodeValue(r.decoderOf(s.P.Topic), s.Value)
+	if !decoded && s.Value != nil && r.decoderOf(s.P.Topic) != nil && s.Batch.Marker == "" {
+		r.notef("The value does not match the schema, and is shown as it is stored.")
+	}
+	value := browse.Whole(text, browse.ShownBytes)
+	value.Size, value.Decoded = len(s.Value), decoded
+	var headers []browse.Header
+	for _, h := range s.Headers[:min(len(s.Headers), maxHeaders)] {
+		headers = append(headers, browse.Header{browse.Preview([]byte(h.Key), nil), browse.Preview(h.Value, nil)})
+	}
+	return r.page("record", fmt.Sprintf("%s, offset %d", s.P.Name(), s.Offset), data{
+		"Record": s, "Key": browse.Whole(s.Key, browse.ShownBytes), "Value": value, "Headers": headers,
+		"Download": fmt.Sprintf("/download/%s/%d/%d", s.P.Topic, s.P.Partition, s.Offset),
+	})
+}
+
+// download sends the bytes of a key, a value or a header, as an attachment that no browser interprets.
+func (r *request) download() (*response, error) {
+	s, err := r.recordOfURL()
+	if err != nil {
+		return nil, err
+	}
+	part := r.query.Get("part")
+	var body []byte
+	switch n, err := strconv.Atoi(part); {
+	case part == "key":
+		body = s.Key
+	case part == "value":
+		body = s.Value
+	case err == nil && n >= 0 && n < len(s.Headers):
+		body, part = s.Headers[n].Value, fmt.Sprint("header-", n)
+	default:
+		return nil, app.UsageErrorf("part is %.40q, want key, value or the number of a header", part)
+	}
+	if body == nil {
+		return nil, app.NotFoundf("that part of the record is null, so it has no bytes")
+	}
+	return &response{status: http.StatusOK, body: body, header: http.Header{
+		"Content-Type":        {"application/octet-stream"},
+		"Content-Length":      {strconv.Itoa(len(body))},
+		"Content-Disposition": {fmt.Sprintf(`attachment; filename="%s-%d.%s"`, s.P.Name(), s.Offset, part)},
+	}}, nil
+}

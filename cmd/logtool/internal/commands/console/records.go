@@ -1,0 +1,82 @@
+package console
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+)
+
+// maxMerged is the number of partitions that one list can show together. Its URL has an offset for each.
+const maxMerged = 200
+
+func (r *request) parseListing(t *topic) (l *browse.Listing, err error) {
+	q := r.query
+	l = &browse.Listing{Search: browse.Search{Committed: q.Has("committed"), Markers: q.Has("markers"), Decode: r.decoderOf(t.Name)}}
+	if in := q.Get("in"); in == "key" || in == "value" || in == "header" {
+		l.In = in
+	}
+	if text := q.Get("search"); text != "" {
+		if !q.Has("regexp") {
+			text = regexp.QuoteMeta(text)
+		}
+		l.Pattern, err = regexp.Compile(text)
+		if err != nil {
+			return l, app.UsageErrorf("%v", err)
+		}
+	}
+	if text := strings.TrimSpace(q.Get("go")); text != "" && !q.Has("follow") {
+		l.Start, err = app.ParseOffset(text, r.run.Now())
+		if err != nil {
+			return l, app.UsageErrorf("cannot go to %.100q: %v", text, err)
+		}
+	}
+	for name, c := range map[string]*browse.Cursor{"at": &l.At, "began": &l.Began, "after": &l.After} {
+		if *c, err = browse.ParseCursor(q.Get(name)); err != nil {
+			return l, err
+		}
+	}
+	return l, nil
+}
+
+func (r *request) recordsPage() (*response, error) {
+	t, err := r.topic(describe)
+	if err != nil {
+		return nil, err
+	}
+	if !r.may(read, onTopic, t.Name) {
+		return redirect(t.URL() + "/partitions"), nil
+	}
+	partitions := t.Partitions
+	if text := r.query.Get("partition"); text != "" {
+		p, err := t.partition(text)
+		if err != nil {
+			return nil, err
+		}
+		partitions = []*browse.Partition{p}
+	} else if len(partitions) > maxMerged {
+		return redirect(r.link("partition", strconv.Itoa(int(partitions[0].Partition)))), nil
+	}
+	l, err := r.parseListing(t)
+	if err != nil {
+		return r.refusedForm(err, "records", t.Name, data{"Topic": t, "Tab": "records", "Figures": r.figures(t.Partitions...), "List": l})
+	}
+	for _, p := range partitions {
+		r.open(p)
+	}
+	l.Fill(r.ctx, partitions, r.explain)
+	d := data{"List": l, "Newest": r.link("at", "", "began", "", "go", "", "follow", ""), "Following": r.link("at", "", "began", "", "go", "", "follow", "on")}
+	d["Follow"] = r.link("after", l.Ends.String(), "at", "", "began", "")
+	if l.Left > 0 {
+		d["Next"] = r.link("at", l.Next.String(), "began", l.Began.String(), "follow", "")
+	}
+	if r.http.Header.Get("X-Rows-Only") != "" { // the script asks for more rows, and needs no counts
+		d["Topic"], d["Tab"], d["Figures"] = t, "records", figures{}
+		return r.page("records", t.Name, d)
+	}
+	r.counting.Began = time.Now()
+	return r.topicPage(t, "records", d)
+}

@@ -1,0 +1,158 @@
+package console
+
+import (
+	"cmp"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// This file lists and opens the partitions of a server, a directory, a store or a broker.
+
+type topic struct {
+	Name       string
+	Internal   bool
+	Partitions []*browse.Partition // in order; a directory may lack some
+}
+
+// URL is the page of the topic's records.
+func (t *topic) URL() string { return "/topics/" + t.Name }
+
+// unnamedLog is the topic of a log whose directory is not named TOPIC-NUMBER.
+const unnamedLog = "log"
+
+func (r *request) targets() (all []logdir.Target, err error) {
+	if r.live == nil {
+		s, err := logdir.SelectWhole(r.run, []string{r.path}, nil)
+		if err != nil {
+			return nil, err
+		}
+		return s.Logs, nil
+	}
+	for _, p := range r.live.Dir.Partitions() {
+		if p.State == seglog.PartitionLive {
+			all = append(all, logdir.Target{Dir: layout.Dir{Topic: p.Topic, Partition: p.Partition}, Path: filepath.Join(r.live.Dir.Path(), p.Name)})
+		}
+	}
+	slices.SortFunc(all, func(a, b logdir.Target) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all, nil
+}
+
+// topics returns the topics that the user may see, sorted. It opens no log.
+func (r *request) topics() ([]*topic, error) {
+	if r.all != nil {
+		return r.all, nil
+	}
+	targets, err := r.targets()
+	if err != nil {
+		return nil, err
+	}
+	all := []*topic{}
+	for i, t := range targets {
+		if t.Topic == "" {
+			t.Topic, t.Partition = unnamedLog, int32(i)
+		}
+		if len(all) == 0 || all[len(all)-1].Name != t.Topic {
+			all = append(all, &topic{Name: t.Topic, Internal: brokermeta.IsInternal(t.Topic)})
+		}
+		last := all[len(all)-1]
+		last.Partitions = append(last.Partitions, &browse.Partition{Target: t})
+	}
+	r.all = slices.DeleteFunc(all, func(t *topic) bool { return !r.may(describe, onTopic, t.Name) })
+	return r.all, nil
+}
+
+// topicNamed returns nil if there is no such topic, or if the user may not see it.
+func (r *request) topicNamed(name string) (*topic, error) {
+	all, err := r.topics()
+	if i, found := slices.BinarySearchFunc(all, name, func(t *topic, name string) int { return strings.Compare(t.Name, name) }); found {
+		return all[i], nil
+	}
+	return nil, err
+}
+
+// topic returns the topic of the URL, if the user has the given right on it.
+func (r *request) topic(op kmsg.ACLOperation) (*topic, error) {
+	name := r.http.PathValue("topic")
+	if err := r.require(op, onTopic, name); err != nil {
+		return nil, err
+	}
+	t, err := r.topicNamed(name)
+	if t == nil && err == nil {
+		err = app.NotFoundf("there is no topic %.249q", name)
+	}
+	return t, err
+}
+
+// numbered returns nil if the topic lacks the partition. t may be nil.
+func (t *topic) numbered(n int32) *browse.Partition {
+	if t == nil {
+		return nil
+	}
+	i, found := slices.BinarySearchFunc(t.Partitions, n, func(p *browse.Partition, n int32) int { return cmp.Compare(p.Partition, n) })
+	if !found {
+		return nil
+	}
+	return t.Partitions[i]
+}
+
+func (t *topic) partition(text string) (*browse.Partition, error) {
+	n, err := number("the partition", text, 0, math.MaxInt32)
+	if err != nil {
+		return nil, err
+	}
+	if p := t.numbered(int32(n)); p != nil {
+		return p, nil
+	}
+	return nil, app.NotFoundf("topic %q has no partition %d here", t.Name, n)
+}
+
+// partition opens the partition of the URL, if the user has the given right on its topic. The caller
+// checks its Err.
+func (r *request) partition(op kmsg.ACLOperation) (*browse.Partition, error) {
+	t, err := r.topic(op)
+	if err != nil {
+		return nil, err
+	}
+	p, err := t.partition(r.http.PathValue("partition"))
+	if err != nil {
+		return nil, err
+	}
+	return r.open(p), nil
+}
+
+// open opens a partition until the end of the request, and returns it. A failure is in its Err, so that
+// a page can show it and go on.
+func (r *request) open(p *browse.Partition) *browse.Partition {
+	if p.Reader != nil || p.Err != nil {
+		return p
+	}
+	var reader logdir.Reader
+	if r.live != nil {
+		reader, p.Err = r.live.Dir.Partition(p.Topic, p.Partition)
+	} else {
+		reader, p.Err = logdir.OpenReader(r.run, p.Target)
+	}
+	if p.Err != nil {
+		return p
+	}
+	if r.live == nil {
+		r.closers = append(r.closers, func() { reader.Close() })
+	}
+	if err := p.Use(reader, r.live != nil && r.opts.Server.Sync == seglog.SyncAlways); err != nil {
+		r.notef("%s: its open transactions are unknown: %v", p.Name(), err)
+	}
+	return p
+}

@@ -1,0 +1,124 @@
+package console
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// This file draws a partition as a strip of its segments, with pins at the offsets that matter.
+
+const (
+	// stripRows is the number of partitions on a page.
+	stripRows = 20
+	// groupTime is how long a page reads groups to draw their positions.
+	groupTime = time.Second
+)
+
+// groupPins returns the positions of all groups that the user may see.
+func (r *request) groupPins() map[offsetslog.TopicPartition][]browse.Pin {
+	pins := map[offsetslog.TopicPartition][]browse.Pin{}
+	names, err := r.groupNames()
+	if err != nil {
+		r.notef("The groups cannot be read: %v", err)
+	}
+	for i, began := 0, time.Now(); i < len(names); i++ {
+		if time.Since(began) > groupTime {
+			r.notef("Only the first %d of %d groups are drawn.", i, len(names))
+			break
+		}
+		g, err := r.group(names[i])
+		if err != nil {
+			continue // the page of the groups has the reason
+		}
+		for _, at := range g.Positions {
+			if at.Offset >= 0 {
+				pins[at.TopicPartition] = append(pins[at.TopicPartition], browse.Pin{Offset: at.Offset, Kind: "group", Text: app.Escaped(g.Group), URL: g.URL()})
+			}
+		}
+	}
+	return pins
+}
+
+// draw returns the strip of a partition. groups may be nil.
+func (r *request) draw(p *browse.Partition, groups map[offsetslog.TopicPartition][]browse.Pin) *browse.Strip {
+	s := &browse.Strip{P: r.open(p), Damage: r.damageOf(p)}
+	infos, err := p.Segments(r.run)
+	if err != nil {
+		s.Err = err
+		return s
+	}
+	for _, info := range infos {
+		seg := browse.Segment{SegmentInfo: info, URL: fmt.Sprintf("%s/%d", p.URL(), info.BaseOffset)}
+		for _, f := range s.Damage {
+			if f.Severity == "damage" && f.Offset >= info.BaseOffset && f.Offset < max(info.NextOffset, info.BaseOffset+1) {
+				seg.Damage = append(seg.Damage, f)
+			}
+		}
+		if seg.Damage == nil && r.counts.Damaged(p, info) {
+			seg.Damage = []browse.Finding{damagedSegment(p, info.BaseOffset, "A read has met damage in this segment.")}
+			s.Damage = append(s.Damage, seg.Damage...)
+		}
+		s.Segments, s.Size = append(s.Segments, seg), s.Size+info.Size
+	}
+	s.Pins = append([]browse.Pin{{Offset: p.Start, Kind: "start", Text: "log start"}}, groups[offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}]...)
+	if p.Stable < p.End {
+		open, _ := p.Reader.Transactions() // open has noted the error
+		for _, t := range open {
+			s.Pins = append(s.Pins, browse.Pin{Offset: t.FirstOffset, Kind: "transaction", Text: fmt.Sprintf("open transaction of producer %d", t.ProducerID)})
+		}
+	}
+	s.Pins = append(s.Pins, browse.Pin{Offset: p.End, Kind: "end", Text: "high watermark"})
+	s.LayOut()
+	return s
+}
+
+func (r *request) storagePage() (*response, error) {
+	listed, hidden, err := r.listedTopics()
+	if err != nil {
+		return nil, err
+	}
+	var partitions []*browse.Partition
+	for _, t := range listed {
+		partitions = append(partitions, t.Partitions...)
+	}
+	if len(partitions) > 0 && partitions[0].Broker != nil {
+		return nil, browse.ErrNoFiles
+	}
+	from, to, pager := r.paged("page", len(partitions), stripRows)
+	groups := r.groupPins()
+	var strips []*browse.Strip
+	for _, p := range partitions[from:to] {
+		strips = append(strips, r.draw(p, groups))
+	}
+	return r.page("storage", "Storage", data{"Strips": strips, "Pager": pager, "Hidden": hidden, "Summary": r.summary()})
+}
+
+func (r *request) partitionPage() (*response, error) {
+	p, err := r.partition(describe)
+	if err != nil {
+		return nil, err
+	}
+	if p.Broker != nil {
+		return nil, browse.ErrNoFiles
+	}
+	mayRead := r.may(read, onTopic, p.Topic)
+	d := data{"MayRead": mayRead, "Figures": r.figures(p)}
+	if r.query.Has("check") && mayRead {
+		if d["Checked"], err = r.check(p); err != nil {
+			return nil, err
+		}
+	}
+	s := r.draw(p, r.groupPins())
+	from, to, pager := r.paged("page", len(s.Segments), pageRows)
+	d["Strip"], d["Rows"], d["Pager"] = s, s.Segments[from:to], pager
+	if text := r.query.Get("find"); text != "" && s.Err == nil {
+		if d["Lookup"], err = r.lookUp(s, text); err != nil {
+			return r.refusedForm(err, "partition", p.Name(), d)
+		}
+	}
+	return r.page("partition", p.Name(), d)
+}

@@ -1,0 +1,210 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/internal/kafka"
+)
+
+const pageRows = browse.PageRows
+
+// figures are the sums of some partitions.
+type figures struct {
+	Records browse.Count
+	// Size is -1 if a broker does not tell it. Offloaded is the part of it that is only in a store.
+	Size, Offloaded int64
+	Failed          int // partitions that cannot be read
+	Err             error
+}
+
+func (r *request) figures(partitions ...*browse.Partition) (f figures) {
+	var onBroker []*kafka.Partition
+	for _, p := range partitions {
+		if r.open(p).Err != nil {
+			f.Failed, f.Err = f.Failed+1, p.Err
+			continue
+		}
+		f.Records.Add(r.counting.Count(p, p.Start))
+		if p.Log == nil {
+			onBroker = append(onBroker, p.Broker)
+			continue
+		}
+		local, err := p.Log.Size()
+		offloaded := p.Log.Tiers().OffloadedBytes
+		f.Size, f.Offloaded, f.Err = f.Size+local+offloaded, f.Offloaded+offloaded, cmp.Or(f.Err, err)
+	}
+	if len(onBroker) == 0 {
+		return f
+	}
+	sizes, err := onBroker[0].Client.Figures(r.ctx, onBroker)
+	for _, p := range onBroker {
+		if err != nil || sizes[p].Size < 0 {
+			f.Size = -1
+			break
+		}
+		f.Size += sizes[p].Size
+	}
+	return f
+}
+
+// settings returns the settings of a topic, sorted by name, or nil if they are unknown.
+func (r *request) settings(t *topic) (all []kafka.Setting, err error) {
+	if err := r.require(describeConfigs, onTopic, t.Name); err != nil {
+		return nil, err
+	}
+	first := t.Partitions[0]
+	if first.Broker != nil {
+		byTopic, err := first.Broker.Client.Settings(r.ctx, t.Name)
+		return byTopic[t.Name], err
+	}
+	var values, own map[string]string
+	switch {
+	case r.live != nil:
+		values, own = r.live.Dir.TopicProperties(t.Name), r.live.Dir.TopicSettings(t.Name)
+	case first.Home != nil && first.Home.Open() == nil:
+		values, own = first.Home.Logs.TopicProperties(t.Name), first.Home.Logs.TopicSettings(t.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		value, isOwn := own[name]
+		all = append(all, kafka.Setting{Name: name, Value: cmp.Or(value, values[name]), Own: isOwn})
+	}
+	return all, nil
+}
+
+// listedTopics returns the topics that the filter of a list selects, and the number of hidden internal ones.
+func (r *request) listedTopics() (listed []*topic, hidden int, err error) {
+	all, err := r.topics()
+	filter := strings.ToLower(strings.TrimSpace(r.query.Get("filter")))
+	for _, t := range all {
+		switch {
+		case !strings.Contains(strings.ToLower(t.Name), filter):
+		case t.Internal && !r.query.Has("internal") && len(all) > 1:
+			hidden++
+		default:
+			listed = append(listed, t)
+		}
+	}
+	return listed, hidden, err
+}
+
+func (r *request) topicsPage() (*response, error) {
+	listed, hidden, err := r.listedTopics()
+	if err != nil {
+		return nil, err
+	}
+	type row struct {
+		*topic
+		figures
+		Policy string
+	}
+	var rows []row
+	from, to, pager := r.paged("page", len(listed), pageRows)
+	for _, t := range listed[from:to] {
+		row := row{topic: t, figures: r.figures(t.Partitions...)}
+		settings, _ := r.settings(t) // the page of the settings has the reason
+		for _, s := range settings {
+			if s.Name == "cleanup.policy" {
+				row.Policy = s.Value
+			}
+		}
+		rows = append(rows, row)
+	}
+	partitions := 0
+	for _, t := range listed {
+		partitions += len(t.Partitions)
+	}
+	return r.page("topics", "Topics", data{"Rows": rows, "Pager": pager, "Hidden": hidden, "Partitions": partitions})
+}
+
+// topicPage renders one of the tabs of a topic.
+func (r *request) topicPage(t *topic, tab string, d data) (*response, error) {
+	d["Topic"], d["Tab"], d["Figures"] = t, tab, r.figures(t.Partitions...)
+	return r.page(tab, t.Name, d)
+}
+
+func (r *request) partitionsPage() (*response, error) {
+	t, err := r.topic(describe)
+	if err != nil {
+		return nil, err
+	}
+	type row struct {
+		P *browse.Partition
+		figures
+	}
+	var rows []row
+	from, to, pager := r.paged("page", len(t.Partitions), pageRows)
+	for _, p := range t.Partitions[from:to] {
+		rows = append(rows, row{p, r.figures(p)})
+	}
+	return r.topicPage(t, "partitions", data{"Rows": rows, "Pager": pager})
+}
+
+func (r *request) settingsPage() (*response, error) {
+	t, err := r.topic(describe)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := r.settings(t)
+	if err != nil {
+		r.notef("%v", err)
+	}
+	return r.topicPage(t, "settings", data{"Settings": settings})
+}
+
+func (r *request) newTopicPage() (*response, error) {
+	if r.live == nil {
+		return nil, errReadOnly
+	}
+	return r.page("new-topic", "New topic", data{})
+}
+
+func (r *request) createTopic() (*response, error) {
+	c, err := r.connect()
+	if err != nil {
+		return nil, err
+	}
+	name := strings.TrimSpace(r.http.PostFormValue("name"))
+	partitions, err := number("the number of partitions", strings.TrimSpace(r.http.PostFormValue("partitions")), -1, math.MaxInt32)
+	settings := map[string]string{}
+	for line := range strings.Lines(r.http.PostFormValue("settings")) {
+		if key, value, found := strings.Cut(line, "="); found {
+			settings[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		} else if line = strings.TrimSpace(line); line != "" {
+			err = app.UsageErrorf("the setting %.100q has no value, want KEY=VALUE", line)
+		}
+	}
+	if err == nil {
+		_, err = c.CreateTopic(r.ctx, name, int32(partitions), -1, settings)
+	}
+	if err != nil {
+		return r.refusedForm(err, "new-topic", "New topic", data{})
+	}
+	r.logChange("create a topic", "topic", name)
+	return redirect("/topics/" + name), nil
+}
+
+func (r *request) deleteTopic() (*response, error) {
+	c, err := r.connect()
+	if err != nil {
+		return nil, err
+	}
+	name := r.http.PathValue("topic")
+	if strings.TrimSpace(r.http.PostFormValue("confirm")) != name {
+		return nil, app.UsageErrorf("nothing was deleted: type the name of the topic, %.249q, to confirm", name)
+	}
+	t, err := c.Topic(r.ctx, name)
+	if err == nil {
+		err = c.DeleteTopic(r.ctx, t)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.logChange("delete a topic", "topic", name)
+	return redirect("/topics"), nil
+}

@@ -1,0 +1,63 @@
+package logdir
+
+import (
+	"errors"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// ReadOnlyLogs opens the logs of a directory read-only, on demand.
+type ReadOnlyLogs struct {
+	app     *app.App
+	targets map[offsetslog.TopicPartition]Target
+	open    map[offsetslog.TopicPartition]openedLog
+}
+
+// openedLog caches the result of opening a log, including an error, because thousands of offsets may
+// refer to one log.
+type openedLog struct {
+	log *seglog.Log
+	err error
+}
+
+// NewReadOnlyLogs returns the logs of these partitions, and opens none of them yet.
+func NewReadOnlyLogs(a *app.App, targets map[offsetslog.TopicPartition]Target) *ReadOnlyLogs {
+	return &ReadOnlyLogs{app: a, targets: targets, open: map[offsetslog.TopicPartition]openedLog{}}
+}
+
+// Partition implements offsetslog.Logs. It detects a missing partition from the listing, without I/O.
+func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
+	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
+	t, here := l.targets[tp]
+	if !here {
+		return nil, seglog.ErrNoPartition
+	}
+	found, tried := l.open[tp]
+	if !tried {
+		found.log, found.err = OpenTarget(l.app, t)
+		l.open[tp] = found
+	}
+	return found.log, found.err
+}
+
+// Incarnation lets the store hide the offsets of an earlier topic of the same name.
+func (l *ReadOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
+	home := l.targets[offsetslog.TopicPartition{Topic: topic, Partition: n}].Home
+	if home == nil || home.Open() != nil {
+		return seglog.Incarnation{}
+	}
+	return home.Logs.Incarnation(topic, n)
+}
+
+// Close closes the logs that were opened.
+func (l *ReadOnlyLogs) Close() error {
+	var errs []error
+	for _, found := range l.open {
+		if found.err == nil {
+			errs = append(errs, found.log.Close())
+		}
+	}
+	return errors.Join(errs...)
+}
