@@ -114,8 +114,8 @@ func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (syncP
 			}
 		}
 	}
-	// The caller must wait for the disk even if nothing has changed. Offsets below the start offset were
-	// ignored, and that start offset may not be on disk yet.
+	// The caller waits for the disk even if nothing has changed. The reason is that acknowledgements below
+	// the start offset count as done, and the start offset itself may not be on disk yet.
 	err := p.save()
 	return p.syncPoint(), err
 }

@@ -12,8 +12,8 @@ import (
 const (
 	// readBytes bounds one read of the log.
 	readBytes = 1 << 20
-	// maxReads limits how many reads without a deliverable record a fetch makes while it holds the
-	// partition's mutex. A long aborted transaction causes such reads, for example.
+	// maxReads limits the reads of one fetch that find no record to deliver, as in a long aborted
+	// transaction. The fetch holds the partition's mutex while it reads.
 	maxReads = 8
 )
 
@@ -26,7 +26,8 @@ type acquisition struct {
 	next     int64 // offsets below it have been dealt with
 	room     int64 // how many records beyond the end of the window Settings.MaxLocks still allows
 	stopped  bool
-	// aborted lists the aborted transactions of the last read whose markers the pass has not reached yet.
+	// aborted lists the aborted transactions in the last read. Each is removed when the pass reaches its
+	// marker.
 	aborted []seglog.AbortedTransaction
 }
 
@@ -102,9 +103,9 @@ func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 	return a.src.log.Read(a.next, size, &opts)
 }
 
-// walkBatches acquires records from the batches of one read, and appends each batch with an acquired record
-// to the buffer. The read has usually put the batches into the buffer's spare capacity, so the append leaves
-// a batch in place or moves it toward the front.
+// walkBatches acquires records from the batches of one read. It appends a batch to the buffer if it has
+// acquired one of its records. Usually the batches are already in the buffer's spare capacity. The append
+// then only closes the gaps that skipped batches leave.
 func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 	a.aborted = res.Aborted
 	for rest := res.Batches; len(rest) > 0; {
@@ -226,12 +227,12 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 	}
 }
 
-// portion returns how many records of s the member gets. alone means that the member must get no other
-// records of the partition in this fetch. isNew means that s lies beyond the end of the window.
+// portion returns how many records of s the member gets. The result `alone` means that the member gets no
+// other records of the partition in this fetch. isNew means that s lies past the end of the window.
 //
-// Once records have used half of their deliveries, they are delivered apart from other records. The portions
-// halve with each further delivery, and the last delivery has a single record. This keeps a record that makes
-// its consumer fail from using up the deliveries of its neighbours.
+// A record that makes its consumer fail must not use up the deliveries of its neighbours. So when records
+// have used half of their deliveries, they are delivered in small portions. Each further delivery halves the
+// portion, and the last one has a single record.
 func (a *acquisition) portion(s span, isNew bool, batchRecords int64) (n int64, alone bool) {
 	n = min(s.len(), mostLocks)
 	if a.Exact {

@@ -124,9 +124,9 @@ func (c *Coordinator) load() error {
 	return state.configure()
 }
 
-// resume adjusts a loaded state to the log that the group reads, and queues its unwritten dead letters. The
-// adjustment cannot wait for the first fetch: if a power loss has shortened the log, new records could have
-// reused the lost offsets by then.
+// resume adjusts a loaded state to the log that the group reads, and queues its unwritten dead letters. It
+// runs at Open, before any append. After a power loss has shortened the log, new records reuse the lost
+// offsets, and the loss can no longer be detected.
 func (c *Coordinator) resume(p *partition) {
 	if src, err := c.source(p.Partition); err == nil {
 		p.adjustToLog(src)
@@ -253,8 +253,8 @@ func (c *Coordinator) source(id Partition) (src source, err error) {
 	return src, nil
 }
 
-// syncPoint asks await to wait until all records of log below the offset end are on disk. The zero value
-// needs no waiting.
+// syncPoint is a log and an offset. await waits until the records below that offset are on disk. The zero
+// value needs no waiting.
 type syncPoint struct {
 	log *seglog.Log
 	end int64

@@ -11,7 +11,7 @@
 //
 // Every member of a group is assigned all partitions of its topics. A fetch acquires records for one member,
 // which locks them for a limited time. The member then accepts, releases or rejects each record. A record
-// is finished once it is acknowledged or archived.
+// is finished when it will not be delivered again: in the states acknowledged and archived, below.
 //
 // For each partition that it reads, a group has a state, which Kafka calls a share-partition. It consists of
 // a start offset, below which all records are finished, and a window with the state and the delivery count

@@ -19,8 +19,8 @@ type FetchRequest struct {
 	Exact      bool
 	// MaxBytes limits the size of the batches, but the first batch may be larger.
 	MaxBytes int
-	// Fetch waits until it can acquire a record and the logs have MinBytes to deliver, but no longer than
-	// MaxWait.
+	// Fetch waits for at most MaxWait. It returns earlier if it can acquire a record and MinBytes are
+	// available.
 	MinBytes int
 	MaxWait  time.Duration
 	// Waiting, if not nil, is called before Fetch first waits.
@@ -44,8 +44,8 @@ type Acquired struct {
 	Deliveries int16
 }
 
-// ErrorPause is how long a fetch still waits for records if one of its partitions has an error. Without this
-// pause, a client that retries at once would keep a processor busy.
+// ErrorPause replaces a longer MaxWait if one of a fetch's partitions has an error. The fetch does not return
+// at once, because a client that retries immediately would keep a processor busy.
 const ErrorPause = 100 * time.Millisecond
 
 // fetch is one call of Fetch.
@@ -172,9 +172,9 @@ func (c *Coordinator) syncSource(src source, start int64) error {
 	return src.log.SyncLocal(start)
 }
 
-// try acquires the available records, and reports whether the fetch is done. Unless this is the last try, it
-// acquires nothing until MinBytes are available, so that no record's lock time runs out while the fetch
-// waits.
+// try acquires the available records, and reports whether the fetch is done. It acquires them only if
+// MinBytes are available, or if this is the last try. A record that was locked earlier would lose lock time
+// while the fetch waits.
 func (f *fetch) try(last bool) bool {
 	f.retryNow = false
 	if !last && f.MinBytes > 1 && !f.hasMinBytes() {

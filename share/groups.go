@@ -45,8 +45,8 @@ func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeat
 	return result, set.HeartbeatInterval, nil
 }
 
-// missing returns the assigned partitions that have no state yet. It leaves out a partition whose state
-// belongs in a broken partition of the state topic.
+// missing returns the assigned partitions that have no state yet. It leaves out those whose state cannot be
+// stored, because that part of the state topic is broken.
 func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartitions) (keys []key) {
 	for _, t := range assignment {
 		for _, n := range t.Partitions {
@@ -58,9 +58,9 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 	return keys
 }
 
-// prepare creates a state for each assigned partition that has none. As in Kafka 4.4, a partition that was
-// added to a topic that the group already reads starts at offset 0. Otherwise the group would skip the
-// records that were appended to the new partition before this heartbeat.
+// prepare creates a state for each assigned partition that has none. If the group already reads the topic,
+// the partition is new, and the group starts there at offset 0. So it also gets the records that were
+// appended before this heartbeat. Kafka 4.4 does the same.
 func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
 	lock := c.lockOf(group)
 	lock.Lock()

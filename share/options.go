@@ -22,8 +22,8 @@ type Options struct {
 	Partitions int32
 	// TopicID is the id that the state topic gets when it is created.
 	TopicID [16]byte
-	// Sync determines whether an acknowledgement is on disk when the call returns, and whether members
-	// get only records that are on disk. The zero value is seglog.SyncAlways.
+	// With the Sync policy seglog.SyncAlways, which is the zero value, an acknowledgement is on disk when the
+	// call returns. Members then also get only records that are on disk.
 	Sync seglog.SyncPolicy
 
 	// Defaults are the settings for groups that do not have their own.
@@ -65,8 +65,8 @@ type Settings struct {
 	LockDuration time.Duration
 	// DeliveryLimit is share.delivery.count.limit. Default: 5.
 	DeliveryLimit int
-	// MaxLocks is share.partition.max.record.locks: how many records of a partition may be delivered, counted
-	// from the oldest unfinished record. Default: 2,000. At most 10,000.
+	// MaxLocks is share.partition.max.record.locks. It limits the distance from a partition's oldest
+	// unfinished record to the newest one that is delivered. Default: 2,000. At most 10,000.
 	MaxLocks int
 	// NoRenew is share.renew.acknowledge.enable=false.
 	NoRenew bool
@@ -92,8 +92,9 @@ const (
 
 var standard = Settings{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
 
-// Over returns a copy of s in which each zero field has the value from `base`. A HeartbeatInterval that is
-// not shorter than SessionTimeout is treated as zero.
+// Over returns a copy of s in which each zero field has the value from `base`. HeartbeatInterval also comes
+// from `base` if it is as long as SessionTimeout, or longer. An inherited interval is at most a third of
+// s.SessionTimeout.
 func (s Settings) Over(base Settings) Settings {
 	or := func(own, inherited time.Duration) time.Duration {
 		return min(cmp.Or(max(own, 0), inherited), maxTimeout)

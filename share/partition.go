@@ -33,8 +33,8 @@ type partition struct {
 	// written is the offset after the last record that save has appended to the log p.home. The saved state is
 	// on disk once that log is synced up to this offset.
 	written int64
-	// serial is the seglog.Incarnation.Serial of the log that the group reads, or 0 if that log has not been
-	// seen since Open.
+	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. It is 0 until that log
+	// is first used after Open.
 	serial int64
 	// resets counts how often the window was replaced or truncated.
 	resets int
@@ -72,8 +72,8 @@ func (p *partition) replace(start int64) {
 }
 
 // adjustToLog updates the window after the log was re-created, truncated or shortened by retention. If the
-// log now ends below the start offset, the start offset moves back to the log end. Otherwise the group would
-// skip new records until the log had grown to the old start offset.
+// log now ends below the start offset, the start offset moves back to the log end. So the group also gets the
+// new records that reuse the lost offsets.
 func (p *partition) adjustToLog(src source) {
 	if p.serial != 0 && p.serial != src.serial { // a program has re-created a topic that has no id
 		p.replace(noStart)

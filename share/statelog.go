@@ -18,8 +18,8 @@ type stateLog struct {
 	dir     *seglog.Dir
 	count   int32
 	topicID [16]byte
-	// broken has an error for each partition that failed to load, or is on another broker or disk. It does
-	// not change after loadStateLog.
+	// broken has an error for each partition that is unusable: it failed to load, or it is on another broker
+	// or disk. The map does not change after loadStateLog.
 	broken map[int32]error
 	// clustered means that the directory belongs to one of several brokers or disks.
 	clustered bool

@@ -31,7 +31,7 @@ type status struct {
 	count int16 // of deliveries
 	// unsaved marks a change that the state topic does not have yet.
 	unsaved bool
-	// rejected is true if an archiving record was rejected, and false if it has reached the delivery limit.
+	// rejected tells why a record is archiving: true after a Reject, and false at the delivery limit.
 	rejected bool
 	// An acquired record belongs to the member until the deadline.
 	member   string

@@ -271,6 +271,11 @@ func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	if !s.live() {
 		return false, nil
 	}
+	// A writer has finished the batches below its recovery point. A truncation during the check lowers
+	// that point, so it is read again.
+	if part.Kind == segment.Damaged && s.next < s.v.Closed && s.next < s.v.files().ReadHistory().Closed {
+		return false, nil
+	}
 	return s.zeros(part.Position+part.Size, s.end)
 }
 

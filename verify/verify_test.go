@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -792,6 +793,28 @@ func TestVerifyBesideAWriterTakesAnUnfinishedBatchForTheEnd(t *testing.T) {
 			require.NoError(t, l.Close())
 		})
 	}
+}
+
+func TestVerifyBesideAWriterFindsDamageInTheLastBatchThatWasSynced(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "orders-0")
+	l, err := seglog.Open(dir, seglog.Options{})
+	require.NoError(t, err)
+	_, err = l.Append([]seglog.Record{{Value: bytes.Repeat([]byte("v"), 100)}}, nil)
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
+
+	l, err = seglog.Open(dir, seglog.Options{})
+	require.NoError(t, err)
+	defer l.Close()
+	f, err := os.OpenFile(filepath.Join(dir, specimen.FirstLog), os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt([]byte("X"), 100)
+	require.NoError(t, errors.Join(err, f.Close()))
+
+	r, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	require.Equal(t, 1, r.Damage, "%v", specimen.Lines(r))
+	require.Zero(t, r.ReadableBelow)
 }
 
 // However long a writer takes for the second word of an entry.

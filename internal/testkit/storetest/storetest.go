@@ -121,12 +121,24 @@ func ranges(t *testing.T, store remote.Store) {
 	}
 }
 
+// putUntilAnswered repeats a Put whose outcome is unknown, as seglog does. MinIO may close a connection
+// after it has refused an upload, and the next request on that connection then fails.
+func putUntilAnswered(t *testing.T, store remote.Store, key string, data []byte) (err error) {
+	for range 8 {
+		if err = Put(t.Context(), store, key, data); err == nil || errors.Is(err, remote.ErrExists) {
+			break
+		}
+		t.Logf("another attempt after: %v", err)
+	}
+	return err
+}
+
 func neverReplaced(t *testing.T, store remote.Store) {
 	for _, first := range []string{"first", ""} {
 		key := "a/k" + first
-		require.NoError(t, Put(t.Context(), store, key, []byte(first)))
+		require.NoError(t, putUntilAnswered(t, store, key, []byte(first)))
 		for _, second := range [][]byte{[]byte(first), []byte("second"), nil, make([]byte, 5<<20)} {
-			require.ErrorIs(t, Put(t.Context(), store, key, second), remote.ErrExists)
+			require.ErrorIs(t, putUntilAnswered(t, store, key, second), remote.ErrExists)
 		}
 		requireContent(t, store, key, []byte(first))
 	}
@@ -158,8 +170,8 @@ func (s Suite) race(t *testing.T) {
 		winner := slices.Index(results[:], nil)
 		require.NotEqual(t, -1, winner, "%v", results)
 		for i, err := range results {
-			if err != nil && !errors.Is(err, remote.ErrExists) { // any other error asks for another attempt
-				err = Put(t.Context(), clients[i], key(round), content(i))
+			if err != nil && !errors.Is(err, remote.ErrExists) {
+				err = putUntilAnswered(t, clients[i], key(round), content(i))
 			}
 			require.Equal(t, i != winner, errors.Is(err, remote.ErrExists), "%v", results)
 		}

@@ -87,10 +87,12 @@ func FuzzReplay(f *testing.F) {
 		f.Add(r.KeyType, r.Value)
 		f.Add(r.KeyType, r.Value[:len(r.Value)/2])
 	}
+	f.Add(int16(patternKey), patternValue([]string{"a"}, time.Time{}))
 	fault := func(_, field string, _ int, _ string) error { return errors.New(field) }
 	f.Fuzz(func(t *testing.T, keyType int16, value []byte) {
 		first, second := New(), New()
 		first.Begin()
+		first.patterns = maps.Clone(first.patterns) // Replay changes the map, which Begin shares with the earlier state
 		first.Replay(Record{keyType, "m", value}, fault)
 		for _, r := range first.Records(time.Time{}) {
 			require.NoError(t, second.Replay(r, fault))
