@@ -309,7 +309,7 @@ func TestTheConsoleAppliesTheRightsOfItsUser(t *testing.T) {
 	}
 
 	reader, writer := server.as("reader", "password"), server.as("writer", "password")
-	reader.page(http.StatusForbidden, "/topics/orders/send", form("value", "v"))
+	require.Regexp(t, `(?i)write .*orders`, reader.page(http.StatusForbidden, "/topics/orders/send", form("value", "v")))
 	writer.page(http.StatusForbidden, "/topics/orders/send", form("value", "v", "topic", "secret"))
 	writer.page(http.StatusSeeOther, "/topics/orders/send", form("value", "v"))
 	writer.page(http.StatusForbidden, "/new-topic", form("name", "new"))
@@ -346,6 +346,10 @@ func TestTheConsoleChangesOnlyWhatWasShown(t *testing.T) {
 
 	require.Contains(t, b.page(http.StatusBadRequest, "/groups/billing/reset", form("offset", "orders 0 7", "offset", "other 1 99")), "other-1")
 	require.Contains(t, b.get("/groups/billing"), "orders-0 100 ")
+	require.NotContains(t, b.get("/groups"), "without a commit")
+	b.page(http.StatusSeeOther, "/topics/other/send", form("partition", "0", "value", "unread"))
+	require.Contains(t, b.get("/groups"), "billing 1 without a commit")
+	require.Regexp(t, "without a committed offset.*: other-0 ", b.get("/groups/billing"))
 	b.page(http.StatusSeeOther, "/groups/workers/reset", form("offset", "orders 0 500"))
 	require.Contains(t, b.get("/groups/workers"), "orders-0 500 505 at most 5 ")
 
@@ -375,6 +379,8 @@ func TestTheConsoleNamesTheCauseOfBadInput(t *testing.T) {
 		"/topics/%2e%2e%2fetc":                   "404 there is no topic",
 		"/download/orders/0/0?part=3":            "400 want key, value",
 		"/groups/absent":                         "404 absent",
+		"/groups/billing?reset=earliest&to=50":   "400 choose whether",
+		"/topics/orders?go=99999":                "200 No record is at or after that place",
 		"/groups/billing?reset=offset":           "400 want a number",
 		"/groups/billing?reset=time&to=soon":     "400 the time",
 		"/storage/orders/0?find=100":             "404 control record",
@@ -427,6 +433,9 @@ func TestTheConsoleShowsTheCommandThatFixesDamage(t *testing.T) {
 	b = startConsole(t, "serve", data)
 	require.Regexp(t, `crc mismatch .* order 0\.`, b.get("/topics/orders?go=start"))
 	require.Regexp(t, `crc.* To fix it: logtool repair \S*orders-0`, b.get("/health?check=on"))
+	require.NotContains(t, b.get("/health?check=on"), "Healthy")
+	require.Regexp(t, `crc.* To fix it: logtool repair \S*orders-0`, b.get("/health"))
+	require.Regexp(t, `Damaged .* Try: logtool repair \S*orders-0`, b.page(http.StatusInternalServerError, "/topics/orders/0/0", nil))
 	require.Contains(t, b.get("/storage"), "Segment 0: damaged")
 	if !staysLocked(t) {
 		succeeds(t, "repair", filepath.Join(data, "orders-0"), "--yes")

@@ -74,6 +74,8 @@ type group struct {
 	Lag    browse.Count
 	Oldest int64
 	Err    error
+	// Uncommitted names the partitions of the group's topics that have records but no committed offset.
+	Uncommitted []string
 }
 
 func (g *group) URL() string { return groupURL(g.Group) }
@@ -131,6 +133,24 @@ func (r *request) measure(g *group) {
 		g.Lag.Add(at.Unread)
 		if at.Oldest != record.NoTimestamp && (g.Oldest == record.NoTimestamp || at.Oldest < g.Oldest) {
 			g.Oldest = at.Oldest
+		}
+	}
+	topics, committed := g.Topics(), map[offsetslog.TopicPartition]bool{}
+	for _, at := range g.Positions {
+		committed[at.TopicPartition] = at.Offset >= 0
+	}
+	for _, m := range g.Members {
+		for _, tp := range m.Partitions {
+			topics = append(topics, tp.Topic)
+		}
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		t, _ := r.topicNamed(name) // the positions show the error
+		for i := 0; t != nil && i < len(t.Partitions); i++ {
+			p := t.Partitions[i]
+			if !committed[offsetslog.TopicPartition{Topic: name, Partition: p.Partition}] && r.open(p).Err == nil && p.Start < p.End {
+				g.Uncommitted = append(g.Uncommitted, p.Name())
+			}
 		}
 	}
 }
@@ -225,7 +245,11 @@ type resetRow struct {
 
 func (r *request) resetTarget() (offsetslog.Target, error) {
 	text := strings.TrimSpace(r.query.Get("to"))
-	switch r.query.Get("reset") {
+	kind := r.query.Get("reset")
+	if text != "" && (kind == "earliest" || kind == "latest") {
+		return offsetslog.Target{}, app.UsageErrorf("choose whether %.100q is a time, an offset or a distance, or leave that field empty", text)
+	}
+	switch kind {
 	case "earliest":
 		return offsetslog.ToEarliest(), nil
 	case "latest":
@@ -243,6 +267,8 @@ func (r *request) resetTarget() (offsetslog.Target, error) {
 		ms, err := app.ParseTime(text, r.run.Now())
 		if err != nil {
 			err = app.UsageErrorf("the time %.100q: %v", text, err)
+		} else {
+			r.notef("The time is %s.", app.TimeText(ms))
 		}
 		return offsetslog.ToTime(time.UnixMilli(ms)), err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/scrub"
@@ -31,27 +32,12 @@ func damagedSegment(p *browse.Partition, base int64, text string) browse.Finding
 	return browse.Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: scrub.RepairCommand(p.Path), Offset: base}
 }
 
-// fixes has the advice for the causes of /healthz whose reasons do not end in a command. %s is the directory.
-var fixes = map[string]string{
-	"disk_full":             "logtool top %[1]s, then logtool trim %[1]s --free SIZE --yes",
-	"failed_partition":      "logtool verify %s; after an I/O error, fix the disk and restart the server",
-	"missing_segment":       "stop the server and put the file back, or run logtool repair %s --yes",
-	"missing_partition":     "put the directory back into %[1]s, or fetch it from the store with logtool repair %[1]s --yes",
-	"files_moved":           "put the directory back at %s, and restart the server",
-	"transaction_state":     "stop the server, and run logtool repair %s --yes",
-	"uncleanable_partition": "logtool verify %s",
-}
-
 // problems returns what a running server or broker reports. Files have problems only after a check.
 func (r *request) problems() (all []browse.Finding, err error) {
 	if r.live != nil {
 		for _, p := range monitor.Reasons(r.live.Dir, r.live.Server, r.live.Forwarder) {
-			f := browse.Finding{Severity: "damage", Where: p.Cause}
-			f.Text, f.Fix, _ = strings.Cut(p.Text, "; run: ")
-			if format := fixes[p.Cause]; f.Fix == "" && format != "" {
-				f.Fix = fmt.Sprintf(format, typed.ShellWord(r.live.Dir.Path()))
-			}
-			all = append(all, f)
+			text, fix := monitor.Advice(p.Cause, p.Text, typed.ShellWord(r.live.Dir.Path()))
+			all = append(all, browse.Finding{Severity: "damage", Where: p.Cause, Text: text, Fix: fix})
 		}
 	} else if kafka.IsURL(r.path) {
 		c, _, err := logdir.Connect(r.run, r.path)
@@ -105,11 +91,23 @@ func (r *request) damageOf(p *browse.Partition) (all []browse.Finding) {
 	} else if app.IsDamage(p.Err) {
 		all = append(all, damagedSegment(p, -1, p.Err.Error()))
 	}
+	for _, f := range r.foundByChecks(func(log string) bool { return log == p.Path }) {
+		if !slices.ContainsFunc(all, func(known browse.Finding) bool { return known.Offset == f.Offset }) {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// foundByChecks returns the damage that checks have found in the wanted logs, unless the file has changed since.
+func (r *request) foundByChecks(wanted func(log string) bool) (all []browse.Finding) {
 	r.checks.mu.Lock()
 	defer r.checks.mu.Unlock()
-	for _, f := range r.checks.byLog[p.Path] {
-		if f.version == r.version(f.path) && !slices.ContainsFunc(all, func(known browse.Finding) bool { return known.Offset == f.Offset }) {
-			all = append(all, f.Finding)
+	for _, log := range slices.Sorted(maps.Keys(r.checks.byLog)) {
+		for _, f := range r.checks.byLog[log] {
+			if wanted(log) && f.version == r.version(f.path) {
+				all = append(all, f.Finding)
+			}
 		}
 	}
 	return all
@@ -171,6 +169,7 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 		r.checks.byLog = map[string][]remembered{}
 	}
 	maps.Copy(r.checks.byLog, byLog)
+	maps.DeleteFunc(r.checks.byLog, func(_ string, found []remembered) bool { return found == nil })
 	return c, nil
 }
 
@@ -190,6 +189,8 @@ func (r *request) healthPage() (*response, error) {
 		if d["Checked"], err = r.check(nil); err != nil {
 			return nil, err
 		}
+	} else {
+		d["Problems"] = append(problems, r.foundByChecks(func(string) bool { return true })...)
 	}
 	return r.page("health", "Health", d)
 }
@@ -243,10 +244,17 @@ func (r *request) backupPage() (*response, error) {
 	if err != nil {
 		return r.refusedForm(err, "backup", "Backup", d)
 	}
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(point.Logs)), func(name string) bool {
-		log, _ := layout.ParseDir(name)
-		return !r.may(describe, onTopic, log.Topic)
-	})
+	var names, internal []string
+	for _, name := range slices.Sorted(maps.Keys(point.Logs)) {
+		switch log, _ := layout.ParseDir(name); {
+		case !r.may(describe, onTopic, log.Topic):
+		case brokermeta.IsInternal(log.Topic):
+			internal = append(internal, name)
+		default:
+			names = append(names, name)
+		}
+	}
+	names = append(names, internal...)
 	from, to, pager := r.paged("page", len(names), pageRows)
 	d["Point"], d["Logs"], d["Pager"], d["Command"] = point, names[from:to], pager, command
 	return r.page("backup", "Backup", d)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/internal/scrub"
 )
 
 func recordURL(topic string, partition int32, offset int64) string {
@@ -19,7 +20,11 @@ func (r *request) record(p *browse.Partition, text string) (*browse.Stored, erro
 	if err != nil {
 		return nil, err
 	}
-	return p.Record(r.ctx, offset)
+	s, err := p.Record(r.ctx, offset)
+	if app.IsDamage(err) && p.Log != nil {
+		err = app.Hint(err, scrub.RepairCommand(p.Path))
+	}
+	return s, err
 }
 
 func (r *request) recordOfURL() (*browse.Stored, error) {

@@ -161,7 +161,11 @@ func (r *request) explain(err error) string {
 
 func (r *request) errorPage(cause error) *response {
 	status := statusOf(cause)
-	resp, err := r.refusedForm(cause, "error", http.StatusText(status), data{})
+	title := http.StatusText(status)
+	if app.IsDamage(cause) {
+		title = "Damaged"
+	}
+	resp, err := r.refusedForm(cause, "error", title, data{})
 	if err != nil {
 		resp = &response{status: status, header: http.Header{"Content-Type": {"text/plain; charset=utf-8"}}, body: []byte(cause.Error())}
 	}

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -13,48 +14,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// sendForm is the form for sending. The encoding "" of a key means text, or null if it is blank.
-type sendForm struct {
-	Partition  string
-	Key, Value browse.Field
-	Headers    []browse.Field
-}
-
-// headerName is how a form has the name of a header. A name that would not survive there is quoted as in Go.
-func headerName(name string) string {
-	if name == "" || name[0] == '"' || name != strings.TrimSpace(name) {
-		return strconv.Quote(name)
-	}
-	return app.Escaped(name)
-}
-
-func (f *sendForm) record() (rec record.Record, err error) {
-	rec.Key, err = f.Key.Bytes("key")
-	if err != nil {
-		return rec, err
-	}
-	rec.Value, err = f.Value.Bytes("value")
-	if err != nil {
-		return rec, err
-	}
-	for _, h := range f.Headers {
-		name := strings.TrimSpace(h.Name)
-		if name == "" {
-			return rec, app.UsageErrorf(`a header has a value, but no name; an empty name is written ""`)
-		}
-		if unquoted, err := strconv.Unquote(name); err == nil && name[0] == '"' {
-			name = unquoted
-		}
-		value, err := h.Bytes(fmt.Sprintf("header %.100q", name))
-		if err != nil {
-			return rec, err
-		}
-		rec.Headers = append(rec.Headers, record.Header{Key: name, Value: value})
-	}
-	return rec, nil
-}
-
-func (r *request) sendData(t *topic, form sendForm) data {
+func (r *request) sendData(t *topic, form browse.Form) data {
 	form.Headers = append(slices.Clip(form.Headers), browse.Field{Encoding: "text"}, browse.Field{Encoding: "text"})
 	return data{"Topic": t, "Tab": "send", "Figures": r.figures(t.Partitions...), "Send": form}
 }
@@ -68,7 +28,7 @@ func (r *request) sendPage() (*response, error) {
 	if r.live == nil {
 		return nil, errReadOnly
 	}
-	form := sendForm{Value: browse.Field{Encoding: "text"}}
+	form := browse.Form{Value: browse.Field{Encoding: "text"}}
 	if r.query.Has("offset") {
 		if form, err = r.formOfRecord(t); err != nil {
 			return nil, err
@@ -77,7 +37,7 @@ func (r *request) sendPage() (*response, error) {
 	return r.page("send", t.Name, r.sendData(t, form))
 }
 
-func (r *request) formOfRecord(t *topic) (form sendForm, err error) {
+func (r *request) formOfRecord(t *topic) (form browse.Form, err error) {
 	if err := r.require(read, onTopic, t.Name); err != nil {
 		return form, err
 	}
@@ -89,13 +49,7 @@ func (r *request) formOfRecord(t *topic) (form sendForm, err error) {
 	if err != nil {
 		return form, err
 	}
-	form = sendForm{Partition: strconv.Itoa(int(p.Partition)), Key: browse.FieldOf(s.Key, true), Value: browse.FieldOf(s.Value, false)}
-	for _, h := range s.Headers {
-		f := browse.FieldOf(h.Value, true)
-		f.Name = headerName(h.Key)
-		form.Headers = append(form.Headers, f)
-	}
-	return form, nil
+	return browse.FormOf(s), nil
 }
 
 func (r *request) send() (*response, error) {
@@ -104,7 +58,7 @@ func (r *request) send() (*response, error) {
 		return nil, err
 	}
 	posted := r.http.PostForm
-	form := sendForm{
+	form := browse.Form{
 		Partition: strings.TrimSpace(posted.Get("partition")),
 		Key:       browse.Field{Text: posted.Get("key"), Encoding: posted.Get("key-encoding")},
 		Value:     browse.Field{Text: posted.Get("value"), Encoding: posted.Get("value-encoding")},
@@ -130,12 +84,15 @@ func (r *request) send() (*response, error) {
 }
 
 // produce sends one record, and returns the page that confirms it. It never creates the topic.
-func (r *request) produce(topic string, form sendForm) (url string, err error) {
+func (r *request) produce(topic string, form browse.Form) (url string, err error) {
 	c, err := r.connect()
+	if err == nil {
+		err = r.require(kmsg.ACLOperationWrite, onTopic, topic) // the server's refusal would name the right to get a producer id
+	}
 	if err != nil {
 		return "", err
 	}
-	rec, err := form.record()
+	rec, err := form.Record()
 	if err != nil {
 		return "", err
 	}

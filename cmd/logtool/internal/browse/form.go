@@ -1,0 +1,63 @@
+package browse
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/record"
+)
+
+// Form is a record as a user types it. The encoding "" of a key means text, or null if it is blank.
+type Form struct {
+	Partition  string
+	Key, Value Field
+	Headers    []Field
+}
+
+// headerName is how a form has the name of a header. A name that would not survive there is quoted as in Go.
+func headerName(name string) string {
+	if name == "" || name[0] == '"' || name != strings.TrimSpace(name) {
+		return strconv.Quote(name)
+	}
+	return app.Escaped(name)
+}
+
+// Record returns the record that the form describes.
+func (f *Form) Record() (rec record.Record, err error) {
+	rec.Key, err = f.Key.Bytes("key")
+	if err != nil {
+		return rec, err
+	}
+	rec.Value, err = f.Value.Bytes("value")
+	if err != nil {
+		return rec, err
+	}
+	for _, h := range f.Headers {
+		name := strings.TrimSpace(h.Name)
+		if name == "" {
+			return rec, app.UsageErrorf(`a header has a value, but no name; an empty name is written ""`)
+		}
+		if unquoted, err := strconv.Unquote(name); err == nil && name[0] == '"' {
+			name = unquoted
+		}
+		value, err := h.Bytes(fmt.Sprintf("header %.100q", name))
+		if err != nil {
+			return rec, err
+		}
+		rec.Headers = append(rec.Headers, record.Header{Key: name, Value: value})
+	}
+	return rec, nil
+}
+
+// FormOf returns the form that sends a stored record again.
+func FormOf(s *Stored) Form {
+	form := Form{Partition: strconv.Itoa(int(s.P.Partition)), Key: FieldOf(s.Key, true), Value: FieldOf(s.Value, false)}
+	for _, h := range s.Headers {
+		f := FieldOf(h.Value, true)
+		f.Name = headerName(h.Key)
+		form.Headers = append(form.Headers, f)
+	}
+	return form
+}
