@@ -21,11 +21,17 @@ check: lint test ## the gate before a commit: lint and test
 bench: ## run the library's benchmarks; BENCH=Append selects some
 	go test ./bench -run '^$$' -bench '$(BENCH)' -benchmem -timeout 0
 
-packages: ## build the Python wheel and the npm packages for this machine, in dist/
-	rm -rf '$(DIST)/wheels' '$(DIST)/npm'
+# Compiles the Java classes into $(1)/jvm. The other packages do not need Java, so they are built without it too.
+compile_java = if command -v mvn >/dev/null; then mvn -B -q -f packages/jvm -Doutput="$$(cd '$(1)' && pwd)/jvm" compiler:compile; \
+	else echo 'mvn is not on the PATH, so the jars are left out' >&2; fi
+
+packages: ## build the Python wheel, the npm packages and the jars for this machine, in dist/
+	rm -rf '$(DIST)/wheels' '$(DIST)/npm' '$(DIST)/jvm' '$(DIST)/maven'
 	CGO_ENABLED=0 go build -ldflags='-s -w' -o '$(DIST)/logtool' ./cmd/logtool
+	@$(call compile_java,$(DIST))
 	go run ./packages/pack '$(DIST)' '$(DIST)/logtool'
 
-dist: ## build archives of logtool, wheels and npm packages for Linux, macOS and Windows, with checksums, in dist/
+dist: ## build archives of logtool, wheels, npm packages and jars for Linux, macOS and Windows, with checksums, in dist/
 	VERSION=$(VERSION) $(GORELEASER) release --snapshot --clean
+	@$(call compile_java,dist)
 	go run ./packages/pack dist dist/*/logtool* >>dist/checksums.txt

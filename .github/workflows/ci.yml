@@ -62,6 +62,7 @@ jobs:
             dist/*.zip
             dist/wheels
             dist/npm
+            dist/maven
             dist/checksums.txt
 
   bench:

@@ -1,4 +1,4 @@
-// Package packages_test measures the Python and Node packages beside Kafka. packages/check tests them.
+// Package packages_test measures the Python, Node and JVM packages beside Kafka. packages/check tests them.
 package packages_test
 
 import (

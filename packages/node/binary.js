@@ -24,13 +24,19 @@ function installed(name) {
 
 /** @type {typeof import('./index').binaryPath} */
 function binaryPath() {
-  if (process.env.SEGLOG_BINARY) return path.resolve(process.env.SEGLOG_BINARY)
+  return process.env.SEGLOG_BINARY ? path.resolve(process.env.SEGLOG_BINARY) : packagedPath(', or set SEGLOG_BINARY to the path of logtool')
+}
 
+/**
+ * Returns the path of the program in this platform's package.
+ * @param {string} alternative ends the advice in an error
+ */
+function packagedPath(alternative = '') {
   const { version, optionalDependencies = {} } = readManifest(path.join(__dirname, 'package.json'))
   const wanted = `@seglog/${process.platform}-${process.arch}`
   const manifest = installed(wanted)
   const problem = manifest ? checkVersion(wanted, manifest, version) : explainAbsence(wanted, Object.keys(optionalDependencies))
-  if (!manifest || problem) throw new Error(`seglog: ${problem}, or set SEGLOG_BINARY to the path of logtool.`)
+  if (!manifest || problem) throw new Error(`seglog: ${problem}${alternative}.`)
   return path.join(path.dirname(manifest), process.platform === 'win32' ? 'logtool.exe' : 'logtool')
 }
 
@@ -59,4 +65,4 @@ function explainAbsence(wanted, built) {
   return `the optional package ${wanted}, which has the broker, is not installed. Install it, without --omit=optional or --no-optional`
 }
 
-module.exports = { binaryPath }
+module.exports = { binaryPath, packagedPath }

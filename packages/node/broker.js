@@ -5,6 +5,7 @@
 const { spawn } = require('node:child_process')
 const { rmSync } = require('node:fs')
 const { createInterface } = require('node:readline')
+const { fileURLToPath } = require('node:url')
 const { binaryPath } = require('./binary')
 
 /** @import { Socket } from 'node:net' */
@@ -107,6 +108,9 @@ function refuseNonFinite(key, value) {
   return value
 }
 
+/** @param {string | URL} place a path, or a file URL as an object or as text */
+const toPath = place => (typeof place === 'string' && !place.startsWith('file://') ? place : fileURLToPath(place))
+
 /** @type {typeof Symbol.asyncDispose} Jest's sandbox lacks the symbol before Node 24. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
 
@@ -117,8 +121,8 @@ const asyncDispose = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
 async function startBroker({ topics = {}, settings = {}, directory, ...unknown } = {}) {
   for (const name of Object.keys(unknown)) throw new TypeError(`seglog: unknown option ${name}, want topics, settings or directory`)
   if (typeof topics !== 'object' || Symbol.iterator in topics) throw new TypeError('seglog: topics must have names with partitions, such as { orders: 3 }')
-  const args = ['serve', '--test', ...Object.entries(settings).map(([key, value]) => `--set=${key}=${value}`)]
-  const logtool = new Logtool(binaryPath(), directory === undefined ? args : [...args, '--', directory])
+  const args = ['serve', '--test', ...Object.entries(settings).map(([key, value]) => `--set=${key}=${[value].flat().join(',')}`)]
+  const logtool = new Logtool(binaryPath(), directory === undefined ? args : [...args, '--', toPath(directory)])
   try {
     const broker = newBroker(logtool, await logtool.ready)
     const existing = await broker.topics() // in a directory that is kept

@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" />
 
-/** Settings under Kafka's keys, such as `{ 'cleanup.policy': 'compact' }`. */
-export type Settings = Record<string, string | number | boolean>
+/** Settings under Kafka's keys, such as `{ 'cleanup.policy': ['compact', 'delete'], 'retention.ms': 1000 }`. */
+export type Settings = Record<string, string | number | boolean | readonly (string | number)[]>
 
 /** An error of Kafka's protocol: a name such as `'NOT_ENOUGH_REPLICAS'`, or its code. */
 export type ErrorCode = string | number
@@ -11,8 +11,8 @@ export interface BrokerOptions {
   topics?: Record<string, number>
   /** The settings of a Kafka broker. */
   settings?: Settings
-  /** A log directory to serve and keep. Default: a temporary directory that goes with the broker. */
-  directory?: string
+  /** A log directory to serve and keep, as a path or a file URL. Default: a temporary directory that goes with the broker. */
+  directory?: string | URL
 }
 
 export interface Fault {

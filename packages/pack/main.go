@@ -1,10 +1,11 @@
-// Command pack puts builds of logtool into Python wheels and npm packages, one for each platform.
+// Command pack puts builds of logtool into Python wheels, npm packages and jars, one for each platform.
 // It needs neither Python nor Node. Run it in the root of the repository:
 //
 //	go run ./packages/pack DIST LOGTOOL...
 //
-// It writes to DIST/wheels and DIST/npm, and prints each file's checksum as sha256sum does.
-// The same programs give the same bytes.
+// It writes to DIST/wheels and DIST/npm. If DIST/jvm/classes has the compiled Java classes, it also writes
+// the Maven repository DIST/maven. It prints each file's checksum as sha256sum does.
+// The same programs and classes give the same bytes.
 package main
 
 import (
@@ -19,21 +20,22 @@ import (
 	"time"
 )
 
-// A platform has the names by which pip and npm choose a package.
+// A platform has the names by which pip, npm and the Java class Logtool choose a package.
 type platform struct {
-	wheelTags []string
-	os, cpu   string // Node's process.platform and process.arch
+	wheelTags  []string
+	os, cpu    string // Node's process.platform and process.arch
+	classifier string // of the jar
 }
 
 // platforms has the targets of .goreleaser.yaml. A static program runs with any C library, so one
 // wheel has the tags of both glibc and musl. Go 1.25 and 1.26 need macOS 12.
 var platforms = map[string]platform{
-	"linux/amd64":   {[]string{"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64", "musllinux_1_2_x86_64"}, "linux", "x64"},
-	"linux/arm64":   {[]string{"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64", "musllinux_1_2_aarch64"}, "linux", "arm64"},
-	"darwin/amd64":  {[]string{"macosx_12_0_x86_64"}, "darwin", "x64"},
-	"darwin/arm64":  {[]string{"macosx_12_0_arm64"}, "darwin", "arm64"},
-	"windows/amd64": {[]string{"win_amd64"}, "win32", "x64"},
-	"windows/arm64": {[]string{"win_arm64"}, "win32", "arm64"},
+	"linux/amd64":   {[]string{"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64", "musllinux_1_2_x86_64"}, "linux", "x64", "linux-x86_64"},
+	"linux/arm64":   {[]string{"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64", "musllinux_1_2_aarch64"}, "linux", "arm64", "linux-aarch_64"},
+	"darwin/amd64":  {[]string{"macosx_12_0_x86_64"}, "darwin", "x64", "osx-x86_64"},
+	"darwin/arm64":  {[]string{"macosx_12_0_arm64"}, "darwin", "arm64", "osx-aarch_64"},
+	"windows/amd64": {[]string{"win_amd64"}, "win32", "x64", "windows-x86_64"},
+	"windows/arm64": {[]string{"win_arm64"}, "win32", "arm64", "windows-aarch_64"},
 }
 
 // A build is logtool for one platform.
@@ -81,6 +83,14 @@ func run(args []string) error {
 	archives, err := pack(os.DirFS("."), builds)
 	if err != nil {
 		return err
+	}
+	classes := os.DirFS(filepath.Join(args[0], "jvm", "classes"))
+	if _, err := fs.Stat(classes, "."); !errors.Is(err, fs.ErrNotExist) {
+		jars, err := mavenRepository(os.DirFS("."), classes, builds)
+		if err != nil {
+			return err
+		}
+		archives = append(archives, jars...)
 	}
 	return write(args[0], archives, os.Stdout)
 }

@@ -39,6 +39,11 @@ func npmMain(source fs.FS, builds []build) (file, error) {
 		optional[b.npmName()] = version.Number
 	}
 	manifest["optionalDependencies"] = optional
+	for i, f := range files {
+		if bytes.HasPrefix(f.data, []byte("#!")) {
+			files[i].mode = 0o755
+		}
+	}
 	return npmPackage(manifest, files)
 }
 

@@ -4,16 +4,19 @@ import (
 	"archive/tar"
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/csv"
 	"encoding/json"
+	"encoding/xml"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -30,6 +33,14 @@ func packAll(t *testing.T) map[string][]byte {
 	}
 	archives, err := pack(os.DirFS("../.."), builds)
 	require.NoError(t, err)
+	classes := fstest.MapFS{}
+	for _, dir := range []string{"", "/junit", "/spring"} {
+		classes[javaRoot+dir+"/A.class"] = &fstest.MapFile{}
+	}
+	slices.SortFunc(builds, func(a, b build) int { return strings.Compare(a.classifier, b.classifier) })
+	jars, err := mavenRepository(os.DirFS("../.."), classes, builds)
+	require.NoError(t, err)
+	archives = append(archives, jars...)
 	byName := map[string][]byte{}
 	for _, a := range archives {
 		byName[a.name] = a.data
@@ -42,6 +53,7 @@ func unzip(t *testing.T, data []byte) map[string]file {
 	require.NoError(t, err)
 	files := map[string]file{}
 	for _, f := range archive.File {
+		require.Zero(t, f.Flags&8, "%s has a data descriptor", f.Name)
 		r, err := f.Open()
 		require.NoError(t, err)
 		content, err := io.ReadAll(r)
@@ -77,7 +89,7 @@ func untar(t *testing.T, data []byte) (files map[string]file, m manifest) {
 
 func TestEachPlatformGetsItsProgram(t *testing.T) {
 	archives, optional := packAll(t), map[string]string{}
-	require.Len(t, archives, 13)
+	require.Len(t, archives, 13+2*21) // Maven has 6 POMs and 15 jars, each with a checksum
 	for _, want := range []struct{ target, tags, os, cpu, program string }{
 		{"linux/amd64", "manylinux2014_x86_64.manylinux_2_17_x86_64.musllinux_1_1_x86_64.musllinux_1_2_x86_64", "linux", "x64", "logtool"},
 		{"linux/arm64", "manylinux2014_aarch64.manylinux_2_17_aarch64.musllinux_1_1_aarch64.musllinux_1_2_aarch64", "linux", "arm64", "logtool"},
@@ -99,8 +111,36 @@ func TestEachPlatformGetsItsProgram(t *testing.T) {
 	}
 	files, m := untar(t, archives["npm/seglog-"+version.Number+".tgz"])
 	require.Equal(t, manifest{Name: "seglog", Version: version.Number, OptionalDependencies: optional}, m)
-	require.Equal(t, []string{"package/LICENSE", "package/binary.js", "package/broker.js", "package/index.d.ts", "package/package.json"},
+	require.Equal(t, []string{"package/LICENSE", "package/binary.js", "package/broker.js", "package/index.d.ts", "package/logtool.js", "package/package.json"},
 		slices.Sorted(maps.Keys(files)))
+}
+
+func TestTheJarsDivideTheClassesAndPrograms(t *testing.T) {
+	archives := packAll(t)
+	of := func(artifact, suffix string) []byte { return archives[mavenFile(artifact, suffix, nil)[0].name] }
+	dependencies := func(artifact string) (all []string) {
+		var pom struct {
+			All []struct {
+				Name       string `xml:"artifactId"`
+				Classifier string `xml:"classifier"`
+			} `xml:"dependencies>dependency"`
+		}
+		require.NoError(t, xml.Unmarshal(of(artifact, ".pom"), &pom))
+		for _, d := range pom.All {
+			all = append(all, cmp.Or(d.Classifier, d.Name))
+		}
+		return all
+	}
+	require.Empty(t, dependencies("seglog-core"))
+	require.Equal(t, []string{"META-INF/LICENSE", "META-INF/MANIFEST.MF", "io/github/seglog/A.class"},
+		slices.Sorted(maps.Keys(unzip(t, of("seglog-core", ".jar")))))
+	require.Equal(t, []string{"seglog-core", "linux-aarch_64", "linux-x86_64", "osx-aarch_64", "osx-x86_64", "windows-aarch_64", "windows-x86_64"},
+		dependencies("seglog"))
+
+	files := unzip(t, of("seglog-logtool", "-windows-aarch_64.jar"))
+	const program = "io/github/seglog/bin/windows-aarch_64/logtool.exe"
+	require.Equal(t, "windows/arm64", string(files[program].data))
+	require.Equal(t, fmt.Sprintf("%x 13", sha256.Sum256([]byte("windows/arm64"))), string(files[program+".id"].data))
 }
 
 // requireRecorded checks a wheel's list of its files, which pip does not check.

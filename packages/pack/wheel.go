@@ -1,8 +1,6 @@
 package main
 
 import (
-	"archive/zip"
-	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -26,7 +24,7 @@ Classifier: Framework :: Pytest
 Classifier: Typing :: Typed
 Requires-Python: >=3.10
 `
-	entryPoints = "[pytest11]\nseglog = seglog.pytest_plugin\n"
+	entryPoints = "[console_scripts]\nlogtool = seglog.__main__:main\n\n[pytest11]\nseglog = seglog.pytest_plugin\n"
 )
 
 // wheel returns the wheel for a build, in Python's "binary distribution format".
@@ -52,22 +50,4 @@ func wheel(source fs.FS, b build) (file, error) {
 	}
 	data, err := zipped(append(files, file{distInfo + "RECORD", append(record, distInfo+"RECORD,,\n"...), 0o644}))
 	return file{fmt.Sprintf("wheels/seglog-%s-py3-none-%s.whl", version.Number, strings.Join(b.wheelTags, ".")), data, 0o644}, err
-}
-
-func zipped(files []file) ([]byte, error) {
-	var out bytes.Buffer
-	archive := zip.NewWriter(&out)
-	for _, f := range files {
-		header := &zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: modified}
-		header.SetMode(f.mode)
-		w, err := archive.CreateHeader(header)
-		if err == nil {
-			_, err = w.Write(f.data)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	err := archive.Close()
-	return out.Bytes(), err
 }

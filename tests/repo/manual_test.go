@@ -49,7 +49,7 @@ func TestCodeOfTheManualIsCodeThatRuns(t *testing.T) {
 	flat := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	blocks := 0
 	for page, text := range manualPages(t) {
-		for _, m := range regexp.MustCompile("(?s)([^\n]*)\n```(?:go|python|js)\n(.*?)```").FindAllStringSubmatch(text, -1) {
+		for _, m := range regexp.MustCompile("(?s)([^\n]*)\n```(?:go|python|js|java|kotlin|xml)\n(.*?)```").FindAllStringSubmatch(text, -1) {
 			from := regexp.MustCompile(`^<!-- example: (\S+) -->$`).FindStringSubmatch(m[1])
 			require.NotNil(t, from, "%s does not say where this is from:\n%s", page, m[2])
 			source, err := os.ReadFile(from[1])

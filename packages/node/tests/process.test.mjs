@@ -1,13 +1,14 @@
 // How a broker starts and ends, and what remains of it. These tests need Linux.
 
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, afterEach, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { startBroker } from 'seglog'
 
 const kept = mkdtempSync(join(tmpdir(), 'kept-'))
@@ -48,6 +49,28 @@ test('a killed broker is reported, and only a temporary directory is removed', a
   assert.deepEqual(await broker.topics(), { orders: 2 })
   await broker.stop()
   await (await startBroker({ directory: kept, topics: { orders: 2 } })).stop()
+})
+
+test('a directory can be a file URL, and a value a list', async () => {
+  const path = join(kept, 'a b#ü')
+  for (const directory of [pathToFileURL(path), pathToFileURL(path).href]) {
+    rmSync(path, { recursive: true, force: true })
+    const broker = await startBroker({ directory, settings: { 'log.cleanup.policy': ['compact', 'delete'] } })
+    assert.equal(broker.directory, path)
+    await broker.createTopic('users', 1, { 'cleanup.policy': ['delete', 'compact'] })
+    await broker.stop()
+    assert.match(readFileSync(join(path, 'seglog.topics'), 'utf8'), /delete,compact/)
+  }
+})
+
+test('the command logtool passes on arguments, signals and the exit status', async () => {
+  const command = 'node_modules/.bin/logtool'
+  assert.equal(spawnSync(command, ['no-such-command']).status, 2)
+  const server = spawn(command, ['serve', '--test'], { env: { ...process.env, SEGLOG_BINARY: command } })
+  const exited = once(server, 'exit')
+  assert.match(String((await once(server.stdout, 'data'))[0]), /bootstrap_servers/)
+  server.kill('SIGTERM')
+  assert.deepEqual(await exited, [0, null])
 })
 
 test('a failed start names its cause', async () => {

@@ -9,12 +9,12 @@ import shutil
 import subprocess
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any, cast
 
-Settings = Mapping[str, str | int | float | bool]
-"""Settings under Kafka's keys, such as ``{"cleanup.policy": "compact"}``."""
+Settings = Mapping[str, str | int | float | bool | Sequence[str | int]]
+"""Settings under Kafka's keys, such as ``{"cleanup.policy": ["compact", "delete"], "retention.ms": 1000}``."""
 
 # The broker disconnects its clients 5 seconds after a stop, so it needs far less than this.
 _STOP_SECONDS = 60
@@ -24,6 +24,8 @@ if sys.platform == "win32":
 else:
     _PROGRAM, _CREATION_FLAGS = "logtool", 0
 
+PACKAGED_PROGRAM = Path(__file__).parent / "bin" / _PROGRAM
+
 
 class BrokerError(Exception):
     """The broker did not start, has refused a command, or has ended."""
@@ -31,7 +33,16 @@ class BrokerError(Exception):
 
 def binary_path() -> Path:
     """Return the path of logtool: the variable SEGLOG_BINARY, or the program in this package."""
-    return Path(os.environ.get("SEGLOG_BINARY") or Path(__file__).parent / "bin" / _PROGRAM).absolute()
+    return Path(os.environ.get("SEGLOG_BINARY") or PACKAGED_PROGRAM).absolute()
+
+
+def _setting_text(value: object) -> str:
+    """Return a value as it stands in a properties file."""
+    if isinstance(value, str):
+        return value
+    if isinstance(value, Sequence):
+        return ",".join(map(_setting_text, value))
+    return json.dumps(value)
 
 
 def start_broker(
@@ -75,7 +86,7 @@ class Broker:
     def __init__(self, settings: Settings, directory: str | os.PathLike[str] | None) -> None:
         command = [str(binary_path()), "serve", "--test"]
         for key, value in settings.items():
-            command.append(f"--set={key}={value if isinstance(value, str) else json.dumps(value)}")
+            command.append(f"--set={key}={_setting_text(value)}")
         if directory is not None:
             command += ["--", os.fspath(directory)]
         try:

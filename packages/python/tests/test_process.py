@@ -73,6 +73,20 @@ def test_a_given_directory_stays_also_after_a_kill(tmp_path: Path, as_setting: b
         start_broker(topics={"orders": 3}, **options)
 
 
+def test_a_value_can_be_a_list(tmp_path: Path) -> None:
+    with start_broker(directory=tmp_path, settings={"log.cleanup.policy": ["compact", "delete"]}) as broker:
+        broker.create_topic("users", 1, {"cleanup.policy": ("delete", "compact")})
+    assert "delete,compact" in (tmp_path / "seglog.topics").read_text()
+
+
+def test_the_environment_has_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    command = Path(sys.executable).with_name("logtool")
+    assert subprocess.run([command, "no-such-command"], capture_output=True).returncode == 2
+    monkeypatch.setenv("SEGLOG_BINARY", str(command))
+    with start_broker() as broker:
+        assert Path(f"/proc/{broker.pid}/exe").resolve().name == "logtool"
+
+
 def test_a_setting_of_kafka_without_effect_is_accepted() -> None:
     with start_broker(settings={"offsets.topic.replication.factor": 1}) as broker:
         pass

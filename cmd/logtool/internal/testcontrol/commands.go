@@ -50,7 +50,7 @@ var (
 type arguments struct {
 	Topic        string          `json:"topic"`
 	Partitions   int32           `json:"partitions"`
-	Settings     map[string]text `json:"settings"`
+	Settings     map[string]list `json:"settings"`
 	Group        string          `json:"group"`
 	Request      string          `json:"request"`
 	Count        int             `json:"count"`
@@ -130,6 +130,23 @@ func (t *text) UnmarshalJSON(b []byte) error {
 	}
 	*t = text(b)
 	return nil
+}
+
+// list is a text, or an array of texts, which it joins with commas as Kafka's settings do.
+type list string
+
+func (l *list) UnmarshalJSON(b []byte) error {
+	if b[0] != '[' {
+		return (*text)(l).UnmarshalJSON(b)
+	}
+	var items []text
+	err := json.Unmarshal(b, &items)
+	var all []string
+	for _, item := range items {
+		all = append(all, string(item))
+	}
+	*l = list(strings.Join(all, ","))
+	return err
 }
 
 func (b Broker) createTopic(args arguments, _ *Answer) error {

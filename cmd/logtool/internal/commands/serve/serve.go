@@ -51,7 +51,7 @@ type serve struct {
 	hangups                <-chan os.Signal
 	memory                 app.SizeFlag
 	reserve                reserveFlag
-	env                    bool
+	env, ignoreUnknown     bool
 	variables              *variables // empty without --env
 }
 
@@ -112,6 +112,7 @@ The server logs to stderr. -v logs every request.`,
 	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
 	flags.BoolVar(&s.env, "env", false, "read broker settings from KAFKA_* variables")
 	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; overrides --config and --env")
+	flags.BoolVar(&s.ignoreUnknown, "ignore-unknown", false, "only warn about an unknown key in --set")
 	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
 	s.remote.add(cmd)
 	s.forward.add(cmd)
@@ -139,6 +140,11 @@ The server logs to stderr. -v logs every request.`,
 func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if s.logFormat.Value == "json" {
 		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
+	}
+	if s.test.newSession {
+		if err := interrupt.NewSession(); err != nil {
+			return fmt.Errorf("--new-session: %w", err)
+		}
 	}
 	hangups, release := interrupt.Hangups()
 	defer release()

@@ -119,14 +119,19 @@ func (s *serve) properties() (map[string]string, error) {
 	return props, nil
 }
 
-// reportIgnored rejects an unknown key in --set. For --config it only warns, because a Kafka broker's
-// file has many keys that do not apply.
+// reportIgnored rejects an unknown key in --set, unless --ignore-unknown is given. For --config it only
+// warns, because a Kafka broker's file has many keys that do not apply.
 func (s *serve) reportIgnored(ignored []seglog.UnknownPropertyError) error {
 	var keys []string
 	for _, e := range ignored {
 		switch isSet := slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, e.Key+"=") }); {
-		case isSet && properties.OfBrokers().Get(e.Key) != nil:
-			s.app.Warnf("--set: %s has no effect here", e.Key)
+		case isSet && (s.ignoreUnknown || properties.OfBrokers().Get(e.Key) != nil):
+			text := app.Escaped(e.Key) + " has no effect here"
+			if len(e.Near) > 0 && hasEffect(e.Near[0]) {
+				text += " (did you mean " + e.Near[0] + "?)"
+			}
+			s.app.Warnf("--set: %s", text)
+			s.test.warnings = append(s.test.warnings, text)
 		case isSet:
 			return app.UsageErrorf("--set: %v", &e)
 		case len(e.Near) > 0:

@@ -29,10 +29,11 @@ var testSettings = map[string]string{
 
 var errStdinEnded = errors.New("the standard input has ended")
 
-// testMode has the flags --test and --stop-with-stdin, and the state that outlasts a restart.
+// testMode has the flags for a server that another program starts, and the state that outlasts a restart.
 type testMode struct {
-	on, stopWithStdin bool
+	on, stopWithStdin, newSession bool
 
+	warnings   []string // about keys of --set that have no effect
 	faults     testbroker.Faults
 	commands   <-chan app.InputLine // nil without --test
 	temporary  bool                 // the server removes its directory in the end
@@ -42,6 +43,7 @@ type testMode struct {
 func (t *testMode) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&t.on, "test", false, "be a test's broker, with faults by command on stdin")
 	cmd.Flags().BoolVar(&t.stopWithStdin, "stop-with-stdin", false, "stop when stdin ends, as it does with a parent process")
+	cmd.Flags().BoolVar(&t.newSession, "new-session", false, "leave the parent's process group, and so avoid its signals")
 }
 
 // followStdin returns a context that ends with the standard input, if the flags ask for that. Under
@@ -119,6 +121,9 @@ func (s *serve) announceTest(path string, sockets []net.Listener) {
 	}
 	if url := s.console.url(); url != "" {
 		line["console"] = url
+	}
+	if len(s.test.warnings) > 0 {
+		line["warnings"] = s.test.warnings
 	}
 	s.answer(line)
 }
