@@ -97,6 +97,7 @@ class ContractTest {
         void worksWithSpringsHelpers(EmbeddedKafkaBroker broker) throws Exception {
             assertThat(broker.getPartitionsPerTopic()).isEqualTo(2);
             broker.addTopics(new NewTopic("users", 4, (short) 1));
+            assertThatThrownBy(() -> broker.addTopics(new NewTopic("copied", 1, (short) 2))).hasMessageContaining("replication factor");
             assertThat(broker.getTopics()).containsExactlyInAnyOrder("orders", "users");
             assertThat(broker.addTopicsWithResults("orders").get("orders")).hasCauseInstanceOf(TopicExistsException.class);
 

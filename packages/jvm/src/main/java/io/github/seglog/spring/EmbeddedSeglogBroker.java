@@ -173,6 +173,9 @@ public class EmbeddedSeglogBroker implements EmbeddedKafkaBroker {
             if (topics.contains(topic.name())) {
                 throw new IllegalArgumentException("topic already exists: " + topic);
             }
+            if (topic.replicationFactor() > 1) { // Spring's broker refuses this too
+                throw new IllegalArgumentException("one broker does not support the requested replication factor: " + topic);
+            }
         }
         return create(List.of(newTopics));
     }
