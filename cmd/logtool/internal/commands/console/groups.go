@@ -169,7 +169,7 @@ func (r *request) measurePosition(at *position, share bool) {
 	case share:
 		// The coordinator counts offsets. They are all records if the log has no marker and no gap there.
 		exact := !at.Unread.Bound && at.Unread.N == at.End-max(at.Offset, at.Start)
-		at.Unread = browse.Count{max(0, at.Lag.Lag), at.Lag.Lag > 0 && !exact}
+		at.Unread = browse.Count{N: max(0, at.Lag.Lag), Bound: at.Lag.Lag > 0 && !exact}
 	case at.Unread.N > 0:
 		at.Oldest = r.counting.FirstTime(p, at.Offset)
 	}

@@ -51,7 +51,7 @@ func (r *request) recordPage() (*response, error) {
 	value.Size, value.Decoded = len(s.Value), decoded
 	var headers []browse.Header
 	for _, h := range s.Headers[:min(len(s.Headers), maxHeaders)] {
-		headers = append(headers, browse.Header{browse.Preview([]byte(h.Key), nil), browse.Preview(h.Value, nil)})
+		headers = append(headers, browse.Header{Name: browse.Preview([]byte(h.Key), nil), Value: browse.Preview(h.Value, nil)})
 	}
 	return r.page("record", fmt.Sprintf("%s, offset %d", s.P.Name(), s.Offset), data{
 		"Record": s, "Key": browse.Whole(s.Key, browse.ShownBytes), "Value": value, "Headers": headers,

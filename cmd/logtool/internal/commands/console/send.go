@@ -69,7 +69,7 @@ func (r *request) send() (*response, error) {
 	}
 	for i, name := range names {
 		if name != "" || texts[i] != "" {
-			form.Headers = append(form.Headers, browse.Field{name, texts[i], encodings[i]})
+			form.Headers = append(form.Headers, browse.Field{Name: name, Text: texts[i], Encoding: encodings[i]})
 		}
 	}
 	to := strings.TrimSpace(posted.Get("topic"))

@@ -95,7 +95,7 @@ type Dir struct {
 	app  *app.App
 	path string
 	logs *logdir.ReadOnlyLogs // set when open for reading
-	dir  *seglog.Dir   // set when open for writing
+	dir  *seglog.Dir          // set when open for writing
 	offsetsPlace
 
 	shares       *share.Coordinator          // opened for the first change of a share group
