@@ -11,9 +11,6 @@ repositories {
 
 dependencies {
     testImplementation("io.github.seglog:seglog-junit:0.4.0")
-}
-
-dependencies {
     testImplementation("org.apache.kafka:kafka-clients:4.4.0")
     testImplementation("org.junit.jupiter:junit-jupiter:6.1.3")
     testImplementation("org.junit.platform:junit-platform-launcher")
@@ -21,6 +18,13 @@ dependencies {
 
 tasks.test {
     useJUnitPlatform()
+    testLogging { // without this, warnings, causes and the broker's log are only in the test report
+        events("failed", "standard_error")
+        setExceptionFormat("full")
+    }
+}
+
+tasks.test {
     exclude("**/*$*") // ExtensionTest runs its nested classes itself
     maxParallelForks = 2
 }

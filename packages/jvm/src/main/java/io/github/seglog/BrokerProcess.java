@@ -115,7 +115,7 @@ final class BrokerProcess {
     }
 
     BrokerException ended(int status) {
-        String text = log();
+        String text = log().replaceAll("(?m)^try: .*\\R", ""); // that advice is for a command line
         return new BrokerException("the broker has ended with status " + status + ":\n"
                 + text.substring(Math.max(0, text.length() - LOG_CHARACTERS_IN_ERRORS)));
     }

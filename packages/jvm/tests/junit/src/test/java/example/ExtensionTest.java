@@ -107,7 +107,8 @@ class ExtensionTest {
 
     @Test
     void aFailedTestShowsTheLog() {
-        List<String> failures = run(Failing.class).getFailures().stream().map(failure -> failure.getException().getMessage()).toList();
+        List<Throwable> failures = run(Failing.class).getFailures().stream().map(TestExecutionSummary.Failure::getException).toList();
+        failures.forEach(failure -> assertEquals(0, failure.getSuppressed().length));
         assertTrue(failures.toString().contains("want key=value"), failures.toString());
         assertTrue(printed.toString().contains("msg=\"created a topic\" topic=orders"), printed.toString());
     }

@@ -32,9 +32,15 @@ public final class SeglogExtension implements ParameterResolver, AfterEachCallba
     @Override
     public SeglogBroker resolveParameter(ParameterContext parameter, ExtensionContext context) {
         ExtensionContext annotated = annotatedContext(context);
-        return context.getStore(NAMESPACE)
-                .getOrComputeIfAbsent(annotated.getUniqueId(), key -> new Running(start(annotated), context), Running.class)
-                .broker();
+        ExtensionContext.Store store = context.getStore(NAMESPACE);
+        synchronized (context) { // getOrComputeIfAbsent would keep a failure, and throw it again at the end of the test
+            Running running = store.get(annotated.getUniqueId(), Running.class);
+            if (running == null) {
+                running = new Running(start(annotated), context);
+                store.put(annotated.getUniqueId(), running);
+            }
+            return running.broker();
+        }
     }
 
     @Override

@@ -80,9 +80,14 @@ final class WithoutContextExtension implements BeforeAllCallback, ParameterResol
                 .anyMatch(SpringExtension.class::isAssignableFrom);
     }
 
+    /** Returns the broker of a class. The first call starts it, before any test of the class runs. */
     private static EmbeddedSeglogBroker brokerOf(ExtensionContext owner) {
-        EmbeddedSeglog annotation = AnnotatedElementUtils.findMergedAnnotation(owner.getRequiredTestClass(), EmbeddedSeglog.class);
-        return owner.getStore(NAMESPACE).getOrComputeIfAbsent(
-                owner.getUniqueId(), key -> Annotations.start(annotation, UnaryOperator.identity()), EmbeddedSeglogBroker.class);
+        EmbeddedSeglogBroker broker = owner.getStore(NAMESPACE).get(owner.getUniqueId(), EmbeddedSeglogBroker.class);
+        if (broker == null) {
+            EmbeddedSeglog annotation = AnnotatedElementUtils.findMergedAnnotation(owner.getRequiredTestClass(), EmbeddedSeglog.class);
+            broker = Annotations.start(annotation, UnaryOperator.identity());
+            owner.getStore(NAMESPACE).put(owner.getUniqueId(), broker);
+        }
+        return broker;
     }
 }
