@@ -202,8 +202,11 @@ type Options struct {
 	// LookupBytes limits the memory that speeds up Get and OffsetForTime. The memory is allocated on
 	// demand. Default: 48 MiB, enough for the positions of nine million records, or of 30 million
 	// small ones in batches of 100. It also holds decompressed batches that were read twice within a
-	// short time. Maximum: 64 GiB. A negative value disables this cache and memory-mapped reads. Both
-	// are always disabled on Windows and on 32-bit platforms. A Dir uses DirOptions.LookupBytes instead.
+	// short time. Memory above the default holds them from their first read. So for fast random gets in a
+	// compressed log, add 1.2 times the uncompressed size of the records that you read.
+	//
+	// Maximum: 64 GiB. A negative value disables this cache and memory-mapped reads. Both are always
+	// disabled on Windows and on 32-bit platforms. A Dir uses DirOptions.LookupBytes instead.
 	LookupBytes int64
 	// AheadBytes is how many zero bytes seglog may preallocate at the end of the active segment, so
 	// that appends need no system call. A roll, Close, or an Open after a crash removes the zeros.

@@ -137,7 +137,8 @@ func checkOf(b []byte) uint16 { return uint16(crc32c.Sum(b)) }
 // it did. b is the upper bound of the segment's offsets. The segment must be acquired. When the
 // position cache is full, an insertion costs more time than it saves. Remember then caches the interval
 // only with a probability of 1/16 (crowdedOneOf), or if it has missed the cache shortly before. A compressed
-// interval is cached only in that second case, and is decompressed within the limits of `it`.
+// interval is cached only in that second case, or while a large cache has room. It is decompressed within the
+// limits of `it`.
 func (s *Segment) Remember(c *Scanner, it *record.Iterator, offset int64, b Bound) bool {
 	return s.remember(c, it, offset, b) != nil
 }
@@ -147,7 +148,8 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	owner, size := s.memory.ownerOf(p), s.size.Load()
 	slot, _ := s.open.index.SlotAbove(offset)
 	again := p.missedAgain(owner, slot)
-	if !again && s.memory.compressed.Load() {
+	mayCopy := again || p.hasRoom()
+	if !mayCopy && s.memory.compressed.Load() {
 		if s.memory.current.Load() == nil && !s.opts.ReadOnly {
 			s.mappedTo(size) // the caller then copies the batch without a system call
 		}
@@ -180,7 +182,7 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	}
 	ok := walk(0)
 	if s.memory.compressed.Store(w.compressed); w.compressed {
-		if !again {
+		if !mayCopy {
 			return nil
 		}
 		ok = walk(min(maxCopyBytes, p.budget/copyShare))

@@ -39,8 +39,9 @@ type Places struct {
 	ids    atomic.Uint64
 	table  atomic.Pointer[placeTable] // made on first use
 
-	crowded atomic.Bool // the last insertion caused an eviction
-	grouped atomic.Bool // see position_cache_groups.go
+	crowded    atomic.Bool // the last insertion caused an eviction
+	nearlyFull atomic.Bool // at most spareBytes are free
+	grouped    atomic.Bool // see position_cache_groups.go
 
 	misses [1 << missBits]atomic.Uint64 // see missedAgain
 
@@ -292,6 +293,7 @@ func (p *Places) add(v *interval) {
 	way.Store(v)
 	p.bytes += v.size()
 	p.crowded.Store(crowded || p.bytes > p.budget)
+	p.nearlyFull.Store(p.budget-p.bytes <= spareBytes)
 	for n := 0; p.bytes > p.budget && n < 2*len(t.slots); n++ {
 		p.hand = (p.hand + 1) % len(t.slots)
 		if old := t.slots[p.hand].Load(); old != nil && (!old.used.Swap(false) || n > maxSpared) {

@@ -10,15 +10,22 @@ import (
 // batch also holds a copy of the interval's records, decompressed, and its positions refer to that copy.
 // Before the records of each batch, the copy has the batch's position in the file, as four bytes.
 //
-// Such an entry is about fifty times as large as one without a copy. It is made only for an interval that
-// misses the cache twice within a short time, so that random reads of a large log do not evict all others.
+// Such an entry is about fifty times as large as one without a copy. So that random reads of a large log do
+// not evict all others, it is made only for an interval that misses the cache twice within a short time. In a
+// cache with more than spareBytes free, it is made at the first miss.
 
 const (
 	copyPrefix = 4
 	// A copy takes at most maxCopyBytes, and at most one part in copyShare of the cache.
 	maxCopyBytes, copyShare = 2 << 20, 8
 	missBits                = 8
+	// spareBytes is the default size of the cache. So only a user who has given it more pays for copies
+	// that may never be read again.
+	spareBytes = 48 << 20
 )
+
+// hasRoom reports whether a copy is made at the first miss.
+func (p *Places) hasRoom() bool { return p.budget > spareBytes && !p.nearlyFull.Load() }
 
 // missedAgain notes a cache miss, and reports whether the same interval was among the last few hundred misses.
 func (p *Places) missedAgain(owner uint64, slot int) bool {

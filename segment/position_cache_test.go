@@ -180,6 +180,21 @@ func TestACompressedBatchIsCachedAtItsSecondMissWithinTheBudget(t *testing.T) {
 	require.Greater(t, p.bytes, p.budget/2, "the copies count against the budget")
 }
 
+func TestALargeCacheTakesCompressedBatchesAtTheirFirstMissUntilItIsNearlyFull(t *testing.T) {
+	const room = 20_000
+	p := newPlaces(spareBytes + room)
+	s := placedWith(t, p, 3000, 30, record.Zstd)
+	require.NoError(t, s.Seal())
+	for offset := int64(0); offset < 3000; offset += 60 { // each is in another interval
+		lookAt(t, s, offset)
+	}
+	require.InDelta(t, room, p.bytes, room/4)
+	found, _ := lookAt(t, s, 1)
+	require.True(t, found)
+	found, _ = lookAt(t, s, 2940)
+	require.False(t, found)
+}
+
 // The table begins small, and grows as long as the budget allows; nothing is forgotten for that.
 func TestTheTableOfPlacesGrowsWithWhatItHolds(t *testing.T) {
 	if NewPlaces(1) == nil {

@@ -1,6 +1,7 @@
 package adapters
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -49,7 +50,7 @@ func openSeglog(dir string, o work.Options, opts seglog.Options) (*seglogLog, er
 	if o.Sync {
 		opts.Sync = seglog.SyncAlways
 	}
-	opts.SegmentBytes = o.SegmentBytes
+	opts.SegmentBytes, opts.LookupBytes = o.SegmentBytes, cmp.Or(opts.LookupBytes, o.CacheBytes)
 	if o.Codec != "" {
 		var err error
 		opts.Compression, err = record.ParseCodec(o.Codec)

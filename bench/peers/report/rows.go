@@ -80,6 +80,9 @@ func Rows() []Row {
 	}
 	for _, codec := range work.Codecs {
 		add(reading, "get-events-"+codec, "ns/op", "ns", 1, false, "")
+		if codec != "none" {
+			add(reading, "get-cached-events-"+codec, "ns/op", "ns", 1, false, "")
+		}
 		add(reading, "get-next-events-"+codec, "ns/op", "ns", 1, false, "")
 	}
 	for _, id := range []string{"packed", "packed-zstd"} {
@@ -120,6 +123,9 @@ func Rows() []Row {
 	for _, id := range []string{"fill-100", "get-100-1", "scan-100"} {
 		add(resources, id, "anon", "MiB", mib, false, "peak anonymous memory")
 		add(resources, id, "rss", "MiB", mib, false, "peak RSS with mapped files")
+	}
+	for _, id := range []string{"get-cached-events-lz4", "get-cached-events-zstd"} {
+		add(resources, id, "anon", "MiB", mib, false, "peak anonymous memory")
 	}
 	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction, JSON events and large logs",
 		Unit: "MiB", Figure: "anon", PerUnit: mib, MostOf: notCompaction})

@@ -29,6 +29,8 @@ type Options struct {
 	Exactly      bool
 	// Codec is that of Params. A store without that codec uses the most similar one, and says so in its Notes.
 	Codec string
+	// CacheBytes, if not 0, is the memory that the store may use for decompressed data.
+	CacheBytes int64
 	// Compacted: the last record of each key is kept, and Cleaner is going to be used.
 	Compacted bool
 }

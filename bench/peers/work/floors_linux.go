@@ -1,6 +1,7 @@
 package work
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ func runFloors(job Job) (map[string]float64, error) {
 		return nil, err
 	}
 	for _, f := range []func(*task) error{
-		floorWrite, floorAllocated, floorMap, floorSyncGrowing, floorSyncAllocated, floorPread, floorMemory, floorCodecs, floorList,
+		floorWrite, floorAllocated, floorMap, floorSyncGrowing, floorSyncAllocated, floorSyncWritten, floorPread, floorMemory, floorCodecs, floorList,
 	} {
 		if err := f(t); err != nil {
 			return nil, err
@@ -109,11 +110,21 @@ func floorMap(t *task) error {
 	})
 }
 
-func (t *task) syncs(name string, allocated int64) error {
+// syncs appends and syncs in a file with allocated space, of which the first bytes are written already.
+func (t *task) syncs(name string, allocated, written int64) error {
 	var h Histogram
 	buf := make([]byte, floorRecord)
 	err := t.onFile(allocated, func(fd int) error {
-		_, _, err := repeat(t.box(), floorSpace/floorRecord, func(i int64) error {
+		page := make([]byte, 4096) // a larger write makes a larger page, and a sync writes the whole page
+		for at := int64(0); at < written; at += int64(len(page)) {
+			if _, err := unix.Pwrite(fd, page, at); err != nil {
+				return err
+			}
+		}
+		if err := unix.Fdatasync(fd); err != nil {
+			return err
+		}
+		_, _, err := repeat(t.box(), cmp.Or(written, floorSpace)/floorRecord, func(i int64) error {
 			start := time.Now()
 			if _, err := unix.Pwrite(fd, buf, i*floorRecord); err != nil {
 				return err
@@ -128,8 +139,9 @@ func (t *task) syncs(name string, allocated int64) error {
 	return err
 }
 
-func floorSyncGrowing(t *task) error   { return t.syncs("fdatasync-growing", 0) }
-func floorSyncAllocated(t *task) error { return t.syncs("fdatasync-allocated", floorSpace) }
+func floorSyncGrowing(t *task) error   { return t.syncs("fdatasync-growing", 0, 0) }
+func floorSyncAllocated(t *task) error { return t.syncs("fdatasync-allocated", floorSpace, 0) }
+func floorSyncWritten(t *task) error   { return t.syncs("fdatasync-written", floorSpace, 4<<20) }
 
 // floorPread reads pages of a file that was just written, by calls and in a mapping.
 func floorPread(t *task) error {
@@ -172,7 +184,7 @@ func floorMemory(t *task) error {
 	if err != nil {
 		return err
 	}
-	sum := uint64(0)
+	sum, copied := uint64(0), make([]byte, 16<<10)
 	perSecond := func(name string, piece int, f func(b []byte)) error {
 		each := int64(floorSpace / piece)
 		ops, elapsed, err := repeat(t.box(), 1<<62, func(i int64) error {
@@ -192,6 +204,7 @@ func floorMemory(t *task) error {
 		}),
 		perSecond("crc", 4000, func(b []byte) { sum += uint64(crc32c.Sum(b)) }),
 		perSecond("crc-whole", 16<<10, func(b []byte) { sum += uint64(crc32c.Sum(b)) }),
+		perSecond("copy-crc", len(copied), func(b []byte) { sum += uint64(crc32c.Sum(copied[:copy(copied, b)])) }),
 	)
 	if sum == 1 { // so that nothing is left out
 		return errors.New("impossible sum")

@@ -49,6 +49,8 @@ type Params struct {
 	// Codec, if not "", says that the values are JSON events, and how the log compresses them:
 	// "none", "lz4" or "zstd".
 	Codec string `json:"codec,omitempty"`
+	// CacheBytes is that of Options.
+	CacheBytes int64 `json:"cache_bytes,omitempty"`
 	// InOrder: gets ask for one offset after the other, not for random ones.
 	InOrder bool `json:"in_order,omitempty"`
 	// Cold: the log is not in the page cache.
@@ -223,7 +225,7 @@ func (t *task) open(sync bool, writers int) (Log, error) {
 	if err := os.MkdirAll(t.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	return t.spec.Open(t.Dir, Options{Sync: sync, Writers: writers, SegmentBytes: t.SegmentBytes, Exactly: t.Exactly, Codec: t.Codec})
+	return t.spec.Open(t.Dir, Options{Sync: sync, Writers: writers, SegmentBytes: t.SegmentBytes, Exactly: t.Exactly, Codec: t.Codec, CacheBytes: t.CacheBytes})
 }
 
 // lacks is the error of a log that is no T.

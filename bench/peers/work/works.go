@@ -133,6 +133,10 @@ func (all *works) compressed() {
 		p := Params{Batch: 100, Value: eventValue, Records: 2_000_000, SegmentBytes: segmented, Goroutines: 1, Codec: codec}
 		all.add(name, p, fill, "fill-"+name, "make the log, JSON events, codec "+codec)
 		all.add(name, p, gets, "get-"+name, "get by offset, JSON events, codec "+codec)
+		if cached := p; codec != "none" {
+			cached.CacheBytes = 1 << 30 // what pebble always has
+			all.add(name, cached, gets, "get-cached-"+name, "get by offset, JSON events, codec "+codec+", cache of 1 GiB")
+		}
 		p.InOrder = true
 		all.add(name, p, gets, "get-next-"+name, "get of the next offset, JSON events, codec "+codec)
 		(*all)[first].Kept = true
