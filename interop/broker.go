@@ -40,6 +40,8 @@ type BrokerOptions struct {
 	Features []string
 	// Join makes the node another broker in the cluster of that one. Config must give it a node.id.
 	Join *Broker
+	// Link leads to the broker, which then advertises the link's address. It does not go with SASL.
+	Link *LongLink
 }
 
 // A Broker is a Kafka node of one: broker and controller in one process on
@@ -153,6 +155,10 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 	}
 	if opts.Join != nil {
 		config["process.roles"], config["listeners"], config["controller.quorum.voters"] = "broker", listeners, "1@"+opts.Join.controller
+	}
+	if opts.Link != nil {
+		opts.Link.To(client)
+		config["advertised.listeners"] = "PLAINTEXT://" + opts.Link.Addr
 	}
 	maps.Copy(config, opts.Config)
 	var text strings.Builder

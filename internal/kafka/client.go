@@ -57,6 +57,8 @@ type Client struct {
 	dialer   *dialer
 	producer *producer // nil before the first append
 	lost     error     // see ErrUnreachable
+	// prefetched has the results of Prefetch that no iteration has used yet.
+	prefetched map[*Partition][]fetched
 }
 
 // Check returns the error that Connect would return for the options, without connecting.

@@ -104,6 +104,12 @@ func IsPassing(err error) bool {
 	return errors.As(err, &code) && (passing(err) || slices.Contains(endsProducer, code) || code == kerr.KafkaStorageError)
 }
 
+// ErrLeaderless is the error for a partition that has no leader.
+var ErrLeaderless = refused(kerr.LeaderNotAvailable.Code, nil)
+
+// IsLeaderless reports whether a call has failed because a partition has no leader.
+func IsLeaderless(err error) bool { return errors.Is(err, kerr.LeaderNotAvailable) }
+
 // IsBadSetting reports whether a broker refused a topic's settings.
 func IsBadSetting(err error) bool {
 	return errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.PolicyViolation)

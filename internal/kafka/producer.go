@@ -92,10 +92,7 @@ func (p *Producer) Begin(ctx context.Context, parts []*Partition) error {
 	req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch}
 	asked := answers{}
 	for _, part := range parts {
-		if asked[part.Topic] == nil {
-			asked[part.Topic] = map[int32]*Partition{}
-		}
-		asked[part.Topic][part.Number] = part
+		asked.add(part)
 	}
 	for topic, numbers := range asked {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: slices.Collect(maps.Keys(numbers))})
@@ -125,42 +122,68 @@ func (p *Producer) Begin(ctx context.Context, parts []*Partition) error {
 	})
 }
 
-// Send appends one transactional batch to each partition, and returns their base offsets. It writes the
-// producer into the batches.
-func (p *Producer) Send(ctx context.Context, batches map[*Partition]record.Batch) (map[*Partition]int64, error) {
-	for part, b := range batches {
+// maxInFlight is how many batches of a partition may be unanswered. A broker recognizes a retry only among a
+// producer's last five batches.
+const maxInFlight = 5
+
+// Send appends transactional batches to each partition, in their order, and returns their base offsets. It
+// writes the producer into the batches.
+func (p *Producer) Send(ctx context.Context, batches map[*Partition][]record.Batch) (map[*Partition][]int64, error) {
+	bases := map[*Partition][]int64{}
+	for part, own := range batches {
 		key := sequenceKey{part.Topic, part.topicID, part.Number}
-		p.sign(b, p.sequences[key])
-		p.sequences[key] = record.IncrementSequence(p.sequences[key], b.Count())
-	}
-	bases := map[*Partition]int64{}
-	failed, err := p.c.askLeaders(ctx, slices.Collect(maps.Keys(batches)), func(asked answers) kmsg.Request {
-		req := &kmsg.ProduceRequest{TransactionID: &p.name, Acks: -1, TimeoutMillis: p.c.timeoutMillis()}
-		for topic, parts := range asked {
-			t := kmsg.ProduceRequestTopic{Topic: topic}
-			for n, part := range parts {
-				t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: n, Records: batches[part].Bytes()})
-			}
-			req.Topics = append(req.Topics, t)
+		for _, b := range own {
+			p.sign(b, p.sequences[key])
+			p.sequences[key] = record.IncrementSequence(p.sequences[key], b.Count())
 		}
-		return req
-	}, func(resp kmsg.Response, asked answers, done func(*Partition, error)) {
-		for _, t := range resp.(*kmsg.ProduceResponse).Topics {
-			for i, out := range t.Partitions {
-				if part := asked.take(t.Topic, out.Partition); part != nil {
-					bases[part] = out.BaseOffset
-					done(part, produceError(&t.Partitions[i]))
+		bases[part] = make([]int64, len(own))
+	}
+	parts := slices.Collect(maps.Keys(batches))
+	for first := 0; ; first += maxInFlight {
+		parts = slices.DeleteFunc(parts, func(part *Partition) bool { return len(batches[part]) <= first })
+		if len(parts) == 0 {
+			return bases, nil
+		}
+		failed, err := p.c.askInOrder(ctx, parts, p.produceSeries(batches, bases, first))
+		if err != nil {
+			return nil, err
+		}
+		for part, err := range failed {
+			if !isAnswer(err) && !errors.As(err, new(*MissingError)) {
+				err = again{err}
+			}
+			return nil, &PartitionError{part, err}
+		}
+	}
+}
+
+// produceSeries returns the series that sends up to maxInFlight batches of each partition, from the index `first`.
+func (p *Producer) produceSeries(batches map[*Partition][]record.Batch, bases map[*Partition][]int64, first int) series {
+	return series{
+		steps: func(part *Partition) int { return min(len(batches[part])-first, maxInFlight) },
+		size:  func(step int, part *Partition) int { return batches[part][first+step].Size() },
+		build: func(step int, asked answers) kmsg.Request {
+			req := &kmsg.ProduceRequest{TransactionID: &p.name, Acks: -1, TimeoutMillis: p.c.timeoutMillis()}
+			for topic, parts := range asked {
+				t := kmsg.ProduceRequestTopic{Topic: topic}
+				for n, part := range parts {
+					t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: n, Records: batches[part][first+step].Bytes()})
+				}
+				req.Topics = append(req.Topics, t)
+			}
+			return req
+		},
+		read: func(step int, resp kmsg.Response, asked answers, done func(*Partition, error)) {
+			for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+				for i, out := range t.Partitions {
+					if part := asked.take(t.Topic, out.Partition); part != nil {
+						bases[part][first+step] = out.BaseOffset
+						done(part, produceError(&t.Partitions[i]))
+					}
 				}
 			}
-		}
-	})
-	for part, err := range failed {
-		if !isAnswer(err) && !errors.As(err, new(*MissingError)) {
-			err = again{err}
-		}
-		return nil, &PartitionError{part, err}
+		},
 	}
-	return bases, err
 }
 
 // End commits or aborts the transaction.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,7 +19,6 @@ const (
 	// sends at least one whole batch.
 	minFetchBytes = 64 << 10
 	maxFetchBytes = 4 << 20
-	fetchWaitMs   = 500
 )
 
 // Batches yields the batches from the one that holds the offset from, up to opts.To or the end. Those of
@@ -43,12 +41,12 @@ func (p *Partition) CommittedBatches(ctx context.Context, from, to int64) iter.S
 func (p *Partition) batches(ctx context.Context, from, end int64, committed bool) iter.Seq2[record.Batch, error] {
 	return func(yield func(record.Batch, error) bool) {
 		for next, size := from, int32(minFetchBytes); next < end; size = min(4*size, maxFetchBytes) {
-			batches, aborted, err := p.fetch(ctx, next, size, committed)
+			got, err := p.fetch(ctx, Read{p, next, size}, committed)
 			if err != nil {
 				yield(record.Batch{}, fmt.Errorf("read offset %d: %w", next, err))
 				return
 			}
-			for _, b := range batches {
+			for _, b := range got.batches {
 				if next >= end || b.Magic() >= 2 && b.BaseOffset() >= end {
 					return
 				}
@@ -59,7 +57,7 @@ func (p *Partition) batches(ctx context.Context, from, end int64, committed bool
 					next = max(next, b.BaseOffset()) + 1 // the checksum covers the batch's last offset
 					continue
 				}
-				if next = b.NextOffset(); !aborted.covers(b) && !yield(b, nil) {
+				if next = b.NextOffset(); !got.aborted.covers(b) && !yield(b, nil) {
 					return
 				}
 			}
@@ -92,57 +90,6 @@ func Marker(b record.Batch) record.ControlType {
 		}
 	}
 	return record.UnknownControl
-}
-
-// fetch returns at least one batch that ends after offset. It lists aborted transactions only if committed is set.
-func (p *Partition) fetch(ctx context.Context, offset int64, size int32, committed bool) (batches []record.Batch, aborted abortedIn, err error) {
-	in := kmsg.NewFetchRequestTopicPartition()
-	in.Partition, in.FetchOffset, in.PartitionMaxBytes = p.Number, offset, size
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = fetchWaitMs, 1, size
-	if committed {
-		req.IsolationLevel = 1
-	}
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{in}}}
-	// A broker sends nothing while it throttles the user, or waits for a remote store.
-	nothing := again{errors.New("the broker sends no records, although its log ends after that offset")}
-	err = askLeader(ctx, p, req, func(resp *kmsg.FetchResponse) error {
-		if err := refused(resp.ErrorCode, nil); err != nil {
-			return err
-		}
-		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return nothing
-		}
-		out := &resp.Topics[0].Partitions[0]
-		if out.ErrorCode == kerr.KafkaStorageError.Code {
-			return refused(out.ErrorCode, kmsg.StringPtr("the broker cannot read the records from its disk or its remote store; its log has the cause"))
-		} else if err := refused(out.ErrorCode, nil); err != nil {
-			return err
-		}
-		aborted = abortedIn{}
-		for _, t := range out.AbortedTransactions {
-			aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)
-		}
-		for _, firsts := range aborted {
-			slices.Sort(firsts)
-		}
-		for rest := out.RecordBatches; ; {
-			b, err := record.Parse(rest)
-			switch {
-			case err == nil:
-				if rest = rest[b.Size():]; b.NextOffset() > offset {
-					batches = append(batches, b)
-				}
-			case len(batches) > 0: // a response may end within a batch
-				return nil
-			case errors.Is(err, record.ErrShort):
-				return nothing
-			default:
-				return err
-			}
-		}
-	})
-	return batches, aborted, err
 }
 
 // FirstTime returns the timestamp of the first record at or after an offset that is no control record, or

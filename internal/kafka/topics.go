@@ -56,6 +56,25 @@ func (c *Client) Topic(ctx context.Context, name string) (t Topic, err error) {
 	return t, nil
 }
 
+// Existing returns those of the named topics that the metadata shows, by name. missing has those that the
+// cluster calls unknown. A topic with another error is in neither result.
+func (c *Client) Existing(ctx context.Context, names []string) (topics map[string]Topic, missing []string, err error) {
+	var found map[string]*kmsg.MetadataResponseTopic
+	err = c.retry(ctx, func(ctx context.Context) (err error) {
+		found, err = c.lookUp(ctx, names, isKnown)
+		return err
+	})
+	topics = map[string]Topic{}
+	for _, name := range names {
+		if t := found[name]; t != nil && t.ErrorCode == 0 {
+			topics[name] = c.topicOf(t)
+		} else if t != nil && !isKnown(t) {
+			missing = append(missing, name)
+		}
+	}
+	return topics, missing, err
+}
+
 func isKnown(t *kmsg.MetadataResponseTopic) bool {
 	return t.ErrorCode != kerr.UnknownTopicOrPartition.Code
 }
@@ -210,11 +229,50 @@ func (c *Client) CheckTopic(ctx context.Context, name string, partitions int32, 
 	return c.createTopic(ctx, name, partitions, -1, settings, true)
 }
 
-func (c *Client) createTopic(ctx context.Context, name string, partitions int32, replicas int16, settings map[string]string, dryRun bool) error {
-	in := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		in.Configs = append(in.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(settings[key])})
+// NewTopic is a topic to create, with the broker's default number of replicas.
+type NewTopic struct {
+	Name       string
+	Partitions int32
+	Settings   map[string]string
+}
+
+func (t NewTopic) request(replicas int16) kmsg.CreateTopicsRequestTopic {
+	in := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: replicas}
+	for _, key := range slices.Sorted(maps.Keys(t.Settings)) {
+		in.Configs = append(in.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(t.Settings[key])})
 	}
+	return in
+}
+
+// CreateTopics creates topics with one request, and returns those that the metadata then shows. It leaves out a
+// topic that the cluster refuses. CreateTopic tells why.
+func (c *Client) CreateTopics(ctx context.Context, topics []NewTopic) (created map[string]Topic, err error) {
+	req := &kmsg.CreateTopicsRequest{TimeoutMillis: c.timeoutMillis()}
+	for _, t := range topics {
+		req.Topics = append(req.Topics, t.request(-1))
+	}
+	resp, err := ask(ctx, c, req, func(*kmsg.CreateTopicsResponse) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, t := range resp.Topics {
+		if t.ErrorCode == 0 {
+			names = append(names, t.Topic)
+		}
+	}
+	if len(names) > 0 {
+		c.await(ctx, func(ctx context.Context) bool {
+			var missing []string
+			created, missing, err = c.Existing(ctx, names)
+			return err != nil || len(missing) == 0
+		})
+	}
+	return created, nil
+}
+
+func (c *Client) createTopic(ctx context.Context, name string, partitions int32, replicas int16, settings map[string]string, dryRun bool) error {
+	in := NewTopic{name, partitions, settings}.request(replicas)
 	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{in}, TimeoutMillis: c.timeoutMillis(), ValidateOnly: dryRun}
 	_, err := ask(ctx, c, req, func(resp *kmsg.CreateTopicsResponse) error {
 		return only(resp.Topics, func(t *kmsg.CreateTopicsResponseTopic) error { return topicError(name, t.ErrorCode, t.ErrorMessage) })

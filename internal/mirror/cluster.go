@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
@@ -67,6 +68,8 @@ type clusterSink struct {
 	packer  packer
 	// budget is the number of bytes to send in one transaction. It adapts to the speed of the connection.
 	budget int
+	// prepared has the topics of the last call of prepare that are ready to attach.
+	prepared map[string]targetTopic
 }
 
 // destination is a partition of the target.
@@ -174,35 +177,55 @@ func (s *clusterSink) findTopic(ctx context.Context, t Topic, settings map[strin
 	if !errors.As(err, new(*kafka.MissingError)) {
 		return found, err
 	}
-	for n := range t.Logs {
-		if s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: n}] != nil && !s.c.opts.Force.Match(t.Name) {
-			return found, fmt.Errorf("%w: it was deleted in the target", ErrRecreated)
-		}
+	if s.hasPosition(t) && !s.c.opts.Force.Match(t.Name) {
+		return found, fmt.Errorf("%w: it was deleted in the target", ErrRecreated)
 	}
 	return s.create(ctx, t.Name, t.Partitions, settings)
 }
 
+// hasPosition reports whether the copy has a position in one of a topic's partitions.
+func (s *clusterSink) hasPosition(t Topic) bool {
+	for n := range t.Logs {
+		if s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: n}] != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// wantedSettings returns the settings that a topic should have in the target.
+func (s *clusterSink) wantedSettings(ctx context.Context, topic string) (map[string]string, error) {
+	wanted, err := s.c.source.Settings(ctx, topic)
+	wanted = portable(wanted)
+	wanted["message.timestamp.type"] = "CreateTime"
+	return wanted, err
+}
+
 func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) error {
-	wanted, err := s.c.source.Settings(ctx, t.Name)
+	wanted, err := s.wantedSettings(ctx, t.Name)
 	if err != nil {
 		return err
 	}
-	wanted = portable(wanted)
-	wanted["message.timestamp.type"] = "CreateTime"
-	found, err := s.findTopic(ctx, t, wanted)
-	if err != nil {
-		return err
+	known, prepared := s.prepared[t.Name]
+	found, settings := known.Topic, known.settings
+	if !prepared {
+		if found, err = s.findTopic(ctx, t, wanted); err != nil {
+			return err
+		}
 	}
 	if t.ID == found.ID && idText(t.ID) != "" {
 		return errors.New("source and target are the same topic: they have the same id")
 	}
-	settings, err := s.settings(ctx, t.Name)
-	if err != nil {
-		return err
+	if !prepared {
+		if settings, err = s.settings(ctx, t.Name); err != nil {
+			return err
+		}
 	}
 	s.warnOfDifferences(t.Name, wanted, settings)
-	if found, err = s.addMissingPartitions(ctx, t, found); err != nil {
-		return err
+	if !prepared {
+		if found, err = s.addMissingPartitions(ctx, t, found); err != nil {
+			return err
+		}
 	}
 	for _, p := range parts {
 		d := destination{found.Partitions[p.Partition], settings.maxBatch(), settings.hasLimitOf(wanted)}
@@ -217,7 +240,7 @@ func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) e
 // addMissingPartitions adds the partitions that the target's topic lacks, and refreshes the offsets of all
 // its partitions.
 func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found kafka.Topic) (kafka.Topic, error) {
-	if err := s.client.Refresh(ctx, found.Partitions); err != nil || len(found.Partitions) >= int(t.Partitions) {
+	if err := s.refreshLed(ctx, found.Partitions); err != nil || len(found.Partitions) >= int(t.Partitions) {
 		return found, err
 	}
 	// Added partitions cannot be removed again, so leave the topic alone if it belongs to another writer: a
@@ -237,7 +260,15 @@ func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found k
 	if err != nil {
 		return found, err
 	}
-	return found, s.client.Refresh(ctx, found.Partitions)
+	return found, s.refreshLed(ctx, found.Partitions)
+}
+
+// refreshLed refreshes the offsets of partitions from fresh metadata. It does not wait for those without a leader.
+func (s *clusterSink) refreshLed(ctx context.Context, parts []*kafka.Partition) error {
+	return s.client.Refresh(ctx, slices.DeleteFunc(slices.Clone(parts), func(d *kafka.Partition) bool {
+		d.Err = kafka.ErrLeaderless
+		return d.Leader < 0
+	}))
 }
 
 // checkUnoccupied returns ErrOccupied if a partition of the target has records, unless merge is set.
@@ -337,8 +368,19 @@ func (s *clusterSink) translate(p *partition, o offsetslog.GroupOffset) int64 {
 // neither: an offset commit identifies its topic only by name, and may have any offset.
 func (s *clusterSink) confirm(ctx context.Context, parts []*partition) error {
 	all, ids := make([]*kafka.Partition, len(parts)), map[string]string{}
+	var names []string
+	for _, p := range parts {
+		names = append(names, p.Topic)
+	}
+	existing, _, err := s.client.Existing(ctx, slices.Compact(slices.Sorted(slices.Values(names))))
+	if err != nil {
+		return err
+	}
+	for name, t := range existing {
+		ids[name] = idText(t.ID)
+	}
 	for i, p := range parts {
-		if _, known := ids[p.Topic]; !known {
+		if _, known := ids[p.Topic]; !known { // this look-up names the cause
 			t, err := s.client.Topic(ctx, p.Topic)
 			if errors.As(err, new(*kafka.MissingError)) {
 				return fmt.Errorf("%w: %v", errStale, err)

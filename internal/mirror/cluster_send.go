@@ -12,13 +12,25 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// clusterSink.budget stays between minBudget and maxBudget. It doubles after a transaction that used at least
-// half of it and took less than quickTransaction. It halves after a transaction that took ten times that
-// long.
 const (
-	minBudget, maxBudget = 64 << 10, 8 << 20
-	quickTransaction     = time.Second
+	// The bytes that one step sends over a connection stay between these limits.
+	minBudget, maxBudget = 64 << 10, 16 << 20
+	maxGrowth            = 8
+	usualStep, slowStep  = 2 * time.Second, 10 * time.Second
 )
+
+// nextBudget adapts the bytes of a step to the speed of the connection, up to `most`. After a step that was
+// at least half full, the budget grows to the size that would take usualStep, but at most maxGrowth times. It
+// halves after a slow step.
+func nextBudget(budget int, full bool, took time.Duration, most int) int {
+	switch {
+	case full && took < usualStep:
+		return min(int(float64(budget)*min(usualStep.Seconds()/took.Seconds(), maxGrowth)), most)
+	case took > slowStep:
+		return max(budget/2, minBudget)
+	}
+	return budget
+}
 
 // shipment is what one transaction writes to one partition.
 type shipment struct {
@@ -34,14 +46,24 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 			return err
 		}
 	}
+	parts, err := s.withLeader(ctx, parts)
+	if err != nil {
+		return err
+	}
 	s.packer.reset()
-	budget := s.c.stepBytes(s.budget)
+	budget, began := s.c.stepBytes(s.budget), time.Now()
+	share := max(budget/max(1, len(parts)), minBudget)
+	parts = s.c.prefetch(ctx, parts, s.readAt, budget-budget/8, true) // the packed batches may be a little larger
 	var all []*shipment
 	for _, p := range parts {
 		if s.packer.size >= budget {
 			break
 		}
-		sh, err := s.gather(ctx, p, min(budget, s.packer.size+max(budget/len(parts), minBudget)))
+		limit := min(budget, s.packer.size+share)
+		if p.prefetched {
+			limit = budget
+		}
+		sh, err := s.gather(ctx, p, limit)
 		if tooLarge := (*tooLargeError)(nil); errors.As(err, &tooLarge) && s.raiseLimit(ctx, p, tooLarge.size) {
 			return errRestart
 		}
@@ -54,15 +76,11 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	if len(all) == 0 {
 		return nil
 	}
-	began, full := time.Now(), s.packer.size >= budget/2
+	full := s.packer.size >= budget/2
 	if err := s.transact(ctx, all); err != nil {
 		return err
 	}
-	if took := time.Since(began); took < quickTransaction && full {
-		s.budget = min(2*s.budget, maxBudget)
-	} else if took > 10*quickTransaction {
-		s.budget = max(s.budget/2, minBudget)
-	}
+	s.budget = nextBudget(s.budget, full, time.Since(began), maxBudget)
 	for _, sh := range all {
 		var records, bytes int64
 		for _, b := range sh.batches {
@@ -71,6 +89,34 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 		s.c.advance(sh.source, sh.cursor.Next, records, bytes)
 	}
 	return nil
+}
+
+// withLeader returns the partitions whose destination has a leader. The others wait for one. A cluster cannot
+// end a transaction while one of its partitions has no leader, so those would hold up all partitions.
+func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led []*partition, err error) {
+	if len(parts) == 0 || len(s.destinations) == 1 {
+		return parts, nil
+	}
+	var all []*kafka.Partition
+	for _, p := range parts {
+		all = append(all, s.destinations[p.TopicPartition].Partition)
+	}
+	if err := s.client.FindLeaders(ctx, all); err != nil {
+		return nil, err
+	}
+	for _, p := range parts {
+		if s.destinations[p.TopicPartition].Leader >= 0 {
+			led = append(led, p)
+		} else if err := s.c.fail(ctx, fmt.Errorf("in the target: %w", kafka.ErrLeaderless), p); err != nil {
+			return nil, err
+		}
+	}
+	return led, nil
+}
+
+func (s *clusterSink) readAt(p *partition) (*cursor, int64) {
+	cur := &s.positions[p.TopicPartition].cursor
+	return cur, max(cur.unchecked(), p.bounds.Start)
 }
 
 // gather builds the shipment for one partition. It reads committed records until the packer has `budget`
@@ -102,8 +148,9 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error {
 	p, cur, k := sh.source, &sh.cursor, &s.packer
 	copied := *cur // what earlier shipments have copied
-	open, from := cur.stillOpen(p), max(cur.unchecked(), p.bounds.Start)
-	for b, err := range p.log.Batches(ctx, from, p.until, true) {
+	open := cur.stillOpen(p)
+	_, from := s.readAt(p)
+	for b, err := range p.log.Batches(ctx, from, p.stop, true) {
 		if err == nil && b.IsControl() {
 			open, err = copied.endTransaction(open, b)
 		}
@@ -121,7 +168,7 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			if r.Offset < from {
 				continue
 			}
-			if r.Offset >= p.until {
+			if r.Offset >= p.stop {
 				break
 			}
 			if err := k.add(r, s.acceptedCodec(b.Codec())); err != nil {
@@ -138,13 +185,13 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			open = append(open, b.ProducerID())
 		}
 		cur.noteLast(b, last) // last is still valid: the iterator has advanced at most once since
-		cur.Open = slices.Clone(open)
+		cur.Open, p.lastBatch = slices.Clone(open), b.Size()
 		if k.pending() >= budget {
 			cur.Next = from
 			return nil
 		}
 	}
-	cur.Next = max(p.until, cur.Last+1)
+	cur.Next = max(p.stop, cur.Last+1)
 	if cur.Last < 0 {
 		cur.Skipped = max(0, cur.Next-from)
 	}
@@ -241,39 +288,30 @@ func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
 	return s.send(ctx, []*shipment{{destination: s.state, batches: s.packer.batches}})
 }
 
-// send sends the batches in rounds, because a request has at most one batch for each partition.
+// send sends the batches of the shipments, and notes the offsets that they get.
 func (s *clusterSink) send(ctx context.Context, all []*shipment) error {
-	for round := 0; ; round++ {
-		batches := map[*kafka.Partition]record.Batch{}
-		for _, sh := range all {
-			if round < len(sh.batches) {
-				batches[sh.Partition] = sh.batches[round].Batch
-			}
-		}
-		if len(batches) == 0 {
-			return nil
-		}
-		bases, err := s.producer.Send(ctx, batches)
-		if err != nil {
-			return err
-		}
-		for _, sh := range all {
-			if round < len(sh.batches) && sh.source != nil {
-				if err := s.pair(ctx, sh, round, bases[sh.Partition]); err != nil {
-					return err
-				}
-			}
+	batches := map[*kafka.Partition][]record.Batch{}
+	for _, sh := range all {
+		for _, b := range sh.batches {
+			batches[sh.Partition] = append(batches[sh.Partition], b.Batch)
 		}
 	}
+	bases, err := s.producer.Send(ctx, batches)
+	for _, sh := range all {
+		for i := 0; err == nil && sh.source != nil && i < len(sh.batches); i++ {
+			err = s.pair(ctx, sh, i, bases[sh.Partition][i])
+		}
+	}
+	return err
 }
 
-// pair adds the batch sh.batches[round], which the target has stored at the offset base, to the partition's
+// pair adds the batch sh.batches[i], which the target has stored at the offset base, to the partition's
 // mapping of offsets. If base is higher than expected, pair checks the gap for records of other writers.
-func (s *clusterSink) pair(ctx context.Context, sh *shipment, round int, base int64) error {
+func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64) error {
 	tp := sh.source.TopicPartition
 	pos := s.positions[tp]
 	expected := pos.TargetEnd
-	if round == 0 && pos.TargetEnd > pos.TargetStart {
+	if i == 0 && pos.TargetEnd > pos.TargetStart {
 		expected++ // the marker of the previous transaction
 	}
 	if base < expected {
@@ -286,7 +324,7 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, round int, base in
 			pos.Foreign = pos.TargetEnd
 		}
 	}
-	for _, r := range sh.batches[round].runs {
+	for _, r := range sh.batches[i].runs {
 		if pos.pair(offsetRun{r.source, base + r.target, r.count}) {
 			full := pos.full[len(pos.full)-1]
 			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, tp, full), storedPage{stateVersion, full}))

@@ -26,11 +26,15 @@ func (s *clusterSink) settings(ctx context.Context, topic string) (targetSetting
 	if errors.As(err, new(*kafka.MissingError)) {
 		err = fmt.Errorf("%w: %v", errStale, err)
 	}
+	return byName(all[topic]), err
+}
+
+func byName(all []kafka.Setting) targetSettings {
 	settings := targetSettings{}
-	for _, setting := range all[topic] {
+	for _, setting := range all {
 		settings[setting.Name] = setting
 	}
-	return settings, err
+	return settings
 }
 
 // maxBatch returns the size of the largest batch that the topic accepts.

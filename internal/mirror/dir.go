@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -30,6 +33,8 @@ type dirSink struct {
 	shared  dirShares         // without a Coordinator until there is a share group
 	logs    map[offsetslog.TopicPartition]*replica
 	builder record.Builder
+	// fetchBytes is how much a step asks of a cluster; see nextBudget.
+	fetchBytes int
 }
 
 // replica is a log of the target.
@@ -50,7 +55,7 @@ func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
 			return nil, errors.Join(fmt.Errorf("%s: %w", t.Name, err), dir.Close())
 		}
 	}
-	return &dirSink{c: c, dir: dir, logs: map[offsetslog.TopicPartition]*replica{}}, nil
+	return &dirSink{c: c, dir: dir, logs: map[offsetslog.TopicPartition]*replica{}, fetchBytes: minBudget}, nil
 }
 
 func checkSameTopic(dir *seglog.Dir, t Topic) error {
@@ -70,6 +75,21 @@ func (s *dirSink) close() (err error) {
 		err = errors.Join(err, s.store.Close())
 	}
 	return errors.Join(err, s.dir.Close())
+}
+
+func (s *dirSink) prepare(ctx context.Context, topics []Topic) error {
+	s.c.prefetchLast(ctx, topics, func(p *partition) *cursor {
+		log, err := s.dir.Partition(p.Topic, p.Partition)
+		if err != nil { // attach creates the partition, or reports the error
+			return nil
+		}
+		r := &replica{log, cursor{Last: -1}}
+		if r.noteLast(ctx, &s.c.it) != nil {
+			return nil
+		}
+		return &r.cursor
+	})
+	return nil
 }
 
 func (s *dirSink) attach(ctx context.Context, t Topic, parts []*partition) error {
@@ -166,39 +186,58 @@ func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 
 func (*dirSink) limit(b Bounds) int64 { return b.End }
 
+// appended is what a step has appended to one log.
+type appended struct {
+	*partition
+	end, records int64 // end is the partition's next position
+	size         int
+	err          error // why the appends have ended early
+}
+
 func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 	budget := s.c.stepBytes(dirStep)
 	share := max(budget/max(1, len(parts)), min(budget, dirStep/4))
+	// A cluster's records arrive in one response, which a slow link must deliver within the timeout.
+	fetchBytes, began := min(budget, s.fetchBytes), time.Now()
+	parts = s.c.prefetch(ctx, parts, s.readAt, fetchBytes, false)
+	took, total := time.Since(began), 0
+	var all []*appended
 	for _, p := range parts {
-		if budget <= 0 {
-			break
+		limit := share
+		if p.prefetched {
+			limit = math.MaxInt
+		} else if total >= budget {
+			continue
 		}
-		size, err := s.replicate(ctx, p, share)
-		if budget -= size; err != nil {
-			if err := s.c.failSource(ctx, err, p); err != nil {
-				return err
-			}
-		}
+		a := &appended{partition: p, end: p.next}
+		a.err = s.replicate(ctx, a, limit)
+		all, total = append(all, a), total+a.size
 	}
-	return nil
+	s.fetchBytes = nextBudget(s.fetchBytes, total >= fetchBytes/2, took, dirStep)
+	return s.syncAndAdvance(ctx, all)
 }
 
-// replicate appends about `budget` bytes to one log, and syncs it.
-func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size int, err error) {
+func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 	r := s.logs[p.TopicPartition]
-	if err := r.checkBounds(p); err != nil {
-		return 0, err
-	}
-	var records int64
-	from, next, never := r.Next, p.until, seglog.SyncNever
 	if r.Last >= 0 { // after a truncation the source may have records where it had a gap
-		from = max(r.Offsets().End, p.bounds.Start)
+		return &r.cursor, max(r.Offsets().End, p.bounds.Start)
 	}
-	for b, err := range p.log.Batches(ctx, from, p.until, false) {
-		if err == nil && size == 0 {
+	return &r.cursor, r.Next
+}
+
+// replicate appends about `budget` bytes to one log, and adds them to a.
+func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) error {
+	p, r, never := a.partition, s.logs[a.TopicPartition], seglog.SyncNever
+	if err := r.checkBounds(p); err != nil {
+		return err
+	}
+	_, from := s.readAt(p)
+	for b, err := range p.log.Batches(ctx, from, p.stop, false) {
+		if err == nil && a.size == 0 {
 			err = r.checkLast(ctx, p, &s.c.it)
 		}
 		if err == nil {
+			p.lastBatch = b.Size()
 			b, err = s.adapt(r, b, from)
 		}
 		if err == nil {
@@ -208,32 +247,41 @@ func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size
 			err = r.DeleteBefore(from) // the first batch has records below `from`
 		}
 		if err != nil {
-			return size, errors.Join(err, s.syncAndAdvance(ctx, p, r.Next, records, size))
+			return err
 		}
-		r.Next, size = b.NextOffset(), size+b.Size()
+		a.end, a.size = b.NextOffset(), a.size+b.Size()
 		if !b.IsControl() {
-			records += min(int64(b.Count()), b.NextOffset()-from) // the first batch may begin below `from`
+			a.records += min(int64(b.Count()), b.NextOffset()-from) // the first batch may begin below `from`
 		}
-		if size >= budget {
-			next = r.Next
-			break
+		if a.size >= budget {
+			return nil
 		}
 	}
-	return size, s.syncAndAdvance(ctx, p, max(next, r.Next), records, size)
+	a.end = max(a.end, p.stop)
+	return nil
 }
 
-// syncAndAdvance syncs the batches that replicate has appended, and advances the position to next.
-func (s *dirSink) syncAndAdvance(ctx context.Context, p *partition, next, records int64, size int) error {
-	r := s.logs[p.TopicPartition]
-	if size == 0 && next == p.next {
-		return nil
+// syncsAtOnce is how many logs a step syncs at the same time. The file system can then commit them together.
+const syncsAtOnce = 16
+
+// syncAndAdvance syncs the logs that a step has appended to, and advances their positions.
+func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err error) {
+	unsynced := make([]error, len(all))
+	waiting.ForEach(syncsAtOnce, len(all), func(i int) {
+		unsynced[i] = s.logs[all[i].TopicPartition].Sync()
+	})
+	for i, a := range all {
+		failure := unsynced[i]
+		if r := s.logs[a.TopicPartition]; failure == nil && (a.size > 0 || a.end != a.next) {
+			r.Next = a.end
+			s.c.advance(a.partition, a.end, a.records, int64(a.size))
+			failure = r.noteLast(context.WithoutCancel(ctx), &s.c.it)
+		}
+		if failure = errors.Join(a.err, failure); failure != nil && err == nil {
+			err = s.c.failSource(ctx, failure, a.partition)
+		}
 	}
-	if err := r.Sync(); err != nil {
-		return err
-	}
-	r.Next = next
-	s.c.advance(p, next, records, int64(size))
-	return r.noteLast(context.WithoutCancel(ctx), &s.c.it)
+	return err
 }
 
 // adapt prepares a batch and the replica for the append. It converts an old message format, moves the start

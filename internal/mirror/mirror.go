@@ -29,8 +29,11 @@
 //	seek.go              Options.From and Options.To
 //	source.go            the Source and Log interfaces; helpers for sources that are directories
 //	source_cluster.go    a cluster as the source
+//	prefetch.go          reading many partitions of such a source in one round trip
+//	failures.go          partitions that have failed, or wait for a leader
 //	dir.go               a directory as the target
 //	cluster.go           a cluster as the target: fencing earlier runs, attaching partitions
+//	cluster_prepare.go   finding and creating many topics of a target cluster at once
 //	cluster_send.go      the transactions that write to a cluster
 //	cluster_pack.go      building the batches of those transactions
 //	cluster_settings.go  the settings of topics in a target cluster
@@ -52,7 +55,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
@@ -108,6 +110,8 @@ type Target interface {
 // sink is an open Target, and lasts for one session. An error that a method returns ends the session. A
 // method reports an error that concerns only single partitions to Copier.fail instead.
 type sink interface {
+	// prepare may do work for the next calls of attach, for many topics at once.
+	prepare(ctx context.Context, topics []Topic) error
 	// attach prepares a topic in the target, and calls Copier.begin for each of parts that can be copied.
 	attach(ctx context.Context, t Topic, parts []*partition) error
 	// limit returns the offset up to which a log can be copied.
@@ -133,16 +137,23 @@ type partition struct {
 	bounds Bounds
 	// active is true while the partition is attached, and has not failed.
 	active bool
-	// The next four fields are offsets in the source.
+	// The next five fields are offsets in the source.
 	first int64 // where this session started
 	next  int64 // the next offset to copy
-	until int64 // where the current step stops
+	stop  int64 // where the current step stops at the latest
+	until int64 // the end of the records that can be copied now
 	goal  int64 // where the copy ends; -1 if that is not known yet, and math.MaxInt64 if it has no end
 	// misses counts the consecutive reads that failed because retention or a truncation had just removed
 	// their offset from the log.
 	misses int
 	// oldestGroup is the lowest offset that a group has committed, or -1 before the groups are known.
 	oldestGroup int64
+	// turn is the value of Copier.turn when the partition last advanced. The lowest goes first, so none starves.
+	turn int
+	// lastBatch is the size of the source's batch with the last copied record, or 0 if that is unknown.
+	lastBatch int
+	// prefetched means that the records up to stop are in memory already.
+	prefetched bool
 }
 
 func (p *partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
@@ -165,7 +176,7 @@ type Copier struct {
 	topics         []Topic
 	inflows        inflows
 	relist         bool
-	turn           int // rotates the partitions, so that none starves
+	turn           int // counts the advances of partitions
 	failedSessions int // since the last progress
 	pace           waiting.Pace
 	it             record.Iterator
@@ -178,12 +189,6 @@ type Copier struct {
 	failures map[offsetslog.TopicPartition]failure
 	groupErr error
 	trouble  error
-}
-
-type failure struct {
-	err   error
-	at    time.Time
-	pause time.Duration // before the next attempt
 }
 
 // New returns a Copier. It closes the source when Run ends.
@@ -209,7 +214,9 @@ func (c *Copier) Err() (failures []error, trouble error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, tp := range slices.SortedFunc(maps.Keys(c.failures), compare) {
-		failures = append(failures, c.failures[tp].err)
+		if f := c.failures[tp]; f.leaderless.IsZero() {
+			failures = append(failures, f.err)
+		}
 	}
 	if c.groupErr != nil {
 		failures = append(failures, c.groupErr)
@@ -307,18 +314,19 @@ func (c *Copier) session(ctx context.Context) (err error) {
 			return err
 		}
 		more, err := c.step(ctx, s)
-		if err == nil && (c.opts.Follow || !more) {
+		leaderless := c.awaitedLeader()
+		if err == nil && (c.opts.Follow || !more && leaderless == nil) {
 			err = groups.move(ctx)
 		}
 		if err != nil {
 			return err
 		}
-		c.setTrouble(nil)
+		c.setTrouble(leaderless)
 		switch failures, _ := c.Err(); {
 		case c.opts.Follow && !c.opts.Persist && len(failures) > 0:
 			return nil
 		case more:
-		case !c.opts.Follow:
+		case !c.opts.Follow && leaderless == nil:
 			return s.finish(c.where(func(p *partition) bool { return p.active }))
 		default:
 			if err := waiting.Sleep(ctx, c.opts.Interval); err != nil {
@@ -368,13 +376,6 @@ func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 	return parts
 }
 
-// due reports whether a partition should be attached now: it is inactive, and it either has not failed or is
-// ready for a retry.
-func (c *Copier) due(p *partition) bool {
-	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
-	return !p.active && (!failed || c.opts.Persist && time.Since(f.at) > f.pause)
-}
-
 // step attaches the partitions that are due, and copies a bounded amount of data. It reports whether there is
 // more to copy right away.
 func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
@@ -388,18 +389,8 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 			return false, err
 		}
 	}
-	unattached := map[string][]*partition{}
-	for _, p := range parts {
-		if !p.active {
-			unattached[p.Topic] = append(unattached[p.Topic], p)
-		}
-	}
-	for _, t := range c.topics {
-		if unattached[t.Name] != nil {
-			if err := c.fail(ctx, s.attach(ctx, t, unattached[t.Name]), unattached[t.Name]...); err != nil {
-				return false, err
-			}
-		}
+	if err := c.attach(ctx, s, parts); err != nil {
+		return false, err
 	}
 	parts = slices.DeleteFunc(parts, func(p *partition) bool {
 		if !p.active {
@@ -412,6 +403,7 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 		if !c.opts.Follow {
 			p.goal = p.until
 		}
+		p.stop, p.prefetched = p.until, false
 		idle := p.until <= p.next && p.bounds.End >= p.next
 		if idle {
 			c.succeed(p)
@@ -419,14 +411,42 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 		return idle
 	})
 	written := c.totals.Bytes
-	first := c.turn % max(1, len(parts))
-	if err := s.copy(ctx, slices.Concat(parts[first:], parts[:first])); err != nil {
+	slices.SortStableFunc(parts, func(a, b *partition) int { return cmp.Compare(a.turn, b.turn) })
+	if err := s.copy(ctx, slices.Clone(parts)); err != nil {
 		return false, err
 	}
 	c.failedSessions = 0
 	c.reportProgress()
 	more = slices.ContainsFunc(parts, func(p *partition) bool { return p.active && p.next < p.until || !c.opts.Follow && c.due(p) })
 	return more, c.pace.Take(ctx, int(c.totals.Bytes-written))
+}
+
+// topicsAtOnce is how many topics one call of sink.prepare gets.
+const topicsAtOnce = 200
+
+// attach attaches those of the partitions that are not active.
+func (c *Copier) attach(ctx context.Context, s sink, parts []*partition) error {
+	unattached := map[string][]*partition{}
+	for _, p := range parts {
+		if !p.active {
+			unattached[p.Topic] = append(unattached[p.Topic], p)
+		}
+	}
+	topics := slices.DeleteFunc(slices.Clone(c.topics), func(t Topic) bool { return unattached[t.Name] == nil })
+	for some := range slices.Chunk(topics, topicsAtOnce) {
+		if source, remote := c.source.(*clusterSource); remote {
+			source.prefetchSettings(ctx, some)
+		}
+		if err := s.prepare(ctx, some); err != nil {
+			return err
+		}
+		for _, t := range some {
+			if err := c.fail(ctx, s.attach(ctx, t, unattached[t.Name]), unattached[t.Name]...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // refresh reads the bounds of partitions, and returns those that have not failed.
@@ -473,8 +493,8 @@ func (c *Copier) warnIfFromIgnored(p *partition) {
 
 // advance records that the target has stored everything below the source offset next, and updates the totals.
 func (c *Copier) advance(p *partition, next, records, bytes int64) {
-	p.next, p.misses = next, 0
 	c.turn++
+	p.next, p.misses, p.turn = next, 0, c.turn
 	c.succeed(p)
 	c.mu.Lock()
 	c.totals.Records += records
@@ -483,59 +503,6 @@ func (c *Copier) advance(p *partition, next, records, bytes int64) {
 	if c.opts.Advanced != nil {
 		c.opts.Advanced(p.log, next)
 	}
-}
-
-func (c *Copier) succeed(p *partition) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.failures, p.TopicPartition)
-}
-
-// failSource is like fail, for an error from reading the source. It does not count the error as a failure if
-// the cause may be that the log was just deleted or shortened.
-func (c *Copier) failSource(ctx context.Context, err error, p *partition) error {
-	switch {
-	case c.opts.Follow && isGone(err):
-		p.active, c.relist = false, true
-		return nil
-	case p.active && p.misses < 3 && (errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated)):
-		p.misses++ // the checks of the next step show whether records are lost
-		return nil
-	}
-	return c.fail(ctx, err, p)
-}
-
-// fail deactivates partitions because of err, and does nothing if err is nil. It returns an error only if the
-// session must end.
-func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error {
-	if err == nil || ctx.Err() != nil || isTransient(err) {
-		return err
-	}
-	for _, p := range parts {
-		wasActive := p.active
-		p.active = false
-		if wasActive && c.forced(p, err) {
-			continue // the next attach moves the partition's position
-		}
-		if c.opts.Follow && errors.Is(err, seglog.ErrOffline) {
-			c.relist = true
-			continue
-		}
-		named := fmt.Errorf("%s: %w", p, err)
-		pause := min(max(2*c.failures[p.TopicPartition].pause, firstRetry*c.opts.Interval), lastRetry*c.opts.Interval)
-		c.mu.Lock()
-		c.failures[p.TopicPartition] = failure{named, time.Now(), pause}
-		c.mu.Unlock()
-		if c.opts.Persist {
-			c.warnf("%v", named)
-		}
-	}
-	return nil
-}
-
-// forced reports whether Options.Force lets the partition continue after err.
-func (c *Copier) forced(p *partition, err error) bool {
-	return isForcible(err) && c.opts.Force.Match(p.Topic)
 }
 
 // maxWarnings limits how many warnings are remembered to suppress duplicates. After that many, earlier

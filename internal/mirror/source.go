@@ -51,6 +51,13 @@ type Topic struct {
 	Partitions int32
 }
 
+func namesOf(topics []Topic) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
 // Listing groups the partitions of a directory into topics.
 type Listing struct{ topics map[string]Topic }
 

@@ -26,6 +26,8 @@ type clusterSource struct {
 	client *kafka.Client
 	known  map[string]Topic
 	state  *kafka.Partition // of StateTopic, once it was found
+	// settings has the result of the last prefetchSettings.
+	settings map[string][]kafka.Setting
 }
 
 func (s *clusterSource) Topics(ctx context.Context) (topics []Topic, err error) {
@@ -68,8 +70,16 @@ func (s *clusterSource) Refresh(ctx context.Context, logs []Log) error {
 	return s.client.Refresh(ctx, parts)
 }
 
-func (s *clusterSource) Settings(ctx context.Context, topic string) (map[string]string, error) {
-	all, err := s.client.Settings(ctx, topic)
+// prefetchSettings reads the settings of many topics in one round trip.
+func (s *clusterSource) prefetchSettings(ctx context.Context, topics []Topic) {
+	s.settings, _ = s.client.Settings(ctx, namesOf(topics)...) // Settings asks again for a topic that has failed
+}
+
+func (s *clusterSource) Settings(ctx context.Context, topic string) (_ map[string]string, err error) {
+	all := s.settings
+	if all[topic] == nil {
+		all, err = s.client.Settings(ctx, topic)
+	}
 	settings := map[string]string{}
 	for _, setting := range all[topic] {
 		if setting.Own || slices.Contains(Inherited, setting.Name) {
@@ -116,7 +126,7 @@ func (s *clusterSource) Close() error {
 	if s.client != nil {
 		s.client.Close()
 	}
-	s.client, s.known, s.state = nil, nil, nil
+	s.client, s.known, s.state, s.settings = nil, nil, nil, nil
 	return nil
 }
 

@@ -25,6 +25,8 @@ var copyRounds = flag.Int("copy.rounds", 3, "rounds of the measurement beside Mi
 
 const benchRecords, benchPartitions, benchValue = 2_000_000, 6, 200
 
+var highWaterMark = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
+
 // copyRun is one measurement.
 type copyRun struct{ perSecond, peakMiB float64 }
 
@@ -40,7 +42,7 @@ func measureCopy(t *testing.T, cmd *exec.Cmd, began func() int, done func() bool
 	}
 	p.Await("all records arrive", done)
 	took := time.Since(from)
-	peak := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindStringSubmatch(readFile(t, fmt.Sprintf("/proc/%d/status", p.Pid())))
+	peak := highWaterMark.FindStringSubmatch(readFile(t, fmt.Sprintf("/proc/%d/status", p.Pid())))
 	kiB, err := strconv.ParseFloat(peak[1], 64)
 	require.NoError(t, err)
 	t.Logf("%s: %d records in %v, %.0f MiB", filepath.Base(cmd.Path), left, took, kiB/1024)
@@ -48,7 +50,7 @@ func measureCopy(t *testing.T, cmd *exec.Cmd, began func() int, done func() bool
 }
 
 // fillForCopy writes random values in batches of 16 KB, the default of Kafka's producer.
-func fillForCopy(t *testing.T, path, topic string) {
+func fillForCopy(t *testing.T, path, topic string, partitions int) {
 	dir, err := seglog.OpenDir(path, seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever}})
 	require.NoError(t, err)
 	random, batch := rand.NewChaCha8([32]byte{}), make([]seglog.Record, 80)
@@ -56,7 +58,7 @@ func fillForCopy(t *testing.T, path, topic string) {
 		batch[i].Value = make([]byte, benchValue)
 	}
 	for n := range benchRecords / len(batch) {
-		log, err := dir.EnsurePartition(topic, int32(n%benchPartitions))
+		log, err := dir.EnsurePartition(topic, int32(n%partitions))
 		require.NoError(t, err)
 		for _, r := range batch {
 			random.Read(r.Value)
@@ -83,7 +85,7 @@ func TestCopyBesideMirrorMaker(t *testing.T) {
 	runs := make([][]copyRun, len(rows))
 	for round := range *copyRounds {
 		topic, data, back := fmt.Sprint("bench", round), t.TempDir(), t.TempDir()
-		fillForCopy(t, data, topic)
+		fillForCopy(t, data, topic, benchPartitions)
 		source, target := interop.StartServer(t, data), interop.StartServer(t, "", "--sync", "never")
 		size := func(c cluster) func() int { return func() int { return c.size(topic) } }
 		full := func(c cluster) func() bool {

@@ -1,0 +1,160 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/record"
+)
+
+const fetchWaitMs = 500
+
+// errNothing is the error for a response without records. A broker sends none while it throttles the user or
+// waits for a remote store, and for a partition that does not fit into the response.
+var errNothing = again{errors.New("the broker sends no records, although its log ends after that offset")}
+
+// Read asks for about Bytes bytes of a partition, from the batch that has Offset.
+type Read struct {
+	*Partition
+	Offset int64
+	Bytes  int32
+}
+
+// fetched is the result of a Read.
+type fetched struct {
+	offset    int64
+	committed bool
+	batches   []record.Batch
+	aborted   abortedIn // empty unless committed is true
+}
+
+// fetchRequest returns a request for the reads. A broker fills the response in their order.
+func fetchRequest(reads []Read, maxBytes int32, committed bool) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = fetchWaitMs, 1, maxBytes
+	if committed {
+		req.IsolationLevel = 1
+	}
+	for _, r := range reads {
+		if len(req.Topics) == 0 || req.Topics[len(req.Topics)-1].Topic != r.Topic {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: r.Topic})
+		}
+		in := kmsg.NewFetchRequestTopicPartition()
+		in.Partition, in.FetchOffset, in.PartitionMaxBytes = r.Number, r.Offset, r.Bytes
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, in)
+	}
+	return req
+}
+
+// parseFetched returns at least one batch that ends after offset, or an error.
+func parseFetched(out *kmsg.FetchResponseTopicPartition, offset int64, committed bool) (fetched, error) {
+	got := fetched{offset: offset, committed: committed, aborted: abortedIn{}}
+	if out.ErrorCode == kerr.KafkaStorageError.Code {
+		return got, refused(out.ErrorCode, kmsg.StringPtr("the broker cannot read the records from its disk or its remote store; its log has the cause"))
+	} else if err := refused(out.ErrorCode, nil); err != nil {
+		return got, err
+	}
+	for _, t := range out.AbortedTransactions {
+		got.aborted[t.ProducerID] = append(got.aborted[t.ProducerID], t.FirstOffset)
+	}
+	for _, firsts := range got.aborted {
+		slices.Sort(firsts)
+	}
+	for rest := out.RecordBatches; ; {
+		b, err := record.Parse(rest)
+		switch {
+		case err == nil:
+			if rest = rest[b.Size():]; b.NextOffset() > offset {
+				got.batches = append(got.batches, b)
+			}
+		case len(got.batches) > 0: // a response may end within a batch
+			return got, nil
+		case errors.Is(err, record.ErrShort):
+			return got, errNothing
+		default:
+			return got, err
+		}
+	}
+}
+
+// fetch returns at least one batch that ends after the offset of the read.
+func (p *Partition) fetch(ctx context.Context, r Read, committed bool) (got fetched, err error) {
+	c := p.Client
+	if ahead := c.prefetched[p]; len(ahead) > 0 && ahead[0].offset == r.Offset && ahead[0].committed == committed {
+		c.prefetched[p] = ahead[1:]
+		return ahead[0], nil
+	}
+	delete(c.prefetched, p) // those results are older than this one
+	err = askLeader(ctx, p, fetchRequest([]Read{r}, r.Bytes, committed), func(resp *kmsg.FetchResponse) (err error) {
+		if err := refused(resp.ErrorCode, nil); err != nil {
+			return err
+		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return errNothing
+		}
+		got, err = parseFetched(&resp.Topics[0].Partitions[0], r.Offset, committed)
+		return err
+	})
+	return got, err
+}
+
+// Prefetch reads many partitions in one round trip, and keeps the batches until the next Refresh. Iterations
+// that begin at the offsets of the reads use them, if they come in the order of the calls of Prefetch. So a
+// later iteration never sees an earlier state of its partition.
+//
+// The reads share maxBytes, and the first ones are served first. ends has the offset after the batches of each
+// partition that has got some. It has -1 for a partition with an error, which an iteration then meets itself.
+func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, committed bool) (ends map[*Partition]int64) {
+	ends, offsets := map[*Partition]int64{}, map[*Partition]int64{}
+	byLeader, wanted := map[int32][]Read{}, int64(0)
+	for _, r := range reads {
+		ends[r.Partition], offsets[r.Partition] = -1, r.Offset
+		if r.Leader >= 0 {
+			byLeader[r.Leader], wanted = append(byLeader[r.Leader], r), wanted+int64(r.Bytes)
+		}
+	}
+	calls := map[int32][]*call{}
+	for leader, own := range byLeader {
+		var share float64
+		for _, r := range own {
+			share += float64(r.Bytes) / float64(wanted)
+		}
+		calls[leader] = []*call{{req: fetchRequest(own, int32(share*float64(maxBytes))+1, committed)}}
+	}
+	if c.prefetched == nil {
+		c.prefetched = map[*Partition][]fetched{}
+	}
+	err := c.retry(ctx, func(ctx context.Context) error {
+		c.send(ctx, calls)
+		return nil
+	})
+	for leader, own := range byLeader {
+		resp, ok := calls[leader][0].resp.(*kmsg.FetchResponse)
+		if err != nil || calls[leader][0].err != nil || !ok {
+			continue
+		}
+		asked := answers{}
+		for _, r := range own {
+			asked.add(r.Partition)
+		}
+		for _, t := range resp.Topics {
+			for i, out := range t.Partitions {
+				p := asked.take(t.Topic, out.Partition)
+				if p == nil {
+					continue
+				}
+				if got, err := parseFetched(&t.Partitions[i], offsets[p], committed); err == nil {
+					c.prefetched[p], ends[p] = append(c.prefetched[p], got), got.batches[len(got.batches)-1].NextOffset()
+				} else if errors.Is(err, errAgain) {
+					delete(ends, p)
+				}
+			}
+		}
+	}
+	return ends
+}

@@ -1,0 +1,85 @@
+package mirror
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/seglog/seglog/internal/kafka"
+)
+
+// targetTopic is a topic of the target that has all its partitions, with their current offsets.
+type targetTopic struct {
+	kafka.Topic
+	settings targetSettings
+}
+
+// prepare finds or creates the topics, and reads their settings and offsets. Each of those takes one round trip
+// for all topics. It leaves out a topic for which anything fails: attach then does the same work for that topic
+// alone, and handles the error.
+func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
+	s.prepared = map[string]targetTopic{}
+	s.c.prefetchLast(ctx, topics, func(p *partition) *cursor {
+		if pos := s.positions[p.TopicPartition]; pos != nil {
+			return &pos.cursor
+		}
+		return nil
+	})
+	if len(topics) == 1 {
+		return nil
+	}
+	found, err := s.findTopics(ctx, topics)
+	for _, t := range topics {
+		if len(found[t.Name].Partitions) < int(t.Partitions) {
+			delete(found, t.Name)
+		}
+	}
+	if err != nil || len(found) == 0 {
+		return endsSession(ctx, err)
+	}
+	settings, err := s.client.Settings(ctx, slices.Sorted(maps.Keys(found))...)
+	if err := endsSession(ctx, err); err != nil {
+		return err
+	}
+	var parts []*kafka.Partition
+	for _, t := range found {
+		parts = append(parts, t.Partitions...)
+	}
+	if err := s.refreshLed(ctx, parts); err != nil {
+		return endsSession(ctx, err)
+	}
+	for name, t := range found {
+		if settings[name] != nil {
+			s.prepared[name] = targetTopic{t, byName(settings[name])}
+		}
+	}
+	return nil
+}
+
+// findTopics is like findTopic for many topics. It leaves out those that it cannot find or create at once.
+func (s *clusterSink) findTopics(ctx context.Context, topics []Topic) (map[string]kafka.Topic, error) {
+	found, missing, err := s.client.Existing(ctx, namesOf(topics))
+	var create []kafka.NewTopic
+	for _, t := range topics {
+		if !slices.Contains(missing, t.Name) || s.hasPosition(t) {
+			continue
+		}
+		if wanted, err := s.wantedSettings(ctx, t.Name); err == nil {
+			create = append(create, kafka.NewTopic{Name: t.Name, Partitions: t.Partitions, Settings: wanted})
+		}
+	}
+	if err != nil || len(create) == 0 {
+		return found, err
+	}
+	created, err := s.client.CreateTopics(ctx, create)
+	maps.Copy(found, created)
+	return found, err
+}
+
+// endsSession returns err if the session must end because of it, and otherwise nil.
+func endsSession(ctx context.Context, err error) error {
+	if ctx.Err() != nil || isTransient(err) {
+		return err
+	}
+	return nil
+}

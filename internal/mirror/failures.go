@@ -1,0 +1,97 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/kafka"
+)
+
+type failure struct {
+	err   error
+	at    time.Time
+	pause time.Duration // before the next attempt
+	// leaderless is since when the partition has had no leader. It is zero for any other failure, and once a
+	// copy without Follow has given up. Such a partition is retried also without Persist.
+	leaderless time.Time
+}
+
+// due reports whether a partition should be attached now: it is inactive, and it either has not failed or is
+// ready for a retry.
+func (c *Copier) due(p *partition) bool {
+	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
+	return !p.active && (!failed || (c.opts.Persist || !f.leaderless.IsZero()) && time.Since(f.at) > f.pause)
+}
+
+// awaitedLeader returns the error of the first partition that waits for a leader, or nil.
+func (c *Copier) awaitedLeader() error {
+	for _, tp := range slices.SortedFunc(maps.Keys(c.failures), compare) {
+		if f := c.failures[tp]; !f.leaderless.IsZero() {
+			return f.err
+		}
+	}
+	return nil
+}
+
+func (c *Copier) succeed(p *partition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.failures, p.TopicPartition)
+}
+
+// failSource is like fail, for an error from reading the source. It does not count the error as a failure if
+// the cause may be that the log was just deleted or shortened.
+func (c *Copier) failSource(ctx context.Context, err error, p *partition) error {
+	switch {
+	case c.opts.Follow && isGone(err):
+		p.active, c.relist = false, true
+		return nil
+	case p.active && p.misses < 3 && (errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated)):
+		p.misses++ // the checks of the next step show whether records are lost
+		return nil
+	}
+	return c.fail(ctx, err, p)
+}
+
+// fail deactivates partitions because of err, and does nothing if err is nil. It returns an error only if the
+// session must end.
+func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error {
+	leaderless := kafka.IsLeaderless(err)
+	if err == nil || ctx.Err() != nil || isTransient(err) && !leaderless {
+		return err
+	}
+	for _, p := range parts {
+		wasActive := p.active
+		p.active = false
+		if wasActive && c.forced(p, err) {
+			continue // the next attach moves the partition's position
+		}
+		if c.opts.Follow && errors.Is(err, seglog.ErrOffline) {
+			c.relist = true
+			continue
+		}
+		before := c.failures[p.TopicPartition]
+		f := failure{err: fmt.Errorf("%s: %w", p, err), at: time.Now()}
+		f.pause = min(max(2*before.pause, firstRetry*c.opts.Interval), lastRetry*c.opts.Interval)
+		if since := cmp.Or(before.leaderless, f.at); leaderless && (c.opts.Follow || f.at.Sub(since) < lastRetry*c.opts.Interval) {
+			f.leaderless, f.pause = since, min(f.pause, maxPause*c.opts.Interval)
+		} else if c.opts.Persist {
+			c.warnf("%v", f.err)
+		}
+		c.mu.Lock()
+		c.failures[p.TopicPartition] = f
+		c.mu.Unlock()
+	}
+	return nil
+}
+
+// forced reports whether Options.Force lets the partition continue after err.
+func (c *Copier) forced(p *partition, err error) bool {
+	return isForcible(err) && c.opts.Force.Match(p.Topic)
+}
