@@ -76,7 +76,7 @@ func (r *Reader) recordIn(b record.Batch, offset int64) (*record.Record, error) 
 	if b.IsControl() || b.Count() == 0 {
 		return nil, nil
 	}
-	err := r.Records.ResetAt(b, offset)
+	err := r.Records.Reset(b)
 	if err == nil {
 		err = Above(b, &r.Records, r.Scan.Before())
 	}
