@@ -158,7 +158,10 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 	}
 	if opts.Link != nil {
 		opts.Link.To(client)
-		config["advertised.listeners"] = "PLAINTEXT://" + opts.Link.Addr
+		// The broker's own requests to its transaction coordinator must not go through the link.
+		config["listeners"] += ",NEAR://" + sasl
+		config["advertised.listeners"] = "PLAINTEXT://" + opts.Link.Addr + ",NEAR://" + sasl
+		config["inter.broker.listener.name"], config["listener.security.protocol.map"] = "NEAR", "PLAINTEXT:PLAINTEXT,NEAR:PLAINTEXT,CONTROLLER:PLAINTEXT"
 	}
 	maps.Copy(config, opts.Config)
 	var text strings.Builder

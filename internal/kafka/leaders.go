@@ -39,7 +39,7 @@ const (
 	// others are answered.
 	leaderPatience = 5 * time.Second
 	// usualRequestBytes is the size at which the partitions of one step are divided into several requests.
-	usualRequestBytes = 2 << 20
+	usualRequestBytes = 4 << 20
 )
 
 // series is a sequence of steps. The leader of each partition must carry them out in their order. If a step

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"slices"
 
 	"github.com/seglog/seglog/internal/kafka"
@@ -35,6 +36,9 @@ func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, bu
 	}
 	if len(reads) == 0 {
 		return parts
+	}
+	if budget >= maxBudget/2 {
+		runtime.GC() // or the responses of several steps would stay in memory; the rest of the heap is small
 	}
 	ends := source.client.Prefetch(ctx, reads, int32(budget), committed)
 	parts = slices.DeleteFunc(parts, func(p *partition) bool {

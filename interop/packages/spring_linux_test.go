@@ -65,7 +65,8 @@ func springProject(b *testing.B, broker string, replacements ...string) (classpa
 }
 
 // BenchmarkSpringTest runs one Spring Boot test that sends and receives a record, on seglog and on Spring's
-// embedded Kafka. It reports medians. It installs the jars in Maven's local repository, as the manual does.
+// embedded Kafka. The floor is the same test on a broker that runs already, and is not counted. The benchmark
+// reports medians. It installs the jars in Maven's local repository, as the manual does.
 func BenchmarkSpringTest(b *testing.B) {
 	work := b.TempDir()
 	clone := filepath.Join(work, "seglog")
@@ -79,6 +80,7 @@ func BenchmarkSpringTest(b *testing.B) {
 			"io.github.seglog.spring.EmbeddedSeglog", "org.springframework.kafka.test.context.EmbeddedKafka", "EmbeddedSeglog", "EmbeddedKafka",
 			"io.github.seglog", "org.springframework.boot", "seglog-spring-boot", "spring-boot-starter-kafka-test", "<version>0.4.0</version>", ""),
 	}
+	withoutBroker := springProject(b, "io.github.seglog.spring.EmbeddedSeglogBroker", `@EmbeddedSeglog(topics = "orders")`, "")
 	ready := func(classpath string) float64 {
 		out := run(b, work, "java", "-cp", classpath, "Starter")
 		m := regexp.MustCompile(`ready in (\d+)`).FindSubmatch(out)
@@ -90,15 +92,21 @@ func BenchmarkSpringTest(b *testing.B) {
 
 	figures := map[string][]float64{}
 	note := func(unit string, value float64) { figures[unit] = append(figures[unit], value) }
+	measure := func(name string, args ...string) {
+		test, began := exec.CommandContext(b.Context(), "java", append(args, "Launcher")...), time.Now()
+		out, err := test.CombinedOutput()
+		require.NoError(b, err, "%s", out)
+		note(name+"-test-ms", time.Since(began).Seconds()*1000)
+		note(name+"-cpu-ms", (test.ProcessState.UserTime()+test.ProcessState.SystemTime()).Seconds()*1000)
+	}
 	for b.Loop() {
 		for name, classpath := range classpaths {
 			note(name+"-ready-ms", ready(classpath))
-			test, began := exec.CommandContext(b.Context(), "java", "-cp", classpath, "Launcher"), time.Now()
-			out, err := test.CombinedOutput()
-			require.NoError(b, err, "%s", out)
-			note(name+"-test-ms", time.Since(began).Seconds()*1000)
-			note(name+"-cpu-ms", (test.ProcessState.UserTime()+test.ProcessState.SystemTime()).Seconds()*1000)
+			measure(name, "-cp", classpath)
 		}
+		running := interop.StartServer(b, "", "--topic", "orders:2", "--sync", "never", "--set", "group.initial.rebalance.delay.ms=0")
+		measure("floor", "-cp", withoutBroker, "-Dspring.kafka.bootstrap-servers="+running.Addr)
+		running.Stop()
 	}
 	for unit, all := range figures {
 		slices.Sort(all)

@@ -73,10 +73,10 @@ func TestCopyOverALongLink(t *testing.T) {
 			runs[2] = append(runs[2], timedCopy(t, url, back, "--topic", topic))
 			// The last column is the rate without the time to join the group.
 			runs[3] = append(runs[3], rateOf(t, `, ([0-9.]+)\s*$`, "ConsumerPerformance",
-				"--bootstrap-server", link.Addr, "--topic", topic, "--num-records", strconv.Itoa(benchRecords), "--timeout", "60000"))
-			// One partition gives this producer a few thousand records a second, so it gets fewer of them.
+				"--bootstrap-server", link.Addr, "--topic", topic, "--num-records", strconv.Itoa(min(benchRecords, 400_000*partitions)), "--timeout", "60000"))
+			// Kafka's clients are slow with one partition, so they get fewer records there.
 			runs[1] = append(runs[1], rateOf(t, `sent, ([0-9.]+) records/sec.*50th`, "ProducerPerformance",
-				"--bootstrap-server", link.Addr, "--topic", topic, "--num-records", strconv.Itoa(min(benchRecords, 30_000*partitions)),
+				"--bootstrap-server", link.Addr, "--topic", topic, "--num-records", strconv.Itoa(min(benchRecords, 20_000*partitions)),
 				"--record-size", strconv.Itoa(benchValue), "--throughput", "-1"))
 			_, err := kafka.admin.DeleteTopic(limited(t), topic)
 			require.NoError(t, err)

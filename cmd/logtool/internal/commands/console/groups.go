@@ -14,7 +14,6 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
@@ -39,10 +38,8 @@ func (r *request) coordinator() (_ *offsets.Dir, err error) {
 	path := r.path
 	if u, err := kafka.ParseURL(path); err == nil && kafka.IsURL(path) {
 		path = u.Cluster()
-	} else if s, err := logdir.Select(r.run, []string{path}, nil); err != nil {
+	} else if _, err := r.topics(); err != nil || !r.hasGroups {
 		return nil, err
-	} else if len(s.Dirs) == 0 || !slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == offsetslog.Topic }) {
-		return nil, nil
 	}
 	d, err := offsets.OpenReadOnly(r.ctx, r.run, path)
 	if err != nil {

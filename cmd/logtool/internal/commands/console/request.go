@@ -55,9 +55,10 @@ type request struct {
 
 	counting browse.Counting
 
-	all     []*topic // nil until topics is called
-	offsets *offsets.Dir
-	closers []func()
+	all       []*topic // nil until topics is called
+	hasGroups bool     // a log directory has __consumer_offsets; set with all
+	offsets   *offsets.Dir
+	closers   []func()
 }
 
 // session is what the code of the commands works with.

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 // This file lists and opens the partitions of a server, a directory, a store or a broker.
@@ -37,6 +38,7 @@ func (r *request) targets() (all []logdir.Target, err error) {
 		if err != nil {
 			return nil, err
 		}
+		r.hasGroups = len(s.Dirs) > 0 && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == offsetslog.Topic })
 		return s.Logs, nil
 	}
 	for _, p := range r.live.Dir.Partitions() {
