@@ -161,8 +161,8 @@ func (p *partition) applyAck(s *span, kind int8, now time.Time, set *Settings) {
 	}
 }
 
-// ReleaseAll releases the records that a member holds, as Release does. Call it when the member stops
-// fetching, after its last Fetch has been canceled. It does not wait for the disk.
+// ReleaseAll releases all records that a member holds. It does not wait for the disk. Call it when the member
+// stops fetching. Cancel the member's last Fetch first.
 func (c *Coordinator) ReleaseAll(group, member string) {
 	set := c.Settings(group)
 	for _, p := range c.partitionsOf(group) {

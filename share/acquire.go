@@ -54,8 +54,8 @@ func (f *fetch) acquire(pt *part) error {
 	return err
 }
 
-// wanted returns the next span of available offsets, and reports whether the limits allow the fetch to start
-// on another batch.
+// wanted returns the next span of available offsets. It also reports whether the fetch may read another batch
+// within its limits.
 func (a *acquisition) wanted() (span, bool) {
 	s := a.nextAvailable(a.next)
 	return s, !a.stopped && a.left > 0 && (a.room > 0 || s.first < a.end())
@@ -230,9 +230,9 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 // portion returns how many records of s the member gets. The result `alone` means that the member gets no
 // other records of the partition in this fetch. isNew means that s lies past the end of the window.
 //
-// A record that makes its consumer fail must not use up the deliveries of its neighbours. So when records
-// have used half of their deliveries, they are delivered in small portions. Each further delivery halves the
-// portion, and the last one has a single record.
+// A record that makes its consumer fail must not push its neighbours to DeliveryLimit too. So records go out
+// in smaller portions once they were delivered half that many times, and at least twice: half a batch, then a
+// quarter, and so on. Their last allowed delivery has a single record.
 func (a *acquisition) portion(s span, isNew bool, batchRecords int64) (n int64, alone bool) {
 	n = min(s.len(), mostLocks)
 	if a.Exact {

@@ -47,8 +47,8 @@ type epochs struct {
 	created                 int64
 }
 
-// value is the value of a snapshot or an update. Of the fields in epochs, an update stores only snapshot and
-// leader.
+// value is the value of a record in the state topic. An update record omits the fields epochs.state,
+// epochs.created and written.
 type value struct {
 	epochs
 	start    int64

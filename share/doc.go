@@ -11,12 +11,13 @@
 //
 // Every member of a group is assigned all partitions of its topics. A fetch acquires records for one member,
 // which locks them for a limited time. The member then accepts, releases or rejects each record. A record
-// is finished when it will not be delivered again: in the states acknowledged and archived, below.
+// is finished once it is acknowledged or archived; see "States of a record". It is not delivered again.
 //
-// For each partition that it reads, a group has a state, which Kafka calls a share-partition. It consists of
-// a start offset, below which all records are finished, and a window with the state and the delivery count
-// of each delivered record from there on. The Coordinator keeps these states in memory, and appends their
-// changes to the state topic, __share_group_state. Open replays that topic.
+// For each partition that it reads, a group has a start offset and a window. All records below the start
+// offset are finished. The window covers the delivered records from there on, and has the status and the
+// delivery count of each. Together they are the group's state in that partition, which Kafka calls a
+// share-partition. The Coordinator keeps these states in memory, and appends their changes to the state topic,
+// __share_group_state. Open replays that topic.
 //
 // # States of a record
 //

@@ -130,8 +130,9 @@ func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error
 	return cmp.Or(c.await(ctx, points...)...)
 }
 
-// updateSharedTopics updates the store's list of the partitions in which the group has a state. It keeps the
-// entries whose states are in a broken partition of the state topic. The group's lock must be held.
+// updateSharedTopics updates the store's list of the partitions in which the group has a state. It does not
+// remove an entry whose state cannot be read, because that part of the state topic is broken. The group's
+// lock must be held.
 func (c *Coordinator) updateSharedTopics(ctx context.Context, group string) error {
 	before, _, err := c.store.SharedTopics(ctx, group)
 	if err != nil {
@@ -266,8 +267,8 @@ func (c *Coordinator) DeleteStarts(ctx context.Context, group string, topics []s
 	return slices.Compact(had), cmp.Or(c.remove(ctx, partitions), c.updateSharedTopics(ctx, group))
 }
 
-// checkReachable returns an error if one of the group's states is stored in a broken partition of the state
-// topic. It checks only the topics for which meant returns true.
+// checkReachable returns an error if one of the group's states cannot be read, because that part of the state
+// topic is broken. The function `meant` selects the topics to check.
 func (c *Coordinator) checkReachable(ctx context.Context, group string, meant func(topic [16]byte) bool) error {
 	topics, _, err := c.store.SharedTopics(ctx, group)
 	for _, t := range topics {

@@ -85,9 +85,9 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 	return c.updateSharedTopics(ctx, group)
 }
 
-// prune shortens one partition of the state topic. It rolls a new segment, writes a snapshot of each of the
-// partition's states, and deletes all earlier records. It does nothing unless it would delete more records
-// than it writes.
+// prune shortens one log of the state topic. It rolls a new segment, writes a snapshot of each state that
+// this log stores, and deletes all earlier records. It does so only if it deletes more records than it
+// writes.
 func (c *Coordinator) prune(log *seglog.Log) error {
 	living := func() []*partition {
 		return slices.DeleteFunc(c.all(), func(p *partition) bool { return p.home != log })

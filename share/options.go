@@ -53,7 +53,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Settings are the settings of one share group, with the names that Kafka has for them.
+// Settings are the settings of one share group. Each field's comment names Kafka's setting.
 type Settings struct {
 	// Lookback is share.auto.offset.reset: where the group begins in a partition for which it has no start
 	// offset. 0 means the end of the log, and a negative value means the start of the log. A positive value
@@ -83,8 +83,8 @@ type Settings struct {
 }
 
 const (
-	// mostLocks is the hard limit on the records in a window. Unlike Settings.MaxLocks, it applies even
-	// within one large batch. It makes sure that a snapshot fits in a batch of the state topic.
+	// mostLocks is the hard limit on the records in a window. It makes sure that a snapshot fits in a batch
+	// of the state topic. A fetch may exceed Settings.MaxLocks to finish a batch, but never this limit.
 	mostLocks     = 10_000
 	maxPartitions = 100_000
 	maxTimeout    = math.MaxInt32 * time.Millisecond

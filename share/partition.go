@@ -30,8 +30,8 @@ type partition struct {
 	needsSnapshot bool
 	// starting means that the first start offset may not be on disk yet.
 	starting bool
-	// written is the offset after the last record that save has appended to the log p.home. The saved state is
-	// on disk once that log is synced up to this offset.
+	// written is the end offset of the log p.home after the last save. The saved state is on disk once that
+	// log is synced up to this offset.
 	written int64
 	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. It is 0 until that log
 	// is first used after Open.

@@ -153,8 +153,8 @@ func (s *stateLog) check(n int32) error {
 	return nil
 }
 
-// configure stores Kafka's settings for the state topic, unless they are already in effect. The topic must
-// have neither retention nor compaction, because either would remove records that the states need.
+// configure stores Kafka's settings for the state topic, unless they are already in effect. They turn off
+// retention and compaction, which would remove records that the states need.
 func (s *stateLog) configure() error {
 	keepsAll := func() bool {
 		o := s.dir.TopicOptions(Topic)
