@@ -109,7 +109,9 @@ func (p *Partition) fetch(ctx context.Context, r Read, committed bool) (got fetc
 //
 // The reads share maxBytes, and the first ones are served first. ends has the offset after the batches of each
 // partition that has got some. It has -1 for a partition with an error, which an iteration then meets itself.
-func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, committed bool) (ends map[*Partition]int64) {
+// full means that a broker has used at least a quarter of its share. It can send only whole batches, so it may be
+// unable to use more.
+func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, committed bool) (ends map[*Partition]int64, full bool) {
 	ends, offsets := map[*Partition]int64{}, map[*Partition]int64{}
 	byLeader, wanted := map[int32][]Read{}, int64(0)
 	for _, r := range reads {
@@ -138,7 +140,7 @@ func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, com
 		if err != nil || calls[leader][0].err != nil || !ok {
 			continue
 		}
-		asked := answers{}
+		asked, size := answers{}, 0
 		for _, r := range own {
 			asked.add(r.Partition)
 		}
@@ -148,6 +150,7 @@ func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, com
 				if p == nil {
 					continue
 				}
+				size += len(out.RecordBatches)
 				if got, err := parseFetched(&t.Partitions[i], offsets[p], committed); err == nil {
 					c.prefetched[p], ends[p] = append(c.prefetched[p], got), got.batches[len(got.batches)-1].NextOffset()
 				} else if errors.Is(err, errAgain) {
@@ -155,6 +158,7 @@ func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, com
 				}
 			}
 		}
+		full = full || size >= int(calls[leader][0].req.(*kmsg.FetchRequest).MaxBytes)/4
 	}
-	return ends
+	return ends, full
 }

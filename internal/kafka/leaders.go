@@ -90,6 +90,11 @@ func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (
 			return err == nil || !passing(err) && !isTimeout(err) && !errors.Is(err, context.Canceled) || relocated && p.leaderless && p.Leader < 0
 		})
 		if len(pending) == 0 || run.finished > 0 && time.Since(began) > leaderPatience {
+			for _, p := range pending {
+				if !isAnswer(run.failed[p]) { // its broker is away, and the metadata does not know that yet
+					run.failed[p] = again{run.failed[p]}
+				}
+			}
 			pending = nil
 			return nil
 		}

@@ -243,8 +243,8 @@ func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found k
 	if err := s.refreshLed(ctx, found.Partitions); err != nil || len(found.Partitions) >= int(t.Partitions) {
 		return found, err
 	}
-	// Added partitions cannot be removed again, so leave the topic alone if it belongs to another writer: a
-	// partition has records, and the copy has no position in it.
+	// Added partitions cannot be removed again. So leave the topic alone if another writer uses it. That is
+	// the case if a partition has records, but the copy has no position there.
 	for _, d := range found.Partitions {
 		if err := s.checkUnoccupied(d); err != nil && s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: d.Number}] == nil {
 			return found, err
@@ -263,7 +263,8 @@ func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found k
 	return found, s.refreshLed(ctx, found.Partitions)
 }
 
-// refreshLed refreshes the offsets of partitions from fresh metadata. It does not wait for those without a leader.
+// refreshLed refreshes the offsets of the partitions that have a leader. The others get kafka.ErrLeaderless
+// at once. The partitions must come from a recent look-up.
 func (s *clusterSink) refreshLed(ctx context.Context, parts []*kafka.Partition) error {
 	return s.client.Refresh(ctx, slices.DeleteFunc(slices.Clone(parts), func(d *kafka.Partition) bool {
 		d.Err = kafka.ErrLeaderless
@@ -283,9 +284,11 @@ func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 	return d.Err
 }
 
-// initPartition checks the stored position of a partition, or creates its first position, and activates the
-// partition. The first position is committed before any record is sent. Otherwise the aborted records of a
-// killed run would make the target look occupied.
+// initPartition activates a partition. If the partition has a stored position, it checks that position.
+// Otherwise it creates the first position.
+//
+// The first position is committed before any record is sent. A killed run can leave aborted records in the
+// target, and without a position the next run would take them for another writer's records.
 func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destination, targetID string) (err error) {
 	pos, from := s.positions[p.TopicPartition], p.bounds.Start
 	switch end := d.Offsets().End; {
@@ -340,8 +343,8 @@ func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destinati
 	if err != nil {
 		return 0, err
 	}
-	// Report a loop in preference to ErrOccupied. The user is advised to merge into an occupied target, and
-	// merging would complete the loop.
+	// Prefer ErrLoop from origins to ErrOccupied from checkUnoccupied. The hint for ErrOccupied suggests
+	// --merge. In a loop, merging would send the target's own records back to it.
 	_, err = s.c.inflows.origins(p, from, targetID)
 	if err := cmp.Or(err, s.checkUnoccupied(d.Partition)); err != nil {
 		return 0, err

@@ -14,9 +14,9 @@ type targetTopic struct {
 	settings targetSettings
 }
 
-// prepare finds or creates the topics, and reads their settings and offsets. Each of those takes one round trip
-// for all topics. It leaves out a topic for which anything fails: attach then does the same work for that topic
-// alone, and handles the error.
+// prepare finds or creates the topics, and reads their settings and offsets. Each request covers all topics.
+// If anything fails for a topic, prepare leaves it out. attach then repeats the work for that topic, and
+// handles the error.
 func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	s.prepared = map[string]targetTopic{}
 	s.c.prefetchLast(ctx, topics, func(p *partition) *cursor {
@@ -68,13 +68,21 @@ func (s *clusterSink) findTopics(ctx context.Context, topics []Topic) (map[strin
 			create = append(create, kafka.NewTopic{Name: t.Name, Partitions: t.Partitions, Settings: wanted})
 		}
 	}
-	if err != nil || len(create) == 0 {
-		return found, err
+	for len(create) > 0 && err == nil {
+		n, partitions := 1, int(create[0].Partitions)
+		for ; n < len(create) && partitions+int(create[n].Partitions) <= partitionsAtOnce; n++ {
+			partitions += int(create[n].Partitions)
+		}
+		var created map[string]kafka.Topic
+		created, err = s.client.CreateTopics(ctx, create[:n])
+		maps.Copy(found, created)
+		create = create[n:]
 	}
-	created, err := s.client.CreateTopics(ctx, create)
-	maps.Copy(found, created)
 	return found, err
 }
+
+// partitionsAtOnce limits the partitions that one request creates, because the request has one timeout.
+const partitionsAtOnce = 200
 
 // endsSession returns err if the session must end because of it, and otherwise nil.
 func endsSession(ctx context.Context, err error) error {

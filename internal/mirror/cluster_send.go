@@ -19,9 +19,9 @@ const (
 	usualStep, slowStep  = 2 * time.Second, 10 * time.Second
 )
 
-// nextBudget adapts the bytes of a step to the speed of the connection, up to `most`. After a step that was
-// at least half full, the budget grows to the size that would take usualStep, but at most maxGrowth times. It
-// halves after a slow step.
+// nextBudget returns the byte budget of the next step, which is at most `most`. full means that the last step
+// has used at least half of its budget. After a full and quick step, the budget grows to what the connection
+// carries in usualStep, by a factor of at most maxGrowth. After a slow step it is halved.
 func nextBudget(budget int, full bool, took time.Duration, most int) int {
 	switch {
 	case full && took < usualStep:
@@ -53,8 +53,9 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	s.packer.reset()
 	budget, began := s.c.stepBytes(s.budget), time.Now()
 	share := max(budget/max(1, len(parts)), minBudget)
-	parts = s.c.prefetch(ctx, parts, s.readAt, budget-budget/8, true) // the packed batches may be a little larger
+	parts, full := s.c.prefetch(ctx, parts, s.readAt, budget-budget/8, true) // the packed batches may be a little larger
 	var all []*shipment
+	var leaderless bool
 	for _, p := range parts {
 		if s.packer.size >= budget {
 			break
@@ -62,8 +63,11 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 		limit := min(budget, s.packer.size+share)
 		if p.prefetched {
 			limit = budget
+		} else if leaderless { // each read could wait as long; the next refresh checks all partitions at once
+			continue
 		}
 		sh, err := s.gather(ctx, p, limit)
+		leaderless = leaderless || kafka.IsLeaderless(err)
 		if tooLarge := (*tooLargeError)(nil); errors.As(err, &tooLarge) && s.raiseLimit(ctx, p, tooLarge.size) {
 			return errRestart
 		}
@@ -76,7 +80,7 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	if len(all) == 0 {
 		return nil
 	}
-	full := s.packer.size >= budget/2
+	full = full || s.packer.size >= budget/2
 	if err := s.transact(ctx, all); err != nil {
 		return err
 	}
@@ -91,8 +95,9 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	return nil
 }
 
-// withLeader returns the partitions whose destination has a leader. The others wait for one. A cluster cannot
-// end a transaction while one of its partitions has no leader, so those would hold up all partitions.
+// withLeader returns the partitions whose destination has a leader, and deactivates the others. A cluster
+// cannot end a transaction while one of its partitions has no leader. So such a partition must stay out of
+// the transaction.
 func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led []*partition, err error) {
 	if len(parts) == 0 || len(s.destinations) == 1 {
 		return parts, nil

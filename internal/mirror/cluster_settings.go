@@ -135,10 +135,12 @@ func (s *clusterSink) warnIfDeleted(p *partition, pos *position, d destination) 
 // because the next session may ask a broker that still has the old value.
 const maxRaises = 5
 
-// raiseLimit raises max.message.bytes of a topic in the target so that a batch of the given size fits, and
-// reports whether it has succeeded. It does so only if the limit was meant to match the source's limit. A
-// record can exceed such a limit for two reasons: the source accepted it under a higher limit that is not
-// recorded, or the record is better compressed in the source.
+// raiseLimit raises max.message.bytes of a topic in the target, so that a batch of the given size fits. It
+// reports whether it has succeeded. It changes only a limit that is set on the topic and is at least the
+// source's limit.
+//
+// A record can exceed even that limit. The source may have had a higher limit when it accepted the record, or
+// may have compressed it better.
 func (s *clusterSink) raiseLimit(ctx context.Context, p *partition, size int) bool {
 	limit := strconv.Itoa(size + min(size/4, record.MaxBatchBytes-size))
 	attempt := p.Topic + "=" + limit

@@ -47,10 +47,11 @@ type cursor struct {
 	// Epoch is the leader epoch of the record at Last, or nil if it is unknown. A log that has lost its tail
 	// continues in a higher epoch. So as long as Last lies within Epoch, the log is unchanged up to Last.
 	Epoch *int32 `json:"epoch,omitempty"`
-	// Open has the producers of copied transactions whose commit markers lie after Last.
+	// Open has the producer ids of the copied transactions that end after Last. Their commit markers are
+	// checked when the copy reaches them.
 	Open []int64 `json:"open,omitempty"`
-	// Skipped counts the offsets just below Next that had no committed record. It is used only while Last is
-	// -1.
+	// Skipped is used only while no record has been copied. It counts the offsets that were read and had no
+	// committed record. They lie just below Next.
 	Skipped int64 `json:"skipped,omitempty"`
 }
 
@@ -71,8 +72,9 @@ func (cur *cursor) unchecked() int64 {
 	return cur.Next - cur.Skipped
 }
 
-// stillOpen returns a copy of Open. It returns nil if retention may have removed the commit marker of one of
-// those transactions, because the producer's next marker would then be mistaken for the removed marker.
+// stillOpen returns a copy of Open, or nil if retention may have removed a commit marker of those
+// transactions. Without that marker, endTransaction would take the producer's next marker for the end of the
+// copied transaction.
 func (cur *cursor) stillOpen(p *partition) []int64 {
 	if p.bounds.Start > cur.unchecked() {
 		return nil
@@ -173,8 +175,10 @@ func (cur *cursor) compareLast(ctx context.Context, p *partition, it *record.Ite
 }
 
 // checkTail reads the source after the last copied record. It returns an error if the source has since
-// aborted a copied transaction. If offsets below Next that had no committed record have one now, checkTail
-// lowers Next so that those records are copied.
+// aborted a copied transaction.
+//
+// A source that has lost its tail may also have reused offsets that the copy has skipped. If checkTail finds
+// committed records there, it lowers Next so that they are copied.
 func (cur *cursor) checkTail(ctx context.Context, p *partition) error {
 	open, from, to := cur.stillOpen(p), max(cur.unchecked(), p.bounds.Start), p.bounds.Stable
 	if len(open) == 0 {

@@ -199,21 +199,21 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 	share := max(budget/max(1, len(parts)), min(budget, dirStep/4))
 	// A cluster's records arrive in one response, which a slow link must deliver within the timeout.
 	fetchBytes, began := min(budget, s.fetchBytes), time.Now()
-	parts = s.c.prefetch(ctx, parts, s.readAt, fetchBytes, false)
-	took, total := time.Since(began), 0
+	parts, full := s.c.prefetch(ctx, parts, s.readAt, fetchBytes, false)
+	took, total, away := time.Since(began), 0, false
 	var all []*appended
 	for _, p := range parts {
 		limit := share
 		if p.prefetched {
 			limit = math.MaxInt
-		} else if total >= budget {
+		} else if total >= budget || away { // each read could wait as long; the next refresh checks all partitions at once
 			continue
 		}
 		a := &appended{partition: p, end: p.next}
 		a.err = s.replicate(ctx, a, limit)
-		all, total = append(all, a), total+a.size
+		all, total, away = append(all, a), total+a.size, away || isTransient(a.err)
 	}
-	s.fetchBytes = nextBudget(s.fetchBytes, total >= fetchBytes/2, took, dirStep)
+	s.fetchBytes = nextBudget(s.fetchBytes, full, took, dirStep)
 	return s.syncAndAdvance(ctx, all)
 }
 
@@ -225,7 +225,8 @@ func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 	return &r.cursor, r.Next
 }
 
-// replicate appends about `budget` bytes to one log, and adds them to a.
+// replicate appends about `budget` bytes of the source's batches to one log of the target. It updates the
+// size, the record count and the end offset in `a`.
 func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) error {
 	p, r, never := a.partition, s.logs[a.TopicPartition], seglog.SyncNever
 	if err := r.checkBounds(p); err != nil {

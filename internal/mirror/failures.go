@@ -17,13 +17,14 @@ type failure struct {
 	err   error
 	at    time.Time
 	pause time.Duration // before the next attempt
-	// leaderless is since when the partition has had no leader. It is zero for any other failure, and once a
-	// copy without Follow has given up. Such a partition is retried also without Persist.
+	// leaderless is when the partition was first seen without a leader, or zero if the failure has another
+	// cause. While this field is set, the partition is retried even without Options.Persist. A copy without
+	// Options.Follow waits only a limited time for a leader, and then clears the field.
 	leaderless time.Time
 }
 
-// due reports whether a partition should be attached now: it is inactive, and it either has not failed or is
-// ready for a retry.
+// due reports whether an inactive partition should be attached now. A partition that has failed must wait for
+// its pause to end.
 func (c *Copier) due(p *partition) bool {
 	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
 	return !p.active && (!failed || (c.opts.Persist || !f.leaderless.IsZero()) && time.Since(f.at) > f.pause)
@@ -45,8 +46,8 @@ func (c *Copier) succeed(p *partition) {
 	delete(c.failures, p.TopicPartition)
 }
 
-// failSource is like fail, for an error from reading the source. It does not count the error as a failure if
-// the cause may be that the log was just deleted or shortened.
+// failSource is like fail, for an error from reading the source. It does not record a failure if the log may
+// just have been deleted or shortened. The next step checks what has happened.
 func (c *Copier) failSource(ctx context.Context, err error, p *partition) error {
 	switch {
 	case c.opts.Follow && isGone(err):

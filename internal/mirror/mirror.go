@@ -110,7 +110,8 @@ type Target interface {
 // sink is an open Target, and lasts for one session. An error that a method returns ends the session. A
 // method reports an error that concerns only single partitions to Copier.fail instead.
 type sink interface {
-	// prepare may do work for the next calls of attach, for many topics at once.
+	// prepare is called before attach is called for each of the topics. It lets the sink look them all up
+	// with few requests.
 	prepare(ctx context.Context, topics []Topic) error
 	// attach prepares a topic in the target, and calls Copier.begin for each of parts that can be copied.
 	attach(ctx context.Context, t Topic, parts []*partition) error
@@ -148,9 +149,10 @@ type partition struct {
 	misses int
 	// oldestGroup is the lowest offset that a group has committed, or -1 before the groups are known.
 	oldestGroup int64
-	// turn is the value of Copier.turn when the partition last advanced. The lowest goes first, so none starves.
+	// turn is the value of Copier.turn when the partition last advanced. A step begins with the partitions
+	// that have the lowest turn, so that none starves.
 	turn int
-	// lastBatch is the size of the source's batch with the last copied record, or 0 if that is unknown.
+	// lastBatch is the size of the source batch that contains the last copied record. It is 0 if unknown.
 	lastBatch int
 	// prefetched means that the records up to stop are in memory already.
 	prefetched bool
@@ -161,7 +163,8 @@ func (p *partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Par
 // Totals count what a Copier has done.
 type Totals struct {
 	Topics, Partitions int
-	// Records and Bytes count what was written. Groups counts the groups with at least one moved offset.
+	// Records and Bytes count what was written. Groups counts the groups for which the copy has committed an
+	// offset in the target.
 	Records, Bytes int64
 	Groups         int
 }
@@ -379,7 +382,10 @@ func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 // step attaches the partitions that are due, and copies a bounded amount of data. It reports whether there is
 // more to copy right away.
 func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
-	parts, err := c.refresh(ctx, c.where(func(p *partition) bool { return c.due(p) || p.active && p.next < p.goal }))
+	parts, err := c.refresh(ctx, c.where(func(p *partition) bool {
+		_, failed := c.failures[p.TopicPartition] // a step must succeed for the partition before this is cleared
+		return c.due(p) || p.active && (p.next < p.goal || failed)
+	}))
 	if err != nil {
 		return false, err
 	}

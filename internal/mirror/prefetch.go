@@ -10,37 +10,38 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// minPrefetch is the least that a step asks of one partition. A broker sends nothing if the next batch is
-// larger, except for the first partition of a request.
+// minPrefetch is the smallest number of bytes that prefetch requests from one partition. It is a little more
+// than Kafka's default limit of a batch, because a broker may leave out a batch that exceeds the request.
 const minPrefetch = 1<<20 + 64<<10
 
 // readAt tells where a step reads a partition. It returns the cursor and the first offset to read.
 type readAt func(*partition) (cur *cursor, from int64)
 
-// prefetch reads about `budget` bytes of the partitions if the source is a cluster, and returns the partitions
-// that this step should copy. It lowers their `stop` to the end of what was read. It takes two round trips: one
-// for the records, and then one for the records that checkLast compares.
+// prefetch reads about `budget` bytes from the partitions, if the source is a cluster. It takes two round
+// trips. The first gets the new records, and the second the records that checkLast compares.
 //
-// A partition that this did not serve is read by its own requests, which also report its errors. But if the
-// responses had no room for it, it waits for the next step.
-func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, budget int, committed bool) []*partition {
+// It returns the partitions that this step should copy. Those with prefetched records get the end of these
+// records as their `stop`. A partition with an error is returned too, so that its own read reports the error.
+// A partition for which the responses had no room waits for the next step.
+// full is the argument for nextBudget.
+func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, budget int, committed bool) (_ []*partition, full bool) {
 	source, remote := c.source.(*clusterSource)
 	if !remote {
-		return parts
+		return parts, false
 	}
 	var reads, checks []kafka.Read
 	for _, p := range parts {
 		if _, from := at(p); from < p.until {
-			reads = append(reads, kafka.Read{Partition: p.log.(remoteLog).Partition, Offset: from, Bytes: int32(max(budget/len(parts), minPrefetch))})
+			reads = append(reads, kafka.Read{Partition: p.log.(remoteLog).Partition, Offset: from, Bytes: int32(max(budget/min(len(parts), 8), minPrefetch))})
 		}
 	}
 	if len(reads) == 0 {
-		return parts
+		return parts, false
 	}
 	if budget >= maxBudget/2 {
 		runtime.GC() // or the responses of several steps would stay in memory; the rest of the heap is small
 	}
-	ends := source.client.Prefetch(ctx, reads, int32(budget), committed)
+	ends, full := source.client.Prefetch(ctx, reads, int32(budget), committed)
 	parts = slices.DeleteFunc(parts, func(p *partition) bool {
 		cur, from := at(p)
 		in := p.log.(remoteLog).Partition
@@ -52,11 +53,12 @@ func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, bu
 		return !served && from < p.until && in != reads[0].Partition
 	})
 	source.client.Prefetch(ctx, checks, int32(budget), false)
-	return parts
+	return parts, full
 }
 
-// prefetchLast reads the records that checkLast compares when the partitions of the topics are attached.
-// cursorOf returns nil for a partition without a position.
+// prefetchLast fetches the last copied record of each partition that is about to be attached, so that
+// checkLast finds the record in memory. It does nothing unless the source is a cluster. cursorOf must return
+// nil for a partition without a position.
 func (c *Copier) prefetchLast(ctx context.Context, topics []Topic, cursorOf func(*partition) *cursor) {
 	source, remote := c.source.(*clusterSource)
 	if !remote {

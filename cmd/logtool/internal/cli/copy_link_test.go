@@ -90,6 +90,17 @@ func TestACopyFromAClusterStarvesNoPartition(t *testing.T) {
 	from.requireCopied(logsIn(t, dir))
 }
 
+// The first step has room for one such batch, and is less than half full with it.
+func TestTheStepsOfACopyGrowWhateverTheSizeOfItsBatches(t *testing.T) {
+	const batches = 100
+	from, to := twoSides(t)
+	from.fill("orders", 0, batches, 30_000)
+	var requests atomic.Int64
+	succeeds(t, "copy", counted(t, from, &requests), to.url)
+	require.Less(t, requests.Load(), int64(batches))
+	from.requireCopied(to.log)
+}
+
 func TestBatchesInFlightArriveOnceAndInOrderWhicheverFails(t *testing.T) {
 	from := newSide(t, servertest.WithTopic("orders", 2, "max.message.bytes=5000"))
 	from.fill("orders", 0, 40, 3000)
