@@ -170,8 +170,8 @@ func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error 
 	return nil
 }
 
-// findTopic returns a topic of the target, and creates it if it is missing. If the copy has a position in a
-// missing topic, the topic was deleted, and findTopic creates it again only with Options.Force.
+// findTopic returns a topic of the target, and creates it if it is missing. A missing topic in which the copy
+// has a position was deleted by someone. Such a topic is created again only with Options.Force.
 func (s *clusterSink) findTopic(ctx context.Context, t Topic, settings map[string]string) (kafka.Topic, error) {
 	found, err := s.client.Topic(ctx, t.Name)
 	if !errors.As(err, new(*kafka.MissingError)) {
@@ -343,8 +343,8 @@ func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destinati
 	if err != nil {
 		return 0, err
 	}
-	// Prefer ErrLoop from origins to ErrOccupied from checkUnoccupied. The hint for ErrOccupied suggests
-	// --merge. In a loop, merging would send the target's own records back to it.
+	// ErrLoop takes precedence over ErrOccupied. For ErrOccupied, logtool suggests --merge. That would send
+	// the target's own records back to it.
 	_, err = s.c.inflows.origins(p, from, targetID)
 	if err := cmp.Or(err, s.checkUnoccupied(d.Partition)); err != nil {
 		return 0, err
@@ -352,8 +352,8 @@ func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destinati
 	if other := s.others[p.Topic+"/"+p.id]; other != "" {
 		s.c.warnf("the copy %.300q has copied the topic %s from a source with the same topic id; if that is this source, its records arrive twice", other, p.Topic)
 	}
-	// If records were missed, the offset is below the log start. The first read then reports ErrOvertaken,
-	// and so does a later run.
+	// Missed counts the offsets that the source has deleted since the copy began. Subtracting it gives an
+	// offset below the log start, on purpose: the first read then reports ErrOvertaken.
 	return from - p.bounds.Missed, nil
 }
 

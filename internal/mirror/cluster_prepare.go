@@ -8,15 +8,16 @@ import (
 	"github.com/seglog/seglog/internal/kafka"
 )
 
-// targetTopic is a topic of the target that has all its partitions, with their current offsets.
+// targetTopic is a topic of the target with its settings. It has at least as many partitions as the source's
+// topic, and their offsets are refreshed.
 type targetTopic struct {
 	kafka.Topic
 	settings targetSettings
 }
 
-// prepare finds or creates the topics, and reads their settings and offsets. Each request covers all topics.
+// prepare finds or creates the topics, and reads their settings and offsets. Each request covers many topics.
 // If anything fails for a topic, prepare leaves it out. attach then repeats the work for that topic, and
-// handles the error.
+// handles the error. A single topic is always left to attach.
 func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	s.prepared = map[string]targetTopic{}
 	s.c.prefetchLast(ctx, topics, func(p *partition) *cursor {

@@ -19,9 +19,9 @@ const (
 	usualStep, slowStep  = 2 * time.Second, 10 * time.Second
 )
 
-// nextBudget returns the byte budget of the next step, which is at most `most`. full means that the last step
-// has used at least half of its budget. After a full and quick step, the budget grows to what the connection
-// carries in usualStep, by a factor of at most maxGrowth. After a slow step it is halved.
+// nextBudget returns the byte budget of the next step. If the last step was limited by its budget (`full`)
+// and took less than usualStep, the budget grows so that a step takes about usualStep. maxGrowth and `most`
+// cap that growth. If the last step took longer than slowStep, the budget is halved.
 func nextBudget(budget int, full bool, took time.Duration, most int) int {
 	switch {
 	case full && took < usualStep:
@@ -63,7 +63,7 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 		limit := min(budget, s.packer.size+share)
 		if p.prefetched {
 			limit = budget
-		} else if leaderless { // each read could wait as long; the next refresh checks all partitions at once
+		} else if leaderless { // if a broker is away, each read would wait for its own timeout
 			continue
 		}
 		sh, err := s.gather(ctx, p, limit)

@@ -45,7 +45,8 @@ type cursor struct {
 	Last   int64  `json:"last"`
 	Digest uint32 `json:"digest"`
 	// Epoch is the leader epoch of the record at Last, or nil if it is unknown. A log that has lost its tail
-	// continues in a higher epoch. So as long as Last lies within Epoch, the log is unchanged up to Last.
+	// continues in a higher epoch. So if the source still has the offset Last in this epoch, it has lost no
+	// copied record.
 	Epoch *int32 `json:"epoch,omitempty"`
 	// Open has the producer ids of the copied transactions that end after Last. Their commit markers are
 	// checked when the copy reaches them.
@@ -64,7 +65,7 @@ func (cur *cursor) noteLast(b record.Batch, r *record.Record) {
 }
 
 // unchecked returns the first offset that checkLast does not cover. The offsets from there up to Next had no
-// committed record when they were read. If the source has lost its tail since, they may have records now.
+// committed record when they were read. A source that has lost its tail may have reused them for new records.
 func (cur *cursor) unchecked() int64 {
 	if cur.Last >= 0 {
 		return cur.Last + 1
@@ -72,9 +73,8 @@ func (cur *cursor) unchecked() int64 {
 	return cur.Next - cur.Skipped
 }
 
-// stillOpen returns a copy of Open, or nil if retention may have removed a commit marker of those
-// transactions. Without that marker, endTransaction would take the producer's next marker for the end of the
-// copied transaction.
+// stillOpen returns a clone of the field Open. It returns nil if retention may have removed the commit marker
+// of one of its producers. endTransaction would then mistake that producer's next marker for the removed one.
 func (cur *cursor) stillOpen(p *partition) []int64 {
 	if p.bounds.Start > cur.unchecked() {
 		return nil
@@ -85,8 +85,8 @@ func (cur *cursor) stillOpen(p *partition) []int64 {
 // endTransaction removes the producer of a transaction marker from `open`. It returns an error if the marker
 // aborts a transaction that was copied as committed.
 //
-// An abort marker in the same leader epoch as Last is not an error, because a log cannot lose a commit within
-// one epoch. Such a marker belongs to a later transaction, and compaction has removed the commit marker.
+// A log cannot lose a commit within one leader epoch. So an abort marker in the epoch of Last is not an
+// error. It ends a later transaction of that producer, and compaction has removed the earlier commit marker.
 func (cur *cursor) endTransaction(open []int64, marker record.Batch) ([]int64, error) {
 	i := slices.Index(open, marker.ProducerID())
 	if i < 0 {
@@ -132,15 +132,16 @@ func (cur *cursor) checkBounds(p *partition) error {
 	return nil
 }
 
-// checkLast returns an error if the source's history no longer includes the last copied record. Call it after
-// reading further records, so that it also detects a truncation just before that read.
+// checkLast returns an error if the source has replaced the last copied record, or has lost it in a
+// truncation. Removal by retention or compaction is not an error. Call checkLast after reading the next
+// records to copy. It then also detects a truncation just before that read.
 func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Iterator) error {
 	found, err := cur.compareLast(ctx, p, it)
 	if err != nil || found || cur.Epoch == nil {
 		return err
 	}
-	// The source has no record at Last. Retention or compaction has removed either the copied record or a
-	// record that replaced it, so only the leader epochs can show a truncation.
+	// The source has no record at Last, so the digest cannot be compared. The leader epochs still show
+	// whether the source was truncated below Last.
 	shared, err := p.log.EndOffsetForEpoch(ctx, *cur.Epoch)
 	if err == nil && shared.Epoch >= 0 && (shared.Epoch != *cur.Epoch || shared.EndOffset <= cur.Last) {
 		return fmt.Errorf("%w: the source has lost its tail: offset %d was copied in leader epoch %d, but epoch %d now ends at offset %d",

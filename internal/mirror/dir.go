@@ -206,7 +206,7 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 		limit := share
 		if p.prefetched {
 			limit = math.MaxInt
-		} else if total >= budget || away { // each read could wait as long; the next refresh checks all partitions at once
+		} else if total >= budget || away { // if a broker is away, each read would wait for its own timeout
 			continue
 		}
 		a := &appended{partition: p, end: p.next}
@@ -219,7 +219,9 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 
 func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 	r := s.logs[p.TopicPartition]
-	if r.Last >= 0 { // after a truncation the source may have records where it had a gap
+	// Read from the end of the replica, even if Next is higher. The source had no records between the two. But it
+	// may since have been truncated, and have reused those offsets.
+	if r.Last >= 0 {
 		return &r.cursor, max(r.Offsets().End, p.bounds.Start)
 	}
 	return &r.cursor, r.Next
@@ -297,8 +299,8 @@ func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (_ record.Batch,
 	case o.Start == o.End && o.End != b.BaseOffset():
 		return b, r.TruncateFullyAndStartAt(b.BaseOffset())
 	case o.Start < o.End && b.BaseOffset() < max(from, o.End):
-		// The source has packed the batch together with batches that are already copied, or has deleted the
-		// beginning of the batch.
+		// The batch begins with records that must not be appended. Either they are copied already, and the
+		// source has since merged their batch with later ones, or they are below the source's log start.
 		return compaction.Slice(b, max(from, o.End), b.NextOffset())
 	}
 	return b, nil

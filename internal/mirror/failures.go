@@ -23,8 +23,8 @@ type failure struct {
 	leaderless time.Time
 }
 
-// due reports whether an inactive partition should be attached now. A partition that has failed must wait for
-// its pause to end.
+// due reports whether an inactive partition should be attached now. A partition that has failed is due after
+// its pause, but only with Options.Persist or if it waits for a leader.
 func (c *Copier) due(p *partition) bool {
 	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
 	return !p.active && (!failed || (c.opts.Persist || !f.leaderless.IsZero()) && time.Since(f.at) > f.pause)

@@ -70,7 +70,7 @@ const (
 	firstRetry, lastRetry = 2, 150
 	// maxPause limits the pause between two sessions, in intervals.
 	maxPause = 25
-	// maxSessions is how many sessions in a row may fail without Follow.
+	// Unless Options.Follow is set, Run gives up when maxSessions sessions in a row have failed.
 	maxSessions = 3
 )
 
@@ -144,8 +144,7 @@ type partition struct {
 	stop  int64 // where the current step stops at the latest
 	until int64 // the end of the records that can be copied now
 	goal  int64 // where the copy ends; -1 if that is not known yet, and math.MaxInt64 if it has no end
-	// misses counts the consecutive reads that failed because retention or a truncation had just removed
-	// their offset from the log.
+	// misses counts the reads in a row that found their offset removed, by retention or by a truncation.
 	misses int
 	// oldestGroup is the lowest offset that a group has committed, or -1 before the groups are known.
 	oldestGroup int64
@@ -312,7 +311,8 @@ func (c *Copier) session(ctx context.Context) (err error) {
 			}
 			listed = time.Now()
 		}
-		// Groups are read before the records, so that the records below their offsets are copied first.
+		// Read the groups' offsets before the step. The records below those offsets are then copied before
+		// the groups are moved.
 		if err := groups.read(ctx); err != nil {
 			return err
 		}
@@ -383,7 +383,7 @@ func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 // more to copy right away.
 func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 	parts, err := c.refresh(ctx, c.where(func(p *partition) bool {
-		_, failed := c.failures[p.TopicPartition] // a step must succeed for the partition before this is cleared
+		_, failed := c.failures[p.TopicPartition] // only a step clears a failure
 		return c.due(p) || p.active && (p.next < p.goal || failed)
 	}))
 	if err != nil {

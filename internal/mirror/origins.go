@@ -19,9 +19,9 @@ var ErrLoop = errors.New("the copies form a loop")
 // inflows has the positions of the other copies that write to this copy's source. Those positions show which
 // topics the source's records came from.
 //
-// A copy writes its position before it commits its records, and the position lists the origins of those
-// records. A caller must therefore read the bounds of a log first, and the positions second. It then knows
-// every origin of the records within those bounds, even if the records have passed through several copies.
+// A copy's position lists all origins of its records, also those from earlier copies in a chain. The copy
+// writes that position before it commits the records. So read the bounds of a log first, and the positions
+// second. The positions then cover all records within the bounds.
 type inflows struct {
 	log  Log // of the source's StateTopic
 	next int64

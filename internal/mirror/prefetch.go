@@ -20,10 +20,11 @@ type readAt func(*partition) (cur *cursor, from int64)
 // prefetch reads about `budget` bytes from the partitions, if the source is a cluster. It takes two round
 // trips. The first gets the new records, and the second the records that checkLast compares.
 //
-// It returns the partitions that this step should copy. Those with prefetched records get the end of these
-// records as their `stop`. A partition with an error is returned too, so that its own read reports the error.
-// A partition for which the responses had no room waits for the next step.
-// full is the argument for nextBudget.
+// It returns the partitions that this step should copy. If a partition has got records, its `stop` is lowered
+// to their end. A partition with an error is returned too, so that its own read reports the error. A
+// partition for which the responses had no room waits for the next step.
+//
+// full reports whether the budget has limited a response.
 func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, budget int, committed bool) (_ []*partition, full bool) {
 	source, remote := c.source.(*clusterSource)
 	if !remote {
