@@ -18,8 +18,8 @@ import (
 // DefaultName is the name of a copy that was given none.
 const DefaultName = "default"
 
-// transactionTimeout is how long the open transaction of a killed run blocks the target's read_committed
-// consumers.
+// transactionTimeout is the timeout of the copy's transactions. If a run is killed, its open transaction
+// blocks the target's read_committed consumers for up to this long.
 const transactionTimeout = time.Minute
 
 // CheckName returns an error if a copy cannot have that name.
@@ -30,8 +30,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// ToCluster returns a cluster as a target. The cluster gets each committed record exactly once. name
-// distinguishes different copies that write to the same cluster. merge allows writing to partitions that
+// ToCluster returns a cluster as a target. The cluster gets each committed record exactly once. `name`
+// distinguishes different copies that write to the same cluster. `merge` allows writing to partitions that
 // already have records.
 func ToCluster(c Cluster, name string, merge bool) Target {
 	return &clusterTarget{
@@ -44,8 +44,9 @@ type clusterTarget struct {
 	Cluster
 	name  string
 	merge bool
-	run   string // the random id of this run; see owner
-	// owned is true once this run has stored itself as the owner of the copy. A run does that only once.
+	run   string // the random id of this run; see the type owner
+	// owned is true once this run has written its id to the state topic, as the owner of the copy. A run does
+	// that only once.
 	owned bool
 	// refusedCodecs are the codecs for which the cluster has refused a batch.
 	refusedCodecs map[record.Codec]bool
@@ -68,7 +69,7 @@ type clusterSink struct {
 	packer  packer
 	// budget is the number of bytes to send in one transaction. It adapts to the speed of the connection.
 	budget int
-	// prepared has the topics of the last call of prepare that are ready to attach.
+	// prepared has the topics that the last call of prepare has made ready for attach.
 	prepared map[string]targetTopic
 }
 
@@ -76,8 +77,8 @@ type clusterSink struct {
 type destination struct {
 	*kafka.Partition
 	maxBatch int
-	// raisable means that raiseLimit may raise the topic's max.message.bytes. That requires the setting to be
-	// set on the topic itself, and to be no lower than the source's limit.
+	// raisable means that raiseLimit may raise the topic's max.message.bytes. The value must be set on the
+	// topic itself, not inherited from the broker, and must be at least the source's value.
 	raisable bool
 }
 
@@ -102,8 +103,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 		return err
 	}
 	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
-	// Check the owner before creating the producer, so that a run that was replaced does not fence its
-	// successor.
+	// Check the owner before creating the producer, because creating it fences the other runs of this copy. A
+	// run that was replaced must not fence its successor.
 	if err := s.readState(ctx, reader); err != nil {
 		return err
 	}
@@ -153,8 +154,8 @@ func (s *clusterSink) findState(ctx context.Context) error {
 	return nil
 }
 
-// readState reads the state topic up to its end. It returns an error if this run was the owner and no longer
-// is.
+// readState reads the state topic up to its end. It returns an error if this run has lost its ownership of
+// the copy.
 func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error {
 	if err := reader.read(ctx, s.state.Partition, &s.c.it); err != nil {
 		return fmt.Errorf("%s: %w", s.state.URL(), err)
@@ -170,8 +171,9 @@ func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error 
 	return nil
 }
 
-// findTopic returns a topic of the target, and creates it if it is missing. A missing topic in which the copy
-// has a position was deleted by someone. Such a topic is created again only with Options.Force.
+// findTopic returns a topic of the target, and creates it if it is missing. But if the copy has a position
+// for the missing topic, someone has deleted that topic. findTopic then returns ErrRecreated, unless
+// Options.Force names the topic.
 func (s *clusterSink) findTopic(ctx context.Context, t Topic, settings map[string]string) (kafka.Topic, error) {
 	found, err := s.client.Topic(ctx, t.Name)
 	if !errors.As(err, new(*kafka.MissingError)) {
@@ -243,8 +245,8 @@ func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found k
 	if err := s.refreshLed(ctx, found.Partitions); err != nil || len(found.Partitions) >= int(t.Partitions) {
 		return found, err
 	}
-	// Added partitions cannot be removed again. So leave the topic alone if another writer uses it. That is
-	// the case if a partition has records, but the copy has no position there.
+	// Partitions cannot be removed, so do not add any if another writer uses the topic. A partition that has
+	// records but no position indicates such a writer.
 	for _, d := range found.Partitions {
 		if err := s.checkUnoccupied(d); err != nil && s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: d.Number}] == nil {
 			return found, err
@@ -263,8 +265,8 @@ func (s *clusterSink) addMissingPartitions(ctx context.Context, t Topic, found k
 	return found, s.refreshLed(ctx, found.Partitions)
 }
 
-// refreshLed refreshes the offsets of the partitions that have a leader. The others get kafka.ErrLeaderless
-// at once. The partitions must come from a recent look-up.
+// refreshLed refreshes the offsets of the partitions that have a leader. For the others it sets Err to
+// kafka.ErrLeaderless, without waiting for a leader. The partitions must come from recent metadata.
 func (s *clusterSink) refreshLed(ctx context.Context, parts []*kafka.Partition) error {
 	return s.client.Refresh(ctx, slices.DeleteFunc(slices.Clone(parts), func(d *kafka.Partition) bool {
 		d.Err = kafka.ErrLeaderless
@@ -272,7 +274,7 @@ func (s *clusterSink) refreshLed(ctx context.Context, parts []*kafka.Partition) 
 	}))
 }
 
-// checkUnoccupied returns ErrOccupied if a partition of the target has records, unless merge is set.
+// checkUnoccupied returns ErrOccupied if a partition of the target has records, unless s.merge is set.
 func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 	if o := d.Offsets(); o.End > o.Start && !s.merge {
 		err := fmt.Errorf("%w, and the copy %q has not written them", ErrOccupied, s.name)
@@ -287,8 +289,8 @@ func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 // initPartition activates a partition. If the partition has a stored position, it checks that position.
 // Otherwise it creates the first position.
 //
-// The first position is committed before any record is sent. A killed run can leave aborted records in the
-// target, and without a position the next run would take them for another writer's records.
+// The first position is committed before any record is sent, because a killed run can leave aborted records
+// in the target. Without a position, the next run would mistake them for another writer's records.
 func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destination, targetID string) (err error) {
 	pos, from := s.positions[p.TopicPartition], p.bounds.Start
 	switch end := d.Offsets().End; {
@@ -337,14 +339,14 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	return nil
 }
 
-// firstOffset returns the source offset at which a partition without a position begins.
+// firstOffset returns the source offset at which to start copying a partition that has no position yet.
 func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destination, targetID string) (int64, error) {
 	from, err := s.c.seek(ctx, p, s.c.opts.From)
 	if err != nil {
 		return 0, err
 	}
-	// ErrLoop takes precedence over ErrOccupied. For ErrOccupied, logtool suggests --merge. That would send
-	// the target's own records back to it.
+	// Report ErrLoop in preference to ErrOccupied. For ErrOccupied, logtool suggests --merge. In a loop, that
+	// flag would send the target's own records back to the target.
 	_, err = s.c.inflows.origins(p, from, targetID)
 	if err := cmp.Or(err, s.checkUnoccupied(d.Partition)); err != nil {
 		return 0, err
@@ -352,8 +354,8 @@ func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destinati
 	if other := s.others[p.Topic+"/"+p.id]; other != "" {
 		s.c.warnf("the copy %.300q has copied the topic %s from a source with the same topic id; if that is this source, its records arrive twice", other, p.Topic)
 	}
-	// Missed counts the offsets that the source has deleted since the copy began. Subtracting it gives an
-	// offset below the log start, on purpose: the first read then reports ErrOvertaken.
+	// Bounds.Missed counts the offsets that the source has deleted since the copy began. If there are any,
+	// the result is below the log start on purpose: the first read then reports ErrOvertaken.
 	return from - p.bounds.Missed, nil
 }
 
@@ -383,7 +385,8 @@ func (s *clusterSink) confirm(ctx context.Context, parts []*partition) error {
 		ids[name] = idText(t.ID)
 	}
 	for i, p := range parts {
-		if _, known := ids[p.Topic]; !known { // this look-up names the cause
+		// Existing does not say why it has left out a topic. Look up that topic alone to get the error.
+		if _, known := ids[p.Topic]; !known {
 			t, err := s.client.Topic(ctx, p.Topic)
 			if errors.As(err, new(*kafka.MissingError)) {
 				return fmt.Errorf("%w: %v", errStale, err)

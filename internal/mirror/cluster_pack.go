@@ -24,18 +24,18 @@ func (e *tooLargeError) Unwrap() error { return ErrTooLarge }
 // usualBatch is the uncompressed size at which a batch is full, unless the topic's limit is lower.
 const usualBatch = 1 << 20
 
-// packed is a batch that is ready to send. The target offsets in runs are relative to the batch's base
-// offset.
+// packed is a batch that is ready to send. The field `runs` maps the source offsets of its records to target
+// offsets. Those target offsets are relative to the batch's base offset.
 type packed struct {
 	record.Batch
 	runs []offsetRun
 }
 
-// packer puts records into transactional batches. The batches are valid until reset.
+// packer puts records into transactional batches. The batches are valid until the next call of reset.
 type packer struct {
 	builder record.Builder
 	arena   []byte
-	size    int // of all batches since reset
+	size    int // the bytes in all batches finished since the last reset
 
 	maxBatch int
 	runs     []offsetRun
@@ -50,9 +50,11 @@ func (k *packer) begin(maxBatch int) {
 	k.maxBatch, k.runs, k.batches = maxBatch, nil, nil
 }
 
-// add adds a record. A batch has the codec of its first record.
+// add adds a record to the current batch, or to a new one if that batch is full. `codec` is used only if the
+// record is the first of its batch.
 func (k *packer) add(r *record.Record, codec record.Codec) error {
-	// The builder's size is an upper bound. The extra eighth allows for a codec that makes the record larger.
+	// builder.Size is an upper bound for the records added so far. Allow an extra eighth for the new record,
+	// because compression can make it larger.
 	size := record.RecordSize(*r, 1<<20, 1<<62)
 	if k.builder.Len() > 0 && k.builder.Size()+size+size/8+64 > min(k.maxBatch, usualBatch) {
 		if err := k.flush(); err != nil {

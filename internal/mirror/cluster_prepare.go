@@ -9,15 +9,15 @@ import (
 )
 
 // targetTopic is a topic of the target with its settings. It has at least as many partitions as the source's
-// topic, and their offsets are refreshed.
+// topic. The offsets of its partitions have been refreshed.
 type targetTopic struct {
 	kafka.Topic
 	settings targetSettings
 }
 
 // prepare finds or creates the topics, and reads their settings and offsets. Each request covers many topics.
-// If anything fails for a topic, prepare leaves it out. attach then repeats the work for that topic, and
-// handles the error. A single topic is always left to attach.
+// If anything fails for a topic, prepare omits that topic from s.prepared. The method attach then repeats the
+// work for that topic, and handles the error. If there is only one topic, prepare leaves this work to attach.
 func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	s.prepared = map[string]targetTopic{}
 	s.c.prefetchLast(ctx, topics, func(p *partition) *cursor {
@@ -57,7 +57,8 @@ func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	return nil
 }
 
-// findTopics is like findTopic for many topics. It leaves out those that it cannot find or create at once.
+// findTopics is like findTopic for many topics. It omits any topic that it cannot find or create on the first
+// attempt.
 func (s *clusterSink) findTopics(ctx context.Context, topics []Topic) (map[string]kafka.Topic, error) {
 	found, missing, err := s.client.Existing(ctx, namesOf(topics))
 	var create []kafka.NewTopic
@@ -82,7 +83,8 @@ func (s *clusterSink) findTopics(ctx context.Context, topics []Topic) (map[strin
 	return found, err
 }
 
-// partitionsAtOnce limits the partitions that one request creates, because the request has one timeout.
+// partitionsAtOnce limits how many partitions one CreateTopics request creates, because all of them must be
+// created within the timeout of that request.
 const partitionsAtOnce = 200
 
 // endsSession returns err if the session must end because of it, and otherwise nil.

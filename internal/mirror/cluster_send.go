@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// The bytes that one step sends over a connection stay between these limits.
+	// A step's budget is the number of bytes that it may transfer over a connection. nextBudget uses these
+	// constants to adapt the budget to the speed of the connection.
 	minBudget, maxBudget = 64 << 10, 16 << 20
 	maxGrowth            = 8
 	usualStep, slowStep  = 2 * time.Second, 10 * time.Second
@@ -53,7 +54,9 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	s.packer.reset()
 	budget, began := s.c.stepBytes(s.budget), time.Now()
 	share := max(budget/max(1, len(parts)), minBudget)
-	parts, full := s.c.prefetch(ctx, parts, s.readAt, budget-budget/8, true) // the packed batches may be a little larger
+	// Prefetch an eighth less than the budget, because the packed batches may be a little larger than the
+	// source's batches.
+	parts, full := s.c.prefetch(ctx, parts, s.readAt, budget-budget/8, true)
 	var all []*shipment
 	var leaderless bool
 	for _, p := range parts {
@@ -63,7 +66,9 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 		limit := min(budget, s.packer.size+share)
 		if p.prefetched {
 			limit = budget
-		} else if leaderless { // if a broker is away, each read would wait for its own timeout
+		} else if leaderless {
+			// Skip the partitions that were not prefetched. A broker may be down, and each read would then
+			// wait for its own timeout.
 			continue
 		}
 		sh, err := s.gather(ctx, p, limit)
@@ -95,9 +100,8 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	return nil
 }
 
-// withLeader returns the partitions whose destination has a leader, and deactivates the others. A cluster
-// cannot end a transaction while one of its partitions has no leader. So such a partition must stay out of
-// the transaction.
+// withLeader returns the partitions whose destination has a leader. It deactivates the others to keep them
+// out of the transaction, because a cluster cannot end a transaction that includes a leaderless partition.
 func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led []*partition, err error) {
 	if len(parts) == 0 || len(s.destinations) == 1 {
 		return parts, nil
@@ -189,7 +193,9 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 		if b.IsTransactional() && !slices.Contains(open, b.ProducerID()) {
 			open = append(open, b.ProducerID())
 		}
-		cur.noteLast(b, last) // last is still valid: the iterator has advanced at most once since
+		// The record `last` is still valid: it survives one more advance of the iterator, and there has been
+		// at most one.
+		cur.noteLast(b, last)
 		cur.Open, p.lastBatch = slices.Clone(open), b.Size()
 		if k.pending() >= budget {
 			cur.Next = from
@@ -221,7 +227,7 @@ func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
 		if err = s.write(late, all); err == nil {
 			return s.producer.End(late, true)
 		}
-		_ = s.producer.End(late, false) // otherwise the next session or the timeout aborts it
+		_ = s.producer.End(late, false) // on failure, the next session or a timeout aborts the transaction
 	}
 	var refusal *kafka.PartitionError
 	if errors.As(err, new(*kafka.MissingError)) {
@@ -254,8 +260,8 @@ func (s *clusterSink) acceptedCodec(own record.Codec) record.Codec {
 	return record.None
 }
 
-// disableCodec stops the use of one of the codecs in the refused batches. It picks gzip only if they use no
-// other codec. It returns false if none of the batches is compressed.
+// disableCodec adds one codec of the refused batches to s.refusedCodecs. It picks gzip only if the batches
+// use no other codec. It returns false if none of the batches is compressed.
 func (s *clusterSink) disableCodec(refused []packed) bool {
 	for _, codec := range []record.Codec{record.Zstd, record.LZ4, record.Snappy, record.Gzip} {
 		if slices.ContainsFunc(refused, func(b packed) bool { return b.Codec() == codec }) {
@@ -310,8 +316,9 @@ func (s *clusterSink) send(ctx context.Context, all []*shipment) error {
 	return err
 }
 
-// pair adds the batch sh.batches[i], which the target has stored at the offset base, to the partition's
-// mapping of offsets. If base is higher than expected, pair checks the gap for records of other writers.
+// pair adds the offsets of the batch sh.batches[i] to the partition's mapping from source offsets to target
+// offsets. `base` is the offset at which the target has stored the batch. If `base` is higher than expected,
+// pair checks the gap for records of other writers.
 func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64) error {
 	tp := sh.source.TopicPartition
 	pos := s.positions[tp]

@@ -48,7 +48,8 @@ func (t targetSettings) maxBatch() int {
 	return most
 }
 
-// hasLimitOf reports whether the topic has its own max.message.bytes, at least as high as that of the source.
+// hasLimitOf reports whether max.message.bytes is set on the topic itself, and is at least the source's
+// value.
 func (t targetSettings) hasLimitOf(source map[string]string) bool {
 	return t[maxBytesKey].Own && !isLower(t[maxBytesKey].Value, source[maxBytesKey])
 }
@@ -90,8 +91,8 @@ func (s *clusterSink) create(ctx context.Context, name string, partitions int32,
 }
 
 // warnOfDifferences warns about each setting that makes the target delete, change or refuse records that the
-// source keeps. Every run compares the settings, because a run without warnings tells the user that it is
-// safe to switch to the target.
+// source keeps. Every run compares the settings, not only the first. Users take a run without warnings to
+// mean that it is safe to switch to the target.
 func (s *clusterSink) warnOfDifferences(topic string, source map[string]string, target targetSettings) {
 	if target["message.timestamp.type"].Value == "LogAppendTime" {
 		s.c.warnf("the topic %s has message.timestamp.type=LogAppendTime in the target, so its records get new timestamps", topic)
@@ -136,11 +137,11 @@ func (s *clusterSink) warnIfDeleted(p *partition, pos *position, d destination) 
 const maxRaises = 5
 
 // raiseLimit raises max.message.bytes of a topic in the target, so that a batch of the given size fits. It
-// reports whether it has succeeded. It changes only a limit that is set on the topic and is at least the
-// source's limit.
+// reports whether it has succeeded. It changes the limit only if the limit is set on the topic itself and is
+// at least the source's limit.
 //
-// A record can exceed even that limit. The source may have had a higher limit when it accepted the record, or
-// may have compressed it better.
+// A record can be too large even though the target's limit is as high as the source's. The source may have
+// had a higher limit when it accepted the record, or the record may have been compressed better there.
 func (s *clusterSink) raiseLimit(ctx context.Context, p *partition, size int) bool {
 	limit := strconv.Itoa(size + min(size/4, record.MaxBatchBytes-size))
 	attempt := p.Topic + "=" + limit

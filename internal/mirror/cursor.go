@@ -18,16 +18,16 @@ import (
 var (
 	// ErrOvertaken means that the source has deleted records before they were copied.
 	ErrOvertaken = errors.New("retention has overtaken the copy")
-	// ErrRecreated means that a topic was deleted, or created again, on one side.
+	// ErrRecreated means that a topic was deleted or re-created, in the source or in the target.
 	ErrRecreated = errors.New("the topic was re-created")
-	// ErrDiverged means that the source or the target has lost copied records, or the commit of their
-	// transaction.
+	// ErrDiverged means that the source or the target has lost copied records, or has lost the commit marker
+	// of a copied transaction.
 	ErrDiverged = errors.New("source and target have diverged")
 	// ErrOccupied means that a partition of the target has records, but the copy has no position in it.
 	ErrOccupied = errors.New("the target already has records")
 )
 
-// ErrFenced means that a later copy with the same name has taken over.
+// ErrFenced means that a later run has taken over the copy, by using the same name in the same target.
 var ErrFenced = errors.New("another copy with this name has taken over")
 
 // isForcible reports whether Options.Force applies to the error.
@@ -44,15 +44,15 @@ type cursor struct {
 	// Last is the offset of the last record that was copied, or -1. Digest is the digest of that record.
 	Last   int64  `json:"last"`
 	Digest uint32 `json:"digest"`
-	// Epoch is the leader epoch of the record at Last, or nil if it is unknown. A log that has lost its tail
-	// continues in a higher epoch. So if the source still has the offset Last in this epoch, it has lost no
-	// copied record.
+	// Epoch is the leader epoch of the record at offset Last, or nil if it is unknown. After a log has lost
+	// its tail, new records get a higher epoch. So if offset Last still belongs to this epoch in the source,
+	// the source has lost no copied record.
 	Epoch *int32 `json:"epoch,omitempty"`
-	// Open has the producer ids of the copied transactions that end after Last. Their commit markers are
-	// checked when the copy reaches them.
+	// Open has the producer ids of the copied transactions whose commit markers come after offset Last. The
+	// copy checks those markers when it reaches them.
 	Open []int64 `json:"open,omitempty"`
-	// Skipped is used only while no record has been copied. It counts the offsets that were read and had no
-	// committed record. They lie just below Next.
+	// Skipped counts the offsets just below Next that were read but had no committed record. It is used only
+	// until the first record is copied.
 	Skipped int64 `json:"skipped,omitempty"`
 }
 
@@ -65,7 +65,8 @@ func (cur *cursor) noteLast(b record.Batch, r *record.Record) {
 }
 
 // unchecked returns the first offset that checkLast does not cover. The offsets from there up to Next had no
-// committed record when they were read. A source that has lost its tail may have reused them for new records.
+// committed record when they were read. Callers read those offsets again, because a source that has lost its
+// tail may have reused them for new records.
 func (cur *cursor) unchecked() int64 {
 	if cur.Last >= 0 {
 		return cur.Last + 1
@@ -73,8 +74,9 @@ func (cur *cursor) unchecked() int64 {
 	return cur.Next - cur.Skipped
 }
 
-// stillOpen returns a clone of the field Open. It returns nil if retention may have removed the commit marker
-// of one of its producers. endTransaction would then mistake that producer's next marker for the removed one.
+// stillOpen returns a clone of cur.Open. It returns nil instead if retention may have removed the commit
+// marker of one of those producers. Otherwise endTransaction would mistake that producer's next marker for
+// the removed one.
 func (cur *cursor) stillOpen(p *partition) []int64 {
 	if p.bounds.Start > cur.unchecked() {
 		return nil
@@ -82,11 +84,12 @@ func (cur *cursor) stillOpen(p *partition) []int64 {
 	return slices.Clone(cur.Open)
 }
 
-// endTransaction removes the producer of a transaction marker from `open`. It returns an error if the marker
-// aborts a transaction that was copied as committed.
+// endTransaction removes the marker's producer id from `open`. It returns an error if the marker aborts a
+// transaction that was copied as committed.
 //
-// A log cannot lose a commit within one leader epoch. So an abort marker in the epoch of Last is not an
-// error. It ends a later transaction of that producer, and compaction has removed the earlier commit marker.
+// An abort marker in the leader epoch cur.Epoch is not an error, because a log cannot lose a commit marker
+// within one epoch. In that case compaction has removed the commit marker, and the abort marker belongs to a
+// later transaction of the same producer.
 func (cur *cursor) endTransaction(open []int64, marker record.Batch) ([]int64, error) {
 	i := slices.Index(open, marker.ProducerID())
 	if i < 0 {
@@ -134,7 +137,7 @@ func (cur *cursor) checkBounds(p *partition) error {
 
 // checkLast returns an error if the source has replaced the last copied record, or has lost it in a
 // truncation. Removal by retention or compaction is not an error. Call checkLast after reading the next
-// records to copy. It then also detects a truncation just before that read.
+// records to copy, so that it also detects a truncation that happened just before that read.
 func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Iterator) error {
 	found, err := cur.compareLast(ctx, p, it)
 	if err != nil || found || cur.Epoch == nil {
@@ -150,15 +153,16 @@ func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Itera
 	return err
 }
 
-// compareLast compares the source's record at the offset Last with Digest and Epoch. found is false if the
-// source has no such record. The digest detects a log that was truncated without a new epoch, or re-created.
+// compareLast compares the source's record at offset cur.Last with cur.Digest and cur.Epoch. `found` is false
+// if the source has no such record. The digest detects two cases that the epoch can miss: a re-created log,
+// and a truncation without a new epoch.
 func (cur *cursor) compareLast(ctx context.Context, p *partition, it *record.Iterator) (found bool, err error) {
 	if cur.Last < p.bounds.Start {
 		return false, nil
 	}
 	for b, err := range p.log.Batches(ctx, cur.Last, cur.Last+1, false) {
 		if errors.Is(err, seglog.ErrOffsetOutOfRange) {
-			return false, nil // the next checkBounds decides
+			return false, nil // the next call of checkBounds shows whether records were lost
 		} else if err != nil {
 			return false, err
 		}
@@ -188,7 +192,7 @@ func (cur *cursor) checkTail(ctx context.Context, p *partition) error {
 	for b, err := range p.log.Batches(ctx, from, to, true) {
 		switch {
 		case errors.Is(err, seglog.ErrOffsetOutOfRange):
-			return nil // the next checkBounds decides
+			return nil // the next call of checkBounds shows whether records were lost
 		case err != nil:
 		case b.IsControl():
 			open, err = cur.endTransaction(open, b)

@@ -20,8 +20,8 @@ import (
 const dirStep = 32 << 20
 
 // ToDir returns a directory as a target. The directory gets the source's batches unchanged, so the end of
-// each log is the position of the copy. open is called once for each session, after the source has listed its
-// topics.
+// each log is the position of the copy. The function `open` is called once for each session, after the source
+// has listed its topics.
 func ToDir(open func() (*seglog.Dir, error)) Target { return dirTarget(open) }
 
 type dirTarget func() (*seglog.Dir, error)
@@ -29,11 +29,11 @@ type dirTarget func() (*seglog.Dir, error)
 type dirSink struct {
 	c       *Copier
 	dir     *seglog.Dir
-	store   *offsetslog.Store // nil until there is a group
-	shared  dirShares         // without a Coordinator until there is a share group
+	store   *offsetslog.Store // nil until the first group is moved
+	shared  dirShares         // its Coordinator is nil until the first share group is moved
 	logs    map[offsetslog.TopicPartition]*replica
 	builder record.Builder
-	// fetchBytes is how much a step asks of a cluster; see nextBudget.
+	// fetchBytes is how many bytes a step requests if the source is a cluster; see nextBudget.
 	fetchBytes int
 }
 
@@ -189,15 +189,16 @@ func (*dirSink) limit(b Bounds) int64 { return b.End }
 // appended is what a step has appended to one log.
 type appended struct {
 	*partition
-	end, records int64 // end is the partition's next position
+	end, records int64 // `end` becomes the partition's position after the sync
 	size         int
-	err          error // why the appends have ended early
+	err          error // the error that stopped the appends early, or nil
 }
 
 func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 	budget := s.c.stepBytes(dirStep)
 	share := max(budget/max(1, len(parts)), min(budget, dirStep/4))
-	// A cluster's records arrive in one response, which a slow link must deliver within the timeout.
+	// Limit the fetch to s.fetchBytes. The records from a source cluster arrive in one response, and even a
+	// slow connection must deliver that response within the timeout.
 	fetchBytes, began := min(budget, s.fetchBytes), time.Now()
 	parts, full := s.c.prefetch(ctx, parts, s.readAt, fetchBytes, false)
 	took, total, away := time.Since(began), 0, false
@@ -206,7 +207,9 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 		limit := share
 		if p.prefetched {
 			limit = math.MaxInt
-		} else if total >= budget || away { // if a broker is away, each read would wait for its own timeout
+		} else if total >= budget || away {
+			// Skip the partitions that were not prefetched, once the budget is used up or a broker may be
+			// down. With a broker down, each read would wait for its own timeout.
 			continue
 		}
 		a := &appended{partition: p, end: p.next}
@@ -219,8 +222,8 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 
 func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 	r := s.logs[p.TopicPartition]
-	// Read from the end of the replica, even if Next is higher. The source had no records between the two. But it
-	// may since have been truncated, and have reused those offsets.
+	// Read from the end of the replica, even if r.Next is higher. The source had no records between those two
+	// offsets, but it may since have been truncated and have reused them.
 	if r.Last >= 0 {
 		return &r.cursor, max(r.Offsets().End, p.bounds.Start)
 	}
@@ -287,8 +290,9 @@ func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err erro
 	return err
 }
 
-// adapt prepares a batch and the replica for the append. It converts an old message format, moves the start
-// of an empty replica to the batch, and removes the records that must not be appended.
+// adapt prepares a batch and the replica for the append. It converts a batch that has an old message format.
+// If the replica is empty, adapt moves its log start to the batch's base offset. Otherwise it removes from
+// the batch the records that must not be appended.
 func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (_ record.Batch, err error) {
 	if b.Magic() < record.MagicV2 {
 		if b, err = s.convert(b); err != nil {
@@ -299,8 +303,9 @@ func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (_ record.Batch,
 	case o.Start == o.End && o.End != b.BaseOffset():
 		return b, r.TruncateFullyAndStartAt(b.BaseOffset())
 	case o.Start < o.End && b.BaseOffset() < max(from, o.End):
-		// The batch begins with records that must not be appended. Either they are copied already, and the
-		// source has since merged their batch with later ones, or they are below the source's log start.
+		// Remove the batch's first records. There are two possible reasons. Either they were already copied,
+		// and the source has since merged their batch with later batches. Or they are below the source's log
+		// start.
 		return compaction.Slice(b, max(from, o.End), b.NextOffset())
 	}
 	return b, nil
@@ -313,7 +318,9 @@ func (s *dirSink) convert(old record.Batch) (record.Batch, error) {
 		if err != nil {
 			return old, err
 		}
-		if r.Offset > old.LastOffset() { // a malformed wrapper; the log ends where its header says
+		// Only a malformed wrapper message has records beyond the last offset in its header. Drop them,
+		// because the header decides where the source log ends.
+		if r.Offset > old.LastOffset() {
 			break
 		}
 		if s.builder.Len() == 0 {
@@ -335,7 +342,8 @@ func (s *dirSink) translate(p *partition, o offsetslog.GroupOffset) int64 {
 	return max(has.Start, min(o.Offset, has.End))
 }
 
-func (*dirSink) confirm(context.Context, []*partition) error { return nil } // the Dir is locked
+// confirm has nothing to check: the Dir is locked, so no other process can change it.
+func (*dirSink) confirm(context.Context, []*partition) error { return nil }
 
 func (s *dirSink) groups() (groupStore, error) {
 	if s.store == nil {

@@ -23,10 +23,11 @@ type failure struct {
 	leaderless time.Time
 }
 
-// due reports whether an inactive partition should be attached now. A partition that has failed is due after
-// its pause, but only with Options.Persist or if it waits for a leader.
+// due reports whether the partition is inactive and should be attached now. A failed partition is retried
+// only if Options.Persist is set or the partition is waiting for a leader. It is then due once failure.pause
+// has passed.
 func (c *Copier) due(p *partition) bool {
-	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
+	f, failed := c.failures[p.TopicPartition] // no lock is needed: only this goroutine changes the map
 	return !p.active && (!failed || (c.opts.Persist || !f.leaderless.IsZero()) && time.Since(f.at) > f.pause)
 }
 
@@ -46,8 +47,9 @@ func (c *Copier) succeed(p *partition) {
 	delete(c.failures, p.TopicPartition)
 }
 
-// failSource is like fail, for an error from reading the source. It does not record a failure if the log may
-// just have been deleted or shortened. The next step checks what has happened.
+// failSource is like fail, but for an error from reading the source. Some errors suggest that the log has
+// just been deleted or shortened. For those, failSource records no failure, and lets the next step check what
+// has happened.
 func (c *Copier) failSource(ctx context.Context, err error, p *partition) error {
 	switch {
 	case c.opts.Follow && isGone(err):
@@ -71,7 +73,7 @@ func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error
 		wasActive := p.active
 		p.active = false
 		if wasActive && c.forced(p, err) {
-			continue // the next attach moves the partition's position
+			continue // record no failure: attaching the partition again moves its position
 		}
 		if c.opts.Follow && errors.Is(err, seglog.ErrOffline) {
 			c.relist = true

@@ -24,11 +24,12 @@ type groupMover struct {
 	sink sink
 	// nextRead is when the source's groups should be read again. It is zero before the first read.
 	nextRead time.Time
-	// sourceGroups is the result of the last read. pending is true until move has processed that result.
+	// sourceGroups is the result of the last read. `pending` is true until the method move has processed that
+	// result.
 	sourceGroups Groups
 	pending      bool
-	// reached has the translated offsets that a group is known to be at or beyond in the target. move skips
-	// them.
+	// reached is a set of translated offsets. For each one, the group's offset in the target is known to be
+	// at least that high, so the method move does not commit it again.
 	reached map[offsetslog.GroupOffset]bool
 }
 
@@ -45,7 +46,8 @@ func (g *groupMover) read(ctx context.Context) (err error) {
 		return nil
 	}
 	g.sourceGroups, err = c.source.Groups(ctx)
-	// Reading many groups is slow, so wait long enough that it takes at most a tenth of the time.
+	// Reading many groups is slow. Delay the next read so that these reads take at most a tenth of the
+	// session's time.
 	g.nextRead, g.pending = began.Add(max(groupsEvery*c.opts.Interval, 10*time.Since(began))), err == nil
 	if err != nil {
 		return g.fail(ctx, fmt.Errorf("read the groups of the source: %w", err))

@@ -1,11 +1,12 @@
 // Package mirror copies topics and the offsets of groups from a source to a target. The source is a cluster,
-// a directory or a remote store. The target is a cluster or a directory. The command logtool copy and package
-// forward use this package.
+// a directory or a remote store. The target is a cluster or a directory. The command `logtool copy` and the
+// package `forward` use this package.
 //
 // # Model
 //
-// A copy has a position in each partition: the source offset up to which the target has the records. Only the
-// target stores positions, and it stores them atomically with the records:
+// A copy is one transfer from a source to a target. It can be stopped and continued later. For each partition
+// it has a position: the source offset up to which the target has the records. Only the target stores
+// positions, and it stores them atomically with the records:
 //
 //   - A directory gets the batches of the source with their offsets unchanged. The end of each log is
 //     therefore its position.
@@ -14,9 +15,9 @@
 //     to target offsets, which is needed to translate the offsets of groups.
 //
 // A run is one call of Copier.Run, and consists of sessions. A session opens the source and the target, reads
-// the positions, and then copies in steps of bounded size. An error that is not limited to single partitions
-// or to the groups ends the session, and the next session reads the positions again. The same code therefore
-// recovers from a killed process, an outage and a lost response.
+// the positions, and then copies in steps of bounded size. The session continues after an error that concerns
+// only single partitions or the groups. Any other error ends it, and the next session reads the positions
+// again. The same code therefore recovers from a killed process, an outage and a lost response.
 //
 // Within a session, a partition is first attached: it is created in the target if necessary, and its position
 // is checked against the source. The partition is then active until it fails. To move a group means to commit
@@ -29,7 +30,7 @@
 //	seek.go              Options.From and Options.To
 //	source.go            the Source and Log interfaces; helpers for sources that are directories
 //	source_cluster.go    a cluster as the source
-//	prefetch.go          reading many partitions of such a source in one round trip
+//	prefetch.go          reading many partitions of a source cluster in one round trip
 //	failures.go          partitions that have failed, or wait for a leader
 //	dir.go               a directory as the target
 //	cluster.go           a cluster as the target: fencing earlier runs, attaching partitions
@@ -78,12 +79,13 @@ const (
 type Options struct {
 	// Follow keeps the copy running as new records and topics arrive, and retries until an outage ends.
 	Follow bool
-	// Persist makes Follow continue after every error except ErrFenced. Failed partitions are retried.
+	// Persist, together with Follow, keeps the copy running after every error except ErrFenced. Failed
+	// partitions are retried.
 	Persist bool
 	// Interval is the pause between two steps once Follow has caught up. Default: 200 ms.
 	Interval time.Duration
-	// From returns the source offset at which to start a partition for which the target has no position. To
-	// returns the source offset at which to stop.
+	// From returns the source offset at which to start copying a partition. It applies only if the target has
+	// no position for that partition. To returns the source offset at which to stop.
 	From, To func(Seeker) (int64, error)
 	// BytesPerSecond limits the bytes that are written to the target. 0 means no limit.
 	BytesPerSecond int64
@@ -96,7 +98,7 @@ type Options struct {
 	// Trouble is called with an error after which Run will retry. It is called with nil once a later session
 	// has completed a step.
 	Trouble func(error)
-	// Advanced is called when the target has everything in the source log l below the offset next.
+	// Advanced reports a position: the target has all records of the source log `l` below the offset `next`.
 	Advanced func(l Log, next int64)
 	// Progress gets the bytes written so far and an estimate of the total, which is 0 if there is none.
 	Progress func(done, total int64)
@@ -107,13 +109,15 @@ type Target interface {
 	open(context.Context, *Copier) (sink, error)
 }
 
-// sink is an open Target, and lasts for one session. An error that a method returns ends the session. A
-// method reports an error that concerns only single partitions to Copier.fail instead.
+// sink is an open Target, and lasts for one session. If an error concerns only single partitions, a method
+// passes it to Copier.fail. A returned error ends the session, with two exceptions: an error from attach goes
+// to Copier.fail, and groupMover handles the errors from groups and shares.
 type sink interface {
-	// prepare is called before attach is called for each of the topics. It lets the sink look them all up
-	// with few requests.
+	// prepare lets the sink look up many topics with few requests. The Copier calls it first, and then calls
+	// attach for each of those topics.
 	prepare(ctx context.Context, topics []Topic) error
-	// attach prepares a topic in the target, and calls Copier.begin for each of parts that can be copied.
+	// attach sets up a topic in the target. It calls Copier.begin for each partition in `parts` that can be
+	// copied.
 	attach(ctx context.Context, t Topic, parts []*partition) error
 	// limit returns the offset up to which a log can be copied.
 	limit(Bounds) int64
@@ -133,7 +137,7 @@ type sink interface {
 // partition is a partition of the source during one session.
 type partition struct {
 	offsetslog.TopicPartition
-	id     string // of its topic
+	id     string // the topic id in the source, or "" if there is none
 	log    Log
 	bounds Bounds
 	// active is true while the partition is attached, and has not failed.
@@ -144,16 +148,17 @@ type partition struct {
 	stop  int64 // where the current step stops at the latest
 	until int64 // the end of the records that can be copied now
 	goal  int64 // where the copy ends; -1 if that is not known yet, and math.MaxInt64 if it has no end
-	// misses counts the reads in a row that found their offset removed, by retention or by a truncation.
+	// misses counts consecutive reads that failed because retention or a truncation had removed their offset.
 	misses int
-	// oldestGroup is the lowest offset that a group has committed, or -1 before the groups are known.
+	// oldestGroup is the lowest offset that any group has in this source partition. It is -1 until the groups
+	// have been read, and math.MaxInt64 if no group has an offset here.
 	oldestGroup int64
 	// turn is the value of Copier.turn when the partition last advanced. A step begins with the partitions
 	// that have the lowest turn, so that none starves.
 	turn int
 	// lastBatch is the size of the source batch that contains the last copied record. It is 0 if unknown.
 	lastBatch int
-	// prefetched means that the records up to stop are in memory already.
+	// prefetched means that the records below the offset `stop` are already in memory.
 	prefetched bool
 }
 
@@ -179,12 +184,12 @@ type Copier struct {
 	inflows        inflows
 	relist         bool
 	turn           int // counts the advances of partitions
-	failedSessions int // since the last progress
+	failedSessions int // counts the sessions that have failed since the copy last made progress
 	pace           waiting.Pace
 	it             record.Iterator
 	warned         map[string]bool
-	movedGroups    map[string]bool                    // by name
-	begun          map[offsetslog.TopicPartition]bool // was active in this or an earlier session
+	movedGroups    map[string]bool                    // the names of the groups counted in Totals.Groups
+	begun          map[offsetslog.TopicPartition]bool // the partitions that have been active in this run
 
 	mu       sync.Mutex
 	totals   Totals
@@ -193,7 +198,7 @@ type Copier struct {
 	trouble  error
 }
 
-// New returns a Copier. It closes the source when Run ends.
+// New returns a Copier. The Copier closes the source when Run ends.
 func New(source Source, target Target, opts Options) *Copier {
 	opts.Interval = cmp.Or(opts.Interval, DefaultInterval)
 	return &Copier{
@@ -210,8 +215,8 @@ func (c *Copier) Totals() Totals {
 	return c.totals
 }
 
-// Err returns the current errors. failures has the errors of the partitions and groups that could not be
-// copied. trouble is the error after which Run is retrying, or nil.
+// Err returns the current errors. `failures` has the errors of the partitions and groups that could not be
+// copied. `trouble` is the error after which Run is retrying, or nil.
 func (c *Copier) Err() (failures []error, trouble error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -230,8 +235,8 @@ func compare(a, b offsetslog.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// errRestart ends a session whose transaction has failed because of one partition. The next session starts at
-// once, so that the other partitions continue.
+// errRestart ends a session when one partition has prevented a transaction from completing. The next session
+// starts at once, so that the other partitions continue.
 var errRestart = errors.New("the session must begin again")
 
 // errStale ends a session because the target no longer matches the session's view of it. The next session
@@ -240,7 +245,7 @@ var errStale = errors.New("the target has changed")
 
 // ErrHanging means that the target's transaction coordinator has ended a transaction of the copy, but the
 // state topic has no marker for that transaction. The position is then unknown. Run retries after this error,
-// because a new leader may not show the marker yet.
+// because the marker may exist but not yet be visible on a newly elected leader.
 var ErrHanging = errors.New("the target has a hanging transaction")
 
 // isTransient reports whether a new session may succeed after the error.
@@ -368,7 +373,7 @@ func (c *Copier) list(ctx context.Context) (err error) {
 	return nil
 }
 
-// where returns the partitions for which wanted is true, sorted by topic and number.
+// where returns the partitions that match the predicate, sorted by topic and partition number.
 func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 	for _, p := range c.parts {
 		if wanted(p) {
@@ -379,11 +384,13 @@ func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 	return parts
 }
 
-// step attaches the partitions that are due, and copies a bounded amount of data. It reports whether there is
-// more to copy right away.
+// step attaches the inactive partitions that are due (see Copier.due), and copies a bounded amount of data.
+// It reports whether there is more to copy right away.
 func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 	parts, err := c.refresh(ctx, c.where(func(p *partition) bool {
-		_, failed := c.failures[p.TopicPartition] // only a step clears a failure
+		// Include a failed partition even if it has nothing left to copy, so that this step can clear its
+		// failure.
+		_, failed := c.failures[p.TopicPartition]
 		return c.due(p) || p.active && (p.next < p.goal || failed)
 	}))
 	if err != nil {
@@ -478,7 +485,7 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 	return good, nil
 }
 
-// begin makes a partition active. The copy continues at the source offset next.
+// begin makes a partition active. `next` is the source offset at which the copy continues.
 func (c *Copier) begin(p *partition, next int64) {
 	if !c.begun[p.TopicPartition] {
 		c.failedSessions = 0
@@ -489,15 +496,15 @@ func (c *Copier) begin(p *partition, next int64) {
 	}
 }
 
-// warnIfFromIgnored warns that Options.From has no effect. Call it for a partition for which the target
-// already has a position.
+// warnIfFromIgnored warns that Options.From has no effect. Call it only if the target already has a position
+// for the partition.
 func (c *Copier) warnIfFromIgnored(p *partition) {
 	if c.opts.From != nil && !c.begun[p.TopicPartition] {
 		c.warnf("the topic %s continues where an earlier copy has ended, so --from has no effect on it", p.Topic)
 	}
 }
 
-// advance records that the target has stored everything below the source offset next, and updates the totals.
+// advance notes that the target has stored everything below the source offset `next`, and updates the totals.
 func (c *Copier) advance(p *partition, next, records, bytes int64) {
 	c.turn++
 	p.next, p.misses, p.turn = next, 0, c.turn

@@ -16,17 +16,17 @@ import (
 // ErrLoop means that the source has records that came from the target, through one or more other copies.
 var ErrLoop = errors.New("the copies form a loop")
 
-// inflows has the positions of the other copies that write to this copy's source. Those positions show which
-// topics the source's records came from.
+// inflows has the positions of the other copies that write to this copy's source. Those positions show the
+// origins of the source's records: the topics that the records were copied from.
 //
-// A copy's position lists all origins of its records, also those from earlier copies in a chain. The copy
-// writes that position before it commits the records. So read the bounds of a log first, and the positions
-// second. The positions then cover all records within the bounds.
+// A position lists all origins of the copied records, even if the records have passed through a chain of
+// copies. A copy writes its position before it commits the records. So a caller must read the bounds of a log
+// first, and the positions second. The positions then cover all records within those bounds.
 type inflows struct {
 	log  Log // of the source's StateTopic
 	next int64
-	// positions has the latest position of each copy, committed or not. The keys are "TOPIC/PARTITION" and
-	// then the name of the copy.
+	// positions has the latest position of each copy, committed or not. The outer key is "TOPIC/PARTITION",
+	// and the inner key is the name of the copy.
 	positions map[string]map[string]*position
 }
 
@@ -37,7 +37,8 @@ func (c *Copier) readInflows(ctx context.Context) error {
 		err = c.inflows.read(ctx, log, &c.it)
 	}
 	switch {
-	case err == nil, kafka.IsDenied(err): // a cluster may deny access even if the topic does not exist
+	// Do not warn if access is denied: a cluster may deny it even if the topic does not exist.
+	case err == nil, kafka.IsDenied(err):
 		return nil
 	case ctx.Err() != nil || isTransient(err):
 		return err

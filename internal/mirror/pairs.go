@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// pageBytes is the size at which a page is full.
+	// pageBytes is the encoded size at which a page of the offset mapping is full; see the type page.
 	pageBytes = 256
-	// keptPages is how many of the newest full pages are kept even if every group has read past them. A group
-	// that is reset needs them again.
+	// keptPages is how many of the newest full pages are kept even if every group has read past them. They
+	// are needed again if a group's offset is reset to an earlier record.
 	keptPages = 256
 )
 
-// offsetRun maps count consecutive source offsets to as many consecutive target offsets. source and target
-// are the first offset on each side. Each source offset and its target offset are called a pair.
+// offsetRun maps `count` consecutive source offsets to as many consecutive target offsets. The fields
+// `source` and `target` are the first offset on each side. A source offset and its target offset are called a
+// pair. In this file, "run" means an offsetRun, not a call of Copier.Run.
 type offsetRun struct{ source, target, count int64 }
 
 // page is an encoded list of offsetRuns. Each run is three varints: its distance from the end of the previous
@@ -74,15 +75,15 @@ type position struct {
 	Version int `json:"version"`
 	cursor
 	TargetID string `json:"target_id,omitempty"`
-	// Origins has the ids of the topics in which the copied records originated, if other copies had written
-	// those records to the source. See inflows.
+	// Origins is set if other copies had written the copied records to the source. It has the ids of the
+	// topics from which those records came. See inflows.
 	Origins []string `json:"origins,omitempty"`
-	// The copied records have the target offsets [TargetStart, TargetEnd).
+	// The copied records lie within the target offsets [TargetStart, TargetEnd).
 	TargetStart int64 `json:"target_start"`
 	TargetEnd   int64 `json:"target_end"`
 	// Foreign is the target offset from which there may be records of other writers, or -1.
 	Foreign int64 `json:"foreign"`
-	// Forgotten is the source offset below which forget has deleted the mapping.
+	// Forgotten is a source offset. The method forget has deleted the mapping for all offsets below it.
 	Forgotten int64 `json:"forgotten"`
 	page            // the newest page, which is not full
 
@@ -120,15 +121,16 @@ func (p *position) translate(offset int64) int64 {
 	if offset < p.Forgotten {
 		at = p.TargetStart
 	}
-	if p.Foreign >= 0 { // the group has not read the records of other writers
+	// Never move a group past the records of other writers, because the group has not read those records.
+	if p.Foreign >= 0 {
 		at = min(at, p.Foreign)
 	}
 	return at
 }
 
-// forget removes and returns the full pages that no group needs. A page is removed if it lies below start,
-// the source's log start. It is also removed if it lies below oldestGroup and is not among the newest
-// keptPages.
+// forget removes and returns the full pages that no group needs. `start` is the source's log start, and
+// `oldestGroup` is the lowest offset of any group. A page is removed if it lies below `start`. It is also
+// removed if it lies below `oldestGroup` and is not among the newest keptPages pages.
 func (p *position) forget(start, oldestGroup int64) []page {
 	n := 0
 	for ; n < len(p.full); n++ {

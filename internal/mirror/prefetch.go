@@ -11,20 +11,23 @@ import (
 )
 
 // minPrefetch is the smallest number of bytes that prefetch requests from one partition. It is a little more
-// than Kafka's default limit of a batch, because a broker may leave out a batch that exceeds the request.
+// than Kafka's default max.message.bytes, because a broker may omit a batch that is larger than the requested
+// size.
 const minPrefetch = 1<<20 + 64<<10
 
-// readAt tells where a step reads a partition. It returns the cursor and the first offset to read.
+// readAt returns a partition's cursor, and the source offset at which the step starts to read.
 type readAt func(*partition) (cur *cursor, from int64)
 
 // prefetch reads about `budget` bytes from the partitions, if the source is a cluster. It takes two round
-// trips. The first gets the new records, and the second the records that checkLast compares.
+// trips. The first fetches the new records. The second fetches the last copied record of each partition, for
+// checkLast.
 //
-// It returns the partitions that this step should copy. If a partition has got records, its `stop` is lowered
-// to their end. A partition with an error is returned too, so that its own read reports the error. A
-// partition for which the responses had no room waits for the next step.
+// prefetch returns the partitions that this step should copy. If it has fetched records for a partition, it
+// lowers partition.stop to the end of those records. If the fetch has failed for a partition, that partition
+// is returned too, so that the caller gets the error when it reads the partition. If the responses had no
+// room for a partition, that partition is omitted and waits for the next step.
 //
-// full reports whether the budget has limited a response.
+// `full` reports whether the budget may have limited a response.
 func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, budget int, committed bool) (_ []*partition, full bool) {
 	source, remote := c.source.(*clusterSource)
 	if !remote {
@@ -40,7 +43,9 @@ func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, bu
 		return parts, false
 	}
 	if budget >= maxBudget/2 {
-		runtime.GC() // or the responses of several steps would stay in memory; the rest of the heap is small
+		// Free the responses of earlier steps now, so that they do not accumulate in memory. The collection
+		// is cheap, because the rest of the heap is small.
+		runtime.GC()
 	}
 	ends, full := source.client.Prefetch(ctx, reads, int32(budget), committed)
 	parts = slices.DeleteFunc(parts, func(p *partition) bool {
@@ -80,7 +85,8 @@ func (c *Copier) prefetchLast(ctx context.Context, topics []Topic, cursorOf func
 	source.client.Prefetch(ctx, checks, maxBudget, false)
 }
 
-// appendCheck appends the read that compareLast makes, if it makes one.
+// appendCheck adds a read of the last copied record to `checks`, for compareLast. It adds nothing if that
+// record is outside the source's bounds.
 func appendCheck(checks []kafka.Read, p *partition, cur *cursor) []kafka.Read {
 	if cur.Last < p.bounds.Start || cur.Last >= p.bounds.End {
 		return checks

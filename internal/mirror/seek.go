@@ -21,8 +21,9 @@ func (s seeker) Offsets() seglog.Offsets {
 	return seglog.Offsets{Start: s.bounds.Start, Durable: s.bounds.End, End: s.bounds.End}
 }
 
-// OffsetForTime finds the first record at or after a timestamp, and skips transaction markers. A marker has
-// the time of its commit. Among records with older timestamps, a marker would match at far too low an offset.
+// OffsetForTime finds the first record at or after a timestamp. It skips transaction markers, because a
+// marker's timestamp is the time of the commit. The records around the marker may have much older timestamps,
+// so a match on the marker could give an offset that is far too low.
 func (s seeker) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found bool, err error) {
 	if at, found, err = s.log.OffsetForTime(s.ctx, timestamp); err != nil || !found {
 		return at, false, err
@@ -45,8 +46,8 @@ func (s seeker) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found
 	return at, false, nil
 }
 
-// seek calls find, which is Options.From or Options.To, and clamps the result to the bounds of the log. If
-// find is nil, seek returns the log start.
+// seek calls the function `find`, which is Options.From or Options.To, and clamps the result to the bounds of
+// the log. If `find` is nil, seek returns the log start.
 func (c *Copier) seek(ctx context.Context, p *partition, find func(Seeker) (int64, error)) (int64, error) {
 	if find == nil {
 		return p.bounds.Start, nil

@@ -31,8 +31,8 @@ type shareStore interface {
 	HasTopic(ctx context.Context, topic string) bool
 }
 
-// isRefusal reports whether the source or the target does not support or allow an operation on a share group.
-// Such an error causes a warning, and does not fail the copy.
+// isRefusal reports whether err means that an operation on a share group is unsupported or not allowed, in
+// the source or in the target. Such an error causes a warning, and does not fail the copy.
 func isRefusal(err error) bool {
 	return !isTransient(err) && (errors.As(err, new(offsetslog.Error)) || kafka.IsUnsupported(err))
 }
@@ -108,8 +108,8 @@ func (g *groupMover) moveSettings(ctx context.Context, store shareStore, group s
 	if len(missing) == 0 {
 		return nil
 	}
-	// Try all settings together first, because a heartbeat interval may be valid only with its session
-	// timeout.
+	// Try all settings together first, because some depend on each other. For example, a heartbeat interval
+	// may be valid only together with the group's session timeout.
 	if err := store.AddSettings(ctx, group, missing); !isBadSetting(err) {
 		return err
 	}
@@ -147,7 +147,8 @@ func (s *dirSink) shares() (_ shareStore, err error) {
 	}
 	d := &s.shared
 	d.topics = dirtopics.Of(partitions, s.dir.Incarnation)
-	if d.Coordinator != nil { // the copy may have added topics
+	// Reuse an open coordinator. d.topics is rebuilt on every call, because the copy may have added topics.
+	if d.Coordinator != nil {
 		return d, nil
 	}
 	d.settings, err = dynamic.Open(s.dir.Options().FS, s.dir.Path())

@@ -28,7 +28,7 @@ type Source interface {
 	// Refresh updates the Bounds of logs.
 	Refresh(context.Context, []Log) error
 	// Settings returns the settings that a new topic needs in order to behave like the given topic. The keys
-	// are Kafka's names.
+	// are Kafka's topic config names.
 	Settings(ctx context.Context, topic string) (map[string]string, error)
 	// Groups returns the offsets of all groups.
 	Groups(context.Context) (Groups, error)
@@ -45,8 +45,8 @@ type Source interface {
 type Topic struct {
 	Name string
 	ID   [16]byte // zero if it has none
-	// Logs has the partitions to copy. Partitions is the topic's partition count, which includes the
-	// partitions that are not copied.
+	// Logs has the partitions to copy, by partition number. The field Partitions is the topic's partition
+	// count, including any partitions that are not copied.
 	Logs       map[int32]Log
 	Partitions int32
 }
@@ -83,8 +83,8 @@ func (l *Listing) Topics() []Topic {
 type Log interface {
 	// Bounds returns an error that matches seglog.ErrClosed or seglog.ErrNoPartition if the partition is gone.
 	Bounds() (Bounds, error)
-	// Batches yields the batches that overlap [from, to), including control batches. If committed is true, it
-	// leaves out the batches of aborted transactions.
+	// Batches yields the batches that overlap [from, to), including control batches. If `committed` is true,
+	// it leaves out the batches of aborted transactions.
 	Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error]
 	OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error)
 	EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error)
@@ -94,7 +94,8 @@ type Log interface {
 type Bounds struct {
 	Start, Stable, End int64
 	// Missed is how far Start has advanced since the copy began, or 0 if the source does not track that. It
-	// reveals records that were deleted before the target had a position.
+	// lets the copy detect records that the source deleted before the target had a position for the
+	// partition.
 	Missed int64
 }
 
@@ -102,25 +103,27 @@ func isGone(err error) bool {
 	return errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrNoPartition)
 }
 
-// Local is a log in a directory or a store.
+// Local is a source log in a directory or a remote store.
 type Local struct {
 	Log *seglog.Log
-	// Sync must be set for a log that this process writes. Bounds then syncs the log, so that the copy gets
-	// no record that the source could still lose in a power failure.
+	// Sync must be set for a log that this process writes. The method Bounds then syncs the log. Otherwise
+	// the copy could get records that the source would lose in a power failure.
 	Sync bool
 }
 
 func (l Local) Bounds() (Bounds, error) {
 	stable, err := l.Log.LastStableOffset()
 	if end := l.Log.Offsets().End; err == nil && l.Sync {
-		err = l.Log.SyncLocal(end) // the markers of the stable records lie above stable
+		// Sync up to the log end, because the commit markers of stable records can lie above the last stable
+		// offset.
+		err = l.Log.SyncLocal(end)
 	}
 	o := l.Log.Offsets()
 	return Bounds{Start: o.Start, Stable: max(o.Start, min(stable, o.Durable)), End: o.End}, err
 }
 
 func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
-	if from >= to { // To 0 would mean no limit
+	if from >= to { // IterOptions.To == 0 would mean no limit
 		return func(func(record.Batch, error) bool) {}
 	}
 	opts := &seglog.IterOptions{To: to}
@@ -131,7 +134,7 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 }
 
 func (l Local) OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error) {
-	if timestamp < 0 { // no index has times before 1970
+	if timestamp < 0 { // no index has timestamps before 1970, so start at the log start
 		return seglog.TimestampOffset{Offset: l.Log.Offsets().Start}, true, nil
 	}
 	return l.Log.OffsetForTimeContext(ctx, timestamp)
@@ -181,8 +184,8 @@ type Groups struct {
 	// Offsets has committed offsets, and the start offsets of share groups. A start offset is -1 until the
 	// group has read the partition.
 	Offsets []offsetslog.GroupOffset
-	// Shares has a key for each share group. The value is nil, or the error that explains why some of the
-	// group's start offsets are missing.
+	// Shares has a key for each share group. The value is nil if all of the group's start offsets were read.
+	// Otherwise it is the error that explains why some are missing.
 	Shares map[string]error
 }
 
@@ -196,7 +199,7 @@ type fetcher interface {
 	Fetch(context.Context, offsetslog.FetchRequest) ([]offsetslog.Fetched, error)
 }
 
-// ProgressFunc is share.Coordinator.Progress.
+// ProgressFunc has the signature of share.Coordinator.Progress.
 type ProgressFunc func(ctx context.Context, group string) ([]share.Progress, error)
 
 // GroupsIn returns the offsets of all groups.
@@ -233,8 +236,8 @@ func (g *Groups) addShare(ctx context.Context, progress ProgressFunc, group stri
 	return nil
 }
 
-// GroupSettingsIn returns the settings that a group would have if a server served the directory. metadata is
-// the metadata of the Kafka broker that has used the directory, or nil.
+// GroupSettingsIn returns the settings that a group would have if a seglog server ran on the directory. If a
+// Kafka broker has used the directory, `metadata` is that broker's metadata. Otherwise it is nil.
 func GroupSettingsIn(fsys vfs.FS, dir string, metadata *brokermeta.Metadata, group string) (map[string]string, error) {
 	stored, err := dynamic.Open(fsys, dir)
 	if err != nil {
@@ -261,7 +264,8 @@ func appendOffsets(ctx context.Context, all []offsetslog.GroupOffset, c fetcher,
 var Inherited = []string{"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes"}
 
 // portable returns the settings that can be applied to the target. It leaves out settings that concern only
-// the source's cluster, and settings that would change or refuse the timestamps of copied records.
+// the source's cluster. It also leaves out settings that would make the target change the timestamps of
+// copied records, or refuse records because of their timestamps.
 func portable(settings map[string]string) map[string]string {
 	kept := map[string]string{}
 	maps.Copy(kept, settings)

@@ -25,7 +25,7 @@ type clusterSource struct {
 	topics Patterns
 	client *kafka.Client
 	known  map[string]Topic
-	state  *kafka.Partition // of StateTopic, once it was found
+	state  *kafka.Partition // partition 0 of StateTopic; nil until it is found
 	// settings has the result of the last prefetchSettings.
 	settings map[string][]kafka.Setting
 }
@@ -72,7 +72,8 @@ func (s *clusterSource) Refresh(ctx context.Context, logs []Log) error {
 
 // prefetchSettings reads the settings of many topics in one round trip.
 func (s *clusterSource) prefetchSettings(ctx context.Context, topics []Topic) {
-	s.settings, _ = s.client.Settings(ctx, namesOf(topics)...) // Settings asks again for a topic that has failed
+	// Ignore the error. If a topic is missing from the result, clusterSource.Settings requests it again.
+	s.settings, _ = s.client.Settings(ctx, namesOf(topics)...)
 }
 
 func (s *clusterSource) Settings(ctx context.Context, topic string) (_ map[string]string, err error) {
@@ -140,7 +141,9 @@ func (l remoteLog) Bounds() (Bounds, error) {
 }
 
 func (l remoteLog) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
-	if committed || to == 0 { // To 0 would mean no limit
+	// Use CommittedBatches for to == 0 as well. It yields nothing, whereas IterOptions.To == 0 would mean no
+	// limit.
+	if committed || to == 0 {
 		return l.CommittedBatches(ctx, from, to)
 	}
 	return l.Partition.Batches(ctx, from, &seglog.IterOptions{To: to})

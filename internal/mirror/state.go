@@ -22,7 +22,8 @@ const StateTopic = "_seglog_copy"
 
 const stateVersion = 1
 
-// owner is the record of the state topic that names the latest run to have taken over a copy.
+// owner is a record of the state topic. It has the id of the run that owns a copy, which is the run that has
+// most recently taken over that copy.
 type owner struct {
 	Version int    `json:"version"`
 	Run     string `json:"run"`
@@ -50,8 +51,8 @@ func stateRecord(key string, value any) record.Record {
 	return r
 }
 
-// stateReader collects the committed records that one copy has written to the state topic. It reads
-// uncommitted records and applies the transaction markers itself, because an open transaction of another copy
+// stateReader collects the committed records that one copy has written to the state topic. It reads at
+// read_uncommitted and applies the transaction markers itself, because an open transaction of another copy
 // would block a read_committed reader.
 type stateReader struct {
 	name   string
@@ -59,7 +60,7 @@ type stateReader struct {
 	values map[string][]byte
 	open   map[int64][]record.Record // the records of open transactions, by producer id
 	// others maps "TOPIC" and "TOPIC/SOURCE_ID" to the name of another copy that has written to that topic.
-	// It is used only in messages.
+	// SOURCE_ID is the topic id in that copy's source. The map is used only for errors and warnings.
 	others map[string]string
 }
 
