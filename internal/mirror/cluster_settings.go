@@ -137,11 +137,11 @@ func (s *clusterSink) warnIfDeleted(p *partition, pos *position, d destination) 
 const maxRaises = 5
 
 // raiseLimit raises max.message.bytes of a topic in the target, so that a batch of the given size fits. It
-// reports whether it has succeeded. It changes the limit only if the limit is set on the topic itself and is
-// at least the source's limit.
+// reports whether it has succeeded.
 //
-// A record can be too large even though the target's limit is as high as the source's. The source may have
-// had a higher limit when it accepted the record, or the record may have been compressed better there.
+// A record can be too large even if the target has the source's limit. The source may have had a higher limit
+// when it accepted the record, or may have compressed it better. raiseLimit handles only that case. It never
+// changes a limit that is lower than the source's, or that the topic inherits from the broker.
 func (s *clusterSink) raiseLimit(ctx context.Context, p *partition, size int) bool {
 	limit := strconv.Itoa(size + min(size/4, record.MaxBatchBytes-size))
 	attempt := p.Topic + "=" + limit

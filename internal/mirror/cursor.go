@@ -74,9 +74,9 @@ func (cur *cursor) unchecked() int64 {
 	return cur.Next - cur.Skipped
 }
 
-// stillOpen returns a clone of cur.Open. It returns nil instead if retention may have removed the commit
-// marker of one of those producers. Otherwise endTransaction would mistake that producer's next marker for
-// the removed one.
+// stillOpen returns a clone of cur.Open: the ids of the producers whose commit markers are still to be
+// checked. If retention may have removed one of those markers, it returns nil. That keeps endTransaction from
+// mistaking the producer's next marker for the removed one.
 func (cur *cursor) stillOpen(p *partition) []int64 {
 	if p.bounds.Start > cur.unchecked() {
 		return nil

@@ -208,8 +208,9 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 		if p.prefetched {
 			limit = math.MaxInt
 		} else if total >= budget || away {
-			// Skip the partitions that were not prefetched, once the budget is used up or a broker may be
-			// down. With a broker down, each read would wait for its own timeout.
+			// Skip a partition that was not prefetched if the budget is used up. Also skip it if an earlier
+			// partition had a transient error: a broker may be down, and each read would wait for its own
+			// timeout.
 			continue
 		}
 		a := &appended{partition: p, end: p.next}
