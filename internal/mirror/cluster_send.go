@@ -193,8 +193,8 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 		if b.IsTransactional() && !slices.Contains(open, b.ProducerID()) {
 			open = append(open, b.ProducerID())
 		}
-		// The record `last` is still valid: it survives one more advance of the iterator, and there has been
-		// at most one.
+		// s.c.it reuses its records, but only after two more calls of Next. The loop above has made at most
+		// one since it set `last`, so `last` is still valid.
 		cur.noteLast(b, last)
 		cur.Open, p.lastBatch = slices.Clone(open), b.Size()
 		if k.pending() >= budget {

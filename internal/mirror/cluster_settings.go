@@ -62,8 +62,8 @@ func isLower(limit, than string) bool {
 	return errA == nil && errB == nil && a >= 0 && (b < 0 && a < math.MaxInt64 || a < b)
 }
 
-// create creates a topic, and leaves out each setting that the cluster refuses. Managed services refuse many
-// settings.
+// create creates a topic. It leaves out each setting that the cluster refuses, except the cleanup policy.
+// Managed services refuse many settings.
 func (s *clusterSink) create(ctx context.Context, name string, partitions int32, settings map[string]string) (kafka.Topic, error) {
 	t, err := s.client.CreateTopic(ctx, name, partitions, -1, settings)
 	if kafka.IsBadSetting(err) && s.client.CheckTopic(ctx, name, partitions, nil) == nil {

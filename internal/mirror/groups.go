@@ -73,8 +73,9 @@ func (g *groupMover) setOldestGroups() {
 	}
 }
 
-// fail stores err as the error that Copier.Err reports for the groups. A nil err clears that error. fail
-// returns an error only if the session must end.
+// fail handles the result of reading or moving the groups. If ctx has ended or err is transient, it returns
+// err, and the session ends. Otherwise it stores err for Copier.Err, and returns nil. Storing nil clears an
+// earlier failure.
 func (g *groupMover) fail(ctx context.Context, err error) error {
 	if ctx.Err() != nil || isTransient(err) {
 		return err

@@ -147,7 +147,7 @@ func (s *dirSink) shares() (_ shareStore, err error) {
 	}
 	d := &s.shared
 	d.topics = dirtopics.Of(partitions, s.dir.Incarnation)
-	// Reuse an open coordinator. d.topics is rebuilt on every call, because the copy may have added topics.
+	// An open coordinator has a pointer to d.topics, so it sees the topics that the copy has added since.
 	if d.Coordinator != nil {
 		return d, nil
 	}
