@@ -103,8 +103,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 		return err
 	}
 	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
-	// Check the owner before creating the producer, because creating it fences the other runs of this copy. A
-	// run that was replaced must not fence its successor.
+	// readState fails if a later run has taken over this copy. Call it before creating the producer. That
+	// step fences all other runs of the copy, and this run must not fence the one that has replaced it.
 	if err := s.readState(ctx, reader); err != nil {
 		return err
 	}

@@ -19,9 +19,11 @@ var ErrLoop = errors.New("the copies form a loop")
 // inflows has the positions of the other copies that write to this copy's source. Those positions show the
 // origins of the source's records: the topics that the records were copied from.
 //
-// A position lists all origins of the copied records, even if the records have passed through a chain of
-// copies. A copy writes its position before it commits the records. So a caller must read the bounds of a log
-// first, and the positions second. The positions then cover all records within those bounds.
+// A position lists all origins of the copied records, even if they have passed through a chain of copies.
+//
+// Read the bounds of a source partition first, and these positions second. The positions then cover all
+// committed records within those bounds, because a copy writes its position in the same transaction as the
+// records.
 type inflows struct {
 	log  Log // of the source's StateTopic
 	next int64

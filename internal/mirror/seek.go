@@ -6,7 +6,8 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Seeker is the view of a source log in which Options.From and Options.To look up an offset.
+// Seeker is the argument of the functions Options.From and Options.To. It lets them look up offsets in a
+// source log.
 type Seeker interface {
 	Offsets() seglog.Offsets
 	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
