@@ -51,8 +51,9 @@ type cursor struct {
 	// Open has the producer ids of the copied transactions whose commit markers come after offset Last. The
 	// copy checks those markers when it reaches them.
 	Open []int64 `json:"open,omitempty"`
-	// Skipped counts the offsets just below Next that were read but had no committed record. It is used only
-	// until the first record is copied.
+	// Skipped is used only while no record has been copied. It counts the offsets just below Next that were
+	// read but had no committed record, so that they can be read again; see unchecked. Once a record is
+	// copied, such offsets begin at Last+1, and Skipped is 0.
 	Skipped int64 `json:"skipped,omitempty"`
 }
 

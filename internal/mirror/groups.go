@@ -28,8 +28,8 @@ type groupMover struct {
 	// result.
 	sourceGroups Groups
 	pending      bool
-	// reached is a set of translated offsets. For each one, the group's offset in the target is known to be
-	// at least that high, so the method move does not commit it again.
+	// reached has the translated offsets that the method move need not commit. Each key names a group, a
+	// partition and an offset. In the target, that group is known to be at or past that offset.
 	reached map[offsetslog.GroupOffset]bool
 }
 
