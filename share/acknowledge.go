@@ -19,7 +19,7 @@ const (
 	Release
 	// Reject says that the record cannot be processed.
 	Reject
-	// Renew extends the lock by Settings.LockDuration from now.
+	// Renew makes the lock expire Settings.LockDuration from now.
 	Renew
 )
 
@@ -114,8 +114,9 @@ func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (syncP
 			}
 		}
 	}
-	// The caller waits for the disk even if nothing has changed. The reason is that acknowledgements below
-	// the start offset count as done, and the start offset itself may not be on disk yet.
+	// Return a sync point even if nothing has changed, so that the caller waits for the disk. An
+	// acknowledgement below the start offset succeeds without a change, but the start offset itself may not
+	// be on disk yet.
 	err := p.save()
 	return p.syncPoint(), err
 }

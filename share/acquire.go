@@ -12,12 +12,12 @@ import (
 const (
 	// readBytes bounds one read of the log.
 	readBytes = 1 << 20
-	// maxReads limits the reads of one fetch that find no record to deliver, as in a long aborted
-	// transaction. The fetch holds the partition's mutex while it reads.
+	// maxReads limits the reads that find no record to deliver, as happens in a long aborted transaction. The
+	// limit applies to one acquisition, and bounds how long the fetch holds partition.mu.
 	maxReads = 8
 )
 
-// acquisition is one pass of a fetch over the batches of one partition, with the partition's mutex held. It
+// acquisition is one pass of a fetch over the batches of one partition, with partition.mu held. The pass
 // acquires the available records. It archives the available offsets that have no record to deliver.
 type acquisition struct {
 	*fetch
@@ -103,9 +103,9 @@ func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 	return a.src.log.Read(a.next, size, &opts)
 }
 
-// walkBatches acquires records from the batches of one read. It appends a batch to the buffer if it has
-// acquired one of its records. Usually the batches are already in the buffer's spare capacity. The append
-// then only closes the gaps that skipped batches leave.
+// walkBatches acquires records from the batches of one read. It appends each batch from which it has acquired
+// a record to a.Buffer. Usually the read has already put the batches in the spare capacity of a.Buffer. The
+// append then only moves a batch down over any batches that were skipped.
 func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 	a.aborted = res.Aborted
 	for rest := res.Batches; len(rest) > 0; {
@@ -166,8 +166,8 @@ func (a *acquisition) skipTo(offset int64) {
 	}
 }
 
-// offer calls take for each range of consecutive records in the batch. It decodes the batch only if the batch
-// may have gaps.
+// offer calls take for each range of consecutive offsets that have records in the batch. It decodes the batch
+// only if some of the batch's offsets may have no record.
 func (a *acquisition) offer(b record.Batch) {
 	first, last, count := b.BaseOffset(), b.LastOffset(), int64(b.Count())
 	if count == last-first+1 {
@@ -230,9 +230,10 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 // portion returns how many records of s the member gets. The result `alone` means that the member gets no
 // other records of the partition in this fetch. isNew means that s lies past the end of the window.
 //
-// A record that makes its consumer fail must not push its neighbours to DeliveryLimit too. So records go out
-// in smaller portions once they were delivered half that many times, and at least twice: half a batch, then a
-// quarter, and so on. Their last allowed delivery has a single record.
+// A record that makes its consumer fail also causes the redelivery of the records that were delivered with
+// it. Those records should not reach DeliveryLimit too. So the portions shrink once the delivery count is at
+// least half of DeliveryLimit and at least 2: first to half a batch, then to a quarter, and so on. On its
+// last allowed delivery, a record is delivered alone.
 func (a *acquisition) portion(s span, isNew bool, batchRecords int64) (n int64, alone bool) {
 	n = min(s.len(), mostLocks)
 	if a.Exact {

@@ -13,7 +13,8 @@ import (
 // This file encodes and decodes the records of __share_group_state. Kafka defines them in
 // ShareSnapshotKey.json, ShareSnapshotValue.json, ShareUpdateKey.json and ShareUpdateValue.json.
 
-// The types of keys. A snapshot replaces the state of its partition, and an update adds to it.
+// The types of keys. A snapshot replaces the stored state of a share-partition, and an update is merged into
+// that state.
 const snapshotKey, updateKey = 0, 1
 
 // Partition identifies a partition by topic id and number. A topic that is re-created under the same name has
@@ -48,7 +49,7 @@ type epochs struct {
 }
 
 // value is the value of a record in the state topic. An update record omits the fields epochs.state,
-// epochs.created and written.
+// epochs.created and value.written.
 type value struct {
 	epochs
 	start    int64

@@ -73,8 +73,8 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 }
 
 // OpenToChange is like Open, for a tool that only calls Progress, SetStarts, DeleteStarts or DeleteGroup. The
-// Coordinator changes only the groups named in those calls, and does no background work. The store needs no
-// Options.Topics.
+// Coordinator changes only the groups named in those calls, and does no background work. The parameter
+// `topics` is used instead of the store's Options.Topics, which may be nil.
 func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics) (*Coordinator, error) {
 	return open(dir, store, topics, Options{})
 }
@@ -124,9 +124,10 @@ func (c *Coordinator) load() error {
 	return state.configure()
 }
 
-// resume adjusts a loaded state to the log that the group reads, and queues its unwritten dead letters. It
-// runs at Open, before any append. After a power loss has shortened the log, new records reuse the lost
-// offsets, and the loss can no longer be detected.
+// resume adjusts a loaded share-partition to the log that the group reads, and queues its unwritten dead
+// letters. It must run at Open, before any append to that log. A power loss may have shortened the log, and
+// resume detects this from the log end offset. Once new records have reused the lost offsets, the loss can no
+// longer be detected.
 func (c *Coordinator) resume(p *partition) {
 	if src, err := c.source(p.Partition); err == nil {
 		p.adjustToLog(src)
@@ -142,7 +143,7 @@ func (c *Coordinator) resume(p *partition) {
 	limit := c.Settings(p.group).DeliveryLimit
 	for i, s := range p.spans {
 		if s.state == archiving {
-			p.spans[i].rejected = int(s.count) < limit // the reason is not stored
+			p.spans[i].rejected = int(s.count) < limit // not stored, so infer it from the delivery count
 			c.deadLetters.add(p)
 		}
 	}
@@ -152,8 +153,8 @@ func (c *Coordinator) resume(p *partition) {
 const closeGrace = time.Second
 
 // Close ends the waiting fetches and the background work. Later calls of other methods get
-// offsetslog.ErrNotAvailable. Records that members still hold become available after the next Open. That Open
-// also writes the dead letters that are still missing.
+// offsetslog.ErrNotAvailable. Records that members still hold become available after the next Open. The next
+// Coordinator also writes the dead letters that are still missing.
 func (c *Coordinator) Close() error { return c.close() }
 
 func (c *Coordinator) closeOnce() error {

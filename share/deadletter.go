@@ -18,9 +18,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// This file writes the dead letters of KIP-1191. A dead letter is a record in the dead-letter topic that
-// describes a record that was rejected or has reached the delivery limit. The headers and their texts match
-// Kafka 4.4.
+// This file writes the dead letters of KIP-1191. When a record is rejected or reaches the delivery limit, the
+// Coordinator appends a record that describes it to the group's dead-letter topic. The appended record is the
+// dead letter, or letter for short. Its headers and their texts match Kafka 4.4.
 
 // enableDeadLetters is the topic setting that allows a topic to receive dead letters.
 const enableDeadLetters = "errors.deadletterqueue.group.enable"
@@ -35,7 +35,7 @@ const (
 	letterPause = time.Second
 )
 
-// deadLetters lists the partitions that have archiving records.
+// deadLetters lists the share-partitions that have records in the state archiving.
 type deadLetters struct {
 	mu      sync.Mutex
 	pending []*partition
@@ -104,8 +104,9 @@ func (c *Coordinator) writeDeadLetters() {
 // records without dead letters, so that the group can continue.
 var errUndeliverable = errors.New("the dead-letter topic cannot be used")
 
-// archive writes dead letters for up to maxLetters archiving records of p, and archives the records once the
-// letters are on disk. After a crash between these two steps, the letters are written again.
+// archive writes dead letters for up to maxLetters records of p that are in the state archiving. It archives
+// those records once the letters are on disk. After a crash between these two steps, the letters are written
+// again.
 func (c *Coordinator) archive(p *partition) error {
 	if p.lock() != nil {
 		return nil
@@ -170,7 +171,8 @@ func (c *Coordinator) CheckDeadLetterTopic(name string) error {
 	return nil
 }
 
-// target returns the partition that gets the dead letters of a source partition.
+// target returns the log that gets the dead letters for the source partition with the number `source`. The
+// log is a partition of the dead-letter topic `name`.
 func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	_, partitions := c.topics.Lookup(name)
 	if err := c.CheckDeadLetterTopic(name); err != nil {
@@ -178,7 +180,7 @@ func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	}
 	if partitions == 0 {
 		var err error
-		if c.opts.CreateTopic != nil { // otherwise a client has created the topic just now
+		if c.opts.CreateTopic != nil { // if nil, the check above found the topic, which was just created
 			err = c.opts.CreateTopic(name, map[string]string{enableDeadLetters: "true"})
 		}
 		if _, partitions = c.topics.Lookup(name); partitions == 0 && (seglog.KafkaErrorOf(err).Retriable || errors.As(err, new(*fs.PathError))) {
@@ -219,8 +221,8 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 			w.add(p.letter(src.topic, s, next))
 		}
 	}
-	// Sync even with SyncNever. Otherwise a power loss could keep the archived state of the records and lose
-	// their letters.
+	// Sync even with SyncNever. Without this sync, a power loss could keep the archived state of the records
+	// and lose their letters.
 	if w.flush(); w.err == nil {
 		w.err = target.SyncLocal(w.end)
 	}
@@ -230,8 +232,9 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 	return w.written, w.refusal
 }
 
-// copyRecords adds letters that have the keys and values of the span's records. It returns the first offset
-// for which it has added no letter. A record that is deleted or damaged gets a letter with only the headers.
+// copyRecords adds to w the letters for the span's records, with each record's key and value. A record that
+// is deleted or damaged gets a letter with only the headers. copyRecords may stop before the end of the span.
+// It returns the first offset for which it has added no letter, and the caller adds the rest.
 func (c *Coordinator) copyRecords(w *letterWriter, p *partition, src source, s span) (next int64, err error) {
 	next = s.first
 	from := max(s.first, src.log.Offsets().Start)

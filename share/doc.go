@@ -9,15 +9,17 @@
 //
 // # Model
 //
-// Every member of a group is assigned all partitions of its topics. A fetch acquires records for one member,
-// which locks them for a limited time. The member then accepts, releases or rejects each record. A record
-// is finished once it is acknowledged or archived; see "States of a record". It is not delivered again.
+// Every member of a group is assigned all partitions of the topics that it subscribes to. A fetch acquires
+// records: it locks them for one member for a limited time. The member then accepts, releases or rejects each
+// record. A record is finished once it is acknowledged or archived; see "States of a record". A finished
+// record is not delivered again.
 //
 // For each partition that it reads, a group has a start offset and a window. All records below the start
-// offset are finished. The window covers the delivered records from there on, and has the status and the
-// delivery count of each. Together they are the group's state in that partition, which Kafka calls a
-// share-partition. The Coordinator keeps these states in memory, and appends their changes to the state topic,
-// __share_group_state. Open replays that topic.
+// offset are finished. The window covers the delivered records from the start offset on, and has the record
+// state and the delivery count of each. The start offset and the window together are what Kafka calls a
+// share-partition. This package also calls them the group's state in that partition. The Coordinator keeps
+// the share-partitions in memory, and appends their changes to the state topic, __share_group_state. Open
+// replays that topic.
 //
 // # States of a record
 //
@@ -37,10 +39,10 @@
 //   - Each record is delivered at least once, unless retention or compaction removes it first.
 //   - Locks are not stored. After a crash, the records that were locked are available again, and the
 //     interrupted delivery is not counted.
-//   - The memory of a partition depends on Settings.MaxLocks, and not on the backlog.
+//   - The memory that a share-partition uses depends on Settings.MaxLocks, and not on the backlog.
 //
-// The states are stored in the state topic, and the members in the offsetslog.Store. A Kafka broker can
-// read both. docs/reference/format/share-state.md describes the records.
+// The share-partitions are stored in the state topic, and the members in the offsetslog.Store. A Kafka broker
+// can read both. docs/reference/format/share-state.md describes the records of the state topic.
 //
 // You may call all methods from any goroutine. The errors come from package offsetslog and from the logs.
 //

@@ -11,7 +11,8 @@ import (
 // FetchRequest asks for records for one member.
 type FetchRequest struct {
 	Group, Member string
-	// Partitions are read in this order, until a limit is reached. Rotate them so that none starves.
+	// Partitions are read in this order, until a limit is reached. Rotate the order between fetches, so that
+	// every partition gets read.
 	Partitions []Partition
 	// MaxRecords limits the total number of records from all partitions. Unless Exact is set (KIP-1206), the
 	// last batch is acquired as a whole, even if that exceeds MaxRecords or Settings.MaxLocks.
@@ -44,8 +45,8 @@ type Acquired struct {
 	Deliveries int16
 }
 
-// ErrorPause replaces a longer MaxWait if one of a fetch's partitions has an error. The fetch does not return
-// at once, because a client that retries immediately would keep a processor busy.
+// ErrorPause caps MaxWait if one of a fetch's partitions has an error. The fetch still waits that long
+// instead of returning at once, because a client that retries immediately would keep a processor busy.
 const ErrorPause = 100 * time.Millisecond
 
 // fetch is one call of Fetch.
@@ -56,7 +57,8 @@ type fetch struct {
 	set   Settings
 	parts []part
 	left  int64 // how many more records the fetch may acquire
-	// retryNow means that a partition has stopped at maxReads, so the fetch should try again without waiting.
+	// retryNow means that an acquisition has stopped at maxReads, so the fetch should try again without
+	// waiting.
 	retryNow bool
 	failed   bool // some partition has an error
 }
@@ -163,8 +165,8 @@ func (f *fetch) firstOffset(src source) (int64, error) {
 	return start, f.c.syncSource(src, start)
 }
 
-// syncSource syncs the records below a new start offset. Otherwise a power loss could keep the start offset
-// and lose the records below it.
+// syncSource syncs the records below a new start offset. Without this sync, a power loss could keep the start
+// offset and lose the records below it.
 func (c *Coordinator) syncSource(src source, start int64) error {
 	if c.opts.Sync == seglog.SyncNever {
 		return nil
@@ -173,8 +175,8 @@ func (c *Coordinator) syncSource(src source, start int64) error {
 }
 
 // try acquires the available records, and reports whether the fetch is done. It acquires them only if
-// MinBytes are available, or if this is the last try. A record that was locked earlier would lose lock time
-// while the fetch waits.
+// MinBytes are available, or if this is the last try. If it acquired them sooner, part of their lock duration
+// would pass while the fetch waits for MinBytes.
 func (f *fetch) try(last bool) bool {
 	f.retryNow = false
 	if !last && f.MinBytes > 1 && !f.hasMinBytes() {
@@ -185,7 +187,7 @@ func (f *fetch) try(last bool) bool {
 			pt.from = len(f.Buffer)
 			err := f.acquire(pt)
 			pt.to = len(f.Buffer)
-			if len(pt.Acquired) == 0 { // otherwise return the records, and leave the error to the next fetch
+			if len(pt.Acquired) == 0 { // if records were acquired, leave the error to the next fetch
 				f.note(pt, err)
 			}
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// This file creates, replaces and removes the states of a group.
+// This file creates, replaces and removes the states of a group. A state is a share-partition: the group's
+// start offset and window in one partition.
 //
 // The state topic is authoritative. The store also keeps a list of the partitions in which a group has a
 // state (see offsetslog.Store.SharedTopics), because Kafka relies on that list. A change goes to the state
@@ -21,9 +22,9 @@ import (
 // emptyInterval caps the heartbeat interval of a member whose topics do not exist yet.
 const emptyInterval = 500 * time.Millisecond
 
-// Heartbeat joins a group, keeps the membership alive, or leaves the group. It returns the result once that
-// is on disk, and also returns the time until the next heartbeat. The first result already has the member's
-// assignment, which is every partition of the member's topics.
+// Heartbeat joins a group, keeps the membership alive, or leaves the group. It returns once the change is on
+// disk, and also returns the time until the next heartbeat. A member gets its assignment with the heartbeat
+// that joins the group. The assignment is every partition of the member's topics.
 //
 // Leaving does not release the member's records; see ReleaseAll.
 func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeatRequest) (offsetslog.ShareHeartbeatResult, time.Duration, error) {
@@ -45,8 +46,9 @@ func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeat
 	return result, set.HeartbeatInterval, nil
 }
 
-// missing returns the assigned partitions that have no state yet. It leaves out those whose state cannot be
-// stored, because that part of the state topic is broken.
+// missing returns the assigned partitions that have no state yet. It leaves out a partition whose state
+// belongs in a broken partition of the state topic (see stateLog.broken), because that state cannot be
+// stored.
 func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartitions) (keys []key) {
 	for _, t := range assignment {
 		for _, n := range t.Partitions {
@@ -59,8 +61,8 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 }
 
 // prepare creates a state for each assigned partition that has none. If the group already reads the topic,
-// the partition is new, and the group starts there at offset 0. So it also gets the records that were
-// appended before this heartbeat. Kafka 4.4 does the same.
+// the partition must have been added since, and gets the start offset 0. The group then also receives the
+// records that were appended to the partition before this heartbeat. Kafka 4.4 does the same.
 func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -86,8 +88,8 @@ func (c *Coordinator) prepare(ctx context.Context, group string, assignment []of
 	return err
 }
 
-// initStates creates or replaces the state of each key. The new state of keys[i] has the start offset
-// starts[i] and no record states. The group's lock must be held.
+// initStates creates or replaces the share-partition of each key. The share-partition of keys[i] gets the
+// start offset starts[i] and an empty window. The group's lock must be held.
 func (c *Coordinator) initStates(ctx context.Context, keys []key, starts []int64, epoch int32) error {
 	homes, err := c.state.logsFor(keys)
 	if err != nil {
@@ -130,9 +132,9 @@ func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error
 	return cmp.Or(c.await(ctx, points...)...)
 }
 
-// updateSharedTopics updates the store's list of the partitions in which the group has a state. It does not
-// remove an entry whose state cannot be read, because that part of the state topic is broken. The group's
-// lock must be held.
+// updateSharedTopics updates the store's list of the partitions in which the group has a state. It keeps an
+// entry whose state belongs in a broken partition of the state topic, because that state may exist although
+// it cannot be read. The group's lock must be held.
 func (c *Coordinator) updateSharedTopics(ctx context.Context, group string) error {
 	before, _, err := c.store.SharedTopics(ctx, group)
 	if err != nil {
@@ -267,8 +269,8 @@ func (c *Coordinator) DeleteStarts(ctx context.Context, group string, topics []s
 	return slices.Compact(had), cmp.Or(c.remove(ctx, partitions), c.updateSharedTopics(ctx, group))
 }
 
-// checkReachable returns an error if one of the group's states cannot be read, because that part of the state
-// topic is broken. The function `meant` selects the topics to check.
+// checkReachable returns an error if one of the group's states belongs in a broken partition of the state
+// topic, and so cannot be read. The function `meant` selects the topics to check.
 func (c *Coordinator) checkReachable(ctx context.Context, group string, meant func(topic [16]byte) bool) error {
 	topics, _, err := c.store.SharedTopics(ctx, group)
 	for _, t := range topics {

@@ -86,8 +86,8 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 }
 
 // prune shortens one log of the state topic. It rolls a new segment, writes a snapshot of each state that
-// this log stores, and deletes all earlier records. It does so only if it deletes more records than it
-// writes.
+// this log stores, and deletes all earlier records. It does nothing unless the log has well over twice as
+// many records as states, so that it deletes more records than it writes.
 func (c *Coordinator) prune(log *seglog.Log) error {
 	living := func() []*partition {
 		return slices.DeleteFunc(c.all(), func(p *partition) bool { return p.home != log })
@@ -99,7 +99,7 @@ func (c *Coordinator) prune(log *seglog.Log) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range living() { // a state that is added after this call has no record below `end`
+	for _, p := range living() { // a state added after living returns has no record below `end`
 		if err := p.lock(); err == errGone {
 			continue
 		} else if err != nil {

@@ -22,8 +22,8 @@ type Options struct {
 	Partitions int32
 	// TopicID is the id that the state topic gets when it is created.
 	TopicID [16]byte
-	// With the Sync policy seglog.SyncAlways, which is the zero value, an acknowledgement is on disk when the
-	// call returns. Members then also get only records that are on disk.
+	// Sync is the sync policy. With seglog.SyncAlways, which is the zero value, an acknowledgement is on disk
+	// when Acknowledge returns, and Fetch delivers only records that are on disk.
 	Sync seglog.SyncPolicy
 
 	// Defaults are the settings for groups that do not have their own.
@@ -45,8 +45,8 @@ type Options struct {
 	// CreateTopic, if not nil, is called to create a missing dead-letter topic with the given settings.
 	CreateTopic func(name string, settings map[string]string) error
 	// HoldDeadLetters stops the Coordinator from writing dead letters. The records stay in the state
-	// archiving until a later Coordinator or a Kafka broker writes their letters. Set it if you do not know
-	// which options the directory is normally served with.
+	// archiving until a later Coordinator or a Kafka broker writes their dead letters. Set it if you do not
+	// know the options of the server that normally runs on the directory.
 	HoldDeadLetters bool
 
 	// Logger, if not nil, gets the errors of background work.
@@ -83,8 +83,9 @@ type Settings struct {
 }
 
 const (
-	// mostLocks is the hard limit on the records in a window. It makes sure that a snapshot fits in a batch
-	// of the state topic. A fetch may exceed Settings.MaxLocks to finish a batch, but never this limit.
+	// mostLocks is the hard limit on the records in a window. It makes sure that a snapshot of the window
+	// fits in one batch of the state topic. A fetch may exceed Settings.MaxLocks to acquire the rest of a
+	// fetched batch, but it never exceeds mostLocks.
 	mostLocks     = 10_000
 	maxPartitions = 100_000
 	maxTimeout    = math.MaxInt32 * time.Millisecond
@@ -92,9 +93,9 @@ const (
 
 var standard = Settings{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
 
-// Over returns a copy of s in which each zero field has the value from `base`. HeartbeatInterval also comes
-// from `base` if it is as long as SessionTimeout, or longer. An inherited interval is at most a third of
-// s.SessionTimeout.
+// Over returns a copy of s in which each zero field has the value from `base`. s.HeartbeatInterval is also
+// replaced by the value from `base` if it is not shorter than the resulting SessionTimeout. If s sets
+// SessionTimeout, an interval from `base` is capped at a third of that timeout.
 func (s Settings) Over(base Settings) Settings {
 	or := func(own, inherited time.Duration) time.Duration {
 		return min(cmp.Or(max(own, 0), inherited), maxTimeout)

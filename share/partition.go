@@ -13,11 +13,11 @@ import (
 // updatesPerSnapshot is Kafka's share.coordinator.snapshot.update.records.per.snapshot.
 const updatesPerSnapshot = 500
 
-// partition is the state of one group in one partition. Kafka calls it a share-partition.
+// partition is a share-partition: the state of one group in one topic partition.
 //
 // A change is made in memory first, and then appended to the state topic. If the append fails, the next
 // append writes a full snapshot. The state topic can therefore lag behind memory, but is never ahead of it.
-// If it lags at a crash, records are delivered again.
+// If the process crashes while the state topic lags, some records are delivered again.
 type partition struct {
 	key
 	c    *Coordinator
@@ -28,7 +28,7 @@ type partition struct {
 	savedStart int64 // the start offset at the last save
 	// needsSnapshot means that the next record in the state topic must be a snapshot, not an update.
 	needsSnapshot bool
-	// starting means that the first start offset may not be on disk yet.
+	// starting is true while the group's initial start offset may not be on disk yet; see startAt.
 	starting bool
 	// written is the end offset of the log p.home after the last save. The saved state is on disk once that
 	// log is synced up to this offset.
@@ -72,8 +72,8 @@ func (p *partition) replace(start int64) {
 }
 
 // adjustToLog updates the window after the log was re-created, truncated or shortened by retention. If the
-// log now ends below the start offset, the start offset moves back to the log end. So the group also gets the
-// new records that reuse the lost offsets.
+// log now ends below the start offset, the start offset moves back to the log end. New records will reuse the
+// lost offsets, and without this move the group would skip them.
 func (p *partition) adjustToLog(src source) {
 	if p.serial != 0 && p.serial != src.serial { // a program has re-created a topic that has no id
 		p.replace(noStart)
@@ -217,9 +217,9 @@ func (p *partition) save() error {
 	return nil
 }
 
-// takeBatches returns the unsaved spans in their stored form, and marks them as saved. If `all` is true, it
-// also returns the spans that were saved before. Locks are not stored, so an acquired record is stored as
-// available, and its current delivery is not counted.
+// takeBatches returns the unsaved spans in their stored form, which Kafka calls state batches, and marks them
+// as saved. If `all` is true, it also returns the spans that were saved before. Locks are not stored, so an
+// acquired record is stored as available, and its current delivery is not counted.
 func (p *partition) takeBatches(all bool) (batches []span) {
 	for i := range p.spans {
 		s := &p.spans[i]
@@ -259,7 +259,8 @@ func (p *partition) saveOrLog() {
 	}
 }
 
-// remove appends a tombstone for the state, and returns the point to await for it.
+// remove appends a tombstone for the share-partition. Pass the result to Coordinator.await to wait until the
+// tombstone is on disk.
 func (p *partition) remove() (syncPoint, error) {
 	if err := p.lock(); err != nil {
 		return syncPoint{}, err

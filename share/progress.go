@@ -68,8 +68,8 @@ func sortProgress(all []Progress) []Progress {
 	return all
 }
 
-// Progress lists the partitions in which a group has a state, sorted by topic and number. The list is empty if
-// no share group has the name.
+// Progress lists the partitions in which a group has a state, sorted by topic and number. The list is empty
+// if there is no such share group.
 func (c *Coordinator) Progress(ctx context.Context, group string) (all []Progress, err error) {
 	topics, _, err := c.store.SharedTopics(ctx, group)
 	if errors.Is(err, offsetslog.ErrGroupNotFound) {

@@ -38,8 +38,8 @@ type stored struct {
 // loaded is the result of replaying logs of the state topic.
 type loaded struct {
 	states map[key]*stored
-	// problems has the errors of the first few records that were skipped. The changes in skipped records are
-	// lost, so the group may get some records again.
+	// problems has the errors of the first few state topic records that were skipped. The changes that they
+	// stored are lost, so a group may receive records that it has already finished.
 	problems []error
 }
 
@@ -86,7 +86,8 @@ func (l *loaded) apply(rawKey, rawValue []byte) error {
 	return nil
 }
 
-// loadStateLog reads all partitions. A partition that fails to load makes only its own states unavailable.
+// loadStateLog reads all partitions of the state topic. If one fails to load, only the states that it stores
+// are unavailable.
 func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, logs: map[int32]*seglog.Log{}}
 	var numbers []int32
@@ -99,7 +100,7 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 	if topic := metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
 		s.count, s.topicID = int32(len(topic.Partitions)), topic.ID
 		for n := range s.count {
-			if !slices.Contains(numbers, n) { // a broker creates all of its partitions at once
+			if !slices.Contains(numbers, n) { // a broker creates its partitions at once, so n is elsewhere
 				s.broken[n] = errors.New("the partition is on another broker or disk")
 			}
 		}

@@ -31,9 +31,10 @@ type status struct {
 	count int16 // of deliveries
 	// unsaved marks a change that the state topic does not have yet.
 	unsaved bool
-	// rejected tells why a record is archiving: true after a Reject, and false at the delivery limit.
+	// rejected says why a record is in the state archiving. It is true if a member rejected the record, and
+	// false if the record reached the delivery limit.
 	rejected bool
-	// An acquired record belongs to the member until the deadline.
+	// If the record is acquired, `member` holds its lock, and the lock expires at `deadline`.
 	member   string
 	deadline time.Time
 }
@@ -55,8 +56,8 @@ const noStart = -1
 // window has the states of a partition's records. All records below start are finished. The spans cover the
 // offsets from start to end() in order, without gaps. All records after the last span are available.
 //
-// A span takes the same memory whatever its length, so a gap of any size in the log costs as much as one
-// record.
+// A span takes the same memory whatever its length. A range of offsets that have no records is one span, so
+// it takes as much memory as a single record.
 type window struct {
 	start int64
 	spans []span
@@ -129,7 +130,7 @@ func (w *window) skip(first, last int64) (n int64) {
 	return n
 }
 
-// count returns the number of offsets in the spans that match.
+// count returns the number of offsets in the spans for which `matches` returns true.
 func (w *window) count(matches func(*span) bool) (n int64) {
 	for i := range w.spans {
 		if matches(&w.spans[i]) {
@@ -176,8 +177,8 @@ func (w *window) truncate(end int64) bool {
 }
 
 // apply merges the start offset and the state batches of a snapshot or an update into the window. Where
-// batches overlap, the higher delivery count wins. With equal counts, the higher state wins. Kafka's
-// PersisterStateBatchCombiner does the same.
+// batches overlap, the higher delivery count wins. With equal counts, the record state with the higher
+// numeric value wins. Kafka's PersisterStateBatchCombiner does the same.
 func (w *window) apply(start int64, batches []span) {
 	if w.start == noStart && start == noStart && len(batches) > 0 {
 		start = slices.MinFunc(batches, func(a, b span) int { return int(min(max(a.first-b.first, -1), 1)) }).first

@@ -44,23 +44,24 @@ const (
 	// keepFree is the free disk space below which the cache writes no more files, so that appends have room.
 	// It includes a margin for downloads that run in parallel.
 	keepFree = 128 << 20
-	// leastCost is the least size that a piece counts for against the cache's limit. It bounds the number of
-	// pieces.
+	// leastCost is the minimum cost of a piece. The cost is the number of bytes that the piece counts for
+	// against the cache's size limit. The minimum bounds the number of pieces.
 	leastCost = 64 << 10
 	// unreadTimeout is how long an unread piece is protected from eviction; see Cache.unread.
 	unreadTimeout = 10 * time.Second
-	// unreadTimeoutWhenFull is the shorter protection that applies when the cache has no room for the
-	// download of a non-blocking reader. It applies only to pieces that were read ahead or partly read. It is
-	// also how long a reader that was refused for lack of room waits until it is woken.
+	// unreadTimeoutWhenFull replaces unreadTimeout when the cache has no room for the download of a
+	// non-blocking reader. This shorter protection applies only to pieces that were read ahead or partly
+	// read. unreadTimeoutWhenFull is also the longest time until the cache wakes a reader that it has refused
+	// for lack of room.
 	unreadTimeoutWhenFull = 100 * time.Millisecond
 	// parallelDemands limits the parallel downloads that readers are waiting for. parallelAhead limits the
 	// parallel downloads for read-ahead. The limits are separate, so that scans do not delay look-ups.
 	parallelDemands, parallelAhead = 64, 16
 )
 
-// Cache holds downloaded ranges of remote objects, which are called pieces. It evicts the least recently used
-// piece first. Indexes and records share the cache. Its content does not outlive the process. Its methods may
-// be called from any goroutine.
+// Cache holds pieces, which are downloaded ranges of remote objects. It evicts the least recently used piece
+// first. Indexes and records share the cache. Its content does not outlive the process. Its methods may be
+// called from any goroutine.
 type Cache struct {
 	CacheConfig
 	ctx            context.Context // ends the downloads
@@ -158,10 +159,10 @@ func (c *Cache) Empty() (freed bool) {
 	return c.dropAll(func(*piece) bool { return true })
 }
 
-// Distrust evicts the pieces that overlap damage which a reader has found, and reports whether there were
-// any. A new download may give good bytes: the damage may be only in the cache, or the object may have been
-// repaired. Distrust keeps a piece that was downloaded within distrustAfter, so that a client's retries do
-// not each cause a download.
+// Distrust evicts the pieces that overlap a damaged range that a reader has found, and reports whether it
+// evicted any. The next read downloads the range again, and may get good bytes: the damage may be only in the
+// cache, or the object may have been repaired. Distrust keeps a piece that was downloaded less than
+// distrustAfter ago, so that a client's retries do not each cause a download.
 func (c *Cache) Distrust(damage *segment.CorruptionError) (evicted bool) {
 	key, from, to := strings.TrimSuffix(damage.File, LogSuffix), damage.Position, damage.Position+damage.Length
 	c.dropAll(func(p *piece) bool {
@@ -247,9 +248,10 @@ func (c *Cache) unreadLocked() (cost int64) {
 	return cost
 }
 
-// admitLocked reports whether the cache has room to start a download for a non-blocking reader. The piece
-// must still be cached when the reader returns, so no download starts while unread pieces take more than
-// three quarters of the cache. If there is no room, `wake` is called within unreadTimeoutWhenFull.
+// admitLocked reports whether the cache has room to start a download for a non-blocking reader. The new piece
+// must stay cached until the reader tries again. To leave room for it, admitLocked refuses while unread
+// pieces take more than three quarters of the cache. After a refusal, `wake` is called within
+// unreadTimeoutWhenFull.
 func (c *Cache) admitLocked(wake func()) bool {
 	excess := c.unreadLocked() - c.limitLocked()*3/4
 	for e := c.lru.Front(); e != nil && excess > 0; e = e.Next() {
@@ -304,8 +306,8 @@ func (c *Cache) startLocked(in *List, s *Segment, suffix string, from, to int64,
 
 // reuseFileLocked returns the name of a cache file that a new piece of the given size can overwrite, or "" if
 // there is none. It looks for a piece of that size among the pieces that evict would drop now, and drops that
-// piece. Overwriting pages in the page cache takes much less CPU time than freeing them and allocating
-// others.
+// piece. Reusing a file saves CPU time: overwriting its pages in the kernel's page cache is much cheaper than
+// freeing them and allocating others.
 func (c *Cache) reuseFileLocked(size int64) string {
 	for e, excess := c.lru.Front(), c.used-c.limitLocked(); e != nil && excess > 0; e = e.Next() {
 		p := e.Value.(*piece)
@@ -326,8 +328,8 @@ func (c *Cache) evictableLocked(p *piece) bool {
 	return p.pins == 0 && (!unread || time.Since(p.at) >= unreadTimeout)
 }
 
-// finish publishes the result of a download. It drops a failed piece, unless a non-blocking reader will
-// return for the piece and must then see the error.
+// finish publishes the result of a download. It drops a piece whose download has failed, unless a
+// non-blocking reader is waiting for the piece. That reader must find the error on its next attempt.
 func (c *Cache) finish(p *piece) {
 	c.mu.Lock()
 	p.ended, p.at, p.loaded = true, time.Now(), time.Now()
@@ -388,8 +390,8 @@ func (c *Cache) dropLocked(files []string, p *piece) []string {
 }
 
 // unpin ends a reader's use of p. If `broken` is true, it also drops p. If `evict` is true, it evicts pieces
-// while the cache exceeds its limit. A non-blocking reader must pass false for `evict`, because the reader
-// may still have to add p to c.unread for its next attempt.
+// while the cache exceeds its limit. A non-blocking reader must pass false for `evict`. That reader may need
+// p for its next attempt, and may not have added p to c.unread yet, so an eviction could drop p.
 func (c *Cache) unpin(p *piece, broken, evict bool) {
 	c.mu.Lock()
 	if broken {

@@ -29,9 +29,10 @@ import (
 //   - if it is large, or
 //   - if the next batch is large.
 //
-// So if two consecutive entries are 2*indexInterval bytes or more apart, the first entry is for a large
-// batch, and the second entry is for the batch directly after it. A look-up can then tell from the index
-// alone which of the two batches it needs.
+// An ordinary gap between two entries is therefore less than 2*indexInterval bytes: less than indexInterval,
+// plus one batch that is not large. If a gap is 2*indexInterval bytes or more, the entry before it is for a
+// large batch, and the entry after it is for the next batch. A look-up can then tell from the index alone
+// which of the two batches it needs.
 const indexInterval = 16 << 10
 
 // The sizes of index entries.
@@ -93,7 +94,7 @@ func Describe(ctx context.Context, log vfs.File, base, next, size int64, to io.W
 type indexer struct {
 	*Description
 	previous int64 // the position of the previous batch, whose last offset is LastOffset
-	indexed  int64 // the position in the last entry
+	indexed  int64 // the position in the last entry of the offset index
 	newest   segment.TimestampOffset
 	timed    int64 // the timestamp in the last entry of the time index
 }
@@ -114,7 +115,7 @@ func (x *indexer) add(h record.Summary, position int64) {
 
 // index adds index entries for the most recently added batch, unless the batch already has them. If the
 // segment's first batch has only one offset, it gets no entry in the offset index. That entry would be all
-// zeros, which means the end of the index.
+// zeros, and an all-zero entry marks the end of an index.
 func (x *indexer) index(position int64) {
 	relative := uint32(x.LastOffset - x.BaseOffset)
 	if relative > 0 && (position > x.indexed || len(x.offsets) == 0) {

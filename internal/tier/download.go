@@ -22,8 +22,9 @@ var ErrUnavailable = errors.New("the remote store is unavailable")
 // errClosed ends the reads of a closed log or cache.
 var errClosed = segment.ErrRetired
 
-// unavailable returns an ErrUnavailable that has the text of `cause`, but does not wrap it. The error of a
-// broken connection can match io.EOF, and a scanner would take that for the end of the segment.
+// unavailable returns an ErrUnavailable that has the text of `cause`, but does not wrap `cause`. The error of
+// a broken connection can match io.EOF. If it were wrapped, a scanner would mistake it for the end of the
+// segment.
 func unavailable(cause error) error {
 	if errors.Is(cause, remote.ErrRefused) {
 		return refused{cause.Error()}
@@ -116,7 +117,7 @@ func (c *Cache) transfer(p *piece, write func(b []byte, at int64) error) (disk, 
 
 func (p *piece) compressed() bool { return p.segment.Chunks != nil && p.suffix == LogSuffix }
 
-// stored returns the range of the object that holds p.
+// stored returns the range of the remote object that must be downloaded for p.
 func (p *piece) stored() (position, length int64) {
 	if p.compressed() {
 		return p.segment.Chunks.frames(p.from, p.to)

@@ -26,8 +26,9 @@ type Access struct {
 	// segment.ErrRetired.
 	Ctx    context.Context
 	Closed <-chan struct{}
-	// Scan is 0 for a look-up. A positive value means a scan, which reads sequentially, and is the size of
-	// the scan's first request in bytes. The cache reads ahead of a scan, at most as far as the offset Until.
+	// Scan is 0 for a look-up. For a scan, which reads sequentially, it is the size of the first request in
+	// bytes. Until is the offset that limits a scan's read-ahead: the cache does not read ahead in segments
+	// that begin at or above that offset.
 	Scan, Until int64
 	// Wake, if not nil, makes the reader non-blocking: a read returns ErrPending instead of waiting for a
 	// download. Wake is called when the download ends.
@@ -36,11 +37,11 @@ type Access struct {
 }
 
 const (
-	// maxPiece is the most bytes of records that one request reads.
+	// maxPiece is the usual limit on the bytes of records that one request reads; see File.request.
 	maxPiece = 4 << 20
-	// These constants control the read-ahead of one scan. Its distance is aheadFactor times the bytes that
-	// the scan has read, so it begins small and grows. maxAhead limits the distance in bytes, and
-	// maxAheadPieces limits the number of requests for that distance.
+	// These constants control how far the cache reads ahead of one scan. The distance is aheadFactor times
+	// the bytes that the scan has read, so it begins small and grows. maxAhead limits the distance in bytes,
+	// and maxAheadPieces limits it in pieces.
 	maxAhead, maxAheadPieces, aheadFactor = 48 << 20, 24, 4
 	// ScanBytes is the value of Access.Scan for a reader that does not know how much it will read.
 	ScanBytes = 256 << 10
@@ -55,23 +56,23 @@ type File struct {
 	access Access
 	// [from, to) is the range in which the index has located the batch that the reader seeks.
 	from, to int64
-	// more is the size of a look-up's next request outside that range.
+	// more is the size in bytes of a look-up's next request outside [from, to).
 	more int64
-	// failed is the error of a download that the reader has waited for. Later reads that need a download return
-	// it at once. Without this field a scanner would wait twice for a failing range: when it looks ahead, where
-	// it ignores errors, and again when it reads.
+	// failed is the error of a download that the reader has waited for. Later reads that need a download
+	// return it at once. Without this field, a scanner would wait twice for a failing range. It would first
+	// wait when it looks ahead, and ignore that error. It would then wait again when it reads the range.
 	failed error
 	// used has the pieces that a non-blocking reader has read. After ErrPending, the reader's next attempt
 	// needs these pieces again.
 	used []*piece
 }
 
-// File returns the .log object of s, which is a segment of the list.
+// File returns a File that reads the .log object of s. The segment s must belong to `list`.
 func (c *Cache) File(a Access, list *List, s *Segment) *File {
 	return &File{Segment: s, cache: c, list: list, access: a, more: 2 * indexInterval}
 }
 
-// Open is like File, but returns a read-only vfs.File. It is not safe for concurrent use.
+// Open is like File, but returns a read-only vfs.File. The result is not safe for concurrent use.
 func (c *Cache) Open(a Access, list *List, s *Segment) vfs.File {
 	f := c.File(a, list, s)
 	return vfs.ReadOnlyFile(f.Name(), s.Size, time.UnixMilli(s.Modified), f)
@@ -214,7 +215,8 @@ func (f *File) request(suffix string, position, need int64) (from, to int64) {
 	default:
 		to, f.more = position+f.more, min(2*f.more, maxPiece)
 	}
-	// Only a look-up may exceed maxPiece, so that it reads a large batch with one request.
+	// Only a look-up's request may exceed maxPiece, so that a look-up can read a large batch with one
+	// request.
 	if to = max(to, position+need); f.access.Scan > 0 || to-position > 4*maxPiece {
 		to = min(to, position+maxPiece)
 	}
@@ -245,8 +247,8 @@ func (f *File) wait(p *piece) error {
 func (c *Cache) noteRead(f *File, p *piece, position int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Count a piece as read slightly before its end. The first piece of a scan is a little larger than the
-	// scan may need (see ScanFor), so the scan may never reach the end.
+	// Remove the piece from c.unread when the reader is near its end. The first piece of a scan is a little
+	// larger than the scan may need (see ScanFor), so the scan may never reach the exact end.
 	if p.to-position <= 4*indexInterval {
 		delete(c.unread, p)
 	}
@@ -263,8 +265,8 @@ func (c *Cache) readAheadLocked(f *File, p *piece) bool {
 	room := c.limitLocked()/2 - c.unreadLocked()
 	position, run, pieces := p.to, p.run, 0
 	for s := range f.list.Between(f.BaseOffset, f.access.Until) {
-		// Also download the indexes of a later segment for a non-blocking reader. One long scan would not
-		// need them, but each fetch of a consumer begins with an index look-up.
+		// For a non-blocking reader, also download the indexes of a later segment. One long scan would not
+		// need them, but a consumer sends many fetches, and each begins with an index search.
 		if s != f.Segment && f.access.Wake != nil && s.IndexesSize() <= room && c.findLocked(object{s.Key, IndexesSuffix}, 0) == nil {
 			c.startLocked(f.list, s, IndexesSuffix, 0, s.IndexesSize(), c.ahead)
 		}

@@ -18,7 +18,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Origin identifies the store and the history that hold a log's remote segments.
+// Origin says where a log's remote segments are: in which remote store, and in which history in that store.
+// A history is the chain of entries that package backup keeps in the store; see internal/backup/state.go.
 type Origin struct {
 	History string `json:"history"` // the id of the history that keeps the objects
 	Store   string `json:"store"`   // the URL of the store when the list was last extended
@@ -150,7 +151,8 @@ const (
 	crcLine     = "crc %08x\n"
 )
 
-// listHeader is the first line of the file. Each further line is a Segment, and the last is crcLine.
+// listHeader is the first line of seglog.tiers. One line for each Segment follows. The last line is the
+// checksum, in the format crcLine.
 type listHeader struct {
 	Version int `json:"version"`
 	Origin
@@ -196,8 +198,8 @@ func ParseList(data []byte) (*List, error) {
 	return NewList(h.Origin, h.Start, segments), nil
 }
 
-// ReadList reads the list of the log in dir. It returns a *segment.CorruptionError if the list is damaged, or
-// if the list is missing although the log has the offloaded file (see HasOffloadedFile).
+// ReadList reads the list of the log in dir. It returns a *segment.CorruptionError if the list is damaged. It
+// also does so if the list is missing although some segments are offloaded (see HasOffloadedFile).
 func ReadList(fsys vfs.FS, dir string) (*List, error) {
 	name := filepath.Join(dir, layout.TiersName)
 	data, err := vfs.ReadFile(fsys, name, maxListFile)
@@ -271,7 +273,7 @@ func KeepSpare(fsys vfs.FS, dir string) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeIntoSpare overwrites the spare file with the list, and renames it.
+// writeIntoSpare overwrites the spare file with the encoded list, and renames that file to seglog.tiers.
 func writeIntoSpare(fsys vfs.FS, dir string, data []byte) error {
 	name := filepath.Join(dir, layout.TiersSpareName)
 	f, err := fsys.OpenFile(name, os.O_WRONLY, 0)
@@ -279,7 +281,7 @@ func writeIntoSpare(fsys vfs.FS, dir string, data []byte) error {
 		return err
 	}
 	info, err := f.Stat()
-	if err == nil && vfs.Links(f, info) > 1 { // another copy of the directory shares the file, and could overwrite the list
+	if err == nil && vfs.Links(f, info) > 1 { // a hard-linked copy of the log could overwrite the list
 		err = fs.ErrPermission
 	}
 	if err == nil {

@@ -1,7 +1,7 @@
 package tier
 
-// Manifest is the JSON of a .rsm-manifest object. seglog writes it for Aiven's plugin and for tools. A
-// Log never reads it, because its List has the same facts.
+// Manifest is the JSON of a .rsm-manifest object. seglog writes it for Aiven's plugin and for tools. A Log
+// never reads the manifest, because the Log's List has the same facts.
 type Manifest struct {
 	Version     string          `json:"version"`
 	ChunkIndex  ChunkIndex      `json:"chunkIndex"`

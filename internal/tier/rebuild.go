@@ -16,8 +16,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file rebuilds the indexes object of a segment from its records. The result has the layout of the
-// original, so the Segment stays valid for it except for IndexCRC.
+// This file rebuilds the indexes object of a segment from the segment's records. Each section keeps its
+// position in the rebuilt object, so a reader can use the original Segment with it. Only IndexCRC may differ.
 
 var errOtherIndexes = errors.New("the records do not give the indexes that the list describes")
 
@@ -85,11 +85,12 @@ func (c *Cache) Rebuild(ctx context.Context, list *List, s *Segment, producers [
 	return &rebuilt, indexes, rebuilt.encodeManifest(within), nil
 }
 
-// findAborted recomputes the transaction index of s. It reads the records from s.AbortedFrom on, because the
-// earliest of the aborted transactions began there.
+// findAborted recomputes the transaction index of s. It starts to read at the segment that holds
+// s.AbortedFrom, because the earliest transaction in that index began at that offset.
 //
-// Still older transactions may have been open at that offset, so the last stable offset of each entry is
-// unknown. findAborted sets it to 0. The only effect is that a reader consults more transaction indexes.
+// Transactions that began before s.AbortedFrom may have been open at that offset. findAborted may not see
+// them, so it cannot compute the last stable offset of an entry, and sets that field to 0. The only effect is
+// that a reader consults more transaction indexes.
 func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txnindex.Entry, error) {
 	segments := []*Segment{s}
 	if s.AbortedFrom < s.BaseOffset {
@@ -140,9 +141,11 @@ func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txni
 			return nil, err
 		}
 	}
-	// The result must have as many entries as the original index. For some ABORT markers no records were found.
-	// Either the transaction was empty, and had no entry, or retention has removed its records, and it had one.
-	// Such an entry filters out nothing, so any of these markers may make up the number.
+	// The result must have as many entries as the original index. An ABORT marker for which no records were
+	// found has two possible causes. If the transaction was empty, the original index had no entry for it. If
+	// retention has removed its records, the index had an entry. An entry for such a marker filters out no
+	// records, so it does not matter which of these markers get one. Keep the first `spare` of them, to reach
+	// the original number.
 	var entries []txnindex.Entry
 	for _, e := range all {
 		if e.FirstOffset == e.LastOffset {

@@ -49,13 +49,15 @@ func (t *table) ceiling(key int64) int {
 
 // target is the result of a search of the indexes: the range of the .log file in which to look for a batch.
 type target struct {
-	// The wanted batch begins in the range [from, to). The range also includes the header of the next batch.
+	// The wanted batch begins in the range [from, to). The range also includes the header of the batch that
+	// follows the wanted batch.
 	from, to int64
 	last     int64 // the last offset of the batch at `from` according to the index, or -1
 }
 
 // locate searches the offset index for the batch that holds an offset. The resulting range normally begins at
-// the previous index entry, so it may include earlier batches. See indexInterval.
+// the last index entry below that offset, so it may include earlier batches. See indexInterval for the
+// exception.
 func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 	x := f.table(indexes, OffsetIndex, offsetEntrySize)
 	position := func(i int) int64 {
@@ -93,10 +95,10 @@ func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 // locateTime is like locate, but searches by time. It looks for the first batch that has a timestamp at or
 // above the given timestamp, and whose last offset is at or above the offset `start`.
 //
-// It finds the first entry of the time index whose timestamp is high enough, and locates that entry's offset.
-// This skips no matching record, because each entry of the time index is added together with an entry of the
-// offset index. So every matching record lies in the same interval of the offset index as that offset, or in
-// a later interval.
+// locateTime finds the first entry of the time index whose timestamp is high enough, and calls locate with
+// that entry's offset. This skips no matching record. The time index is updated whenever the offset index
+// gets an entry, so all records up to the previous entry of the offset index have lower timestamps. The range
+// from locate begins no later than the batch after those records.
 func (f *File) locateTime(indexes io.ReaderAt, timestamp, start int64) (target, error) {
 	x := f.table(indexes, TimeIndex, timeEntrySize)
 	step := trace.Step{Kind: trace.TimeIndex, Entry: min(x.ceiling(timestamp), x.len-1), Entries: x.len, Offset: f.BaseOffset}
@@ -161,7 +163,7 @@ func (f *File) scan(c *segment.Scanner, t target, offset int64, failed error) er
 	switch h, err := c.Header(); {
 	case t.last < 0:
 	case f.Foreign && (errors.Is(err, segment.ErrCorrupt) || errors.Is(err, io.EOF) || err == nil && h.BaseOffset > t.last):
-		// Kafka's index has no checksum, so it may be wrong.
+		// Kafka's index has no checksum, so the entry may be wrong. Scan from the start of the segment.
 		if c.Trace != nil {
 			c.Trace.RejectOffsetEntry()
 		}
@@ -194,9 +196,9 @@ func (c *Cache) section(a Access, list *List, s *Segment, section int) (data []b
 	return data, Reported(err)
 }
 
-// Aborted appends to dst the aborted transactions that have records in the offsets [from, to). It finds only
-// the transactions whose ABORT marker is in a segment of the list that begins below the offset `until`. If
-// the result `complete` is false, later segments may have ABORT markers of more such transactions.
+// Aborted appends to dst the aborted transactions that have records in the offsets [from, to). It searches
+// only the segments of the list that begin below the offset `until`, so it misses a transaction whose ABORT
+// marker is in a later segment. The result `complete` is false if it may have missed one.
 func (c *Cache) Aborted(a Access, dst []txnindex.Entry, list *List, from, to, until int64) (_ []txnindex.Entry, complete bool, _ error) {
 	for s := range list.Between(from, until) {
 		if s.AbortedFrom >= to {

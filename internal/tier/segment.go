@@ -11,9 +11,10 @@
 // A reader gets a File for a Segment, searches the indexes, and then reads the batches with a
 // segment.Scanner.
 //
-// A File reads through a Cache, which downloads ranges of objects. A cached range is called a piece. A reader
-// is either a look-up, which downloads only what it needs, or a scan, for which the cache reads ahead. A
-// reader may also be non-blocking: it then gets ErrPending instead of waiting for a download. See Access.
+// A File reads through a Cache, which downloads ranges of objects. A cached range is called a piece. There
+// are two kinds of reader. A look-up downloads only what it needs. A scan reads sequentially, and the cache
+// reads ahead of it. Either kind may be non-blocking: it then gets ErrPending instead of waiting for a
+// download. See Access.
 //
 // # Files
 //
@@ -52,7 +53,7 @@ const (
 const (
 	OffsetIndex = iota
 	TimeIndex
-	ProducerSnapshot // the state at the base offset of the next segment
+	ProducerSnapshot // the producer state at the base offset of the next segment
 	LeaderEpochs
 	TxnIndex
 	Sections
@@ -77,9 +78,9 @@ type Segment struct {
 	Size       int64  `json:"size"` // of the .log file
 
 	MaxTimestamp int64 `json:"max_timestamp"` // -1 if no record has a timestamp
-	Modified     int64 `json:"modified"`      // the time of the .log file, in milliseconds
-	// AbortedFrom is a lower bound of the first offsets of the transactions in the segment's transaction
-	// index. A reader that reads only lower offsets need not download that index.
+	Modified     int64 `json:"modified"`      // the .log file's modification time, in milliseconds
+	// AbortedFrom is at or below the first offset of every transaction in the segment's transaction index. A
+	// reader that reads only offsets below AbortedFrom need not download that index.
 	AbortedFrom int64 `json:"aborted_from"`
 
 	Sections [Sections]Section `json:"sections"`
@@ -92,8 +93,8 @@ type Segment struct {
 	Chunks  *Chunks `json:"chunks,omitempty"` // nil unless the plugin has compressed the .log object
 }
 
-// Chunks describes a .log object that consists of zstd frames. Each frame but the last holds Size
-// bytes of the file. Frame i ends at position Ends[i] of the object.
+// Chunks describes a .log object that consists of zstd frames. Each frame but the last decompresses to Size
+// bytes of the original file. Frame i ends at position Ends[i] of the object.
 type Chunks struct {
 	Size int64   `json:"size"`
 	Ends []int64 `json:"ends"`
@@ -154,9 +155,9 @@ func CheckAll(segments []*Segment) error {
 	return nil
 }
 
-// objectError reports an object that is missing, too short or otherwise unreadable. It hides its
-// *segment.CorruptionError, so that a scanner does not see segment.ErrCorrupt. Reported extracts that error
-// once the scanner has returned.
+// objectError reports an object that is missing, too short or otherwise unreadable. It holds a
+// *segment.CorruptionError but has no Unwrap method, so that a scanner does not see segment.ErrCorrupt. After
+// the scanner has returned, the function Reported extracts the *segment.CorruptionError.
 type objectError struct{ damage *segment.CorruptionError }
 
 func (e objectError) Error() string { return e.damage.Error() }
