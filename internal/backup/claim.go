@@ -28,7 +28,8 @@ type ties struct {
 // tie is what a directory records about one history, to prove later that it may continue that history.
 type tie struct {
 	// Owners has the Claim.Owner of the directory's last completed claim, and of each claim that the
-	// directory has attempted since. The owner of the store's newest claim must be in this list.
+	// directory has attempted since. The directory counts as the store's writer only if this list has the
+	// owner of the store's newest claim.
 	Owners []string `json:"owners,omitempty"`
 	// Freshness is a counter that increases every few seconds while the directory ships. Each entry records
 	// its current value. If a directory has a lower value than the store, the directory is an outdated copy
@@ -123,8 +124,8 @@ type Mode int
 const (
 	// Continuous ships until the directory is closed, and records the history in seglog.remote.
 	Continuous Mode = iota
-	// OnceOpen is a one-time backup by the process that has the directory open. Such a backup never
-	// continues a continuous history, because the same process may be writing that history.
+	// OnceOpen is a one-time backup by the process that has the directory open. Such a backup never continues
+	// the history of a Continuous writer, because that writer may be running in the same process.
 	OnceOpen
 	// OnceClosed is a one-time backup of a directory that no process has open. It changes no local file.
 	OnceClosed
@@ -170,7 +171,7 @@ func (w *Writer) claim(ctx context.Context) error {
 			return err
 		}
 	}
-	if asked.key != "" && w.Mode == takeOver { // in the other modes, begin has deleted the request
+	if asked.key != "" && w.Mode == takeOver { // in the other modes, w.begin has deleted the yield request
 		_ = w.delete(ctx, []string{asked.key}) // if this fails, the next writer skips the request
 	}
 	return nil
@@ -190,7 +191,7 @@ func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) 
 		if err == nil {
 			err = w.replay(ctx, known, last, nil)
 		}
-		if !isDamage(err) { // the clean-up may have removed an entry
+		if !isDamage(err) { // after damage, start again below: the clean-up may have removed an entry
 			return known, err
 		}
 	}
@@ -244,9 +245,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	if err := s.apply(e); err != nil {
 		return err
 	}
-	// If this process was paused for a long time, the entry's number may have been free only because
-	// the clean-up had removed an older entry with that number. In that case the store has a snapshot
-	// with that number or a later one.
+	// Check that the claim is valid. If this process was paused for a long time, the entry's number may have
+	// been free only because the clean-up had removed an older entry with that number. In that case the store
+	// has a snapshot with that number or a later one, and the claim must be repeated.
 	h, err := w.listHistory(ctx)
 	if err != nil {
 		return err
@@ -396,8 +397,8 @@ func heldBy(c Claim) error {
 		errForeign, strings.TrimSuffix(c.Source+" ("+c.Identity+")", " ()"))
 }
 
-// hasLogsOf reports whether the directory has every folder of the state s. A matching path is not
-// enough, because the directory may have been emptied since the backup.
+// hasLogsOf reports whether the directory has every folder of the state s. Callers check this in addition to
+// the directory's path, because the directory may have been emptied since the backup.
 func (w *Writer) hasLogsOf(s *State) bool {
 	for dir := range s.Folders {
 		if _, err := w.FS.Stat(filepath.Join(w.Source, dir)); err != nil {
@@ -407,9 +408,9 @@ func (w *Writer) hasLogsOf(s *State) bool {
 	return true
 }
 
-// admitToEmpty decides whether the directory may use a store that has no point. The store may hold a version
-// 1 backup of the same directory, and objects from a writer that was killed while it started. The argument
-// `claimed` is true if the store already has a claim.
+// admitToEmpty decides whether the directory may use a store that has no point. It accepts a store that holds
+// a version 1 backup of the same directory, or objects from a writer that was killed during its start. The
+// argument `claimed` is true if the store already has a claim.
 func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	old, err := w.readVersion1(ctx)
 	if err != nil && err != errEmpty {
@@ -425,7 +426,7 @@ func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	err = w.list(ctx, "", "", func(o remote.Object) bool {
 		_, _, isPack := seqIn(o.Key, packsPrefix)
 		_, _, isEntry := seqIn(o.Key, entriesPrefix)
-		// Entries and snapshots here come from a concurrent writer, whose claim will win.
+		// Accept entries and snapshots too. They come from a concurrent writer, whose claim will win.
 		_, _, isSnapshot := seqIn(o.Key, snapshotsPrefix)
 		if !isPack && !isEntry && !isSnapshot && !(isVersion1(o.Key) && (old != nil || w.Mode == OnceOpen)) {
 			other = o.Key

@@ -16,8 +16,9 @@ import (
 )
 
 // These constants say when a snapshot is written. They bound the duration of a restore, which makes two
-// requests for each entry after the newest snapshot. A snapshot is due when snapshotEntries entries have
-// accumulated and snapshotPause has passed. With maxEntries entries it is due at once.
+// requests for each entry after the newest snapshot. A snapshot is due when there are snapshotEntries such
+// entries, and snapshotPause has passed since Tidy saw the first of them. With maxEntries such entries, a
+// snapshot is due at once.
 const (
 	snapshotEntries = 100
 	snapshotPause   = 100 * time.Second
@@ -36,7 +37,8 @@ type tidying struct {
 }
 
 // period returns the time between two clean-ups, which is also the longest time from a change to the next
-// snapshot. So an object can outlive the window by up to two periods.
+// snapshot. An object can be removed only after a snapshot and then a clean-up, so it can outlive the window
+// by up to two periods.
 func (w *Writer) period() time.Duration { return w.window() / 24 }
 
 // window returns how long a point stays restorable. If Config.Window is only a default, and the history has
@@ -49,9 +51,9 @@ func (w *Writer) window() time.Duration {
 	return max(w.Window, time.Duration(ms)*time.Millisecond)
 }
 
-// Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is pending,
-// Tidy makes no request. The argument `failing` says that shipping is failing. Tidy then only cleans up,
-// because the cause may be a full store.
+// Tidy does any background work that is pending: looking for lost entries, merging, a snapshot and the
+// clean-up. If no work is pending, Tidy makes no request. The argument `failing` is true while shipments
+// fail. Tidy then runs only the clean-up, which may help if the store is full.
 func (w *Writer) Tidy(ctx context.Context, failing bool) error {
 	return w.whileTidying(ctx, func() error { return w.tidyUp(ctx, failing) })
 }
@@ -85,8 +87,9 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 		} else if t.changed.IsZero() {
 			t.changed = now
 		}
-		// A writer that is always restarted within one period would never write a snapshot. So until
-		// the first clean-up, the age of the newest snapshot also triggers a snapshot.
+		// Until this writer's first clean-up, a snapshot is also due if the newest snapshot is one period
+		// old. Without this rule, a writer that is always restarted within one period would never write a
+		// snapshot.
 		old := t.cleaned.IsZero() && now.Sub(t.snapshots[len(t.snapshots)-1].written) >= w.period()
 		many := entries >= maxEntries || entries >= snapshotEntries && now.Sub(t.changed) >= snapshotPause
 		snapshot = many || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
@@ -114,8 +117,8 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 func (w *Writer) snapshot(ctx context.Context) error {
 	var s *State
 	err := w.inTurn(ctx, func() error {
-		// An entry whose write has an unknown outcome may refer to any earlier upload, so resolve it
-		// first.
+		// First find out whether the last attempt to write an entry has succeeded. That entry may refer to
+		// any earlier upload, and the snapshot must not let the clean-up remove such an upload.
 		if err := w.resolveOutcome(ctx); err != nil {
 			return err
 		}
@@ -245,8 +248,9 @@ func (w *Writer) clean(ctx context.Context) error {
 // mayBeRevived reports whether the clean-up must keep all tiered segments. s is the horizon snapshot.
 //
 // Normally, if s does not use an old segment, no later point uses it either. But a writer that continues from
-// an earlier point adds such segments to the state again: it revives them. A segment may have been revived if
-// an entry after s has Revives set, or if the store has entries that this writer has not seen.
+// an earlier point adds such segments to the state again: it revives them. The result is true if that may
+// have happened: an entry after s has Revives set, or the store has entries that this writer has not seen.
+// The argument `now` is the writer's current state.
 func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[string]int64) (bool, error) {
 	tiered := false
 	for key := range uploads {
@@ -406,13 +410,13 @@ func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]
 
 // noteMissing finds the objects that s uses but the store has lost. It makes the next point upload the
 // affected files again. `uploads` is the result of listUploads and addUsedEntries. s must be older than those
-// listings.
+// listings, or a newly uploaded object would seem lost.
 func (w *Writer) noteMissing(s *State, uploads map[string]int64) {
 	missing := map[string]bool{}
 	for _, f := range s.files {
 		for _, e := range f.Extents {
-			// The object must be long enough for the extent, and have the size e.Of. Entry objects are exempt from the
-			// second check, because e.Of does not count their header.
+			// The object must be long enough for the extent, and have the size e.Of. Entry objects are
+			// exempt from the second check, because e.Of does not count their header.
 			if size := uploads[e.Object]; size < e.At+e.Size || size != e.Of && !strings.HasPrefix(e.Object, entriesPrefix) {
 				missing[e.Object] = true
 			}

@@ -20,7 +20,7 @@ const (
 	// parallelTransfers is how many large objects are uploaded or downloaded at a time.
 	parallelTransfers = 8
 	// pageBytes is the assumed size of one page of a listing, and of a request that deletes a full page of
-	// keys. The sizes of requests determine their timeouts; see link.
+	// keys. The size of a request limits how far its timeout can grow; see the type link.
 	pageBytes = 1 << 20
 )
 
@@ -54,9 +54,9 @@ type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
 
-// body wraps the data stream of one attempt, and calls alive on each read. An HTTP client may still
-// read an upload's body after the request has returned, so the method end disconnects the body from the
-// local files.
+// body wraps the data stream of one attempt, and calls the function `alive` on each read. An HTTP client may
+// still read an upload's body after the request has returned. To keep such reads away from the local files,
+// call body.end: all later reads then fail.
 type body struct {
 	mu    sync.Mutex
 	from  io.Reader // nil once end has been called
@@ -217,8 +217,9 @@ func (c *client) probe(ctx context.Context, from int64) error {
 	}
 	err := c.createBytes(ctx, key, []byte("second"))
 	replaced := err == nil
-	// ErrExists alone proves nothing. A store may also return it after it has performed the write and lost
-	// the response. So check the object's content.
+	// ErrExists does not prove that the store rejected the second write. The error can also come from a
+	// retry, after the store has performed the write and the response was lost. So check the object's
+	// content.
 	if isExists(err) {
 		var found []byte
 		found, err = c.readAll(ctx, key, 0, 16)

@@ -23,8 +23,8 @@ type Copy struct {
 }
 
 // copyOf returns the copy of the folder dir, or nil if s has no such folder. It also returns nil if the
-// directory was restored to an earlier point and has not shipped since. s then describes a state that the
-// directory has abandoned.
+// directory was restored to an earlier point and has not shipped since. In that case, s describes files that
+// the directory has abandoned.
 func (s *State) copyOf(dir string, store remote.Store) *Copy {
 	f := s.Folders[dir]
 	if f == nil || s.Claim.Earlier {
@@ -111,7 +111,7 @@ func (r Reader) Open(ctx context.Context, name string, f File) vfs.File {
 		size += e.Size
 		ends[i] = size
 	}
-	var sum *extentSum // of a large extent, up to the position `summed`
+	var sum *extentSum // the checksum of the large extent being read, up to the file position `summed`
 	var summed int64
 	load := func(position int64) (int64, []byte, error) {
 		i := sort.Search(len(ends), func(i int) bool { return ends[i] > position })
@@ -149,5 +149,5 @@ func (r Reader) Open(ctx context.Context, name string, f File) vfs.File {
 	return vfs.ReadOnlyFile(name, size, time.Unix(0, f.Modified), &tier.Window{Load: load})
 }
 
-// Matches reports whether a local file has the bytes of the extent at the position.
+// Matches reports whether the bytes at `position` in the local file f match the extent's checksum.
 func (e Extent) Matches(f vfs.File, position int64) bool { return hasExtent(f, position, e) }

@@ -18,8 +18,8 @@ import (
 const (
 	// maxFetch bounds one request, so that a large object is downloaded in parallel.
 	maxFetch = 16 << 20
-	// maxSkip is the most unneeded bytes that a request reads between two extents. Reading that many
-	// bytes is cheaper than making another request.
+	// maxSkip is the largest gap between two extents that are read with one request. Downloading that many
+	// unneeded bytes is cheaper than making another request.
 	maxSkip = 256 << 10
 )
 

@@ -109,7 +109,7 @@ func (h history) state(ctx context.Context, at time.Time) (*State, error) {
 	}
 	err = h.replay(ctx, s, last, func(e *entry) bool { return at.IsZero() || !e.Time.After(at) || !e.Point })
 	if isDamage(err) && !at.IsZero() && !s.Time.Before(at) {
-		return s, nil // the damage lies after the point
+		return s, nil // the damaged entry is newer than the requested point
 	}
 	if isDamage(err) && !s.Time.IsZero() {
 		err = fmt.Errorf("%w; the last point before it is at %s", err, FormatTime(s.Time))
@@ -165,8 +165,7 @@ type Point struct {
 	*State
 	// Head is the state after the newest entry. It is nil if damage makes that state unreadable.
 	Head *State
-	// Oldest is the time of the first point of the history, or zero if damage makes that point
-	// unreadable.
+	// Oldest is the time of the oldest restorable point, or zero if damage makes that point unreadable.
 	Oldest time.Time
 
 	client *client

@@ -37,8 +37,8 @@ func (w *Writer) listedSegments(history string) (all []*tier.Segment, err error)
 	return all, nil
 }
 
-// refuseExpired returns an error if the clean-up has removed a segment that the directory lists. s is the
-// newest state.
+// refuseExpired returns an error if the clean-up has removed a segment that is in one of the directory's
+// seglog.tiers files. s is the newest state.
 func (w *Writer) refuseExpired(ctx context.Context, s *State) error {
 	listed, err := w.listedSegments(s.History)
 	if err != nil || len(listed) == 0 {

@@ -17,27 +17,28 @@ import (
 
 const (
 	// EpochsPerClaim is how many leader epochs a writer may use without recording them in the store. Each
-	// crash uses up one epoch.
+	// crash of the writer uses up one leader epoch.
 	EpochsPerClaim = 10_000
-	// unreadableEpochs is added to the epoch floor if damage makes the newest entries unreadable. It allows
-	// for the epochs that those entries may have recorded.
+	// unreadableEpochs is added to the epoch floor (see Claim.LeaderEpoch) if damage makes the newest entries
+	// unreadable. Those entries may have recorded higher epochs than the readable entries.
 	unreadableEpochs = 1 << 24
-	// maxElapsedEpochs is the most that the age of the last point adds to the epoch floor. It limits the
-	// effect of a wrong clock. With a correct clock, the limit is reached after eight years.
+	// maxElapsedEpochs limits the number of epochs that epochFloor adds for the time since the last point, in
+	// case the clock is wrong. With a correct clock, the limit is reached after eight years.
 	maxElapsedEpochs = 1 << 28
 	// maxEpochFloor is the highest epoch floor. It leaves room for later crashes and elections.
 	maxEpochFloor = math.MaxInt32 - 1<<20
 )
 
 // epochFloor returns a leader epoch that is higher than any epoch that a directory of this history may have
-// used.
+// used. The result is the highest recorded epoch, plus EpochsPerClaim, plus a margin for elapsed time.
 //
-// A restored copy may have served clients without the store, and such a copy has left no claim. So the result
-// also grows with the age of the last point, faster than crashes can raise an epoch. It grows by one for each
-// second, and also by one for each millisecond of the first minute.
+// The margin covers an earlier restored copy that has served clients without claiming the store. The store
+// has no record of that copy's epochs. But the copy's floor was computed in the same way, and the margin
+// grows faster than crashes can raise the copy's epoch. The margin is one epoch for each second since the
+// last point, plus one for each millisecond of the first minute.
 func (s *State) epochFloor(now time.Time) int64 {
 	highest := s.LeaderEpoch
-	for _, folder := range s.Folders { // a snapshot of 0.3.0 has no State.LeaderEpoch
+	for _, folder := range s.Folders { // a snapshot written by seglog 0.3.0 has no State.LeaderEpoch
 		if folder.Log != nil {
 			highest = max(highest, folder.Log.LeaderEpoch)
 		}
@@ -56,12 +57,12 @@ func (w *Writer) reserveEpochs(s *State, takesOver bool) (int32, error) {
 	if !w.Directory {
 		return 0, nil
 	}
-	floor, _ := checkpoint.ReadEpochFloor(w.FS, w.Source) // the open of a log reports the error
+	floor, _ := checkpoint.ReadEpochFloor(w.FS, w.Source) // opening a log reports the error
 	if !takesOver || s.Time.IsZero() {
 		return floor, nil
 	}
 	floor = cappedEpoch(max(s.epochFloor(time.Now()), int64(floor)+EpochsPerClaim))
-	if w.restoring { // Restore.Run writes the file
+	if w.restoring { // Restore.Run writes the epoch floor file later
 		return floor, nil
 	}
 	return floor, checkpoint.WriteEpochFloor(w.FS, w.Source, floor)
@@ -83,6 +84,7 @@ func (r *Restore) writeEpochFloor(p *Point) error {
 }
 
 // writeRewoundFile creates the file layout.RewoundName in the target, if the target has a transaction log.
+// The file tells the transaction coordinator that acknowledged writes may be missing.
 func (r *Restore) writeRewoundFile() error {
 	entries, err := r.FS.ReadDir(r.Target)
 	for _, e := range entries {
@@ -93,9 +95,9 @@ func (r *Restore) writeRewoundFile() error {
 	return err
 }
 
-// NoteSync updates the file layout.SyncedName. With Config.Sync, it creates the file. Without Config.Sync, it
-// removes the file, but only if the writer has claimed the store. Call NoteSync after the first attempt to
-// claim the store, and before the first point.
+// NoteSync records Config.Sync in the directory. If Config.Sync is true, NoteSync creates the file
+// layout.SyncedName. If it is false, NoteSync removes the file, but only if the writer has claimed the store.
+// Call NoteSync after the first attempt to claim the store, and before the first point.
 func (w *Writer) NoteSync() error {
 	path := filepath.Join(w.Source, layout.SyncedName)
 	_, err := w.FS.Stat(path)

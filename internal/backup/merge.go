@@ -21,7 +21,7 @@ const (
 	// maxMerged is the most sealed segments that one entry moves to objects of their own.
 	maxMerged = 256
 	// mergeTransfers is the number of parallel uploads of a merge. It is low, to leave bandwidth for
-	// the entries.
+	// shipments.
 	mergeTransfers = 2
 )
 
@@ -32,8 +32,8 @@ type move struct {
 }
 
 // merge uploads each sealed segment as an object of its own. If repack is true, it also merges the extents of
-// the other files. A segment that is sealed during the call waits for the next call. Otherwise a busy log
-// could keep snapshots and the clean-up from ever running.
+// the other files. A segment that is sealed during the call is left for the next call. This ensures that
+// merge returns even if a log is busy, so that snapshots and the clean-up can run.
 func (w *Writer) merge(ctx context.Context, repack bool) error {
 	var sealed []fileKey
 	for first := true; ; first = false {
@@ -66,8 +66,8 @@ func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
 	return move{key, piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
 }
 
-// planSealed plans one round of uploads, for as many segments from the start of `sealed` as a round may have.
-// The result `rest` has the remaining segments.
+// planSealed plans one round of uploads. It takes segments from the start of `sealed` until the round reaches
+// its limit on segments or bytes. The result `rest` has the remaining segments.
 func (w *Writer) planSealed(sealed []fileKey) (moves map[*reader]move, uploads []*upload, rest []fileKey) {
 	moves = map[*reader]move{}
 	var size int64
@@ -143,7 +143,8 @@ func toRepack(extents []Extent, used map[string]int64) []bool {
 			after = 0
 		}
 	}
-	// Also select a small extent that follows a selected extent. Otherwise it could split one run into two.
+	// Also select a small extent that follows a selected extent. If it stayed unselected, it could split one
+	// run of selected extents into two.
 	for i := 1; i < len(extents); i++ {
 		selected[i] = selected[i] || selected[i-1] && extents[i].Size < smallExtent
 	}
@@ -160,8 +161,8 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 			if !errors.As(err, &bad) {
 				return err
 			}
-			// Drop the piece and retry without it. So if the local file is damaged, the store keeps its good
-			// copy.
+			// One piece cannot be read, or has changed. Retry the upload without that piece. The state keeps
+			// the piece's old extents, so a damaged local file does not replace its good copy in the store.
 			if from := bad.from; (errors.Is(err, errMismatch) || !errors.Is(err, ErrChanged)) && from.check() == nil {
 				w.reportLocalDamage(moves[from].key, err)
 			}

@@ -120,8 +120,8 @@ func uploadedFrom(history, key string) (seq int64, ok bool) {
 	return int64(binary.BigEndian.Uint64(id[segmentSeqEnd-8:])), true
 }
 
-// Entries and snapshots begin with a header. Its fields are the magic, a checksum of the rest of the header,
-// the version, the length of the last field, and JSON that is compressed with gzip.
+// Entries and snapshots begin with a header. Its fields are, in order: the magic, a checksum of the rest of
+// the header, the format version, the length of the compressed JSON, and the gzip-compressed JSON.
 const (
 	magic         = "seglogbk"
 	formatVersion = 2 // version 1 is in version1.go

@@ -29,7 +29,8 @@ import (
 type Restore struct {
 	FS     vfs.FS
 	Target string // an absolute path
-	// Finish completes a log whose files are in place. dir is the path of its Folder.
+	// Finish is called for each log once its files are in place, so that the caller can complete the log. dir
+	// is the log's key in State.Folders.
 	Finish func(ctx context.Context, dir string, log Log) error
 	// Progress, if not nil, is called with the number of bytes restored so far. Calls do not overlap.
 	Progress func(done, total int64)
@@ -44,8 +45,8 @@ type Restore struct {
 }
 
 // IsVacant reports whether a restore may write to a directory. A restore may do so if the directory is
-// missing, is empty, or holds an unfinished restore. Otherwise `found` is the name of one of the directory's
-// entries.
+// missing, is empty, or holds an unfinished restore. If the directory is not vacant, the result `found` names
+// one of its files or subdirectories.
 func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -62,7 +63,8 @@ func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
 	return found == "", found, nil
 }
 
-// isIgnored reports whether a directory that has an entry with this name still counts as empty.
+// isIgnored reports whether a file or subdirectory with this name is ignored when checking that a directory
+// is empty.
 func isIgnored(name string) bool {
 	_, notPartition := layout.ParseDir(name)
 	return name == "lost+found" || strings.HasPrefix(name, ".") && notPartition != nil && name != layout.CleanShutdownName && name != layout.StoreLockName
@@ -157,7 +159,7 @@ func (r *Restore) Run(ctx context.Context, p *Point) error {
 		return err
 	}
 	r.progress = progress{total: p.Bytes(), report: r.Progress}
-	// Opening a log reads files in its parent directory, so the folders that are not logs come first.
+	// Restore the folders that are not logs first, because opening a log reads files in its parent directory.
 	var others, logs []string
 	for _, dir := range slices.Sorted(maps.Keys(p.Folders)) {
 		if p.Folders[dir].Log == nil {
@@ -205,8 +207,9 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 			complete <- f
 		}
 	}
-	// The store's latency, not its bandwidth, determines how long a small range takes. Each recent shipment
-	// is such a range. So the small ranges are read with many more parallel requests than the large ranges.
+	// Read the small ranges with many more parallel requests than the large ranges. The time for a small
+	// range depends on the store's latency, not on its bandwidth. There can be many small ranges, because
+	// each recent shipment adds one.
 	var small, large [][]wanted
 	for _, extents := range requests(slices.Concat(needs...)) {
 		if last := extents[len(extents)-1]; last.At+last.Size-extents[0].At < smallExtent {
@@ -326,13 +329,13 @@ func (r *Restore) finish(ctx context.Context, f *targetFolder, p *Point) error {
 		if err := errors.Join(file.Truncate(t.Size), file.Sync(), file.Close()); err != nil {
 			return err
 		}
-		// Retention uses the modification time if the records have no timestamps.
+		// Restore the modification time, because retention uses it if the records have no timestamps.
 		if err := r.FS.SetModTime(t.path, time.Unix(0, t.Modified)); err != nil {
 			return err
 		}
 	}
 	path := filepath.Join(r.Target, f.dir)
-	if l := f.log; l != nil && !p.version1 { // version 1 has the state files
+	if l := f.log; l != nil && !p.version1 { // a version 1 backup already includes the state files
 		state := checkpoint.AppendState(nil, l.State())
 		if err := vfs.WriteCopiesAtomic(r.FS, state, filepath.Join(path, layout.SeglogStateName), filepath.Join(path, layout.SeglogStateCopyName)); err != nil {
 			return err
@@ -390,9 +393,9 @@ func (r *Restore) Tie(p *Point, earlier bool) error {
 	return ties{1, map[string]tie{}}.write(r.FS, r.Target, p.History, tie{Restored: &restored{p.Head.Seq, earlier}})
 }
 
-// TakeOver fences the store's current writer by adding a claim. If `restoring` is true, the directory
-// is about to be restored, and may take over any history. Otherwise TakeOver does nothing unless the
-// directory is a restored copy that has not claimed the store yet.
+// TakeOver fences the store's current writer by adding a claim. If `restoring` is true, the directory is
+// about to be restored, and may take over any history. If `restoring` is false, TakeOver acts only for a
+// restored copy that has not claimed the store yet.
 func TakeOver(ctx context.Context, c Config, restoring bool) error {
 	c.Mode, c.Directory = takeOver, true
 	w := NewWriter(c)
@@ -407,8 +410,8 @@ func TakeOver(ctx context.Context, c Config, restoring bool) error {
 }
 
 // spareHidden keeps the restore from overwriting the hidden files and folders that the target already has. It
-// does so by removing their names from s. A target with such files still counts as empty (see isIgnored), so
-// the files may be the user's own.
+// does so by removing their names from s. These files may be the user's own, because a restore accepts a
+// target that has hidden files (see isIgnored).
 func (r *Restore) spareHidden(s *State) error {
 	entries, err := r.FS.ReadDir(r.Target)
 	for _, e := range entries {

@@ -44,9 +44,10 @@ type attempt func(ctx context.Context, alive func()) error
 // link adapts the timeout of attempts to the speed of the network connection to the store.
 //
 // An attempt stalls if it shows no progress for the timeout. But a slow transfer also shows no progress if a
-// proxy buffers the whole request or response. So each stall doubles the timeout, up to the time that the
-// bytes in flight need at the rate bytesPerTimeout. The doubled timeout also applies to later requests,
-// because they use the same network.
+// proxy buffers the whole request or response. To let such a transfer finish, each stall doubles the timeout.
+// The doubling stops once the timeout is long enough to transfer all bytes in flight at the slowest assumed
+// rate (see bytesPerTimeout). The doubled timeout also applies to later requests, because they use the same
+// network.
 type link struct {
 	mu        sync.Mutex
 	doublings int
@@ -143,8 +144,9 @@ func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool
 	err = try(ctx, func() { watchdog.Reset(timeout) })
 	stalled := err != nil && errors.Is(context.Cause(ctx), errStalled)
 	longer = stalled && doublings < limit
-	// The speed of a small request does not show how long a large request needs. So an attempt counts as
-	// quick only if the bytes in flight would have justified a longer timeout.
+	// A quick attempt shortens the timeout of later attempts. But a fast small request does not show how long
+	// a large request needs. So an attempt counts as quick only if enough bytes were in flight to allow a
+	// longer timeout than the attempt had.
 	quick := err == nil && doublings > 0 && doublings < limit && time.Since(began) < timeout/8
 	c.link.end(size, doublings, longer, quick)
 	if stalled {

@@ -16,9 +16,10 @@ import (
 )
 
 // This file recovers from a hole in the chain, which is a lost or damaged entry. No restore can replay the
-// chain past a hole. But the directory that wrote the chain still has all the data, so it can continue the
-// history. It claims the number after the last entry, and ships everything that the readable entries do not
-// describe. Then it closes the hole: it writes a snapshot, from which readers of later points start.
+// chain past a hole. But the directory that wrote the chain still has all the data, so its writer can
+// continue the history. The writer adds a claim after the last entry, and ships everything that the readable
+// entries do not describe. Then it closes the hole by writing a snapshot. Readers of later points start from
+// that snapshot, and never reach the hole.
 
 // These conditions report that the store has lost objects. The next point clears lostHistory and lostObjects.
 var (
@@ -27,8 +28,8 @@ var (
 	lostOffloaded = condition.Condition{Cause: condition.RemoteStore, Subject: "lost offloaded segments", Level: slog.LevelError}
 )
 
-// withAdvice adds the remedy to the text of err, if `cause` reports a missing entry that is newer than the
-// newest snapshot. Otherwise it returns err unchanged.
+// withAdvice returns err with advice on how to recover, if `cause` reports a missing entry that is newer than
+// the newest snapshot. For any other `cause`, it returns err unchanged.
 func (h history) withAdvice(err, cause error) error {
 	var damage *DamageError
 	if !errors.As(cause, &damage) || !errors.Is(damage, remote.ErrNotFound) {
@@ -101,7 +102,7 @@ func (s *State) applyAfterHole(e *entry) {
 	head := *e
 	head.Changes, head.Staged = nil, nil
 	s.History, s.Seq = e.History, e.Seq-1
-	_ = s.apply(&head) // apply can fail only because of the fields that were set above
+	_ = s.apply(&head) // cannot fail: the lines above have set or cleared everything that apply checks
 	for _, c := range e.Changes {
 		_ = s.change(change{Path: c.Path, Deleted: c.Deleted, Log: c.Log, Removed: c.Removed})
 		folder := s.Folders[c.Path]
@@ -117,9 +118,9 @@ func (s *State) applyAfterHole(e *entry) {
 	}
 }
 
-// salvageOwn returns the salvaged state if this directory has written the history. Otherwise it returns the
-// argument `damage`, which is the error from reading the history. The caller then uses admit to check that
-// the directory is still the writer.
+// salvageOwn returns the result of salvage if w is a Continuous writer and its directory has written to this
+// history. The caller must still use admit to check that no other directory has taken the store over. For any
+// other writer, salvageOwn returns the argument `damage`, which is the error from reading the history.
 func (w *Writer) salvageOwn(ctx context.Context, h history, damage error) (*State, error) {
 	if w.Mode != Continuous {
 		return nil, damage
@@ -160,16 +161,20 @@ func (w *Writer) closeHole(ctx context.Context) error {
 }
 
 const (
-	// listPause is the time between two listings of the newest entries.
+	// listPause is the shortest time between two listings by findLostEntries.
 	listPause = time.Minute
-	// listedEntries is the fewest entries that such a listing covers. That many entries fit in one page.
+	// listedEntries is how many of the newest entries findLostEntries checks. That many keys fit in one page
+	// of a listing. The entries after the newest snapshot are all checked, even if there are more.
 	listedEntries = 900
 )
 
-// findLostEntries lists the newest entries to detect lost ones. It does so at most once per listPause, and
-// only if the writer has added an entry since the previous call. If a restore would need a lost entry, the
-// next point ships the entry's bytes again and closes the hole. The caller holds w.tidying, so no clean-up
-// removes entries during the call.
+// findLostEntries checks that the store still has the newest entries, by listing their keys. It lists at most
+// once per listPause, and only if the writer has added an entry since the previous call.
+//
+// If a lost entry held bytes of a current file, findLostEntries makes the next point upload that file again.
+// If a lost entry is newer than the newest snapshot, findLostEntries records a hole with noteHole.
+//
+// The caller must hold w.tidying, so that the clean-up does not remove entries during the check.
 func (w *Writer) findLostEntries(ctx context.Context) error {
 	var snapshot, last int64
 	err := w.inTurn(ctx, func() error {
@@ -177,7 +182,7 @@ func (w *Writer) findLostEntries(ctx context.Context) error {
 			return nil
 		}
 		switch t := &w.tidy; {
-		case t.listed.IsZero(): // the claim has just read the entries
+		case t.listed.IsZero(): // skip the first listing, because Claim has just read the entries
 			t.listed = time.Now()
 		case t.seen != w.state.Seq && time.Since(t.listed) >= listPause:
 			snapshot, last = t.snapshots[len(t.snapshots)-1].seq, w.state.Seq

@@ -54,8 +54,8 @@ type shipment struct {
 	pins  int
 }
 
-// item is a file of a shipment. The field `stored` is the prefix of the file that the store already
-// has. The bytes from stored.Size to Size remain to be uploaded.
+// item is a file of a shipment. The store already has a prefix of the file, which the field `stored`
+// describes. The bytes from stored.Size to Size remain to be uploaded.
 type item struct {
 	reader
 	folder *FolderCapture
@@ -66,7 +66,7 @@ func (it *item) key() fileKey     { return fileKey{it.folder.Path, it.Name} }
 func (it *item) remaining() int64 { return it.Size - it.stored.Size }
 
 func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err error) {
-	var used []fileKey // the preloads that compaction swapped in or abandoned before this capture
+	var used []fileKey // preloads (see Writer.Preload) that compaction released before this capture
 	for key, p := range w.preloads {
 		if p.released.Load() {
 			used = append(used, key)
@@ -128,8 +128,8 @@ func (s *shipment) close() {
 	}
 }
 
-// compare finds out how much of each file the store already has, and calls hold for the remaining
-// bytes.
+// compare finds out how much of each file the store already has. It calls shipment.hold to keep the remaining
+// bytes readable.
 func (s *shipment) compare(ctx context.Context) error {
 	s.items = make([][]*item, len(s.Folders))
 	for i := range s.Folders {
@@ -231,8 +231,8 @@ func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	if err != nil {
 		return err
 	}
-	// A file that is still being written can change without getting a new modification time, so its
-	// stamp is not reliable.
+	// Discard the new stamp of a file that is still being written. Such a file can change without getting a
+	// new modification time, so its stamp is not reliable.
 	if !it.Closed && !it.Sealed && stamp != it.stored.Stamp {
 		stamp = Stamp{}
 	}
@@ -306,8 +306,8 @@ func (s *shipment) lacksAny(f File) bool {
 }
 
 // hold keeps the new bytes of a file readable even if the log removes the file. It reads the bytes into
-// memory if they fit within maxHeld. Otherwise it keeps the file open, unless maxPinned files are already
-// kept open.
+// memory if the shipment's total stays within maxHeld. If they do not fit, it keeps the file open, unless
+// maxPinned files are already kept open.
 func (s *shipment) hold(it *item) (err error) {
 	defer it.release()
 	switch n := it.remaining(); {
@@ -380,8 +380,9 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 // Normally a log is deleted only if the directory has recorded its deletion. No such record is needed for a
 // folder that is not a log, or in the first point after a restore to an earlier point.
 //
-// A history of one-time backups needs no record either. Its directory may belong to a Kafka broker, which keeps
-// no such record, and such a history never holds the only copy of a log.
+// A history of one-time backups needs no record of the deletion either, for two reasons. The directory may
+// belong to a Kafka broker, which does not record deletions. And such a history never holds the only copy of
+// a log.
 func (s *shipment) isDeleted(dir string) bool {
 	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier || s.state.Claim.Owner == ""
 }
@@ -423,7 +424,7 @@ func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
 		}
 		extents = append(extents, e)
 	}
-	if it.held != nil { // hold has called check after it read the bytes
+	if it.held != nil { // s.hold has already called it.check, after reading the bytes
 		return extents, nil
 	}
 	return extents, it.check()
@@ -441,7 +442,7 @@ func (s *shipment) finish(e *entry) {
 		}
 		if folder := s.state.Folders[captured.Path]; !captured.Grown && len(folder.Remote) > 0 {
 			s.stateMu.Lock()
-			folder.Remote = captured.Remote.Slice() // the same segments; this slice shares memory with the log
+			folder.Remote = captured.Remote.Slice() // equal content; share the log's slice to save memory
 			s.stateMu.Unlock()
 		}
 		for _, source := range captured.Files {

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// maxGatherDelay bounds the pause before a shipment that was requested during the previous one.
+	// maxGatherDelay bounds the pause between two shipments that lets the appends of several producers share
+	// the second shipment; see keepShipping.
 	maxGatherDelay = 2 * time.Millisecond
-	// minPreload is the size of the smallest compacted segment that is preloaded. A smaller segment is
-	// shipped in the entry.
+	// minPreload is the size of the smallest compacted segment that Preload uploads. A smaller segment is
+	// shipped in the payload of the next point's entry.
 	minPreload = 1 << 20
 	// outageReport is the interval between two warnings that shipping fails.
 	outageReport = time.Minute
@@ -143,8 +144,8 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 		s.shipRound(ctx)
 		signal(s.tidyDue)
 		// If several producers were waiting, pause briefly, so that their next appends share one shipment.
-		// Otherwise the first append would start a shipment alone, and the other producers would have to wait
-		// for two shipments.
+		// Without the pause, the first append would start a shipment alone, and the other producers would
+		// have to wait for two shipments.
 		if s.callers.Swap(0) > 2 || len(s.requested) > 0 {
 			_ = waiting.Sleep(ctx, min(time.Since(began)/10, maxGatherDelay))
 		}
@@ -226,8 +227,8 @@ func (o observed) Capture(full bool) (Capture, error) {
 	return m, err
 }
 
-// noteFailure records the error for Status. It logs a warning if no shipment has succeeded for three
-// intervals.
+// noteFailure records the error for Status. If no shipment has succeeded for three intervals, it also logs a
+// warning, at most once per outageReport.
 func (s *Shipper) noteFailure(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -256,7 +257,9 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 		s.mu.Unlock()
 		// Tidy runs at most once per interval, however frequent shipments are.
 		pause := s.interval
-		if err != nil && !errors.Is(err, ErrDeletionRefused) { // a refusal must not delay merging and tiering
+		// Wait longer after an error. A refused deletion is exempt, because it must not delay merging or
+		// tiering.
+		if err != nil && !errors.Is(err, ErrDeletionRefused) {
 			pause = max(pause, min(s.period(), outageReport))
 		}
 		if err != nil && before == nil {

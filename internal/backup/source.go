@@ -53,9 +53,9 @@ type FolderCapture struct {
 	TopicID checkpoint.UUID
 	Files   []Source
 	Remote  *tier.List // the tiered segments
-	// Grown says that Files has only the active segment, and that nothing else has changed.
+	// Grown is true if only the active segment has changed. Files then lists only that segment.
 	Grown bool
-	// Overtaken says that retention may have removed records which were not shipped.
+	// Overtaken is true if retention may have removed records before they were shipped.
 	Overtaken bool
 }
 
@@ -70,7 +70,7 @@ type Source struct {
 	// removed since the capture. If Open is nil, Data is the content.
 	Open func() (vfs.File, error)
 	Data []byte
-	// Valid, if not nil, reports whether the file has not been truncated since the capture.
+	// Valid, if not nil, returns false if the file has been truncated since the capture.
 	Valid func() bool
 	// Sealed is true for a segment that is no longer appended to. Such a segment gets an object of its own.
 	Sealed bool
@@ -78,8 +78,8 @@ type Source struct {
 	Closed bool
 }
 
-// reader reads a Source. It opens the file on first use, and keeps the file open until release or close is
-// called.
+// reader reads a Source. It opens the file on first use, and keeps the file open until reader.release or
+// reader.close is called.
 type reader struct {
 	Source
 	file vfs.File
@@ -99,8 +99,8 @@ func (r *reader) open() (err error) {
 	return r.failure(err)
 }
 
-// failure wraps the error of a read. A missing or short file becomes ErrChanged, because the log may
-// have removed or truncated the file. The next capture shows whether it has.
+// failure wraps the error of a read. If the file is missing or too short, the result is ErrChanged, because
+// the log may have removed or truncated the file. The next capture shows whether the log did so.
 func (r *reader) failure(err error) error {
 	switch {
 	case err == nil:
@@ -206,9 +206,9 @@ type pieceError struct {
 
 func (e *pieceError) Unwrap() error { return e.error }
 
-// pieceReader reads the concatenation of pieces. If a range has the wrong checksum or its file was
-// truncated, Read returns an error instead of the last bytes of the range, so that the store does not
-// create the object.
+// pieceReader reads the concatenation of pieces. Read fails if a piece does not match its expected checksums.
+// For a piece without such checksums, Read fails if the file was truncated. The error comes instead of the
+// piece's last bytes, so the upload stays incomplete and the store does not create the object.
 type pieceReader struct {
 	pieces []piece
 	moved  func(n int64) // if not nil, is called with the number of bytes of each Read

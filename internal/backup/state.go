@@ -2,10 +2,11 @@
 //
 // # Model
 //
-// The history is a chain of numbered entries. Each entry is one immutable object that holds the changes since
-// the previous entry, and usually the new bytes too. An entry is written only if no object has its number
-// yet, so the chain has one writer at a time. A writer's first entry is its claim. The claim fences the
-// previous writer, whose next write finds its number taken.
+// The store holds objects, which are named by keys. The history is a chain of numbered entries. Each entry is
+// one immutable object that holds the changes since the previous entry, and usually the new file bytes too
+// (its payload). An entry is written only if no object has its number yet, so the chain has one writer at a
+// time. A writer's first entry is its claim. The claim fences the previous writer, whose next write finds its
+// number taken.
 //
 // Applying the entries in order gives a State. A State lists folders and their files, and describes each file
 // as a list of extents, which are byte ranges in objects. Those objects are entries, packs (bytes of several
@@ -18,6 +19,9 @@
 // Three kinds of background work keep the history small. Merging uploads scattered extents again in fewer
 // objects. A snapshot stores a whole State, so that a reader can skip the earlier entries. The clean-up
 // removes the objects that no point in the window needs.
+//
+// A tiered segment, also called a remote segment, is a sealed segment that can be read directly from the
+// store. It is offloaded once its local file has been removed.
 //
 // # Files
 //
@@ -103,7 +107,7 @@ func (e *DamageError) Unwrap() []error { return []error{ErrInvalid, e.Err} }
 
 // Extent is a range of bytes in an object.
 type Extent struct {
-	Object string `json:"object,omitempty"` // in an entry, empty for the entry's own payload
+	Object string `json:"object,omitempty"` // the key; in a stored entry, "" means that entry's payload
 	At     int64  `json:"at"`
 	Size   int64  `json:"size"`
 	CRC    uint32 `json:"crc"`
@@ -139,7 +143,8 @@ type File struct {
 	Extents []Extent `json:"extents,omitempty"`
 }
 
-// Log is what a restore needs to know of a log besides its files.
+// Log is what a restore needs to know of a log besides its files. Start and End are the log start offset and
+// the log end offset. A field that has the name of a checkpoint.State field has that field's meaning.
 type Log struct {
 	Start         int64 `json:"start"`
 	End           int64 `json:"end"`
@@ -177,8 +182,8 @@ type Folder struct {
 // Claim describes a writer of the history. It is stored in the writer's first entry.
 type Claim struct {
 	// Owner identifies the directory that may continue the history: that directory has this id in its file
-	// seglog.remote. Owner is empty if the history has only one-time backups. A directory may then continue the
-	// history if its path equals Source and its identity equals Identity.
+	// seglog.remote. Owner is empty if the history has only one-time backups. A directory may continue such a
+	// history if its path equals Claim.Source and its identity equals Claim.Identity.
 	Owner     string    `json:"owner,omitempty"`
 	Source    string    `json:"source"`             // the path of the directory
 	Identity  string    `json:"identity,omitempty"` // the directory's cluster and node, if known
@@ -192,9 +197,9 @@ type Claim struct {
 	// WindowMillis is the most recent Config.Window that was set explicitly, for this writer or an earlier
 	// writer. It is 0 if no writer has had an explicit window.
 	WindowMillis int64 `json:"window_ms,omitempty"`
-	// Earlier says that the directory was restored to an earlier point, and continues the history from there.
-	// The flag stays set in State.Claim until the next point. That point removes everything that the
-	// directory does not have.
+	// Earlier is true if the directory was restored to a point that the user chose by time, and continues the
+	// history from that point. The flag stays set in State.Claim until the writer ships its first point. That
+	// new point removes from the state everything that the directory does not have.
 	Earlier bool `json:"earlier,omitempty"`
 }
 
@@ -219,11 +224,11 @@ type State struct {
 	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness that Claim.Owner has written
 	Closed    bool      `json:"closed,omitempty"` // the entry Seq is its writer's last entry
 	// Fences has the entry numbers of the claims that displaced a writer which may still be running. The
-	// displaced writer will try to create its next entry under the number of such a claim, and that attempt
-	// must fail. So the clean-up never removes these entries.
+	// displaced writer will try to create its next entry under the number of such a claim. That attempt fails
+	// only while the claim's entry exists, so the clean-up never removes these entries.
 	Fences  []int64            `json:"fences,omitempty"`
 	Folders map[string]*Folder `json:"folders"`
-	// Staged are files that were uploaded for the next point, by path.
+	// Staged has, by path, the files that were uploaded for the next point. No point uses them yet.
 	Staged map[string]File `json:"staged,omitempty"`
 	Gaps   []Gap           `json:"gaps,omitempty"`
 	// LeftOut has the logs that the last point could not ship. The state has an older version of them.
@@ -240,7 +245,7 @@ type State struct {
 	// a later writer, has Claim.Async set.
 	Async bool `json:"async,omitempty"`
 
-	salvaged bool // the chain has a hole that no snapshot follows yet; see salvage.go
+	salvaged bool // an entry is lost or damaged, and no later snapshot exists yet; see salvage.go
 	version1 bool // read from the manifest of a backup of version 1
 }
 
@@ -260,8 +265,8 @@ type entry struct {
 	Staged  map[string]File `json:"staged,omitempty"`
 	Gaps    []Gap           `json:"gaps,omitempty"`
 	LeftOut []string        `json:"left_out,omitempty"` // see State.LeftOut
-	// Revives says that the entry adds old remote segments: they were uploaded earlier, but the previous
-	// point does not use them. That happens when a writer continues from an earlier point.
+	// Revives is true if the entry adds remote segments that were uploaded in the past, but that the previous
+	// point does not use. That happens when a writer continues from a restore to an earlier point.
 	Revives bool `json:"revives,omitempty"`
 }
 

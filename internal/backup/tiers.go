@@ -55,8 +55,8 @@ func (r Reader) Requests() (all, failed int64) { return r.c.requests.Load(), r.c
 func (w *Writer) Origin() tier.Origin { return *cmp.Or(w.origin.Load(), &tier.Origin{}) }
 
 // Whole returns the stored File of each source that the store has as an object of its own. It stops at the
-// first source that has no such object. If merging has given up on that source, Whole also returns an error.
-// The sources must be non-empty sealed segments of the folder dir.
+// first source that has no such object. If merging has tried and failed to read that source, Whole also
+// returns an error. The sources must be non-empty sealed segments of the folder dir.
 func (w *Writer) Whole(ctx context.Context, dir string, sources []Source) (files []File, err error) {
 	err = w.inTurn(ctx, func() error {
 		for _, s := range sources {
@@ -77,7 +77,8 @@ func (w *Writer) Whole(ctx context.Context, dir string, sources []Source) (files
 	return files, err
 }
 
-// Describe reads a local segment for the remote tier, and checks that it equals the stored file f.
+// Describe reads a local segment for the remote tier, and checks that it equals the stored file f. The
+// segment holds the offsets [base, next).
 func Describe(ctx context.Context, s Source, f File, base, next int64) (*tier.Description, error) {
 	r := &reader{Source: s}
 	if err := r.open(); err != nil {
@@ -145,15 +146,16 @@ func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*ti
 	return s, nil
 }
 
-// ReplaceIndexes replaces the indexes object and the manifest of a tiered segment. A reader may find the
-// indexes object missing meanwhile, or may still expect the old object's checksum. Such a reader rebuilds the
-// indexes for its own use.
+// ReplaceIndexes replaces the indexes object and the manifest of a tiered segment. It deletes both objects
+// and creates them again. A concurrent reader may therefore find no indexes object, or may find the new
+// object while it expects the old checksum. Such a reader rebuilds the indexes for its own use.
 func (w *Writer) ReplaceIndexes(ctx context.Context, s *tier.Segment, indexes, manifest []byte) error {
 	if err := w.Fenced(); err != nil {
 		return err
 	}
 	refusal := w.delete(ctx, []string{s.Key + tier.IndexesSuffix, s.Key + tier.ManifestSuffix})
-	if refusal != nil && !errors.Is(refusal, ErrDeletionRefused) { // a lost object needs no deletion
+	// Continue after a refused deletion. If the store has lost the objects, they can still be created.
+	if refusal != nil && !errors.Is(refusal, ErrDeletionRefused) {
 		return refusal
 	}
 	if err := w.createBytes(ctx, s.Key+tier.IndexesSuffix, indexes); isExists(err) && refusal != nil {
@@ -352,9 +354,9 @@ func (s *State) AllLocal() *State {
 }
 
 // AllOffloaded returns the state to restore for a directory that reads as much as possible from the remote
-// tier. In the result, a log has files only for the segments that the remote tier cannot serve. If the log
-// has producers, its first local segment must have a producer snapshot, so the files may begin at an earlier
-// segment.
+// tier. In the result, a log has files only for the segments that the remote tier cannot serve. There is one
+// exception. If Log.Producers is true, the first local segment must have a producer snapshot, so the local
+// files may begin at an earlier segment.
 func (s *State) AllOffloaded() *State {
 	return s.withFolders(func(f *Folder) {
 		list := tier.NewList(tier.Origin{}, f.Log.Start, f.Remote)
@@ -363,8 +365,9 @@ func (s *State) AllOffloaded() *State {
 			if base <= from {
 				continue
 			}
-			// Stop at a file that is not stored in its remote segment's object. Such a file was either
-			// packed, or uploaded again because the store had lost the remote segment.
+			// Stop if the remote segments do not cover [from, base), or if the segment file is not stored in
+			// its remote segment's object. In the second case, either packing has rewritten the file's
+			// batches, or the file was uploaded again because the store had lost the remote segment.
 			copies := slices.Collect(list.Between(from, base))
 			if !list.Covers(from, base) || !f.Files[layout.LogName(copies[0].BaseOffset)].isStoredAs(copies[0]) {
 				break

@@ -30,8 +30,9 @@ const (
 	maxOwnFile, maxOtherFile = 256 << 20, 4 << 20
 	// otherFilesInterval is how often the directory is listed for other files.
 	otherFilesInterval = time.Second
-	// modTimeStep is the coarsest resolution of modification times. If a file was read within
-	// modTimeStep of its last change, it may change again without getting a new modification time.
+	// modTimeStep is the coarsest resolution of modification times. A file that was read within modTimeStep
+	// of its last change may change again without getting a new modification time. The next refresh therefore
+	// reads such a file again.
 	modTimeStep = 2 * time.Second
 )
 

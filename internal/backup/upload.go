@@ -19,10 +19,10 @@ import (
 const (
 	// packBytes is the size limit of a pack. A single larger piece gets a pack of its own.
 	packBytes = 64 << 20
-	// stagingInterval is how often a long upload writes an entry that lists the finished files. If the
-	// process is killed, the next upload can then skip those files.
+	// stagingInterval is how often a long shipment writes an entry that lists the files uploaded so far. If
+	// the process is killed, the next shipment can skip those files.
 	stagingInterval = 3 * time.Second
-	// interruptedTimeout is how long such an entry may delay the end of an interrupted backup.
+	// interruptedTimeout is how long an interrupted backup may take to write one last entry of that kind.
 	interruptedTimeout = 2 * time.Second
 )
 
@@ -31,7 +31,7 @@ const (
 type staged struct {
 	File
 	id       any         // Source.ID
-	from     int64       // at most the lowest entry number in its objects' keys; see State.UploadsFrom
+	from     int64       // no key of the file's objects has a lower entry number; see State.UploadsFrom
 	released atomic.Bool // for a preload: the swap has happened or was abandoned
 }
 
@@ -108,7 +108,7 @@ func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 			first := &pieceReader{pieces: u.pieces}
 			return first, first.close
 		}, size)
-		if isExists(err) { // the key is new, so the store's own client must have retried the request
+		if isExists(err) { // the key is new, so the store's client has retried; try again with another key
 			err = errors.New("the object exists already")
 		}
 		if err != nil {
@@ -157,8 +157,8 @@ func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 	for it := range s.all {
 		size += it.remaining()
 	}
-	// A one-time backup uploads all file data as packs or segment objects. Its entries then hold no file data,
-	// so the next backup can remove them.
+	// A one-time backup uploads all file data as packs or segment objects. Its entries then hold no
+	// file data, so the next backup can remove them.
 	everything := size > maxPayload || s.Mode != Continuous
 	names, items := s.naming(), map[*reader]*item{}
 	var packed []piece

@@ -33,8 +33,8 @@ type verifying struct {
 	pending  []wanted
 	segments []storedSegment
 	queued   map[string]bool // the keys of the whole segments that were added to `segments`
-	// indexes has the newest extent for each indexes object. Only the newest is valid, because rebuilding an
-	// indexes object changes its checksum.
+	// indexes has, for each tiered segment, the extent of its indexes object as the newest entry describes
+	// it. Older descriptions are not checked, because rebuilding an indexes object changes its checksum.
 	indexes map[string]Extent
 	last    *State // the state after the last entry, or nil if damage makes it unreadable
 
@@ -152,7 +152,7 @@ func (v *verifying) walk(ctx context.Context, s *State, last int64) (*State, err
 			}
 			for _, c := range e.Changes {
 				for _, r := range c.Tiered {
-					v.addRemote(r, !e.Revives) // unless it is revived, the segment was checked as a file
+					v.addRemote(r, !e.Revives) // unless revived, its .log object was already queued as a file
 				}
 			}
 			return true
@@ -212,7 +212,7 @@ func (v *verifying) adopt(s *State) {
 // addRemote queues the objects of a tiered segment for verification. If `queued` is true, the .log object has
 // already been queued as a file, and addRemote skips it.
 func (v *verifying) addRemote(r *tier.Segment, queued bool) {
-	if r.Check() != nil { // applying the entry reports it
+	if r.Check() != nil { // State.apply reports the invalid segment
 		return
 	}
 	objects := objectsOf(r)
@@ -248,7 +248,7 @@ func (v *verifying) flush(ctx context.Context) error {
 	err = waiting.InParallel(ctx, parallelTransfers, len(ranges), func(ctx context.Context, i int) error {
 		return v.note(v.fetch(ctx, ranges[i], v.count))
 	})
-	for _, damage := range damaged { // last, because the object itself may be damaged
+	for _, damage := range damaged { // noted last, so that damage to the stored object takes precedence
 		_ = v.note(damage)
 	}
 	return err
@@ -269,8 +269,9 @@ func (v *verifying) count(x wanted) {
 // together with their objects, and those objects then seem lost. The clean-up removes old snapshots first, so
 // the oldest remaining snapshot shows which objects it was allowed to remove.
 //
-// dropCleanedUp verifies the remaining history again in two cases: if the verification did not reach the last
-// entry, or if none of the verified points is still complete.
+// dropCleanedUp verifies the remaining history again in three cases: the oldest remaining snapshot is
+// damaged; the verification did not reach the last entry; or the last verified state is older than that
+// snapshot and uses a missing or damaged object.
 func (v *verifying) dropCleanedUp(ctx context.Context) error {
 	for len(v.damage) > 0 {
 		now, err := v.listHistory(ctx)

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// The checksum of an extent shows only that the store has the bytes that were shipped. Those bytes may
-// already have been damaged. So Verify also checks the batches of each segment. It uses the last version of
-// the segment that any point has.
+// The checksum of an extent shows only that the store has the bytes that were shipped. Those bytes may have
+// been damaged before they were shipped. So Verify also checks the batches of each segment. If several points
+// have different versions of a segment, Verify checks the last version.
 
 // storedSegment is a segment whose offsets are in [base, upper).
 type storedSegment struct {
@@ -24,7 +24,8 @@ type storedSegment struct {
 	base, upper int64
 }
 
-// addSegments queues the local files and the tiered segments of a folder for which `wanted` returns true.
+// addSegments queues segments of the folder f for checkSegments. It considers the segments in f.Files and in
+// f.Remote, and queues each one for which the function `wanted` returns true.
 func (v *verifying) addSegments(dir string, f *Folder, wanted func(base int64, tiered bool) bool) {
 	if f == nil || f.Log == nil {
 		return
@@ -80,8 +81,8 @@ func (v *verifying) addRemoved(s *State, e *entry) {
 
 // checkSegments checks the batches of the queued segments. The result `sound` has the extents of the
 // undamaged segments, which need not be read again. The result `damaged` has an error for each segment with a
-// damaged batch. checkSegments skips a segment that it cannot read, because the check of its extents reports
-// that.
+// damaged batch. checkSegments skips a segment whose stored bytes are lost or damaged, because flush reports
+// that damage when it checks the extents.
 func (v *verifying) checkSegments(ctx context.Context) (sound map[Extent]bool, damaged []error, err error) {
 	segments := v.segments
 	v.segments, sound = nil, map[Extent]bool{}

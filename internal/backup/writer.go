@@ -24,7 +24,7 @@ type Config struct {
 	Source    string // an absolute path
 	Directory bool   // Source is a log directory, not one log
 	Mode      Mode
-	// Sync says that the source acknowledges a write only after the store has it.
+	// Sync is true if the directory acknowledges a write only after the store has it.
 	Sync bool
 	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
@@ -36,11 +36,11 @@ type Config struct {
 	// Progress, if not nil, is called with the byte counts of large uploads. Calls do not overlap.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
-	// Needs, if not zero, names the history and the store that hold the source's offloaded segments. The
-	// writer refuses to claim any other history.
+	// The field Needs, if not zero, names the history and the store that hold the directory's offloaded
+	// segments. The writer refuses to claim any other history.
 	Needs tier.Origin
-	// Tier, if not nil, is called after each round of merging, because that round may have uploaded sealed
-	// segments as objects of their own. It is called at least once for each Tidy. Calls do not overlap.
+	// Tier, if not nil, is called after each round of merging, so that it can tier the sealed segments that
+	// the round has uploaded. Each Tidy that merges calls it at least once. Calls do not overlap.
 	Tier func(context.Context)
 	// LostIndexes, if not nil, is called with the key of a tiered segment if the store has lost that
 	// segment's indexes object or manifest.
@@ -61,20 +61,20 @@ type Writer struct {
 	yielded       atomic.Int64                // the number of yield requests that were handled but not deleted
 	origin        atomic.Pointer[tier.Origin] // nil before the claim
 
-	tidying chan struct{} // a mutex that is taken before turn; see whileTidying
+	tidying chan struct{} // a mutex; lock it before w.turn, never after; see whileTidying
 
 	// turn is a mutex whose wait can be cancelled; see inTurn. It guards the fields below, and is held
 	// while an entry is written.
 	turn  chan struct{}
 	state *State // nil before the claim
-	// stateMu is held, in addition to turn, while state changes. Copy takes only stateMu, so it does not have
-	// to wait for a request to the store.
+	// stateMu is held, in addition to w.turn, while w.state changes. Writer.Copy takes only stateMu, so it
+	// does not have to wait for a request to the store.
 	stateMu sync.Mutex
 	// checked is true once checkEntries has succeeded.
 	checked bool
 	// outcomeUnknown is true while it is unknown whether the last attempt to write an entry has succeeded.
 	outcomeUnknown bool
-	// attempts counts the requests that have tried to create the entry after state.
+	// attempts counts the requests that have tried to create the next entry, number w.state.Seq+1.
 	attempts int
 	// freshness is the value of tie.Freshness in seglog.remote. freshnessTime is when the writer last tried
 	// to increase the value, or else when it claimed the store.
@@ -204,9 +204,9 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 
 // commit adds the entry e to the chain, and applies it to w.state.
 //
-// An earlier commit may have stored its entry under the same number although it returned an error. In that
-// case commit applies the earlier entry instead of e, and returns ErrChanged, because e was computed from an
-// outdated state.
+// An earlier call of commit may have returned an error even though its entry reached the store. That entry
+// then has the number that e needs. In that case commit applies the earlier entry instead of e, and returns
+// ErrChanged, because e was computed from an outdated state.
 func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	e.History, e.Seq, e.Writer, e.ID = w.state.History, w.state.Seq+1, w.id, randomHex(8)
 	if e.Time.IsZero() {
@@ -262,9 +262,9 @@ func (w *Writer) compareAgain() {
 	clear(w.staged)
 }
 
-// resolveOutcome finds out whether the last entry reached the store, if w.outcomeUnknown is set. It tries to
-// write an empty entry under the same number. That write fails if the last entry exists, and commit then
-// applies the last entry.
+// resolveOutcome settles an entry write whose outcome is unknown. It does nothing unless w.outcomeUnknown is
+// set. It tries to write an empty entry under the same number. If that succeeds, the earlier write can no
+// longer take effect. If the number is taken by the earlier entry, commit applies that entry.
 func (w *Writer) resolveOutcome(ctx context.Context) error {
 	if !w.outcomeUnknown {
 		return nil

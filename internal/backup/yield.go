@@ -9,11 +9,11 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// This file lets a process claim a store whose current writer ships continuously. Such a writer uses each
-// entry number before the other process has learned that the number is next, so the claim would never
-// succeed. The claiming process therefore creates a yield request, which is the object yieldKey(0). A busy
-// writer that finds the request pauses. Yielding is needed only for progress, not for safety: the conditional
-// write of the entry still decides which process is the writer.
+// This file lets a process claim a store whose current writer is busy. A claim needs the next entry number.
+// But a busy writer takes each number before the claiming process has learned that the number is next, so the
+// claim would never succeed. The claiming process therefore creates a yield request, which is the object
+// yieldKey(0). A busy writer that finds the request pauses. Yielding is needed only for progress, not for
+// safety: the conditional write of the entry still decides which process is the writer.
 //
 // The writer deletes the request. If the store refuses the deletion, the next request is yieldKey(1), and so
 // on.
@@ -65,7 +65,7 @@ func (w *Writer) skipYieldRequests(ctx context.Context, uploads map[string]int64
 	for n := int64(0); uploads[yieldKey(n)] > 0; n++ {
 		keys = append(keys, yieldKey(n))
 	}
-	// If the deletion fails for any other reason, the only effect is one needless pause.
+	// Only a refused deletion needs handling. Any other failure causes just one needless pause.
 	if errors.Is(w.delete(ctx, keys), ErrDeletionRefused) {
 		w.yielded.Store(int64(len(keys)))
 	}
@@ -84,8 +84,8 @@ func (s *Shipper) keepYielding(ctx context.Context) {
 			continue
 		}
 		s.Logger.Warn("another process is taking the store over; shipping pauses", "for", yieldPause)
-		// If the deletion fails for any other reason, the writer finds the request again and repeats the
-		// pause.
+		// If the store refuses the deletion, look for the next key from now on. After any other failure, the
+		// writer finds the same request again and repeats the pause.
 		if errors.Is(s.delete(ctx, []string{key}), ErrDeletionRefused) {
 			s.yielded.Add(1)
 		}
