@@ -208,22 +208,21 @@ func (c *client) delete(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// probe checks that the store supports conditional writes. It returns an error if a second Create can replace
+// probeWrites is how many times in a row a store must replace the probe's object before it is refused. Once
+// is no proof, because the clean-up of another writer can remove the object between two writes.
+const probeWrites = 5
+
+// probe checks that the store supports conditional writes. It returns an error if a later Create can replace
 // an object, because two writers could then both extend the chain.
 func (c *client) probe(ctx context.Context, from int64) error {
 	key := packKey(from) // a pack's key, so that the clean-up removes the object if this process is killed
-	if err := c.createBytes(ctx, key, []byte("first")); err != nil && !isExists(err) {
+	err := c.createBytes(ctx, key, []byte("first"))
+	if err != nil && !isExists(err) {
 		return err
 	}
-	err := c.createBytes(ctx, key, []byte("second"))
-	replaced := err == nil
-	// ErrExists does not prove that the store rejected the second write. The error can also come from a
-	// retry, after the store has performed the write and the response was lost. So check the object's
-	// content.
-	if isExists(err) {
-		var found []byte
-		found, err = c.readAll(ctx, key, 0, 16)
-		replaced = string(found) == "second"
+	replaced := true
+	for n := 0; n < probeWrites && replaced; n++ {
+		replaced, err = c.replaces(ctx, key, fmt.Sprint("write ", n))
 	}
 	switch {
 	case replaced:
@@ -235,4 +234,16 @@ func (c *client) probe(ctx context.Context, from int64) error {
 	}
 	_ = c.delete(ctx, []string{key}) // the clean-up tries again, and reports a failure
 	return err
+}
+
+// replaces creates an object that should exist already, and reports whether the store has taken the content.
+func (c *client) replaces(ctx context.Context, key, content string) (bool, error) {
+	err := c.createBytes(ctx, key, []byte(content))
+	if !isExists(err) {
+		return err == nil, err
+	}
+	// ErrExists does not prove that the store has rejected the write. The error can also come from a retry,
+	// after the store has performed the write and the response was lost. So check the object's content.
+	found, err := c.readAll(ctx, key, 0, 16)
+	return string(found) == content, err
 }

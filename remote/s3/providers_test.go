@@ -2,6 +2,7 @@ package s3
 
 import (
 	"bytes"
+	"context"
 	"crypto/md5"
 	"encoding/base64"
 	"errors"
@@ -91,6 +92,29 @@ func TestOpenDirRefusesAServerWithoutConditionalWrites(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.Empty(t, mock.Keys())
 	}
+}
+
+// tidied removes each of the first objects as soon as it is created, as the clean-up of another writer can.
+type tidied struct {
+	remote.Store
+	removals atomic.Int64
+}
+
+func (s *tidied) Create(ctx context.Context, key string, body io.Reader, size int64) error {
+	err := s.Store.Create(ctx, key, body, size)
+	if err == nil && s.removals.Add(-1) >= 0 {
+		err = s.Delete(ctx, key)
+	}
+	return err
+}
+
+func TestACleanUpDuringTheProbeDoesNotRefuseTheStore(t *testing.T) {
+	store := &tidied{Store: open(t, s3test.NewMock(t).Endpoint)}
+	store.removals.Store(2)
+	dir, err := openDir(t.TempDir(), seglog.RemoteOptions{Store: store})
+	require.NoError(t, err)
+	require.NoError(t, dir.Close())
+	require.Negative(t, store.removals.Load())
 }
 
 func TestALostAnswerDoesNotPassTheProbe(t *testing.T) {
