@@ -245,9 +245,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	if err := s.apply(e); err != nil {
 		return err
 	}
-	// Check that the claim is valid. If this process was paused for a long time, the entry's number may have
-	// been free only because the clean-up had removed an older entry with that number. In that case the store
-	// has a snapshot with that number or a later one, and the claim must be repeated.
+	// Check that the claim is valid. While this process was paused, another writer may have added an entry
+	// with this number, and the clean-up may have removed it again. The store then has a snapshot whose
+	// number is at least e.Seq, and the claim must be repeated.
 	h, err := w.listHistory(ctx)
 	if err != nil {
 		return err

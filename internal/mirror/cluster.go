@@ -77,8 +77,8 @@ type clusterSink struct {
 type destination struct {
 	*kafka.Partition
 	maxBatch int
-	// raisable means that raiseLimit may raise the topic's max.message.bytes. The value must be set on the
-	// topic itself, not inherited from the broker, and must be at least the source's value.
+	// raisable is true if the topic has its own max.message.bytes, and that limit is at least the source's.
+	// Only then may raiseLimit raise it.
 	raisable bool
 }
 

@@ -39,8 +39,8 @@ type refused struct{ text string }
 func (e refused) Error() string   { return e.text }
 func (e refused) Unwrap() []error { return []error{ErrUnavailable, remote.ErrRefused} }
 
-// download downloads p into the piece's file, and returns no data. If the piece has no file, or the file
-// cannot be written, download returns the bytes instead.
+// download downloads the piece p. Normally it writes the bytes to p's file, and data is nil. If p has no
+// file, or the file cannot be written, it returns the bytes in data.
 func (c *Cache) download(p *piece) (data []byte, err error) {
 	if p.name != "" {
 		var disk error
