@@ -162,3 +162,6 @@ func (c *Client) Prefetch(ctx context.Context, reads []Read, maxBytes int32, com
 	}
 	return ends, full
 }
+
+// DropPrefetched discards the batches of Prefetch that no iteration has used.
+func (c *Client) DropPrefetched() { c.prefetched = nil }

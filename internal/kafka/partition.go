@@ -89,7 +89,7 @@ func (c *Client) listOffsets(ctx context.Context, parts []*Partition, queries ..
 
 // Refresh reads the offsets of partitions, and sets their Err. It returns an error if it reaches none.
 func (c *Client) Refresh(ctx context.Context, parts []*Partition) error {
-	c.prefetched = nil
+	c.DropPrefetched()
 	// In this order start <= stable <= end, and the markers of all stable records are below the end.
 	failed, err := c.listOffsets(ctx, parts,
 		offsetQuery{seglog.EarliestTimestamp, false, func(p *Partition, at seglog.TimestampOffset) { p.start = at.Offset }},

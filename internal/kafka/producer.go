@@ -87,8 +87,11 @@ type PartitionError struct {
 func (e *PartitionError) Error() string { return fmt.Sprintf("%s: %v", e.Partition.URL(), e.Err) }
 func (e *PartitionError) Unwrap() error { return e.Err }
 
-// Begin begins a transaction that writes to the given partitions.
-func (p *Producer) Begin(ctx context.Context, parts []*Partition) error {
+// Add adds partitions to the open transaction. If none is open, it begins one.
+func (p *Producer) Add(ctx context.Context, parts []*Partition) error {
+	if len(parts) == 0 {
+		return nil
+	}
 	req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch}
 	asked := answers{}
 	for _, part := range parts {

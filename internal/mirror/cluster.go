@@ -67,7 +67,7 @@ type clusterSink struct {
 	// unsaved has the records that the next transaction must write to the state topic.
 	unsaved []record.Record
 	packer  packer
-	// budget is the number of bytes to send in one transaction. It adapts to the speed of the connection.
+	// budget is the number of bytes to send in one round. It adapts to the speed of the connection.
 	budget int
 	// prepared has the topics that the last call of prepare has made ready for attach.
 	prepared map[string]targetTopic
@@ -125,7 +125,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	}
 	if !s.owned {
 		s.unsaved = append(s.unsaved, stateRecord(s.name, owner{stateVersion, s.run}))
-		err = s.transact(ctx, nil)
+		err = s.save(ctx)
 		s.owned = err == nil
 	}
 	return err

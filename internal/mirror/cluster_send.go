@@ -12,38 +12,22 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-const (
-	// A step's budget is the number of bytes that it may transfer over a connection. nextBudget uses these
-	// constants to adapt the budget to the speed of the connection.
-	minBudget, maxBudget = 64 << 10, 16 << 20
-	maxGrowth            = 8
-	usualStep, slowStep  = 2 * time.Second, 10 * time.Second
-)
-
-// nextBudget returns the byte budget of the next step. If the last step was limited by its budget (`full`)
-// and took less than usualStep, the budget grows so that a step takes about usualStep. maxGrowth and `most`
-// cap that growth. If the last step took longer than slowStep, the budget is halved.
-func nextBudget(budget int, full bool, took time.Duration, most int) int {
-	switch {
-	case full && took < usualStep:
-		return min(int(float64(budget)*min(usualStep.Seconds()/took.Seconds(), maxGrowth)), most)
-	case took > slowStep:
-		return max(budget/2, minBudget)
-	}
-	return budget
+// transaction is the open transaction of a step.
+type transaction struct {
+	// added has the partitions of the target that the transaction includes.
+	added map[*kafka.Partition]bool
+	// sources has the partitions for which the transaction stores a new position.
+	sources []*partition
+	sent    map[*partition]Totals
 }
 
-// shipment is what one transaction writes to one partition.
-type shipment struct {
-	source *partition // nil for the state topic
-	destination
-	batches []packed
-	cursor  cursor // the partition's cursor once the shipment is committed
+func newTransaction() *transaction {
+	return &transaction{added: map[*kafka.Partition]bool{}, sent: map[*partition]Totals{}}
 }
 
 func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	if len(s.unsaved) > 0 {
-		if err := s.transact(ctx, nil); err != nil {
+		if err := s.save(ctx); err != nil {
 			return err
 		}
 	}
@@ -51,53 +35,44 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	if err != nil {
 		return err
 	}
-	s.packer.reset()
-	budget, began := s.c.stepBytes(s.budget), time.Now()
-	share := max(budget/max(1, len(parts)), minBudget)
-	// Prefetch an eighth less than the budget, because the packed batches may be a little larger than the
-	// source's batches.
-	parts, full := s.c.prefetch(ctx, parts, s.readAt, budget-budget/8, true)
-	var all []*shipment
-	var leaderless bool
-	for _, p := range parts {
-		if s.packer.size >= budget {
-			break
-		}
-		limit := min(budget, s.packer.size+share)
-		if p.prefetched {
-			limit = budget
-		} else if leaderless {
-			// Skip the partitions that were not prefetched. A broker may be down, and each read would then
-			// wait for its own timeout.
-			continue
-		}
-		sh, err := s.gather(ctx, p, limit)
-		leaderless = leaderless || kafka.IsLeaderless(err)
+	began := time.Now()
+	round, full, err := s.gatherRound(ctx, parts, func(p *partition, err error) error {
 		if tooLarge := (*tooLargeError)(nil); errors.As(err, &tooLarge) && s.raiseLimit(ctx, p, tooLarge.size) {
 			return errRestart
 		}
-		if err == nil {
-			all = append(all, sh)
-		} else if err := s.c.failSource(ctx, err, p); err != nil {
-			return err
-		}
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	full = full || s.packer.size >= budget/2
-	if err := s.transact(ctx, all); err != nil {
+		return s.c.failSource(ctx, err, p)
+	})
+	if err != nil || len(round) == 0 {
 		return err
 	}
-	s.budget = nextBudget(s.budget, full, time.Since(began), maxBudget)
-	for _, sh := range all {
-		var records, bytes int64
-		for _, b := range sh.batches {
-			records, bytes = records+int64(b.Count()), bytes+int64(b.Size())
+	// Try to end the transaction even after ctx is canceled, because an open transaction blocks the target's
+	// read_committed consumers.
+	late, cancel := kafka.Lingering(ctx)
+	defer cancel()
+	txn := newTransaction()
+	for roundBegan := began; len(round) > 0; {
+		if err := s.sendRound(late, txn, round); err != nil {
+			return s.abort(ctx, late, txn, round, err)
 		}
-		s.c.advance(sh.source, sh.cursor.Next, records, bytes)
+		s.budget = nextBudget(s.budget, full, time.Since(roundBegan), maxBudget)
+		if !full {
+			break
+		}
+		roundBegan = time.Now()
+		round, full = s.gatherMore(ctx, s.c.nextRound(ctx, began, parts, s.readAt))
 	}
-	return nil
+	return s.commit(ctx, late, txn)
+}
+
+// save writes s.unsaved in a transaction of its own.
+func (s *clusterSink) save(ctx context.Context) error {
+	late, cancel := kafka.Lingering(ctx)
+	defer cancel()
+	txn := newTransaction()
+	if err := s.sendRound(late, txn, nil); err != nil {
+		return s.abort(ctx, late, txn, nil, err)
+	}
+	return s.commit(ctx, late, txn)
 }
 
 // withLeader returns the partitions whose destination has a leader. It deactivates the others to keep them
@@ -123,110 +98,62 @@ func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led [
 	return led, nil
 }
 
-func (s *clusterSink) readAt(p *partition) (*cursor, int64) {
-	cur := &s.positions[p.TopicPartition].cursor
-	return cur, max(cur.unchecked(), p.bounds.Start)
-}
-
-// gather builds the shipment for one partition. It reads committed records until the packer has `budget`
-// bytes.
-func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*shipment, error) {
-	pos := s.positions[p.TopicPartition]
-	if err := pos.checkBounds(p); err != nil {
-		return nil, err
+// sendRound adds the partitions of the shipments to the transaction, sends their batches, and moves the
+// positions in memory.
+func (s *clusterSink) sendRound(ctx context.Context, txn *transaction, round []*shipment) error {
+	var missing []*kafka.Partition
+	if !txn.added[s.state.Partition] {
+		missing = append(missing, s.state.Partition)
 	}
-	origins, err := s.c.inflows.origins(p, pos.unchecked(), pos.TargetID)
-	if err != nil {
-		return nil, err
-	}
-	pos.Origins = slices.Compact(slices.Sorted(slices.Values(append(origins, pos.Origins...))))
-	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], cursor: pos.cursor}
-	s.packer.begin(sh.maxBatch)
-	if err := s.pack(ctx, sh, budget); err != nil {
-		return nil, err
-	}
-	err = s.packer.flush()
-	sh.batches = s.packer.batches
-	if err != nil {
-		return nil, err
-	}
-	return sh, pos.checkLast(ctx, p, &s.c.it)
-}
-
-// pack gives records to the packer, and moves the shipment's cursor past them.
-func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error {
-	p, cur, k := sh.source, &sh.cursor, &s.packer
-	copied := *cur // what earlier shipments have copied
-	open := cur.stillOpen(p)
-	_, from := s.readAt(p)
-	for b, err := range p.log.Batches(ctx, from, p.stop, true) {
-		if err == nil && b.IsControl() {
-			open, err = copied.endTransaction(open, b)
-		}
-		if err != nil {
-			return err
-		}
-		if b.IsControl() {
-			continue
-		}
-		var last *record.Record
-		for r, err := range b.Records(&s.c.it) {
-			if err != nil {
-				return err
-			}
-			if r.Offset < from {
-				continue
-			}
-			if r.Offset >= p.stop {
-				break
-			}
-			if err := k.add(r, s.acceptedCodec(b.Codec())); err != nil {
-				return err
-			}
-			if last, from = r, r.Offset+1; k.pending() >= budget {
-				break
-			}
-		}
-		if last == nil {
-			continue
-		}
-		if b.IsTransactional() && !slices.Contains(open, b.ProducerID()) {
-			open = append(open, b.ProducerID())
-		}
-		// s.c.it reuses its records, but only after two more calls of Next. The loop above has made at most
-		// one since it set `last`, so `last` is still valid.
-		cur.noteLast(b, last)
-		cur.Open, p.lastBatch = slices.Clone(open), b.Size()
-		if k.pending() >= budget {
-			cur.Next = from
-			return nil
+	for _, sh := range round {
+		sh.first = len(sh.batches) > 0 && !txn.added[sh.Partition]
+		if sh.first {
+			missing = append(missing, sh.Partition)
 		}
 	}
-	cur.Next = max(p.stop, cur.Last+1)
-	if cur.Last < 0 {
-		cur.Skipped = max(0, cur.Next-from)
+	if err := s.producer.Add(ctx, missing); err != nil {
+		return err
+	}
+	for _, d := range missing {
+		txn.added[d] = true
+	}
+	if err := s.send(ctx, round); err != nil {
+		return err
+	}
+	for _, sh := range round {
+		s.positions[sh.source.TopicPartition].cursor = sh.cursor
+		sent, known := txn.sent[sh.source]
+		if !known {
+			txn.sources = append(txn.sources, sh.source)
+		}
+		for _, b := range sh.batches {
+			sent.Records += int64(b.Count())
+			sent.Bytes += int64(b.Size())
+		}
+		txn.sent[sh.source] = sent
 	}
 	return nil
 }
 
-// transact writes the shipments, their positions and s.unsaved in one transaction. After an error the
-// positions in memory are wrong, so the session must end.
-func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
-	// Try to end the transaction even after ctx is canceled, because an open transaction blocks the target's
-	// read_committed consumers.
-	late, cancel := kafka.Lingering(ctx)
-	defer cancel()
-	parts := []*kafka.Partition{s.state.Partition}
-	for _, sh := range all {
-		if len(sh.batches) > 0 {
-			parts = append(parts, sh.Partition)
-		}
+// commit writes the new positions and s.unsaved, and commits the transaction. It sends its requests with
+// `late`, which outlasts ctx.
+func (s *clusterSink) commit(ctx, late context.Context, txn *transaction) error {
+	if err := s.sendState(late, txn.sources); err != nil {
+		return s.abort(ctx, late, txn, nil, err)
 	}
-	err := s.producer.Begin(late, parts)
-	if err == nil {
-		if err = s.write(late, all); err == nil {
-			return s.producer.End(late, true)
-		}
+	if err := s.producer.End(late, true); err != nil {
+		return err
+	}
+	for _, p := range txn.sources {
+		s.c.advance(p, s.positions[p.TopicPartition].Next, txn.sent[p].Records, txn.sent[p].Bytes)
+	}
+	return nil
+}
+
+// abort aborts the transaction after err. If the target has refused a shipment of `round`, that partition
+// fails. The positions in memory are now wrong, so abort always returns an error, which ends the session.
+func (s *clusterSink) abort(ctx, late context.Context, txn *transaction, round []*shipment, err error) error {
+	if len(txn.added) > 0 {
 		_ = s.producer.End(late, false) // on failure, the next session or a timeout aborts the transaction
 	}
 	var refusal *kafka.PartitionError
@@ -235,7 +162,7 @@ func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
 	} else if !errors.As(err, &refusal) {
 		return err
 	}
-	for _, sh := range all {
+	for _, sh := range round {
 		if sh.Partition == refusal.Partition {
 			if kafka.MayBeCodec(refusal.Err) && s.disableCodec(sh.batches) {
 				return errRestart
@@ -272,20 +199,16 @@ func (s *clusterSink) disableCodec(refused []packed) bool {
 	return false
 }
 
-// write sends the shipments and then the records of the state topic, within the open transaction.
-func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
-	if err := s.send(ctx, all); err != nil {
-		return err
-	}
-	for _, sh := range all {
-		p := sh.source
+// sendState sends the positions of the partitions and s.unsaved to the state topic.
+func (s *clusterSink) sendState(ctx context.Context, parts []*partition) error {
+	for _, p := range parts {
 		pos := s.positions[p.TopicPartition]
 		for _, gone := range pos.forget(p.bounds.Start, p.oldestGroup) {
 			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, p.TopicPartition, gone), nil))
 		}
-		pos.cursor = sh.cursor
 		s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
 	}
+	s.packer.reset()
 	s.packer.begin(s.state.maxBatch)
 	for i := range s.unsaved {
 		if err := s.packer.add(&s.unsaved[i], record.None); err != nil {
@@ -323,7 +246,7 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64)
 	tp := sh.source.TopicPartition
 	pos := s.positions[tp]
 	expected := pos.TargetEnd
-	if i == 0 && pos.TargetEnd > pos.TargetStart {
+	if sh.first && i == 0 && pos.TargetEnd > pos.TargetStart {
 		expected++ // the marker of the previous transaction
 	}
 	if base < expected {

@@ -16,8 +16,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// dirStep is how many bytes a step appends before it syncs.
-const dirStep = 32 << 20
+// dirRound is how many bytes a round appends.
+const dirRound = 32 << 20
 
 // ToDir returns a directory as a target. The directory gets the source's batches unchanged, so the end of
 // each log is the position of the copy. The function `open` is called once for each session, after the source
@@ -33,7 +33,7 @@ type dirSink struct {
 	shared  dirShares         // its Coordinator is nil until the first share group is moved
 	logs    map[offsetslog.TopicPartition]*replica
 	builder record.Builder
-	// fetchBytes is how many bytes a step requests if the source is a cluster; see nextBudget.
+	// fetchBytes is how many bytes a round requests if the source is a cluster; see nextBudget.
 	fetchBytes int
 }
 
@@ -189,20 +189,35 @@ func (*dirSink) limit(b Bounds) int64 { return b.End }
 // appended is what a step has appended to one log.
 type appended struct {
 	*partition
-	end, records int64 // `end` becomes the partition's position after the sync
-	size         int
-	err          error // the error that stopped the appends early, or nil
+	records, size int64
+	err           error // the error that stopped the appends early, or nil
+}
+
+// dirStep has what a step has appended so far, in the order of the first appends.
+type dirStep struct {
+	all []*appended
+	of  map[*partition]*appended
 }
 
 func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
-	budget := s.c.stepBytes(dirStep)
-	share := max(budget/max(1, len(parts)), min(budget, dirStep/4))
+	step, began := &dirStep{of: map[*partition]*appended{}}, time.Now()
+	for s.appendRound(ctx, step, parts) {
+		parts = s.c.nextRound(ctx, began, parts, s.readAt)
+	}
+	return s.syncAndAdvance(ctx, step.all)
+}
+
+// appendRound appends the batches of one round. It returns true if the budget has limited the round, and no
+// partition has failed.
+func (s *dirSink) appendRound(ctx context.Context, step *dirStep, parts []*partition) bool {
+	budget := s.c.roundBytes(dirRound)
+	share := max(budget/max(1, len(parts)), min(budget, dirRound/4))
 	// Limit the fetch to s.fetchBytes. The records from a source cluster arrive in one response, and even a
 	// slow connection must deliver that response within the timeout.
 	fetchBytes, began := min(budget, s.fetchBytes), time.Now()
 	parts, full := s.c.prefetch(ctx, parts, s.readAt, fetchBytes, false)
-	took, total, away := time.Since(began), 0, false
-	var all []*appended
+	s.fetchBytes = nextBudget(s.fetchBytes, full, time.Since(began), dirRound)
+	total, anyFailed, away := 0, false, false
 	for _, p := range parts {
 		limit := share
 		if p.prefetched {
@@ -213,12 +228,17 @@ func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 			// timeout.
 			continue
 		}
-		a := &appended{partition: p, end: p.next}
-		a.err = s.replicate(ctx, a, limit)
-		all, total, away = append(all, a), total+a.size, away || isTransient(a.err)
+		a := step.of[p]
+		if a == nil {
+			a = &appended{partition: p}
+			step.of[p], step.all = a, append(step.all, a)
+		}
+		size, err := s.replicate(ctx, a, limit)
+		a.err = errors.Join(err, s.logs[p.TopicPartition].noteLast(context.WithoutCancel(ctx), &s.c.it))
+		a.size += int64(size)
+		total, anyFailed, away = total+size, anyFailed || a.err != nil, away || isTransient(a.err)
 	}
-	s.fetchBytes = nextBudget(s.fetchBytes, full, took, dirStep)
-	return s.syncAndAdvance(ctx, all)
+	return (full || total >= budget/2) && !anyFailed
 }
 
 func (s *dirSink) readAt(p *partition) (*cursor, int64) {
@@ -231,16 +251,16 @@ func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 	return &r.cursor, r.Next
 }
 
-// replicate appends about `budget` bytes of the source's batches to one log of the target. It updates the
-// size, the record count and the end offset in `a`.
-func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) error {
+// replicate appends about `budget` bytes of the source's batches to one log of the target, and returns their
+// size. It moves the replica's Next past them, and counts their records in `a`.
+func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) (size int, err error) {
 	p, r, never := a.partition, s.logs[a.TopicPartition], seglog.SyncNever
 	if err := r.checkBounds(p); err != nil {
-		return err
+		return 0, err
 	}
 	_, from := s.readAt(p)
 	for b, err := range p.log.Batches(ctx, from, p.stop, false) {
-		if err == nil && a.size == 0 {
+		if err == nil && size == 0 {
 			err = r.checkLast(ctx, p, &s.c.it)
 		}
 		if err == nil {
@@ -254,18 +274,18 @@ func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) error 
 			err = r.DeleteBefore(from) // the first batch has records below `from`
 		}
 		if err != nil {
-			return err
+			return size, err
 		}
-		a.end, a.size = b.NextOffset(), a.size+b.Size()
+		r.Next, size = b.NextOffset(), size+b.Size()
 		if !b.IsControl() {
 			a.records += min(int64(b.Count()), b.NextOffset()-from) // the first batch may begin below `from`
 		}
-		if a.size >= budget {
-			return nil
+		if size >= budget {
+			return size, nil
 		}
 	}
-	a.end = max(a.end, p.stop)
-	return nil
+	r.Next = max(r.Next, p.stop)
+	return size, nil
 }
 
 // syncsAtOnce is how many logs a step syncs at the same time. The file system can then commit them together.
@@ -278,13 +298,10 @@ func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err erro
 		unsynced[i] = s.logs[all[i].TopicPartition].Sync()
 	})
 	for i, a := range all {
-		failure := unsynced[i]
-		if r := s.logs[a.TopicPartition]; failure == nil && (a.size > 0 || a.end != a.next) {
-			r.Next = a.end
-			s.c.advance(a.partition, a.end, a.records, int64(a.size))
-			failure = r.noteLast(context.WithoutCancel(ctx), &s.c.it)
+		if next := s.logs[a.TopicPartition].Next; unsynced[i] == nil && (a.size > 0 || next != a.next) {
+			s.c.advance(a.partition, next, a.records, a.size)
 		}
-		if failure = errors.Join(a.err, failure); failure != nil && err == nil {
+		if failure := errors.Join(a.err, unsynced[i]); failure != nil && err == nil {
 			err = s.c.failSource(ctx, failure, a.partition)
 		}
 	}

@@ -19,6 +19,10 @@
 // only single partitions or the groups. Any other error ends it, and the next session reads the positions
 // again. The same code therefore recovers from a killed process, an outage and a lost response.
 //
+// A step ends with one commit: a transaction in a cluster, or an fsync of each log in a directory. It consists
+// of rounds, and each round reads and writes as many records as may be in memory at once. A step has several
+// rounds if there is a backlog, so that they share the cost of the commit.
+//
 // Within a session, a partition is first attached: it is created in the target if necessary, and its position
 // is checked against the source. The partition is then active until it fails. To move a group means to commit
 // its translated offsets in the target. The group also stays in the source.
@@ -26,6 +30,7 @@
 // # Files
 //
 //	mirror.go            Copier: sessions, steps and retries; the sink interface of the targets
+//	rounds.go            the size and the number of a step's rounds
 //	cursor.go            progress in a source partition; the checks that a copy can continue from there
 //	seek.go              Options.From and Options.To
 //	source.go            the Source and Log interfaces; helpers for sources that are directories
@@ -35,8 +40,9 @@
 //	dir.go               a directory as the target
 //	cluster.go           a cluster as the target: fencing earlier runs, attaching partitions
 //	cluster_prepare.go   finding and creating many topics of a target cluster at once
-//	cluster_send.go      the transactions that write to a cluster
-//	cluster_pack.go      building the batches of those transactions
+//	cluster_gather.go    reading the records that a round sends to a cluster
+//	cluster_pack.go      building the batches from those records
+//	cluster_send.go      the transactions that write those batches
 //	cluster_settings.go  the settings of topics in a target cluster
 //	state.go             the records of StateTopic
 //	pairs.go             the stored position, and its mapping from source offsets to target offsets
@@ -145,7 +151,7 @@ type partition struct {
 	// The next five fields are offsets in the source.
 	first int64 // where this session started
 	next  int64 // the next offset to copy
-	stop  int64 // where the current step stops at the latest
+	stop  int64 // where the current round stops at the latest
 	until int64 // the end of the records that can be copied now
 	goal  int64 // where the copy ends; -1 if that is not known yet, and math.MaxInt64 if it has no end
 	// misses counts consecutive reads that failed because retention or a truncation had removed their offset.
@@ -416,7 +422,6 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 		if !c.opts.Follow {
 			p.goal = p.until
 		}
-		p.stop, p.prefetched = p.until, false
 		idle := p.until <= p.next && p.bounds.End >= p.next
 		if idle {
 			c.succeed(p)
@@ -425,7 +430,7 @@ func (c *Copier) step(ctx context.Context, s sink) (more bool, err error) {
 	})
 	written := c.totals.Bytes
 	slices.SortStableFunc(parts, func(a, b *partition) int { return cmp.Compare(a.turn, b.turn) })
-	if err := s.copy(ctx, slices.Clone(parts)); err != nil {
+	if err := s.copy(ctx, parts); err != nil {
 		return false, err
 	}
 	c.failedSessions = 0
@@ -549,13 +554,4 @@ func (c *Copier) reportProgress() {
 		total = int64(float64(c.totals.Bytes) * all / done)
 	}
 	c.opts.Progress(c.totals.Bytes, total)
-}
-
-// stepBytes returns how many bytes one step may write, up to `most`. With a rate limit it keeps the steps
-// small, so that the limit also holds over a fraction of a second.
-func (c *Copier) stepBytes(most int) int {
-	if rate := c.opts.BytesPerSecond; rate > 0 {
-		return int(min(int64(most), rate/4+1))
-	}
-	return most
 }

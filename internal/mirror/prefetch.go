@@ -15,20 +15,23 @@ import (
 // size.
 const minPrefetch = 1<<20 + 64<<10
 
-// readAt returns a partition's cursor, and the source offset at which the step starts to read.
+// readAt returns a partition's cursor, and the source offset at which the round starts to read.
 type readAt func(*partition) (cur *cursor, from int64)
 
 // prefetch reads about `budget` bytes from the partitions, if the source is a cluster. It takes two round
 // trips. The first fetches the new records. The second fetches the last copied record of each partition, for
 // checkLast.
 //
-// prefetch returns the partitions that this step should copy. If it has fetched records for a partition, it
-// lowers partition.stop to the end of those records. If the fetch has failed for a partition, that partition
-// is returned too, so that the caller gets the error when it reads the partition. If the responses had no
-// room for a partition, that partition is omitted and waits for the next step.
+// prefetch returns the partitions that this round should copy. It sets partition.stop to the end of the
+// fetched records, or to partition.until if it has fetched none. If the fetch has failed for a partition, that
+// partition is returned too, so that the caller gets the error when it reads the partition. If the responses
+// had no room for a partition, that partition is omitted and waits for the next round.
 //
 // `full` reports whether the budget may have limited a response.
 func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, budget int, committed bool) (_ []*partition, full bool) {
+	for _, p := range parts {
+		p.stop, p.prefetched = p.until, false
+	}
 	source, remote := c.source.(*clusterSource)
 	if !remote {
 		return parts, false
@@ -42,17 +45,18 @@ func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, bu
 	if len(reads) == 0 {
 		return parts, false
 	}
+	source.client.DropPrefetched()
 	if budget >= maxBudget/2 {
-		// Free the responses of earlier steps now, so that they do not accumulate in memory. The collection
+		// Free the responses of earlier rounds now, so that they do not accumulate in memory. The collection
 		// is cheap, because the rest of the heap is small.
 		runtime.GC()
 	}
 	ends, full := source.client.Prefetch(ctx, reads, int32(budget), committed)
-	parts = slices.DeleteFunc(parts, func(p *partition) bool {
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p *partition) bool {
 		cur, from := at(p)
 		in := p.log.(remoteLog).Partition
 		end, served := ends[in]
-		if served && end > max(from, p.next) {
+		if served && end > max(from, cur.Next) {
 			p.stop, p.prefetched = min(end, p.until), true
 			checks = appendCheck(checks, p, cur)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -76,7 +77,7 @@ func TestACopyNeedsFewerRequestsThanItHasTopics(t *testing.T) {
 	from.requireCopied(logsIn(t, dir))
 }
 
-// The batches are of all sizes: some exceed what a step asks of a partition, and together they exceed its budget.
+// The batches are of all sizes: some exceed what a round asks of a partition, and together they exceed its budget.
 func TestACopyFromAClusterStarvesNoPartition(t *testing.T) {
 	from, to, dir := newSide(t, servertest.WithTopic("orders", 6, "max.message.bytes=4000000", "segment.bytes=4000000")), newSide(t), t.TempDir()
 	for range 2 {
@@ -90,8 +91,8 @@ func TestACopyFromAClusterStarvesNoPartition(t *testing.T) {
 	from.requireCopied(logsIn(t, dir))
 }
 
-// The first step has room for one such batch, and is less than half full with it.
-func TestTheStepsOfACopyGrowWhateverTheSizeOfItsBatches(t *testing.T) {
+// The first round has room for one such batch, and is less than half full with it.
+func TestTheRoundsOfACopyGrowWhateverTheSizeOfItsBatches(t *testing.T) {
 	const batches = 100
 	from, to := twoSides(t)
 	from.fill("orders", 0, batches, 30_000)
@@ -99,6 +100,69 @@ func TestTheStepsOfACopyGrowWhateverTheSizeOfItsBatches(t *testing.T) {
 	succeeds(t, "copy", counted(t, from, &requests), to.url)
 	require.Less(t, requests.Load(), int64(batches))
 	from.requireCopied(to.log)
+}
+
+// The rounds of 64 KiB, 512 KiB and 4 MiB share a transaction, unless they take more than two seconds.
+func TestABacklogIsCommittedInFewTransactions(t *testing.T) {
+	from, to := twoSides(t)
+	from.fill("orders", 0, 200, 30_000)
+	var commits atomic.Int64
+	url := newService(t, to, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+		resp := pass()
+		if ended, ok := resp.(*kmsg.EndTxnResponse); ok && ended.ErrorCode == 0 {
+			commits.Add(1)
+		}
+		return resp
+	})
+	began := time.Now()
+	succeeds(t, "copy", from.path(), url)
+	// The first two transactions store the owner of the copy and the first position.
+	require.LessOrEqual(t, commits.Load(), 3+int64(time.Since(began)/(2*time.Second)))
+	from.requireCopied(to.log)
+}
+
+// One request fails in each run: a fetch in the source, or a write in the target. The later ones come while
+// the step has uncommitted records.
+func TestRecordsArriveOnceWhicheverRoundFails(t *testing.T) {
+	from := newSide(t, servertest.WithTopic("orders", 2))
+	from.fill("orders", 0, 40, 30_000)
+	from.fill("orders", 1, 40, 30_000)
+	for failing := range int64(5) {
+		var fetches atomic.Int64
+		source := newService(t, from, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+			resp := pass()
+			// Two in a row, because the copy repeats a failed prefetch as a fetch of one partition.
+			if fetched, ok := resp.(*kmsg.FetchResponse); ok && slices.Contains([]int64{1, 2}, fetches.Add(1)-failing) {
+				for i := range fetched.Topics[0].Partitions {
+					p := &fetched.Topics[0].Partitions[i]
+					p.ErrorCode, p.RecordBatches = kerr.OffsetOutOfRange.Code, nil
+				}
+			}
+			return resp
+		})
+		dir, to := t.TempDir(), newSide(t)
+		for _, into := range []string{dir, to.url} {
+			succeeds(t, "copy", source, into)
+			require.Greater(t, fetches.Swap(0), failing+1)
+		}
+		from.requireCopied(logsIn(t, dir))
+		from.requireCopied(to.log)
+	}
+	for failing := range int64(3) {
+		var writes atomic.Int64
+		to := newSide(t)
+		target := newService(t, to, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+			resp := pass()
+			if stored, ok := resp.(*kmsg.ProduceResponse); ok && stored.Topics[0].Topic == "orders" && writes.Add(1) == failing+1 {
+				stored.Topics[0].Partitions[0].ErrorCode = kerr.TransactionAbortable.Code
+			}
+			return resp
+		})
+		got := run(t, "copy", from.path(), target)
+		require.Zero(t, got.status, got.stderr)
+		require.Greater(t, writes.Load(), failing+1)
+		from.requireCopied(to.log)
+	}
 }
 
 func TestBatchesInFlightArriveOnceAndInOrderWhicheverFails(t *testing.T) {
