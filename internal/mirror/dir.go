@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -201,9 +202,16 @@ type dirStep struct {
 
 func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
 	step, began := &dirStep{of: map[*partition]*appended{}}, time.Now()
+	var syncing sync.WaitGroup
 	for s.appendRound(ctx, step, parts) {
+		// Write this round to the disk while the next round is read. Errors can be ignored here, because a
+		// failed sync also fails the later syncs of that log.
+		syncing.Wait()
+		all := step.all
+		syncing.Go(func() { s.sync(all) })
 		parts = s.c.nextRound(ctx, began, parts, s.readAt)
 	}
+	syncing.Wait()
 	return s.syncAndAdvance(ctx, step.all)
 }
 
@@ -291,12 +299,18 @@ func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) (size 
 // syncsAtOnce is how many logs a step syncs at the same time. The file system can then commit them together.
 const syncsAtOnce = 16
 
+// sync syncs the logs that a step has appended to, and returns the error of each.
+func (s *dirSink) sync(all []*appended) []error {
+	errs := make([]error, len(all))
+	waiting.ForEach(syncsAtOnce, len(all), func(i int) {
+		errs[i] = s.logs[all[i].TopicPartition].Sync()
+	})
+	return errs
+}
+
 // syncAndAdvance syncs the logs that a step has appended to, and advances their positions.
 func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err error) {
-	unsynced := make([]error, len(all))
-	waiting.ForEach(syncsAtOnce, len(all), func(i int) {
-		unsynced[i] = s.logs[all[i].TopicPartition].Sync()
-	})
+	unsynced := s.sync(all)
 	for i, a := range all {
 		if next := s.logs[a.TopicPartition].Next; unsynced[i] == nil && (a.size > 0 || next != a.next) {
 			s.c.advance(a.partition, next, a.records, a.size)
