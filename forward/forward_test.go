@@ -276,6 +276,22 @@ func TestAStoppedPartitionContinuesOnceTheCauseIsGone(t *testing.T) {
 }
 
 // Each forwarder starts while its predecessor is writing, and connections break all the time.
+// The target refuses the last record, which has no key. That aborts the records of its transaction, so
+// the retries must use smaller transactions.
+func TestTheRecordsLongBeforeARefusedOneArrive(t *testing.T) {
+	const records, size = 200, 10_000
+	dir, log := open(t, t.TempDir(), nil)
+	for n := range records {
+		_, err := log.Append([]seglog.Record{{Key: fmt.Append(nil, n), Value: make([]byte, size)}}, nil)
+		require.NoError(t, err)
+	}
+	add(t, log, 0, 1)
+	central := newLink(t)
+	central.CreateTopic("orders", 1, "cleanup.policy=compact")
+	start(t, dir, central.url, forward.Options{})
+	await(t, func() bool { return len(values(t, central.Dir())) >= records-(64<<10)/size-1 })
+}
+
 func TestForwardersThatOverlapWriteEachRecordOnce(t *testing.T) {
 	central := newLink(t)
 	dir, log := open(t, t.TempDir(), nil)

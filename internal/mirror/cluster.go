@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -36,6 +37,7 @@ func CheckName(name string) error {
 func ToCluster(c Cluster, name string, merge bool) Target {
 	return &clusterTarget{
 		Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
+		maxRounds: math.MaxInt,
 	}
 }
 
@@ -51,6 +53,10 @@ type clusterTarget struct {
 	// refusedCodecs are the codecs for which the cluster has refused a batch.
 	refusedCodecs map[record.Codec]bool
 	raises        map[string]int // see raiseLimit
+	// maxRounds limits the rounds of one transaction. It is 1 after a transaction has failed, and doubles when
+	// a transaction that has reached the limit commits. Without it, a record that the target refuses would
+	// make each retry send and abort the same large transaction.
+	maxRounds int
 }
 
 // clusterSink is the sink for a cluster.

@@ -49,8 +49,9 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	// read_committed consumers.
 	late, cancel := kafka.Lingering(ctx)
 	defer cancel()
-	txn := newTransaction()
-	for roundBegan := began; len(round) > 0; {
+	txn, limit := newTransaction(), s.maxRounds
+	s.maxRounds = 1 // stays if the transaction fails
+	for rounds, roundBegan := 1, began; len(round) > 0; rounds++ {
 		if err := s.sendRound(late, txn, round); err != nil {
 			return s.abort(ctx, late, txn, round, err)
 		}
@@ -58,10 +59,18 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 		if !full {
 			break
 		}
+		if rounds == limit {
+			limit *= 2
+			break
+		}
 		roundBegan = time.Now()
 		round, full = s.gatherMore(ctx, s.c.nextRound(ctx, began, parts, s.readAt))
 	}
-	return s.commit(ctx, late, txn)
+	if err := s.commit(ctx, late, txn); err != nil {
+		return err
+	}
+	s.maxRounds = limit
+	return nil
 }
 
 // save writes s.unsaved in a transaction of its own.
