@@ -3,6 +3,7 @@
 package testkit
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"runtime"
@@ -18,6 +19,9 @@ import (
 // until the test ends. If the process exceeds the limit, Go dies with "out of memory". Call CapMemory
 // in a test that is not parallel, or at the start of a fuzz target, which every fuzz worker also runs.
 func CapMemory(tb testing.TB) {
+	if coordinatesFuzzing(tb) {
+		return
+	}
 	const room, stack = 256 << 20, 8 << 20
 	percent := debug.SetGCPercent(100) // override the higher value that package effort sets
 	var before syscall.Rlimit
@@ -31,6 +35,13 @@ func CapMemory(tb testing.TB) {
 		// allows the mapping that exceeds the limit and refuses only the next mapping.
 		require.LessOrEqual(tb, dataBytes(tb), limit, "out of memory")
 	})
+}
+
+// coordinatesFuzzing reports whether this process only hands inputs to fuzz workers. Its memory grows with
+// the coverage data that they return, and says nothing about the code under test.
+func coordinatesFuzzing(tb testing.TB) bool {
+	_, isTarget := tb.(*testing.F)
+	return isTarget && flag.Lookup("test.fuzz").Value.String() != "" && flag.Lookup("test.fuzzworker").Value.String() != "true"
 }
 
 func dataBytes(tb testing.TB) uint64 {
