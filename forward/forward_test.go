@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -275,23 +276,28 @@ func TestAStoppedPartitionContinuesOnceTheCauseIsGone(t *testing.T) {
 	require.Equal(t, want, values(t, central.Dir()))
 }
 
-// Each forwarder starts while its predecessor is writing, and connections break all the time.
 // The target refuses the last record, which has no key. That aborts the records of its transaction, so
 // the retries must use smaller transactions.
 func TestTheRecordsLongBeforeARefusedOneArrive(t *testing.T) {
 	const records, size = 200, 10_000
 	dir, log := open(t, t.TempDir(), nil)
+	var want []string
 	for n := range records {
-		_, err := log.Append([]seglog.Record{{Key: fmt.Append(nil, n), Value: make([]byte, size)}}, nil)
+		want = append(want, fmt.Sprintf("%0*d", size, n))
+		_, err := log.Append([]seglog.Record{{Key: fmt.Append(nil, n), Value: []byte(want[n])}}, nil)
 		require.NoError(t, err)
 	}
 	add(t, log, 0, 1)
 	central := newLink(t)
 	central.CreateTopic("orders", 1, "cleanup.policy=compact")
-	start(t, dir, central.url, forward.Options{})
+	f := start(t, dir, central.url, forward.Options{})
 	await(t, func() bool { return len(values(t, central.Dir())) >= records-(64<<10)/size-1 })
+	require.ErrorContains(t, flush(t, f), "the target refuses a record")
+	got := values(t, central.Dir())
+	require.True(t, slices.Equal(want[:len(got)], got), "the records are not a prefix of the source")
 }
 
+// Each forwarder starts while its predecessor is writing, and connections break all the time.
 func TestForwardersThatOverlapWriteEachRecordOnce(t *testing.T) {
 	central := newLink(t)
 	dir, log := open(t, t.TempDir(), nil)

@@ -177,7 +177,8 @@ func (s *clusterSink) abort(ctx, late context.Context, txn *transaction, round [
 				return errRestart
 			}
 			if err = refusal.Err; !isForcible(err) {
-				err = fmt.Errorf("the target refuses a record at or after offset %d: %w", sh.batches[0].runs[0].source, err)
+				err = fmt.Errorf("the target refuses a record at or after offset %d, and the copy stays at offset %d: %w",
+					sh.batches[0].runs[0].source, sh.source.next, err)
 			}
 			return cmp.Or(s.c.fail(ctx, err, sh.source), errRestart)
 		}

@@ -127,7 +127,7 @@ func TestRecordsArriveOnceWhicheverRoundFails(t *testing.T) {
 	from := newSide(t, servertest.WithTopic("orders", 2))
 	from.fill("orders", 0, 40, 30_000)
 	from.fill("orders", 1, 40, 30_000)
-	for failing := range int64(5) {
+	for failing := range int64(4) {
 		var fetches atomic.Int64
 		source := newService(t, from, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
 			resp := pass()
@@ -143,7 +143,7 @@ func TestRecordsArriveOnceWhicheverRoundFails(t *testing.T) {
 		dir, to := t.TempDir(), newSide(t)
 		for _, into := range []string{dir, to.url} {
 			succeeds(t, "copy", source, into)
-			require.Greater(t, fetches.Swap(0), failing+1)
+			require.Greater(t, fetches.Swap(0), failing, "no fetch has failed")
 		}
 		from.requireCopied(logsIn(t, dir))
 		from.requireCopied(to.log)

@@ -419,7 +419,7 @@ func TestARefusedRecordStopsOnlyItsPartition(t *testing.T) {
 	from.commit("billing", 2)
 	_, err := from.log("orders", 1).Append([]seglog.Record{{Value: []byte("no key")}}, nil)
 	require.NoError(t, err)
-	stops(t, "orders-1: the target refuses a record at or after offset 0", from.path(), to.url)
+	stops(t, "orders-1: the target refuses a record at or after offset 0, and the copy stays at offset 0", from.path(), to.url)
 	require.Equal(t, "0 1 2", to.values())
 	require.Equal(t, from.unread("billing"), to.unread("billing"), "its own aborted records are not those of others")
 }
