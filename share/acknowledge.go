@@ -39,10 +39,10 @@ type Acks struct {
 // Acknowledge applies a member's acknowledgements, and returns the result for each partition once the changes
 // are on disk. Concurrent calls share fsyncs.
 //
-// offsetslog.ErrInvalidRecordState means that the member does not hold one of the records. After that error
-// and after offsetslog.ErrInvalidRequest, nothing has changed in the partition. After an error from a log,
-// the acknowledgements may or may not have been stored. As in Kafka, offsets below the start offset are
-// ignored.
+// offsetslog.ErrInvalidRecordState means that the member does not hold one of the records. If a partition's
+// result is that error or offsetslog.ErrInvalidRequest, none of its acknowledgements were applied. After an
+// error from a log, the acknowledgements may or may not have been stored. As in Kafka, offsets below the
+// start offset are ignored.
 func (c *Coordinator) Acknowledge(ctx context.Context, group, member string, all []Acks) []error {
 	set, errs, points := c.Settings(group), make([]error, len(all)), make([]syncPoint, len(all))
 	for i, acks := range all {

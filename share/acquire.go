@@ -12,8 +12,9 @@ import (
 const (
 	// readBytes bounds one read of the log.
 	readBytes = 1 << 20
-	// maxReads limits the reads that find no record to deliver, as happens in a long aborted transaction. The
-	// limit applies to one acquisition, and bounds how long the fetch holds partition.mu.
+	// maxReads limits how long a fetch holds partition.mu. It is the maximum number of reads in one
+	// acquisition (see below) that find no record to deliver. A long aborted transaction, for example, causes
+	// many such reads.
 	maxReads = 8
 )
 
@@ -23,11 +24,11 @@ type acquisition struct {
 	*fetch
 	*part
 	deadline time.Time
-	next     int64 // offsets below it have been dealt with
-	room     int64 // how many records beyond the end of the window Settings.MaxLocks still allows
+	next     int64 // the next offset that the pass examines
+	room     int64 // how many more records the window can take before it reaches Settings.MaxLocks
 	stopped  bool
-	// aborted lists the aborted transactions in the last read. Each is removed when the pass reaches its
-	// marker.
+	// aborted lists the aborted transactions in the last read. A transaction is removed from the list when
+	// the pass reaches its abort marker.
 	aborted []seglog.AbortedTransaction
 }
 
@@ -36,7 +37,9 @@ func (f *fetch) acquire(pt *part) error {
 		return err
 	}
 	defer pt.mu.Unlock()
-	if f.ctx.Err() != nil { // checked under the mutex, so that ReleaseAll misses no record
+	// Check the context while holding pt.mu. The caller cancels a fetch before it calls ReleaseAll, so the
+	// fetch cannot acquire records after ReleaseAll has handled this partition.
+	if f.ctx.Err() != nil {
 		return nil
 	}
 	now := time.Now()
@@ -104,8 +107,8 @@ func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 }
 
 // walkBatches acquires records from the batches of one read. It appends each batch from which it has acquired
-// a record to a.Buffer. Usually the read has already put the batches in the spare capacity of a.Buffer. The
-// append then only moves a batch down over any batches that were skipped.
+// a record to a.Buffer. Usually res.Batches already lies in the spare capacity of a.Buffer. The append then
+// copies within the buffer, and closes the gaps that skipped batches leave.
 func (a *acquisition) walkBatches(res seglog.ReadResult) error {
 	a.aborted = res.Aborted
 	for rest := res.Batches; len(rest) > 0; {
@@ -167,7 +170,7 @@ func (a *acquisition) skipTo(offset int64) {
 }
 
 // offer calls take for each range of consecutive offsets that have records in the batch. It decodes the batch
-// only if some of the batch's offsets may have no record.
+// only if the record count differs from the number of offsets, as it can after compaction.
 func (a *acquisition) offer(b record.Batch) {
 	first, last, count := b.BaseOffset(), b.LastOffset(), int64(b.Count())
 	if count == last-first+1 {
@@ -180,7 +183,7 @@ func (a *acquisition) offer(b record.Batch) {
 	count = 0
 	for r, err := range b.Records(&it) {
 		switch n := len(runs); {
-		case err != nil: // the member gets the batch, and reports the damage
+		case err != nil: // deliver the damaged batch anyway; the member's client reports the damage
 			a.take(a.next, last, last-a.next+1)
 			return
 		case n > 0 && runs[n-1].Last+1 == r.Offset:
@@ -230,10 +233,11 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 // portion returns how many records of s the member gets. The result `alone` means that the member gets no
 // other records of the partition in this fetch. isNew means that s lies past the end of the window.
 //
-// A record that makes its consumer fail also causes the redelivery of the records that were delivered with
-// it. Those records should not reach DeliveryLimit too. So the portions shrink once the delivery count is at
-// least half of DeliveryLimit and at least 2: first to half a batch, then to a quarter, and so on. On its
-// last allowed delivery, a record is delivered alone.
+// If one bad record makes a consumer fail, the good records from the same fetch are redelivered too. To keep
+// the good records from reaching DeliveryLimit, portion returns fewer records as the delivery count rises.
+// This begins when the count reaches half of DeliveryLimit, or 2 if that is more. The member then gets at
+// most half a batch, on the next delivery a quarter, and so on. On its last allowed delivery, a record is
+// delivered alone.
 func (a *acquisition) portion(s span, isNew bool, batchRecords int64) (n int64, alone bool) {
 	n = min(s.len(), mostLocks)
 	if a.Exact {

@@ -53,7 +53,7 @@ type epochs struct {
 type value struct {
 	epochs
 	start    int64
-	finished int64 // DeliveryCompleteCount
+	finished int64 // Kafka's DeliveryCompleteCount: the number of finished offsets in the window
 	written  int64
 	batches  []span
 }
@@ -76,7 +76,8 @@ func (v *value) append(b []byte, kind uint16) []byte {
 	if v.start == noStart {
 		return append(b, 0)
 	}
-	return be.AppendUint32(append(b, 1, 0, 4), uint32(min(v.finished, math.MaxInt32))) // one tag: number 0, of 4 bytes
+	// v.finished is the only tagged field. Its tag is 0, and its size is 4 bytes.
+	return be.AppendUint32(append(b, 1, 0, 4), uint32(min(v.finished, math.MaxInt32)))
 }
 
 func decodeError(what, field string, position int, detail string) error {

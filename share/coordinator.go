@@ -22,7 +22,7 @@ type Coordinator struct {
 	topics offsetslog.Topics
 	opts   Options
 	state  *stateLog
-	remote *waiting.Limit // nil unless the Dir has Remote.Sync
+	remote *waiting.Limit // limits the waits for the remote store; nil unless the Dir has Remote.Sync
 
 	// groupLocks has the locks of the groups; see lockOf. A group's lock is held for writing while the
 	// group's states are created, replaced or removed. It is held for reading while a member joins. Lock
@@ -54,10 +54,12 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	for _, p := range c.all() {
 		c.resume(p)
 	}
-	groups, _ := store.Groups(c.running) // the store's owner reports groups that fail to load
+	// Ignore the error: the code that opened the store reports the groups that fail to load.
+	groups, _ := store.Groups(c.running)
 	for _, g := range groups {
 		if g.Type == offsetslog.ShareGroup {
-			_ = store.ResumeShareGroup(c.running, g.Group, c.Settings(g.Group).SessionTimeout) // it writes nothing
+			// ResumeShareGroup writes nothing, so its error can be ignored.
+			_ = store.ResumeShareGroup(c.running, g.Group, c.Settings(g.Group).SessionTimeout)
 		}
 	}
 	if err := c.Reconcile(c.running); err != nil {
@@ -73,8 +75,8 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 }
 
 // OpenToChange is like Open, for a tool that only calls Progress, SetStarts, DeleteStarts or DeleteGroup. The
-// Coordinator changes only the groups named in those calls, and does no background work. The parameter
-// `topics` is used instead of the store's Options.Topics, which may be nil.
+// Coordinator changes only the groups named in those calls, and does no background work. It looks up topics
+// in the parameter `topics`, so the store's Options.Topics may be nil.
 func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics) (*Coordinator, error) {
 	return open(dir, store, topics, Options{})
 }
@@ -143,7 +145,8 @@ func (c *Coordinator) resume(p *partition) {
 	limit := c.Settings(p.group).DeliveryLimit
 	for i, s := range p.spans {
 		if s.state == archiving {
-			p.spans[i].rejected = int(s.count) < limit // not stored, so infer it from the delivery count
+			// The state topic does not store `rejected`, so infer it from the delivery count.
+			p.spans[i].rejected = int(s.count) < limit
 			c.deadLetters.add(p)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // This file writes the dead letters of KIP-1191. When a record is rejected or reaches the delivery limit, the
 // Coordinator appends a record that describes it to the group's dead-letter topic. The appended record is the
-// dead letter, or letter for short. Its headers and their texts match Kafka 4.4.
+// dead letter, or letter for short. The names and values of its headers are the same as in Kafka 4.4.
 
 // enableDeadLetters is the topic setting that allows a topic to receive dead letters.
 const enableDeadLetters = "errors.deadletterqueue.group.enable"
@@ -180,7 +180,8 @@ func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	}
 	if partitions == 0 {
 		var err error
-		if c.opts.CreateTopic != nil { // if nil, the check above found the topic, which was just created
+		// CreateTopic can be nil here only if the topic was created between the Lookup and the check above.
+		if c.opts.CreateTopic != nil {
 			err = c.opts.CreateTopic(name, map[string]string{enableDeadLetters: "true"})
 		}
 		if _, partitions = c.topics.Lookup(name); partitions == 0 && (seglog.KafkaErrorOf(err).Retriable || errors.As(err, new(*fs.PathError))) {

@@ -15,11 +15,11 @@
 // record is not delivered again.
 //
 // For each partition that it reads, a group has a start offset and a window. All records below the start
-// offset are finished. The window covers the delivered records from the start offset on, and has the record
-// state and the delivery count of each. The start offset and the window together are what Kafka calls a
-// share-partition. This package also calls them the group's state in that partition. The Coordinator keeps
-// the share-partitions in memory, and appends their changes to the state topic, __share_group_state. Open
-// replays that topic.
+// offset are finished. The window covers the delivered records from the start offset on. It holds the record
+// state and the delivery count of each of these records. Kafka calls the start offset and the window together
+// a share-partition. This package also calls a share-partition a "state" of the group, which is not the same
+// as the state of a single record. The Coordinator keeps the share-partitions in memory, and appends their
+// changes to the state topic, __share_group_state. Open replays that topic.
 //
 // # States of a record
 //
@@ -28,9 +28,10 @@
 //	acquired   -> available     Release, an expired lock, or ReleaseAll
 //	acquired   -> archived      Reject; or Release, an expired lock or ReleaseAll at the delivery limit
 //
-// If the group has a dead-letter topic, a record is not archived at once. It stays in the state archiving
-// until its dead letter is on disk. The start offset advances past the finished records at the front of the
-// window.
+// If the group has a dead-letter topic, a record is not archived at once. The Coordinator first writes a dead
+// letter to that topic: a new record that identifies the failed record. Until the dead letter is on disk, the
+// failed record has the state "archiving". The start offset advances past the finished records at the front
+// of the window.
 //
 // # Promises
 //

@@ -45,8 +45,8 @@ type Acquired struct {
 	Deliveries int16
 }
 
-// ErrorPause caps MaxWait if one of a fetch's partitions has an error. The fetch still waits that long
-// instead of returning at once, because a client that retries immediately would keep a processor busy.
+// ErrorPause caps MaxWait if one of a fetch's partitions has an error. A fetch that has no records does not
+// return the error at once, because a client that retries immediately would keep a processor busy.
 const ErrorPause = 100 * time.Millisecond
 
 // fetch is one call of Fetch.
@@ -74,8 +74,9 @@ type part struct {
 // Fetch acquires records for a member, and locks them for Settings.LockDuration. It returns a result for each
 // of r.Partitions, and the buffer that holds their batches. If ctx ends, it returns no further records.
 //
-// A partition can be fetched once a Heartbeat has assigned it to a member of the group. Transaction markers,
-// and with Settings.ReadCommitted the records of aborted transactions, are never delivered.
+// A partition can be fetched once a Heartbeat has assigned it to a member of the group. Transaction markers
+// are never delivered. With Settings.ReadCommitted, the records of aborted transactions are not delivered
+// either.
 func (c *Coordinator) Fetch(ctx context.Context, r FetchRequest) (results []Fetched, buffer []byte) {
 	f := &fetch{FetchRequest: r, ctx: ctx, c: c, set: c.Settings(r.Group), parts: make([]part, len(r.Partitions)), left: int64(r.MaxRecords)}
 	f.Buffer, results = f.Buffer[:0], make([]Fetched, len(r.Partitions))
@@ -125,9 +126,10 @@ func (f *fetch) open(pt *part, id Partition) (err error) {
 	return pt.startAt(f.ctx, start)
 }
 
-// startAt sets the group's first start offset in the partition, unless another fetch has already set it, and
-// waits until it is on disk. The wait matters for a group that starts at the log end. If a crash lost that
-// start offset, the group would start at the new log end, and skip the records appended in between.
+// startAt sets the group's first start offset in the partition, unless another fetch has already set it. In
+// both cases, startAt waits until the start offset is on disk. The wait matters for a group that starts at
+// the log end. If a crash lost that start offset, the group would start at the new log end, and skip the
+// records appended in between.
 func (p *partition) startAt(ctx context.Context, start int64) error {
 	if err := p.lock(); err != nil {
 		return err
@@ -174,9 +176,9 @@ func (c *Coordinator) syncSource(src source, start int64) error {
 	return src.log.SyncLocal(start)
 }
 
-// try acquires the available records, and reports whether the fetch is done. It acquires them only if
-// MinBytes are available, or if this is the last try. If it acquired them sooner, part of their lock duration
-// would pass while the fetch waits for MinBytes.
+// try acquires the available records, and reports whether the fetch is done. Unless this is the last try, it
+// acquires nothing until MinBytes are available. Otherwise the locks would start to run out while the fetch
+// still waits for MinBytes.
 func (f *fetch) try(last bool) bool {
 	f.retryNow = false
 	if !last && f.MinBytes > 1 && !f.hasMinBytes() {

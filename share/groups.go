@@ -60,9 +60,10 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 	return keys
 }
 
-// prepare creates a state for each assigned partition that has none. If the group already reads the topic,
-// the partition must have been added since, and gets the start offset 0. The group then also receives the
-// records that were appended to the partition before this heartbeat. Kafka 4.4 does the same.
+// prepare creates a state for each assigned partition that has none. If the group already reads other
+// partitions of the topic, this partition was added to the topic later. Such a partition gets the start
+// offset 0, so that the group also receives the records that were appended to it before this heartbeat. Kafka
+// 4.4 does the same.
 func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -83,7 +84,8 @@ func (c *Coordinator) prepare(ctx context.Context, group string, assignment []of
 		err = c.updateSharedTopics(ctx, group)
 	}
 	if err != nil && !errors.As(err, new(offsetslog.Error)) {
-		return fmt.Errorf("%w: %w", offsetslog.ErrNotCoordinator, err) // clients would not retry the log's own error
+		// Clients retry after ErrNotCoordinator. They would not retry after the unwrapped error from the log.
+		return fmt.Errorf("%w: %w", offsetslog.ErrNotCoordinator, err)
 	}
 	return err
 }
@@ -100,7 +102,9 @@ func (c *Coordinator) initStates(ctx context.Context, keys []key, starts []int64
 		p, _ := c.find(k.group, k.Partition)
 		if p == nil {
 			p = &partition{key: k, c: c, home: homes[i], stored: stored{window: window{start: noStart}}}
-			c.add(p) // before the state's first record is written, or Maintain could prune that record
+			// Add p before its first record is written. Otherwise Maintain could prune that record without
+			// writing a snapshot of p.
+			c.add(p)
 		}
 		serial := c.dir.Incarnation(c.topics.Name(k.TopicID), k.Number).Serial
 		if err := p.lock(); err != nil {
@@ -132,9 +136,9 @@ func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error
 	return cmp.Or(c.await(ctx, points...)...)
 }
 
-// updateSharedTopics updates the store's list of the partitions in which the group has a state. It keeps an
-// entry whose state belongs in a broken partition of the state topic, because that state may exist although
-// it cannot be read. The group's lock must be held.
+// updateSharedTopics updates the store's list of the partitions in which the group has a state. If a listed
+// state belongs in a broken partition of the state topic, its entry stays in the list. The state cannot be
+// read, but it may still exist. The group's lock must be held.
 func (c *Coordinator) updateSharedTopics(ctx context.Context, group string) error {
 	before, _, err := c.store.SharedTopics(ctx, group)
 	if err != nil {

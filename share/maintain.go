@@ -38,7 +38,9 @@ func (c *Coordinator) Reconcile(ctx context.Context) error {
 	c.mu.RLock()
 	names := slices.Collect(maps.Keys(c.groups))
 	c.mu.RUnlock()
-	groups, _ := c.store.Groups(ctx) // if a group with states fails to load, reconcile reports it
+	// Ignore the error. If a group that has states fails to load, c.reconcile returns the error for that
+	// group.
+	groups, _ := c.store.Groups(ctx)
 	for _, g := range groups {
 		if g.Type == offsetslog.ShareGroup {
 			names = append(names, g.Group)
@@ -62,7 +64,9 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 	if errors.Is(err, offsetslog.ErrGroupNotFound) {
 		home := c.dir.Incarnation(offsetslog.Topic, offsetslog.PartitionFor(group, c.store.Partitions()))
 		if st := c.store.Stats(); st.Damaged+st.Undecodable > 0 || home.Serial == 0 || c.state.clustered {
-			return nil // the records of the group may be lost, or on another broker or disk
+			// Keep the states, because the group may not have been deleted. Its records in the offsets topic
+			// may be lost, or may be on another broker or disk.
+			return nil
 		}
 		return c.remove(ctx, c.partitionsOf(group))
 	} else if err != nil {
@@ -86,8 +90,8 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 }
 
 // prune shortens one log of the state topic. It rolls a new segment, writes a snapshot of each state that
-// this log stores, and deletes all earlier records. It does nothing unless the log has well over twice as
-// many records as states, so that it deletes more records than it writes.
+// this log stores, and deletes all earlier records. Pruning should delete more records than it writes, so
+// prune does nothing unless the log has well over two records for each state.
 func (c *Coordinator) prune(log *seglog.Log) error {
 	living := func() []*partition {
 		return slices.DeleteFunc(c.all(), func(p *partition) bool { return p.home != log })
@@ -99,7 +103,9 @@ func (c *Coordinator) prune(log *seglog.Log) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range living() { // a state added after living returns has no record below `end`
+	// This loop misses a state that is added after living returns. That is safe, because all records of such
+	// a state are at or above `end`.
+	for _, p := range living() {
 		if err := p.lock(); err == errGone {
 			continue
 		} else if err != nil {

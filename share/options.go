@@ -28,9 +28,9 @@ type Options struct {
 
 	// Defaults are the settings for groups that do not have their own.
 	Defaults Settings
-	// GroupSettings, if not nil, returns the settings of one group. A field that it leaves at zero is
-	// taken from Defaults. It is called for each request, from several goroutines at a time, and must
-	// not call the Coordinator.
+	// GroupSettings, if not nil, returns the settings of one group. A zero field in the result is taken from
+	// Defaults. The function is called for each request, from several goroutines at a time, and must not call
+	// the Coordinator.
 	GroupSettings func(group string) Settings
 	// MaxMembers is group.share.max.size. Default: 200.
 	MaxMembers int
@@ -44,9 +44,9 @@ type Options struct {
 	AnyDeadLetterName bool
 	// CreateTopic, if not nil, is called to create a missing dead-letter topic with the given settings.
 	CreateTopic func(name string, settings map[string]string) error
-	// HoldDeadLetters stops the Coordinator from writing dead letters. The records stay in the state
-	// archiving until a later Coordinator or a Kafka broker writes their dead letters. Set it if you do not
-	// know the options of the server that normally runs on the directory.
+	// HoldDeadLetters stops the Coordinator from writing dead letters. Records that need a dead letter stay
+	// in the state "archiving" until a later Coordinator or a Kafka broker writes it. Set HoldDeadLetters if
+	// you do not know the options of the server that normally runs on the directory.
 	HoldDeadLetters bool
 
 	// Logger, if not nil, gets the errors of background work.
@@ -65,8 +65,9 @@ type Settings struct {
 	LockDuration time.Duration
 	// DeliveryLimit is share.delivery.count.limit. Default: 5.
 	DeliveryLimit int
-	// MaxLocks is share.partition.max.record.locks. It limits the distance from a partition's oldest
-	// unfinished record to the newest one that is delivered. Default: 2,000. At most 10,000.
+	// MaxLocks is share.partition.max.record.locks. It limits the number of records in a partition's window,
+	// from the oldest unfinished record to the newest delivered record. Finished records in that range count
+	// too. Default: 2,000. At most 10,000.
 	MaxLocks int
 	// NoRenew is share.renew.acknowledge.enable=false.
 	NoRenew bool
@@ -78,7 +79,8 @@ type Settings struct {
 	// DeadLetterTopic is errors.deadletterqueue.topic.name. The topic needs the setting
 	// errors.deadletterqueue.group.enable=true. Default: none.
 	DeadLetterTopic string
-	// CopyRecords is errors.deadletterqueue.copy.record.enable: a dead letter gets the key and the value.
+	// CopyRecords is errors.deadletterqueue.copy.record.enable: a dead letter includes the key and the value
+	// of the failed record.
 	CopyRecords bool
 }
 
@@ -93,9 +95,11 @@ const (
 
 var standard = Settings{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
 
-// Over returns a copy of s in which each zero field has the value from `base`. s.HeartbeatInterval is also
-// replaced by the value from `base` if it is not shorter than the resulting SessionTimeout. If s sets
-// SessionTimeout, an interval from `base` is capped at a third of that timeout.
+// Over returns a copy of s in which each zero field has the value from `base`.
+//
+// HeartbeatInterval has two more rules. If s.HeartbeatInterval is at least as long as the resulting
+// SessionTimeout, the interval from `base` replaces it. If s sets SessionTimeout, an interval taken from
+// `base` is capped at a third of s.SessionTimeout.
 func (s Settings) Over(base Settings) Settings {
 	or := func(own, inherited time.Duration) time.Duration {
 		return min(cmp.Or(max(own, 0), inherited), maxTimeout)

@@ -33,10 +33,11 @@ type partition struct {
 	// written is the end offset of the log p.home after the last save. The saved state is on disk once that
 	// log is synced up to this offset.
 	written int64
-	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. It is 0 until that log
-	// is first used after Open.
+	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. After Open, serial is 0
+	// until the Coordinator first looks up that log.
 	serial int64
-	// resets counts how often the window was replaced or truncated.
+	// resets counts how often the window was replaced or truncated. Coordinator.archive uses it to detect
+	// such a change while p.mu was unlocked.
 	resets int
 	gone   bool // the state was removed
 
@@ -75,7 +76,9 @@ func (p *partition) replace(start int64) {
 // log now ends below the start offset, the start offset moves back to the log end. New records will reuse the
 // lost offsets, and without this move the group would skip them.
 func (p *partition) adjustToLog(src source) {
-	if p.serial != 0 && p.serial != src.serial { // a program has re-created a topic that has no id
+	// The log was re-created, but its topic id is unchanged. This happens if a program re-creates a topic
+	// that has no id.
+	if p.serial != 0 && p.serial != src.serial {
 		p.replace(noStart)
 	}
 	p.serial = src.serial

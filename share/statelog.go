@@ -38,8 +38,8 @@ type stored struct {
 // loaded is the result of replaying logs of the state topic.
 type loaded struct {
 	states map[key]*stored
-	// problems has the errors of the first few state topic records that were skipped. The changes that they
-	// stored are lost, so a group may receive records that it has already finished.
+	// problems says why records of the state topic were skipped, for the first few such records. The changes
+	// in a skipped record are lost, so a group may receive records that it has already finished.
 	problems []error
 }
 
@@ -100,7 +100,9 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 	if topic := metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
 		s.count, s.topicID = int32(len(topic.Partitions)), topic.ID
 		for n := range s.count {
-			if !slices.Contains(numbers, n) { // a broker creates its partitions at once, so n is elsewhere
+			// A Kafka broker creates all of its partitions together with the topic. A partition that is
+			// missing here must therefore be on another broker or disk.
+			if !slices.Contains(numbers, n) {
 				s.broken[n] = errors.New("the partition is on another broker or disk")
 			}
 		}
@@ -165,7 +167,9 @@ func (s *stateLog) configure() error {
 		return nil
 	}
 	err := s.dir.StoreTopicSettings(Topic, brokermeta.InternalTopics()[Topic])
-	if keepsAll() && (err == nil || errors.Is(err, seglog.ErrOption)) { // ErrOption: the program has set the topic's options
+	// ErrOption means that the program has set the topic's options itself. That is acceptable if those
+	// options keep all records.
+	if keepsAll() && (err == nil || errors.Is(err, seglog.ErrOption)) {
 		return nil
 	}
 	return errors.Join(err, &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: s.dir.TopicOptions(Topic).CleanupPolicy.String(), Want: "delete, without a retention"})

@@ -13,7 +13,7 @@ const (
 	available state = iota
 	acquired
 	acknowledged
-	archiving // waits for its dead letter
+	archiving // the record is archived once its dead letter is on disk
 	archived
 )
 
@@ -28,7 +28,7 @@ type span struct {
 // status is the state of a record together with the details of its delivery.
 type status struct {
 	state state
-	count int16 // of deliveries
+	count int16 // the delivery count
 	// unsaved marks a change that the state topic does not have yet.
 	unsaved bool
 	// rejected says why a record is in the state archiving. It is true if a member rejected the record, and
@@ -56,8 +56,8 @@ const noStart = -1
 // window has the states of a partition's records. All records below start are finished. The spans cover the
 // offsets from start to end() in order, without gaps. All records after the last span are available.
 //
-// A span takes the same memory whatever its length. A range of offsets that have no records is one span, so
-// it takes as much memory as a single record.
+// The memory for a span does not depend on its length. A long range of offsets without records is a single
+// span, so it needs no more memory than the state of one record.
 type window struct {
 	start int64
 	spans []span
@@ -89,8 +89,8 @@ func (w *window) splitAt(offset int64) int {
 }
 
 // between returns spans that cover exactly the offsets from first to last, leaving out offsets below w.start.
-// It splits spans and extends the window as needed. The caller may change the status of the returned spans
-// until it next calls a method of w.
+// It splits spans and extends the window as needed. The result is a subslice of w.spans, so the caller can
+// change the status of the spans in place. The result is valid until the next call of a method of w.
 func (w *window) between(first, last int64) []span {
 	if first = max(first, w.start); first > last {
 		return nil
@@ -140,7 +140,8 @@ func (w *window) count(matches func(*span) bool) (n int64) {
 	return n
 }
 
-// locks is the number of records that count against Settings.MaxLocks.
+// locks returns the number of records that count against Settings.MaxLocks. All offsets in the window count,
+// whether they are locked or not, except for those in absent spans.
 func (w *window) locks() int64 { return w.count(func(s *span) bool { return !s.absent() }) }
 
 func (w *window) finished() int64 { return w.count(func(s *span) bool { return s.state.finished() }) }
