@@ -28,8 +28,8 @@ type ties struct {
 // tie is what a directory records about one history, to prove later that it may continue that history.
 type tie struct {
 	// Owners has the Claim.Owner of the directory's last completed claim, and of each claim that the
-	// directory has attempted since. The directory counts as the store's writer only if this list has the
-	// owner of the store's newest claim.
+	// directory has attempted since. The directory counts as the store's writer only if the Owner of the
+	// store's newest claim is in this list.
 	Owners []string `json:"owners,omitempty"`
 	// Freshness is a counter that increases every few seconds while the directory ships. Each entry records
 	// its current value. If a directory has a lower value than the store, the directory is an outdated copy
@@ -191,7 +191,9 @@ func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) 
 		if err == nil {
 			err = w.replay(ctx, known, last, nil)
 		}
-		if !isDamage(err) { // after damage, start again below: the clean-up may have removed an entry
+		// A missing entry is reported as damage, but the clean-up may have removed that entry. So after
+		// damage, go on to w.head, which starts from the newest snapshot.
+		if !isDamage(err) {
 			return known, err
 		}
 	}
@@ -245,9 +247,10 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	if err := s.apply(e); err != nil {
 		return err
 	}
-	// Check that the claim is valid. While this process was paused, another writer may have added an entry
-	// with this number, and the clean-up may have removed it again. The store then has a snapshot whose
-	// number is at least e.Seq, and the claim must be repeated.
+	// Check that the claim is valid. This process may have been paused for a long time before it wrote the
+	// claim. Meanwhile another writer may have added an entry with the same number, and the clean-up may have
+	// removed that entry. The claim's write then succeeds, but no reader will apply the claim. In that case
+	// the store has a snapshot whose number is at least e.Seq, and the claim must be repeated.
 	h, err := w.listHistory(ctx)
 	if err != nil {
 		return err
@@ -269,9 +272,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 // freshnessInterval is how often a writer increases tie.Freshness while it adds entries.
 const freshnessInterval = 5 * time.Second
 
-// advanceFreshness returns the tie.Freshness for the next entry. If freshnessInterval has passed, or if the
-// entry is the writer's last, it first increases the value in seglog.remote. If that file cannot be written,
-// as on a full disk, the value stays unchanged.
+// advanceFreshness returns the tie.Freshness for the next entry. A Continuous writer first increases the
+// value in seglog.remote, if freshnessInterval has passed or the entry is the writer's last. If that file
+// cannot be written, as on a full disk, the value stays unchanged.
 func (w *Writer) advanceFreshness(history string, last bool) int64 {
 	if w.Mode != Continuous || !last && time.Since(w.freshnessTime) < freshnessInterval {
 		return w.freshness
@@ -286,7 +289,8 @@ func (w *Writer) advanceFreshness(history string, last bool) int64 {
 }
 
 func (w *Writer) newClaim() Claim {
-	// JSON cannot hold invalid UTF-8, and the path must equal the path that is read back from a claim.
+	// JSON cannot hold invalid UTF-8. Replace such bytes now, so that this path still equals the path that is
+	// later read from the stored claim.
 	source := strings.ToValidUTF8(w.Source, "?")
 	return Claim{Source: source, Identity: identityOf(w.FS, w.Source), Directory: w.Directory, Time: time.Now().UTC()}
 }
@@ -408,9 +412,9 @@ func (w *Writer) hasLogsOf(s *State) bool {
 	return true
 }
 
-// admitToEmpty decides whether the directory may use a store that has no point. It accepts a store that holds
-// a version 1 backup of the same directory, or objects from a writer that was killed during its start. The
-// argument `claimed` is true if the store already has a claim.
+// admitToEmpty decides whether the directory may use a store that has no point. The store need not be empty.
+// It may hold a version 1 backup of the same directory, or objects from a writer that was killed during its
+// start. The argument `claimed` is true if the store already has a claim.
 func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	old, err := w.readVersion1(ctx)
 	if err != nil && err != errEmpty {

@@ -16,9 +16,9 @@ import (
 )
 
 // These constants say when a snapshot is written. They bound the duration of a restore, which makes two
-// requests for each entry after the newest snapshot. A snapshot is due when there are snapshotEntries such
-// entries, and snapshotPause has passed since Tidy saw the first of them. With maxEntries such entries, a
-// snapshot is due at once.
+// requests for each entry after the newest snapshot. A snapshot is due when snapshotEntries entries follow
+// the newest snapshot, and snapshotPause has passed since Tidy saw the first of them. When maxEntries entries
+// follow the newest snapshot, a snapshot is due at once.
 const (
 	snapshotEntries = 100
 	snapshotPause   = 100 * time.Second
@@ -37,12 +37,12 @@ type tidying struct {
 }
 
 // period returns the time between two clean-ups, which is also the longest time from a change to the next
-// snapshot. An object can be removed only after a snapshot and then a clean-up, so it can outlive the window
-// by up to two periods.
+// snapshot. An obsolete object must wait first for a snapshot and then for a clean-up, so it can stay in the
+// store for up to two periods longer than the window.
 func (w *Writer) period() time.Duration { return w.window() / 24 }
 
-// window returns how long a point stays restorable. If Config.Window is only a default, and the history has
-// recorded a longer window, the result is the recorded window.
+// window returns how long a point stays restorable. If Config.WindowOmitted is set, the result is the longer
+// of Config.Window and the window that the history has recorded.
 func (w *Writer) window() time.Duration {
 	if !w.WindowOmitted {
 		return w.Window
@@ -185,9 +185,10 @@ func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 // clean is the clean-up. It removes the objects that neither the horizon snapshot nor a later point needs.
 //
 // A point uses only the objects of the previous point, and newly uploaded objects. So an object is needed
-// only if the horizon snapshot uses it, or if it was uploaded after that snapshot. The entries of later
-// writers follow the same rule. The clean-up is therefore safe even if this writer has been fenced and has
-// not noticed yet. The one exception to the rule is an entry that revives remote segments; see mayBeRevived.
+// only if the horizon snapshot uses it, or if it was uploaded after that snapshot. This rule also holds for
+// the points of a writer that takes the store over. The clean-up is therefore safe even if this writer has
+// been fenced and has not noticed yet. The one exception to the rule is an entry that revives remote
+// segments; see mayBeRevived.
 func (w *Writer) clean(ctx context.Context) error {
 	h, err := w.listHistory(ctx)
 	if err != nil {
@@ -247,10 +248,11 @@ func (w *Writer) clean(ctx context.Context) error {
 
 // mayBeRevived reports whether the clean-up must keep all tiered segments. s is the horizon snapshot.
 //
-// Normally, if s does not use an old segment, no later point uses it either. But a writer that continues from
-// an earlier point adds such segments to the state again: it revives them. The result is true if that may
-// have happened: an entry after s has Revives set, or the store has entries that this writer has not seen.
-// The argument `now` is the writer's current state.
+// Normally, if s does not use an old segment, no later point uses that segment either. But a directory that
+// was restored to an earlier point may still use such a segment. Its writer then revives the segment, which
+// means that it adds the segment to the state again. A segment may have been revived if an entry after s has
+// Revives set, or if the store has entries that this writer has not seen. The argument `now` is the writer's
+// current state.
 func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[string]int64) (bool, error) {
 	tiered := false
 	for key := range uploads {

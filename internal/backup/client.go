@@ -20,7 +20,8 @@ const (
 	// parallelTransfers is how many large objects are uploaded or downloaded at a time.
 	parallelTransfers = 8
 	// pageBytes is the assumed size of one page of a listing, and of a request that deletes a full page of
-	// keys. The size of a request limits how far its timeout can grow; see the type link.
+	// keys. Such requests need a size because the longest timeout of a request depends on its size; see the
+	// type link.
 	pageBytes = 1 << 20
 )
 
@@ -208,8 +209,9 @@ func (c *client) delete(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// probeWrites is how many times in a row a store must replace the probe's object before it is refused. Once
-// is no proof, because the clean-up of another writer can remove the object between two writes.
+// probeWrites is how many times in a row probe must succeed in overwriting its test object before it rejects
+// the store. A single success does not prove that the store ignores conditional writes, because the clean-up
+// of another writer may have removed the object just before the write.
 const probeWrites = 5
 
 // probe checks that the store supports conditional writes. It returns an error if a later Create can replace
@@ -236,7 +238,8 @@ func (c *client) probe(ctx context.Context, from int64) error {
 	return err
 }
 
-// replaces creates an object that should exist already, and reports whether the store has taken the content.
+// replaces tries to create an object under a key that should already exist. It reports whether the store has
+// accepted the write.
 func (c *client) replaces(ctx context.Context, key, content string) (bool, error) {
 	err := c.createBytes(ctx, key, []byte(content))
 	if !isExists(err) {

@@ -33,8 +33,8 @@ func (s *State) copyOf(dir string, store remote.Store) *Copy {
 	return &Copy{tier.Origin{History: s.History, Store: store.String()}, Folder{f.Log, maps.Clone(f.Files), f.Remote}}
 }
 
-// Copy returns the store's copy of a folder, or nil. It makes no request, and does not wait for one. The
-// result `known` is false before the claim.
+// Copy returns the store's copy of a folder, or nil. It makes no request to the store, and does not wait for
+// a running request. The result `known` is false before the claim.
 func (w *Writer) Copy(dir string) (_ *Copy, known bool) {
 	w.stateMu.Lock()
 	defer w.stateMu.Unlock()

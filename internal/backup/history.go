@@ -72,10 +72,10 @@ func (c *client) replay(ctx context.Context, s *State, last int64, accept func(*
 	return nil
 }
 
-// base returns the state from which a replay starts: that of the newest undamaged snapshot among the first n.
-// The result `skipped` has the errors of the damaged snapshots that base tried. If no snapshot is usable,
-// base returns the empty state. A replay from the empty state works only if the clean-up has not removed any
-// entry.
+// base returns the state from which a replay starts. It reads that state from the newest undamaged snapshot
+// in h.snapshots[:n]. The result `skipped` has the errors of the damaged snapshots that base tried. If no
+// snapshot is usable, base returns the empty state. A replay from the empty state works only if the clean-up
+// has not removed any entry.
 func (h history) base(ctx context.Context, n int) (s *State, skipped, err error) {
 	for _, ref := range slices.Backward(h.snapshots[:n]) {
 		s, err := h.readSnapshot(ctx, ref)

@@ -14,9 +14,9 @@ import (
 
 // This file keeps damage on the local disk from replacing an intact copy in the store.
 
-// localDamage returns the condition that reports a damaged local file. The condition ends when a point
-// removes the file, or when a new comparison with the store finds no damage. Repairing the file causes such a
-// comparison.
+// localDamage returns the condition.Condition that reports a damaged local file. The condition is cleared
+// when a point removes the file, or when a new comparison with the store finds no damage. Repairing the file
+// causes such a comparison.
 func (w *Writer) localDamage(key fileKey) condition.Condition {
 	stored := func() bool {
 		w.stateMu.Lock()

@@ -32,10 +32,11 @@ const (
 // epochFloor returns a leader epoch that is higher than any epoch that a directory of this history may have
 // used. The result is the highest recorded epoch, plus EpochsPerClaim, plus a margin for elapsed time.
 //
-// The margin covers an earlier restored copy that has served clients without claiming the store. The store
-// has no record of that copy's epochs. But the copy's floor was computed in the same way, and the margin
-// grows faster than crashes can raise the copy's epoch. The margin is one epoch for each second since the
-// last point, plus one for each millisecond of the first minute.
+// The margin is one epoch for each second since the last point, plus one for each millisecond of the first
+// minute. It is needed if the history was restored before, and that restored copy has served clients without
+// claiming the store. The store has no record of the copy's epochs. But the copy started with a floor from
+// this same function, and has since used one epoch for each crash. The margin grows faster than that, so the
+// new floor is above all epochs of the copy.
 func (s *State) epochFloor(now time.Time) int64 {
 	highest := s.LeaderEpoch
 	for _, folder := range s.Folders { // a snapshot written by seglog 0.3.0 has no State.LeaderEpoch
@@ -96,8 +97,9 @@ func (r *Restore) writeRewoundFile() error {
 }
 
 // NoteSync records Config.Sync in the directory. If Config.Sync is true, NoteSync creates the file
-// layout.SyncedName. If it is false, NoteSync removes the file, but only if the writer has claimed the store.
-// Call NoteSync after the first attempt to claim the store, and before the first point.
+// layout.SyncedName. If Config.Sync is false, NoteSync removes the file, but only once the writer has claimed
+// the store. Before the claim, the store does not know that it may lack acknowledged writes (see
+// Claim.Async). Call NoteSync after the first attempt to claim the store, and before the first point.
 func (w *Writer) NoteSync() error {
 	path := filepath.Join(w.Source, layout.SyncedName)
 	_, err := w.FS.Stat(path)

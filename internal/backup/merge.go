@@ -151,7 +151,8 @@ func toRepack(extents []Extent, used map[string]int64) []bool {
 	return selected
 }
 
-// moveAll performs the uploads, and then commits each move whose file still has the old extents.
+// moveAll performs the uploads, and then commits one entry that replaces the old extents with the uploaded
+// extents. It skips a move if the file's extents in that range have changed in the meantime.
 func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []*upload) error {
 	err := waiting.InParallel(ctx, mergeTransfers, len(uploads), func(ctx context.Context, i int) error {
 		u := uploads[i]

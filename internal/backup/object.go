@@ -81,9 +81,9 @@ func isHistory(id string) bool {
 	return err == nil && len(b) == historyBytes
 }
 
-// The id of a segment object has 16 bytes. Bytes [0, 4) are the start of the history's id, bytes [4,
-// 10) are the number of the next entry when the upload began, and the remaining bytes are random. The
-// clean-up reads the first two fields.
+// The key of a segment object contains an id of 16 bytes. Bytes [0, 4) are the start of the history's id,
+// bytes [4, 10) are the number of the next entry when the upload began, and the remaining bytes are random.
+// The clean-up uses the first two parts to decide whether it may remove the object; see uploadedFrom.
 const segmentTagBytes, segmentSeqEnd = 4, 10
 
 // segmentKey returns the key for a new object that holds a whole segment. The key has the format of

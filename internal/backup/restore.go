@@ -25,7 +25,7 @@ import (
 //
 // It works in place, so the target can be a mount point. Until the restore has finished, the target contains
 // the directory seglog.restoring, which keeps seglog and Kafka from opening the target. If an earlier restore
-// was interrupted, the bytes that it wrote are kept where they match their checksums.
+// was interrupted, Restore keeps each extent that is already in the target and matches its checksum.
 type Restore struct {
 	FS     vfs.FS
 	Target string // an absolute path
@@ -394,8 +394,8 @@ func (r *Restore) Tie(p *Point, earlier bool) error {
 }
 
 // TakeOver fences the store's current writer by adding a claim. If `restoring` is true, the directory is
-// about to be restored, and may take over any history. If `restoring` is false, TakeOver acts only for a
-// restored copy that has not claimed the store yet.
+// about to be restored, and may take over any history. If `restoring` is false, TakeOver does nothing unless
+// the directory was restored and has not claimed the store since.
 func TakeOver(ctx context.Context, c Config, restoring bool) error {
 	c.Mode, c.Directory = takeOver, true
 	w := NewWriter(c)

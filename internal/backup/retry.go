@@ -54,8 +54,9 @@ type link struct {
 	inFlight  int64
 }
 
-// begin registers an attempt that transfers `size` bytes. It returns how many times the attempt's timeout is
-// doubled, and the most doublings that the bytes in flight justify.
+// begin registers an attempt that transfers `size` bytes. `doublings` is how many times to double the
+// attempt's timeout. `limit` is the most doublings allowed: enough to transfer all bytes in flight at the
+// slowest assumed rate.
 func (l *link) begin(size int64) (doublings, limit int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -145,8 +146,8 @@ func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool
 	stalled := err != nil && errors.Is(context.Cause(ctx), errStalled)
 	longer = stalled && doublings < limit
 	// A quick attempt shortens the timeout of later attempts. But a fast small request does not show how long
-	// a large request needs. So an attempt counts as quick only if enough bytes were in flight to allow a
-	// longer timeout than the attempt had.
+	// a large request needs. So an attempt counts as quick only if many bytes were in flight: so many that
+	// its timeout could have been doubled again (doublings < limit).
 	quick := err == nil && doublings > 0 && doublings < limit && time.Since(began) < timeout/8
 	c.link.end(size, doublings, longer, quick)
 	if stalled {

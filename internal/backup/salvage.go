@@ -41,9 +41,9 @@ func (h history) withAdvice(err, cause error) error {
 	return fmt.Errorf("%w; if the directory that wrote it still exists, a restart of its writer ships the contents again", err)
 }
 
-// salvage builds a state from the snapshots and entries that are still readable. The state has the number and
-// the writer of the newest entry. It is not a restorable point, because its files may come from different
-// moments.
+// salvage builds a state from the snapshots and entries that are still readable. The state's Seq is the
+// number of the newest entry, and its Claim.Owner identifies the writer of the newest readable entry. It is
+// not a restorable point, because its files may come from different moments.
 func (h history) salvage(ctx context.Context) (*State, error) {
 	s, _, err := h.base(ctx, len(h.snapshots))
 	if err != nil {
@@ -233,8 +233,8 @@ func (w *Writer) noteHole(s *State, damage error) {
 const maxChecked = 16 << 20
 
 // checkEntries downloads and verifies the file bytes that are stored in the newest entries. If an entry is
-// lost or damaged, the next point ships the affected files again. A writer calls checkEntries once, before
-// its first point.
+// lost or damaged, the next point ships the affected files again. A Continuous writer calls checkEntries
+// before its first point.
 func (w *Writer) checkEntries(ctx context.Context) error {
 	var all []wanted
 	for _, f := range w.state.files {

@@ -15,7 +15,8 @@ const (
 	// maxPayload is the most bytes of files in one entry. A larger shipment first uploads its bytes in
 	// parallel, as packs and segment objects.
 	maxPayload = 128 << 20
-	// maxHeld is the most bytes that a shipment keeps in memory, so that it need not read them twice.
+	// maxHeld is the most file bytes that a shipment keeps in memory. Bytes in memory need not be read from
+	// the file twice, for the checksum and for the upload.
 	maxHeld = 4 << 20
 	// maxPinned is the most files that a shipment keeps open. An open file stays readable even if the
 	// log removes it.
@@ -66,7 +67,9 @@ func (it *item) key() fileKey     { return fileKey{it.folder.Path, it.Name} }
 func (it *item) remaining() int64 { return it.Size - it.stored.Size }
 
 func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err error) {
-	var used []fileKey // preloads (see Writer.Preload) that compaction released before this capture
+	// `used` lists the preloads (see Writer.Preload) that compaction has released before this capture. They
+	// are no longer needed once this shipment has succeeded.
+	var used []fileKey
 	for key, p := range w.preloads {
 		if p.released.Load() {
 			used = append(used, key)
@@ -377,8 +380,9 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 }
 
 // isDeleted reports whether the point deletes a folder that the store has and the directory no longer has.
-// Normally a log is deleted only if the directory has recorded its deletion. No such record is needed for a
-// folder that is not a log, or in the first point after a restore to an earlier point.
+// Normally the point deletes a log only if the directory has recorded the log's deletion (see
+// Capture.Deleted). That record is not needed if the folder is not a log. It is also not needed in the first
+// point after a restore to an earlier point.
 //
 // A history of one-time backups needs no record of the deletion either, for two reasons. The directory may
 // belong to a Kafka broker, which does not record deletions. And such a history never holds the only copy of
@@ -387,7 +391,7 @@ func (s *shipment) isDeleted(dir string) bool {
 	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier || s.state.Claim.Owner == ""
 }
 
-// absent returns the sorted keys of the map `have`, without the names of the elements of `present`.
+// absent returns the sorted keys of `have` that are not the name of any element of `present`.
 func absent[V, E any](have map[string]V, present []E, name func(E) string) []string {
 	gone := maps.Clone(have)
 	for _, e := range present {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxGatherDelay bounds the pause between two shipments that lets the appends of several producers share
-	// the second shipment; see keepShipping.
+	// maxGatherDelay limits the pause after a shipment. The pause lets the appends of several producers share
+	// the next shipment; see keepShipping.
 	maxGatherDelay = 2 * time.Millisecond
 	// minPreload is the size of the smallest compacted segment that Preload uploads. A smaller segment is
 	// shipped in the payload of the next point's entry.
@@ -99,7 +99,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// Wait returns once the store has everything that the directory held at the call.
+// Wait returns once the store has everything that the directory held when Wait was called.
 func (s *Shipper) Wait(ctx context.Context) error {
 	s.mu.Lock()
 	r := s.mu.next
@@ -255,7 +255,8 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 		before := s.mu.TidyErr
 		s.mu.TidyErr = err
 		s.mu.Unlock()
-		// Tidy runs at most once per interval, however frequent shipments are.
+		// Pause for one interval, so that frequent shipments do not make Tidy run more often. The Sleep below
+		// caps every pause at outageReport.
 		pause := s.interval
 		// Wait longer after an error. A refused deletion is exempt, because it must not delay merging or
 		// tiering.

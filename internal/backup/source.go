@@ -206,14 +206,14 @@ type pieceError struct {
 
 func (e *pieceError) Unwrap() error { return e.error }
 
-// pieceReader reads the concatenation of pieces. Read fails if a piece does not match its expected checksums.
-// For a piece without such checksums, Read fails if the file was truncated. The error comes instead of the
-// piece's last bytes, so the upload stays incomplete and the store does not create the object.
+// pieceReader reads the concatenation of pieces. Read fails if a piece does not match the checksums in
+// piece.want. If piece.want is nil, Read fails if the file was truncated. Read returns the error instead of
+// the piece's last bytes, so the upload stays incomplete and the store does not create the object.
 type pieceReader struct {
 	pieces []piece
 	moved  func(n int64) // if not nil, is called with the number of bytes of each Read
-	// extents has the new extents of each piece that has been read so far. Their field Object is not
-	// set.
+	// extents has, for each piece read so far, the extents that the piece's bytes occupy in the new object.
+	// Their field Object is not set.
 	extents [][]Extent
 
 	total      int64  // bytes read from all pieces

@@ -4,17 +4,19 @@
 //
 // The store holds objects, which are named by keys. The history is a chain of numbered entries. Each entry is
 // one immutable object that holds the changes since the previous entry, and usually the new file bytes too
-// (its payload). An entry is written only if no object has its number yet, so the chain has one writer at a
-// time. A writer's first entry is its claim. The claim fences the previous writer, whose next write finds its
-// number taken.
+// (its payload). An entry is created with a conditional write, which fails if an entry with that number
+// exists. The chain therefore has one writer at a time. A writer's first entry is called its claim. The claim
+// fences the previous writer: the claim takes the next entry number, so the previous writer's next write
+// fails.
 //
 // Applying the entries in order gives a State. A State lists folders and their files, and describes each file
 // as a list of extents, which are byte ranges in objects. Those objects are entries, packs (bytes of several
 // files), and segment objects (one sealed segment each).
 //
 // A shipment takes a Capture, which describes the local files at one moment. It uploads the bytes that the
-// store lacks, and adds an entry. The state after that entry is a point: the directory can be restored to it.
-// A point stays restorable for a configured time, the window.
+// store lacks, and adds an entry. The state after that entry is a restore point, or point for short: the
+// directory can be restored to that state. A point stays restorable for a configured time, which is called
+// the window.
 //
 // Three kinds of background work keep the history small. Merging uploads scattered extents again in fewer
 // objects. A snapshot stores a whole State, so that a reader can skip the earlier entries. The clean-up
@@ -88,7 +90,7 @@ import (
 )
 
 var (
-	// ErrInvalid means that a store holds no backup, a damaged one, or that of another directory.
+	// ErrInvalid means that a store holds no backup, a damaged backup, or the backup of another directory.
 	ErrInvalid = errors.New("not a usable backup")
 	// ErrTakenOver means that another writer has claimed the store.
 	ErrTakenOver = errors.New("another writer has taken the store over")
@@ -144,7 +146,7 @@ type File struct {
 }
 
 // Log is what a restore needs to know of a log besides its files. Start and End are the log start offset and
-// the log end offset. A field that has the name of a checkpoint.State field has that field's meaning.
+// the log end offset. Fields that also exist in checkpoint.State are documented there.
 type Log struct {
 	Start         int64 `json:"start"`
 	End           int64 `json:"end"`
@@ -181,8 +183,10 @@ type Folder struct {
 
 // Claim describes a writer of the history. It is stored in the writer's first entry.
 type Claim struct {
-	// Owner identifies the directory that may continue the history: that directory has this id in its file
-	// seglog.remote. Owner is empty if the history has only one-time backups. A directory may continue such a
+	// Owner is a random id. The directory that has this id in its file seglog.remote may continue the
+	// history.
+	//
+	// Owner is empty if the history has only one-time backups (see Mode). A directory may continue such a
 	// history if its path equals Claim.Source and its identity equals Claim.Identity.
 	Owner     string    `json:"owner,omitempty"`
 	Source    string    `json:"source"`             // the path of the directory
@@ -198,8 +202,9 @@ type Claim struct {
 	// writer. It is 0 if no writer has had an explicit window.
 	WindowMillis int64 `json:"window_ms,omitempty"`
 	// Earlier is true if the directory was restored to a point that the user chose by time, and continues the
-	// history from that point. The flag stays set in State.Claim until the writer ships its first point. That
-	// new point removes from the state everything that the directory does not have.
+	// history from that point. Until the writer ships its first point, the state still describes the files
+	// from before the restore, and the flag stays set in State.Claim. The first point removes everything that
+	// the restored directory does not have.
 	Earlier bool `json:"earlier,omitempty"`
 }
 
@@ -224,20 +229,22 @@ type State struct {
 	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness that Claim.Owner has written
 	Closed    bool      `json:"closed,omitempty"` // the entry Seq is its writer's last entry
 	// Fences has the entry numbers of the claims that displaced a writer which may still be running. The
-	// displaced writer will try to create its next entry under the number of such a claim. That attempt fails
-	// only while the claim's entry exists, so the clean-up never removes these entries.
+	// displaced writer will try to create its next entry under the number of such a claim. If the claim's
+	// entry were gone, that write would succeed. The clean-up therefore never removes these entries.
 	Fences  []int64            `json:"fences,omitempty"`
 	Folders map[string]*Folder `json:"folders"`
 	// Staged has, by path, the files that were uploaded for the next point. No point uses them yet.
 	Staged map[string]File `json:"staged,omitempty"`
 	Gaps   []Gap           `json:"gaps,omitempty"`
-	// LeftOut has the logs that the last point could not ship. The state has an older version of them.
+	// LeftOut has the logs that the last point could not ship. The state keeps any older version of these
+	// logs.
 	LeftOut []string `json:"left_out,omitempty"`
-	// UploadsFrom matters only in a snapshot, where it tells the clean-up which uploads may still come into
-	// use. The key of each pack and segment object contains an entry number. If that number is < UploadsFrom
-	// and the snapshot does not use the object, then no later entry may use the object either.
+	// UploadsFrom matters only in a snapshot. It keeps the clean-up from removing an object that is uploaded
+	// but not yet used by any entry. The key of each pack and segment object contains the number of the next
+	// entry at the start of its upload. If that number is >= UploadsFrom, a later entry may still use the
+	// object. If the number is lower, a later entry may use the object only if the snapshot uses it too.
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
-	// Revived is the number of the last entry that has Revives set.
+	// Revived is the number of the last entry that has Revives set; see entry.Revives.
 	Revived int64 `json:"revived,omitempty"`
 	// LeaderEpoch is the highest leader epoch that any claim or log of the history has had.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`

@@ -54,9 +54,9 @@ func (r Reader) Requests() (all, failed int64) { return r.c.requests.Load(), r.c
 // Origin returns the origin of the segments that w tiers. It is zero before the claim.
 func (w *Writer) Origin() tier.Origin { return *cmp.Or(w.origin.Load(), &tier.Origin{}) }
 
-// Whole returns the stored File of each source that the store has as an object of its own. It stops at the
-// first source that has no such object. If merging has tried and failed to read that source, Whole also
-// returns an error. The sources must be non-empty sealed segments of the folder dir.
+// Whole returns the stored File of each source, in order. It stops at the first source that does not have its
+// own segment object in the store. If merging has tried and failed to read that source, Whole also returns an
+// error. The sources must be non-empty sealed segments of the folder dir.
 func (w *Writer) Whole(ctx context.Context, dir string, sources []Source) (files []File, err error) {
 	err = w.inTurn(ctx, func() error {
 		for _, s := range sources {
@@ -346,7 +346,9 @@ func (s *State) AllLocal() *State {
 				f.Files[layout.LogName(r.BaseOffset)] = TieredFile(r)
 			}
 		}
-		if first := f.Remote[0]; f.Log.LocalStart > 0 && f.Log.Start < first.BaseOffset { // an empty segment has no remote copy
+		// If the log starts below its first remote segment, it began with an empty segment. An empty segment
+		// has no remote copy, so create its file here.
+		if first := f.Remote[0]; f.Log.LocalStart > 0 && f.Log.Start < first.BaseOffset {
 			f.Files[layout.LogName(f.Log.Start)] = File{Stamp: Stamp{Modified: time.UnixMilli(first.Modified).UnixNano()}}
 		}
 		f.Remote, f.Log.LocalStart = nil, 0
@@ -365,9 +367,10 @@ func (s *State) AllOffloaded() *State {
 			if base <= from {
 				continue
 			}
-			// Stop if the remote segments do not cover [from, base), or if the segment file is not stored in
-			// its remote segment's object. In the second case, either packing has rewritten the file's
-			// batches, or the file was uploaded again because the store had lost the remote segment.
+			// Stop if the remote segments do not cover [from, base). Also stop if the segment file and its
+			// remote segment are stored in different objects. That has two possible causes: the log's
+			// background packing has merged the file's batches, or the store had lost the remote segment and
+			// the file was uploaded again.
 			copies := slices.Collect(list.Between(from, base))
 			if !list.Covers(from, base) || !f.Files[layout.LogName(copies[0].BaseOffset)].isStoredAs(copies[0]) {
 				break

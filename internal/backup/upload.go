@@ -22,7 +22,8 @@ const (
 	// stagingInterval is how often a long shipment writes an entry that lists the files uploaded so far. If
 	// the process is killed, the next shipment can skip those files.
 	stagingInterval = 3 * time.Second
-	// interruptedTimeout is how long an interrupted backup may take to write one last entry of that kind.
+	// interruptedTimeout is how long an interrupted backup may take to write a last entry that lists its
+	// uploaded files; see recordInterrupted.
 	interruptedTimeout = 2 * time.Second
 )
 
@@ -31,7 +32,7 @@ const (
 type staged struct {
 	File
 	id       any         // Source.ID
-	from     int64       // no key of the file's objects has a lower entry number; see State.UploadsFrom
+	from     int64       // a lower bound on the entry numbers in its objects' keys; see State.UploadsFrom
 	released atomic.Bool // for a preload: the swap has happened or was abandoned
 }
 
@@ -94,8 +95,9 @@ func (n naming) packs(pieces []piece) (uploads []*upload) {
 	return uploads
 }
 
-// put stores an upload. Each attempt uses a new key, so the object is certain to hold the bytes from which
-// the successful attempt computed its checksums. The clean-up removes any objects of failed attempts.
+// put stores an upload. Each attempt computes the checksums again, and uses a new key. If the key were
+// reused, the object could hold the bytes of an earlier attempt, which may not match the new checksums. The
+// clean-up removes any objects of failed attempts.
 func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 	key, size := u.newKey(), totalSize(u.pieces)
 	return w.do(ctx, request{verb: "write", key: path.Dir(key), size: size}, func(ctx context.Context, alive func()) error {
@@ -108,7 +110,9 @@ func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 			first := &pieceReader{pieces: u.pieces}
 			return first, first.close
 		}, size)
-		if isExists(err) { // the key is new, so the store's client has retried; try again with another key
+		// The key is new, so the object can exist only because the store's client has repeated the request.
+		// Replace ErrExists with an error that w.do retries, so that the next attempt uses another key.
+		if isExists(err) {
 			err = errors.New("the object exists already")
 		}
 		if err != nil {

@@ -33,8 +33,9 @@ type verifying struct {
 	pending  []wanted
 	segments []storedSegment
 	queued   map[string]bool // the keys of the whole segments that were added to `segments`
-	// indexes has, for each tiered segment, the extent of its indexes object as the newest entry describes
-	// it. Older descriptions are not checked, because rebuilding an indexes object changes its checksum.
+	// indexes has the extent of each tiered segment's indexes object. If several entries describe the same
+	// segment, only the extent from the newest entry is kept. A rebuilt indexes object may have a new
+	// checksum, so the older extents may no longer match.
 	indexes map[string]Extent
 	last    *State // the state after the last entry, or nil if damage makes it unreadable
 
@@ -152,7 +153,9 @@ func (v *verifying) walk(ctx context.Context, s *State, last int64) (*State, err
 			}
 			for _, c := range e.Changes {
 				for _, r := range c.Tiered {
-					v.addRemote(r, !e.Revives) // unless revived, its .log object was already queued as a file
+					// The segment's .log object was already queued as a file, unless the entry revives the
+					// segment.
+					v.addRemote(r, !e.Revives)
 				}
 			}
 			return true

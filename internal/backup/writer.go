@@ -28,8 +28,8 @@ type Config struct {
 	Sync bool
 	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
-	// WindowOmitted says that the user did not set Window, which therefore holds a default. If an earlier
-	// writer has set a longer window, that window stays in effect.
+	// WindowOmitted says that Window holds a default, because the user did not set it. In that case, a longer
+	// window that an earlier writer has set stays in effect.
 	WindowOmitted bool
 	// Timeout is how long a request may stall, and how long a failing request is retried.
 	Timeout time.Duration
@@ -80,8 +80,8 @@ type Writer struct {
 	// to increase the value, or else when it claimed the store.
 	freshness     int64
 	freshnessTime time.Time
-	// local has, by folder and name, the local files that w.state describes. If local is nil, the next
-	// capture lists every file, and each file is compared with w.state.
+	// local has the local files that w.state describes, keyed by folder and then by file name. If local is
+	// nil, the next capture lists every file, and each file is compared with w.state.
 	local    map[string]map[string]Source
 	staged   map[fileKey]*staged
 	preloads map[fileKey]*staged
@@ -263,8 +263,11 @@ func (w *Writer) compareAgain() {
 }
 
 // resolveOutcome settles an entry write whose outcome is unknown. It does nothing unless w.outcomeUnknown is
-// set. It tries to write an empty entry under the same number. If that succeeds, the earlier write can no
-// longer take effect. If the number is taken by the earlier entry, commit applies that entry.
+// set.
+//
+// resolveOutcome tries to commit an empty entry under the same number as the earlier write. If the empty
+// entry is stored, the earlier write can no longer take effect. If the earlier write has taken the number,
+// commit applies the earlier entry.
 func (w *Writer) resolveOutcome(ctx context.Context) error {
 	if !w.outcomeUnknown {
 		return nil

@@ -10,10 +10,10 @@ import (
 )
 
 // This file lets a process claim a store whose current writer is busy. A claim needs the next entry number.
-// But a busy writer takes each number before the claiming process has learned that the number is next, so the
-// claim would never succeed. The claiming process therefore creates a yield request, which is the object
-// yieldKey(0). A busy writer that finds the request pauses. Yielding is needed only for progress, not for
-// safety: the conditional write of the entry still decides which process is the writer.
+// But by the time the claiming process has read the chain to find that number, a busy writer has already used
+// it. The claim would never succeed. The claiming process therefore creates a yield request, which is the
+// object yieldKey(0). A busy writer that finds the request pauses. Yielding is needed only for progress, not
+// for safety: the conditional write of the entry still decides which process is the writer.
 //
 // The writer deletes the request. If the store refuses the deletion, the next request is yieldKey(1), and so
 // on.

@@ -44,15 +44,15 @@ const (
 	// keepFree is the free disk space below which the cache writes no more files, so that appends have room.
 	// It includes a margin for downloads that run in parallel.
 	keepFree = 128 << 20
-	// leastCost is the minimum cost of a piece. The cost is the number of bytes that the piece counts for
-	// against the cache's size limit. The minimum bounds the number of pieces.
+	// leastCost is the minimum cost of a piece. The cost of a piece is normally its size, and the cache's
+	// size limit applies to the sum of the costs. The minimum cost therefore bounds the number of pieces.
 	leastCost = 64 << 10
 	// unreadTimeout is how long an unread piece is protected from eviction; see Cache.unread.
 	unreadTimeout = 10 * time.Second
 	// unreadTimeoutWhenFull replaces unreadTimeout when the cache has no room for the download of a
 	// non-blocking reader. This shorter protection applies only to pieces that were read ahead or partly
-	// read. unreadTimeoutWhenFull is also the longest time until the cache wakes a reader that it has refused
-	// for lack of room.
+	// read. If the cache still has no room and refuses the reader, it calls the reader's Access.Wake within
+	// the same time; see admitLocked.
 	unreadTimeoutWhenFull = 100 * time.Millisecond
 	// parallelDemands limits the parallel downloads that readers are waiting for. parallelAhead limits the
 	// parallel downloads for read-ahead. The limits are separate, so that scans do not delay look-ups.
@@ -159,10 +159,10 @@ func (c *Cache) Empty() (freed bool) {
 	return c.dropAll(func(*piece) bool { return true })
 }
 
-// Distrust evicts the pieces that overlap a damaged range that a reader has found, and reports whether it
-// evicted any. The next read downloads the range again, and may get good bytes: the damage may be only in the
-// cache, or the object may have been repaired. Distrust keeps a piece that was downloaded less than
-// distrustAfter ago, so that a client's retries do not each cause a download.
+// Distrust is called when a reader has found damage. It evicts the pieces that overlap the damaged range, and
+// reports whether it evicted any. The next read downloads the range again, and may get good bytes: the damage
+// may be only in the cache, or the object may have been repaired. Distrust keeps a piece that was downloaded
+// less than distrustAfter ago, so that a client's retries do not each cause a download.
 func (c *Cache) Distrust(damage *segment.CorruptionError) (evicted bool) {
 	key, from, to := strings.TrimSuffix(damage.File, LogSuffix), damage.Position, damage.Position+damage.Length
 	c.dropAll(func(p *piece) bool {
@@ -390,8 +390,10 @@ func (c *Cache) dropLocked(files []string, p *piece) []string {
 }
 
 // unpin ends a reader's use of p. If `broken` is true, it also drops p. If `evict` is true, it evicts pieces
-// while the cache exceeds its limit. A non-blocking reader must pass false for `evict`. That reader may need
-// p for its next attempt, and may not have added p to c.unread yet, so an eviction could drop p.
+// while the cache exceeds its limit.
+//
+// A non-blocking reader must pass false for `evict`, because it may need p again for its next attempt. Its
+// pieces are added to c.unread only when it gets ErrPending, so an eviction before then could drop p.
 func (c *Cache) unpin(p *piece, broken, evict bool) {
 	c.mu.Lock()
 	if broken {

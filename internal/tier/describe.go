@@ -29,10 +29,11 @@ import (
 //   - if it is large, or
 //   - if the next batch is large.
 //
-// An ordinary gap between two entries is therefore less than 2*indexInterval bytes: less than indexInterval,
-// plus one batch that is not large. If a gap is 2*indexInterval bytes or more, the entry before it is for a
-// large batch, and the entry after it is for the next batch. A look-up can then tell from the index alone
-// which of the two batches it needs.
+// Without large batches, two adjacent entries are therefore less than 2*indexInterval bytes apart: less than
+// indexInterval, plus the size of one batch. If two adjacent entries are 2*indexInterval bytes or more apart,
+// the first entry is for a large batch, and the second entry is for the batch right after it. A look-up can
+// then tell from the index alone which of these two batches it needs, and does not download a large batch
+// needlessly.
 const indexInterval = 16 << 10
 
 // The sizes of index entries.
@@ -113,9 +114,9 @@ func (x *indexer) add(h record.Summary, position int64) {
 	}
 }
 
-// index adds index entries for the most recently added batch, unless the batch already has them. If the
-// segment's first batch has only one offset, it gets no entry in the offset index. That entry would be all
-// zeros, and an all-zero entry marks the end of an index.
+// index adds entries to the offset index and the time index for the last batch that x.add has recorded,
+// unless that batch already has them. If the segment's first batch has only one offset, it gets no entry in
+// the offset index. That entry would be all zeros, and an all-zero entry marks the end of an index.
 func (x *indexer) index(position int64) {
 	relative := uint32(x.LastOffset - x.BaseOffset)
 	if relative > 0 && (position > x.indexed || len(x.offsets) == 0) {

@@ -129,7 +129,7 @@ func (p *piece) stored() (position, length int64) {
 const maxWindow = 64 << 20
 
 func copyPiece(p *piece, from io.Reader, buf []byte, write func([]byte, int64) error) (disk, invalid error) {
-	checked := p.suffix == IndexesSuffix && !p.segment.Foreign // records have checksums of their own
+	checked := p.suffix == IndexesSuffix && !p.segment.Foreign // the batches in a .log object have their own CRCs
 	var sum uint32
 	for at := int64(0); at < p.to-p.from; at += int64(len(buf)) {
 		b := buf[:min(int64(len(buf)), p.to-p.from-at)]

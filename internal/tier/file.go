@@ -26,9 +26,11 @@ type Access struct {
 	// segment.ErrRetired.
 	Ctx    context.Context
 	Closed <-chan struct{}
-	// Scan is 0 for a look-up. For a scan, which reads sequentially, it is the size of the first request in
-	// bytes. Until is the offset that limits a scan's read-ahead: the cache does not read ahead in segments
-	// that begin at or above that offset.
+	// Scan is the size in bytes of the first request of a scan, which is a reader that reads sequentially.
+	// Scan is 0 for a look-up.
+	//
+	// Until limits a scan's read-ahead: the cache does not read ahead in segments that begin at or above the
+	// offset Until.
 	Scan, Until int64
 	// Wake, if not nil, makes the reader non-blocking: a read returns ErrPending instead of waiting for a
 	// download. Wake is called when the download ends.
@@ -110,8 +112,8 @@ func (f *File) ReadAtLeast(b []byte, position int64, least int) (n int, err erro
 }
 
 // use calls the function `read` with a piece that holds the position. `need` is how many bytes the reader
-// must have. If need is <= 0, use starts no download, and does nothing unless the piece is ready. If the
-// piece's cache file cannot be read, use downloads the piece once more.
+// must have. If need is <= 0, no download is started, and `read` is called only if the piece is already
+// downloaded. If the piece's cache file cannot be read, the piece is downloaded once more.
 func (f *File) use(suffix string, position, need int64, read func(*piece, io.ReaderAt) error) error {
 	for again := true; ; again = false {
 		p, err := f.pin(suffix, position, need)
@@ -133,7 +135,8 @@ func (f *File) use(suffix string, position, need int64, read func(*piece, io.Rea
 	}
 }
 
-// pin returns a piece that is ready and holds the position. The caller must unpin it.
+// pin returns a piece that holds the position and is ready, which means that its download has succeeded. The
+// piece is pinned: eviction skips it until the caller calls Cache.unpin.
 func (f *File) pin(suffix string, position, need int64) (*piece, error) {
 	p, ready, err := f.reserve(suffix, position, need)
 	if p == nil || ready {

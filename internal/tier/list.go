@@ -233,8 +233,8 @@ func listDamage(cause error) error {
 	}
 }
 
-// WriteList replaces the list of the log in dir, or removes the list's file if l is empty. Before it passes
-// an empty list, the caller must call RemoveOffloadedFile.
+// WriteList replaces the list of the log in dir, or removes the list's file if l is empty. If l is empty, the
+// caller must call RemoveOffloadedFile first.
 func WriteList(fsys vfs.FS, dir string, l *List) error {
 	if l == nil {
 		return removeDurably(fsys, dir, layout.TiersName)
@@ -248,8 +248,8 @@ func WriteList(fsys vfs.FS, dir string, l *List) error {
 }
 
 // The spare file reserves disk space for the next version of the list. A segment can be offloaded only after
-// the list on disk includes it. Without the spare file, a disk that filled up during an outage of the store
-// would have no room for the new list, so offloading could never free the disk.
+// the list on disk includes it. Suppose that the disk fills up during an outage of the store. Without the
+// spare file, there would be no room for the new list, so offloading could never free the disk.
 const (
 	// SpareSegments is how many segments can be added to a list on a full disk.
 	SpareSegments = 32
@@ -281,7 +281,9 @@ func writeIntoSpare(fsys vfs.FS, dir string, data []byte) error {
 		return err
 	}
 	info, err := f.Stat()
-	if err == nil && vfs.Links(f, info) > 1 { // a hard-linked copy of the log could overwrite the list
+	// Refuse a spare file that has other hard links. A hard-linked copy of the log shares this file, and
+	// would overwrite this log's list when it writes into its own spare file.
+	if err == nil && vfs.Links(f, info) > 1 {
 		err = fs.ErrPermission
 	}
 	if err == nil {

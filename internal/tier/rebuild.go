@@ -88,9 +88,9 @@ func (c *Cache) Rebuild(ctx context.Context, list *List, s *Segment, producers [
 // findAborted recomputes the transaction index of s. It starts to read at the segment that holds
 // s.AbortedFrom, because the earliest transaction in that index began at that offset.
 //
-// Transactions that began before s.AbortedFrom may have been open at that offset. findAborted may not see
-// them, so it cannot compute the last stable offset of an entry, and sets that field to 0. The only effect is
-// that a reader consults more transaction indexes.
+// The last stable offset in an entry depends on all open transactions. findAborted may not see a transaction
+// that began before s.AbortedFrom, so it cannot compute the last stable offset, and sets that field to 0. The
+// only effect is that a reader consults more transaction indexes.
 func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txnindex.Entry, error) {
 	segments := []*Segment{s}
 	if s.AbortedFrom < s.BaseOffset {
@@ -141,11 +141,13 @@ func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txni
 			return nil, err
 		}
 	}
-	// The result must have as many entries as the original index. An ABORT marker for which no records were
-	// found has two possible causes. If the transaction was empty, the original index had no entry for it. If
-	// retention has removed its records, the index had an entry. An entry for such a marker filters out no
-	// records, so it does not matter which of these markers get one. Keep the first `spare` of them, to reach
-	// the original number.
+	// The result must have as many entries as the original index. `spare` is now the number of original
+	// entries that are left for ABORT markers without records.
+	//
+	// A marker has no records in two cases. If the transaction was empty, the original index had no entry for
+	// the marker. If retention has removed the records, the original index had an entry. The two cases look
+	// the same here. But an entry for such a marker filters out no records, so it does not matter which of
+	// the markers get an entry. Keep the entries of the first `spare` markers without records.
 	var entries []txnindex.Entry
 	for _, e := range all {
 		if e.FirstOffset == e.LastOffset {

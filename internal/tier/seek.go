@@ -26,7 +26,9 @@ func (f *File) table(from io.ReaderAt, section int, width int64) *table {
 	return &table{from: from, at: int64(x.At), width: width, len: int(int64(x.Size) / width)}
 }
 
-// entry returns the two fields of entry i. The second field has four bytes in both indexes.
+// entry returns the two fields of entry i. In the offset index, they are a relative offset and a position. In
+// the time index, they are a timestamp and a relative offset. The second field has four bytes in both
+// indexes.
 func (t *table) entry(i int) (key, value int64) {
 	var buf [timeEntrySize]byte
 	b := buf[:t.width]
@@ -56,8 +58,8 @@ type target struct {
 }
 
 // locate searches the offset index for the batch that holds an offset. The resulting range normally begins at
-// the last index entry below that offset, so it may include earlier batches. See indexInterval for the
-// exception.
+// the last index entry below that offset, so it may include earlier batches. Next to a large batch, the index
+// identifies the wanted batch exactly, and the range begins at that batch; see indexInterval.
 func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 	x := f.table(indexes, OffsetIndex, offsetEntrySize)
 	position := func(i int) int64 {

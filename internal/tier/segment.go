@@ -156,8 +156,9 @@ func CheckAll(segments []*Segment) error {
 }
 
 // objectError reports an object that is missing, too short or otherwise unreadable. It holds a
-// *segment.CorruptionError but has no Unwrap method, so that a scanner does not see segment.ErrCorrupt. After
-// the scanner has returned, the function Reported extracts the *segment.CorruptionError.
+// *segment.CorruptionError, but deliberately has no Unwrap method. If the error matched segment.ErrCorrupt, a
+// scanner would treat it as a damaged batch. After the scanner has returned, the function Reported extracts
+// the *segment.CorruptionError.
 type objectError struct{ damage *segment.CorruptionError }
 
 func (e objectError) Error() string { return e.damage.Error() }
