@@ -98,7 +98,7 @@ func IsDenied(err error) bool {
 // or a coordinator was away, or a transaction has timed out.
 func IsPassing(err error) bool {
 	var code *kerr.Error
-	if errors.Is(err, ErrUnreachable) || errors.Is(err, errAgain) {
+	if errors.Is(err, ErrUnreachable) || errors.Is(err, errAgain) || errors.As(err, new(*BlockedError)) {
 		return true
 	}
 	return errors.As(err, &code) && (passing(err) || slices.Contains(endsProducer, code) || code == kerr.KafkaStorageError)

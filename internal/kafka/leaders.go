@@ -45,6 +45,8 @@ const (
 // series is a sequence of steps. The leader of each partition must carry them out in their order. If a step
 // fails in a partition, that step and all later ones are repeated there.
 type series struct {
+	// urgent applies leaderPatience even if all partitions lack a leader.
+	urgent bool
 	// steps returns the number of steps of a partition, which is at least 1.
 	steps func(*Partition) int
 	// size, if not nil, returns the bytes that a partition adds to the request of a step.
@@ -89,7 +91,8 @@ func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (
 			err := run.failed[p]
 			return err == nil || !passing(err) && !isTimeout(err) && !errors.Is(err, context.Canceled) || relocated && p.leaderless && p.Leader < 0
 		})
-		if len(pending) == 0 || run.finished > 0 && time.Since(began) > leaderPatience {
+		noLeaders := !slices.ContainsFunc(pending, func(p *Partition) bool { return p.Leader >= 0 })
+		if len(pending) == 0 || (run.finished > 0 || s.urgent && noLeaders) && time.Since(began) > leaderPatience {
 			for _, p := range pending {
 				if !isAnswer(run.failed[p]) { // its broker is away, and the metadata does not know that yet
 					run.failed[p] = again{run.failed[p]}

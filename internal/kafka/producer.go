@@ -28,6 +28,8 @@ type Producer struct {
 	name        string
 	coordinator int32 // -1 if unknown
 	sequences   map[sequenceKey]int32
+	// reportBlocked makes a request return a *BlockedError. Otherwise it waits for the missing leader.
+	reportBlocked bool
 }
 
 type sequenceKey struct {
@@ -37,17 +39,30 @@ type sequenceKey struct {
 }
 
 // Producer takes a transactional id over. When it returns, earlier producers of that id are fenced, and
-// the markers of their last transaction are written.
-func (c *Client) Producer(ctx context.Context, transactionalID string, timeout time.Duration) (*Producer, error) {
-	p := &Producer{c: c, name: transactionalID, coordinator: -1, sequences: map[sequenceKey]int32{}}
+// the markers of their last transaction are written. With `reportBlocked`, this call and Producer.Add return a
+// *BlockedError instead of waiting for a leader.
+func (c *Client) Producer(ctx context.Context, transactionalID string, timeout time.Duration, reportBlocked bool) (*Producer, error) {
+	p := &Producer{c: c, name: transactionalID, coordinator: -1, sequences: map[sequenceKey]int32{}, reportBlocked: reportBlocked}
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &p.name, int32(timeout.Milliseconds())
-	resp, err := ask(ctx, c, req, func(resp *kmsg.InitProducerIDResponse) error { return refused(resp.ErrorCode, nil) })
+	began := time.Now()
+	resp, err := ask(ctx, c, req, func(resp *kmsg.InitProducerIDResponse) error {
+		return p.explainDelay(ctx, began, refused(resp.ErrorCode, nil))
+	})
 	if err != nil {
 		return nil, fmt.Errorf("the transactional id %q: %w", p.name, err)
 	}
 	p.producer = producer{resp.ProducerID, resp.ProducerEpoch}
 	return p, nil
+}
+
+// explainDelay returns a *BlockedError in place of `err` if a request that was first sent at `began` keeps
+// failing because the transactional id is blocked.
+func (p *Producer) explainDelay(ctx context.Context, began time.Time, err error) error {
+	if p.reportBlocked && errors.Is(err, kerr.ConcurrentTransactions) && time.Since(began) > usualMarkerDelay {
+		return cmp.Or(p.c.checkBlocked(ctx, p.name), err)
+	}
+	return err
 }
 
 // ID returns the producer id.
@@ -100,6 +115,7 @@ func (p *Producer) Add(ctx context.Context, parts []*Partition) error {
 	for topic, numbers := range asked {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: slices.Collect(maps.Keys(numbers))})
 	}
+	began := time.Now()
 	return p.ask(ctx, req, func(ctx context.Context, resp kmsg.Response) (skipped error) {
 		for _, t := range resp.(*kmsg.AddPartitionsToTxnResponse).Topics {
 			for _, out := range t.Partitions {
@@ -117,7 +133,7 @@ func (p *Producer) Add(ctx context.Context, parts []*Partition) error {
 				case part != nil && errors.Is(err, kerr.TopicAuthorizationFailed):
 					return &PartitionError{part, err}
 				default:
-					return err
+					return p.explainDelay(ctx, began, err)
 				}
 			}
 		}
@@ -163,8 +179,9 @@ func (p *Producer) Send(ctx context.Context, batches map[*Partition][]record.Bat
 // produceSeries returns the series that sends up to maxInFlight batches of each partition, from the index `first`.
 func (p *Producer) produceSeries(batches map[*Partition][]record.Batch, bases map[*Partition][]int64, first int) series {
 	return series{
-		steps: func(part *Partition) int { return min(len(batches[part])-first, maxInFlight) },
-		size:  func(step int, part *Partition) int { return batches[part][first+step].Size() },
+		urgent: true,
+		steps:  func(part *Partition) int { return min(len(batches[part])-first, maxInFlight) },
+		size:   func(step int, part *Partition) int { return batches[part][first+step].Size() },
 		build: func(step int, asked answers) kmsg.Request {
 			req := &kmsg.ProduceRequest{TransactionID: &p.name, Acks: -1, TimeoutMillis: p.c.timeoutMillis()}
 			for topic, parts := range asked {

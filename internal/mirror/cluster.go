@@ -8,20 +8,16 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/txn"
 )
 
 // DefaultName is the name of a copy that was given none.
 const DefaultName = "default"
-
-// transactionTimeout is the timeout of the copy's transactions. If a run is killed, its open transaction
-// blocks the target's read_committed consumers for up to this long.
-const transactionTimeout = time.Minute
 
 // CheckName returns an error if a copy cannot have that name.
 func CheckName(name string) error {
@@ -37,7 +33,7 @@ func CheckName(name string) error {
 func ToCluster(c Cluster, name string, merge bool) Target {
 	return &clusterTarget{
 		Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
-		maxRounds: math.MaxInt,
+		maxRounds: math.MaxInt, allowedIDs: maxIDs,
 	}
 }
 
@@ -47,15 +43,17 @@ type clusterTarget struct {
 	name  string
 	merge bool
 	run   string // the random id of this run; see the type owner
-	// owned is true once this run has written its id to the state topic, as the owner of the copy. A run does
-	// that only once.
+	// owned is true once this run has written its id to the state topic, as the owner of the copy.
 	owned bool
+	// allowedIDs is how many transactional ids the copy may use. It starts at maxIDs, and is lowered if the
+	// cluster denies access to a spare id. cluster_owner.go explains spare ids.
+	allowedIDs int
 	// refusedCodecs are the codecs for which the cluster has refused a batch.
 	refusedCodecs map[record.Codec]bool
 	raises        map[string]int // see raiseLimit
-	// maxRounds limits the rounds of one transaction. It is 1 after a transaction has failed, and doubles when
-	// a transaction that has reached the limit commits. Without it, a record that the target refuses would
-	// make each retry send and abort the same large transaction.
+	// maxRounds limits the rounds of one transaction. A failed transaction sets the limit to 1. The limit
+	// doubles each time a transaction reaches it and commits. Without this limit, a record that the target
+	// refuses would make each retry send and abort the same large transaction.
 	maxRounds int
 }
 
@@ -66,6 +64,14 @@ type clusterSink struct {
 	client   *kafka.Client
 	producer *kafka.Producer
 	state    destination // partition 0 of StateTopic
+	// checked is the offset in the state topic at which the next checkSoleWriter starts. At first it is the
+	// offset up to which takeOver has read. Later it is the offset after this session's last state record.
+	checked int64
+	// hasWritten is true once this session has written to the state topic.
+	hasWritten bool
+	// awaitingMarkers maps each blocked transactional id (see kafka.BlockedError) to the partitions that still
+	// lack the commit or abort marker of that id's last transaction.
+	awaitingMarkers map[string][]txn.TopicPartition
 
 	positions    map[offsetslog.TopicPartition]*position
 	others       map[string]string // see stateReader
@@ -93,7 +99,10 @@ func (t *clusterTarget) open(ctx context.Context, c *Copier) (sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &clusterSink{clusterTarget: t, c: c, client: client, destinations: map[offsetslog.TopicPartition]destination{}, budget: minBudget}
+	s := &clusterSink{
+		clusterTarget: t, c: c, client: client, budget: minBudget,
+		destinations: map[offsetslog.TopicPartition]destination{}, awaitingMarkers: map[string][]txn.TopicPartition{},
+	}
 	if err := s.takeOver(ctx); err != nil {
 		client.Close()
 		return nil, err
@@ -102,40 +111,6 @@ func (t *clusterTarget) open(ctx context.Context, c *Copier) (sink, error) {
 }
 
 func (s *clusterSink) close() error { return s.client.Close() }
-
-// takeOver fences earlier runs, and reads the positions that they have committed.
-func (s *clusterSink) takeOver(ctx context.Context) (err error) {
-	if err := s.findState(ctx); err != nil {
-		return err
-	}
-	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
-	// readState fails if a later run has taken over this copy. Call it before creating the producer. That
-	// step fences all other runs of the copy, and this run must not fence the one that has replaced it.
-	if err := s.readState(ctx, reader); err != nil {
-		return err
-	}
-	s.producer, err = s.client.Producer(ctx, "seglog-copy-"+s.name, transactionTimeout)
-	if err != nil {
-		return err
-	}
-	if err := s.readState(ctx, reader); err != nil {
-		return err
-	}
-	if len(reader.open) > 0 {
-		return fmt.Errorf("%w: %s has no marker for an earlier transaction of the copy %q", ErrHanging, s.state.URL(), s.name)
-	}
-	s.others = reader.others
-	s.positions, err = reader.positions()
-	if err != nil {
-		return fmt.Errorf("%s: %w", s.state.URL(), err)
-	}
-	if !s.owned {
-		s.unsaved = append(s.unsaved, stateRecord(s.name, owner{stateVersion, s.run}))
-		err = s.save(ctx)
-		s.owned = err == nil
-	}
-	return err
-}
 
 // findState sets s.state, and creates the state topic if it is missing.
 func (s *clusterSink) findState(ctx context.Context) error {
@@ -157,23 +132,6 @@ func (s *clusterSink) findState(ctx context.Context) error {
 		return fmt.Errorf("%w: it does not show the topic %s yet", errStale, StateTopic)
 	}
 	s.state = destination{Partition: t.Partitions[0], maxBatch: settings.maxBatch()}
-	return nil
-}
-
-// readState reads the state topic up to its end. It returns an error if this run has lost its ownership of
-// the copy.
-func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error {
-	if err := reader.read(ctx, s.state.Partition, &s.c.it); err != nil {
-		return fmt.Errorf("%s: %w", s.state.URL(), err)
-	}
-	switch run, err := reader.owner(); {
-	case err != nil:
-		return fmt.Errorf("%s: %w", s.state.URL(), err)
-	case s.owned && run == "":
-		return fmt.Errorf("%w: %s has lost the position of the copy %q", ErrDiverged, s.state.URL(), s.name)
-	case s.owned && run != s.run:
-		return fmt.Errorf("%w: %q", ErrFenced, s.name)
-	}
 	return nil
 }
 
@@ -234,6 +192,7 @@ func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) e
 		if found, err = s.addMissingPartitions(ctx, t, found); err != nil {
 			return err
 		}
+		s.prefetchMarkers(ctx, found.Partitions)
 	}
 	for _, p := range parts {
 		d := destination{found.Partitions[p.Partition], settings.maxBatch(), settings.hasLimitOf(wanted)}
@@ -302,6 +261,8 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	switch end := d.Offsets().End; {
 	case d.Err != nil:
 		return d.Err
+	case s.awaitsMarker(d.Partition):
+		return fmt.Errorf("its last transaction has not ended since this error: %w", kafka.ErrLeaderless)
 	case pos == nil:
 		from, err = s.firstOffset(ctx, p, d, targetID)
 	case differ(pos.TargetID, targetID):
@@ -309,7 +270,10 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	case end < pos.TargetEnd:
 		err = fmt.Errorf("%w: the target ends at offset %d, but had the copied records up to %d", ErrDiverged, end, pos.TargetEnd)
 	default:
-		if err = pos.check(ctx, p, &s.c.it); err == nil {
+		if err = s.checkMarker(ctx, d.Partition, pos); err == nil {
+			err = pos.check(ctx, p, &s.c.it)
+		}
+		if err == nil {
 			err = pos.checkTail(ctx, p)
 		}
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 
 // shipment is what one round writes to one partition.
 type shipment struct {
-	source *partition // nil for the state topic
+	source *partition
 	destination
 	batches []packed
 	cursor  cursor // the partition's cursor after these batches
@@ -133,8 +133,8 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 		if b.IsTransactional() && !slices.Contains(open, b.ProducerID()) {
 			open = append(open, b.ProducerID())
 		}
-		// s.c.it reuses its records, but only after two more calls of Next. The loop above has made at most
-		// one since it set `last`, so `last` is still valid.
+		// `last` points into the iterator s.c.it, which overwrites a record only after two more calls of Next.
+		// The loop above has called Next at most once since it set `last`, so `last` is still valid.
 		cur.noteLast(b, last)
 		cur.Open, p.lastBatch = slices.Clone(open), b.Size()
 		if k.pending() >= budget {

@@ -20,6 +20,9 @@ type targetTopic struct {
 // work for that topic, and handles the error. If there is only one topic, prepare leaves this work to attach.
 func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	s.prepared = map[string]targetTopic{}
+	if err := s.refreshMarkers(ctx); err != nil {
+		return err
+	}
 	s.c.prefetchLast(ctx, topics, func(p *partition) *cursor {
 		if pos := s.positions[p.TopicPartition]; pos != nil {
 			return &pos.cursor
@@ -49,6 +52,7 @@ func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	if err := s.refreshLed(ctx, parts); err != nil {
 		return endsSession(ctx, err)
 	}
+	s.prefetchMarkers(ctx, parts)
 	for name, t := range found {
 		if settings[name] != nil {
 			s.prepared[name] = targetTopic{t, byName(settings[name])}

@@ -50,7 +50,7 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	late, cancel := kafka.Lingering(ctx)
 	defer cancel()
 	txn, limit := newTransaction(), s.maxRounds
-	s.maxRounds = 1 // stays if the transaction fails
+	s.maxRounds = 1 // if the transaction fails, the next transaction has only one round
 	for rounds, roundBegan := 1, began; len(round) > 0; rounds++ {
 		if err := s.sendRound(late, txn, round); err != nil {
 			return s.abort(ctx, late, txn, round, err)
@@ -84,8 +84,8 @@ func (s *clusterSink) save(ctx context.Context) error {
 	return s.commit(ctx, late, txn)
 }
 
-// withLeader returns the partitions whose destination has a leader. It deactivates the others to keep them
-// out of the transaction, because a cluster cannot end a transaction that includes a leaderless partition.
+// withLeader returns the partitions that have a leader in the target, and deactivates the others. A transaction
+// that included a partition without a leader could not end, and would block the transactional id.
 func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led []*partition, err error) {
 	if len(parts) == 0 || len(s.destinations) == 1 {
 		return parts, nil
@@ -107,8 +107,8 @@ func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led [
 	return led, nil
 }
 
-// sendRound adds the partitions of the shipments to the transaction, sends their batches, and moves the
-// positions in memory.
+// sendRound adds the partitions of the shipments to the transaction, and sends their batches. It advances
+// s.positions, but does not write those positions to the state topic.
 func (s *clusterSink) sendRound(ctx context.Context, txn *transaction, round []*shipment) error {
 	var missing []*kafka.Partition
 	if !txn.added[s.state.Partition] {
@@ -176,7 +176,9 @@ func (s *clusterSink) abort(ctx, late context.Context, txn *transaction, round [
 			if kafka.MayBeCodec(refusal.Err) && s.disableCodec(sh.batches) {
 				return errRestart
 			}
-			if err = refusal.Err; !isForcible(err) {
+			if err = refusal.Err; kafka.IsPassing(err) {
+				err = fmt.Errorf("in the target: %w", err)
+			} else if !isForcible(err) {
 				err = fmt.Errorf("the target refuses a record at or after offset %d, and the copy stays at offset %d: %w",
 					sh.batches[0].runs[0].source, sh.source.next, err)
 			}
@@ -209,7 +211,8 @@ func (s *clusterSink) disableCodec(refused []packed) bool {
 	return false
 }
 
-// sendState sends the positions of the partitions and s.unsaved to the state topic.
+// sendState sends the positions of the partitions and s.unsaved to the state topic, and then calls
+// checkSoleWriter. If sendState returns an error, the transaction must not commit.
 func (s *clusterSink) sendState(ctx context.Context, parts []*partition) error {
 	for _, p := range parts {
 		pos := s.positions[p.TopicPartition]
@@ -229,7 +232,16 @@ func (s *clusterSink) sendState(ctx context.Context, parts []*partition) error {
 		return fmt.Errorf("%s: %w", s.state.URL(), err)
 	}
 	s.unsaved = nil
-	return s.send(ctx, []*shipment{{destination: s.state, batches: s.packer.batches}})
+	var batches []record.Batch
+	for _, b := range s.packer.batches {
+		batches = append(batches, b.Batch)
+	}
+	sent, err := s.producer.Send(ctx, map[*kafka.Partition][]record.Batch{s.state.Partition: batches})
+	if err != nil {
+		return err
+	}
+	bases, last := sent[s.state.Partition], len(batches)-1
+	return s.checkSoleWriter(ctx, bases[0], bases[last]+int64(batches[last].Count()))
 }
 
 // send sends the batches of the shipments, and notes the offsets that they get.
@@ -242,7 +254,7 @@ func (s *clusterSink) send(ctx context.Context, all []*shipment) error {
 	}
 	bases, err := s.producer.Send(ctx, batches)
 	for _, sh := range all {
-		for i := 0; err == nil && sh.source != nil && i < len(sh.batches); i++ {
+		for i := 0; err == nil && i < len(sh.batches); i++ {
 			err = s.pair(ctx, sh, i, bases[sh.Partition][i])
 		}
 	}
@@ -259,8 +271,10 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64)
 	if sh.first && i == 0 && pos.TargetEnd > pos.TargetStart {
 		expected++ // the marker of the previous transaction
 	}
-	if base < expected {
-		return fmt.Errorf("%w: %s has put a batch at offset %d, want at least %d", errStale, sh.URL(), base, expected)
+	// A missing marker is no error here. The previous transaction has committed, and the commit of this one
+	// supplies the marker. An abort would discard the records of both.
+	if base < pos.TargetEnd {
+		return fmt.Errorf("%w: %s has put a batch at offset %d, want at least %d", errStale, sh.URL(), base, pos.TargetEnd)
 	}
 	if base > expected && pos.Foreign < 0 {
 		if foreign, err := s.hasRecords(ctx, sh.Partition, pos.TargetEnd, base); err != nil {
@@ -278,8 +292,8 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64)
 	return nil
 }
 
-// hasRecords reports whether the target may have committed records in [from, to). The aborted records of a
-// killed run do not count.
+// hasRecords reports whether a partition of the target may contain committed records in [from, to). The aborted
+// records of a killed run do not count.
 func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, to int64) (bool, error) {
 	if err := s.client.Refresh(ctx, []*kafka.Partition{d}); err != nil || d.Err != nil {
 		return false, cmp.Or(err, d.Err)
@@ -295,7 +309,8 @@ func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, 
 		} else if b.IsControl() || b.Count() == 0 {
 			continue
 		}
-		if b.ProducerID() == s.producer.ID() && !s.c.opts.Force.Match(d.Topic) {
+		own, err := s.isOwnProducer(ctx, b.ProducerID())
+		if own && !s.c.opts.Force.Match(d.Topic) {
 			err = &kafka.PartitionError{Partition: d, Err: fmt.Errorf("%w: the target has copied records at offset %d, but has lost their position", ErrDiverged, b.BaseOffset())}
 		}
 		return true, err

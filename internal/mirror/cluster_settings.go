@@ -91,8 +91,8 @@ func (s *clusterSink) create(ctx context.Context, name string, partitions int32,
 }
 
 // warnOfDifferences warns about each setting that makes the target delete, change or refuse records that the
-// source keeps. Every run compares the settings, not only the first. Users take a run without warnings to
-// mean that it is safe to switch to the target.
+// source keeps. Every run repeats this comparison, because users take a run without warnings to mean that it is
+// safe to switch to the target.
 func (s *clusterSink) warnOfDifferences(topic string, source map[string]string, target targetSettings) {
 	if target["message.timestamp.type"].Value == "LogAppendTime" {
 		s.c.warnf("the topic %s has message.timestamp.type=LogAppendTime in the target, so its records get new timestamps", topic)

@@ -51,9 +51,9 @@ type cursor struct {
 	// Open has the producer ids of the copied transactions whose commit markers come after offset Last. The
 	// copy checks those markers when it reaches them.
 	Open []int64 `json:"open,omitempty"`
-	// Skipped is used only while no record has been copied. It counts the offsets just below Next that were
-	// read but had no committed record, so that they can be read again; see unchecked. Once a record is
-	// copied, such offsets begin at Last+1, and Skipped is 0.
+	// Skipped counts the offsets just below Next that were read but had no committed record. The copy needs this
+	// count to read those offsets again; see unchecked. Skipped is used only until the first record is copied.
+	// After that it is 0, because the offsets to read again begin at Last+1.
 	Skipped int64 `json:"skipped,omitempty"`
 }
 
@@ -65,8 +65,9 @@ func (cur *cursor) noteLast(b record.Batch, r *record.Record) {
 	}
 }
 
-// unchecked returns the first offset that checkLast does not cover. The offsets from there up to Next had no
-// committed record when they were read. Callers read those offsets again, because a source that has lost its
+// unchecked returns the offset after the last copied record. If no record is copied yet, it returns the first
+// skipped offset. The offsets from the result up to Next had no committed record when they were read, and
+// checkLast cannot detect a change in them. Callers read those offsets again, because a source that has lost its
 // tail may have reused them for new records.
 func (cur *cursor) unchecked() int64 {
 	if cur.Last >= 0 {

@@ -194,7 +194,8 @@ type appended struct {
 	err           error // the error that stopped the appends early, or nil
 }
 
-// dirStep has what a step has appended so far, in the order of the first appends.
+// dirStep has what a step has appended so far, with one entry for each log. `all` lists the entries in the order
+// in which the step first appended to their logs.
 type dirStep struct {
 	all []*appended
 	of  map[*partition]*appended

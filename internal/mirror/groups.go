@@ -28,8 +28,8 @@ type groupMover struct {
 	// result.
 	sourceGroups Groups
 	pending      bool
-	// reached has the translated offsets that the method move need not commit. Each key names a group, a
-	// partition and an offset. In the target, that group is known to be at or past that offset.
+	// reached has the translated offsets that a group is known to have reached or passed in the target. The
+	// method move need not commit them. Each key names a group, a partition and an offset.
 	reached map[offsetslog.GroupOffset]bool
 }
 

@@ -19,9 +19,9 @@
 // only single partitions or the groups. Any other error ends it, and the next session reads the positions
 // again. The same code therefore recovers from a killed process, an outage and a lost response.
 //
-// A step ends with one commit: a transaction in a cluster, or an fsync of each log in a directory. It consists
-// of rounds, and each round reads and writes as many records as may be in memory at once. A step has several
-// rounds if there is a backlog, so that they share the cost of the commit.
+// A step consists of rounds, and ends with one commit: a transaction in a cluster, or an fsync of each log in a
+// directory. Each round reads and writes as many records as may be in memory at once. If there is a backlog, a
+// step has several rounds, so that one commit covers more records.
 //
 // Within a session, a partition is first attached: it is created in the target if necessary, and its position
 // is checked against the source. The partition is then active until it fails. To move a group means to commit
@@ -38,7 +38,9 @@
 //	prefetch.go          reading many partitions of a source cluster in one round trip
 //	failures.go          partitions that have failed, or wait for a leader
 //	dir.go               a directory as the target
-//	cluster.go           a cluster as the target: fencing earlier runs, attaching partitions
+//	cluster.go           a cluster as the target: attaching partitions
+//	cluster_owner.go     fencing earlier runs; the transactional ids of a copy
+//	cluster_markers.go   transaction markers that a target cluster has failed to write
 //	cluster_prepare.go   finding and creating many topics of a target cluster at once
 //	cluster_gather.go    reading the records that a round sends to a cluster
 //	cluster_pack.go      building the batches from those records
@@ -101,8 +103,9 @@ type Options struct {
 
 	// Warn gets each warning once.
 	Warn func(text string)
-	// Trouble is called with an error after which Run will retry. It is called with nil once a later session
-	// has completed a step.
+	// Trouble is called with an error after which Run will retry: either a session has failed, or a partition is
+	// waiting for a leader. Trouble is called with nil once a later step has completed and no partition is
+	// waiting for a leader.
 	Trouble func(error)
 	// Advanced reports a position: the target has all records of the source log `l` below the offset `next`.
 	Advanced func(l Log, next int64)
@@ -241,17 +244,21 @@ func compare(a, b offsetslog.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// errRestart ends a session when one partition has prevented a transaction from completing. The next session
-// starts at once, so that the other partitions continue.
+// errRestart ends a session, and makes the next session start at once. It is returned after a problem that the
+// next session can avoid. For example, the target has refused the records of one partition, and the other
+// partitions can continue without that partition. Or the copy has changed a codec, a size limit or the number of
+// transactional ids that it uses.
 var errRestart = errors.New("the session must begin again")
 
 // errStale ends a session because the target no longer matches the session's view of it. The next session
 // reads the target again and finds the cause.
 var errStale = errors.New("the target has changed")
 
-// ErrHanging means that the target's transaction coordinator has ended a transaction of the copy, but the
-// state topic has no marker for that transaction. The position is then unknown. Run retries after this error,
-// because the marker may exist but not yet be visible on a newly elected leader.
+// ErrHanging means that the state topic has records of an earlier transaction of the copy, but no marker for
+// that transaction. The position is then unknown. Either the target's transaction coordinator has already ended
+// the transaction, or the transaction is still open under a transactional id that this session has not fenced.
+// Run retries after this error, because the marker may still appear. For example, it may exist but not yet be
+// visible on a newly elected leader.
 var ErrHanging = errors.New("the target has a hanging transaction")
 
 // isTransient reports whether a new session may succeed after the error.

@@ -75,8 +75,8 @@ type position struct {
 	Version int `json:"version"`
 	cursor
 	TargetID string `json:"target_id,omitempty"`
-	// Origins is set if other copies had written the copied records to the source. It has the ids of the
-	// topics from which those records came. See inflows.
+	// Origins has the ids of the topics from which other copies had brought the copied records into the source.
+	// It is empty if no other copy wrote those records. See inflows.
 	Origins []string `json:"origins,omitempty"`
 	// The copied records lie within the target offsets [TargetStart, TargetEnd).
 	TargetStart int64 `json:"target_start"`

@@ -20,13 +20,37 @@ import (
 // docs/reference/format/copy-state.md describes its records.
 const StateTopic = "_seglog_copy"
 
-const stateVersion = 1
+const (
+	stateVersion = 1
+	// spareVersion is the version of an owner record whose field IDs is above 1, which means that spare
+	// transactional ids are in use (see cluster_owner.go). seglog 0.3.0 would not fence the spare ids. The
+	// higher version makes that release refuse the record.
+	spareVersion = 2
+)
 
 // owner is a record of the state topic. It has the id of the run that owns a copy, which is the run that has
 // most recently taken over that copy.
 type owner struct {
 	Version int    `json:"version"`
 	Run     string `json:"run"`
+	// IDs is how many of the copy's transactional ids the next session must fence, because they may have an
+	// unfinished transaction. It counts from the usual id; see transactionalID. seglog 0.3.0 does not write this
+	// field, so IDs is 0 in its records.
+	IDs int `json:"ids"`
+}
+
+func newOwner(run string, ids int) owner {
+	if ids > 1 {
+		return owner{spareVersion, run, ids}
+	}
+	return owner{stateVersion, run, ids}
+}
+
+func (o *owner) validate() error {
+	if o.IDs < 0 || o.IDs > maxIDs {
+		return fmt.Errorf("it counts %d transactional ids, want at most %d", o.IDs, maxIDs)
+	}
+	return nil
 }
 
 type storedPage struct {
@@ -62,6 +86,11 @@ type stateReader struct {
 	// others maps "TOPIC" and "TOPIC/SOURCE_ID" to the name of another copy that has written to that topic.
 	// SOURCE_ID is the topic id in that copy's source. The map is used only for errors and warnings.
 	others map[string]string
+}
+
+// newStateReader returns a reader for the copy `name` that begins at the offset `from`.
+func newStateReader(name string, from int64) *stateReader {
+	return &stateReader{name: name, next: from, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
 }
 
 func (s *stateReader) noteOther(r *record.Record) {
@@ -120,14 +149,18 @@ func (s *stateReader) apply(records ...record.Record) {
 func (s *stateReader) decode(key string, into any) error {
 	var head struct{ Version int }
 	err := json.Unmarshal(s.values[key], &head)
-	if err == nil && head.Version != stateVersion {
-		err = fmt.Errorf("it has version %d, and this seglog reads version %d", head.Version, stateVersion)
+	newest := stateVersion
+	if key == s.name {
+		newest = spareVersion
+	}
+	if err == nil && (head.Version < stateVersion || head.Version > newest) {
+		err = fmt.Errorf("it has version %d, and this seglog reads version %d", head.Version, newest)
 	}
 	if err == nil {
 		err = json.Unmarshal(s.values[key], into)
 	}
-	if paged, ok := into.(interface{ validate() error }); ok && err == nil {
-		err = paged.validate()
+	if checked, ok := into.(interface{ validate() error }); ok && err == nil {
+		err = checked.validate()
 	}
 	if err != nil {
 		return fmt.Errorf("the record %.300q: %w", key, err)
@@ -135,14 +168,12 @@ func (s *stateReader) decode(key string, into any) error {
 	return nil
 }
 
-// owner returns the run that owns the copy, or "".
-func (s *stateReader) owner() (string, error) {
-	var o owner
-	if s.values[s.name] == nil {
-		return "", nil
+// owner returns the owner record of the copy, or the zero value if there is none.
+func (s *stateReader) owner() (o owner, err error) {
+	if s.values[s.name] != nil {
+		err = s.decode(s.name, &o)
 	}
-	err := s.decode(s.name, &o)
-	return o.Run, err
+	return o, err
 }
 
 func (s *stateReader) positions() (map[offsetslog.TopicPartition]*position, error) {

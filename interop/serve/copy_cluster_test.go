@@ -8,15 +8,18 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/interop"
 )
@@ -119,4 +122,107 @@ func TestOneCopyFillsThreeBrokersWhileLeadersMove(t *testing.T) {
 func unsignedToken(expiry time.Time) string {
 	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
 	return encode(`{"alg":"none"}`) + "." + encode(fmt.Sprintf(`{"sub":"copy","iat":%d,"exp":%d}`, expiry.Unix()-7200, expiry.Unix())) + "."
+}
+
+// A broker has the only replica of a partition, and is killed while the copy has an open transaction there.
+// Kafka then either cannot end the transaction, or ends it without a marker in that partition (KAFKA-20734).
+func TestACopyGoesOnWhenAPartitionLosesItsLeaderInATransaction(t *testing.T) {
+	t.Parallel()
+	t.Run("the marker is lost", func(t *testing.T) { loseLeaderInTransaction(t, "", false) })
+	t.Run("the id is blocked", func(t *testing.T) { loseLeaderInTransaction(t, interop.BuildJava(t, "serve/older/pom.xml"), true) })
+}
+
+func loseLeaderInTransaction(t *testing.T, classpath string, blocks bool) {
+	const topic = "load"
+	config := map[string]string{"broker.session.timeout.ms": "6000", "broker.heartbeat.interval.ms": "500"}
+	first, source := interop.StartKafka(t, interop.BrokerOptions{Config: config, Classpath: classpath}), interop.StartServer(t, "")
+	from, to := at(t, source.Addr), at(t, first.Addr)
+	args := []string{"copy", source.LogDir, "kafka://" + first.Addr}
+	start := func() *interop.Process {
+		return interop.StartProcess(t, logtool(t, append(slices.Clone(args), "--follow")...))
+	}
+
+	// This copy creates the internal topics while there is only one broker.
+	from.create("earlier", 1)
+	from.produce("earlier", 1, "a")
+	from.consume("earlier", 1, kgo.ConsumerGroup("reader"))
+	mustRun(t, logtool(t, args...))
+	config["node.id"] = "2"
+	second := interop.StartKafka(t, interop.BrokerOptions{Config: config, Classpath: classpath, Join: first})
+	created := ask[*kmsg.CreateTopicsResponse](to, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{{
+		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Partition: 0, Replicas: []int32{1}}, {Partition: 1, Replicas: []int32{2}}},
+	}}})
+	require.Zero(t, created.Topics[0].ErrorCode)
+	from.create(topic, 2)
+	stopLoad := writeLoad(t, source.Addr, topic, 2)
+
+	// These requests fail for a partition without a leader, whose offsets then count as 0.
+	offsets := func(n int32) (stable, end int64) {
+		stables, _ := to.admin.ListCommittedOffsets(limited(t), topic)
+		ends, _ := to.admin.ListEndOffsets(limited(t), topic)
+		return max(0, stables[topic][n].Offset), max(0, ends[topic][n].Offset)
+	}
+	state := func() string {
+		all, _ := to.admin.DescribeTransactions(limited(t), "seglog-copy-default")
+		return all["seglog-copy-default"].State
+	}
+	advances := func(copying *interop.Process, n int32) {
+		_, before := offsets(n)
+		copying.Await(fmt.Sprint("new records are committed in partition ", n), func() bool {
+			stable, _ := offsets(n)
+			return stable > before+1
+		})
+	}
+
+	var output string
+	for _, outcome := range []string{"commit", "abort"} {
+		copying := start()
+		advances(copying, 1)
+		for ctx := limited(t); ; {
+			require.NoError(t, ctx.Err(), "the copy was never suspended in a transaction")
+			if state() != "Ongoing" {
+				continue // without a pause: a transaction takes milliseconds
+			}
+			time.Sleep(rand.N(2 * time.Millisecond)) // spreads the attempts over the steps of a transaction
+			require.NoError(t, syscall.Kill(copying.Pid(), syscall.SIGSTOP))
+			time.Sleep(300 * time.Millisecond) // Kafka handles the requests that were already sent
+			if stable, end := offsets(1); stable < end && state() == "Ongoing" {
+				break
+			}
+			require.NoError(t, syscall.Kill(copying.Pid(), syscall.SIGCONT))
+		}
+		second.Kill()
+		killed := time.Now()
+		if outcome == "commit" {
+			require.NoError(t, syscall.Kill(copying.Pid(), syscall.SIGCONT))
+		} else {
+			copying.Kill()
+			copying = start()
+		}
+		interop.Await(t, "the partition has no leader", func() bool {
+			topics, _ := to.admin.ListTopics(limited(t), topic)
+			return topics[topic].Partitions[1].Leader == -1
+		})
+		advances(copying, 0)
+		t.Logf("%s: the other partition went on %v after the kill", outcome, time.Since(killed).Round(time.Second))
+		if blocks {
+			require.Contains(t, state(), "Prepare")
+		}
+		second.Start()
+		advances(copying, 1)
+		copying.Stop()
+		output += copying.Output()
+	}
+
+	stopLoad()
+	from.consume(topic, 100, kgo.ConsumerGroup("reader"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	last, err := logtool(t, args...).CombinedOutput()
+	require.NoError(t, err, "%s", last)
+	require.NotContains(t, output+string(last), "other writers")
+	interop.Await(t, "Kafka has written the last markers", func() bool { return !to.inTransaction(topic) })
+	for n := range int32(2) {
+		requireSame(t, from.committedTexts(topic, n, -1), to.committedTexts(topic, n, -1), "Kafka")
+		requireSame(t, from.committedTexts(topic, n, from.offsetOf("reader", topic, n)), to.committedTexts(topic, n, to.offsetOf("reader", topic, n)), "the group")
+	}
 }

@@ -1,0 +1,274 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/server/servertest"
+)
+
+const usualID = "seglog-copy-default"
+
+// outage answers as Kafka does after orders-1 has lost its leader during a transaction of usualID.
+type outage struct {
+	from, to side
+	// leaderless means that orders-1 has no leader, and blocked that it lacks the transaction's marker.
+	leaderless, blocked atomic.Bool
+	described           atomic.Int64
+}
+
+func newOutage(t *testing.T) *outage {
+	o := &outage{from: newSide(t, servertest.WithTopic("orders", 2)), to: newSide(t)}
+	o.fill()
+	succeeds(t, "copy", o.from.path(), o.to.url)
+	o.fill()
+	return o
+}
+
+func (o *outage) fill() {
+	o.from.fill("orders", 0, 5, 100)
+	o.from.fill("orders", 1, 5, 100)
+}
+
+func (o *outage) set(on bool) {
+	o.leaderless.Store(on)
+	o.blocked.Store(on)
+}
+
+func (o *outage) copied(n int32) int { return len(committedIn(o.to.t, o.to.log("orders", n), 0)) }
+
+func (o *outage) lastOwner() (value string) {
+	for _, r := range committedIn(o.to.t, o.to.log(mirror.StateTopic, 0), 0) {
+		if string(r.Key) == "default" {
+			value = string(r.Value)
+		}
+	}
+	return value
+}
+
+func (o *outage) answer(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+	if init, ok := req.(*kmsg.InitProducerIDRequest); ok && o.blocked.Load() && *init.TransactionalID == usualID {
+		return &kmsg.InitProducerIDResponse{Version: init.Version, ErrorCode: kerr.ConcurrentTransactions.Code}
+	}
+	resp := pass()
+	if meta, ok := resp.(*kmsg.MetadataResponse); ok && o.leaderless.Load() {
+		for _, topic := range meta.Topics {
+			if *topic.Topic == "orders" {
+				topic.Partitions[1].Leader = -1
+			}
+		}
+	}
+	if described, ok := resp.(*kmsg.DescribeTransactionsResponse); ok && o.blocked.Load() && described.TransactionStates[0].TransactionalID == usualID {
+		described.TransactionStates[0].State = "PrepareAbort"
+		described.TransactionStates[0].Topics = []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "orders", Partitions: []int32{1}}}
+		o.described.Add(1)
+	}
+	return resp
+}
+
+func TestAPartitionThatLosesItsLeaderInATransactionHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	var lost atomic.Bool
+	target := newService(t, o.to, 1, func(broker int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+		resp := o.answer(broker, req, pass)
+		if stored, ok := resp.(*kmsg.ProduceResponse); ok && stored.Topics[0].Topic == "orders" {
+			for i, p := range stored.Topics[0].Partitions {
+				if p.Partition == 1 && !lost.Swap(true) {
+					stored.Topics[0].Partitions[i].ErrorCode = kerr.NotLeaderForPartition.Code
+					o.set(true)
+				}
+			}
+		}
+		return resp
+	})
+	running := startCopy(t, o.from.path(), target, "--follow")
+	eventually(t, "the other partition is copied", func() bool { return o.copied(0) == 10 })
+	require.Equal(t, 5, o.copied(1))
+	require.Regexp(t, `"version":2,.*"ids":2`, o.lastOwner())
+
+	// The leader is back, but does not have the marker yet.
+	end, described := o.to.log("orders", 1).Offsets().End, o.described.Load()
+	o.leaderless.Store(false)
+	eventually(t, "the copy has tried the partition twice", func() bool { return o.described.Load() >= described+2 })
+	require.Equal(t, end, o.to.log("orders", 1).Offsets().End)
+
+	o.blocked.Store(false)
+	eventually(t, "the partition is copied", func() bool { return o.copied(1) == 10 })
+	running.stop()
+	require.NotContains(t, running.text(), "refuses")
+	succeeds(t, "copy", o.from.path(), target)
+	o.from.requireCopied(o.to.log)
+	require.Regexp(t, `"version":1,.*"ids":1`, o.lastOwner())
+}
+
+// The later run cannot fence the earlier one, which goes on with the same producer once the leader is back.
+// --force turns off the other check that would stop it, the one for its own records without a position.
+func TestARunWithABlockedIDCommitsNothingAfterAnotherHasTakenOver(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	paused, resume := make(chan struct{}), make(chan struct{})
+	pause, release := sync.OnceFunc(func() { close(paused) }), sync.OnceFunc(func() { close(resume) })
+	defer release()
+	earlier := startCopy(t, o.from.path(), newService(t, o.to, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+		if add, ok := req.(*kmsg.AddPartitionsToTxnRequest); ok && len(add.Topics) > 1 {
+			pause()
+			<-resume
+		}
+		return pass()
+	}), "--force", "orders")
+	<-paused
+	o.set(true)
+	later := startCopy(t, o.from.path(), newService(t, o.to, 1, o.answer), "--follow")
+	eventually(t, "the later run has copied the other partition", func() bool { return o.copied(0) == 10 })
+
+	release()
+	require.Equal(t, app.StatusFailed, earlier.awaitExit(), earlier.text())
+	require.Contains(t, earlier.text(), mirror.ErrFenced.Error())
+	o.set(false)
+	eventually(t, "the later run has copied everything", func() bool { return o.copied(1) == 10 })
+	later.stop()
+	o.from.requireCopied(o.to.log)
+}
+
+// A run that was killed on a spare id has left a transaction open.
+func TestTheNextRunAbortsTheTransactionOfASpareID(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	o.set(true)
+	var sent atomic.Bool
+	killed := startCopy(t, o.from.path(), newService(t, o.to, 1, func(broker int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+		if produce, ok := req.(*kmsg.ProduceRequest); ok && produce.Topics[0].Topic == "orders" {
+			sent.Store(true)
+		}
+		if end, ok := req.(*kmsg.EndTxnRequest); ok && sent.Load() {
+			return &kmsg.EndTxnResponse{Version: end.Version, ErrorCode: kerr.TransactionalIDAuthorizationFailed.Code}
+		}
+		return o.answer(broker, req, pass)
+	}))
+	require.Equal(t, app.StatusFailed, killed.awaitExit(), killed.text())
+	open := func() []seglog.Transaction {
+		all, err := o.to.log("orders", 0).Transactions()
+		require.NoError(t, err)
+		return all
+	}
+	require.Len(t, open(), 1)
+
+	o.set(false)
+	succeeds(t, "copy", o.from.path(), o.to.url)
+	require.Empty(t, open())
+	o.from.requireCopied(o.to.log)
+}
+
+func TestACopyWaitsForTheLeaderIfItCannotUseASpareID(t *testing.T) {
+	for _, why := range []string{"denied", "the previous run was 0.3.0"} {
+		t.Run(why, func(t *testing.T) {
+			t.Parallel()
+			o := newOutage(t)
+			if why != "denied" {
+				_, err := o.to.log(mirror.StateTopic, 0).Append([]seglog.Record{{Key: []byte("default"), Value: []byte(`{"version":1,"run":"old"}`)}}, nil)
+				require.NoError(t, err)
+			}
+			o.set(true)
+			var attempts, spares atomic.Int64
+			running := startCopy(t, o.from.path(), newService(t, o.to, 1, func(broker int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+				if init, ok := req.(*kmsg.InitProducerIDRequest); ok && *init.TransactionalID != usualID {
+					spares.Add(1)
+					attempts.Store(0)
+					return &kmsg.InitProducerIDResponse{Version: init.Version, ErrorCode: kerr.TransactionalIDAuthorizationFailed.Code}
+				} else if ok {
+					attempts.Add(1)
+				}
+				return o.answer(broker, req, pass)
+			}))
+			// Ten attempts take longer than the second after which a copy turns to a spare id.
+			eventually(t, "the copy keeps trying its usual id", func() bool { return attempts.Load() > 10 })
+			require.Equal(t, 5, o.copied(0))
+			o.set(false)
+			require.Zero(t, running.awaitExit(), running.text())
+			require.Equal(t, why == "denied", spares.Load() == 1)
+			require.Equal(t, why == "denied", strings.Contains(running.text(), `may not use a spare id: the transactional id "seglog-copy-default/1"`), running.text())
+			o.from.requireCopied(o.to.log)
+		})
+	}
+}
+
+// loseMarker removes the marker of the copy's last transaction from orders-0.
+func (s side) loseMarker() {
+	log := s.log("orders", 0)
+	require.NoError(s.t, log.ForceTruncateTo(log.Offsets().End-1))
+}
+
+func TestCopyWritesACommitMarkerThatTheTargetHasLost(t *testing.T) {
+	from, to := twoSides(t)
+	from.add(0, 3)
+	succeeds(t, "copy", from.path(), to.url)
+	to.loseMarker()
+	require.Empty(t, to.values())
+	succeeds(t, "copy", from.path(), to.url)
+	require.Equal(t, "0 1 2", to.values())
+
+	// The next marker is lost while the copy runs.
+	running := startCopy(t, from.path(), to.url, "--follow")
+	from.add(3, 6)
+	eventually(t, "the records are copied", func() bool { return to.values() == "0 1 2 3 4 5" })
+	to.loseMarker()
+	from.add(6, 7)
+	eventually(t, "all records are committed", func() bool { return to.values() == "0 1 2 3 4 5 6" })
+	running.stop()
+}
+
+func TestCopyWritesAnAbortMarkerThatTheTargetHasLost(t *testing.T) {
+	from, to := twoSides(t)
+	from.add(0, 3)
+	succeeds(t, "copy", from.path(), to.url)
+	from.add(3, 6)
+	stops(t, "the target refuses a record", from.path(), newService(t, to, 1, func(_ int, _ kmsg.Request, pass func() kmsg.Response) kmsg.Response {
+		resp := pass()
+		if stored, ok := resp.(*kmsg.ProduceResponse); ok && stored.Topics[0].Topic == "orders" {
+			stored.Topics[0].Partitions[0].ErrorCode = kerr.InvalidRecord.Code
+		}
+		return resp
+	}))
+	to.loseMarker()
+	succeeds(t, "copy", from.path(), to.url)
+	require.Equal(t, "0 1 2 3 4 5", to.values())
+}
+
+func TestCopyReportsCommittedRecordsThatTheTargetHasAborted(t *testing.T) {
+	from, to := twoSides(t)
+	from.add(0, 3)
+	succeeds(t, "copy", from.path(), to.url)
+	to.loseMarker()
+	open, err := to.log("orders", 0).Transactions()
+	require.NoError(t, err)
+	succeeds(t, "transactions", to.url+"/orders/0", "--abort", fmt.Sprint(open[0].ProducerID), "--yes")
+	from.add(3, 6)
+	stops(t, "the target has aborted the copied records below offset 3", from.path(), to.url)
+	succeeds(t, "copy", from.path(), to.url, "--force", "orders")
+	require.Equal(t, "0 1 2 3 4 5", to.values())
+}
+
+func TestCopyRecognizesTheRecordsOfItsSpareIDAfterItHasLostTheirPosition(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	state := o.to.log(mirror.StateTopic, 0)
+	end := state.Offsets().End
+	o.set(true)
+	running := startCopy(t, o.from.path(), newService(t, o.to, 1, o.answer), "--follow")
+	eventually(t, "the other partition is copied", func() bool { return o.copied(0) == 10 })
+	running.stop()
+	require.NoError(t, state.ForceTruncateTo(end))
+	stops(t, "has lost their position", o.from.path(), o.to.url)
+	require.Equal(t, 10, o.copied(0))
+}
