@@ -23,8 +23,8 @@ const (
 	Renew
 )
 
-// Ack acknowledges the offsets from First to Last, inclusive. Types has either a single type for all of these
-// offsets, or one type for each offset.
+// Ack acknowledges the offsets from Ack.First to Ack.Last, inclusive. The field Types holds either a single
+// type for all of these offsets, or one type for each offset.
 type Ack struct {
 	First, Last int64
 	Types       []int8
@@ -37,7 +37,7 @@ type Acks struct {
 }
 
 // Acknowledge applies a member's acknowledgements, and returns the result for each partition once the changes
-// are on disk. Concurrent calls share fsyncs.
+// are on disk. One fsync can serve several concurrent calls.
 //
 // offsetslog.ErrInvalidRecordState means that the member does not hold one of the records. If a partition's
 // result is that error or offsetslog.ErrInvalidRequest, none of its acknowledgements were applied. After an
@@ -79,7 +79,7 @@ func checkAcks(acks []Ack) error {
 	return nil
 }
 
-// runs splits a into ranges of consecutive offsets with the same type, and yields each range.
+// runs splits the Ack into ranges of consecutive offsets with the same type, and yields each range.
 func (a Ack) runs(yield func(Ack) bool) {
 	if len(a.Types) == 1 {
 		yield(a)
@@ -121,7 +121,7 @@ func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (syncP
 	return p.syncPoint(), err
 }
 
-// checkHeld returns an error unless the member holds all the records.
+// checkHeld checks that the member holds all the records.
 func (p *partition) checkHeld(member string, acks []Ack, set *Settings) error {
 	for _, a := range acks {
 		for run := range a.runs {
@@ -163,7 +163,7 @@ func (p *partition) applyAck(s *span, kind int8, now time.Time, set *Settings) {
 }
 
 // ReleaseAll releases all records that a member holds. It does not wait for the disk. Call it when the member
-// stops fetching. Cancel the member's last Fetch first.
+// stops fetching. Before you call it, cancel the member's last call of Fetch.
 func (c *Coordinator) ReleaseAll(group, member string) {
 	set := c.Settings(group)
 	for _, p := range c.partitionsOf(group) {

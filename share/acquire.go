@@ -10,11 +10,10 @@ import (
 )
 
 const (
-	// readBytes bounds one read of the log.
+	// readBytes limits the size in bytes of one read from the log.
 	readBytes = 1 << 20
-	// maxReads limits how long a fetch holds partition.mu. It is the maximum number of reads in one
-	// acquisition (see below) that find no record to deliver. A long aborted transaction, for example, causes
-	// many such reads.
+	// maxReads limits how long a fetch holds partition.mu. One acquisition (see below) makes at most maxReads
+	// reads that find no record to deliver. A long aborted transaction, for example, causes many such reads.
 	maxReads = 8
 )
 
@@ -169,8 +168,8 @@ func (a *acquisition) skipTo(offset int64) {
 	}
 }
 
-// offer calls take for each range of consecutive offsets that have records in the batch. It decodes the batch
-// only if the record count differs from the number of offsets, as it can after compaction.
+// offer calls acquisition.take for each range of consecutive offsets that have records in the batch. It decodes
+// the batch only if the record count differs from the number of offsets, as it can after compaction.
 func (a *acquisition) offer(b record.Batch) {
 	first, last, count := b.BaseOffset(), b.LastOffset(), int64(b.Count())
 	if count == last-first+1 {
@@ -198,8 +197,8 @@ func (a *acquisition) offer(b record.Batch) {
 	}
 }
 
-// take acquires the available records from first to last, as far as the limits allow. batchRecords is the
-// number of records in the batch that contains them.
+// take acquires the available records at the offsets [first, last], as far as the limits allow. batchRecords is
+// the number of records in the batch that contains them.
 func (a *acquisition) take(first, last, batchRecords int64) {
 	if a.stopped {
 		return
@@ -230,14 +229,14 @@ func (a *acquisition) take(first, last, batchRecords int64) {
 	}
 }
 
-// portion returns how many records of s the member gets. The result `alone` means that the member gets no
-// other records of the partition in this fetch. isNew means that s lies past the end of the window.
+// portion returns how many records of s the member gets. The result `alone` means that the member gets no other
+// records of the partition in this fetch. The parameter isNew means that s lies past the end of the window.
 //
 // If one bad record makes a consumer fail, the good records from the same fetch are redelivered too. To keep
-// the good records from reaching DeliveryLimit, portion returns fewer records as the delivery count rises.
-// This begins when the count reaches half of DeliveryLimit, or 2 if that is more. The member then gets at
-// most half a batch, on the next delivery a quarter, and so on. On its last allowed delivery, a record is
-// delivered alone.
+// the good records from reaching DeliveryLimit, this method returns fewer records as the delivery count rises.
+// The reduction begins when the delivery count reaches half of DeliveryLimit, but never below a count of 2. The
+// member then gets at most half a batch, on the next delivery a quarter, and so on. On its last allowed
+// delivery, a record is delivered alone.
 func (a *acquisition) portion(s span, isNew bool, batchRecords int64) (n int64, alone bool) {
 	n = min(s.len(), mostLocks)
 	if a.Exact {

@@ -30,8 +30,8 @@ type key struct {
 	Partition
 }
 
-// home returns the number of the state topic's partition that stores the key's records. It follows Kafka's
-// SharePartitionKey.asCoordinatorKey.
+// home returns a partition number in the state topic. That partition stores the records for k. The mapping is
+// the same as in Kafka's SharePartitionKey.asCoordinatorKey.
 func (k key) home(partitions int32) int32 {
 	return offsetslog.PartitionFor(fmt.Sprintf("%s:%s:%d", k.group, checkpoint.UUID(k.TopicID), k.Number), partitions)
 }
@@ -48,7 +48,7 @@ type epochs struct {
 	created                 int64
 }
 
-// value is the value of a record in the state topic. An update record omits the fields epochs.state,
+// value holds the decoded value of a record in the state topic. An update record omits the fields epochs.state,
 // epochs.created and value.written.
 type value struct {
 	epochs

@@ -22,11 +22,11 @@ type Coordinator struct {
 	topics offsetslog.Topics
 	opts   Options
 	state  *stateLog
-	remote *waiting.Limit // limits the waits for the remote store; nil unless the Dir has Remote.Sync
+	remote *waiting.Limit // limits the waits for the remote store (see closeGrace); nil without Remote.Sync
 
-	// groupLocks has the locks of the groups; see lockOf. A group's lock is held for writing while the
-	// group's states are created, replaced or removed. It is held for reading while a member joins. Lock
-	// order: a group's lock, then mu or partition.mu, then the locks of the logs.
+	// groupLocks holds the locks of the groups; see lockOf. A group's lock is held for writing while the
+	// group's states are created, replaced or removed. It is held for reading while a member joins. Lock order:
+	// a group's lock, then mu or partition.mu, then the locks of the logs.
 	groupLocks [64]sync.RWMutex
 	mu         sync.RWMutex
 	groups     map[string]map[Partition]*partition
@@ -39,10 +39,10 @@ type Coordinator struct {
 	close   func() error
 }
 
-// inUse has a key for each Dir with an open Coordinator.
+// inUse holds a key for each Dir with an open Coordinator.
 var inUse sync.Map
 
-// Open loads the share groups of a Dir. The store keeps the members of the groups, and the store's
+// Open loads the share groups of a Dir. The offsetslog.Store `store` keeps the members of the groups, and its
 // Options.Topics says which topics exist. The state topic is created when a group first needs it.
 //
 // Close the Coordinator first, then the store, and then the Dir.
@@ -127,9 +127,9 @@ func (c *Coordinator) load() error {
 }
 
 // resume adjusts a loaded share-partition to the log that the group reads, and queues its unwritten dead
-// letters. It must run at Open, before any append to that log. A power loss may have shortened the log, and
-// resume detects this from the log end offset. Once new records have reused the lost offsets, the loss can no
-// longer be detected.
+// letters. It must run during Open, before any append to that log. A power loss may have shortened the log, and
+// this method detects the loss from the log end offset. Once new records have reused the lost offsets, the loss
+// can no longer be detected.
 func (c *Coordinator) resume(p *partition) {
 	if src, err := c.source(p.Partition); err == nil {
 		p.adjustToLog(src)
@@ -145,14 +145,16 @@ func (c *Coordinator) resume(p *partition) {
 	limit := c.Settings(p.group).DeliveryLimit
 	for i, s := range p.spans {
 		if s.state == archiving {
-			// The state topic does not store `rejected`, so infer it from the delivery count.
+			// The state topic does not store status.rejected, so infer it from the delivery count.
 			p.spans[i].rejected = int(s.count) < limit
 			c.deadLetters.add(p)
 		}
 	}
 }
 
-// closeGrace is how long calls may keep waiting for the remote store after Close is called.
+// closeGrace applies to a Dir with the option Remote.Sync. Such a Dir ships its logs to a remote store, and a
+// call that waits for a durable write also waits for that upload. closeGrace is how long those calls may keep
+// waiting after Coordinator.Close is called.
 const closeGrace = time.Second
 
 // Close ends the waiting fetches and the background work. Later calls of other methods get
@@ -257,8 +259,8 @@ func (c *Coordinator) source(id Partition) (src source, err error) {
 	return src, nil
 }
 
-// syncPoint is a log and an offset. await waits until the records below that offset are on disk. The zero
-// value needs no waiting.
+// syncPoint is a log and an offset. Coordinator.await waits until the records below that offset are on disk.
+// The zero value needs no waiting.
 type syncPoint struct {
 	log *seglog.Log
 	end int64

@@ -19,8 +19,9 @@ import (
 )
 
 // This file writes the dead letters of KIP-1191. When a record is rejected or reaches the delivery limit, the
-// Coordinator appends a record that describes it to the group's dead-letter topic. The appended record is the
-// dead letter, or letter for short. The names and values of its headers are the same as in Kafka 4.4.
+// Coordinator appends a new record to the group's dead-letter topic. The new record describes the failed
+// record, and is called the dead letter, or letter for short. The names and values of its headers are the same
+// as in Kafka 4.4.
 
 // enableDeadLetters is the topic setting that allows a topic to receive dead letters.
 const enableDeadLetters = "errors.deadletterqueue.group.enable"
@@ -29,13 +30,13 @@ const (
 	// maxLetters is how many dead letters are written for one partition before the next partition has its
 	// turn.
 	maxLetters = 500
-	// letterBytes is the size at which a batch of dead letters is appended.
+	// letterBytes is the size in bytes at which a batch of dead letters is appended.
 	letterBytes = 256 << 10
 	// letterPause is the pause after a failure that may be temporary, such as a full disk.
 	letterPause = time.Second
 )
 
-// deadLetters lists the share-partitions that have records in the state archiving.
+// deadLetters lists the share-partitions that have records in the state "archiving".
 type deadLetters struct {
 	mu      sync.Mutex
 	pending []*partition
@@ -63,14 +64,15 @@ func (d *deadLetters) take() (all []*partition) {
 	return all
 }
 
-// DeadLetters returns two counts since Open. written counts the dead letters that were written. dropped
-// counts the records that were archived without a dead letter, because their group's dead-letter topic was
-// missing or refused the letter.
+// DeadLetters returns two counts since Open. The result `written` counts the dead letters that were written.
+// The result `dropped` counts the records that were archived without a dead letter, because their group's
+// dead-letter topic was missing or refused the letter.
 func (c *Coordinator) DeadLetters() (written, dropped int64) {
 	return c.deadLetters.written.Load(), c.deadLetters.dropped.Load()
 }
 
-// writeDeadLetters runs in the background until Close, and calls archive for each partition in c.deadLetters.
+// writeDeadLetters runs in the background until the Coordinator is closed. It calls Coordinator.archive for
+// each partition in c.deadLetters.
 func (c *Coordinator) writeDeadLetters() {
 	for failing := false; ; {
 		select {
@@ -104,7 +106,7 @@ func (c *Coordinator) writeDeadLetters() {
 // records without dead letters, so that the group can continue.
 var errUndeliverable = errors.New("the dead-letter topic cannot be used")
 
-// archive writes dead letters for up to maxLetters records of p that are in the state archiving. It archives
+// archive writes dead letters for up to maxLetters records of p that are in the state "archiving". It archives
 // those records once the letters are on disk. After a crash between these two steps, the letters are written
 // again.
 func (c *Coordinator) archive(p *partition) error {
@@ -180,7 +182,8 @@ func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	}
 	if partitions == 0 {
 		var err error
-		// CreateTopic can be nil here only if the topic was created between the Lookup and the check above.
+		// CreateTopic can be nil here only if the topic was created between the call of Lookup and the check
+		// above.
 		if c.opts.CreateTopic != nil {
 			err = c.opts.CreateTopic(name, map[string]string{enableDeadLetters: "true"})
 		}
@@ -297,9 +300,9 @@ func (w *letterWriter) flush() {
 	w.letters, w.bytes = w.letters[:0], 0
 }
 
-// append appends the letters as one batch. If the topic refuses the batch, append tries each half separately,
-// to find the letters that the topic accepts. A single letter that is too large is retried without its key
-// and value.
+// append appends the letters as one batch. If the topic refuses the batch, this method tries each half
+// separately, to find the letters that the topic accepts. A single letter that is too large is retried without
+// its key and value.
 func (w *letterWriter) append(letters []seglog.Record) {
 	if len(letters) == 0 || w.err != nil {
 		return

@@ -1,5 +1,5 @@
-// Package share coordinates share groups (KIP-932) in a seglog.Dir. The members of such a group take
-// records from the same partitions, and acknowledge each record. Package server serves them to Kafka's
+// Package share coordinates share groups (KIP-932) in a seglog.Dir. The members of such a group take records
+// from the same partitions, and acknowledge each record. The package `server` serves share groups to Kafka's
 // clients. For a work queue inside your process, see consumer.Queue.
 //
 //	c, err := share.Open(dir, store, share.Options{})

@@ -14,25 +14,27 @@ type FetchRequest struct {
 	// Partitions are read in this order, until a limit is reached. Rotate the order between fetches, so that
 	// every partition gets read.
 	Partitions []Partition
-	// MaxRecords limits the total number of records from all partitions. Unless Exact is set (KIP-1206), the
-	// last batch is acquired as a whole, even if that exceeds MaxRecords or Settings.MaxLocks.
+	// MaxRecords limits the total number of records from all partitions. If the field Exact (KIP-1206) is
+	// false, the last batch is acquired as a whole, even if the fetch then exceeds MaxRecords or
+	// Settings.MaxLocks.
 	MaxRecords int
 	Exact      bool
 	// MaxBytes limits the size of the batches, but the first batch may be larger.
 	MaxBytes int
-	// Fetch waits for at most MaxWait. It returns earlier if it can acquire a record and MinBytes are
-	// available.
+	// MinBytes and MaxWait control the wait. Coordinator.Fetch waits for at most MaxWait. It returns earlier if
+	// it can acquire a record and at least MinBytes bytes are available.
 	MinBytes int
 	MaxWait  time.Duration
 	// Waiting, if not nil, is called before Fetch first waits.
 	Waiting func()
-	// Buffer receives the batches if it is large enough.
+	// Buffer receives the batches if its capacity is large enough.
 	Buffer []byte
 }
 
 // Fetched is what a fetch has found in one partition.
 type Fetched struct {
-	// Batches are whole batches as they are stored. Only the offsets in Acquired belong to the member.
+	// Batches are whole batches as they are stored. Only the offsets in the field Acquired belong to the
+	// member.
 	Batches  []byte
 	Acquired []Acquired
 	Err      error
@@ -126,10 +128,10 @@ func (f *fetch) open(pt *part, id Partition) (err error) {
 	return pt.startAt(f.ctx, start)
 }
 
-// startAt sets the group's first start offset in the partition, unless another fetch has already set it. In
-// both cases, startAt waits until the start offset is on disk. The wait matters for a group that starts at
-// the log end. If a crash lost that start offset, the group would start at the new log end, and skip the
-// records appended in between.
+// startAt sets the group's first start offset in the partition. If another fetch has already set that offset,
+// startAt keeps it. In both cases, startAt waits until the start offset is on disk. The wait matters for a
+// group that starts at the log end. If a crash lost that start offset, the group would start at the new log
+// end, and skip the records appended in between.
 func (p *partition) startAt(ctx context.Context, start int64) error {
 	if err := p.lock(); err != nil {
 		return err
@@ -176,9 +178,9 @@ func (c *Coordinator) syncSource(src source, start int64) error {
 	return src.log.SyncLocal(start)
 }
 
-// try acquires the available records, and reports whether the fetch is done. Unless this is the last try, it
-// acquires nothing until MinBytes are available. Otherwise the locks would start to run out while the fetch
-// still waits for MinBytes.
+// try acquires the available records, and reports whether the fetch is done. If `last` is false, it acquires
+// records only when at least MinBytes bytes are available. Acquiring them earlier would use up their lock time
+// while the fetch still waits for more bytes.
 func (f *fetch) try(last bool) bool {
 	f.retryNow = false
 	if !last && f.MinBytes > 1 && !f.hasMinBytes() {
@@ -239,7 +241,7 @@ func (f *fetch) visibleEnd(log *seglog.Log) int64 {
 	return end
 }
 
-// wait calls try whenever a log or a window changes, until the fetch is done or MaxWait has passed.
+// wait calls fetch.try whenever a log or a window changes, until the fetch is done or MaxWait has passed.
 func (f *fetch) wait() {
 	changed := make(chan struct{}, 1)
 	watched := slices.DeleteFunc(slices.Clone(f.parts), func(pt part) bool { return pt.Err != nil })

@@ -15,9 +15,9 @@ import (
 // This file creates, replaces and removes the states of a group. A state is a share-partition: the group's
 // start offset and window in one partition.
 //
-// The state topic is authoritative. The store also keeps a list of the partitions in which a group has a
-// state (see offsetslog.Store.SharedTopics), because Kafka relies on that list. A change goes to the state
-// topic first and to the list second. After a crash between the two, Reconcile corrects the list.
+// The state topic is authoritative. The offsetslog.Store also keeps a list of the partitions in which a group
+// has a state (see offsetslog.Store.SharedTopics), because Kafka relies on that list. A change goes to the
+// state topic first and to the list second. After a crash between the two, Reconcile corrects the list.
 
 // emptyInterval caps the heartbeat interval of a member whose topics do not exist yet.
 const emptyInterval = 500 * time.Millisecond
@@ -46,8 +46,8 @@ func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeat
 	return result, set.HeartbeatInterval, nil
 }
 
-// missing returns the assigned partitions that have no state yet. It leaves out a partition whose state
-// belongs in a broken partition of the state topic (see stateLog.broken), because that state cannot be
+// missing returns the assigned partitions that have no state yet. It leaves out a partition if key.home assigns
+// its state to a broken partition of the state topic (see stateLog.broken), because that state cannot be
 // stored.
 func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartitions) (keys []key) {
 	for _, t := range assignment {
@@ -61,9 +61,9 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 }
 
 // prepare creates a state for each assigned partition that has none. If the group already reads other
-// partitions of the topic, this partition was added to the topic later. Such a partition gets the start
-// offset 0, so that the group also receives the records that were appended to it before this heartbeat. Kafka
-// 4.4 does the same.
+// partitions of the same topic, the partition without a state was added to that topic later. Such a partition
+// gets the start offset 0, so that the group also receives the records that were appended to it before this
+// heartbeat. Kafka 4.4 does the same.
 func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -136,9 +136,9 @@ func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error
 	return cmp.Or(c.await(ctx, points...)...)
 }
 
-// updateSharedTopics updates the store's list of the partitions in which the group has a state. If a listed
-// state belongs in a broken partition of the state topic, its entry stays in the list. The state cannot be
-// read, but it may still exist. The group's lock must be held.
+// updateSharedTopics updates the store's list of the partitions in which the group has a state. A listed state
+// keeps its entry if key.home assigns it to a broken partition of the state topic. Such a state cannot be read,
+// but it may still exist. The group's lock must be held.
 func (c *Coordinator) updateSharedTopics(ctx context.Context, group string) error {
 	before, _, err := c.store.SharedTopics(ctx, group)
 	if err != nil {
@@ -194,7 +194,7 @@ func (c *Coordinator) checkEmpty(ctx context.Context, group string) (epoch int32
 // Start is the start offset of a group in a partition.
 type Start struct {
 	offsetslog.TopicPartition
-	// Offset is the first offset to deliver. With -1, Settings.Lookback decides.
+	// Offset is the first offset to deliver. If it is -1, Settings.Lookback decides where the group begins.
 	Offset int64
 }
 
@@ -273,8 +273,9 @@ func (c *Coordinator) DeleteStarts(ctx context.Context, group string, topics []s
 	return slices.Compact(had), cmp.Or(c.remove(ctx, partitions), c.updateSharedTopics(ctx, group))
 }
 
-// checkReachable returns an error if one of the group's states belongs in a broken partition of the state
-// topic, and so cannot be read. The function `meant` selects the topics to check.
+// checkReachable returns an error if one of the group's states cannot be read, because key.home assigns it to a
+// broken partition of the state topic. The last parameter is a filter: only the topics for which it returns
+// true are checked.
 func (c *Coordinator) checkReachable(ctx context.Context, group string, meant func(topic [16]byte) bool) error {
 	topics, _, err := c.store.SharedTopics(ctx, group)
 	for _, t := range topics {

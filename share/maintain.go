@@ -29,11 +29,11 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Reconcile removes the states of deleted topics and deleted groups. Call it after you delete a topic, or
-// leave that to Maintain.
+// Reconcile removes the states of deleted topics and deleted groups. Call it after you delete a topic, or wait
+// for the next call of Maintain.
 //
-// A topic that was already missing at Open does not count as deleted, because it may be on another disk. Its
-// states stay until a new topic with the same name is created.
+// A topic that was already missing at Open does not count as deleted, because it may be on another disk. The
+// states for that topic stay until a new topic with the same name is created.
 func (c *Coordinator) Reconcile(ctx context.Context) error {
 	c.mu.RLock()
 	names := slices.Collect(maps.Keys(c.groups))
@@ -89,9 +89,9 @@ func (c *Coordinator) reconcile(ctx context.Context, group string) error {
 	return c.updateSharedTopics(ctx, group)
 }
 
-// prune shortens one log of the state topic. It rolls a new segment, writes a snapshot of each state that
-// this log stores, and deletes all earlier records. Pruning should delete more records than it writes, so
-// prune does nothing unless the log has well over two records for each state.
+// prune shortens one log of the state topic. It rolls a new segment, writes a snapshot of each state that this
+// log stores, and deletes all earlier records. Pruning should delete more records than it writes, so this
+// method acts only if the log holds well over two records for each state.
 func (c *Coordinator) prune(log *seglog.Log) error {
 	living := func() []*partition {
 		return slices.DeleteFunc(c.all(), func(p *partition) bool { return p.home != log })
@@ -103,8 +103,8 @@ func (c *Coordinator) prune(log *seglog.Log) error {
 	if err != nil {
 		return err
 	}
-	// This loop misses a state that is added after living returns. That is safe, because all records of such
-	// a state are at or above `end`.
+	// This loop misses a state that is added after the function `living` returns. That is safe, because all
+	// records of such a state are at or above `end`.
 	for _, p := range living() {
 		if err := p.lock(); err == errGone {
 			continue

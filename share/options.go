@@ -29,24 +29,24 @@ type Options struct {
 	// Defaults are the settings for groups that do not have their own.
 	Defaults Settings
 	// GroupSettings, if not nil, returns the settings of one group. A zero field in the result is taken from
-	// Defaults. The function is called for each request, from several goroutines at a time, and must not call
-	// the Coordinator.
+	// Options.Defaults. The function is called for each request, from several goroutines at a time, and must
+	// not call the Coordinator.
 	GroupSettings func(group string) Settings
 	// MaxMembers is group.share.max.size. Default: 200.
 	MaxMembers int
-	// PruneInterval is share.coordinator.state.topic.prune.interval.ms: the time between two background
-	// calls of Maintain. Default: 5 minutes. A negative value disables them.
+	// PruneInterval is share.coordinator.state.topic.prune.interval.ms: the time between two background calls
+	// of Maintain. Default: 5 minutes. A negative value disables those calls.
 	PruneInterval time.Duration
 
-	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix: the required prefix of the name of a
-	// dead-letter topic. Default: "dlq.". If AnyDeadLetterName is set, no prefix is required.
+	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix: the prefix with which a dead-letter topic's
+	// name must begin. Default: "dlq.". If AnyDeadLetterName is set, no prefix is required.
 	DeadLetterPrefix  string
 	AnyDeadLetterName bool
 	// CreateTopic, if not nil, is called to create a missing dead-letter topic with the given settings.
 	CreateTopic func(name string, settings map[string]string) error
-	// HoldDeadLetters stops the Coordinator from writing dead letters. Records that need a dead letter stay
-	// in the state "archiving" until a later Coordinator or a Kafka broker writes it. Set HoldDeadLetters if
-	// you do not know the options of the server that normally runs on the directory.
+	// HoldDeadLetters stops the Coordinator from writing dead letters. Records that need a dead letter stay in
+	// the state "archiving" until a later Coordinator or a Kafka broker writes the dead letter. Set
+	// HoldDeadLetters if you do not know the options of the server that normally runs on the directory.
 	HoldDeadLetters bool
 
 	// Logger, if not nil, gets the errors of background work.

@@ -15,9 +15,9 @@ const updatesPerSnapshot = 500
 
 // partition is a share-partition: the state of one group in one topic partition.
 //
-// A change is made in memory first, and then appended to the state topic. If the append fails, the next
-// append writes a full snapshot. The state topic can therefore lag behind memory, but is never ahead of it.
-// If the process crashes while the state topic lags, some records are delivered again.
+// A change is made in memory first, and then appended to the state topic. If the append fails, the next append
+// writes a full snapshot. The state topic can therefore lag behind the state in memory, but is never ahead of
+// that state. If the process crashes while the state topic lags, some records are delivered again.
 type partition struct {
 	key
 	c    *Coordinator
@@ -33,8 +33,8 @@ type partition struct {
 	// written is the end offset of the log p.home after the last save. The saved state is on disk once that
 	// log is synced up to this offset.
 	written int64
-	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. After Open, serial is 0
-	// until the Coordinator first looks up that log.
+	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. After Open, this field is
+	// 0 until the Coordinator first looks up that log.
 	serial int64
 	// resets counts how often the window was replaced or truncated. Coordinator.archive uses it to detect
 	// such a change while p.mu was unlocked.
@@ -46,14 +46,14 @@ type partition struct {
 	waiters []chan<- struct{}
 
 	// recordBytes is the average record size in the last batch that was read, and batchBytes is the size of
-	// that batch. They are used to estimate the size of the next read.
+	// that batch. Both are in bytes, and are used to estimate the size of the next read.
 	recordBytes, batchBytes int
 	encoded                 []byte
 }
 
 var errGone = fmt.Errorf("%w: the group has no state for the partition; a heartbeat that assigns the partition creates one", offsetslog.ErrUnknownPartition)
 
-// lock returns with p.mu held, unless there is an error.
+// lock locks p.mu. If it returns an error, p.mu is not held.
 func (p *partition) lock() error {
 	p.mu.Lock()
 	err := errGone
@@ -96,8 +96,9 @@ func (p *partition) adjustToLog(src source) {
 	}
 }
 
-// fail ends a delivery that was released, was rejected or has timed out. The records become available again,
-// unless they were rejected or have reached the delivery limit.
+// fail ends a delivery that was released, was rejected or has timed out. Records that were rejected or have
+// reached the delivery limit are archived, after their dead letters if the group has a dead-letter topic. All
+// other records become available again.
 func (p *partition) fail(s *span, set *Settings, rejected bool) {
 	switch {
 	case !rejected && int(s.count) < set.DeliveryLimit:
@@ -253,8 +254,8 @@ func (p *partition) append(key, value []byte) error {
 	return nil
 }
 
-// saveOrLog calls save and logs the error. Use it for a change that no caller waits for. It logs only the
-// first of consecutive failures.
+// saveOrLog calls partition.save and logs the error. Use it for a change that no caller waits for. It logs only
+// the first of consecutive failures.
 func (p *partition) saveOrLog() {
 	failedBefore := p.needsSnapshot
 	if err := p.save(); err != nil && !failedBefore {

@@ -20,8 +20,8 @@ type Progress struct {
 	Start int64
 	// LeaderEpoch is the leader epoch that a Kafka broker has stored with the state, or 0.
 	LeaderEpoch int32
-	// Lag counts the unfinished offsets up to the high watermark. It is -1 if Start is -1 or there is an
-	// error.
+	// Lag counts the unfinished offsets up to the high watermark. It is -1 if Progress.Start is -1 or there is
+	// an error.
 	Lag int64
 	// InFlight counts the records that members hold.
 	InFlight int64
@@ -32,7 +32,8 @@ type Progress struct {
 }
 
 // Oldest returns the timestamp of the oldest unfinished record, or record.NoTimestamp if there is none or it
-// cannot be read. It reads the log, and the remote store if the record is there.
+// cannot be read. It reads the record from the log. If only the Dir's remote store holds the record, it reads
+// from that store.
 func (p Progress) Oldest(ctx context.Context) int64 {
 	if p.Lag > 0 && p.log != nil {
 		for r, err := range p.log.Records(ctx, max(p.Start, p.log.Offsets().Start), &seglog.IterOptions{SkipDamaged: true}) {
@@ -44,8 +45,8 @@ func (p Progress) Oldest(ctx context.Context) int64 {
 	return record.NoTimestamp
 }
 
-// measure fills in p from a state and from the log that the group reads. log is nil if it could not be
-// opened. Offsets that retention has removed count as finished.
+// measure fills in p from a state and from the log that the group reads. The parameter `log` is nil if that log
+// could not be opened. Offsets that retention has removed count as finished.
 func (p *Progress) measure(s *stored, log *seglog.Log) {
 	p.Start, p.LeaderEpoch, p.Lag, p.log = s.start, s.leader, -1, log
 	p.InFlight = s.count(func(s *span) bool { return s.state == acquired })

@@ -18,8 +18,8 @@ type stateLog struct {
 	dir     *seglog.Dir
 	count   int32
 	topicID [16]byte
-	// broken has an error for each partition that is unusable: it failed to load, or it is on another broker
-	// or disk. The map does not change after loadStateLog.
+	// broken maps each unusable partition to its error. Such a partition failed to load, or is on another
+	// broker or disk. The map does not change after loadStateLog.
 	broken map[int32]error
 	// clustered means that the directory belongs to one of several brokers or disks.
 	clustered bool
@@ -28,7 +28,7 @@ type stateLog struct {
 	logs map[int32]*seglog.Log
 }
 
-// stored is the part of a share-partition's state that the state topic stores.
+// stored is the part of a share-partition that the state topic stores.
 type stored struct {
 	epochs
 	window
@@ -38,8 +38,9 @@ type stored struct {
 // loaded is the result of replaying logs of the state topic.
 type loaded struct {
 	states map[key]*stored
-	// problems says why records of the state topic were skipped, for the first few such records. The changes
-	// in a skipped record are lost, so a group may receive records that it has already finished.
+	// problems lists the errors from loading the state topic. They include the reasons for the first few
+	// snapshots and updates that were skipped. A skipped change is lost, so a group may receive records that it
+	// has already finished.
 	problems []error
 }
 
@@ -86,8 +87,8 @@ func (l *loaded) apply(rawKey, rawValue []byte) error {
 	return nil
 }
 
-// loadStateLog reads all partitions of the state topic. If one fails to load, only the states that it stores
-// are unavailable.
+// loadStateLog reads all partitions of the state topic. If a partition fails to load, only the states in that
+// partition are unavailable.
 func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, logs: map[int32]*seglog.Log{}}
 	var numbers []int32
@@ -100,8 +101,8 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 	if topic := metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
 		s.count, s.topicID = int32(len(topic.Partitions)), topic.ID
 		for n := range s.count {
-			// A Kafka broker creates all of its partitions together with the topic. A partition that is
-			// missing here must therefore be on another broker or disk.
+			// When the topic is created, a Kafka broker creates all partitions that are assigned to that
+			// broker. A partition that is missing here must therefore be on another broker or disk.
 			if !slices.Contains(numbers, n) {
 				s.broken[n] = errors.New("the partition is on another broker or disk")
 			}
@@ -156,8 +157,8 @@ func (s *stateLog) check(n int32) error {
 	return nil
 }
 
-// configure stores Kafka's settings for the state topic, unless they are already in effect. They turn off
-// retention and compaction, which would remove records that the states need.
+// configure stores Kafka's settings for the state topic, if they are not yet in effect. These settings turn off
+// retention and compaction, because both would remove records that the states need.
 func (s *stateLog) configure() error {
 	keepsAll := func() bool {
 		o := s.dir.TopicOptions(Topic)
@@ -175,7 +176,7 @@ func (s *stateLog) configure() error {
 	return errors.Join(err, &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: s.dir.TopicOptions(Topic).CleanupPolicy.String(), Want: "delete, without a retention"})
 }
 
-// logsFor returns the log of each key, and creates those that are missing.
+// logsFor returns the log of each key, and creates the logs that are missing.
 func (s *stateLog) logsFor(keys []key) ([]*seglog.Log, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

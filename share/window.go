@@ -19,7 +19,7 @@ const (
 
 func (s state) finished() bool { return s == acknowledged || s == archived }
 
-// span is a range of offsets with the same status. first and last are inclusive.
+// span is a range of offsets with the same status. The offsets `first` and `last` are part of the range.
 type span struct {
 	first, last int64
 	status
@@ -31,7 +31,7 @@ type status struct {
 	count int16 // the delivery count
 	// unsaved marks a change that the state topic does not have yet.
 	unsaved bool
-	// rejected says why a record is in the state archiving. It is true if a member rejected the record, and
+	// rejected says why a record is in the state "archiving". It is true if a member rejected the record, and
 	// false if the record reached the delivery limit.
 	rejected bool
 	// If the record is acquired, `member` holds its lock, and the lock expires at `deadline`.
@@ -53,8 +53,9 @@ func (s *span) become(next state) {
 // noStart is the start offset of a partition that the group has not read yet.
 const noStart = -1
 
-// window has the states of a partition's records. All records below start are finished. The spans cover the
-// offsets from start to end() in order, without gaps. All records after the last span are available.
+// window holds the states of a partition's records. All records below the offset window.start are finished. The
+// spans cover the offsets from window.start to window.end() in order, without gaps. All records after the last
+// span are available.
 //
 // The memory for a span does not depend on its length. A long range of offsets without records is a single
 // span, so it needs no more memory than the state of one record.
@@ -88,9 +89,9 @@ func (w *window) splitAt(offset int64) int {
 	return i + 1
 }
 
-// between returns spans that cover exactly the offsets from first to last, leaving out offsets below w.start.
-// It splits spans and extends the window as needed. The result is a subslice of w.spans, so the caller can
-// change the status of the spans in place. The result is valid until the next call of a method of w.
+// between returns spans that cover exactly the offsets [first, last], leaving out offsets below w.start. It
+// splits spans and extends the window as needed. The result is a subslice of w.spans, so the caller can change
+// the status of the spans in place. The result is valid until the next call of a method of w.
 func (w *window) between(first, last int64) []span {
 	if first = max(first, w.start); first > last {
 		return nil
@@ -118,7 +119,7 @@ func (w *window) nextAvailable(from int64) span {
 // endless is the last offset of a span that has no end. It is higher than any valid offset.
 const endless = 1<<63 - 2
 
-// skip archives the available offsets from first to last, and returns their number.
+// skip archives the available offsets in the range [first, last], and returns how many it has archived.
 func (w *window) skip(first, last int64) (n int64) {
 	spans := w.between(first, last)
 	for i := range spans {
@@ -130,7 +131,7 @@ func (w *window) skip(first, last int64) (n int64) {
 	return n
 }
 
-// count returns the number of offsets in the spans for which `matches` returns true.
+// count returns how many offsets lie in the spans that the function `matches` selects.
 func (w *window) count(matches func(*span) bool) (n int64) {
 	for i := range w.spans {
 		if matches(&w.spans[i]) {
@@ -140,8 +141,8 @@ func (w *window) count(matches func(*span) bool) (n int64) {
 	return n
 }
 
-// locks returns the number of records that count against Settings.MaxLocks. All offsets in the window count,
-// whether they are locked or not, except for those in absent spans.
+// locks returns the number of records that count against Settings.MaxLocks. It counts both the locked and the
+// unlocked offsets in the window. It leaves out the spans for which span.absent is true.
 func (w *window) locks() int64 { return w.count(func(s *span) bool { return !s.absent() }) }
 
 func (w *window) finished() int64 { return w.count(func(s *span) bool { return s.state.finished() }) }

@@ -19,9 +19,9 @@ import (
 const (
 	// parallelTransfers is how many large objects are uploaded or downloaded at a time.
 	parallelTransfers = 8
-	// pageBytes is the assumed size of one page of a listing, and of a request that deletes a full page of
-	// keys. Such requests need a size because the longest timeout of a request depends on its size; see the
-	// type link.
+	// pageBytes is the assumed size in bytes of one page of a listing. It is also the assumed size of a request
+	// that deletes a full page of keys. These requests need a size, because the method link.begin computes the
+	// longest allowed timeout from the bytes in flight.
 	pageBytes = 1 << 20
 )
 

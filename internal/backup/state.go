@@ -201,10 +201,10 @@ type Claim struct {
 	// WindowMillis is the most recent Config.Window that was set explicitly, for this writer or an earlier
 	// writer. It is 0 if no writer has had an explicit window.
 	WindowMillis int64 `json:"window_ms,omitempty"`
-	// Earlier is true if the directory was restored to a point that the user chose by time, and continues the
-	// history from that point. Until the writer ships its first point, the state still describes the files
-	// from before the restore, and the flag stays set in State.Claim. The first point removes everything that
-	// the restored directory does not have.
+	// Earlier is true if the user restored the directory to a chosen time, and the directory continues the
+	// history from that time. Until the writer ships its first point after the restore, the state still
+	// describes the files from before the restore, and this flag stays set in State.Claim. That first point
+	// removes from the state everything that the restored directory lacks.
 	Earlier bool `json:"earlier,omitempty"`
 }
 
@@ -240,9 +240,10 @@ type State struct {
 	// logs.
 	LeftOut []string `json:"left_out,omitempty"`
 	// UploadsFrom matters only in a snapshot. It keeps the clean-up from removing an object that is uploaded
-	// but not yet used by any entry. The key of each pack and segment object contains the number of the next
-	// entry at the start of its upload. If that number is >= UploadsFrom, a later entry may still use the
-	// object. If the number is lower, a later entry may use the object only if the snapshot uses it too.
+	// but not yet used by any entry. When the upload of a pack or segment object starts, the writer puts the
+	// next entry's number into the object's key. If that number is >= UploadsFrom, a later entry may still use
+	// the object. If the number is lower, a later entry may use the object only if the snapshot also uses the
+	// object.
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
 	// Revived is the number of the last entry that has Revives set; see entry.Revives.
 	Revived int64 `json:"revived,omitempty"`

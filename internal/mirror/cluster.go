@@ -27,9 +27,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// ToCluster returns a cluster as a target. The cluster gets each committed record exactly once. `name`
-// distinguishes different copies that write to the same cluster. `merge` allows writing to partitions that
-// already have records.
+// ToCluster returns a cluster as a target. The cluster gets each committed record exactly once. The parameter
+// `name` distinguishes different copies that write to the same cluster. The parameter `merge` allows writing to
+// partitions that already have records.
 func ToCluster(c Cluster, name string, merge bool) Target {
 	return &clusterTarget{
 		Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
@@ -37,12 +37,12 @@ func ToCluster(c Cluster, name string, merge bool) Target {
 	}
 }
 
-// clusterTarget is the Target for a cluster. It has the state that outlasts a session.
+// clusterTarget is the Target for a cluster. It holds the state that outlasts a session.
 type clusterTarget struct {
 	Cluster
 	name  string
 	merge bool
-	run   string // the random id of this run; see the type owner
+	run   string // the random id of this run; see the type `owner`
 	// owned is true once this run has written its id to the state topic, as the owner of the copy.
 	owned bool
 	// allowedIDs is how many transactional ids the copy may use. It starts at maxIDs, and is lowered if the
@@ -76,12 +76,12 @@ type clusterSink struct {
 	positions    map[offsetslog.TopicPartition]*position
 	others       map[string]string // see stateReader
 	destinations map[offsetslog.TopicPartition]destination
-	// unsaved has the records that the next transaction must write to the state topic.
+	// unsaved holds the records that the next transaction must write to the state topic.
 	unsaved []record.Record
 	packer  packer
 	// budget is the number of bytes to send in one round. It adapts to the speed of the connection.
 	budget int
-	// prepared has the topics that the last call of prepare has made ready for attach.
+	// prepared holds the topics that the last call of clusterSink.prepare made ready for clusterSink.attach.
 	prepared map[string]targetTopic
 }
 
@@ -89,8 +89,8 @@ type clusterSink struct {
 type destination struct {
 	*kafka.Partition
 	maxBatch int
-	// raisable is true if the topic has its own max.message.bytes, and that limit is at least the source's.
-	// Only then may raiseLimit raise it.
+	// raisable is true if the topic has its own max.message.bytes, and that limit is at least the source's. The
+	// method raiseLimit changes the limit only if this field is true.
 	raisable bool
 }
 
@@ -135,9 +135,9 @@ func (s *clusterSink) findState(ctx context.Context) error {
 	return nil
 }
 
-// findTopic returns a topic of the target, and creates it if it is missing. But if the copy has a position
-// for the missing topic, someone has deleted that topic. findTopic then returns ErrRecreated, unless
-// Options.Force names the topic.
+// findTopic returns a topic of the target, and creates it if it is missing. But if the copy has a position for
+// the missing topic, someone has deleted that topic. findTopic then creates the topic again if Options.Force
+// names it, and returns ErrRecreated if not.
 func (s *clusterSink) findTopic(ctx context.Context, t Topic, settings map[string]string) (kafka.Topic, error) {
 	found, err := s.client.Topic(ctx, t.Name)
 	if !errors.As(err, new(*kafka.MissingError)) {
@@ -239,7 +239,7 @@ func (s *clusterSink) refreshLed(ctx context.Context, parts []*kafka.Partition) 
 	}))
 }
 
-// checkUnoccupied returns ErrOccupied if a partition of the target has records, unless s.merge is set.
+// checkUnoccupied returns ErrOccupied if a partition of the target contains records and s.merge is false.
 func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 	if o := d.Offsets(); o.End > o.Start && !s.merge {
 		err := fmt.Errorf("%w, and the copy %q has not written them", ErrOccupied, s.name)
@@ -251,11 +251,11 @@ func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 	return d.Err
 }
 
-// initPartition activates a partition. If the partition has a stored position, it checks that position.
-// Otherwise it creates the first position.
+// initPartition activates a partition. It checks the partition's stored position, or creates the first position
+// if none is stored.
 //
-// The first position is committed before any record is sent, because a killed run can leave aborted records
-// in the target. Without a position, the next run would mistake them for another writer's records.
+// The first position is committed before any record is sent, because a killed run can leave aborted records in
+// the target. Without a position, the next run would mistake those records for another writer's records.
 func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destination, targetID string) (err error) {
 	pos, from := s.positions[p.TopicPartition], p.bounds.Start
 	switch end := d.Offsets().End; {
@@ -355,7 +355,8 @@ func (s *clusterSink) confirm(ctx context.Context, parts []*partition) error {
 		ids[name] = idText(t.ID)
 	}
 	for i, p := range parts {
-		// Existing does not say why it has left out a topic. Look up that topic alone to get the error.
+		// The method Client.Existing does not say why it has left out a topic. Look up that topic alone to get
+		// the error.
 		if _, known := ids[p.Topic]; !known {
 			t, err := s.client.Topic(ctx, p.Topic)
 			if errors.As(err, new(*kafka.MissingError)) {

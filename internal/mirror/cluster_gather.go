@@ -17,9 +17,9 @@ type shipment struct {
 	first   bool   // these are the transaction's first batches in the partition
 }
 
-// gatherRound builds the shipments of one round. It passes the error of a partition to `failed`, and stops if
-// that function returns an error. `full` reports that the budget has limited the round, and that no partition
-// has failed.
+// gatherRound builds the shipments of one round. It passes the error of a partition to the function `failed`,
+// and stops if that function returns an error. The result `full` reports that the budget has limited the round,
+// and that no partition has failed.
 func (s *clusterSink) gatherRound(ctx context.Context, parts []*partition, failed func(*partition, error) error) (round []*shipment, full bool, err error) {
 	s.packer.reset()
 	budget := s.c.roundBytes(s.budget)
@@ -68,7 +68,7 @@ func (s *clusterSink) readAt(p *partition) (*cursor, int64) {
 	return cur, max(cur.unchecked(), p.bounds.Start)
 }
 
-// gather builds the shipment for one partition. It reads committed records until the packer has `budget`
+// gather builds the shipment for one partition. It reads committed records until the packer holds `budget`
 // bytes.
 func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*shipment, error) {
 	pos := s.positions[p.TopicPartition]

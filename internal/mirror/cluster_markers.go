@@ -17,12 +17,12 @@ import (
 // The records then remain in an open transaction, and the marker of the copy's next transaction would also apply
 // to them. A commit marker would duplicate aborted records, and an abort marker would discard committed records.
 
-// markerBytes is the size of a fetch that has room for a marker.
+// markerBytes is the size in bytes of a fetch that has room for a marker.
 const markerBytes = 256
 
-// checkMarker makes sure that a partition of the target has the outcome of the copy's last transaction. If the
-// marker is missing, checkMarker writes it. If committed records have received an abort marker, it returns
-// ErrDiverged. The session must not have an open transaction.
+// checkMarker makes sure that a partition of the target holds the marker that ends the copy's last transaction.
+// If the marker is missing, checkMarker writes it. If committed records have received an abort marker, it
+// returns ErrDiverged. The session must not have an open transaction.
 func (s *clusterSink) checkMarker(ctx context.Context, d *kafka.Partition, pos *position) error {
 	if canFetchMarker(d, pos) {
 		aborted, err := d.AbortedAcross(ctx, pos.TargetEnd, markerBytes, s.producer.ID())
@@ -54,8 +54,9 @@ func (s *clusterSink) checkMarker(ctx context.Context, d *kafka.Partition, pos *
 	return nil
 }
 
-// unlessUnanswerable returns err, or nil if the target cannot answer the request of a check: it lacks the request,
-// the user lacks the right, or retention has just deleted the offset.
+// unlessUnanswerable returns nil if err means that the target cannot answer a request for a check. That happens
+// if the target does not support the request, the user lacks permission, or retention has just deleted the
+// offset. Any other error is returned unchanged.
 func unlessUnanswerable(err error) error {
 	if kafka.IsUnsupported(err) || kafka.IsDenied(err) || errors.Is(err, seglog.ErrOffsetOutOfRange) {
 		return nil

@@ -102,10 +102,10 @@ func (s *clusterSink) readOwner(ctx context.Context, reader *stateReader) (owner
 	return o, nil
 }
 
-// initProducer sets s.producer to a producer with the first transactional id that is not blocked. `used` is
-// owner.IDs from the current owner record. initProducer also initializes each of the first `used` ids, which
-// fences that id's earlier producer and aborts its open transaction. Ids that are blocked are noted in
-// s.awaitingMarkers. The result is the new value of owner.IDs.
+// initProducer sets s.producer to a producer with the first transactional id that is not blocked. The parameter
+// `used` is owner.IDs from the current owner record. initProducer also initializes each of the first `used`
+// ids, which fences that id's earlier producer and aborts its open transaction. Ids that are blocked are noted
+// in s.awaitingMarkers. The result is the new value of owner.IDs.
 func (s *clusterSink) initProducer(ctx context.Context, used int) (ids int, err error) {
 	for n := 0; n < used || s.producer == nil; n++ {
 		// If `used` is 0, the previous run may be seglog 0.3.0, which does not call checkSoleWriter. Only
@@ -132,7 +132,7 @@ func (s *clusterSink) initProducer(ctx context.Context, used int) (ids int, err 
 	return ids, nil
 }
 
-// checkSoleWriter returns errStale if another session has written state records of this copy at or after the
+// checkSoleWriter returns errStale if another session has written state records for this copy at or after the
 // offset s.checked. Aborted records do not count. The caller's open transaction has just written its own state
 // records at the offsets [base, end) of the state topic.
 //
@@ -189,9 +189,9 @@ func (s *clusterSink) refreshMarkers(ctx context.Context) error {
 }
 
 // awaitsMarker reports whether a partition of the target still lacks the marker of a blocked transaction. The
-// marker can arrive some time after the leader has returned. The copy must not write to the partition until the
-// marker has arrived. Otherwise clusterSink.pair would mistake the unfinished transaction for the records of
-// another writer.
+// marker can arrive some time after the leader has returned. The copy must wait for the marker before it writes
+// to the partition. If the copy did not wait, clusterSink.pair would mistake the unfinished transaction for the
+// records of another writer.
 func (s *clusterSink) awaitsMarker(d *kafka.Partition) bool {
 	for _, waiting := range s.awaitingMarkers {
 		if slices.Contains(waiting, txn.TopicPartition{Topic: d.Topic, Partition: d.Number}) {

@@ -21,7 +21,7 @@ func (e *tooLargeError) Error() string {
 
 func (e *tooLargeError) Unwrap() error { return ErrTooLarge }
 
-// usualBatch is the uncompressed size at which a batch is full, unless the topic's limit is lower.
+// usualBatch is the uncompressed size in bytes at which a batch is full, unless the topic's limit is lower.
 const usualBatch = 1 << 20
 
 // packed is a batch that is ready to send. The field `runs` maps the source offsets of its records to target
@@ -31,7 +31,7 @@ type packed struct {
 	runs []offsetRun
 }
 
-// packer puts records into transactional batches. The batches are valid until the next call of reset.
+// packer puts records into transactional batches. The batches are valid until the next call of packer.reset.
 type packer struct {
 	builder record.Builder
 	arena   []byte
@@ -72,7 +72,8 @@ func (k *packer) add(r *record.Record, codec record.Codec) error {
 	return k.builder.Append(*r)
 }
 
-// pending returns the number of bytes added since reset, including the unfinished batch.
+// pending returns the number of bytes added since the last call of packer.reset, including the unfinished
+// batch.
 func (k *packer) pending() int { return k.size + k.builder.RecordsSize() }
 
 // flush finishes the current batch, if there is one.

@@ -17,7 +17,8 @@ type targetTopic struct {
 
 // prepare finds or creates the topics, and reads their settings and offsets. Each request covers many topics.
 // If anything fails for a topic, prepare omits that topic from s.prepared. The method attach then repeats the
-// work for that topic, and handles the error. If there is only one topic, prepare leaves this work to attach.
+// work for that topic, and handles the error. If there is only one topic, clusterSink.prepare leaves this work
+// to clusterSink.attach.
 func (s *clusterSink) prepare(ctx context.Context, topics []Topic) error {
 	s.prepared = map[string]targetTopic{}
 	if err := s.refreshMarkers(ctx); err != nil {

@@ -14,9 +14,9 @@ import (
 
 // transaction is the open transaction of a step.
 type transaction struct {
-	// added has the partitions of the target that the transaction includes.
+	// added holds the partitions of the target that the transaction includes.
 	added map[*kafka.Partition]bool
-	// sources has the partitions for which the transaction stores a new position.
+	// sources lists the partitions for which the transaction stores a new position.
 	sources []*partition
 	sent    map[*partition]Totals
 }
@@ -144,8 +144,8 @@ func (s *clusterSink) sendRound(ctx context.Context, txn *transaction, round []*
 	return nil
 }
 
-// commit writes the new positions and s.unsaved, and commits the transaction. It sends its requests with
-// `late`, which outlasts ctx.
+// commit writes the new positions and s.unsaved, and commits the transaction. It sends its requests with the
+// context `late`, which outlasts ctx.
 func (s *clusterSink) commit(ctx, late context.Context, txn *transaction) error {
 	if err := s.sendState(late, txn.sources); err != nil {
 		return s.abort(ctx, late, txn, nil, err)
@@ -159,8 +159,9 @@ func (s *clusterSink) commit(ctx, late context.Context, txn *transaction) error 
 	return nil
 }
 
-// abort aborts the transaction after err. If the target has refused a shipment of `round`, that partition
-// fails. The positions in memory are now wrong, so abort always returns an error, which ends the session.
+// abort aborts the transaction after the error `err`. If the target has refused a shipment of `round`, that
+// partition fails. The positions in memory are now wrong, so this method always returns an error, which ends
+// the session.
 func (s *clusterSink) abort(ctx, late context.Context, txn *transaction, round []*shipment, err error) error {
 	if len(txn.added) > 0 {
 		_ = s.producer.End(late, false) // on failure, the next session or a timeout aborts the transaction
@@ -263,7 +264,7 @@ func (s *clusterSink) send(ctx context.Context, all []*shipment) error {
 
 // pair adds the offsets of the batch sh.batches[i] to the partition's mapping from source offsets to target
 // offsets. `base` is the offset at which the target has stored the batch. If `base` is higher than expected,
-// pair checks the gap for records of other writers.
+// this method checks the gap for records of other writers.
 func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64) error {
 	tp := sh.source.TopicPartition
 	pos := s.positions[tp]
@@ -271,8 +272,8 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64)
 	if sh.first && i == 0 && pos.TargetEnd > pos.TargetStart {
 		expected++ // the marker of the previous transaction
 	}
-	// A missing marker is no error here. The previous transaction has committed, and the commit of this one
-	// supplies the marker. An abort would discard the records of both.
+	// A missing marker is not an error here. The previous transaction has committed, and the commit of the
+	// current transaction supplies the marker. An abort would discard the records of both transactions.
 	if base < pos.TargetEnd {
 		return fmt.Errorf("%w: %s has put a batch at offset %d, want at least %d", errStale, sh.URL(), base, pos.TargetEnd)
 	}

@@ -37,7 +37,7 @@ func byName(all []kafka.Setting) targetSettings {
 	return settings
 }
 
-// maxBatch returns the size of the largest batch that the topic accepts.
+// maxBatch returns the size in bytes of the largest batch that the topic accepts.
 func (t targetSettings) maxBatch() int {
 	most := record.MaxBatchBytes
 	for _, key := range []string{maxBytesKey, "segment.bytes"} {
@@ -54,8 +54,8 @@ func (t targetSettings) hasLimitOf(source map[string]string) bool {
 	return t[maxBytesKey].Own && !isLower(t[maxBytesKey].Value, source[maxBytesKey])
 }
 
-// isLower reports whether `limit` is lower than `than`. A negative value means no limit. The result is false
-// if either value is not a number.
+// isLower reports whether the first limit is lower than the second. A negative value means no limit. The result
+// is false if either value is not a number.
 func isLower(limit, than string) bool {
 	a, errA := strconv.ParseInt(strings.TrimSpace(limit), 10, 64)
 	b, errB := strconv.ParseInt(strings.TrimSpace(than), 10, 64)
@@ -136,12 +136,12 @@ func (s *clusterSink) warnIfDeleted(p *partition, pos *position, d destination) 
 // because the next session may ask a broker that still has the old value.
 const maxRaises = 5
 
-// raiseLimit raises max.message.bytes of a topic in the target, so that a batch of the given size fits. It
+// raiseLimit raises max.message.bytes of a topic in the target, so that a batch of `size` bytes fits. It
 // reports whether it has succeeded.
 //
 // A record can be too large even if the target has the source's limit. The source may have had a higher limit
-// when it accepted the record, or may have compressed it better. raiseLimit handles only that case. It never
-// changes a limit that is lower than the source's, or that the topic inherits from the broker.
+// when it accepted the record, or may have compressed the record better. raiseLimit handles only that case. It
+// never changes a limit that is lower than the source's, or that the topic inherits from the broker.
 func (s *clusterSink) raiseLimit(ctx context.Context, p *partition, size int) bool {
 	limit := strconv.Itoa(size + min(size/4, record.MaxBatchBytes-size))
 	attempt := p.Topic + "=" + limit

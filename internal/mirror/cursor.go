@@ -35,25 +35,26 @@ func isForcible(err error) bool {
 	return errors.Is(err, ErrOvertaken) || errors.Is(err, ErrRecreated) || errors.Is(err, ErrDiverged)
 }
 
-// cursor records how far a source partition is copied. It also has enough about the source log to detect that
-// the log was later truncated or re-created. All offsets are source offsets.
+// cursor records how far a source partition is copied. It also holds enough information about the source log to
+// detect that the log was later truncated or re-created. All offsets are source offsets.
 type cursor struct {
 	SourceID string `json:"source_id,omitempty"`
 	// Next is the offset below which everything is copied.
 	Next int64 `json:"next"`
-	// Last is the offset of the last record that was copied, or -1. Digest is the digest of that record.
+	// Last is the offset of the last record that was copied, or -1. The field Digest is the checksum of that
+	// record.
 	Last   int64  `json:"last"`
 	Digest uint32 `json:"digest"`
 	// Epoch is the leader epoch of the record at offset Last, or nil if it is unknown. After a log has lost
 	// its tail, new records get a higher epoch. So if offset Last still belongs to this epoch in the source,
 	// the source has lost no copied record.
 	Epoch *int32 `json:"epoch,omitempty"`
-	// Open has the producer ids of the copied transactions whose commit markers come after offset Last. The
+	// Open lists the producer id of each copied transaction whose commit marker comes after offset Last. The
 	// copy checks those markers when it reaches them.
 	Open []int64 `json:"open,omitempty"`
-	// Skipped counts the offsets just below Next that were read but had no committed record. The copy needs this
-	// count to read those offsets again; see unchecked. Skipped is used only until the first record is copied.
-	// After that it is 0, because the offsets to read again begin at Last+1.
+	// Skipped counts the offsets just below cursor.Next that were read but held no committed record. The copy
+	// needs this count to read those offsets again; see cursor.unchecked. The count is used only until the
+	// first record is copied. After that it is 0, because the offsets to read again begin at cursor.Last+1.
 	Skipped int64 `json:"skipped,omitempty"`
 }
 
@@ -66,9 +67,9 @@ func (cur *cursor) noteLast(b record.Batch, r *record.Record) {
 }
 
 // unchecked returns the offset after the last copied record. If no record is copied yet, it returns the first
-// skipped offset. The offsets from the result up to Next had no committed record when they were read, and
-// checkLast cannot detect a change in them. Callers read those offsets again, because a source that has lost its
-// tail may have reused them for new records.
+// skipped offset. The offsets from the result up to cur.Next held no committed record when they were read, and
+// checkLast cannot detect a change in them. Callers read those offsets again, because a source that has lost
+// its tail may have reused them for new records.
 func (cur *cursor) unchecked() int64 {
 	if cur.Last >= 0 {
 		return cur.Last + 1
@@ -145,8 +146,8 @@ func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Itera
 	if err != nil || found || cur.Epoch == nil {
 		return err
 	}
-	// The source has no record at Last, so the digest cannot be compared. The leader epochs still show
-	// whether the source was truncated below Last.
+	// The source has no record at cur.Last, so the digest cannot be compared. The leader epochs still show
+	// whether the source was truncated below cur.Last.
 	shared, err := p.log.EndOffsetForEpoch(ctx, *cur.Epoch)
 	if err == nil && shared.Epoch >= 0 && (shared.Epoch != *cur.Epoch || shared.EndOffset <= cur.Last) {
 		return fmt.Errorf("%w: the source has lost its tail: offset %d was copied in leader epoch %d, but epoch %d now ends at offset %d",
@@ -155,9 +156,9 @@ func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Itera
 	return err
 }
 
-// compareLast compares the source's record at offset cur.Last with cur.Digest and cur.Epoch. `found` is false
-// if the source has no such record. The digest detects two cases that the epoch can miss: a re-created log,
-// and a truncation without a new epoch.
+// compareLast compares the source's record at offset cur.Last with cur.Digest and cur.Epoch. The result `found`
+// is false if the source has no such record. The digest detects two cases that the epoch can miss: a re-created
+// log, and a truncation without a new epoch.
 func (cur *cursor) compareLast(ctx context.Context, p *partition, it *record.Iterator) (found bool, err error) {
 	if cur.Last < p.bounds.Start {
 		return false, nil
@@ -185,7 +186,7 @@ func (cur *cursor) compareLast(ctx context.Context, p *partition, it *record.Ite
 // aborted a copied transaction.
 //
 // A source that has lost its tail may also have reused offsets that the copy has skipped. If checkTail finds
-// committed records there, it lowers Next so that they are copied.
+// committed records there, it lowers cur.Next so that those records are copied.
 func (cur *cursor) checkTail(ctx context.Context, p *partition) error {
 	open, from, to := cur.stillOpen(p), max(cur.unchecked(), p.bounds.Start), p.bounds.Stable
 	if len(open) == 0 {

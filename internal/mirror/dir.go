@@ -194,8 +194,8 @@ type appended struct {
 	err           error // the error that stopped the appends early, or nil
 }
 
-// dirStep has what a step has appended so far, with one entry for each log. `all` lists the entries in the order
-// in which the step first appended to their logs.
+// dirStep holds what a step has appended so far, with one entry for each log. The field `all` lists the entries
+// in the order in which the step first appended to their logs.
 type dirStep struct {
 	all []*appended
 	of  map[*partition]*appended
@@ -253,7 +253,7 @@ func (s *dirSink) appendRound(ctx context.Context, step *dirStep, parts []*parti
 func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 	r := s.logs[p.TopicPartition]
 	// Read from the end of the replica, even if r.Next is higher. The source had no records between those two
-	// offsets, but it may since have been truncated and have reused them.
+	// offsets, but the source may since have been truncated and have reused the offsets in between.
 	if r.Last >= 0 {
 		return &r.cursor, max(r.Offsets().End, p.bounds.Start)
 	}
@@ -261,7 +261,7 @@ func (s *dirSink) readAt(p *partition) (*cursor, int64) {
 }
 
 // replicate appends about `budget` bytes of the source's batches to one log of the target, and returns their
-// size. It moves the replica's Next past them, and counts their records in `a`.
+// size. It moves the replica's cursor.Next past those batches, and counts their records in `a`.
 func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) (size int, err error) {
 	p, r, never := a.partition, s.logs[a.TopicPartition], seglog.SyncNever
 	if err := r.checkBounds(p); err != nil {
@@ -323,9 +323,9 @@ func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err erro
 	return err
 }
 
-// adapt prepares a batch and the replica for the append. It converts a batch that has an old message format.
-// If the replica is empty, adapt moves its log start to the batch's base offset. Otherwise it removes from
-// the batch the records that must not be appended.
+// adapt prepares a batch and the replica for the append. It converts a batch that has an old message format. If
+// the replica is empty, adapt moves its log start to the batch's base offset. If the replica already holds
+// records, adapt removes from the batch the records that must not be appended.
 func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (_ record.Batch, err error) {
 	if b.Magic() < record.MagicV2 {
 		if b, err = s.convert(b); err != nil {

@@ -23,9 +23,9 @@ type failure struct {
 	leaderless time.Time
 }
 
-// due reports whether the partition is inactive and should be attached now. A failed partition is retried
-// only if Options.Persist is set or the partition is waiting for a leader. It is then due once failure.pause
-// has passed.
+// due reports whether the partition is inactive and should be attached now. A failed partition is retried only
+// if Options.Persist is set or the partition is waiting for a leader. Such a partition is due once
+// failure.pause has passed.
 func (c *Copier) due(p *partition) bool {
 	f, failed := c.failures[p.TopicPartition] // no lock is needed: only this goroutine changes the map
 	return !p.active && (!failed || (c.opts.Persist || !f.leaderless.IsZero()) && time.Since(f.at) > f.pause)
@@ -47,9 +47,9 @@ func (c *Copier) succeed(p *partition) {
 	delete(c.failures, p.TopicPartition)
 }
 
-// failSource is like fail, but for an error from reading the source. Some errors suggest that the log has
-// just been deleted or shortened. For those, failSource records no failure, and lets the next step check what
-// has happened.
+// failSource is like Copier.fail, but for an error from reading the source. Some errors suggest that the log
+// has just been deleted or shortened. For those, failSource records no failure, and lets the next step check
+// what has happened.
 func (c *Copier) failSource(ctx context.Context, err error, p *partition) error {
 	switch {
 	case c.opts.Follow && isGone(err):

@@ -24,18 +24,18 @@ type groupMover struct {
 	sink sink
 	// nextRead is when the source's groups should be read again. It is zero before the first read.
 	nextRead time.Time
-	// sourceGroups is the result of the last read. `pending` is true until the method move has processed that
-	// result.
+	// sourceGroups is the result of the last read. The field `pending` is true until the method move has
+	// processed that result.
 	sourceGroups Groups
 	pending      bool
-	// reached has the translated offsets that a group is known to have reached or passed in the target. The
+	// reached holds the translated offsets that a group is known to have reached or passed in the target. The
 	// method move need not commit them. Each key names a group, a partition and an offset.
 	reached map[offsetslog.GroupOffset]bool
 }
 
 func newGroupMover(c *Copier, s sink) *groupMover { return &groupMover{c: c, sink: s} }
 
-// read reads the source's groups: once in a session, or periodically with Follow.
+// read reads the source's groups: once in a session, or periodically with Options.Follow.
 func (g *groupMover) read(ctx context.Context) (err error) {
 	c, began := g.c, time.Now()
 	if c.opts.NoGroups {
@@ -74,8 +74,8 @@ func (g *groupMover) setOldestGroups() {
 }
 
 // fail handles the result of reading or moving the groups. If ctx has ended or err is transient, it returns
-// err, and the session ends. Otherwise it stores err for Copier.Err, and returns nil. Storing nil clears an
-// earlier failure.
+// err, and the session ends. In all other cases it stores err for Copier.Err, and returns nil. Storing nil
+// clears an earlier failure.
 func (g *groupMover) fail(ctx context.Context, err error) error {
 	if ctx.Err() != nil || isTransient(err) {
 		return err

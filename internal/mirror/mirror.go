@@ -16,8 +16,8 @@
 //
 // A run is one call of Copier.Run, and consists of sessions. A session opens the source and the target, reads
 // the positions, and then copies in steps of bounded size. The session continues after an error that concerns
-// only single partitions or the groups. Any other error ends it, and the next session reads the positions
-// again. The same code therefore recovers from a killed process, an outage and a lost response.
+// only single partitions or the groups. Any other error ends the session, and the next session reads the
+// positions again. The same code therefore recovers from a killed process, an outage and a lost response.
 //
 // A step consists of rounds, and ends with one commit: a transaction in a cluster, or an fsync of each log in a
 // directory. Each round reads and writes as many records as may be in memory at once. If there is a backlog, a
@@ -73,13 +73,16 @@ import (
 const (
 	// DefaultInterval is the default of Options.Interval.
 	DefaultInterval = 200 * time.Millisecond
-	// The topics are listed every listEvery intervals, and the groups are copied every groupsEvery intervals.
+	// listEvery is the time between two listings of the topics, and groupsEvery is the shortest time between
+	// two copies of the groups. Both are multiples of Options.Interval.
 	listEvery, groupsEvery = 10, 10
-	// The pause before a failed partition is retried doubles from firstRetry up to lastRetry intervals.
+	// firstRetry and lastRetry are the first and the longest pause before a failed partition is retried. Both
+	// are multiples of Options.Interval. The pause doubles after each failure.
 	firstRetry, lastRetry = 2, 150
-	// maxPause limits the pause between two sessions, in intervals.
+	// maxPause limits the pause between two sessions. It is a multiple of Options.Interval.
 	maxPause = 25
-	// Unless Options.Follow is set, Run gives up when maxSessions sessions in a row have failed.
+	// maxSessions is how many sessions in a row may fail before Copier.Run gives up. This limit does not apply
+	// with Options.Follow.
 	maxSessions = 3
 )
 
@@ -87,13 +90,14 @@ const (
 type Options struct {
 	// Follow keeps the copy running as new records and topics arrive, and retries until an outage ends.
 	Follow bool
-	// Persist, together with Follow, keeps the copy running after every error except ErrFenced. Failed
-	// partitions are retried.
+	// Persist, together with the field Follow, keeps the copy running after every error except ErrFenced.
+	// Failed partitions are retried.
 	Persist bool
-	// Interval is the pause between two steps once Follow has caught up. Default: 200 ms.
+	// Interval is the pause between two steps once a copy with Options.Follow has caught up. Default: 200 ms.
 	Interval time.Duration
-	// From returns the source offset at which to start copying a partition. It applies only if the target has
-	// no position for that partition. To returns the source offset at which to stop.
+	// From is a function that returns the source offset at which to start copying a partition. It applies only
+	// if the target has no position for that partition. The function To returns the source offset at which to
+	// stop.
 	From, To func(Seeker) (int64, error)
 	// BytesPerSecond limits the bytes that are written to the target. 0 means no limit.
 	BytesPerSecond int64
@@ -118,12 +122,15 @@ type Target interface {
 	open(context.Context, *Copier) (sink, error)
 }
 
-// sink is an open Target, and lasts for one session. If an error concerns only single partitions, a method
-// passes it to Copier.fail. A returned error ends the session, with two exceptions: an error from attach goes
-// to Copier.fail, and groupMover handles the errors from groups and shares.
+// sink is an open Target, and lasts for one session. A method that meets an error in a single partition calls
+// Copier.fail itself.
+//
+// An error that a method returns ends the session, with two exceptions. The Copier passes an error from
+// sink.attach to Copier.fail, for all partitions of that call. The groupMover handles an error from sink.groups
+// or sink.shares.
 type sink interface {
 	// prepare lets the sink look up many topics with few requests. The Copier calls it first, and then calls
-	// attach for each of those topics.
+	// sink.attach for each of those topics.
 	prepare(ctx context.Context, topics []Topic) error
 	// attach sets up a topic in the target. It calls Copier.begin for each partition in `parts` that can be
 	// copied.
@@ -138,7 +145,7 @@ type sink interface {
 	confirm(ctx context.Context, parts []*partition) error
 	groups() (groupStore, error)
 	shares() (shareStore, error)
-	// finish is called at the end of a copy without Follow, to warn about open transactions.
+	// finish is called at the end of a copy without Options.Follow, to warn about open transactions.
 	finish(parts []*partition) error
 	close() error
 }
@@ -162,10 +169,11 @@ type partition struct {
 	// oldestGroup is the lowest offset that any group has in this source partition. It is -1 until the groups
 	// have been read, and math.MaxInt64 if no group has an offset here.
 	oldestGroup int64
-	// turn is the value of Copier.turn when the partition last advanced. A step begins with the partitions
-	// that have the lowest turn, so that none starves.
+	// turn is the value of Copier.turn when the partition last advanced. A step begins with the partitions that
+	// have the lowest value in this field, so that none starves.
 	turn int
-	// lastBatch is the size of the source batch that contains the last copied record. It is 0 if unknown.
+	// lastBatch is the size in bytes of the source batch that contains the last copied record. It is 0 if
+	// unknown.
 	lastBatch int
 	// prefetched means that the records below the offset `stop` are already in memory.
 	prefetched bool
@@ -176,13 +184,14 @@ func (p *partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Par
 // Totals count what a Copier has done.
 type Totals struct {
 	Topics, Partitions int
-	// Records and Bytes count what was written. Groups counts the groups for which the copy has committed an
-	// offset in the target.
+	// Records and Bytes count what was written. The field Groups counts the groups for which the copy has
+	// committed an offset in the target.
 	Records, Bytes int64
 	Groups         int
 }
 
-// Copier is one copy. Run may be called once. Totals and Err may be called from any goroutine.
+// Copier is one copy. The method Run may be called once. The methods Totals and Err may be called from any
+// goroutine.
 type Copier struct {
 	source Source
 	target Target
@@ -224,8 +233,8 @@ func (c *Copier) Totals() Totals {
 	return c.totals
 }
 
-// Err returns the current errors. `failures` has the errors of the partitions and groups that could not be
-// copied. `trouble` is the error after which Run is retrying, or nil.
+// Err returns the current errors. The result `failures` lists the errors of the partitions and groups that
+// could not be copied. The result `trouble` is the error after which Run is retrying, or nil.
 func (c *Copier) Err() (failures []error, trouble error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -257,8 +266,8 @@ var errStale = errors.New("the target has changed")
 // ErrHanging means that the state topic has records of an earlier transaction of the copy, but no marker for
 // that transaction. The position is then unknown. Either the target's transaction coordinator has already ended
 // the transaction, or the transaction is still open under a transactional id that this session has not fenced.
-// Run retries after this error, because the marker may still appear. For example, it may exist but not yet be
-// visible on a newly elected leader.
+// Run retries after this error, because the marker may still appear. For example, the marker may exist but not
+// yet be visible on a newly elected leader.
 var ErrHanging = errors.New("the target has a hanging transaction")
 
 // isTransient reports whether a new session may succeed after the error.
@@ -266,9 +275,9 @@ func isTransient(err error) bool {
 	return kafka.IsPassing(err) || errors.Is(err, errStale) || errors.Is(err, ErrHanging)
 }
 
-// Run copies until the target has everything that the source had at the start. With Follow, it copies until
-// ctx ends. Without Follow, a partition that fails does not stop the others, and Run returns the errors of
-// all failed partitions.
+// Run copies until the target has everything that the source had at the start. With Options.Follow, it copies
+// until ctx ends. Without Options.Follow, a partition that fails does not stop the others, and Run returns the
+// errors of all failed partitions.
 func (c *Copier) Run(ctx context.Context) error {
 	defer c.it.Close()
 	for {

@@ -16,10 +16,11 @@ import (
 // ErrLoop means that the source has records that came from the target, through one or more other copies.
 var ErrLoop = errors.New("the copies form a loop")
 
-// inflows has the positions of the other copies that write to this copy's source. Those positions show the
+// inflows holds the positions of the other copies that write to this copy's source. Those positions show the
 // origins of the source's records: the topics that the records were copied from.
 //
-// A position lists all origins of the copied records, even if they have passed through a chain of copies.
+// A position lists all origins of the copied records, even if the records have passed through a chain of
+// copies.
 //
 // Read the bounds of a source partition first, and these positions second. The positions then cover all
 // committed records within those bounds, because a copy writes its position in the same transaction as the
@@ -27,7 +28,7 @@ var ErrLoop = errors.New("the copies form a loop")
 type inflows struct {
 	log  Log // of the source's StateTopic
 	next int64
-	// positions has the latest position of each copy, committed or not. The outer key is "TOPIC/PARTITION",
+	// positions holds the latest position of each copy, committed or not. The outer key is "TOPIC/PARTITION",
 	// and the inner key is the name of the copy.
 	positions map[string]map[string]*position
 }
@@ -39,7 +40,7 @@ func (c *Copier) readInflows(ctx context.Context) error {
 		err = c.inflows.read(ctx, log, &c.it)
 	}
 	switch {
-	// Do not warn if access is denied: a cluster may deny it even if the topic does not exist.
+	// Do not warn if access is denied: a cluster may deny access even if the topic does not exist.
 	case err == nil, kafka.IsDenied(err):
 		return nil
 	case ctx.Err() != nil || isTransient(err):

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// pageBytes is the encoded size at which a page of the offset mapping is full; see the type page.
+	// pageBytes is the encoded size in bytes at which a page of the offset mapping is full; see the type
+	// `page`.
 	pageBytes = 256
 	// keptPages is how many of the newest full pages are kept even if every group has read past them. They
 	// are needed again if a group's offset is reset to an earlier record.
@@ -75,8 +76,8 @@ type position struct {
 	Version int `json:"version"`
 	cursor
 	TargetID string `json:"target_id,omitempty"`
-	// Origins has the ids of the topics from which other copies had brought the copied records into the source.
-	// It is empty if no other copy wrote those records. See inflows.
+	// Origins lists topic ids. Other copies had brought the copied records from those topics into the source.
+	// The list is empty if no other copy wrote those records. See the type `inflows`.
 	Origins []string `json:"origins,omitempty"`
 	// The copied records lie within the target offsets [TargetStart, TargetEnd).
 	TargetStart int64 `json:"target_start"`
@@ -87,7 +88,7 @@ type position struct {
 	Forgotten int64 `json:"forgotten"`
 	page            // the newest page, which is not full
 
-	// full has the full pages, oldest first. Each is stored in its own record of the state topic.
+	// full holds the full pages, oldest first. Each is stored in its own record of the state topic.
 	full []page
 }
 
@@ -129,7 +130,7 @@ func (p *position) translate(offset int64) int64 {
 }
 
 // forget removes and returns the full pages that no group needs. `start` is the source's log start, and
-// `oldestGroup` is the lowest offset of any group. A page is removed if it lies below `start`. It is also
+// `oldestGroup` is the lowest offset of any group. A page is removed if it lies below `start`. A page is also
 // removed if it lies below `oldestGroup` and is not among the newest keptPages pages.
 func (p *position) forget(start, oldestGroup int64) []page {
 	n := 0

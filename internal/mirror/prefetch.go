@@ -19,15 +19,15 @@ const minPrefetch = 1<<20 + 64<<10
 type readAt func(*partition) (cur *cursor, from int64)
 
 // prefetch reads about `budget` bytes from the partitions, if the source is a cluster. It takes two round
-// trips. The first fetches the new records. The second fetches the last copied record of each partition, for
-// checkLast.
+// trips. The first round trip fetches the new records. The second round trip fetches the last copied record of
+// each partition, for checkLast.
 //
 // prefetch returns the partitions that this round should copy. It sets partition.stop to the end of the
 // fetched records, or to partition.until if it has fetched none. If the fetch has failed for a partition, that
 // partition is returned too, so that the caller gets the error when it reads the partition. If the responses
 // had no room for a partition, that partition is omitted and waits for the next round.
 //
-// `full` reports whether the budget may have limited a response.
+// The result `full` reports whether the budget may have limited a response.
 func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, budget int, committed bool) (_ []*partition, full bool) {
 	for _, p := range parts {
 		p.stop, p.prefetched = p.until, false
@@ -66,9 +66,9 @@ func (c *Copier) prefetch(ctx context.Context, parts []*partition, at readAt, bu
 	return parts, full
 }
 
-// prefetchLast fetches the last copied record of each partition that is about to be attached, so that
-// checkLast finds the record in memory. It does nothing unless the source is a cluster. cursorOf must return
-// nil for a partition without a position.
+// prefetchLast fetches the last copied record of each partition that is about to be attached, so that checkLast
+// finds the record in memory. It has an effect only if the source is a cluster. The function cursorOf must
+// return nil for a partition without a position.
 func (c *Copier) prefetchLast(ctx context.Context, topics []Topic, cursorOf func(*partition) *cursor) {
 	source, remote := c.source.(*clusterSource)
 	if !remote {

@@ -17,8 +17,9 @@ const (
 )
 
 // nextBudget returns the byte budget of the next round. If the last round was limited by its budget (`full`)
-// and took less than usualRound, the budget grows so that a round takes about usualRound. maxGrowth and `most`
-// cap that growth. If the last round took longer than slowRound, the budget is halved.
+// and took less than usualRound, the budget grows so that a round takes about usualRound. It grows by at most
+// the factor maxGrowth, and to at most `most` bytes. If the last round took longer than slowRound, the budget
+// is halved.
 func nextBudget(budget int, full bool, took time.Duration, most int) int {
 	switch {
 	case full && took < usualRound:

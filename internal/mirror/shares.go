@@ -147,8 +147,8 @@ func (s *dirSink) shares() (_ shareStore, err error) {
 	}
 	d := &s.shared
 	d.topics = dirtopics.Of(partitions, s.dir.Incarnation)
-	// A coordinator that is already open has a pointer to d.topics. The assignment above therefore shows it the
-	// topics that the copy has added since the coordinator was opened.
+	// A coordinator that is already open holds a pointer to d.topics. After the assignment above, it therefore
+	// sees the topics that the copy has added since the coordinator was opened.
 	if d.Coordinator != nil {
 		return d, nil
 	}

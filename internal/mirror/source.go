@@ -45,7 +45,7 @@ type Source interface {
 type Topic struct {
 	Name string
 	ID   [16]byte // zero if it has none
-	// Logs has the partitions to copy, by partition number. The field Partitions is the topic's partition
+	// Logs holds the partitions to copy, by partition number. The field Partitions is the topic's partition
 	// count, including any partitions that are not copied.
 	Logs       map[int32]Log
 	Partitions int32
@@ -58,10 +58,10 @@ func namesOf(topics []Topic) (names []string) {
 	return names
 }
 
-// Listing groups the partitions of a directory into topics.
+// Listing collects the partitions of a directory by topic.
 type Listing struct{ topics map[string]Topic }
 
-// Add adds a partition. id may be zero.
+// Add adds a partition. The topic id may be zero.
 func (l *Listing) Add(tp offsetslog.TopicPartition, id [16]byte, log Log) {
 	if l.topics == nil {
 		l.topics = map[string]Topic{}
@@ -90,12 +90,13 @@ type Log interface {
 	EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error)
 }
 
-// Bounds are the log start, the last stable offset and the log end. Below Stable all transactions have ended.
+// Bounds are the log start, the last stable offset and the log end. All transactions below the offset
+// Bounds.Stable have ended.
 type Bounds struct {
 	Start, Stable, End int64
-	// Missed is how far Start has advanced since the copy began, or 0 if the source does not track that. It
-	// lets the copy detect records that the source deleted before the target had a position for the
-	// partition.
+	// Missed is the number of offsets by which the log start has advanced since the copy began. It is 0 if the
+	// source does not track that number. The field lets the copy detect records that the source deleted before
+	// the target had a position for the partition.
 	Missed int64
 }
 
@@ -106,8 +107,8 @@ func isGone(err error) bool {
 // Local is a source log in a directory or a remote store.
 type Local struct {
 	Log *seglog.Log
-	// Sync must be set for a log that this process writes. The method Bounds then syncs the log. Otherwise
-	// the copy could get records that the source would lose in a power failure.
+	// Sync must be set for a log that this process writes. The method Bounds then syncs the log. Without that
+	// sync, the copy could get records that the source would lose in a power failure.
 	Sync bool
 }
 
@@ -181,11 +182,11 @@ func (p Patterns) Select(topic string) bool {
 
 // Groups are the groups of a source.
 type Groups struct {
-	// Offsets has committed offsets, and the start offsets of share groups. A start offset is -1 until the
-	// group has read the partition.
+	// Offsets lists the committed offsets of ordinary groups and the start offsets of share groups. A start
+	// offset is -1 until the group has read the partition.
 	Offsets []offsetslog.GroupOffset
-	// Shares has a key for each share group. The value is nil if all of the group's start offsets were read.
-	// Otherwise it is the error that explains why some are missing.
+	// Shares maps each share group to the error that explains why some of its start offsets are missing. The
+	// value is nil if all start offsets of the group were read.
 	Shares map[string]error
 }
 
@@ -237,7 +238,8 @@ func (g *Groups) addShare(ctx context.Context, progress ProgressFunc, group stri
 }
 
 // GroupSettingsIn returns the settings that a group would have if a seglog server ran on the directory. If a
-// Kafka broker has used the directory, `metadata` is that broker's metadata. Otherwise it is nil.
+// Kafka broker has used the directory, `metadata` is that broker's metadata. If no broker has used it,
+// `metadata` is nil.
 func GroupSettingsIn(fsys vfs.FS, dir string, metadata *brokermeta.Metadata, group string) (map[string]string, error) {
 	stored, err := dynamic.Open(fsys, dir)
 	if err != nil {

@@ -26,7 +26,7 @@ type clusterSource struct {
 	client *kafka.Client
 	known  map[string]Topic
 	state  *kafka.Partition // partition 0 of StateTopic; nil until it is found
-	// settings has the result of the last prefetchSettings.
+	// settings holds the result of the last call of prefetchSettings.
 	settings map[string][]kafka.Setting
 }
 

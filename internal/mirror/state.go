@@ -28,14 +28,14 @@ const (
 	spareVersion = 2
 )
 
-// owner is a record of the state topic. It has the id of the run that owns a copy, which is the run that has
-// most recently taken over that copy.
+// owner is a record of the state topic. It holds the id of the run that owns a copy. The owner is the run that
+// has most recently taken over the copy.
 type owner struct {
 	Version int    `json:"version"`
 	Run     string `json:"run"`
-	// IDs is how many of the copy's transactional ids the next session must fence, because they may have an
-	// unfinished transaction. It counts from the usual id; see transactionalID. seglog 0.3.0 does not write this
-	// field, so IDs is 0 in its records.
+	// IDs is how many of the copy's transactional ids the next session must fence, because each of those ids
+	// may have an unfinished transaction. The count begins with the usual id; see transactionalID. seglog 0.3.0
+	// does not write this field, so IDs is 0 in its records.
 	IDs int `json:"ids"`
 }
 

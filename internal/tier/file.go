@@ -20,14 +20,14 @@ import (
 // should try again when Access.Wake is called.
 var ErrPending = errors.New("the download is in progress")
 
-// Access says how one reader uses the cache. The zero value describes a blocking look-up.
+// Access says how one reader uses the cache. A reader that reads sequentially is called a scan. The zero value
+// describes a blocking look-up.
 type Access struct {
 	// Ctx and Closed, if not nil, cancel the wait for a download. If Closed cancels it, the error matches
 	// segment.ErrRetired.
 	Ctx    context.Context
 	Closed <-chan struct{}
-	// Scan is the size in bytes of the first request of a scan, which is a reader that reads sequentially.
-	// Scan is 0 for a look-up.
+	// Scan is the number of bytes that a sequential reader requests first. This field is 0 for a look-up.
 	//
 	// Until limits a scan's read-ahead: the cache does not read ahead in segments that begin at or above the
 	// offset Until.

@@ -58,8 +58,9 @@ type target struct {
 }
 
 // locate searches the offset index for the batch that holds an offset. The resulting range normally begins at
-// the last index entry below that offset, so it may include earlier batches. Next to a large batch, the index
-// identifies the wanted batch exactly, and the range begins at that batch; see indexInterval.
+// the last index entry below that offset, so it may include earlier batches. But a wide gap between two index
+// entries can show that the wanted batch is large, or directly follows a large batch; see indexInterval. The
+// index then identifies the wanted batch exactly, and the range begins at the wanted batch.
 func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 	x := f.table(indexes, OffsetIndex, offsetEntrySize)
 	position := func(i int) int64 {
