@@ -60,10 +60,10 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 	return keys
 }
 
-// prepare creates a state for each assigned partition that has none. If the group already reads other
-// partitions of the same topic, the partition without a state was added to that topic later. Such a partition
-// gets the start offset 0, so that the group also receives the records that were appended to it before this
-// heartbeat. Kafka 4.4 does the same.
+// prepare creates a state for each assigned partition that has none. A partition gets the start offset 0 if the
+// group already reads other partitions of the same topic, because the partition must then be newer than the
+// group's subscription. This way the group also receives the records that were appended to the partition before
+// this heartbeat. Kafka 4.4 does the same.
 func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
 	lock := c.lockOf(group)
 	lock.Lock()
@@ -136,9 +136,9 @@ func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error
 	return cmp.Or(c.await(ctx, points...)...)
 }
 
-// updateSharedTopics updates the store's list of the partitions in which the group has a state. A listed state
-// keeps its entry if key.home assigns it to a broken partition of the state topic. Such a state cannot be read,
-// but it may still exist. The group's lock must be held.
+// updateSharedTopics updates the store's list of the partitions in which the group has a state. It drops each
+// partition whose state is gone. It keeps a partition whose state would be in a broken partition of the state
+// topic, because that state may still exist. The group's lock must be held.
 func (c *Coordinator) updateSharedTopics(ctx context.Context, group string) error {
 	before, _, err := c.store.SharedTopics(ctx, group)
 	if err != nil {

@@ -67,7 +67,8 @@ type upload struct {
 	extents [][]Extent // the result, for each piece
 }
 
-// naming makes the keys of objects whose upload begins now.
+// A naming builds the keys of the objects of one upload. The field `from` is the number that the next entry had
+// when the upload began.
 type naming struct {
 	history, source string
 	from            int64

@@ -17,7 +17,7 @@ import (
 // The records then remain in an open transaction, and the marker of the copy's next transaction would also apply
 // to them. A commit marker would duplicate aborted records, and an abort marker would discard committed records.
 
-// markerBytes is the size in bytes of a fetch that has room for a marker.
+// markerBytes is the byte limit of a fetch that reads one transaction marker.
 const markerBytes = 256
 
 // checkMarker makes sure that a partition of the target holds the marker that ends the copy's last transaction.

@@ -76,8 +76,8 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 		}
 		s.owned = true
 	}
-	// A run of seglog 0.3.0 may have taken the usual id before it could see the new owner record. The next
-	// session fences that run. If the id is still blocked, no run can have taken it.
+	// The copy has just switched to a spare id. Meanwhile, a run of seglog 0.3.0 may have started with the usual
+	// id, before the new owner record could stop it. Begin a new session, which fences any such run.
 	if ids > 1 && current.IDs == 1 {
 		return errRestart
 	}
@@ -188,10 +188,10 @@ func (s *clusterSink) refreshMarkers(ctx context.Context) error {
 	return nil
 }
 
-// awaitsMarker reports whether a partition of the target still lacks the marker of a blocked transaction. The
-// marker can arrive some time after the leader has returned. The copy must wait for the marker before it writes
-// to the partition. If the copy did not wait, clusterSink.pair would mistake the unfinished transaction for the
-// records of another writer.
+// awaitsMarker reports whether a partition of the target still lacks the marker of a transaction during which it
+// lost its leader. The marker can arrive some time after the partition has a leader again. The copy must wait
+// for the marker before it writes to the partition. If the copy did not wait, clusterSink.pair would mistake the
+// unfinished transaction for the records of another writer.
 func (s *clusterSink) awaitsMarker(d *kafka.Partition) bool {
 	for _, waiting := range s.awaitingMarkers {
 		if slices.Contains(waiting, txn.TopicPartition{Topic: d.Topic, Partition: d.Number}) {

@@ -232,9 +232,9 @@ func (s *dirSink) appendRound(ctx context.Context, step *dirStep, parts []*parti
 		if p.prefetched {
 			limit = math.MaxInt
 		} else if total >= budget || away {
-			// Skip a partition that was not prefetched if the budget is used up. Also skip it if an earlier
-			// partition had a transient error: a broker may be down, and each read would wait for its own
-			// timeout.
+			// This partition was not prefetched, and is skipped in two cases. The first is that the budget is
+			// used up. The second is that an earlier partition had a transient error: a broker may be down, and
+			// each read would wait for its own timeout.
 			continue
 		}
 		a := step.of[p]

@@ -82,7 +82,7 @@ type position struct {
 	// The copied records lie within the target offsets [TargetStart, TargetEnd).
 	TargetStart int64 `json:"target_start"`
 	TargetEnd   int64 `json:"target_end"`
-	// Foreign is the target offset from which there may be records of other writers, or -1.
+	// Foreign is the lowest target offset that may hold a record of another writer. It is -1 if there is none.
 	Foreign int64 `json:"foreign"`
 	// Forgotten is a source offset. The method forget has deleted the mapping for all offsets below it.
 	Forgotten int64 `json:"forgotten"`

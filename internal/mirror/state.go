@@ -103,7 +103,7 @@ func (s *stateReader) noteOther(r *record.Record) {
 	}
 }
 
-// read reads the partition from where the previous call has stopped up to the end.
+// read continues where the previous call has stopped, and reads to the end of the partition.
 func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.Iterator) error {
 	if err := p.Client.Refresh(ctx, []*kafka.Partition{p}); err != nil || p.Err != nil {
 		return cmp.Or(err, p.Err)
