@@ -47,7 +47,7 @@ func NewDirectory(path string, fsys vfs.FS) (*Directory, error) {
 	if path == "" {
 		return nil, errors.New("the path of the store is empty")
 	}
-	path, err := vfs.Abs(fsys, path)
+	path, err := vfs.Abs(fsys, filepath.Clean(path))
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ func TestADirectoryKeepsTheContract(t *testing.T) {
 		"simulated Windows": func() vfs.FS { return crashfs.New(crashfs.Options{WindowsLike: true}) },
 	} {
 		t.Run(name, storetest.Suite{Keys: 100, LargeBytes: 1 << 20, New: func(t *testing.T) func() remote.Store {
-			path, fsys := "/backups/store", disk()
+			path, fsys := "/backups//store/", disk() // a path need not be clean
 			if fsys == nil {
 				path = filepath.Join(t.TempDir(), path)
 			}

@@ -70,7 +70,8 @@ func serveShippedOn(t *testing.T, fsys seglog.FS, path string, store *simstore.S
 	require.NoError(t, err)
 	go s.srv.Serve(l)
 	s.client = dial(t, l.Addr().String())
-	require.Contains(t, []int16{0, 36}, ask(s.client, createRequest("t", 2, 1)).Topics[0].ErrorCode)
+	// With a short remote.Timeout, the request can time out on a busy machine.
+	require.Contains(t, []int16{0, 36}, retried(t, func() int16 { return ask(s.client, createRequest("t", 2, 1)).Topics[0].ErrorCode }))
 	return s
 }
 

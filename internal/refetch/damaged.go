@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/layout"
@@ -58,7 +59,8 @@ func (l *Log) repairRanges(s stored, next int64, damaged []Range) (covered int64
 	if err != nil {
 		return 0, err
 	}
-	defer local.Close()
+	closeLocal := sync.OnceValue(local.Close)
+	defer closeLocal()
 	info, err := local.Stat()
 	if err != nil {
 		return 0, err
@@ -67,7 +69,10 @@ func (l *Log) repairRanges(s stored, next int64, damaged []Range) (covered int64
 	if covered, err = p.plan(*s.shipped); err != nil || len(p.patches) == 0 {
 		return 0, err
 	}
-	return covered, l.replace(name, info.ModTime().UnixNano(), p.write)
+	return covered, l.replace(name, info.ModTime().UnixNano(), func(to io.WriterAt) error {
+		defer closeLocal() // some file systems of Windows cannot replace an open file
+		return p.write(to)
+	})
 }
 
 // patching compares a damaged file with its last shipped version, which may be shorter, or may be older than
@@ -191,7 +196,8 @@ func (l *Log) undoRepair(s stored, next int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer local.Close()
+	closeLocal := sync.OnceValue(local.Close)
+	defer closeLocal()
 	info, err := local.Stat()
 	if err != nil {
 		return false, err
@@ -208,6 +214,7 @@ func (l *Log) undoRepair(s stored, next int64) (bool, error) {
 			return false, err
 		}
 		return true, l.replace(name, info.ModTime().UnixNano(), func(to io.WriterAt) error {
+			defer closeLocal() // as in repairRanges
 			if err := copyRange(to, 0, remote, 0, f.Size); err != nil {
 				return err
 			}

@@ -222,10 +222,11 @@ func (h *history) set(name, value string, sent time.Time) {
 	h.locked(func() { h.changes[name] = append(h.changes[name], change{operation{sent, time.Now(), done}, value}) })
 }
 
-// mayBeLost reports whether the operation overlaps a period of allowed loss.
+// mayBeLost reports whether the operation overlaps a period of allowed loss. The period includes its
+// ends, because the clock of Windows gives many operations the same time.
 func (h *history) mayBeLost(op operation) bool {
 	return slices.ContainsFunc(h.losses, func(l loss) bool {
-		return op.sent.Before(l.to) && (op.outcome != done || op.answered.After(l.from))
+		return !op.sent.After(l.to) && (op.outcome != done || !op.answered.Before(l.from))
 	})
 }
 

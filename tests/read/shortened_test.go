@@ -3,6 +3,7 @@ package read_test
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,8 +37,8 @@ func TestAReadOnlyLogReportsRecordsThatASealedSegmentLoses(t *testing.T) {
 	} {
 		for _, before := range []string{"unread", "read", "read and closed"} {
 			for _, refreshes := range []int{0, 2} {
-				if loss.name == "its files" && before == "read" && refreshes == 0 {
-					continue // the open file still has the records
+				if loss.name == "its files" && before == "read" && (refreshes == 0 || runtime.GOOS == "windows") {
+					continue // the open file still has the records, and Windows may list it until it is closed
 				}
 				t.Run(fmt.Sprint(loss.name, "/", before, "/", refreshes, " refreshes"), func(t *testing.T) {
 					l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 1})

@@ -8,6 +8,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/segment"
 )
 
 func TestATraceFollowsTheSearchThatRuns(t *testing.T) {
@@ -29,12 +30,16 @@ func TestATraceFollowsTheSearchThatRuns(t *testing.T) {
 	}
 
 	l := open(0)
+	first, second := trace.CacheMiss, []trace.Kind{trace.Segment, trace.CacheHit, trace.Found}
+	if segment.NewPlaces(1) == nil { // on Windows, and with 32 bits
+		first, second = trace.CacheUnusable, []trace.Kind{trace.Segment, trace.CacheUnusable, trace.OffsetIndex, trace.Scan, trace.Found}
+	}
 	steps, err := trace.Get(l, 5)
-	require.Equal(t, []trace.Kind{trace.Segment, trace.CacheMiss, trace.OffsetIndex, trace.Scan, trace.Found}, kinds(steps, err))
+	require.Equal(t, []trace.Kind{trace.Segment, first, trace.OffsetIndex, trace.Scan, trace.Found}, kinds(steps, err))
 	// Each batch has its own index entry, so the search reads no other batch.
 	require.Equal(t, []trace.Batch{{Position: steps[4].Position, BaseOffset: 5, LastOffset: 5}}, steps[3].Batches)
 	require.Equal(t, testkit.IndexEntries(t, l.Dir(), 0)[steps[2].Entry].Position, steps[4].Position)
-	require.Equal(t, []trace.Kind{trace.Segment, trace.CacheHit, trace.Found}, kinds(trace.Get(l, 5)))
+	require.Equal(t, second, kinds(trace.Get(l, 5)))
 
 	l = open(-1)
 	require.Equal(t, []trace.Kind{trace.Segment, trace.CacheUnusable, trace.OffsetIndex, trace.Scan, trace.Found}, kinds(trace.Get(l, 5)))

@@ -285,7 +285,8 @@ func TestPartitionsWithCommitsAreDeletedAndCreatedUnderSync(t *testing.T) {
 
 func TestAStoreInsideTheDirectoryIsRefusedThroughASymlink(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(dir, link); err != nil { // Windows needs a privilege for it
+	_ = os.Symlink(dir, link)
+	if _, err := os.Stat(link); err != nil { // Windows needs a privilege for a link, and Wine 8 only pretends to make one
 		link = dir
 	}
 	store, err := remote.NewDirectory(filepath.Join(link, "not", "yet"), nil)

@@ -213,7 +213,7 @@ func endedContext(t *testing.T, store remote.Store) {
 // order has names that sort differently as keys and as the entries of directories.
 func (s Suite) order(t *testing.T, store remote.Store) {
 	var all []remote.Object
-	for _, key := range []string{"A", "a-b/0/x", "a.b", "a/1/x", "a/10/x", "a/2/x", "a/2/y", "a/z", "a0", "ab/x", "b/x"} {
+	for _, key := range []string{"Z", "a-b/0/x", "a.b", "a/1/x", "a/10/x", "a/2/x", "a/2/y", "a/z", "a0", "ab/x", "b/x"} {
 		if s.SortsByDirectory && strings.ContainsAny(key, "-.") {
 			continue
 		}

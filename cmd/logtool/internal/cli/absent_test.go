@@ -19,7 +19,13 @@ func TestRepairFetchesAnAbsentPartition(t *testing.T) {
 	s = startServing(t, data, "--remote", url)
 	require.EqualValues(t, 56, s.produce("refused"))
 	require.Contains(t, s.text(), "logtool repair ")
-	require.Contains(t, run(t, "repair", partition, "--yes").stdout, "no record is lost")
+	if staysLocked(t) {
+		require.Zero(t, s.stop())
+		require.Contains(t, run(t, "repair", partition, "--yes", "--remote", url).stdout, "no record is lost")
+		s = startServing(t, data, "--remote", url)
+	} else {
+		require.Contains(t, run(t, "repair", partition, "--yes").stdout, "no record is lost")
+	}
 	require.Zero(t, s.produce("two"))
 	require.Zero(t, s.stop())
 

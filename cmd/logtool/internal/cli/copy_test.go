@@ -31,7 +31,9 @@ type side struct {
 }
 
 func newSide(t *testing.T, opts ...servertest.Option) side {
-	b := servertest.New(t, opts...)
+	// The records have old timestamps, so retention would delete them in a test that takes over 30 seconds.
+	noRetention := servertest.WithOptions(func(_ *server.Options, dir *seglog.DirOptions) { dir.InitialTaskDelay = time.Hour })
+	b := servertest.New(t, append([]servertest.Option{noRetention}, opts...)...)
 	return side{b, t, "kafka://" + b.Addr()}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -195,8 +197,13 @@ func (v *View) Partition(dir string) *Partition {
 
 // Restore puts back the slashes that package filepath has removed from the view's paths in a text.
 func (v *View) Restore(text string) string {
-	if root := strings.TrimRight(v.Root, "/"); root != key(root) {
-		return strings.ReplaceAll(text, key(root), root)
+	root := strings.TrimRight(v.Root, "/")
+	if root != key(root) {
+		text = strings.ReplaceAll(text, key(root), root)
+	}
+	if cleaned := filepath.Clean(root); cleaned != key(root) { // on Windows
+		withRest := regexp.MustCompile(regexp.QuoteMeta(cleaned) + `\S*`)
+		text = withRest.ReplaceAllStringFunc(text, func(name string) string { return root + filepath.ToSlash(name[len(cleaned):]) })
 	}
 	return text
 }

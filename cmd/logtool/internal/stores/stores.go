@@ -25,7 +25,8 @@ var (
 )
 
 // IsURL reports whether an argument is meant as a URL, and not as a path. Open may still refuse it.
-func IsURL(arg string) bool { return urlStart.MatchString(arg) }
+// IsURL also recognizes a URL that package filepath has cleaned. On Windows, such a URL begins with `.\`.
+func IsURL(arg string) bool { return urlStart.MatchString(strings.TrimPrefix(arg, `.\`)) }
 
 // Open returns the store at file:///path or s3://bucket/prefix. It neither reads nor changes the
 // store. An error never shows credentials that the URL contains, so callers must not add the URL.
