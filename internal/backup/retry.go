@@ -145,11 +145,10 @@ func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool
 	err = try(ctx, func() { watchdog.Reset(timeout) })
 	stalled := err != nil && errors.Is(context.Cause(ctx), errStalled)
 	longer = stalled && doublings < limit
-	// A successful attempt that took less than an eighth of its timeout can shorten the timeout of later
-	// attempts. The variable `quick` marks such an attempt. But a fast small request does not show how long a
-	// large request needs, so `quick` also requires that many bytes were in flight. link.begin computes `limit`
-	// from the bytes in flight: more bytes allow more doublings. If doublings < limit, there were enough bytes
-	// in flight to allow one more doubling.
+	// A quick attempt shortens the timeout of later attempts. An attempt is quick if it has succeeded within an
+	// eighth of its timeout. It must also have been large, because a small request does not show how long a
+	// large one needs. The condition doublings < limit checks the size: link.begin raises `limit` as more bytes
+	// are in flight.
 	quick := err == nil && doublings > 0 && doublings < limit && time.Since(began) < timeout/8
 	c.link.end(size, doublings, longer, quick)
 	if stalled {

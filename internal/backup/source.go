@@ -242,8 +242,8 @@ func (r *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// readPart reads from the current piece. It stops at the next boundary of either a new extent or an
-// extent in the piece's `want`.
+// readPart reads from the current piece. It stops at the end of the extent that is being uploaded. If the piece
+// has expected extents (the field `want`), it also stops at the end of each of those.
 func (r *pieceReader) readPart(p []byte) (int, error) {
 	pc := r.pieces[r.pieceIndex]
 	if r.inPiece == 0 {
