@@ -137,9 +137,9 @@ func (plainFS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(n
 
 func (p plainFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(p.FS, name) }
 
-// The directory has 900 files, and the 8 KiB buffer of os.ReadDir holds about 170.
+// The directory has 360 or 900 files, and the 8 KiB buffer of os.ReadDir holds about 170.
 func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
-	c := testkit.NewChurn(t, testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), testkit.ChurnOptions()), 300)
+	c := testkit.NewChurn(t, testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), testkit.ChurnOptions()), effort.Size(120, 300))
 	var reads []func() error
 	for system, fsys := range map[string]vfs.FS{"one call": vfs.OS, "several calls": plainFS{vfs.OS}} {
 		for name, read := range readersOf(t, c, fsys, t.TempDir()) {
