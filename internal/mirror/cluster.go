@@ -13,7 +13,6 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/txn"
 )
 
 // DefaultName is the name of a copy that was given none.
@@ -71,7 +70,7 @@ type clusterSink struct {
 	hasWritten bool
 	// awaitingMarkers maps each blocked transactional id (see kafka.BlockedError) to the partitions that still
 	// lack the commit or abort marker of that id's last transaction.
-	awaitingMarkers map[string][]txn.TopicPartition
+	awaitingMarkers map[string][]offsetslog.TopicPartition
 
 	positions    map[offsetslog.TopicPartition]*position
 	others       map[string]string // see stateReader
@@ -101,7 +100,7 @@ func (t *clusterTarget) open(ctx context.Context, c *Copier) (sink, error) {
 	}
 	s := &clusterSink{
 		clusterTarget: t, c: c, client: client, budget: minBudget,
-		destinations: map[offsetslog.TopicPartition]destination{}, awaitingMarkers: map[string][]txn.TopicPartition{},
+		destinations: map[offsetslog.TopicPartition]destination{}, awaitingMarkers: map[string][]offsetslog.TopicPartition{},
 	}
 	if err := s.takeOver(ctx); err != nil {
 		client.Close()

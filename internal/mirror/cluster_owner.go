@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/txn"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 // This file makes sure that only one session at a time commits the positions of a copy.
@@ -194,7 +194,7 @@ func (s *clusterSink) refreshMarkers(ctx context.Context) error {
 // unfinished transaction for the records of another writer.
 func (s *clusterSink) awaitsMarker(d *kafka.Partition) bool {
 	for _, waiting := range s.awaitingMarkers {
-		if slices.Contains(waiting, txn.TopicPartition{Topic: d.Topic, Partition: d.Number}) {
+		if slices.Contains(waiting, offsetslog.TopicPartition{Topic: d.Topic, Partition: d.Number}) {
 			return true
 		}
 	}
