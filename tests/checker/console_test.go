@@ -6,12 +6,23 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 var consoleLine = regexp.MustCompile(`console on (\S+)/\n`)
+
+// hasConsole is false if -checker.logtool names a release without the console.
+var hasConsole = sync.OnceValue(func() bool {
+	if *program == "" {
+		return true
+	}
+	help, _ := exec.Command(*program, "serve", "--help").Output() // the start of the server reports a broken program
+	return strings.Contains(string(help), "--console ")
+})
 
 // console requests a page of the server's console, or posts a form unless that is nil. It returns the page,
 // or the path to which the console redirects. Other answers are wrong.

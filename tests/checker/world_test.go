@@ -136,7 +136,7 @@ func (w *world) tryStart() bool {
 	if w.sync != "never" {
 		flags = append(flags, oneOf(w.random, []string{"--journal"}, []string{"--journal"}, []string{"--journal=false"}, nil)...)
 	}
-	if *program == "" { // a release may lack it
+	if hasConsole() {
 		flags = append(flags, "--console", "127.0.0.1:0")
 	}
 	if !w.omitRetention {

@@ -510,9 +510,9 @@ func TestTheRecoveryPointWaitsForTheSnapshots(t *testing.T) {
 		require.NoError(t, err)
 		return state.RecoveryPoint
 	}
+	disk.Fail(logtest.Calls{Kind: logtest.Sync, Name: "*01.snapshot*"}, syscall.EIO) // only the first snapshot
 	for range 3 {
 		before := disk.Failed()
-		disk.Fail(logtest.Calls{Kind: logtest.Sync, Name: "*.snapshot*", Nth: 1}, syscall.EIO)
 		w.Send(1)
 		testkit.Roll(t, l)
 		testkit.Eventually(t, func() bool { return disk.Failed() > before })
