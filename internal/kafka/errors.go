@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
@@ -105,7 +106,7 @@ func IsPassing(err error) bool {
 }
 
 // ErrLeaderless is the error for a partition that has no leader.
-var ErrLeaderless = refused(kerr.LeaderNotAvailable.Code, nil)
+var ErrLeaderless = refused(kerr.LeaderNotAvailable.Code, kmsg.StringPtr("the partition has no leader"))
 
 // IsLeaderless reports whether a call has failed because a partition has no leader.
 func IsLeaderless(err error) bool { return errors.Is(err, kerr.LeaderNotAvailable) }

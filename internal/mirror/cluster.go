@@ -259,9 +259,9 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	pos, from := s.positions[p.TopicPartition], p.bounds.Start
 	switch end := d.Offsets().End; {
 	case d.Err != nil:
-		return d.Err
+		return fmt.Errorf("in the target: %w", d.Err)
 	case s.awaitsMarker(d.Partition):
-		return fmt.Errorf("its last transaction has not ended since this error: %w", kafka.ErrLeaderless)
+		return fmt.Errorf("in the target, the last transaction has not ended since this error: %w", kafka.ErrLeaderless)
 	case pos == nil:
 		from, err = s.firstOffset(ctx, p, d, targetID)
 	case differ(pos.TargetID, targetID):

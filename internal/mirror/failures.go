@@ -84,6 +84,8 @@ func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error
 		f.pause = min(max(2*before.pause, firstRetry*c.opts.Interval), lastRetry*c.opts.Interval)
 		if since := cmp.Or(before.leaderless, f.at); leaderless && (c.opts.Follow || f.at.Sub(since) < lastRetry*c.opts.Interval) {
 			f.leaderless, f.pause = since, min(f.pause, maxPause*c.opts.Interval)
+		} else if leaderless {
+			f.err = fmt.Errorf("%w; gave up after %v, and the next run copies the rest", f.err, lastRetry*c.opts.Interval)
 		} else if c.opts.Persist {
 			c.warnf("%v", f.err)
 		}

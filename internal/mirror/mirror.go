@@ -351,8 +351,11 @@ func (c *Copier) session(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		c.setTrouble(leaderless)
-		switch failures, _ := c.Err(); {
+		failures, _ := c.Err()
+		if gaveUp := slices.ContainsFunc(failures, kafka.IsLeaderless); leaderless != nil || !gaveUp {
+			c.setTrouble(leaderless)
+		}
+		switch {
 		case c.opts.Follow && !c.opts.Persist && len(failures) > 0:
 			return nil
 		case more:

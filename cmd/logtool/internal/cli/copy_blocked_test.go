@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/mirror"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -270,5 +272,25 @@ func TestCopyRecognizesTheRecordsOfItsSpareIDAfterItHasLostTheirPosition(t *test
 	running.stop()
 	require.NoError(t, state.ForceTruncateTo(end))
 	stops(t, "has lost their position", o.from.path(), o.to.url)
+	require.Equal(t, 10, o.copied(0))
+}
+
+// The short interval makes the copy give up after 1.5 seconds.
+func TestACopyThatGivesUpAPartitionDoesNotReportThatItContinues(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	o.leaderless.Store(true)
+	cluster := func(url string) mirror.Cluster {
+		parsed, err := kafka.ParseURL(url)
+		require.NoError(t, err)
+		return mirror.Cluster{URL: parsed, Options: kafka.Options{Timeout: time.Minute}}
+	}
+	var troubles []error
+	opts := mirror.Options{Interval: 10 * time.Millisecond, Trouble: func(err error) { troubles = append(troubles, err) }}
+	source, target := cluster(o.from.url).Source(nil), mirror.ToCluster(cluster(newService(t, o.to, 1, o.answer)), "", false)
+	require.EqualError(t, mirror.New(source, target, opts).Run(t.Context()),
+		"orders-1: in the target: the partition has no leader (LEADER_NOT_AVAILABLE); gave up after 1.5s, and the next run copies the rest")
+	require.Len(t, troubles, 1)
+	require.ErrorContains(t, troubles[0], "orders-1")
 	require.Equal(t, 10, o.copied(0))
 }

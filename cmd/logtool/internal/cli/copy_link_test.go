@@ -225,7 +225,8 @@ func TestAPartitionWithoutALeaderHoldsUpNoOther(t *testing.T) {
 			eventually(t, "the other partitions are copied", func() bool {
 				return len(committedIn(t, to.log("orders", 0), 0)) == 5 && len(committedIn(t, to.log("orders", 2), 0)) == 5
 			})
-			eventually(t, "the copy names the partition", func() bool { return strings.Contains(running.text(), "orders-1: There is no leader") })
+			want := map[string]string{"source": "orders-1: the partition has no leader", "target": "orders-1: in the target: the partition has no leader"}[where]
+			eventually(t, "the copy names the partition", func() bool { return strings.Contains(running.text(), want) })
 			require.Zero(t, to.log("orders", 1).Offsets().End)
 
 			elected.Store(true)
