@@ -78,6 +78,9 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 		if err := l.checkConditionLocked(&opts.If, key); err != nil {
 			return AppendResult{}, err
 		}
+		if opts.ShipAfterSync {
+			l.shipping.syncFirst = w.LastOffset + 1
+		}
 	}
 	if l.owner != nil {
 		if err := l.owner.admitBytes(b.Size()); err != nil {

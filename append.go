@@ -245,6 +245,10 @@ type AppendOptions struct {
 	// then applies to both the original and the re-encoded batch. If the log sets neither option, the
 	// batch is stored unchanged.
 	Recompress bool
+	// ShipAfterSync makes a shipment to the remote store wait until the batch is on the local disk. Without it,
+	// the store can get a batch that a power loss then removes from the log. Use it for a decision that must be
+	// the same in both, such as the commit of a transaction.
+	ShipAfterSync bool
 }
 
 // unconditional returns an error if o.If is set. Appends that do not support conditions call it.

@@ -31,6 +31,7 @@ type capture struct {
 	queued    []*producerstate.Snapshot // not yet on disk
 	recent    []byte                    // see producerstate.RecentName; nil if the log has not read it
 	overtaken bool
+	syncFirst int64 // the records below this offset must be on the local disk before the capture is uploaded
 	// transactional says that the log may have records of transactions.
 	transactional bool
 	// independent makes the method folder list offloaded segments as files, for a backup in another store.
@@ -55,11 +56,11 @@ type captureFiles struct {
 	closed bool
 }
 
-// captureAll captures the state of each log. The result is consistent across the logs: if it includes an
-// append, it includes all earlier appends to any log. It waits for no log's I/O, because a call that holds
-// the append lock counts as not begun. A closed log is an error unless mayBeClosed accepts its index. The
-// function `still`, if not nil, is called while no append can finish, and returns false if the list of
-// partitions has changed.
+// captureAll captures the state of each log. The result is consistent across the logs: if it includes an append,
+// it includes all earlier appends to any log. A call that holds the append lock counts as not begun, so the only
+// I/O that captureAll waits for is that of capture.awaitSync. A closed log is an error unless mayBeClosed
+// accepts its index. The function `still`, if not nil, is called while no append can finish, and returns false
+// if the list of partitions has changed.
 func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (at time.Time, all []capture, err error) {
 	all = make([]capture, len(logs))
 	for _, l := range logs {
@@ -85,8 +86,19 @@ func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (a
 	}
 	for i := 0; i < len(all) && err == nil; i++ {
 		all[i].addStoredState()
+		err = all[i].awaitSync()
 	}
 	return at, all, err
+}
+
+// awaitSync returns once the captured batches that have AppendOptions.ShipAfterSync are on the local disk.
+func (c *capture) awaitSync() error {
+	if l := c.files.log; c.syncFirst > l.safeOffset() {
+		if err := l.commitLocally(c.syncFirst); err != nil {
+			return fmt.Errorf("%w: %v", backup.ErrChanged, err)
+		}
+	}
+	return nil
 }
 
 // captureSettled captures the settledState. The caller holds the settled lock.
@@ -99,6 +111,9 @@ func (l *Log) captureSettled() (c capture, err error) {
 	v := s.view
 	c.files, c.activeSize = captureFiles{l, v, s.epoch, len(s.queued), s.closed}, s.activeSize
 	c.queued, c.recent, c.transactional, c.overtaken = s.queued, s.recent, s.transactional, l.shipping.overtaken.Load()
+	if !s.closed && !s.failed {
+		c.syncFirst = s.syncFirst
+	}
 	c.state = backup.Log{
 		Start: min(v.start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.set.Active.Base(),
 		Producers: s.producers, LeaderEpoch: s.epoch, Truncations: s.truncations,

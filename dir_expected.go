@@ -81,6 +81,7 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 		e, id := x.Get(p.String()), p.readTopicID()
 		switch ids := listedIDs[p.topic]; {
 		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
+		case x.found && e.State == partitionlist.Unlisted && id == [16]byte{} && p.isUnfinished(): // a later open lists it
 		case e.State == partitionlist.Discarded && id == e.TopicID:
 			p.discarded = true
 		case x.brokers && !d.exists(filepath.Join(p.path, layout.UntouchedName)): // a broker has loaded the partition, and has checked its id
@@ -344,6 +345,19 @@ func (p *partition) checkExpected() error {
 			errOtherTopic, m.TopicID, checkpoint.UUID(e.TopicID))
 	}
 	return nil
+}
+
+// isUnfinished reports whether the directory of an unlisted partition is the empty one that a crash during its
+// creation leaves. If the store can be asked, mayHaveRecords decides instead.
+func (p *partition) isUnfinished() bool {
+	d := p.dir
+	if d.remote.Shipper != nil {
+		if _, known := d.remote.Copy(p.String()); known {
+			return false
+		}
+	}
+	vacant, _ := refetch.IsVacant(d.opts.FS, p.path) // an unreadable directory is not empty
+	return vacant && p.highWatermark <= 0
 }
 
 // mayHaveRecords is false for a vacant directory that a crash during the partition's creation may have left.

@@ -617,6 +617,7 @@ type settledState struct {
 	queued      []*producerstate.Snapshot // not yet on disk
 	recent      []byte                    // see producerstate.RecentName; nil if the log has not read it
 	truncations int64
+	syncFirst   int64 // see shipping.syncFirst
 
 	producers, transactional, closed, failed bool
 }
@@ -648,6 +649,7 @@ func (l *Log) settleLocked(end int64) {
 	}
 	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
 	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.append.failed != nil
+	s.syncFirst = min(l.shipping.syncFirst, end)
 	if !slices.Equal(s.queued, l.producers.snapshots) {
 		s.queued = slices.Clone(l.producers.snapshots)
 	}

@@ -635,6 +635,9 @@ type shipping struct {
 	overtake  atomic.Bool  // the disk is full, so retention must not wait for uploads
 	overtaken atomic.Bool  // retention has removed unshipped records since the last shipment
 
+	// syncFirst is the offset after the last batch with AppendOptions.ShipAfterSync. The append lock guards it.
+	syncFirst int64
+
 	// The settled lock guards the next two fields.
 	ordered int64 // later writes to other logs depend on the records below this offset; see OrderShipment
 	refusal error // why shipments leave this log out, or nil

@@ -286,7 +286,10 @@ func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 		e.buf = next.appendValue(e.buf)
 		r.Value = e.buf[len(r.Key):]
 	}
-	if _, err := e.log.Append([]seglog.Record{r}, &seglog.AppendOptions{Sync: &never}); err != nil {
+	// If only the store had a commit after a power loss, this directory would abort the transaction. A later
+	// restore would then commit records that consumers have already skipped.
+	opts := seglog.AppendOptions{Sync: &never, ShipAfterSync: next.State == PrepareCommit && c.opts.Sync != seglog.SyncNever}
+	if _, err := e.log.Append([]seglog.Record{r}, &opts); err != nil {
 		return unavailable(err)
 	}
 	if next.State.Open() && !e.State.Open() {
