@@ -166,6 +166,7 @@ func TestAnUnreadablePartitionIsLeftOutOfShipments(t *testing.T) {
 					w.write(bad, 1)
 					w.ship()
 					before := pictureOf(t, w.Dir)["bad-0"]
+					synctest.Wait() // the sync that follows the roll must not meet the fault, or it would fail the log
 					fault(w)
 					w.write(bad, 1)
 					for range 3 { // long enough for the clean-up to remove what no point needs
