@@ -59,7 +59,7 @@ type Log struct {
 	epochs    leaderepoch.History // producers.go
 	settled   settled             // producers.go
 	sync      syncing             // sync.go
-	shipping  shipping            // sync.go
+	shipping  shipping            // sync_remote.go
 	tiers     tiers               // offsets.go
 	tasks     tasks               // roll.go
 	maintain  maintaining         // retention.go

@@ -261,7 +261,7 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	case d.Err != nil:
 		return fmt.Errorf("in the target: %w", d.Err)
 	case s.awaitsMarker(d.Partition):
-		return fmt.Errorf("in the target, the last transaction has not ended since this error: %w", kafka.ErrLeaderless)
+		return fmt.Errorf("in the target: the leader is back, but the marker of the last transaction has not arrived; before that: %w", kafka.ErrLeaderless)
 	case pos == nil:
 		from, err = s.firstOffset(ctx, p, d, targetID)
 	case differ(pos.TargetID, targetID):

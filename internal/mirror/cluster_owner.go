@@ -151,7 +151,7 @@ func (s *clusterSink) checkSoleWriter(ctx context.Context, base, end int64) erro
 		}
 		delete(reader.open, s.producer.ID())
 		if base < s.checked || reader.next <= base || len(reader.values) > 0 || len(reader.open) > 0 {
-			return fmt.Errorf("%w: %s has another state of the copy %q", errStale, s.state.URL(), s.name)
+			return fmt.Errorf("%w: %s has records of another run of the copy %q, or has lost records", errStale, s.state.URL(), s.name)
 		}
 	}
 	s.checked, s.hasWritten = end, true

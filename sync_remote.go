@@ -1,0 +1,170 @@
+package seglog
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+)
+
+// This file tracks how much of a log the remote store has, and has the ways to wait for the store.
+
+// shipping is a log's state for uploads to the remote store.
+type shipping struct {
+	to      *backup.Shipper // nil without a remote store
+	sync    bool            // RemoteOptions.Sync
+	timeout time.Duration
+
+	end       atomic.Int64 // the remote store has all records below this offset; written under the settled lock
+	holdsBack atomic.Bool  // the last retention run kept a segment only because the segment was not shipped
+	byTime    atomic.Bool  // a retention run kept an unshipped segment while applying the time limit
+	overtake  atomic.Bool  // the disk is full, so retention must not wait for uploads
+	overtaken atomic.Bool  // retention has removed unshipped records since the last shipment
+
+	// syncFirst is the offset after the last batch with AppendOptions.ShipAfterSync. The append lock guards it.
+	syncFirst int64
+
+	// The settled lock guards the next two fields.
+	ordered int64 // later writes to other logs depend on the records below this offset; see OrderShipment
+	refusal error // why shipments leave this log out, or nil
+}
+
+// hasUnshipped reports whether the log has records that the store is not known to have.
+func (l *Log) hasUnshipped() bool {
+	return max(l.shipping.end.Load(), l.view.Load().localStart()) < l.end.Load()
+}
+
+// commitDurably is like commit, but with RemoteOptions.Sync it also waits for the remote store.
+func (l *Log) commitDurably(offset int64) error {
+	if err := l.commit(offset); err != nil || !l.shipping.sync {
+		return err
+	}
+	return l.awaitShipped(offset)
+}
+
+// SyncLocal returns once all records below `offset` are on the local disk. An offset beyond the log end
+// is clamped to the log end. Unlike WaitDurable, SyncLocal never waits for the remote store. Use it
+// between two writes that must become durable in order. The order also holds in the remote store; see
+// [Log.OrderShipment], which SyncLocal calls.
+func (l *Log) SyncLocal(offset int64) error {
+	at := l.Offsets()
+	if offset = min(offset, at.End); offset > at.Durable {
+		if err := l.commitLocally(offset); err != nil {
+			return err
+		}
+	}
+	return l.OrderShipment(offset)
+}
+
+// OrderShipment declares that a later write of a coordinator, such as the commit of a transaction, depends on
+// the records below offset. It does not wait, and does nothing without a remote store.
+//
+// Each shipment is a point-in-time snapshot of the whole Dir, so the store gets all writes in order. The
+// exception is a partition whose files cannot be read, which shipments leave out. OrderShipment then returns
+// ErrNotShipped. If the files become unreadable after the call, shipments leave out the dependent logs too.
+func (l *Log) OrderShipment(offset int64) error {
+	if l.shipping.to == nil {
+		return nil
+	}
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	if next := l.life.next.Load(); next != nil {
+		return next.OrderShipment(offset)
+	}
+	if offset = min(offset, l.end.Load()); offset <= l.shipping.end.Load() {
+		return nil
+	}
+	if l.shipping.refusal == nil {
+		l.shipping.ordered = max(l.shipping.ordered, offset)
+	}
+	return l.shipping.refusal
+}
+
+// waitRefusal returns an error if the durability of the records below offset needs a shipment that will not come.
+func (l *Log) waitRefusal(offset int64) error {
+	if err := l.storeRefusal(); err != nil || !l.shipping.sync {
+		return err
+	}
+	return l.leftOut(offset)
+}
+
+// leftOut returns an error if the store lacks records below offset, and shipments leave the log out.
+func (l *Log) leftOut(offset int64) error {
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	if min(offset, l.end.Load()) <= l.shipping.end.Load() || l.life.next.Load() != nil {
+		return nil
+	}
+	return l.shipping.refusal
+}
+
+// leaveOut notes that shipments leave the log out, and ends the waits for them.
+func (l *Log) leaveOut(cause error) {
+	l.settled.Lock()
+	l.shipping.refusal = fmt.Errorf("%w: %v", ErrNotShipped, cause)
+	l.settled.Unlock()
+	l.arrivals.announce()
+}
+
+// isAwaited reports whether writes to other logs may depend on unshipped records below offset.
+func (l *Log) isAwaited(offset int64) bool {
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	return min(l.shipping.ordered, offset) > l.shipping.end.Load()
+}
+
+// requestShipment requests the upload of the records below offset, so that the upload runs
+// concurrently with their fsync. It does nothing without RemoteOptions.Sync.
+func (l *Log) requestShipment(offset int64) {
+	if l.shipping.sync && l.shipping.end.Load() < offset {
+		l.shipping.to.Request()
+	}
+}
+
+// awaitShipped waits until the store has all records below offset. If the log is truncated meanwhile,
+// it waits only for the remaining records.
+func (l *Log) awaitShipped(offset int64) error {
+	if l.shipping.end.Load() >= offset {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), l.shipping.timeout)
+	defer cancel()
+	for {
+		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: true}, offset-1)
+		shipped, err := l.shipping.end.Load() >= min(offset, l.end.Load()), l.waitRefusal(offset)
+		if !shipped && err == nil && l.closed() && !l.life.resumes.Load() {
+			err = l.errClosed()
+		}
+		if shipped || err != nil {
+			l.arrivals.offsets.Remove(w)
+			return err
+		}
+		if next := l.life.next.Load(); next != nil {
+			l.arrivals.offsets.Remove(w)
+			l = next
+			l.requestShipment(offset)
+			continue
+		}
+		if l.arrivals.offsets.Sleep(ctx, w) != nil {
+			return l.shipping.to.WithCause(fmt.Errorf("%w within %v", ErrNotShipped, l.shipping.timeout))
+		}
+	}
+}
+
+// noteShipped updates l.shipping.end after a shipment. The shipment covered the records below the
+// offset `end`, and was captured when the log had the given generation. If the log has been truncated
+// since then, the offsets from the truncation point onward do not count as shipped.
+func (l *Log) noteShipped(end, generation int64) {
+	l.settled.Lock()
+	l.shipping.end.Store(min(end, l.truncatedSince(generation)))
+	l.shipping.refusal = nil
+	l.settled.Unlock()
+	if l.shipping.holdsBack.Load() {
+		l.maintain.rolled.Store(true) // the next append applies RetentionBytes again
+	}
+	if l.shipping.sync {
+		l.advanced()
+	}
+}
