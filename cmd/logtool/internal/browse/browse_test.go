@@ -108,6 +108,10 @@ func TestCountsAreThoseOfACommittedRead(t *testing.T) {
 			"truncate and write again": func(t *rapid.T) {
 				at := log.Offsets()
 				require.NoError(t, log.ForceTruncateTo(max(at.Start, at.End-rapid.Int64Range(1, 6).Draw(t, "back"))))
+				// The cache compares checksums, and a batch written again in the same millisecond can be identical.
+				for began := time.Now().UnixMilli(); time.Now().UnixMilli() == began; {
+					time.Sleep(100 * time.Microsecond)
+				}
 				left, err := log.Transactions()
 				require.NoError(t, err)
 				for _, txn := range left {
@@ -128,6 +132,52 @@ func TestCountsAreThoseOfACommittedRead(t *testing.T) {
 			},
 		})
 	})
+}
+
+// A commit marker in a later segment, or past the last stable offset, is lost, and the transaction is aborted.
+func TestACountFollowsALostCommitMarker(t *testing.T) {
+	for _, loss := range []string{"truncation", "truncation in one segment", "repair"} {
+		t.Run(loss, func(t *testing.T) {
+			dir, cache := t.TempDir(), &Counts{}
+			log := testkit.OpenLog(t, dir, seglog.Options{})
+			succeeds := func(_ any, err error) { require.NoError(t, err) }
+			roll := func() {
+				if loss != "truncation in one segment" {
+					succeeds(log.Roll())
+				}
+			}
+			first, second := seglog.Producer{ID: 1, Transactional: true}, seglog.Producer{ID: 2, Transactional: true}
+			succeeds(log.Append(make([]seglog.Record, 3), &seglog.AppendOptions{Producer: &first}))
+			roll()
+			succeeds(log.Append(make([]seglog.Record, 1), &seglog.AppendOptions{Producer: &second}))
+			succeeds(log.EndTransaction(first, seglog.Commit, nil))
+			want := int64(0)
+			if loss == "repair" {
+				roll()
+				succeeds(log.EndTransaction(second, seglog.Commit, nil))
+				want = 1
+			}
+			n, _ := countFully(t, cache, opened(t, log, 0), 0, 3)
+			require.Equal(t, Count{N: want + 3}, n)
+
+			if loss == "repair" {
+				require.NoError(t, log.Close())
+				testkit.Edit(t, testkit.SegmentFile(dir, 3, ".log"), func(b []byte) []byte { b[len(b)-1]++; return b })
+				succeeds(seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true}))
+				log = testkit.OpenLog(t, dir, seglog.Options{})
+			} else {
+				require.NoError(t, log.ForceTruncateTo(4))
+			}
+			open, err := log.Transactions()
+			require.NoError(t, err)
+			for _, txn := range open {
+				succeeds(log.AbortTransaction(txn.ProducerID, nil))
+			}
+			require.Len(t, offsetsOf(t, log, 0, seglog.ReadCommitted, nil), int(want))
+			n, _ = countFully(t, cache, opened(t, log, 0), 0, want)
+			require.Equal(t, Count{N: want}, n)
+		})
+	}
 }
 
 func TestAWarmCountReadsNothingAgain(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 
 // This file counts the records that a consumer with read_committed gets. The library leaves out the
 // aborted batches, and the headers of the others have their counts. Counts below the last stable offset
-// stay true until a segment is rewritten, so they are cached for each segment.
+// are cached for each segment. They also depend on transaction markers, which can be in later segments.
+// So a count stays true until the log is truncated, or its segment or a later one is rewritten.
 
 const (
 	// countTime is how long one request counts. The next request goes on from there.
@@ -66,7 +68,8 @@ type tally struct {
 	of    seglog.SegmentInfo // when the counting began
 	spans []span             // without gaps
 	next  int64              // the offset after the last span
-	last  batchID            // of an active segment: the batch at the last counted offset
+	end   int64              // the partition's end at the latest counting, or 0
+	last  batchID            // the batch before that end; a truncation removes it
 	// tails has the counts of ranges that begin inside a span, such as at a group's offset.
 	tails map[[2]int64]Count
 }
@@ -99,6 +102,14 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 	}
 	old, kept := c.Cache.tallies[p.Path], map[int64]*tally{}
 	c.Cache.tallies[p.Path] = kept
+	for i, s := range slices.Backward(segments) {
+		if t := old[s.BaseOffset]; t != nil && t.rewritten(s) {
+			for _, earlier := range segments[:i+1] {
+				delete(old, earlier.BaseOffset)
+			}
+			break
+		}
+	}
 	for _, s := range segments {
 		first, end := max(from, s.BaseOffset), min(p.Stable, s.NextOffset)
 		if s.Offloaded {
@@ -117,22 +128,29 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 	return total
 }
 
-// holds reports whether the tally is still true. Compaction, packing, repair and truncation change the size
-// of a sealed segment. The active one may only have grown, and then still has its last counted batch.
+// rewritten reports whether compaction, packing, repair or truncation has changed a sealed segment.
+func (t *tally) rewritten(s seglog.SegmentInfo) bool {
+	return !t.of.Active && (s.Active || t.of.Size != s.Size || t.of.NextOffset != s.NextOffset || t.of.MaxTimestamp != s.MaxTimestamp)
+}
+
+// holds reports whether the tally of a segment that was not rewritten is still true.
 func (t *tally) holds(ctx context.Context, p *Partition, s seglog.SegmentInfo) bool {
-	if t.of.Active != s.Active || t.next > max(p.Stable, s.BaseOffset) || t.next < p.Start || s.Active && t.next == p.Start {
+	first := t.next
+	if len(t.spans) > 0 {
+		first = t.spans[0].from
+	}
+	if t.of.Active != s.Active || t.next > max(p.Stable, s.BaseOffset) || t.next < p.Start || first > max(p.Start, s.BaseOffset) {
 		return false
 	}
-	if len(t.spans) > 0 && t.spans[0].from > max(p.Start, s.BaseOffset) {
-		return false
+	return t.end == 0 || t.last == batchAt(ctx, p, t.end-1)
+}
+
+// count is countSpan for a result that the tally will keep.
+func (t *tally) count(ctx context.Context, p *Partition, from, to int64) (span, error) {
+	if p.End > t.end {
+		t.end, t.last = p.End, batchAt(ctx, p, p.End-1)
 	}
-	if !s.Active {
-		return t.of.Size == s.Size && t.of.NextOffset == s.NextOffset && t.of.MaxTimestamp == s.MaxTimestamp
-	}
-	if len(t.spans) == 0 {
-		return t.next == max(p.Start, s.BaseOffset)
-	}
-	return t.last == batchAt(ctx, p, t.next-1)
+	return countSpan(ctx, p, from, to)
 }
 
 type batchID struct {
@@ -168,15 +186,12 @@ func (c *Counting) countSegment(p *Partition, t *tally, from, to int64) (total C
 		}
 	}
 	for t.next < to && c.mayCount() {
-		s, err := countSpan(c.App.Context(), p, t.next, to)
+		s, err := t.count(c.App.Context(), p, t.next, to)
 		if err != nil {
 			c.App.Warnf("%s cannot be counted: %v", p.Name(), err)
 			break
 		}
 		t.append(s)
-		if t.of.Active {
-			t.last = batchAt(c.App.Context(), p, t.next-1)
-		}
 	}
 	for _, s := range t.spans {
 		if s.from >= from {
@@ -211,16 +226,14 @@ func (c *Counting) countTail(p *Partition, t *tally, from, to int64) (_ Count, d
 	if !c.mayCount() {
 		return Unread(from, to), false
 	}
-	s, err := countSpan(c.App.Context(), p, from, to)
+	s, err := t.count(c.App.Context(), p, from, to)
 	if err != nil || s.to < to {
 		return Unread(from, to), false
 	}
 	if t.tails == nil || len(t.tails) >= 1000 {
 		t.tails = map[[2]int64]Count{}
 	}
-	if to <= t.next || !t.of.Active { // holds checks only the spans of an active segment
-		t.tails[key] = s.Count
-	}
+	t.tails[key] = s.Count
 	return s.Count, true
 }
 
