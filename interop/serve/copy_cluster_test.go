@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -103,7 +104,9 @@ func TestOneCopyFillsThreeBrokersWhileLeadersMove(t *testing.T) {
 	stop()
 	moving.Wait()
 	require.NoError(t, err, out)
-	require.NotContains(t, out, "warning")
+	// A busy broker can take seconds to become a leader. The copy then warns that it is waiting.
+	waited := regexp.MustCompile(`warning: .*\((NOT_LEADER_FOR_PARTITION|LEADER_NOT_AVAILABLE)\); trying again\n`)
+	require.NotContains(t, waited.ReplaceAllString(out, ""), "warning")
 	require.Greater(t, elected.Load(), int64(10))
 
 	var got []string
