@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -54,7 +55,8 @@ func shareOfReopens(t *testing.T, n, limit int) float64 {
 }
 
 func TestAppendsDegradeGraduallyAboveTheLimitOfOpenSegments(t *testing.T) {
-	require.Zero(t, shareOfReopens(t, 400, 400))
-	require.Less(t, shareOfReopens(t, 410, 400), 0.15)
-	require.Less(t, shareOfReopens(t, 500, 400), 0.5)
+	limit := effort.Size(120, 400) // each call of the simulated disk compares all mapped files
+	require.Zero(t, shareOfReopens(t, limit, limit))
+	require.Less(t, shareOfReopens(t, limit+limit/40, limit), 0.15)
+	require.Less(t, shareOfReopens(t, limit+limit/4, limit), 0.5)
 }

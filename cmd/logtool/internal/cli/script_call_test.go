@@ -24,7 +24,7 @@ import (
 // other systems, each line starts a process.
 func scriptDir(t *testing.T) string {
 	const dir = "testdata/script"
-	if effort.Size(false, true) || *update || runtime.GOOS != "linux" || os.Getenv("SEGLOG_EMULATED") != "" {
+	if effort.Size(false, true) || *update || runtime.GOOS != "linux" {
 		return dir
 	}
 	entries, err := os.ReadDir(dir)
