@@ -108,9 +108,8 @@ func TestCountsAreThoseOfACommittedRead(t *testing.T) {
 			"truncate and write again": func(t *rapid.T) {
 				at := log.Offsets()
 				require.NoError(t, log.ForceTruncateTo(max(at.Start, at.End-rapid.Int64Range(1, 6).Draw(t, "back"))))
-				// The cache compares checksums, and a batch written again in the same millisecond can be identical.
 				for began := time.Now().UnixMilli(); time.Now().UnixMilli() == began; {
-					time.Sleep(100 * time.Microsecond)
+					time.Sleep(100 * time.Microsecond) // in the same millisecond a new batch can equal the old one, which the cache compares
 				}
 				left, err := log.Transactions()
 				require.NoError(t, err)
