@@ -110,6 +110,7 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 			break
 		}
 	}
+	lastBatches := map[int64]batchID{}
 	for _, s := range segments {
 		first, end := max(from, s.BaseOffset), min(p.Stable, s.NextOffset)
 		if s.Offloaded {
@@ -117,7 +118,7 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 			continue
 		}
 		t := old[s.BaseOffset]
-		if t == nil || !t.holds(c.App.Context(), p, s) {
+		if t == nil || !t.holds(c.App.Context(), p, s, lastBatches) {
 			t = &tally{of: s, next: max(p.Start, s.BaseOffset)}
 		}
 		kept[s.BaseOffset] = t
@@ -133,8 +134,9 @@ func (t *tally) rewritten(s seglog.SegmentInfo) bool {
 	return !t.of.Active && (s.Active || t.of.Size != s.Size || t.of.NextOffset != s.NextOffset || t.of.MaxTimestamp != s.MaxTimestamp)
 }
 
-// holds reports whether the tally of a segment that was not rewritten is still true.
-func (t *tally) holds(ctx context.Context, p *Partition, s seglog.SegmentInfo) bool {
+// holds reports whether the tally of a segment that was not rewritten is still true. Tallies that were
+// counted together have the same end, so lastBatches keeps the batch that was read for each end.
+func (t *tally) holds(ctx context.Context, p *Partition, s seglog.SegmentInfo, lastBatches map[int64]batchID) bool {
 	first := t.next
 	if len(t.spans) > 0 {
 		first = t.spans[0].from
@@ -142,7 +144,10 @@ func (t *tally) holds(ctx context.Context, p *Partition, s seglog.SegmentInfo) b
 	if t.of.Active != s.Active || t.next > max(p.Stable, s.BaseOffset) || t.next < p.Start || first > max(p.Start, s.BaseOffset) {
 		return false
 	}
-	return t.end == 0 || t.last == batchAt(ctx, p, t.end-1)
+	if _, read := lastBatches[t.end]; !read && t.end > 0 {
+		lastBatches[t.end] = batchAt(ctx, p, t.end-1)
+	}
+	return t.last == lastBatches[t.end]
 }
 
 // count is countSpan for a result that the tally will keep.
