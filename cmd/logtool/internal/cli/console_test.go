@@ -25,6 +25,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/pki"
 )
 
@@ -145,6 +146,15 @@ func (b *browser) crawl() (pages int) {
 	return pages
 }
 
+// startToCrawl starts a server whose internal topics have their default size only in a full run. A console
+// without a server opens their partitions for each page, which takes about a second under Wine.
+func startToCrawl(t *testing.T, args ...string) *browser {
+	for _, topic := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
+		args = append(args, "--set", topic+".num.partitions="+effort.Size("2", "50"))
+	}
+	return startConsole(t, append([]string{"serve"}, args...)...)
+}
+
 // fillForConsole writes 300 committed records to orders, with aborted ones between them. The group billing
 // has read 100 of them.
 func fillForConsole(t *testing.T, b *browser, settings ...string) {
@@ -181,7 +191,7 @@ func contentOfFiles(t *testing.T, dir string) map[string][32]byte {
 func TestTheConsoleShowsAServerADirectoryAndABrokerAlike(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
-	server := startConsole(t, "serve", data)
+	server := startToCrawl(t, data)
 	fillForConsole(t, server)
 	check := func(b *browser) {
 		t.Helper()
@@ -220,7 +230,7 @@ func TestTheConsoleShowsAServerADirectoryAndABrokerAlike(t *testing.T) {
 func TestTheConsoleShowsTiersAndAStore(t *testing.T) {
 	t.Parallel()
 	data, store := t.TempDir(), urlOfStore(t, t.TempDir())
-	server := startConsole(t, "serve", data, "--remote", store, "--remote-interval", "20ms")
+	server := startToCrawl(t, data, "--remote", store, "--remote-interval", "20ms")
 	fillForConsole(t, server, "--set", "remote.storage.enable=true", "--set", "local.retention.bytes=1")
 	eventually(t, "segments are offloaded", func() bool { return strings.Contains(server.get("/topics"), "at most") })
 	assert.Contains(t, server.get("/storage/orders/0?find=5"), "Ask the remote store")
