@@ -238,6 +238,13 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		}
 	}
 	stored, err := w.createEntry(ctx, e, nil)
+	if isDamage(err) {
+		// Another entry had the number, but cannot be read. If a snapshot includes that entry, the clean-up
+		// may have removed it, and the next attempt does not need it.
+		if h, listErr := w.listHistory(ctx); listErr == nil && h.newest().seq >= e.Seq {
+			return errOutdated
+		}
+	}
 	if err != nil {
 		return err
 	}

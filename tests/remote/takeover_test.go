@@ -354,3 +354,39 @@ func TestAClaimDoesNotTakeTheNumberOfARemovedEntry(t *testing.T) {
 		require.ErrorIs(t, old.Ship(t.Context()), seglog.ErrTakenOver)
 	})
 }
+
+// The old writer takes the claim's number, and its clean-up removes that entry before the claim has read it.
+func TestAClaimGoesOnAfterLosingToAnEntryThatIsRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := started(t, nil)
+		l := old.log("orders", 0)
+		old.write(l, 2)
+		pass(3 * window)
+		next := old.other()
+		var contested atomic.Value
+		var take, remove sync.Once
+		next.client.SetFaults(func(r simstore.Request) simstore.Fault {
+			if r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") {
+				take.Do(func() {
+					require.NoError(t, l.DeleteBefore(1)) // one entry without bytes of files
+					require.NoError(t, old.Ship(t.Context()))
+					require.Contains(t, old.store.Objects(), r.Key)
+					contested.Store(r.Key)
+				})
+			} else if r.Key == contested.Load() {
+				remove.Do(func() {
+					time.Sleep(3 * window) // the claim's pause, on the fake clock
+					require.NotContains(t, old.store.Objects(), r.Key)
+				})
+			}
+			return simstore.None
+		})
+		point, err := seglog.TakeOver(t.Context(), next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS(), Timeout: time.Hour})
+		require.NoError(t, err)
+		remove.Do(func() { t.Error("the claim has not read the entry that took its number") })
+		require.EqualValues(t, 1, point.Logs["orders-0"].Start)
+		require.Equal(t, l.Offsets().End, point.Logs["orders-0"].End)
+		old.write(l, 1)
+		require.ErrorIs(t, old.Ship(t.Context()), seglog.ErrTakenOver)
+	})
+}
