@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -175,6 +176,19 @@ func (w afterOut) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// serialWriter passes on one write at a time. A server logs from many goroutines while the command
+// writes notes, and Env.Stderr need not be safe for concurrent use.
+type serialWriter struct {
+	mu sync.Mutex
+	to io.Writer
+}
+
+func (w *serialWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(p)
+}
+
 // Interrupted returns the cause of ctx's cancellation, or nil. Loops that do not block on ctx call it
 // about once per batch.
 func Interrupted(ctx context.Context) error {
@@ -186,6 +200,7 @@ func Interrupted(ctx context.Context) error {
 
 // New returns an App whose flags are at their defaults.
 func New(env Env) *App {
+	env.Stderr = &serialWriter{to: env.Stderr}
 	a := &App{
 		Env:   env,
 		Out:   newOutput(env.Stdout),
