@@ -472,7 +472,7 @@ func (l *Log) sealAllLocked(active *segment.Segment) error {
 		err = errors.Join(err, trimmed(s))
 	}
 	if err == nil { // record a point, to shorten recovery after a crash soon after the next open
-		err = l.files.Points.Take(l.pointLocked())()
+		err = l.takePointLocked()()
 	}
 	return err
 }

@@ -408,12 +408,26 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 }
 
 // savePointLocked saves a resume point, so that recovery after a process kill can start at the
-// current log end. It does nothing while recovered bytes still await their rewrite (see the type
-// unwritten), because a resume point must not lie beyond those bytes.
+// current log end.
 func (l *Log) savePointLocked() {
-	if l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0 {
+	if l.mayTakePointLocked() {
 		l.files.Points.Save(l.pointLocked())
 	}
+}
+
+// takePointLocked captures a resume point that survives a power cut. See resume.Files.Take.
+func (l *Log) takePointLocked() (save func() error) {
+	if !l.mayTakePointLocked() {
+		return func() error { return nil }
+	}
+	return l.files.Points.Take(l.pointLocked())
+}
+
+// mayTakePointLocked is false if the log has failed, or if recovered bytes still await their rewrite
+// (see the type unwritten). No fsync is sure to write such bytes, and recovery does not rewrite the
+// bytes before a resume point.
+func (l *Log) mayTakePointLocked() bool {
+	return l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0
 }
 
 func (l *Log) pointLocked() resume.Source {

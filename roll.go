@@ -455,7 +455,7 @@ func (l *Log) startMovingPoint() {
 			l.append.Unlock()
 			return
 		}
-		savePoint := l.files.Points.Take(l.pointLocked())
+		savePoint := l.takePointLocked()
 		l.append.Unlock()
 		if err := savePoint(); err != nil {
 			_ = l.fail(err) // the next append reports it

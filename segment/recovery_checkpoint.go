@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"hash/crc32"
 	"io/fs"
@@ -132,11 +133,14 @@ func (s *Segment) SyncMarked() error {
 	defer s.trimming.Unlock()
 	// A parked segment needs no fsync: its log was fsynced before parking, and Matches verifies its
 	// indexes.
-	if s.is(trimmed) || s.open.onlyRead {
+	if s.open.onlyRead {
 		return nil
 	}
 	if err := s.syncLog(); err != nil {
 		return err
+	}
+	if s.is(trimmed) { // Trim has fsynced the indexes, but not always the log
+		return nil
 	}
 	if err := s.syncIndexes(s.open.index.Sync, s.open.time.Sync); err != nil {
 		return err
@@ -146,10 +150,15 @@ func (s *Segment) SyncMarked() error {
 	return err
 }
 
-// Matches reports whether the parts of the files that m covers are unchanged since m was created. It
-// reads the indexes and one page of the log.
+// Matches reports whether the parts of the files that m covers are unchanged since m was created, so
+// that recovery can resume from m. It reads the indexes and one page of the log.
 func (s *Segment) Matches(m Mark) bool {
 	if m.Base != s.base || m.NextOffset < s.base || min(m.Unsure, m.Offsets.Length, m.Times.Length) < 0 || m.Unsure > m.Position {
+		return false
+	}
+	// Recovery needs a free slot for the closing time index entry. There may be none if IndexMaxBytes was
+	// lowered after m was created.
+	if m.Times.Length+timeIndexEntrySize > int64(cmp.Or(s.opts.IndexMaxBytes, defaultIndexMaxBytes)) {
 		return false
 	}
 	// The segment had no .txnindex file when m was created. If it has one now, that file may be

@@ -157,6 +157,25 @@ func TestAPowerCutSparesTheSyncedPoint(t *testing.T) {
 	}
 }
 
+func TestAnOpenAfterAKillAcceptsASmallerIndex(t *testing.T) {
+	setInterval(t, interval)
+	disk, opts := logtest.NewDisk(logtest.DiskOptions{}), never
+	opts.RetentionTime = -1
+	l, done := homes[0].open(t, disk.FS(), "", opts)
+	defer done()
+	for i := range int64(21) {
+		_, err := l.Append([]seglog.Record{{Timestamp: 1000 + i, Value: make([]byte, 2048)}}, nil)
+		require.NoError(t, err)
+	}
+	for opts.SegmentIndexBytes = 24; opts.SegmentIndexBytes < 200; opts.SegmentIndexBytes += 6 {
+		l, done := homes[0].open(t, disk.Kill().FS(), "", opts)
+		for i := range int64(21) {
+			require.Equal(t, i, testkit.OffsetForTime(t, l, 1000+i))
+		}
+		done()
+	}
+}
+
 func TestAPointThatMayBeWrongIsNotUsed(t *testing.T) {
 	setInterval(t, interval)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
