@@ -214,7 +214,7 @@ func (l *Log) absentSegment(s stored, found logfiles.Segments, i int, continues 
 	switch {
 	case s.next > above: // a truncation or a compaction has put other segments in its place
 		return false, nil
-	case i == len(found.Bases) && l.Copy != nil && st.Truncations > l.Copy.Log.Truncations && s.next > l.durableEnd(): // an unshipped truncation
+	case i == len(found.Bases) && l.mayBeTruncated(s):
 		return false, nil
 	case i == len(found.Bases) && i > 0 && s.base >= l.durableEnd() && !orphan && (st.Clean == nil || st.Clean.Segment != s.base) &&
 		!continues && !l.followsLog(s, found): // a truncation
@@ -234,6 +234,11 @@ func (l *Log) absentSegment(s stored, found logfiles.Segments, i int, continues 
 		}
 	}
 	return false, nil
+}
+
+// mayBeTruncated reports whether a truncation since the last shipment may have removed records of s.
+func (l *Log) mayBeTruncated(s stored) bool {
+	return l.Copy != nil && l.Files.State.Truncations > l.Copy.Log.Truncations && s.next > l.durableEnd()
 }
 
 // followsLog reports whether the last local segment is, with its whole content, the stored segment before s.
@@ -280,6 +285,9 @@ func (l *Log) absentPart(s stored, found logfiles.Segments, i int, repaired bool
 		if merged, err := l.undoRepair(s, baseAt(found, i+1)); merged || err != nil {
 			return merged, err
 		}
+	}
+	if i+1 == len(found.Bases) && l.mayBeTruncated(s) {
+		return false, nil
 	}
 	info, err := l.Files.FS.Stat(l.path(name))
 	if err != nil || info.Size() >= s.versions()[0].Size {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
@@ -63,6 +64,11 @@ func TestAnOpenFetchesNothingThatWasRemoved(t *testing.T) {
 	for _, seed := range []uint64{265, 397, 471} {
 		synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })
 	}
+
+	// Here a full disk empties the last segment after a truncation that was not shipped.
+	defer func(old int64) { resume.Interval = old }(resume.Interval)
+	resume.Interval = 300
+	synctest.Test(t, func(t *testing.T) { runTroubled(t, 30, testkit.NewRemote(30)) })
 }
 
 func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
