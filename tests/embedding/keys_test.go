@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -134,8 +135,10 @@ func TestKeyIndexSavesReadingAndIsDisposable(t *testing.T) {
 	var read atomic.Int64
 	opts := seglog.Options{KeyIndex: true, Sync: seglog.SyncNever, LookupBytes: -1, FS: countingFS{seglog.OSFS(), &read}}
 	l := testkit.OpenLog(t, t.TempDir(), opts)
-	batch := make([]seglog.Record, 100)
+	batch, now := make([]seglog.Record, 100), time.Now().UnixMilli()
 	for i := range 280_000 {
+		// An open reads all batches that have the newest timestamp, so their number must not depend on the clock.
+		batch[i%100].Timestamp = now - 2800 + int64(i/100)
 		if batch[i%100].Key = strconv.AppendInt(nil, int64(i%100_000), 10); i%100 == 99 {
 			batch[0].Key, batch[1].Key = []byte("hot"), nil
 			ok(t)(l.Append(batch, nil))
