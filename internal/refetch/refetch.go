@@ -164,7 +164,8 @@ func (l *Log) Absent(found logfiles.Segments) (names []string, err error) {
 		return names, err
 	}
 	var fetched bool
-	for _, s := range l.segments() {
+	segments := l.segments()
+	for n, s := range segments {
 		continues := fetched && l.CopyIsLonger(s.base)
 		fetched = false
 		switch i, present := slices.BinarySearch(found.Bases, s.base); {
@@ -173,7 +174,7 @@ func (l *Log) Absent(found logfiles.Segments) (names []string, err error) {
 		case present:
 			fetched, err = l.absentPart(s, found, i, repaired[s.base])
 		default:
-			fetched, err = l.absentSegment(s, found, i, continues)
+			fetched, err = l.absentSegment(s, segments[n+1:], found, i, continues)
 		}
 		if err != nil {
 			return names, err
@@ -207,8 +208,9 @@ func (l *Log) absentList() (bool, error) {
 }
 
 // absentSegment fetches the segment s, which would come before found.Bases[i], unless it was deleted.
-// `continues` says that the segment before s was just fetched, and that no truncation can have removed s.
-func (l *Log) absentSegment(s stored, found logfiles.Segments, i int, continues bool) (bool, error) {
+// `later` has the stored segments after s. `continues` says that the segment before s was just fetched, and
+// that no truncation can have removed s.
+func (l *Log) absentSegment(s stored, later []stored, found logfiles.Segments, i int, continues bool) (bool, error) {
 	st, above := l.Files.State, baseAt(found, i)
 	orphan := slices.ContainsFunc(found.Orphans, func(f layout.File) bool { return f.Base == s.base })
 	switch {
@@ -228,12 +230,54 @@ func (l *Log) absentSegment(s stored, found logfiles.Segments, i int, continues 
 	if s.base < st.FirstDirty && !orphan && l.mayBeCompacted(found, i) {
 		return false, nil
 	}
-	for _, f := range s.versions() {
-		if err := l.download(layout.LogName(s.base), f); !isBadCopy(err) {
-			return err == nil, err
+	if s.next < above && (len(later) == 0 || later[0].next > above) { // the store lacks the offsets after s
+		if err := l.markLost(above-1, above); err != nil {
+			return false, err
 		}
 	}
-	return false, nil
+	return l.fetchSegment(s)
+}
+
+// fetchSegment downloads the first intact version of s, and marks what it lacks. After the store has lost an
+// entry, a version may be only the beginning of the segment.
+func (l *Log) fetchSegment(s stored) (bool, error) {
+	for _, f := range s.versions() {
+		if f.Size == 0 && s.base < s.next && l.gapIsLoss(s.next) {
+			continue
+		}
+		if err := l.download(layout.LogName(s.base), f); isBadCopy(err) {
+			continue
+		} else if err != nil || l.DryRun || !l.gapIsLoss(s.next) {
+			return err == nil, err
+		}
+		end, err := l.Files.EndOf(logfiles.Segments{Bases: []int64{s.base}}, 0)
+		if err == nil && end < s.next {
+			err = l.markLost(end, s.next)
+		}
+		return true, err
+	}
+	return false, l.markLost(s.base, s.next)
+}
+
+// gapIsLoss reports whether no compaction, repair or replication explains a gap before the segment `above`.
+func (l *Log) gapIsLoss(above int64) bool {
+	explained := max(l.Files.State.KnownGaps, l.Files.State.FirstDirty)
+	if l.Copy != nil && l.Files.Foreign() { // the local state may be lost
+		explained = max(explained, l.Copy.Log.KnownGaps, l.Copy.Log.FirstDirty)
+	}
+	return explained < above && above < math.MaxInt64
+}
+
+// markLost creates an index file without a log file at an offset that cannot be fetched, so that every open
+// reports the gap as a missing segment. `above` is the base offset of the next segment.
+func (l *Log) markLost(offset, above int64) error {
+	if l.DryRun || !l.gapIsLoss(above) {
+		return nil
+	}
+	if err := vfs.MakeEmpty(l.Files.FS, l.path(layout.OffsetIndexName(offset))); err != nil {
+		return err
+	}
+	return l.Files.FS.SyncDir(l.Files.Path)
 }
 
 // mayBeTruncated reports whether a truncation since the last shipment may have removed records of s.

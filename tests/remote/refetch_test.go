@@ -103,6 +103,71 @@ func TestAnOpenFetchesLostFiles(t *testing.T) {
 	}
 }
 
+func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := withBoth(t)
+		l, err := seglog.Open("data/plain-0", seglog.Options{FS: w.disk.FS(), RetentionTime: -1})
+		require.NoError(t, err)
+		shipped := l.Offsets().End
+		for range 2 {
+			_, err = l.Append(make([]seglog.Record, 3), nil)
+			require.NoError(t, err)
+			testkit.Roll(t, l)
+		}
+		require.NoError(t, l.Close())
+		segments := w.filesOf("plain-0", ".log")
+		for _, s := range segments[:len(segments)-2] {
+			w.removeSegment("plain-0", s)
+		}
+
+		for range 2 { // the second open fetches nothing
+			require.NoError(t, w.open())
+			missing := testkit.Stats(t, w.log("plain", 0)).Recovery.Missing
+			require.Equal(t, []seglog.OffsetRange{{First: shipped, Next: shipped + 3}}, missing)
+			require.Contains(t, w.problems(), "missing_segment")
+			require.Zero(t, w.log("plain", 0).Offsets().Start)
+			require.NoError(t, w.Close())
+		}
+
+		require.NoError(t, w.open())
+		_, err = w.Repair(t.Context(), "plain", 0, seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
+		require.NoError(t, w.Close())
+		require.NoError(t, w.open())
+		require.NotContains(t, w.problems(), "missing_segment", "a repair accepts the gap")
+	})
+}
+
+// Segment 2 is shipped in two entries, and the store loses one of them.
+func TestWhatALostEntryHeldIsReportedAsMissing(t *testing.T) {
+	for _, lost := range []int64{2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			w := started(t, nil)
+			l := w.log("plain", 0)
+			for offset := range int64(8) {
+				_, err := l.Append([]seglog.Record{{Value: fmt.Append(nil, "record ", offset)}}, nil)
+				require.NoError(t, err)
+				if offset%2 == 1 {
+					testkit.Roll(t, l)
+				}
+				w.ship()
+			}
+			require.NoError(t, w.Close())
+			for key, data := range w.store.Objects() {
+				if strings.Contains(string(data), fmt.Sprint("record ", lost)) {
+					w.store.Set(key, nil)
+				}
+			}
+			for _, s := range w.filesOf("plain-0", ".log")[:3] {
+				w.removeSegment("plain-0", s)
+			}
+
+			require.NoError(t, w.open())
+			require.Equal(t, []seglog.OffsetRange{{First: lost, Next: 4}}, testkit.Stats(t, w.log("plain", 0)).Recovery.Missing)
+		})
+	}
+}
+
 func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
 	for name := range losses {
 		t.Run(name, func(t *testing.T) {

@@ -230,6 +230,12 @@ func (h *troubled) mustOpen() {
 		h.require(h.faulty, "the log does not open")
 		h.heal()
 	}
+	// After a removal that a full disk did not record, the open fetches only the part that was shipped. The
+	// model notices if the gap has any record that was not to be removed.
+	if st, err := h.log.Stats(); err == nil && h.remote != nil && len(st.Recovery.Missing) > 0 {
+		h.heal()
+		require.NoError(h.t, h.log.DeleteBefore(st.Recovery.Missing[len(st.Recovery.Missing)-1].Next))
+	}
 }
 
 func (h *troubled) requireClosed() {
