@@ -216,7 +216,7 @@ func (l *Log) absentSegment(s stored, later []stored, found logfiles.Segments, i
 	switch {
 	case s.next > above: // a truncation or a compaction has put other segments in its place
 		return false, nil
-	case i == len(found.Bases) && l.mayBeTruncated(s):
+	case l.mayBeTruncated(s):
 		return false, nil
 	case i == len(found.Bases) && i > 0 && s.base >= l.durableEnd() && !orphan && (st.Clean == nil || st.Clean.Segment != s.base) &&
 		!continues && !l.followsLog(s, found): // a truncation
@@ -330,7 +330,7 @@ func (l *Log) absentPart(s stored, found logfiles.Segments, i int, repaired bool
 			return merged, err
 		}
 	}
-	if i+1 == len(found.Bases) && l.mayBeTruncated(s) {
+	if l.mayBeTruncated(s) {
 		return false, nil
 	}
 	info, err := l.Files.FS.Stat(l.path(name))

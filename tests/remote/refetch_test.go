@@ -168,6 +168,25 @@ func TestWhatALostEntryHeldIsReportedAsMissing(t *testing.T) {
 	}
 }
 
+// A power cut after a roll can leave a segment short although a later segment exists.
+func TestAShortSegmentIsNotCompletedFromBeforeATruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		_, err := w.log("plain", 0).Append(make([]seglog.Record, 2), nil)
+		require.NoError(t, err)
+		require.NoError(t, w.Close())
+		l, err := seglog.Open("data/plain-0", seglog.Options{FS: w.disk.FS()})
+		require.NoError(t, err)
+		require.NoError(t, l.TruncateTo(0))
+		w.disk = w.disk.Kill()
+		require.NoError(t, l.Close())
+		require.NoError(t, w.disk.WriteFile("data/plain-0/00000000000000000005.log", nil))
+
+		require.NoError(t, w.open())
+		require.Empty(t, testkit.ReadAll(t, w.log("plain", 0), 0))
+	})
+}
+
 func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
 	for name := range losses {
 		t.Run(name, func(t *testing.T) {
