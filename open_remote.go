@@ -285,7 +285,7 @@ func (l *Log) copies(files *logfiles.Dir) (r *refetch.Log, known bool) {
 
 // fetchAbsent fetches the files that the log has lost, and then lists its segments again. If the directory
 // shows a loss and the store cannot be asked, the log does not open.
-func (o *opening) fetchAbsent() (fetched bool, err error) {
+func (o *opening) fetchAbsent() (changed bool, err error) {
 	r, known := o.copies(o.files)
 	o.tiers.unchecked.Store(!known)
 	if !known {
@@ -308,10 +308,11 @@ func (o *opening) fetchAbsent() (fetched bool, err error) {
 	names, err := r.Absent(o.found)
 	if err != nil {
 		return false, cannotFetch(err)
-	} else if len(names) == 0 {
+	} else if len(names) > 0 {
+		o.logger().Warn("fetched absent files from the remote store", "files", len(names), "first", names[0])
+	} else if !r.MarkedLoss {
 		return false, nil
 	}
-	o.logger().Warn("fetched absent files from the remote store", "files", len(names), "first", names[0])
 	o.found, err = o.files.Survey()
 	return true, err
 }
@@ -394,7 +395,7 @@ func (o *opening) fetchAfterClaim() error {
 	if _, known := o.copies(o.files); !known {
 		return nil
 	}
-	if fetched, err := o.fetchAbsent(); !fetched || err != nil {
+	if changed, err := o.fetchAbsent(); !changed || err != nil {
 		return err
 	}
 	return o.plan()

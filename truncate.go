@@ -174,6 +174,7 @@ func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 		// A batch that cannot be split is removed whole, so only the segment's base is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
 		st.Truncations++
+		st.TruncatedTo = offset
 	})
 	if err != nil {
 		return err
@@ -343,6 +344,7 @@ func (l *Log) restartLocked(offset int64) error {
 			st.FirstDirty, st.KnownGaps = 0, 0
 			st.DurableEnd = min(st.DurableEnd, offset)
 			st.Truncations++
+			st.TruncatedTo = 0
 		})
 	}
 	if err != nil {

@@ -23,6 +23,7 @@ const (
 	keyJoined         = "joined-offset"
 	keyOffloaded      = "offloaded"
 	keyTruncations    = "truncations"
+	keyTruncatedTo    = "truncated-to"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -54,6 +55,7 @@ const (
 //	packed-offset 0                 only if it is packed in the background
 //	offloaded 1                     only while segments are only in the remote store
 //	truncations 1                   only if the log was truncated
+//	truncated-to 40000              only if the last truncation kept some offsets
 //	durable-end-offset 41022
 //	clean-end-offset 41022
 //	clean-segment 0
@@ -95,6 +97,8 @@ type State struct {
 	// Truncations counts the truncations. While it equals the count of the log's copy in the remote store, the
 	// log has removed none of that copy's last records on purpose.
 	Truncations int64
+	// TruncatedTo is the offset of the last truncation. It is 0 if that one removed all records.
+	TruncatedTo int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
@@ -157,7 +161,7 @@ func ParseState(data []byte) (State, error) {
 
 func knownStateKey(key string) bool {
 	switch key {
-	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyTruncations, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
+	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyTruncations, keyTruncatedTo, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
 		return true
 	}
 	return false
@@ -185,6 +189,7 @@ func stateOf(values map[string]int64) (State, error) {
 		Packed:         values[keyPacked],
 		Offloaded:      values[keyOffloaded] != 0,
 		Truncations:    values[keyTruncations],
+		TruncatedTo:    values[keyTruncatedTo],
 		Sequence:       values[keySequence],
 	}
 	end, hasEnd := values[keyCleanEndOffset]
@@ -239,6 +244,9 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	if s.Truncations != 0 {
 		lines = append(lines, stateLine{keyTruncations, number(s.Truncations)})
+	}
+	if s.TruncatedTo != 0 {
+		lines = append(lines, stateLine{keyTruncatedTo, number(s.TruncatedTo)})
 	}
 	if s.Joined != 0 {
 		lines = append(lines, stateLine{keyJoined, number(s.Joined)})

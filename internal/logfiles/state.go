@@ -64,6 +64,7 @@ func (d *Dir) ReadState() (err error) {
 		Packed:         state.Packed,
 		Offloaded:      state.Offloaded,
 		Truncations:    state.Truncations,
+		TruncatedTo:    state.TruncatedTo,
 	}
 	return nil
 }

@@ -55,6 +55,9 @@ func (l *Log) repairRanges(s stored, next int64, damaged []Range) (covered int64
 	if s.shipped == nil {
 		return 0, nil
 	}
+	if s, err = l.withoutTruncated(s); err != nil {
+		return 0, err
+	}
 	local, err := l.Files.FS.OpenFile(l.path(name), os.O_RDONLY, 0)
 	if err != nil {
 		return 0, err
@@ -76,7 +79,7 @@ func (l *Log) repairRanges(s stored, next int64, damaged []Range) (covered int64
 }
 
 // patching compares a damaged file with its last shipped version, which may be shorter, or may be older than
-// a truncation or a compaction. The version is used only if it differs in nothing but the damaged ranges.
+// a compaction. The version is used only if it differs in nothing but the damaged ranges.
 type patching struct {
 	*Log
 	name    string
@@ -106,7 +109,7 @@ func (p *patching) plan(f backup.File) (covered int64, err error) {
 	var position int64
 	whole := true
 	for _, e := range f.Extents {
-		size := e.Size
+		size := min(e.Size, f.Size-position)
 		if !extend {
 			size = min(size, p.size-position)
 		}
@@ -191,6 +194,10 @@ func (l *Log) undoRepair(s stored, next int64) (bool, error) {
 	name := layout.LogName(s.base)
 	if s.base < l.Files.State.FirstDirty && l.Copy.Log.FirstDirty != l.Files.State.FirstDirty || s.next > next {
 		return false, nil
+	}
+	s, err := l.withoutTruncated(s)
+	if err != nil {
+		return false, err
 	}
 	local, err := l.Files.FS.OpenFile(l.path(name), os.O_RDONLY, 0)
 	if err != nil {

@@ -36,6 +36,8 @@ type Log struct {
 	Copy *backup.Copy
 	// DryRun makes the methods report what they would fetch, and change no file.
 	DryRun bool
+	// MarkedLoss is set once a method has created a file that marks a gap; see markLost.
+	MarkedLoss bool
 }
 
 // FindCopy sets l.Copy from the store, for a process that does not ship.
@@ -70,11 +72,13 @@ func (l *Log) dropForeignCopy() {
 	}
 }
 
-// stored is a segment of which the store has at least one version. Its offsets are in [base, next).
+// stored is a segment in the store. Its offsets are in [base, next). It has no version if a truncation has
+// removed all its records.
 type stored struct {
 	base, next int64
 	tiered     *backup.File // the sealed segment, from the log's list of tiered segments
 	shipped    *backup.File // the file as it was last shipped
+	truncated  bool         // the shipped file continues after `next`; see withoutTruncated
 }
 
 func (s stored) versions() (all []backup.File) {
@@ -86,23 +90,44 @@ func (s stored) versions() (all []backup.File) {
 	return all
 }
 
+// shippedSegments returns the segments of l.Copy, from last to first.
+func (l *Log) shippedSegments() (all []stored) {
+	next := l.Copy.Log.End
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(l.Copy.Files))) {
+		if file, _ := layout.ParseFile(name); file.Kind == layout.Log {
+			f := l.Copy.Files[name]
+			all = append(all, stored{base: file.Base, next: next, shipped: &f})
+			next = file.Base
+		}
+	}
+	return all
+}
+
 // segments returns the stored segments in order.
 func (l *Log) segments() []stored {
 	l.dropForeignCopy()
 	byBase := map[int64]stored{}
 	if l.Copy != nil {
-		next := l.Copy.Log.End
-		for _, name := range slices.Backward(slices.Sorted(maps.Keys(l.Copy.Files))) {
-			if file, _ := layout.ParseFile(name); file.Kind == layout.Log {
-				f := l.Copy.Files[name]
-				byBase[file.Base], next = stored{base: file.Base, next: next, shipped: &f}, file.Base
+		truncatedAt := l.truncatedAt()
+		for _, s := range l.shippedSegments() {
+			switch {
+			case s.next <= truncatedAt:
+			case s.base < truncatedAt:
+				s.next, s.truncated = truncatedAt, true
+			default:
+				s.shipped = nil
 			}
+			byBase[s.base] = s
 		}
 	}
 	list, _ := tier.ReadList(l.Files.FS, l.Files.Path) // opening and verifying report the error
 	for _, r := range list.Slice() {
 		f := backup.TieredFile(r)
-		byBase[r.BaseOffset] = stored{base: r.BaseOffset, next: r.Next, tiered: &f, shipped: byBase[r.BaseOffset].shipped}
+		s := stored{base: r.BaseOffset, next: r.Next, tiered: &f}
+		if other := byBase[s.base]; !other.truncated {
+			s.shipped = other.shipped
+		}
+		byBase[s.base] = s
 	}
 	return slices.SortedFunc(maps.Values(byBase), func(a, b stored) int { return cmp.Compare(a.base, b.base) })
 }
@@ -192,7 +217,7 @@ func (l *Log) absentList() (bool, error) {
 		return false, nil
 	}
 	fsys, dir, local := l.Files.FS, l.Files.Path, l.Files.State.LogStartOffset
-	list := tier.NewList(l.Copy.Origin, 0, l.Copy.Remote).From(l.Copy.Log.Start)
+	list := tier.NewList(l.Copy.Origin, 0, l.Copy.Remote).From(l.Copy.Log.Start).Below(l.truncatedAt())
 	if list == nil || list.End() < local {
 		return false, nil
 	}
@@ -241,6 +266,10 @@ func (l *Log) absentSegment(s stored, later []stored, found logfiles.Segments, i
 // fetchSegment downloads the first intact version of s, and marks what it lacks. After the store has lost an
 // entry, a version may be only the beginning of the segment.
 func (l *Log) fetchSegment(s stored) (bool, error) {
+	s, err := l.withoutTruncated(s)
+	if err != nil {
+		return false, err
+	}
 	for _, f := range s.versions() {
 		if f.Size == 0 && s.base < s.next && l.gapIsLoss(s.next) {
 			continue
@@ -271,18 +300,14 @@ func (l *Log) gapIsLoss(above int64) bool {
 // markLost creates an index file without a log file at an offset that cannot be fetched, so that every open
 // reports the gap as a missing segment. `above` is the base offset of the next segment.
 func (l *Log) markLost(offset, above int64) error {
-	if l.DryRun || !l.gapIsLoss(above) {
+	if l.DryRun || offset == above || !l.gapIsLoss(above) {
 		return nil
 	}
+	l.MarkedLoss = true
 	if err := vfs.MakeEmpty(l.Files.FS, l.path(layout.OffsetIndexName(offset))); err != nil {
 		return err
 	}
 	return l.Files.FS.SyncDir(l.Files.Path)
-}
-
-// mayBeTruncated reports whether a truncation since the last shipment may have removed records of s.
-func (l *Log) mayBeTruncated(s stored) bool {
-	return l.Copy != nil && l.Files.State.Truncations > l.Copy.Log.Truncations && s.next > l.durableEnd()
 }
 
 // followsLog reports whether the last local segment is, with its whole content, the stored segment before s.
@@ -316,10 +341,15 @@ func (l *Log) mayBeCompacted(found logfiles.Segments, i int) bool {
 	} else if l.Copy == nil || l.Copy.Log.FirstDirty != l.Files.State.FirstDirty {
 		return true
 	}
-	name := layout.LogName(found.Bases[i-1])
+	return found.Suffix[found.Bases[i-1]] != "" || !l.isUnchanged(found.Bases[i-1])
+}
+
+// isUnchanged reports whether a local segment has the size and the modification time of its copy.
+func (l *Log) isUnchanged(base int64) bool {
+	name := layout.LogName(base)
 	info, err := l.Files.FS.Stat(l.path(name))
 	f := l.Copy.Files[name]
-	return err != nil || found.Suffix[found.Bases[i-1]] != "" || info.Size() != f.Size || info.ModTime().UnixNano() != f.Modified
+	return err == nil && info.Size() == f.Size && info.ModTime().UnixNano() == f.Modified
 }
 
 // absentPart completes the segment found.Bases[i] if its file was cut, or if a repair has removed batches.
@@ -330,7 +360,7 @@ func (l *Log) absentPart(s stored, found logfiles.Segments, i int, repaired bool
 			return merged, err
 		}
 	}
-	if l.mayBeTruncated(s) {
+	if l.mayBeTruncated(s) || len(s.versions()) == 0 {
 		return false, nil
 	}
 	info, err := l.Files.FS.Stat(l.path(name))
