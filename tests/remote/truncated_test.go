@@ -25,16 +25,25 @@ func (w *world) appendUpTo12(l *seglog.Log, version string) {
 	}
 }
 
+// fully stands for TruncateFullyAndStartAt(0) in a list of truncations.
+const fully = -1
+
 // withReusedOffsets ships 12 records. Without the store, it then truncates at each offset and appends
 // other records, so that the segments have the names and sizes of their copies.
 func withReusedOffsets(t *testing.T, truncations []int64) *world {
 	w := started(t, nil)
 	w.appendUpTo12(w.log("plain", 0), "a")
+	require.NoError(t, w.log("plain", 0).TruncateTo(11)) // this one is shipped, so its offset must not count
+	w.appendUpTo12(w.log("plain", 0), "a")
 	require.NoError(t, w.Close())
-	time.Sleep(time.Second)
+	time.Sleep(time.Second) // advances the clock of synctest, so that rewritten segments get a later modification time
 	l := testkit.OpenLog(t, "data/plain-0", seglog.Options{FS: w.disk.FS()})
 	for _, offset := range truncations {
-		require.NoError(t, l.TruncateTo(offset))
+		if offset == fully {
+			require.NoError(t, l.TruncateFullyAndStartAt(0))
+		} else {
+			require.NoError(t, l.TruncateTo(offset))
+		}
 		w.appendUpTo12(l, "b")
 	}
 	require.NoError(t, l.Close())
@@ -81,6 +90,7 @@ func TestAFetchBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
 		{[]int64{10}, 3, false, "offline"},
 		{[]int64{10}, 3, true, "offline"},
 		{[]int64{0}, 0, false, "start=3 b03 b04 b05 b06 b07 b08 b09 b10 b11"},
+		{[]int64{fully}, 1, false, "b00 b01 b02 b06 b07 b08 b09 b10 b11 missing_segment"},
 		{[]int64{7, 10}, 0, false, "a00 a01 a02 a03 a04 a05 a06 b07 b08 b09 b10 b11"},
 		{[]int64{3, 10}, 1, false, "a00 a01 a02 b06 b07 b08 b09 b10 b11 missing_segment"},
 	} {
