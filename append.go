@@ -159,15 +159,8 @@ func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts
 		case err == nil:
 			l.notifyReplicaChanged()
 			return at, l.finishAppend(at.LastOffset, opts)
-		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // look the key up again
+		case errors.Is(err, errStale), errors.Is(err, ErrTruncated), l.remedy(err, &relieved, &drawn): // after the first two, look the key up again
 			err = nil
-		case vfs.IsShortage(err) && !relieved && !errors.Is(err, ErrFailed):
-			vfs.Relieve()
-			err, relieved = nil, true
-		case l.freedSpaceFor(err):
-			err = nil
-		case vfs.IsNoSpace(err) && !drawn && !errors.Is(err, ErrFailed) && l.owner != nil && l.owner.drawOnReserve(err):
-			err, drawn = nil, true
 		case errors.Is(err, ErrFull) && wait:
 			err = l.WaitForRoom(ctx, b.Size())
 		case errors.Is(err, ErrFull):
@@ -177,6 +170,21 @@ func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts
 			return AppendResult{}, err
 		}
 	}
+}
+
+// remedy frees the descriptors or the space that a failed write lacked, and reports whether to write again.
+func (l *Log) remedy(err error, relieved, drawn *bool) bool {
+	switch {
+	case vfs.IsShortage(err) && !*relieved && !errors.Is(err, ErrFailed):
+		vfs.Relieve()
+		*relieved = true
+	case l.freedSpaceFor(err):
+	case vfs.IsNoSpace(err) && !*drawn && !errors.Is(err, ErrFailed) && l.owner != nil && l.owner.drawOnReserve(err):
+		*drawn = true
+	default:
+		return false
+	}
+	return true
 }
 
 // admitAndWriteLocked is the part of an append that holds the lock. key is needed only for a KeyAt
@@ -588,11 +596,14 @@ func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordin
 // AbortTransaction aborts a hanging transaction, which would otherwise block ReadCommitted readers
 // for ever. First make sure that no producer or coordinator is going to end the transaction.
 // AbortTransaction returns ErrNoTransaction if the producer has no open transaction.
-func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
-	l.append.Lock()
-	at, err := l.abortTransactionLocked(producerID, opts)
-	l.append.Unlock()
+func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (at AppendResult, err error) {
+	for again, relieved, drawn := true, false, false; again; again = err != nil && l.remedy(err, &relieved, &drawn) {
+		l.append.Lock()
+		at, err = l.abortTransactionLocked(producerID, opts)
+		l.append.Unlock()
+	}
 	if err == nil {
+		l.notifyReplicaChanged()
 		err = l.finishAppend(at.LastOffset, opts)
 	}
 	if err != nil {

@@ -98,14 +98,7 @@ func (o *Options) recordsFit(records []Record, now int64) error {
 		size, limit, option = 0, o.MaxDecompressedBytes, "MaxDecompressedBytes"
 	}
 	limit = min(limit, record.MaxBatchBytes)
-	most := size // an upper bound, which is cheaper to compute than the exact size
-	for i := range records {
-		r := &records[i]
-		most += int64(len(r.Key)) + int64(len(r.Value)) + maxRecordOverhead
-		for _, h := range r.Headers {
-			most += int64(len(h.Key)) + int64(len(h.Value)) + maxRecordOverhead
-		}
-	}
+	most := size + linger.Size(records) - record.HeaderSize // an upper bound, which is cheaper to compute than the exact size
 	if most <= limit {
 		return nil
 	}
@@ -132,9 +125,6 @@ func (o *Options) compressedRecordFits(r *Record) error {
 	}
 	return nil
 }
-
-// maxRecordOverhead is the maximum encoded size of a record's lengths, deltas and attributes.
-const maxRecordOverhead = 36
 
 // parseBatch parses b, which must hold exactly one batch.
 func parseBatch(b []byte) (record.Batch, error) {

@@ -35,6 +35,11 @@ type BackupResult struct {
 	// JournalMissing names the logs that may lack their newest records; see Recovery.JournalMissing.
 	// Only the function BackupTo sets it, because an open for writing has reported that already.
 	JournalMissing []string
+	// Absent names the partitions that were not deleted, but that the directory lacks or keeps offline. The
+	// backup keeps an earlier copy of such a partition, if it has one. A restore does not set Absent.
+	Absent []string
+	// Incomplete names the logs that have lost segments, and were backed up without them. A restore does not set it.
+	Incomplete []string
 	// CleanupRefused, if not empty, is the store's reason for refusing to delete objects that no point
 	// needs. The backup is complete.
 	CleanupRefused string
@@ -133,6 +138,14 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 		return BackupResult{}, err
 	}
 	res := backupResult(s, w.Uploaded())
+	res.Incomplete = slices.Compact(slices.Sorted(slices.Values(w.Incomplete)))
+	if source, ok := live.(*dirSource); ok {
+		absent := maps.Clone(res.Logs)
+		for p := range source.fingerprints {
+			delete(absent, p.String())
+		}
+		res.Absent = slices.Compact(slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(absent)), s.LeftOut...))))
+	}
 	if err != nil {
 		res.CleanupRefused = err.Error()
 	}
@@ -178,6 +191,7 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
 	fsys := d.opts.FS
+	d.remote.backsUp = true
 	if err := refuseStoreInside(fsys, d.path, store, "store"); err != nil {
 		return res, err
 	}
@@ -197,6 +211,9 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	}
 	if err := d.Refresh(); err != nil {
 		// List the directory again, because OpenDir listed it before the lock was taken.
+		return res, err
+	}
+	if _, err := d.dropOffline(); err != nil {
 		return res, err
 	}
 	if len(d.all()) == 0 && d.metadata == nil {
@@ -511,7 +528,10 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
 	}
 	l, err := Open(path, opts)
-	if err != nil {
+	if errors.As(err, new(*lostError)) { // the other logs are still worth having
+		cmp.Or(r.opts.Logger, slog.Default()).Warn("a restored log lacks records, and stays offline until it is repaired", "cause", err)
+		return nil
+	} else if err != nil {
 		return err
 	}
 	at := l.Offsets()

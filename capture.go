@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -36,6 +37,7 @@ type capture struct {
 	transactional bool
 	// independent makes the method folder list offloaded segments as files, for a backup in another store.
 	independent bool
+	continuous  bool // the capture is for background shipping
 }
 
 // captureFingerprint is compared between captures. It changes whenever the content of the log's backup would
@@ -116,7 +118,8 @@ func (l *Log) captureSettled() (c capture, err error) {
 	}
 	c.state = backup.Log{
 		Start: min(v.start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.set.Active.Base(),
-		Producers: s.producers, LeaderEpoch: s.epoch, Truncations: s.truncations,
+		Producers: s.producers, LeaderEpoch: s.epoch,
+		Truncations: v.point.Truncations, Manifest: v.point.ID, Change: v.point.Number,
 	}
 	if l.opts.Replicated {
 		c.state.HighWatermark = min(l.watermark.Load(), s.end)
@@ -133,7 +136,7 @@ func (c *capture) addStoredState() {
 	st := l.files.LastState()
 	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers
 	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
-		c.state.KnownGaps = l.unexplained(c.state.End)
+		c.state.KnownGaps = l.knownGaps(c.state.End)
 	}
 	if l.view.Load().swaps == c.files.view.swaps {
 		// After a swap, FirstDirty and Packed describe newer segments than the captured set.
@@ -151,12 +154,20 @@ func (f captureFiles) valid() bool {
 // segment.
 func (c *capture) folder(path string, topicID [16]byte, grown bool) (backup.FolderCapture, error) {
 	state, set := c.state, c.files.view.set
-	folder := backup.FolderCapture{Path: path, Log: &state, TopicID: topicID, Grown: grown, Overtaken: c.overtaken}
+	if l := c.files.log; c.continuous && !l.shipping.sync {
+		state.Unsynced = max(0, state.End-l.safeOffset())
+	}
+	folder := backup.FolderCapture{Path: path, Log: &state, TopicID: topicID, Grown: grown, Overtaken: c.overtaken && c.continuous}
 	folder.Files = append(folder.Files, c.files.segmentSource(set.Active, c.activeSize))
 	if grown {
 		return folder, nil
 	}
-	err := c.files.log.files.CheckPath()
+	l := c.files.log
+	folder.Manifest, folder.Replaces = l.files.Manifest(), l.tiers.replaces
+	if !c.continuous || !l.tiers.compared { // otherwise the store has no intact copy of them
+		folder.Missing = l.files.Findings.Missing
+	}
+	err := l.files.CheckPath()
 	from := int64(math.MinInt64)
 	if v := c.files.view; !c.independent {
 		folder.Remote = v.remote
@@ -291,8 +302,7 @@ func (c *capture) appendSmallFiles(files []backup.Source) ([]backup.Source, erro
 				source.Open = backup.StaticSource(l.opts.FS, path, info.Size()).Open
 				files = append(files, source)
 			}
-		case f.Kind == layout.LeaderEpochCheckpoint, f.Kind == layout.PartitionMetadata, f.Name == checkpoint.GapsName,
-			f.Name == producerstate.RecentName && c.recent == nil:
+		case f.Kind == layout.LeaderEpochCheckpoint, f.Kind == layout.PartitionMetadata, f.Name == producerstate.RecentName && c.recent == nil:
 			var data []byte
 			if data, err = vfs.ReadFile(l.opts.FS, path, maxSmallFile); err == nil {
 				files = append(files, backup.Source{Name: e.Name(), Size: int64(len(data)), Data: data})
@@ -308,6 +318,20 @@ func (c *capture) shipped() {
 	if c.overtaken && l.logStart() <= c.state.End {
 		l.shipping.overtaken.Store(false)
 	}
+	if m := l.files.Manifest(); len(m.Changes) > 0 && m.Shipped < c.state.Change {
+		l.files.Note(manifest.Shipped(c.state.Change))
+	}
 	l.tiers.recorded.Store(c.files.view.remote)
 	l.noteShipped(c.state.End, c.files.view.generation)
+}
+
+// noteRefusal stops the shipments of a log that the gate has refused, and returns the reason. If the open has
+// compared the log with its copy, another open would not help, so the conflict is recorded for an operator.
+func (l *Log) noteRefusal(r *backup.RefusedError) error {
+	err := error(&doubtError{fmt.Errorf("the remote store refuses the log: %w; open it again, or run %s", r, scrub.RepairCommand(l.files.Path))})
+	if l.tiers.compared && r.Damage == nil {
+		err = errors.Join(err, l.files.RecordChange(manifest.Conflict, r.Offsets.First, r.Offsets.Next))
+	}
+	l.shipping.refused.Store(&err)
+	return err
 }

@@ -334,7 +334,9 @@ func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
 func (l rewritten) Publish(old, fresh []*segment.Segment) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	l.publish(func(v *view) { v.set, v.swaps = v.set.Replace(old, fresh...), v.swaps+1 })
+	l.publish(func(v *view) {
+		v.set, v.swaps, v.point = v.set.Replace(old, fresh...), v.swaps+1, l.files.Manifest().Now()
+	})
 }
 
 func (l rewritten) Dispose(paths []string, snapshots []int64) error {

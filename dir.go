@@ -2,15 +2,13 @@ package seglog
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
+	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,7 +29,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file has opening, listing and closing a Dir, and the choice of a partition for a key.
+// This file opens and closes a Dir.
 
 // Dir is a log directory: the partitions of many topics, laid out as a Kafka broker's.
 // It opens its logs on demand, limits their open files, maintains them and closes them.
@@ -52,7 +50,7 @@ import (
 //
 // These methods are hooks for the coordinators of groups and transactions, and for the server. An
 // application does not need them: [Dir.KeepOffsets], [Dir.KeepOffsetsInBulk], [Dir.Incarnation],
-// [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger].
+// [Dir.OnRewind], [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
@@ -87,6 +85,7 @@ type Dir struct {
 	topics       *topicconfig.Set[Options]
 	journal      *journal.Journal // nil if the Dir uses none
 	deletions    *deletions.List
+	onRewind     atomic.Pointer[func(wait bool) error]
 	reserve      *upkeep.Reserve // nil without DirOptions.ReserveBytes
 	serial       atomic.Int64    // the serial number of the newest partition
 	phaseChanges atomic.Int64    // counts the calls of partition.setPhase
@@ -377,13 +376,19 @@ func (d *Dir) all() []*partition {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.sorted == nil {
-		d.mu.sorted = make([]*partition, 0, len(d.mu.partitions))
-		for _, p := range d.mu.partitions {
-			d.mu.sorted = append(d.mu.sorted, p)
-		}
+		d.mu.sorted = slices.AppendSeq(make([]*partition, 0, len(d.mu.partitions)), maps.Values(d.mu.partitions))
 		slices.SortFunc(d.mu.sorted, func(a, b *partition) int { return a.compare(b.topicPartition) })
 	}
 	return d.mu.sorted
+}
+
+// logs yields each partition that has been opened, with its latest log, which may be closed by now.
+func (d *Dir) logs(yield func(*partition, *Log) bool) {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil && !yield(p, l) {
+			return
+		}
+	}
 }
 
 // Close stops maintenance, closes all logs, writes the checkpoints and releases the directory. If all
@@ -458,389 +463,4 @@ func (d *Dir) isSound() bool {
 		}
 	}
 	return true
-}
-
-// startReadOnly reads the directory and changes nothing. A missing checkpoint counts as empty.
-func (d *Dir) startReadOnly() error {
-	fi, err := d.opts.FS.Stat(d.path)
-	if err != nil {
-		return err
-	}
-	if !fi.IsDir() {
-		return &fs.PathError{Op: "open", Path: d.path, Err: errors.New("not a directory")}
-	}
-	if err := d.checkDirectory(); err != nil {
-		return err
-	}
-	if err := d.linkStore(); err != nil {
-		return err
-	}
-	if err := d.identify(); err != nil {
-		return err
-	}
-	if err := d.readCleanMarker(); err != nil {
-		return err
-	}
-	if err := d.readCheckpoints(); err != nil {
-		return err
-	}
-	if err := d.list(); err != nil {
-		return err
-	}
-	return d.loadDeletions()
-}
-
-// Refresh lists the partitions of a read-only Dir again, and calls Log.Refresh on its open
-// logs. It closes the logs of partitions that are gone. It continues after an error, and
-// returns all errors joined.
-func (d *Dir) Refresh() error {
-	if !d.opts.ReadOnly {
-		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
-	}
-	if err := d.begin(); err != nil {
-		return fmt.Errorf("refresh: %w", err)
-	}
-	defer d.working.Done()
-	errs := []error{d.listAndForget()}
-	for _, p := range d.all() {
-		p.setAside.Store(nil) // opening the partition may succeed now
-		p.topicID.Store(nil)
-		l := p.log.Load()
-		if l == nil || l.closed() {
-			continue
-		}
-		if err := l.Refresh(); p.deletedMeanwhile(err) {
-			errs = append(errs, d.listAndForget())
-		} else if err != nil && !errors.Is(err, ErrClosed) {
-			errs = append(errs, fmt.Errorf("partition %s: %w", p.topicPartition, err))
-		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("refresh log directory %s: %w", d.path, err)
-	}
-	return nil
-}
-
-// listAndForget lists the partitions again, and closes the logs of partitions that have been removed.
-func (d *Dir) listAndForget() error {
-	gone, err := d.listAgain()
-	errs := []error{err, d.deletions.Load(d.has)}
-	for _, p := range gone {
-		errs = append(errs, p.forget())
-	}
-	return errors.Join(errs...)
-}
-
-// deletedMeanwhile reports whether err occurred because another process deleted the partition.
-func (p *partition) deletedMeanwhile(err error) bool {
-	if err == nil || !p.dir.opts.ReadOnly {
-		return false
-	}
-	_, err = p.dir.opts.FS.Stat(p.path)
-	return errors.Is(err, fs.ErrNotExist)
-}
-
-// listAgain replaces the list of partitions, and returns the partitions that have been removed. A
-// partition that still exists keeps its *partition value.
-func (d *Dir) listAgain() ([]*partition, error) {
-	entries, err := d.opts.FS.ReadDir(d.path)
-	if err != nil {
-		return nil, err
-	}
-	d.checkpoints.Lock() // open logs may reread the checkpoints concurrently
-	defer d.checkpoints.Unlock()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	before := d.mu.partitions
-	clear(d.mu.perTopic)
-	clear(d.mu.perFolded)
-	d.mu.revision++
-	d.mu.partitions, d.mu.others, d.mu.sorted = map[topicPartition]*partition{}, nil, nil
-	for _, e := range entries {
-		d.addEntryLocked(e)
-	}
-	var gone []*partition
-	for tp, p := range before {
-		if d.mu.partitions[tp] != nil {
-			d.mu.partitions[tp] = p
-		} else {
-			gone = append(gone, p)
-		}
-	}
-	return gone, nil
-}
-
-// forget closes the log of a partition that has been removed from the directory.
-func (p *partition) forget() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.gone = true
-	if l := p.log.Load(); l != nil {
-		return l.close()
-	}
-	return nil
-}
-
-// CheckpointState returns the partition's checkpointed offsets. A writable Dir owns the checkpoint
-// files, so it uses the values that it read in OpenDir. A read-only Dir rereads the files.
-func (p *partition) CheckpointState() checkpoint.State {
-	c := &p.dir.checkpoints
-	if !p.dir.opts.ReadOnly {
-		state := p.given
-		// Use the current FirstDirty, so that a log that is closed and reopened keeps the progress of
-		// compactions since OpenDir.
-		state.FirstDirty = c.firstDirty(p)
-		return state
-	}
-	c.Lock()
-	defer c.Unlock()
-	state := checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}
-	for _, f := range []*checkpoint.OffsetsFile{&c.recovery, &c.start, &c.cleaned} {
-		f.ReadAgain()
-	}
-	if offset, ok := c.recovery.Find(p.topic, p.partition); ok {
-		state.RecoveryPoint = offset
-	}
-	state.LogStartOffset, _ = c.start.Find(p.topic, p.partition)
-	if state != (checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}) {
-		state.FirstDirty, _ = c.cleaned.Find(p.topic, p.partition)
-	}
-	return state
-}
-
-// PartitionState is the state of a subdirectory of a log directory.
-type PartitionState int8
-
-const (
-	// PartitionLive is a partition that Dir.Partition returns.
-	PartitionLive PartitionState = iota
-	// PartitionSetAside is a partition that is offline because its log could not be opened.
-	PartitionSetAside
-	// PartitionDeleted is a partition that DeletePartition or a broker has deleted. Its files await
-	// removal.
-	PartitionDeleted
-	// PartitionFuture is a future replica: a copy that a broker was moving here from another log
-	// directory.
-	PartitionFuture
-	// PartitionStray is a partition that a broker marked as stray, because it belongs to no known
-	// topic.
-	PartitionStray
-	// PartitionUnknown is a directory whose name is not a valid partition name.
-	PartitionUnknown
-)
-
-func (s PartitionState) String() string {
-	switch s {
-	case PartitionLive:
-		return "live"
-	case PartitionSetAside:
-		return "set aside"
-	case PartitionDeleted:
-		return "deleted"
-	case PartitionFuture:
-		return "future"
-	case PartitionStray:
-		return "stray"
-	case PartitionUnknown:
-		return "unknown"
-	}
-	return "PartitionState(?)"
-}
-
-// PartitionInfo describes a directory inside a log directory.
-type PartitionInfo struct {
-	// Topic and Partition are parsed from Name. For a deleted or stray partition, Topic may be
-	// truncated.
-	Topic     string
-	Partition int32
-	// Name is the name of the directory.
-	Name  string
-	State PartitionState
-	// Open is true if this Dir has the partition's log open.
-	Open bool
-	// Err is the reason why the partition was set aside, or why its name is invalid.
-	Err error
-}
-
-// Partitions lists the live and the set-aside partitions, sorted by topic and partition number.
-func (d *Dir) Partitions() []PartitionInfo {
-	all := d.all()
-	infos := make([]PartitionInfo, len(all))
-	for i, p := range all {
-		info := PartitionInfo{Topic: p.topic, Partition: p.partition, Name: p.topicPartition.String()}
-		l := p.log.Load()
-		info.Open = l != nil && !l.closed()
-		if aside := p.setAside.Load(); aside != nil {
-			info.State, info.Err = PartitionSetAside, aside.err
-		}
-		infos[i] = info
-	}
-	return infos
-}
-
-// Leftovers lists the subdirectories that are not live partitions, sorted by name. Maintenance
-// removes the directories of deleted partitions, and does not touch the other directories.
-func (d *Dir) Leftovers() []PartitionInfo {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	return slices.SortedFunc(slices.Values(d.mu.others), func(a, b PartitionInfo) int { return strings.Compare(a.Name, b.Name) })
-}
-
-// warnOfMissingPartitions logs the partitions that the checkpoints list but that have no directory. The
-// next checkpoints drop their lines, so that warning appears at one start only. It also logs a journal
-// that is kept for such partitions, at every start.
-func (d *Dir) warnOfMissingPartitions() error {
-	missing, err := checkpoint.MissingPartitions(d.opts.FS, d.path)
-	if err != nil {
-		return err
-	}
-	for _, p := range missing {
-		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
-			"advice", "put it back; without a remote store, also restart", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
-	}
-	missing, err = journal.KeptFor(d.opts.FS, d.path)
-	for _, p := range missing {
-		d.missingPartition(p, "journal").Raise(d.logger(), "the journal is kept for a missing partition, until one of that name exists; put the original back first, or discard the journal with logtool replay --yes",
-			"topic", p.Topic, "partition", p.Partition)
-	}
-	return err
-}
-
-// missingPartition lasts until Close, or until the rest of the topic is deleted. A new partition of the same
-// name does not end it, because any client may create one. If the Dir still expects the partition, the
-// condition ends when that partition opens or is deleted.
-func (d *Dir) missingPartition(p checkpoint.OffsetEntry, what string) condition.Condition {
-	tp, hadOthers := topicPartition{p.Topic, p.Partition}, d.hasTopic(p.Topic)
-	lasts := func() bool { return !hadOthers || d.hasTopic(p.Topic) }
-	if expected, err := d.partition(tp); err == nil { // see addAbsent
-		lasts = func() bool { return expected.log.Load() == nil && expected.phase.Load() != phaseAbsent }
-	}
-	return condition.Condition{Cause: condition.MissingPartition, Subject: what + " " + tp.String(), Lasts: lasts}
-}
-
-// Topics lists the topics that have a live or set-aside partition.
-func (d *Dir) Topics() []string {
-	var topics []string
-	for _, p := range d.all() {
-		if n := len(topics); n == 0 || topics[n-1] != p.topic {
-			topics = append(topics, p.topic)
-		}
-	}
-	return topics
-}
-
-// DirStats are the statistics of a Dir at one moment.
-type DirStats struct {
-	// Partitions counts the partitions that Dir.Partitions lists. Open counts the partitions whose
-	// log is open, and SetAside counts the partitions whose log could not be opened.
-	Partitions, Open, SetAside int
-	// LateTransactions counts the open logs whose oldest transaction is late; see
-	// DirEvents.LateTransaction. Kafka: PartitionsWithLateTransactionsCount.
-	LateTransactions int
-	// OpenSegments counts the segments of all logs whose files are open.
-	OpenSegments int
-	// Clean: the directory was shut down properly before it was opened.
-	Clean bool
-	// RestoredPartitions and RestoredAppends count what OpenDir put back from the journal, because the
-	// segment files lacked it after a power cut.
-	RestoredPartitions int
-	RestoredAppends    int64
-	// Findings are problems with the directory's own files, such as checkpoints and
-	// meta.properties. Damaged lines are ignored.
-	Findings []error
-	// ToRemove counts the files of removed segments and the directories of deleted partitions that
-	// await their delayed removal.
-	ToRemove int
-}
-
-// Stats returns the directory's current statistics.
-func (d *Dir) Stats() DirStats {
-	all := d.all()
-	st := DirStats{
-		Partitions: len(all), OpenSegments: int(d.open.Count()), Clean: d.wasClean,
-		Findings: slices.Clone(d.findings), ToRemove: d.maintenance.removals.Len(),
-		RestoredPartitions: d.restored.partitions, RestoredAppends: d.restored.appends,
-	}
-	for _, p := range all {
-		if l := p.log.Load(); l != nil && !l.closed() {
-			st.Open++
-			if l.hasLateTransaction() {
-				st.LateTransactions++
-			}
-		}
-		if p.setAside.Load() != nil {
-			st.SetAside++
-		}
-	}
-	return st
-}
-
-// LoadProgress is how far Dir.Load has come.
-type LoadProgress struct {
-	Done, Total int
-	// Topic and Partition identify the log that Load has just tried to open. Err is the error from
-	// opening that log, or nil.
-	Topic     string
-	Partition int32
-	Err       error
-}
-
-// Load opens all partitions, RecoveryThreads at a time. It sets aside a partition that fails to open,
-// and stops early only if ctx ends or the Dir is closed. If progress is not nil, Load calls it after
-// each partition. The calls do not overlap.
-func (d *Dir) Load(ctx context.Context, progress func(LoadProgress)) error {
-	all := d.all()
-	var mu sync.Mutex
-	done := 0
-	waiting.ForEach(d.opts.RecoveryThreads, len(all), func(i int) {
-		if ctx.Err() != nil || d.running.Err() != nil {
-			return
-		}
-		p := all[i]
-		_, err := p.open()
-		mu.Lock()
-		defer mu.Unlock()
-		done++
-		if progress != nil {
-			progress(LoadProgress{Done: done, Total: len(all), Topic: p.topic, Partition: p.partition, Err: err})
-		}
-	})
-	if done == len(all) {
-		return nil
-	}
-	err := waiting.Err(ctx)
-	if err == nil {
-		err = ErrClosed
-	}
-	return fmt.Errorf("load %d of %d partitions: %w", done, len(all), err)
-}
-
-// PartitionFor returns the partition, from 0 to partitions-1, that Kafka's Java producer chooses for
-// a key: the key's murmur2 hash without its sign bit, modulo the number of partitions. It returns -1
-// if partitions is not positive. Adding partitions to a topic moves most keys.
-//
-// A nil key is hashed like an empty key. Kafka's producers instead spread records without a key over
-// all partitions, so you may choose any partition for such a record.
-func PartitionFor(key []byte, partitions int32) int32 {
-	if partitions <= 0 {
-		return -1
-	}
-	return int32(murmur2(key)&math.MaxInt32) % partitions
-}
-
-// murmur2 is the 32-bit MurmurHash2 with Kafka's seed (Utils.murmur2).
-func murmur2(data []byte) uint32 {
-	const seed, m = 0x9747b28c, 0x5bd1e995
-	h := seed ^ uint32(len(data))
-	for ; len(data) >= 4; data = data[4:] {
-		k := binary.LittleEndian.Uint32(data) * m
-		h = (h * m) ^ ((k ^ k>>24) * m)
-	}
-	if len(data) > 0 {
-		var tail [4]byte
-		copy(tail[:], data)
-		h = (h ^ binary.LittleEndian.Uint32(tail[:])) * m
-	}
-	h = (h ^ h>>13) * m
-	return h ^ h>>15
 }

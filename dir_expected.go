@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/partitionlist"
@@ -28,40 +29,68 @@ import (
 type expectations struct {
 	*partitionlist.List
 	// copied says that the directory ships, has shipped or was restored. Otherwise the list has only the
-	// partitions that have a topic id, and an absent partition is forgotten.
+	// partitions that have a topic id, and an absent partition leaves the Dir.
 	copied bool
-	// brokers says that the directory is a Kafka broker's. Unless it is copied it gets no list, because the
-	// broker's metadata has the ids.
+	// brokers says that the directory is a Kafka broker's. Its metadata has the ids, so unless it is copied
+	// its list has only lost partitions, and is written only if seglog's server has run there.
 	brokers bool
 	// found says that the list had entries when the directory was opened.
 	found bool
 }
 
+// OfflinePartitions returns the partitions that OpenDir would keep offline because their directories are absent,
+// empty, of another topic, or back after a deletion. The keys are names such as "orders-0", and the values say
+// what to do. It changes no file and asks no store. A nil fsys is the operating system's.
+func OfflinePartitions(dir string, fsys FS) (map[string]error, error) {
+	d, err := OpenDir(dir, DirOptions{ReadOnly: true, FS: fsys, LookupBytes: -1, opensNoLog: true})
+	if err != nil {
+		return nil, err
+	}
+	offline, err := d.dropOffline()
+	return offline, errors.Join(err, d.Close())
+}
+
+// dropOffline takes the partitions that a writer would keep offline out of a read-only Dir, and returns the reasons.
+func (d *Dir) dropOffline() (map[string]error, error) {
+	if err := d.loadExpected(); err != nil {
+		return nil, err
+	}
+	offline := map[string]error{}
+	for _, p := range d.all() {
+		if err := p.checkExpected(); errors.Is(err, errAbsent) || errors.Is(err, errOtherTopic) || errors.Is(err, errDiscarded) {
+			offline[p.String()] = err
+			d.drop(p)
+		}
+	}
+	return offline, d.recordAs(partitionlist.Lost, slices.Collect(maps.Keys(offline)))
+}
+
 // loadExpected compares the listed directory with seglog.partitions, and brings that file up to date.
 func (d *Dir) loadExpected() (err error) {
 	x := &d.remote.expected
-	x.copied = d.opts.Remote.ships() || d.exists(d.file(layout.RemoteStateName))
-	x.brokers = d.isBrokers()
+	x.copied = d.remote.opts.ships() || d.exists(d.file(layout.RemoteStateName))
+	// A reader is not given the writer's Identity, so for it meta.properties beside a list does not show a broker.
+	x.brokers = d.isBrokers() && (!d.opts.ReadOnly || brokermeta.HadBroker(d.opts.FS, d.path) || !d.exists(d.file(partitionlist.FileName)))
 	x.List, err = partitionlist.Read(d.opts.FS, d.path)
 	if err != nil {
 		return err
 	}
 	x.found = len(x.Names()) > 0
+	x.ReadOnly = d.opts.ReadOnly || x.brokers && !x.copied && !x.found && !d.exists(d.file(layout.ServerStateName))
 	for _, name := range settingsFiles {
 		if err := d.fetchSettings(name); err != nil {
 			return err
 		}
 	}
-	next := d.judgePresent()
 	var candidates []string
-	if len(x.Names()) == 0 && backup.HasShipped(d.opts.FS, d.path) && d.remote.Shipper != nil && d.remote.Origin().History == "" {
-		// An earlier version wrote the directory, and the store is away.
+	if !x.copied || !x.found && backup.HasShipped(d.opts.FS, d.path) && d.remote.Shipper != nil && d.remote.Origin().History == "" {
+		// The list lacks the partitions without an id, or an earlier version wrote the directory and the store is away.
 		missing, _ := checkpoint.MissingPartitions(d.opts.FS, d.path) // warnOfMissingPartitions returns the error
 		for _, p := range missing {
 			candidates = append(candidates, topicPartition{p.Topic, p.Partition}.String())
 		}
 	}
-	if err := d.expectAbsent(next, append(candidates, x.Names()...)); err != nil {
+	if err := d.expectAbsent(d.judgePresent(), append(candidates, x.Names()...)); err != nil {
 		return err
 	}
 	return d.noteSettings()
@@ -81,7 +110,7 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 		e, id := x.Get(p.String()), p.readTopicID()
 		switch ids := listedIDs[p.topic]; {
 		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
-		case x.found && e.State == partitionlist.Unlisted && id == [16]byte{} && p.isUnfinished(): // a later open lists it
+		case x.found && !e.Exists() && !e.Unshipped() && id == [16]byte{} && p.isUnfinished(): // a later open lists it
 		case e.State == partitionlist.Discarded && id == e.TopicID:
 			p.discarded = true
 		case x.brokers && !d.exists(filepath.Join(p.path, layout.UntouchedName)): // a broker has loaded the partition, and has checked its id
@@ -164,22 +193,18 @@ func (d *Dir) expectAbsent(next map[string]partitionlist.Entry, names []string) 
 			continue
 		}
 		switch {
-		case !x.copied:
-			e.State = partitionlist.Unlisted
-		case e.State == partitionlist.Deleted, e.State == partitionlist.Discarded:
+		case !x.copied && x.brokers && e.Exists(): // the broker has not kept the list up to date
+		case e.State == partitionlist.Deleted, e.State == partitionlist.Discarded, e.State == partitionlist.Gone && !x.copied:
 		case leftovers[tp] != "" && d.isLeftoverOf(leftovers[tp], e): // another program has deleted it, or the disk was full
 			e.State = partitionlist.Deleted
+		case !x.copied:
+			e.State = partitionlist.Lost
 		case d.addAbsent(tp, e.TopicID):
 			e = created(e, e.TopicID, false)
 		}
 		next[name] = e
 	}
-	var changed []string
-	for name := range next {
-		changed = append(changed, name)
-	}
-	slices.Sort(changed)
-	return d.record(changed, func(name string, _ partitionlist.Entry) partitionlist.Entry { return next[name] })
+	return d.record(slices.Sorted(maps.Keys(next)), func(name string, _ partitionlist.Entry) partitionlist.Entry { return next[name] })
 }
 
 // isLeftoverOf reports whether the directory of a deleted partition is the one that the entry describes.
@@ -191,6 +216,7 @@ func (d *Dir) isLeftoverOf(name string, e partitionlist.Entry) bool {
 // addAbsent registers a partition that has no directory, unless the Dir has one of that name.
 func (d *Dir) addAbsent(tp topicPartition, id [16]byte) bool {
 	p := d.newPartition(tp)
+	p.brokerClosed = d.wasClean
 	if id != [16]byte{} {
 		p.topicID.Store(&id)
 	}
@@ -210,7 +236,9 @@ func (d *Dir) record(names []string, to func(name string, e partitionlist.Entry)
 	x := &d.remote.expected
 	err := x.Change(names, func(name string, e partitionlist.Entry) partitionlist.Entry {
 		switch e = to(name, e); {
-		case x.copied:
+		case x.copied, e.State == partitionlist.Lost, e.State == partitionlist.Gone:
+		case !x.brokers && !e.Exists() && e.Unshipped():
+			e.State = partitionlist.Gone
 		case x.brokers || !e.Exists() || e.TopicID == [16]byte{}:
 			e.State = partitionlist.Unlisted
 		default:
@@ -224,15 +252,14 @@ func (d *Dir) record(names []string, to func(name string, e partitionlist.Entry)
 	return err
 }
 
+func (d *Dir) recordAs(state partitionlist.State, names []string) error {
+	return d.record(names, func(string, partitionlist.Entry) partitionlist.Entry { return partitionlist.Entry{State: state} })
+}
+
 // recordCreated lists new partitions. After a crash before it, the next open lists them.
 func (d *Dir) recordCreated(parts []*partition, id [16]byte) error {
-	var names []string
-	for _, p := range parts {
-		if p.phase.Load() == phaseLive && p.log.Load() != nil {
-			names = append(names, p.String())
-		}
-	}
-	return d.record(names, func(name string, e partitionlist.Entry) partitionlist.Entry {
+	opened := slices.DeleteFunc(slices.Clone(parts), func(p *partition) bool { return p.phase.Load() != phaseLive || p.log.Load() == nil })
+	return d.record(namesOf(opened), func(name string, e partitionlist.Entry) partitionlist.Entry {
 		dir, _ := layout.ParseDir(name)
 		if p, err := d.partition(topicPartition{dir.Topic, dir.Partition}); err != nil || p.phase.Load() != phaseLive { // deleted meanwhile
 			return e
@@ -242,12 +269,20 @@ func (d *Dir) recordCreated(parts []*partition, id [16]byte) error {
 }
 
 // recordDeleted records a deletion before its first rename. Call undo for the partitions that are not renamed.
+// The deletion of a whole topic includes its lost partitions.
 func (d *Dir) recordDeleted(parts []*partition) (undo func(kept []*partition), err error) {
-	before := map[string]partitionlist.Entry{}
+	before, names := map[string]partitionlist.Entry{}, namesOf(parts)
+	d.mu.RLock()
+	for _, name := range d.remote.expected.Names(partitionlist.Lost) {
+		if dir, _ := layout.ParseDir(name); len(parts) > 0 && dir.Topic == parts[0].topic && d.mu.perTopic[dir.Topic] == len(parts) {
+			names = append(names, name)
+		}
+	}
+	d.mu.RUnlock()
 	undo = func(kept []*partition) {
 		_ = d.record(namesOf(kept), func(name string, _ partitionlist.Entry) partitionlist.Entry { return before[name] }) // the next open lists them too
 	}
-	return undo, d.record(namesOf(parts), func(name string, e partitionlist.Entry) partitionlist.Entry {
+	return undo, d.record(names, func(name string, e partitionlist.Entry) partitionlist.Entry {
 		before[name], e.State = e, partitionlist.Deleted
 		if vacant, _ := refetch.IsVacant(d.opts.FS, d.file(name)); vacant && e.TopicID != [16]byte{} { // an unreadable directory is not absent
 			e.State = partitionlist.Discarded
@@ -264,32 +299,27 @@ func namesOf(parts []*partition) []string {
 	return names
 }
 
-// recordedDeletions returns the deleted partitions that the store may still have, except those whose names
-// are in use again.
-func (d *Dir) recordedDeletions(present []string) (names map[string]bool, err error) {
-	list := d.remote.expected.List
-	if d.opts.ReadOnly {
-		if list, err = partitionlist.Read(d.opts.FS, d.path); err != nil {
-			return nil, err
-		}
+// describeAbsent tells the capture which partitions are deleted, except those whose names are in use again.
+// A one-time backup also gets the deletions that were shipped long ago, and the lost partitions.
+func (s *dirSource) describeAbsent(m *backup.Capture) {
+	x := &s.remote.expected
+	deleted := slices.Collect(maps.Keys(x.Unshipped()))
+	if !s.continuous {
+		deleted, m.LeftOut, m.Unrecorded = append(deleted, x.Names(partitionlist.Gone)...), x.Names(partitionlist.Lost), x.brokers
 	}
-	names = map[string]bool{}
-	for name := range list.Unshipped() {
-		names[name] = true
+	m.Deleted = map[string]bool{}
+	for _, name := range deleted {
+		m.Deleted[name] = true
 	}
-	for _, name := range present {
-		delete(names, name)
+	for _, name := range m.AllFolders {
+		delete(m.Deleted, name)
 	}
-	return names, nil
 }
 
-// recordShipped drops the records of the deletions that the store now has. `gone` has the names that the
+// recordShipped marks the deletions that the store now has. `gone` has the names that the
 // shipment has removed, and `shipped` says whether it has a partition's current log.
 func (d *Dir) recordShipped(gone map[string]bool, shipped func(*partition) bool) {
-	var names []string
-	for name := range d.remote.expected.Unshipped() {
-		names = append(names, name)
-	}
+	names := slices.Collect(maps.Keys(d.remote.expected.Unshipped()))
 	if len(names) == 0 {
 		return
 	}
@@ -300,7 +330,7 @@ func (d *Dir) recordShipped(gone map[string]bool, shipped func(*partition) bool)
 		d.mu.RUnlock()
 		switch {
 		case e.State == partitionlist.Deleted && gone[name]:
-			e.State = partitionlist.Unlisted
+			e.State = partitionlist.Gone
 		case e.State == partitionlist.Replaced && (gone[name] || p != nil && shipped(p)):
 			e.State = partitionlist.Present
 		}
@@ -317,10 +347,10 @@ func (p *partition) absence() error {
 func (p *partition) checkExpected() error {
 	d := p.dir
 	e := d.remote.expected.Get(p.String())
-	if p.discarded && !d.opts.ReadOnly {
+	if p.discarded {
 		return fmt.Errorf("%w, and its settings are gone; move the directory away, or delete the topic again", errDiscarded)
 	}
-	if !e.Exists() || d.opts.ReadOnly {
+	if !e.Exists() {
 		return nil
 	}
 	if d.remote.expected.copied {
@@ -335,7 +365,7 @@ func (p *partition) checkExpected() error {
 	}
 	path := filepath.Join(p.path, layout.PartitionMetadataName)
 	m, err := checkpoint.ReadPartitionMetadata(d.opts.FS, path)
-	if errors.Is(err, fs.ErrNotExist) && d.remote.expected.copied { // or the next shipment would remove it from the store
+	if errors.Is(err, fs.ErrNotExist) && d.remote.expected.copied && !d.opts.ReadOnly { // or the next shipment would remove it from the store
 		if err := checkpoint.WritePartitionMetadata(d.opts.FS, path, checkpoint.PartitionMetadata{TopicID: e.TopicID}); !vfs.IsNoSpace(err) {
 			return err
 		}
@@ -376,27 +406,20 @@ func (p *partition) mayHaveRecords(e partitionlist.Entry) bool {
 	return !known || stored != nil && stored.Log != nil && stored.Log.End > 0
 }
 
-// settingsFiles are the files with stored settings. seglog never deletes them, and without them retention
-// would apply its defaults.
-var settingsFiles = []string{topicfile.Name, layout.ServerSettingsName}
+// settingsFiles are the files that seglog never deletes and cannot rebuild. Without them retention would apply
+// its defaults, the server would have another identity, and leader epochs could be used twice.
+var settingsFiles = []string{topicfile.Name, layout.ServerSettingsName, layout.ServerStateName, layout.EpochFloorName}
 
 // noteSettings lists the settings files that exist. It also writes the entries that a full disk has delayed.
 func (d *Dir) noteSettings() error {
-	var names []string
-	for _, name := range settingsFiles {
-		if _, err := d.opts.FS.Stat(d.file(name)); err == nil {
-			names = append(names, name)
-		}
-	}
-	return d.record(names, func(string, partitionlist.Entry) partitionlist.Entry {
-		return partitionlist.Entry{State: partitionlist.Present}
-	})
+	names := slices.DeleteFunc(slices.Clone(settingsFiles), func(name string) bool { return !d.exists(d.file(name)) })
+	return d.recordAs(partitionlist.Present, names)
 }
 
 // fetchSettings fetches a settings file if it is absent and the store has it.
 func (d *Dir) fetchSettings(name string) error {
 	path := d.file(name)
-	if _, err := d.opts.FS.Stat(path); !errors.Is(err, fs.ErrNotExist) || !d.remote.expected.copied {
+	if _, err := d.opts.FS.Stat(path); !errors.Is(err, fs.ErrNotExist) || !d.remote.expected.copied || d.opts.ReadOnly {
 		return nil
 	}
 	data, err := d.storedSettings(name)
@@ -407,7 +430,7 @@ func (d *Dir) fetchSettings(name string) error {
 		err = vfs.WriteFileAtomic(d.opts.FS, path, data)
 	}
 	if err != nil {
-		return fmt.Errorf("%s is absent, and cannot be fetched from the remote store: %w; without it, retention could delete what its settings keep; to go on without it, remove %s",
+		return fmt.Errorf("%s is absent, and cannot be fetched from the remote store: %w; without it, settings are lost, and retention could delete what they keep; to go on without it, remove %s",
 			path, err, d.file(partitionlist.FileName))
 	}
 	d.logger().Warn("fetched absent files from the remote store", "files", 1, "first", name)

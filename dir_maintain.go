@@ -233,13 +233,9 @@ func (m *maintenance) flushMayBeDue(interval time.Duration) {
 // error.
 func (d *Dir) flushDue(_ context.Context, now time.Time) error {
 	d.maintenance.flush.Clear()
-	for _, p := range d.all() {
-		l := p.log.Load()
-		if l == nil || l.closed() {
-			continue
-		}
+	for p, l := range d.logs {
 		interval := l.settings().FlushInterval
-		if interval <= 0 {
+		if l.closed() || interval <= 0 {
 			continue
 		}
 		due := p.lastFlush.Add(interval)
@@ -263,11 +259,7 @@ func (d *Dir) forgetLeftover(name string) {
 // producers when it is opened.
 func (d *Dir) expireProducers() error {
 	var errs []error
-	for _, p := range d.all() {
-		l := p.log.Load()
-		if l == nil {
-			continue
-		}
+	for p, l := range d.logs {
 		_, err := l.expireIdleProducers()
 		if err != nil && !errors.Is(err, ErrFailed) && !errors.Is(err, ErrClosed) {
 			errs = append(errs, fmt.Errorf("partition %s: %w", p.topicPartition, err))
@@ -279,10 +271,8 @@ func (d *Dir) expireProducers() error {
 // watchTransactions checks every open log for a late transaction. It skips logs that are not open,
 // because they have no readers that a transaction could block.
 func (d *Dir) watchTransactions() error {
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil {
-			l.watchTransactions()
-		}
+	for _, l := range d.logs {
+		l.watchTransactions()
 	}
 	return nil
 }
@@ -414,9 +404,8 @@ func (d *Dir) cleanBriefly() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeCleaningTime)
 	defer cancel()
-	for _, p := range d.all() {
-		l := p.log.Load()
-		if l == nil || l.append.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
+	for _, l := range d.logs {
+		if l.append.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
 			continue
 		}
 		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
@@ -447,10 +436,8 @@ func (d *Dir) KeepSynced(ctx context.Context) {
 	q := &d.unsynced
 	q.workers.Add(1)
 	defer q.workers.Add(-1)
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil {
-			l.queueUnsynced()
-		}
+	for _, l := range d.logs {
+		l.queueUnsynced()
 	}
 	var due []queuedSync
 	var running sync.WaitGroup
@@ -605,8 +592,8 @@ func (d *Dir) CheckFiles() error {
 	}
 	defer d.working.Done()
 	var errs []error
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && !l.closed() {
+	for p, l := range d.logs {
+		if !l.closed() {
 			err := l.checkExists()
 			if err == nil {
 				err = l.files.CheckPath()
@@ -627,8 +614,8 @@ func (d *Dir) CheckFiles() error {
 // deleted, the log enters the failed state, as it would at its next sync. Each log reports its own
 // failure.
 func (d *Dir) checkUnsyncedFiles() error {
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && !l.closed() && l.safeOffset() < l.end.Load() {
+	for _, l := range d.logs {
+		if !l.closed() && l.safeOffset() < l.end.Load() {
 			_ = l.checkExists()
 		}
 	}

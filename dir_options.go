@@ -159,7 +159,8 @@ type DirOptions struct {
 	// differs from Log.Compression.
 	levels [record.Zstd + 1]string
 	// named has the settings of Log that DirOptionsFromProperties was given, even as zeros.
-	named map[string]bool
+	named      map[string]bool
+	opensNoLog bool // so offloaded segments need no store
 }
 
 // DirEvents are callbacks for events that an operator may want to know about. Any callback may be
@@ -233,9 +234,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 	setDefault(&o.CleanerBackoff, defaultCleanerBackoff)
 	setDefault(&o.ScrubInterval, defaultScrubInterval)
 	setDefault(&o.ScrubBytesPerSecond, defaultScrubBytesPerSecond)
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	setDefault(&o.FS, FS(vfs.OS))
 	errs := []error{
 		inRange("MaxOpenSegments", o.MaxOpenSegments, 1, math.MaxInt32),
 		inRange("JournalBytes", o.JournalBytes, journal.MinBytes, journal.MaxBytes),
@@ -289,9 +288,7 @@ func (o DirOptions) ofLog(l Options) (Options, error) {
 		err = errors.Join(err, &OptionError{Field: "Remote", Value: "set", Want: "none for a log in a Dir; set DirOptions.Remote instead"})
 	}
 	l.FS, l.ReadOnly = o.FS, o.ReadOnly
-	if l.Logger == nil {
-		l.Logger = o.Logger
-	}
+	setDefault(&l.Logger, o.Logger)
 	l, rerr := l.resolve()
 	return l, errors.Join(err, rerr)
 }
@@ -396,13 +393,13 @@ func (d *Dir) readRemembered() topicfile.Content {
 func (d *Dir) recallTopics(given DirOptions) topicfile.Remembered {
 	stored := d.readRemembered()
 	earlier, defaults := stored.Remembered, explicitSettings(given.Log, given.named)
-	if d.isBrokers() { // there, a start that omits these deletes nothing
-		maps.DeleteFunc(defaults, func(key, value string) bool {
+	next := earlier
+	next.Defaults, next.Topics = topicconfig.Updated(earlier.Defaults, defaults), map[string]map[string]string{}
+	if earlier.IsZero() && len(given.Topics) == 0 && d.isBrokers() { // omitting these deletes nothing there, so they need no file
+		maps.DeleteFunc(next.Defaults, func(key, value string) bool {
 			return key == "retention.ms" || key == "retention.bytes" || key == "cleanup.policy" && value == "delete"
 		})
 	}
-	next := earlier
-	next.Defaults, next.Topics = topicconfig.Updated(earlier.Defaults, defaults), map[string]map[string]string{}
 	d.opts.Log = topicconfig.Keep(topicOwner{d}, d.opts.Log, d.omitted(d.opts.Log, earlier.Defaults, defaults))
 	newDefault := len(topicconfig.Changed(earlier.Defaults, defaults)) > 0
 	for topic, settings := range earlier.Topics {

@@ -2,32 +2,23 @@ package seglog
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/deletions"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// This file has the life of a partition: creation, opening, deletion, and the services that its log gets from
-// the Dir.
+// This file has the state of a partition, its opening, and the services that its log gets from the Dir.
 
 type topicPartition struct {
 	topic     string
@@ -35,10 +26,7 @@ type topicPartition struct {
 }
 
 func (tp topicPartition) compare(other topicPartition) int {
-	if c := strings.Compare(tp.topic, other.topic); c != 0 {
-		return c
-	}
-	return int(int64(tp.partition) - int64(other.partition))
+	return cmp.Or(strings.Compare(tp.topic, other.topic), cmp.Compare(tp.partition, other.partition))
 }
 
 func (tp topicPartition) String() string { return fmt.Sprintf("%s-%d", tp.topic, tp.partition) }
@@ -112,7 +100,8 @@ func (d *Dir) newPartition(tp topicPartition) *partition {
 }
 
 // Partition returns the log of a partition, or ErrNoPartition. The first call opens the log, and
-// later calls return the same *Log. You can keep using the log until the Dir is closed.
+// later calls return the same *Log. You can keep using it until the Dir is closed, the partition is
+// deleted, or Repair or Reindex closes it; see ErrOffline.
 //
 // A damaged log is set aside: every call returns the same error until you call Repair. After
 // any other error, the next call tries to open the log again. To recover a log that returns
@@ -308,420 +297,6 @@ func (d *Dir) forEach(parts []*partition, do func(p *partition) error, also ...s
 	return errs
 }
 
-// CreateOptions are choices for CreatePartition. nil means none.
-type CreateOptions struct {
-	// TopicID is written to partition.metadata, unless it is zero. A broker in KRaft mode requires a
-	// topic id, which must be the same in all partitions of a topic.
-	TopicID [16]byte
-}
-
-// CreatePartition creates an empty partition and opens it. It returns ErrPartitionExists if the
-// partition already exists. On success the new partition is durable.
-func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
-	parts, err := d.create(topic, []int32{n}, opts)
-	if err != nil {
-		return nil, fmt.Errorf("create partition %.300s-%d: %w", topic, n, err)
-	}
-	return parts[0].log.Load(), nil
-}
-
-// CreatePartitions is like CreatePartition for several partitions of a topic. It is much faster for many
-// partitions, because they share their syncs. If the Dir has one of the partitions already, nothing is
-// created. After another error, or a crash, any of the partitions may exist.
-func (d *Dir) CreatePartitions(topic string, partitions []int32, opts *CreateOptions) error {
-	if _, err := d.create(topic, partitions, opts); err != nil {
-		return fmt.Errorf("create partitions of %.300s: %w", topic, err)
-	}
-	return nil
-}
-
-func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*partition, error) {
-	for _, n := range numbers {
-		name, err := layout.Dir{Topic: topic, Partition: n}.Name()
-		switch {
-		case err != nil:
-			return nil, err
-		case d.opts.ReadOnly:
-			return nil, ErrReadOnly
-		case layout.ReservedDir(name):
-			return nil, fmt.Errorf("%w: Kafka reserves the name", ErrPartitionExists)
-		}
-	}
-	if err := d.begin(); err != nil {
-		return nil, err
-	}
-	defer d.working.Done()
-	if brokermeta.IsInternal(topic) {
-		d.reserve.Release()
-	}
-	parts, err := d.register(topic, numbers, cmp.Or(opts, &CreateOptions{}).TopicID)
-	if err == nil {
-		err = d.clearNames(topic, parts)
-	}
-	if err != nil {
-		for _, p := range parts {
-			p.abandonLocked()
-			p.mu.Unlock()
-		}
-		return nil, err
-	}
-	var failed atomic.Pointer[error]
-	d.forEach(parts, func(p *partition) error {
-		defer p.mu.Unlock()
-		if failed.Load() != nil {
-			p.abandonLocked()
-		} else if err := p.createLocked(); err != nil {
-			failed.CompareAndSwap(nil, &err)
-		}
-		return nil
-	}, d.path)
-	recordErr := d.recordCreated(parts, cmp.Or(opts, &CreateOptions{}).TopicID)
-	if err := failed.Load(); err != nil {
-		return nil, *err
-	}
-	return parts, recordErr
-}
-
-// register adds absent partitions to the Dir. It returns them locked, also after an error.
-func (d *Dir) register(topic string, numbers []int32, id [16]byte) (parts []*partition, err error) {
-	ignoresCase := vfs.IgnoresCase(d.opts.FS, d.file(layout.LockFileName))
-	for _, n := range numbers {
-		p := d.newPartition(topicPartition{topic, n})
-		p.topicID.Store(&id) // before anyone can list p
-		p.setPhase(phaseAbsent)
-		p.mu.Lock()
-		if err := d.add(p, ignoresCase); err != nil {
-			p.mu.Unlock()
-			return parts, err
-		}
-		parts = append(parts, p)
-	}
-	return parts, nil
-}
-
-// add registers p, so that no other goroutine creates it.
-func (d *Dir) add(p *partition, ignoresCase bool) error {
-	if !filepath.IsLocal(p.String()) { // Windows reserves device names, as in aux.events-0
-		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicDevice}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.partitions[p.topicPartition] != nil {
-		return ErrPartitionExists
-	}
-	if ignoresCase && d.mu.perFolded[strings.ToLower(p.topic)] > d.mu.perTopic[p.topic] {
-		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicCase}
-	}
-	d.mu.partitions[p.topicPartition] = p
-	d.countLocked(p.topic, 1)
-	return nil
-}
-
-// clearNames ensures that new partitions inherit nothing from earlier partitions with their names. It may
-// wait for a shipment, so all partitions must still be in phaseAbsent.
-func (d *Dir) clearNames(topic string, parts []*partition) error {
-	for _, p := range parts {
-		if _, err := d.opts.FS.Stat(p.path); err == nil {
-			return fmt.Errorf("%w: directory %s", ErrPartitionExists, p.path)
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	if err := d.remote.expected.Flush(); err != nil { // the file may still have the ids of deleted partitions
-		return err
-	}
-	// Old checkpoint lines would be applied to the new partitions after a crash.
-	if err := d.forget(parts); err != nil {
-		return err
-	}
-	return d.deletions.Creating(topic, numbersOf(parts))
-}
-
-// abandonLocked takes back the registration of a partition that has no directory.
-func (p *partition) abandonLocked() {
-	p.gone = true
-	p.dir.drop(p)
-}
-
-func (p *partition) createLocked() error {
-	l, err := p.createLog()
-	if err == nil {
-		p.log.Store(l)
-		p.dir.closeExcessFiles(true)
-		p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
-		return nil
-	}
-	err = errors.Join(err, vfs.RemoveTree(p.dir.opts.FS, p.path))
-	if _, serr := p.dir.opts.FS.Stat(p.path); errors.Is(serr, fs.ErrNotExist) {
-		p.abandonLocked()
-	} else {
-		p.put(err) // partly created: a later Partition call may complete it
-	}
-	return err
-}
-
-func (p *partition) createLog() (*Log, error) {
-	fsys := p.dir.opts.FS
-	p.setPhase(phaseLive)
-	if err := p.admitBytes(newPartitionBytes); err != nil {
-		return nil, err
-	}
-	if err := vfs.MakeDirectory(fsys, p.path); err != nil {
-		return nil, err
-	}
-	if id := *p.topicID.Load(); id != [16]byte{} {
-		m := checkpoint.PartitionMetadata{TopicID: id}
-		if err := checkpoint.WritePartitionMetadata(fsys, filepath.Join(p.path, layout.PartitionMetadataName), m); err != nil {
-			return nil, err
-		}
-	}
-	return p.openLog(p.dir.TopicOptions(p.topic))
-}
-
-// DeletePartition deletes a partition as Kafka does: it closes the log and renames the partition's
-// directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
-// (file.delete.delay.ms). A partition that was set aside can be deleted too. The offsets that
-// consumer groups have committed for the partition in this Dir are removed.
-func (d *Dir) DeletePartition(topic string, n int32) error {
-	if err := d.delete(topic, []int32{n}); err != nil {
-		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
-	}
-	return nil
-}
-
-// DeletePartitions is like DeletePartition for several partitions of a topic. It is much faster for many
-// partitions, because they share their syncs, and the checkpoints are written once. If one of the
-// partitions does not exist, nothing is deleted. After another error, the partitions with the lowest
-// numbers may remain. After a crash, any of the partitions may remain.
-func (d *Dir) DeletePartitions(topic string, partitions []int32) error {
-	if err := d.delete(topic, partitions); err != nil {
-		return fmt.Errorf("delete partitions of %.300s: %w", topic, err)
-	}
-	return nil
-}
-
-func (d *Dir) delete(topic string, numbers []int32) error {
-	var parts []*partition
-	for _, n := range slices.Compact(slices.Sorted(slices.Values(numbers))) { // sorted for the lock order
-		p, err := d.partition(topicPartition{topic, n})
-		if err != nil {
-			return err
-		}
-		parts = append(parts, p)
-	}
-	if d.opts.ReadOnly {
-		return ErrReadOnly
-	}
-	if err := d.begin(); err != nil {
-		return err
-	}
-	defer d.working.Done()
-	d.reserve.Release()
-	for _, p := range parts {
-		p.lockOnline()
-		defer p.mu.Unlock()
-		if p.gone {
-			return ErrNoPartition
-		}
-		// A shipment must not wait for p.mu, because this call may wait for the shipment.
-		p.setPhase(phaseDeleting)
-		defer func() {
-			if !p.gone {
-				p.setPhase(phaseLive)
-			}
-		}()
-	}
-	if len(parts) == 0 {
-		return nil
-	}
-	return d.deleteLocked(topic, parts)
-}
-
-func (d *Dir) deleteLocked(topic string, parts []*partition) error {
-	d.forEach(parts, func(p *partition) error {
-		if l := p.log.Load(); l != nil {
-			l.close() // ignore the error: the data is about to be deleted
-		}
-		return nil
-	})
-	var leftovers []PartitionInfo
-	kept := len(parts)
-	relist, err := d.recordDeleted(parts)
-	undo := func([]int32) {}
-	if err == nil {
-		undo, err = d.noteDeletion(topic, parts)
-	}
-	for err == nil && kept > 0 {
-		var leftover PartitionInfo
-		if leftover, err = parts[kept-1].renameLocked(); err != nil {
-			undo(numbersOf(parts[:kept]))
-		} else {
-			leftovers, kept = append(leftovers, leftover), kept-1
-		}
-	}
-	relist(parts[:kept])
-	if len(leftovers) == 0 {
-		return err
-	}
-	return errors.Join(err, d.finishDeletion(topic, parts[kept:], leftovers))
-}
-
-// renameLocked gives the partition's directory the name of a deleted partition.
-func (p *partition) renameLocked() (PartitionInfo, error) {
-	var id [16]byte
-	rand.Read(id[:])
-	name, err := layout.Dir{Topic: p.topic, Partition: p.partition, State: layout.Deleted, ID: hex.EncodeToString(id[:])}.Name()
-	if err != nil {
-		return PartitionInfo{}, err
-	}
-	if err := p.dir.opts.FS.Rename(p.path, p.dir.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return PartitionInfo{}, err
-	}
-	p.gone = true
-	p.setPhase(phaseAbsent)
-	return PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted}, nil
-}
-
-// finishDeletion makes the renames durable, and removes all that refers to the partitions.
-func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []PartitionInfo) error {
-	err := d.opts.FS.SyncDir(d.path)
-	d.report(forgetOffsets, d.deletions.Deleted(topic, numbersOf(parts)))
-	for _, p := range slices.Backward(parts) {
-		d.drop(p)
-	}
-	d.mu.Lock()
-	d.mu.doubtful = d.mu.doubtful || err != nil
-	d.mu.others = append(d.mu.others, leftovers...)
-	d.mu.Unlock()
-	for _, leftover := range leftovers {
-		d.maintenance.removals.AddDir(d.opts.Log.FileDeleteDelay, d.file(leftover.Name))
-	}
-	// Kafka rewrites the checkpoints now too.
-	return errors.Join(err, d.forget(parts))
-}
-
-// Incarnation distinguishes a partition from earlier, deleted partitions with the same name.
-type Incarnation struct {
-	// TopicID is the id in partition.metadata, or zero.
-	TopicID [16]byte
-	// Serial changes when the partition is deleted and created again. Serial numbers are valid only
-	// until the Dir is closed. Serial is 0 if the partition does not exist.
-	Serial int64
-	// DeletedAt is when an earlier partition of this name was deleted, in milliseconds since the Unix
-	// epoch. It becomes 0 once the offsets committed to that partition have been removed. To find out
-	// whether a commit preceded the deletion, use Outdates.
-	DeletedAt int64
-
-	deleted *deletions.Moment
-}
-
-// Outdates reports whether an offset commit was made to an earlier partition of this name. The
-// arguments partition and offset locate the commit's record in __consumer_offsets, and timestamp is
-// the commit time. Outdates compares offsets. It compares timestamps only if the directory has stored
-// nothing but the time of the deletion.
-func (in Incarnation) Outdates(partition int32, offset, timestamp int64) bool {
-	return in.deleted.Follows(partition, offset, timestamp)
-}
-
-// Incarnation identifies a partition without opening its log.
-func (d *Dir) Incarnation(topic string, n int32) Incarnation {
-	in := Incarnation{deleted: d.deletions.At(deletions.Partition{Topic: topic, N: n})}
-	if in.deleted != nil {
-		in.DeletedAt = in.deleted.Time
-	}
-	if p, err := d.partition(topicPartition{topic, n}); err == nil {
-		in.Serial, in.TopicID = p.serial, p.readTopicID()
-	}
-	return in
-}
-
-func (p *partition) readTopicID() [16]byte {
-	if id := p.topicID.Load(); id != nil {
-		return *id
-	}
-	m, err := checkpoint.ReadPartitionMetadata(p.dir.opts.FS, filepath.Join(p.path, layout.PartitionMetadataName))
-	id := [16]byte(m.TopicID)
-	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, checkpoint.ErrCorrupt) {
-		p.topicID.CompareAndSwap(nil, &id)
-	}
-	return id
-}
-
-// KeepOffsets registers a store of committed offsets with the Dir. A Dir
-// has one store at a time; call the returned function to unregister the store.
-//
-// The Dir calls forget for each partition that it deletes. KeepOffsets also calls forget immediately
-// for partitions that were deleted while no store was registered. If the argument `until` is
-// math.MaxInt64, forget must remove all offsets of the partition. Otherwise `until` is
-// Incarnation.DeletedAt, and forget must remove the commits for which Incarnation.Outdates is true.
-// If forget fails, DirEvents.MaintenanceFailed gets the error, and the call is repeated when the next
-// store registers.
-func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64) error) (release func()) {
-	return d.KeepOffsetsInBulk(func(topic string, partitions []int32, until int64) error {
-		var errs []error
-		for _, n := range partitions {
-			errs = append(errs, forget(topic, n, until))
-		}
-		return errors.Join(errs...)
-	})
-}
-
-// KeepOffsetsInBulk is like KeepOffsets, but calls forget once for all the partitions of a topic that are
-// deleted together. offsetslog.Open calls it.
-func (d *Dir) KeepOffsetsInBulk(forget func(topic string, partitions []int32, until int64) error) (release func()) {
-	if d.opts.ReadOnly {
-		return func() {}
-	}
-	release, err := d.deletions.Attach(forget)
-	d.report(forgetOffsets, err)
-	return release
-}
-
-const forgetOffsets = "remove the committed offsets of a deleted partition"
-
-func (d *Dir) has(p deletions.Partition) bool {
-	_, err := d.partition(topicPartition{p.Topic, p.N})
-	return err == nil
-}
-
-func (d *Dir) loadDeletions() error {
-	d.deletions.Ends = d.offsetsEnds
-	err := d.deletions.Load(d.has)
-	if errors.Is(err, deletions.ErrDamaged) {
-		d.findings = append(d.findings, err)
-		return nil
-	}
-	return err
-}
-
-// offsetsEnds returns the log end of each partition of __consumer_offsets. It syncs those logs, so
-// that no later commit can get an offset below the returned end. For a log that cannot be opened it
-// returns math.MaxInt64, so all commits in that log count as older than the deletion.
-func (d *Dir) offsetsEnds() deletions.Ends {
-	ends := deletions.Ends{}
-	for _, p := range d.all() {
-		if p.topic != brokermeta.OffsetsTopic {
-			continue
-		}
-		ends[p.partition] = math.MaxInt64
-		if l, err := p.open(); err == nil {
-			ends[p.partition] = l.end.Load()
-			// The log reports a failure itself, and deleting must work on a full disk.
-			_ = l.syncTo(ends[p.partition])
-		}
-	}
-	return ends
-}
-
-// noteDeletion records the deletion before the partitions are renamed, so that their committed offsets
-// cannot survive a crash. Call undo for the partitions that are not renamed.
-func (d *Dir) noteDeletion(topic string, parts []*partition) (undo func(kept []int32), err error) {
-	if topic == brokermeta.OffsetsTopic || !d.hasTopic(brokermeta.OffsetsTopic) {
-		return func([]int32) {}, nil
-	}
-	return d.deletions.Deleting(topic, numbersOf(parts))
-}
-
 // Revision returns a counter that increases by one for each partition that is added or removed, and
 // by more at a Refresh. While the counter is unchanged, you need not list the partitions again.
 func (d *Dir) Revision() int64 {
@@ -737,8 +312,10 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.places = p.dir.places
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	p.dir.remote.attach(l)
-	l.tiers.listed = p.dir.remote.expected.found
-	l.tiers.replaces = p.dir.remote.expected.Get(p.String()).Unshipped()
+	l.files.Ships, l.files.Thorough = p.dir.remote.ships, p.dir.remote.backsUp
+	listed := p.dir.remote.expected.Get(p.String())
+	l.tiers.replaces = listed.Unshipped()
+	l.files.Existed = !p.dir.remote.expected.copied && (listed.Exists() || listed.State == partitionlist.Lost)
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {
@@ -747,6 +324,9 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l, err := l.open()
 	if err != nil {
 		return nil, err
+	}
+	if err := p.announceRewinds(false); err != nil {
+		return nil, errors.Join(err, l.close())
 	}
 	if earlier := p.log.Load(); earlier != nil { // recovery may have shortened the log, but changes no record
 		l.shipping.end.Store(min(earlier.shipping.end.Load(), l.end.Load()))
@@ -768,6 +348,7 @@ func (p *partition) onLog(closeFiles func(l *Log, flush bool)) func(flush bool) 
 func (p *partition) LogDirectory() string            { return p.dir.path }
 func (p *partition) DirectoryLock() io.Closer        { return p.dir.lock }
 func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
+func (p *partition) IsBrokers() bool                 { return p.dir.remote.expected.brokers }
 func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
 
@@ -805,88 +386,6 @@ func (p *partition) closeLog(l *Log) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return l.close()
-}
-
-// reclaimBatch is how many segments a Dir closes beyond what its limit requires, at most. The number
-// is small, because a closed segment that is needed again costs a reopen, and perhaps a sync.
-const reclaimBatch = 16
-
-// closeExcessFiles closes idle segments if too many are open, and reports whether too many are still
-// open. If the argument `wait` is true, it may sync logs and wait for another caller. In that case
-// the caller must not hold a segment or any lock of a log.
-//
-// Idle segments are found as in a page cache's clock algorithm: a read sets a "used" bit in its
-// segment without a lock, and this function clears the bit.
-func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
-	limit := d.open.Limit(int64(d.opts.MaxOpenSegments))
-	open := d.open.Count()
-	if open <= limit {
-		return false
-	}
-	if open > limit+limit/8 && wait {
-		d.open.Closing.Lock()
-	} else if !d.open.Closing.TryLock() {
-		return open > limit+limit/8
-	}
-	defer d.open.Closing.Unlock()
-	d.open.Reclaim(limit-min(limit/8, reclaimBatch), wait)
-	return d.open.Count() > limit
-}
-
-// freeSpace immediately removes the cache of remote segments and the files of deleted data, ignoring the removal delay and rate limit.
-// If there are no such files, it removes the segments that retention has kept only because they were
-// not shipped yet. It reports whether it has removed anything.
-func (d *Dir) freeSpace() (some bool) {
-	cached := d.remote.cache.Empty()
-	if d.removeDeleted() || cached {
-		return true
-	}
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil {
-			some = l.overtakeShipping() || some
-		}
-	}
-	return some && d.maintenance.removals.RemoveAllNow()
-}
-
-// removeDeleted immediately removes the files of deleted data, and reports whether there were any.
-func (d *Dir) removeDeleted() (some bool) {
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil {
-			some = l.removeUnreadable() || some
-		}
-	}
-	return d.maintenance.removals.RemoveAllNow() || some
-}
-
-// restoredFromJournal counts what the replay in OpenDir has put back.
-type restoredFromJournal struct {
-	partitions int
-	appends    int64
-}
-
-// startJournal replays a journal left by a crash, even if the Dir uses none now. If the
-// replay fails for a log, it is retried when that log is opened.
-func (d *Dir) startJournal() error {
-	logs, err := journal.Replay(d.opts.FS, d.path, false)
-	for _, l := range logs {
-		if l.Overtaken && l.Writes > 0 {
-			d.findings = append(d.findings, fmt.Errorf("%s has lost %d appends: a broker loaded it without the journal", l.Dir, l.Writes))
-		} else if l.Writes > 0 && l.Err == nil {
-			d.restored.partitions++
-			d.restored.appends += l.Writes
-			d.logger().Info("restored records from the journal", "log", l.Dir, "appends", l.Writes, "bytes", l.Bytes)
-			if l.Stranded > 0 {
-				d.logger().Warn("cannot restore some appends from the journal", "log", l.Dir, "appends", l.Stranded, "cause", journal.StrandedCause)
-			}
-		}
-	}
-	// A broker refuses a directory with a journal, also after a kill. isBrokers covers every
-	// meta.properties but that of Identity.
-	if d.opts.Journal || d.opts.AutoJournal && d.opts.Identity == nil && !d.isBrokers() {
-		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, !d.opts.Journal, d.logger(), func(err error) { _ = d.report("journal", err) })
-	}
-	return err
 }
 
 // replicaChanged calls DirEvents.ReplicaChanged if the partition has replicas on other nodes, and

@@ -30,6 +30,8 @@ type dirShipping struct {
 	needs  tier.Origin // where the offloaded segments are, if there are any
 
 	expected expectations
+	ships    bool // the directory ships, or has shipped
+	backsUp  bool // the read-only Dir is opened for a backup
 }
 
 // linkStore refuses a directory with offloaded segments unless it has a store, and registers the directory
@@ -41,6 +43,7 @@ func (d *Dir) linkStore() error {
 	}
 	r := &d.remote
 	r.link = newLink(d.opts.Remote, d.opts.FS, d.path, d.opts.ReadOnly, d.logger())
+	r.ships = r.opts.ships() && !d.opts.ReadOnly || backup.HasShipped(d.opts.FS, d.path)
 	if !r.opts.ships() {
 		return nil
 	}
@@ -74,7 +77,7 @@ func (d *Dir) findOffloaded() error {
 		}
 		if list, _ := tier.ReadList(d.opts.FS, d.file(e.Name())); list != nil {
 			d.remote.needs = list.Origin
-			if d.opts.Remote.Store == nil {
+			if d.opts.Remote.Store == nil && !d.opts.opensNoLog {
 				return &NeedsStoreError{Path: d.file(e.Name()), Store: list.Store}
 			}
 			return nil
@@ -211,6 +214,9 @@ func (s *dirSource) Capture(full bool) (m backup.Capture, err error) {
 	if err != nil {
 		return m, err
 	}
+	if s.independent { // or a power cut could leave the logs behind their backup
+		waiting.ForEach(s.opts.RecoveryThreads, len(logs), func(i int) { _ = logs[i].syncTo(logs[i].end.Load()) }) // a log reports its failure
+	}
 	before, err := s.top.Refresh(full)
 	if err != nil {
 		return m, err
@@ -236,10 +242,7 @@ func (s *dirSource) Capture(full bool) (m backup.Capture, err error) {
 		for _, p := range all {
 			m.AllFolders = append(m.AllFolders, filepath.Base(p.path))
 		}
-		m.Deleted, err = s.recordedDeletions(m.AllFolders)
-		if err != nil {
-			return m, err
-		}
+		s.describeAbsent(&m)
 	}
 	for i, p := range parts {
 		if err := chosen.add(p, &captures[i]); err != nil {
@@ -247,6 +250,9 @@ func (s *dirSource) Capture(full bool) (m backup.Capture, err error) {
 		}
 	}
 	m.Folders, m.Unreadable = append(m.Folders, chosen.finish(parts)...), chosen.unreadable
+	if s.continuous {
+		m.Refused = chosen.refuse
+	}
 	for _, p := range chosen.sortedLeftOut() {
 		m.LeftOut = append(m.LeftOut, filepath.Base(p.path))
 	}
@@ -351,8 +357,8 @@ func (s *selection) openAll(all []*partition, wait bool) (parts []*partition, lo
 		case l == nil:
 			return nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
 		default:
-			if err := s.checkShippable(l); err != nil {
-				s.skip(p, l, err)
+			if refused := l.shipping.refused.Load(); refused != nil && s.continuous {
+				s.skip(p, l, *refused)
 				continue
 			}
 			parts, logs = append(parts, p), append(logs, l)
@@ -361,12 +367,33 @@ func (s *selection) openAll(all []*partition, wait bool) (parts []*partition, lo
 	return parts, logs, nil
 }
 
-// checkShippable returns an error if shipping the log would remove records that it has not deleted.
-func (s *dirSource) checkShippable(l *Log) error {
-	if !s.continuous {
-		return nil
+// refuse takes a partition offline that the gate has refused. The next open fetches what the log lacks, or
+// refuses it too. A coordinator has the content of its partitions in memory, so those wait for a restart.
+func (s *selection) refuse(r *backup.RefusedError) {
+	for p, folder := range s.folders {
+		if folder.Path != r.Log {
+			continue
+		}
+		l := s.captured[p].files.log
+		cause := l.noteRefusal(r)
+		if s.begin() != nil {
+			return
+		}
+		go func() { // the holder of p.mu may be waiting for this shipment
+			defer s.working.Done()
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if p.gone || p.online != nil || p.log.Load() != l {
+				return
+			}
+			l.life.offline.Store(true)
+			if _ = l.close(); p.hasCoordinator() || r.Damage != nil { // the next open treats a failed close as a crash
+				p.put(cause)
+			} else {
+				_, _ = p.openLocked(s.TopicOptions(p.topic)) // it reports its error
+			}
+		}()
 	}
-	return l.checkAgainstCopy()
 }
 
 // changes increases whenever a partition is added or removed, or enters another phase.
@@ -458,7 +485,7 @@ func (s *selection) add(p *partition, c *capture) error {
 		}
 		return nil
 	}
-	c.overtaken, c.independent = c.overtaken && s.continuous, s.independent
+	c.continuous, c.independent = s.continuous, s.independent
 	folder, err := c.folder(filepath.Base(p.path), p.readTopicID(), known && c.files == last.files)
 	if err != nil && (s.noteFault(p, err) || p.phase.Load() != phaseLive) {
 		return fmt.Errorf("%w: %v", backup.ErrChanged, err)

@@ -92,7 +92,7 @@ func (p *partition) whileOffline(ctx context.Context, what changes, work func(FS
 		return fmt.Errorf("partition %s: %w", p.topicPartition, err)
 	}
 	defer func() {
-		if failed := p.bringOnline(); err == nil && failed != nil && what != changesNothing {
+		if failed := p.bringOnline(what); err == nil && failed != nil && what != changesNothing {
 			err = fmt.Errorf("partition %s does not open: %w", p.topicPartition, failed)
 		}
 	}()
@@ -164,12 +164,12 @@ func (p *partition) shipEnd(ctx context.Context, limit time.Duration) (answers b
 	return err == nil, waiting.Err(ctx)
 }
 
-func (p *partition) bringOnline() error {
+func (p *partition) bringOnline(what changes) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.setPhase(phaseLive)
 	close(p.online)
-	p.online, p.brokerClosed = nil, false
+	p.online, p.brokerClosed = nil, p.brokerClosed && what == changesNothing
 	if _, err := p.openLocked(p.dir.TopicOptions(p.topic)); err != nil {
 		if l := p.log.Load(); l != nil {
 			l.endWaits()
@@ -197,7 +197,7 @@ type SegmentDamage struct {
 	// Problem names the file and says what is wrong. The segment may have more damage.
 	Problem string
 	Found   time.Time
-	// Command is the command line that repairs the partition. In a program, call [Repair].
+	// Command is the command line that repairs the partition. In a program, call [Dir.Repair].
 	Command string
 }
 

@@ -173,15 +173,10 @@ func (d *Dir) adoptSettings(given DirOptions) error {
 // warnOfTiersWithoutStore names the topics whose stored settings ask for tiers. The settings stay, and
 // apply again when the directory has its store.
 func (d *Dir) warnOfTiersWithoutStore() {
-	tiered := map[string]bool{}
-	for _, p := range d.all() {
-		if d.topics.Options(p.topic).Tiered {
-			tiered[p.topic] = true
-		}
-	}
+	tiered := slices.DeleteFunc(d.Topics(), func(topic string) bool { return !d.topics.Options(topic).Tiered })
 	if len(tiered) > 0 {
 		d.logger().Warn("these topics have remote.storage.enable=true, but there is no remote store, so their segments stay on disk",
-			"topics", slices.Sorted(maps.Keys(tiered)))
+			"topics", tiered)
 	}
 }
 
@@ -328,7 +323,7 @@ func (d *Dir) StoreBrokerSettings(s BrokerSettings) error {
 		return fmt.Errorf("store broker settings: %w", err)
 	}
 	d.logger().Info("broker settings changed", "cluster", s.Cluster, "node", s.Node)
-	d.retainSoon(d.topicNames()...)
+	d.retainSoon(d.Topics()...)
 	return nil
 }
 
@@ -340,7 +335,7 @@ func (d *Dir) storeBroker(s BrokerSettings, dryRun bool) error {
 	if err := checkBrokerSettings(s.Node, before.Node); err != nil {
 		return err
 	}
-	return d.topics.StoreBroker(topicfile.Broker{Cluster: maps.Clone(s.Cluster), Node: maps.Clone(s.Node)}, d.topicNames(), dryRun)
+	return d.topics.StoreBroker(topicfile.Broker{Cluster: maps.Clone(s.Cluster), Node: maps.Clone(s.Node)}, d.Topics(), dryRun)
 }
 
 // checkBrokerSettings accepts every setting that is unchanged, because a newer seglog may have stored it.
@@ -366,11 +361,4 @@ func checkBrokerSettings(settings, before map[string]string) error {
 		}
 	}
 	return nil
-}
-
-// topicNames returns the topics that have partitions.
-func (d *Dir) topicNames() []string {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	return slices.Collect(maps.Keys(d.mu.perTopic))
 }

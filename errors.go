@@ -347,11 +347,23 @@ var (
 
 // These errors keep a partition offline until an operator acts, as a failed disk does in Kafka.
 var (
-	errAbsent     = errors.New("absent or empty, and was not deleted")
-	errOtherTopic = errors.New("its directory belongs to another topic of this name")
-	errDiscarded  = errors.New("it was deleted while its directory was absent")
-	errOlderCopy  = errors.New("its directory is older than its copy in the remote store")
+	errAbsent      = errors.New("absent or empty, and was not deleted")
+	errOtherTopic  = errors.New("its directory belongs to another topic of this name")
+	errDiscarded   = errors.New("it was deleted while its directory was absent")
+	errCannotFetch = errors.New("files of the log are absent, and cannot be fetched")
+	errInDoubt     = errors.New("the log may have lost records")
 )
+
+// doubtError is the refusal to serve a log that has lost records, or differs from its copy in the store.
+type doubtError struct{ error }
+
+func (e *doubtError) Unwrap() []error { return []error{e.error, errInDoubt, ErrCorrupt} }
+
+// lostError is a CorruptionError for a whole file, which has no position.
+type lostError struct{ CorruptionError }
+
+func (e *lostError) Error() string { return e.File + ": " + e.Err.Error() }
+func (e *lostError) Unwrap() error { return &e.CorruptionError }
 
 // kafkaErrors is searched from the top. Storage failures come first, and specific errors
 // before general ones.
@@ -372,7 +384,7 @@ var kafkaErrors = []struct {
 	{errAbsent, kafkaStorageError},
 	{errOtherTopic, kafkaStorageError},
 	{errDiscarded, kafkaStorageError},
-	{errOlderCopy, kafkaStorageError},
+	{errInDoubt, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
 	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},

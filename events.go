@@ -131,7 +131,10 @@ func (l *Log) notifyOpened() {
 	for _, m := range r.Missing {
 		l.reportMissing(m)
 	}
-	if r.Restarted {
+	if r.Rewound {
+		l.logger().Warn("the end of the log was lost; records that no store has may be gone", "end", l.end.Load())
+	}
+	if r.Restarted && len(r.Missing) == 0 {
 		lost := condition.Condition{Cause: condition.MissingSegment, Subject: l.files.Path, Lasts: func() bool { return !l.closed() }}
 		lost.Raise(l.logger(), "all segments are missing, so the log starts again without records; the next start accepts the loss", "end", l.end.Load())
 	}
@@ -140,11 +143,12 @@ func (l *Log) notifyOpened() {
 	}
 }
 
-// reportMissing reports a lost segment until retention has passed it, or the log is closed, as by a repair.
+// reportMissing reports a lost segment until a deletion has passed it, or the log is closed, as by a repair.
 func (l *Log) reportMissing(m OffsetRange) {
+	start := l.files.Manifest().Start
 	missing := condition.Condition{
 		Cause: condition.MissingSegment, Subject: l.files.Path + " " + m.String(),
-		Lasts: func() bool { return !l.closed() && l.logStart() < m.Next },
+		Lasts: func() bool { return !l.closed() && l.files.Manifest().Start <= max(start, m.Next-1) },
 	}
 	missing.Raise(l.logger(), "a segment is missing", "lost", m.String(), "repair", scrub.RepairCommand(l.files.Path))
 }
@@ -247,9 +251,9 @@ type Recovery struct {
 	// Damaged lists the damage that Open left in place: damage in sealed segments and, for a
 	// read-only log, damage in the last segment that is followed by valid batches.
 	Damaged []error
-	// Missing lists the offset ranges of lost segments. Open detects a .log file that was emptied,
-	// and an index whose .log file is gone. Verify finds other lost segments, and Repair accepts the
-	// loss.
+	// Missing lists the offsets that are absent although they were not deleted. A log that is open for writing
+	// can lack only its first segments. A read-only log lists every hole that the manifest shows, and its reads
+	// skip them. Repair accepts the loss.
 	Missing []OffsetRange
 	// SetAside names the ".cut" files that Open created. They preserve valid batches and segments
 	// that followed damage, or a damaged leader epoch checkpoint. A ".cut" file is never overwritten.
@@ -263,6 +267,9 @@ type Recovery struct {
 	// Restarted is true if the log's segments were gone, so that Open started an empty log at the
 	// highest offset recorded in the state file.
 	Restarted bool
+	// Rewound is true if the end of the log was lost, and Open has fetched it from the remote store or has
+	// found no segment after a crash. Records that had not been shipped are lost, and their offsets may be used again.
+	Rewound bool
 }
 
 // Cut is a piece that was cut off a segment file.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog/internal/backup"
@@ -98,7 +96,10 @@ type VerifyReport = verify.VerifyReport
 //	in_progress          the last batch is being written, or space preallocated for the next (Note)
 //	end_offset           the log ends at another offset than when it was closed
 //	missing_end          the log ends below an offset up to which it was on disk
-//	missing_start        the first local segments are gone, and no broker or tier explains it
+//	missing_start        the first local segments are gone, and no removal is recorded
+//	segment_replaced     a sealed segment is another version than the manifest records
+//	manifest_lost        seglog.manifest is absent, damaged or older than the log (Warning)
+//	store_conflict       the log was found to differ from its copy in the remote store
 //	offloaded            segments are only in the remote store, and were not checked (Note)
 //	tiers_bad            the list of remote segments is damaged or missing
 //	segment_overlap      two segments have the same offsets
@@ -157,12 +158,12 @@ const (
 // Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
 // and unreadable leader epochs, and renames damaged snapshots and state files.
 //
-// Repair changes only local segments. With RepairOptions.Remote it replaces a damaged segment by its tiered
-// copy, if there is an intact one, and fails if the store does not answer. It cannot rebuild a damaged list
-// of remote segments.
+// With RepairOptions.Remote, Repair first fetches what the store has intact, and fails if the store does not
+// answer. If the log and its copy have different records, it takes the copy, and renames the differing
+// segments. Without the store, the next open with it puts back what it has.
 //
 // Repair refuses a log that has disk read errors; copy such a log with Recover. RepairReport.Left
-// lists the other problems that Repair does not fix: gaps, batches with an unknown codec or over the
+// lists the other problems that Repair does not fix: batches with an unknown codec or over the
 // size limit, and a damaged partition.metadata. To fix partition.metadata, write the topic's id into
 // it yourself. A broker takes the directory offline if that file is damaged, and drops the log if the
 // file is missing.
@@ -193,7 +194,8 @@ type RepairOptions = repair.RepairOptions
 //     transaction marker may have been lost.
 //   - Left lists the first thousand problems that remain after the repair.
 //   - Batches, Records and End describe the log afterwards.
-//   - JournalMissing is true if the log may lack its newest records; see [Recovery].
+//   - JournalMissing is true if the log may lack its newest records; see [Recovery]. UnshippedLost is
+//     true if the log's end was fetched, and the log may have had newer records than its copy.
 type RepairReport = repair.RepairReport
 
 // DamagedRange is a part of a .log file without a good batch. Its fields are declared in
@@ -310,10 +312,11 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 
 // Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
 // uses the Dir's file system and store, whatever opts has. If records are damaged and the store does not answer,
-// it returns ErrRemoteUnavailable.
+// it returns ErrRemoteUnavailable. The exception is a partition that is offline because it lacks segments: Repair
+// then accepts the loss until the store is back.
 //
 // Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
-// the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
+// the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrOffline
 // from then on. Until Repair returns, Partition returns ErrOffline, and DeletePartition waits. The other
 // partitions are not affected. Repair then opens the log again, also after an error. The new log has the
 // holds of the old one, and recognizes the same retries of producers.
@@ -326,17 +329,26 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 		if report, sound, derived = p.verifyInUse(ctx, opts); sound {
 			return nil
 		}
-		if o := d.opts.Remote; o.Store != nil && !derived { // wait for the store while the partition is online
-			if err := backup.NewReader(o.Store, o.Timeout).Ping(ctx); err != nil {
+		store := d.opts.Remote.Store
+		if store != nil && !derived { // wait for the store while the partition is online
+			reader, aside := backup.NewReader(store, d.opts.Remote.Timeout), p.setAside.Load()
+			waits, err := aside != nil && errors.Is(aside.err, errCannotFetch), reader.Ping(ctx)
+			if waits && err == nil { // a store that is not mounted answers, but is empty
+				_, err = reader.FindCopy(ctx, d.opts.FS, p.path)
+			}
+			if waits && err != nil && ctx.Err() == nil {
+				store = nil
+			} else if err != nil {
 				return fmt.Errorf("%s is not repaired, because the store may have its records intact: %w: %w", p.topicPartition, ErrRemoteUnavailable, err)
 			}
 		}
 		what := changesNothing
 		if opts.Apply {
 			what = changesRecords
+			defer p.announceRewinds(true) // waits for the coordinators; the open has returned any error
 		}
 		return p.whileOffline(ctx, what, func(fsys FS) (err error) {
-			opts.FS, opts.Remote = fsys, d.opts.Remote.Store
+			opts.FS, opts.Remote = fsys, store
 			report, err = Repair(ctx, p.path, opts)
 			return err
 		})
@@ -365,7 +377,7 @@ func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOp
 // The result `derived` says that all faults found are in files that can be rebuilt.
 func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound, derived bool) {
 	l, err := p.open()
-	if err != nil || l.mayMaintain() != nil || l.lacksSegmentFile() {
+	if err != nil || l.mayMaintain() != nil || l.lacksActiveFile() {
 		return report, false, false
 	}
 	for _, damage := range p.dir.Damage() { // only the next open removes a segment from that list
@@ -380,12 +392,8 @@ func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report
 	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true, false
 }
 
-// lacksSegmentFile finds what Verify cannot tell from a deletion: a first segment that the open log still uses.
-func (l *Log) lacksSegmentFile() bool {
-	first := l.set().First()
-	_, err := l.opts.FS.Stat(filepath.Join(l.files.Path, layout.LogName(first.Base())))
-	return errors.Is(err, fs.ErrNotExist) && l.set().First() == first
-}
+// lacksActiveFile finds what Verify cannot tell from a truncation while the log is open.
+func (l *Log) lacksActiveFile() bool { return l.set().Active.CheckExists() != nil }
 
 func isInRecords(p Problem) bool {
 	f, _ := layout.ParseFile(p.File)

@@ -40,9 +40,10 @@ import (
 // These methods are hooks for the coordinators of groups and transactions, and for the server. An
 // application rarely needs them: [Log.SharesSync], [Log.SyncLocal], [Log.OrderShipment].
 type Log struct {
-	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append. Every other lock
-	// is a leaf: it is taken last, and no call is made while it is held. If a method's name ends in
-	// Locked, the caller must hold the append lock.
+	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append, settled. captureAll
+	// holds the lock `settled` of many logs, and takes Dir.mu under them. Every other lock is a leaf: it
+	// is taken last, and no call is made while it is held. If a method's name ends in Locked, the caller
+	// must hold the append lock.
 
 	files *logfiles.Dir
 	owner dirServices              // nil for a standalone log
@@ -56,15 +57,15 @@ type Log struct {
 	append    appending           // append.go
 	admission admission           // admit.go
 	producers producers           // producers.go
-	epochs    leaderepoch.History // producers.go
-	settled   settled             // producers.go
+	epochs    leaderepoch.History // producers_epochs.go
+	settled   settled             // producers_settled.go
 	sync      syncing             // sync.go
 	shipping  shipping            // sync_remote.go
 	tiers     tiers               // offsets.go
 	tasks     tasks               // roll.go
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
-	holds     *retention.Holds    // retention.go; shared by all logs of a partition
+	holds     *retention.Holds    // retention_holds.go; shared by all logs of a partition
 	keys      keys                // lookup.go
 	opened    *handles.Log        // log.go
 	notified  notifiedEvents      // events.go
@@ -130,6 +131,20 @@ func (l *Log) start(work func()) {
 	}
 }
 
+// every calls do at most once in each interval, until the log closes.
+func (l *Log) every(interval time.Duration, do func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			do()
+		case <-l.life.stop:
+			return
+		}
+	}
+}
+
 // pending is a set of changes that are not known to be on disk.
 type pending uint8
 
@@ -172,12 +187,13 @@ func (l *Log) writableLocked() error {
 }
 
 // storeRefusal returns an error if appends must reach the remote store but this writer has been
-// fenced.
+// fenced, or if the log was opened while the store was away, and the store has since refused the claim.
 func (l *Log) storeRefusal() error {
-	if !l.shipping.sync {
+	to := l.shipping.to
+	if to == nil || to.Fenced() == nil || !l.shipping.sync && to.Origin().History != "" {
 		return nil
 	}
-	return l.shipping.to.Fenced()
+	return to.Fenced()
 }
 
 func (l *Log) failLocked(cause error) error {

@@ -103,7 +103,7 @@ func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error)
 
 func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
 	if l.closed() {
-		return at, false, fmt.Errorf("offset for time: %w", ErrClosed)
+		return at, false, fmt.Errorf("offset for time: %w", l.errClosed())
 	}
 	r := lookup.TimeSearch{Reader: lookup.Get(), Log: readSegments{l}, Markers: markers}
 	defer r.Put()
@@ -281,7 +281,7 @@ func (s searchedLog) Records(ctx context.Context, from, to int64, committed bool
 
 func (s searchedLog) Err() error {
 	if s.log.closed() {
-		return ErrClosed
+		return s.log.errClosed()
 	}
 	if cut := s.log.truncatedSince(s.generation); cut < s.to {
 		return &TruncationError{Offset: s.to, TruncatedTo: cut, End: s.log.end.Load()}

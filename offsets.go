@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/segment"
@@ -31,12 +32,13 @@ type visible struct {
 // so its fields are always consistent with each other.
 type view struct {
 	set        *segmentset.Set
-	start      int64       // log start offset
-	remote     *tier.List  // the segments that have a remote copy
-	local      int64       // if above start: the records below it are read from remote segments
-	swaps      int64       // counts segment replacements by compaction or packing
-	generation int64       // counts truncations
-	cuts       truncations // the lowest offset that each generation truncated
+	start      int64          // log start offset
+	remote     *tier.List     // the segments that have a remote copy
+	local      int64          // if above start: the records below it are read from remote segments
+	swaps      int64          // counts segment replacements by compaction or packing
+	generation int64          // counts truncations
+	cuts       truncations    // the lowest offset that each generation truncated
+	point      manifest.Point // the last change of the manifest that the segments reflect
 }
 
 func (l *Log) set() *segmentset.Set { return l.view.Load().set }
@@ -267,15 +269,9 @@ type tiers struct {
 	recorded atomic.Pointer[tier.List] // the list in the store's newest point
 	unsaved  atomic.Bool               // the file seglog.tiers may differ from the view
 
-	// replaces says that the store may still have a deleted partition of this name. unchecked says that the
-	// log was opened before the store was claimed, and has not been compared with its copy since.
-	replaces  bool
-	unchecked atomic.Bool
-	// listed says that the log's Dir was opened with seglog.partitions. The versions before that file did
-	// not count truncations.
-	listed bool
-	// closedEnd is the log end of the last clean close, if the open could not compare it with the store's copy.
-	closedEnd *int64
+	// replaces says that the store may still have a deleted partition of this name. compared says that the
+	// open has compared the log with its copy in the claimed store.
+	replaces, compared bool
 
 	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
 	// maintain lock guards both fields.

@@ -1,11 +1,14 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
@@ -29,8 +32,9 @@ import (
 // that sync fails, writes return ErrFailed. Call WaitDurable before you report the log end to another
 // replica. A Dir syncs such records before it returns the log.
 //
-// If it finds synced records damaged or missing, Open changes nothing and returns a
-// *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then.
+// If it finds synced records damaged or missing, and no remote store has them, Open changes nothing and
+// returns a *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then. Only the first segments
+// may be absent: see Recovery.Missing.
 //
 // If dir is named like a partition of one of Kafka's internal topics, CleanupDelete (the zero value)
 // selects Kafka's policy for that topic. For example, retention deletes nothing from
@@ -71,11 +75,14 @@ func open(dir string, opts Options) (*Log, error) {
 func (l *Log) open() (opened *Log, err error) {
 	vfs.Relieve()
 	defer func() {
-		if err == nil && l.owner == nil {
+		if opened != nil && l.owner == nil {
 			// For a log in a Dir, the Dir handles shortages of file descriptors.
 			vfs.OnShortage(opened, (*Log).giveUpFiles)
 		}
 	}()
+	if l.owner == nil {
+		l.files.Ships = backup.Ships(l.opts.FS, l.files.Path)
+	}
 	if l.opts.ReadOnly {
 		if l.owner == nil {
 			store := newLink(l.opts.Remote, l.opts.FS, l.files.Path, true, l.logger())
@@ -95,10 +102,11 @@ func (l *Log) open() (opened *Log, err error) {
 		err = l.claimStore(o.remote, l.lacksLocally(o.remote, o.found))
 	}
 	if err == nil && l.source != nil {
-		err = o.fetchAfterClaim()
+		l.files.Ships = l.files.Ships || l.shipping.to != nil
+		err = o.compare(nil) // the store is claimed only now
 	}
 	if err == nil {
-		if err = l.files.Prepare(o.found, o.apply); err != nil && o.toRecover != nil { // a sync may have failed
+		if err = o.inDoubt(l.files.Prepare(o.found, o.apply)); err != nil && o.toRecover != nil { // a sync may have failed
 			err = errors.Join(err, l.files.Points.Forget())
 		}
 	}
@@ -145,42 +153,17 @@ type opening struct {
 	remote    *tier.List
 	clean     *checkpoint.CleanClose // the state written by the last clean close, or nil
 	toRecover *recovery.Plan         // nil for a log that is new, or was closed cleanly
-}
-
-// plan reads the log and decides whether it needs recovery or must be refused. Apart from fetching
-// absent files, it changes nothing.
-func (o *opening) plan() (err error) {
-	o.found, err = o.files.Survey()
-	if err == nil {
-		_, err = o.fetchAbsent()
-	}
-	if err == nil {
-		o.remote, err = o.readRemote(o.found)
-	}
-	o.clean, o.toRecover = o.files.State.Clean, nil
-	if err != nil || len(o.found.Bases) == 0 {
-		return err
-	}
-	segments := o.files.Open(o.found)
-	if !o.closedCleanly(segments[len(segments)-1], o.clean) && (o.owner == nil || !o.owner.BrokerClosed()) {
-		o.toRecover, err = o.recoverer().Plan(segments)
-	}
-	if err == nil && o.toRecover != nil {
-		return o.fetchTornTail()
-	}
-	if err == nil && o.clean != nil && o.closedCleanly(segments[len(segments)-1], o.clean) {
-		return o.completeOlderCopy()
-	}
-	return err
+	endsAt    int64                  // the log end offset according to the plan
+	fetched   []OffsetRange
 }
 
 // apply makes the log ready for appends.
 func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	if len(o.found.Bases) == 0 {
-		if err := o.createFirstSegment(o.remote.End()); err != nil {
+		if err := o.createFirstSegment(o.remote.End(), o.clean == nil); err != nil {
 			return err
 		}
-		return o.adoptRemote(o.remote)
+		return cmp.Or(o.adoptRemote(o.remote), o.recordOpen())
 	}
 	if err = o.openSegments(entries); err == nil && o.toRecover == nil {
 		err = o.openClosedTail()
@@ -194,6 +177,13 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	}
 	if err == nil {
 		err = o.adoptRemote(o.remote)
+	}
+	if err == nil {
+		err = o.recordOpen()
+	}
+	if err == nil && len(o.fetched) > 0 && o.producers.any {
+		first := slices.MinFunc(o.fetched, func(a, b OffsetRange) int { return cmp.Compare(a.First, b.First) }).First
+		unlisted = slices.AppendSeq(unlisted, o.set().From(first))
 	}
 	// A seglog reader would rebuild a missing list of aborted transactions, but a Kafka broker
 	// treats it as empty.
@@ -218,13 +208,21 @@ func (o *opening) openSegments(entries []fs.DirEntry) error {
 
 // createFirstSegment creates the first segment of a log that is new or has lost all its segments. See
 // NextBase for the base offset, which is at least remoteEnd.
-func (l *Log) createFirstSegment(remoteEnd int64) error {
+func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	base, err := l.files.NextBase()
 	if err != nil {
 		return err
 	}
 	base = max(base, remoteEnd)
 	l.recovery.Restarted = base > 0
+	// A log has a state only after its first segment. Only a full truncation removes all segments.
+	st, emptied := l.files.State, l.files.Existed && !l.files.HasOwnState() && base > 0
+	if crashed && l.files.HasOwnState() && (st.Truncations == 0 || st.DurableEnd > st.LogStartOffset) || emptied && !l.files.BrokerClosed() {
+		l.recovery.Rewound = true
+		if err := backup.Rewind(l.opts.FS, l.files.Path, base); err != nil {
+			return err
+		}
+	}
 	if base == 0 {
 		base = l.opts.StartOffset
 	}
@@ -243,8 +241,13 @@ func (l *Log) createFirstSegment(remoteEnd int64) error {
 		return err
 	}
 	l.files.Findings.StateLost = false // a log without segments had no state to lose
+	start := base
+	if lost := (OffsetRange{First: l.files.State.LogStartOffset, Next: base}); lost.First < lost.Next && (st.DurableEnd > 0 || emptied) && remoteEnd < 0 {
+		l.files.NoteMissing(lost)
+		start = lost.First
+	}
 	err = l.files.ChangeState(func(st *checkpoint.State) {
-		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = base, base, base, false
+		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = start, base, base, false
 		st.FirstDirty, st.KnownGaps = 0, 0
 	})
 	if err != nil {
@@ -337,13 +340,12 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 		return err
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {
-		st.LogStartOffset = start
 		st.Producers = st.Producers || l.producers.any
 		if len(l.append.unwritten) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}
 		if l.files.Foreign() {
-			st.KnownGaps = l.unexplained(end)
+			st.KnownGaps = l.knownGaps(end)
 		}
 	})
 }
@@ -351,7 +353,9 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 // syncRecovered fsyncs the last segment, unless that is left to makeTailDurable. It also fsyncs the
 // directory, because a killed process may not have synced it.
 func (l *Log) syncRecovered(active *segment.Segment) error {
-	later := l.append.tail.segment != nil
+	st := l.files.State
+	mayBeCutting := st.Truncations > 0 && st.RecoveryPoint <= st.TruncatedTo // a power cut could undo the last truncation
+	later := l.append.tail.segment != nil && !mayBeCutting
 	if l.recovery.Clean || later && active.Base() <= l.files.State.RecoveryPoint {
 		return nil
 	}
@@ -392,7 +396,7 @@ func (l *Log) Close() error {
 
 func (l *Log) close() error {
 	l.life.close.Do(func() {
-		err := l.append.later.Close(ErrClosed)
+		err := l.append.later.Close(l.errClosed())
 		if l.source != nil && l.source.Shipper != nil {
 			l.life.closeErr = errors.Join(err, l.source.closeStandalone())
 		} else {
@@ -411,7 +415,7 @@ func (l *Log) closeOnce(unlock func() error) error {
 	l.append.Unlock()
 	close(l.life.stop)
 	l.arrivals.announce()
-	l.rewriter.Close(ErrClosed)
+	l.rewriter.Close(l.errClosed())
 	l.life.background.Wait() // nothing new starts now
 	if l.owner == nil {
 		l.tiers.cache.Close()
@@ -496,6 +500,7 @@ func (l *Log) keepProducersLocked() error {
 // markCleanLocked writes the clean-close state, so that the next open need not read the log.
 func (l *Log) markCleanLocked(active *segment.Segment) error {
 	end := l.end.Load()
+	_ = l.files.ListSealed(l.set().From, active.Base(), active.Base()) // the next open lists them too
 	err := l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = end, end
 		st.Producers = st.Producers || l.producers.any

@@ -333,9 +333,7 @@ func (o Options) withDefaults() Options {
 		setDefault(&o.FileDeleteDelay, -1)
 	}
 	setDefault(&o.FileDeleteDelay, defaultFileDeleteDelay)
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	setDefault(&o.FS, FS(vfs.OS))
 	return o
 }
 

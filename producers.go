@@ -5,16 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/replay"
@@ -26,8 +18,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file has what a log knows about its writers: producers, leader epochs, and the copy of both that
-// shipments read.
+// This file has what a log knows about its producers and their transactions.
 
 // producers is a log's state for idempotent and transactional producers. The append lock guards it.
 type producers struct {
@@ -299,18 +290,7 @@ func (l *Log) notifyLate(t Transaction) {
 const transactionCheckInterval = time.Minute
 
 // watchForLateTransactions periodically checks for a late transaction, in a log without a Dir.
-func (l *Log) watchForLateTransactions() {
-	ticker := time.NewTicker(transactionCheckInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			l.watchTransactions()
-		case <-l.life.stop:
-			return
-		}
-	}
-}
+func (l *Log) watchForLateTransactions() { l.every(transactionCheckInterval, l.watchTransactions) }
 
 // watchTransactions reports a late transaction in an idle log, where no append triggers the check.
 func (l *Log) watchTransactions() {
@@ -435,243 +415,5 @@ func (l *Log) pointLocked() resume.Source {
 	return resume.Source{
 		Sealed: l.append.sealed, Active: l.set().Active, Producers: p.Manager, Snapshots: p.snapshots,
 		Flags: resume.Flags{Any: p.any, Transactional: p.transactional},
-	}
-}
-
-// EpochEnd is where the records of a leader epoch end.
-type EpochEnd struct {
-	// Epoch is the log's largest epoch <= the requested epoch. It is -1 if the requested epoch is
-	// greater than every epoch in the log.
-	Epoch int32
-	// EndOffset is the start offset of the next epoch, or the log end. It is -1 if Epoch is -1.
-	EndOffset int64
-}
-
-// LeaderEpoch returns the leader epoch that new batches get. On a follower it is the latest epoch in
-// the log.
-func (l *Log) LeaderEpoch() int32 {
-	// A server asks all partitions for one Metadata response, which must not wait for a slow one.
-	if s := l.settledNow(); s.view != nil {
-		return s.epoch
-	}
-	l.append.Lock()
-	defer l.append.Unlock()
-	return l.epochs.Current()
-}
-
-// SetLeaderEpoch begins a leader epoch at the log end (KIP-101), and returns when the new epoch is on
-// disk. An epoch below the current epoch gives an *EpochError that matches ErrFencedLeaderEpoch.
-func (l *Log) SetLeaderEpoch(epoch int32) error {
-	l.append.Lock()
-	defer l.append.Unlock()
-	err := l.writableLocked()
-	if err == nil {
-		l.epochs.WithdrawLeast(epoch, l.end.Load())
-		err = l.fenceLocked(&epoch, true)
-	}
-	if err == nil {
-		err = l.epochs.Begin(epoch, l.end.Load())
-	}
-	if err != nil {
-		return fmt.Errorf("leader epoch %d: %w", epoch, err)
-	}
-	return nil
-}
-
-// EndOffsetForEpoch returns the offset at which a leader epoch ended. A follower uses the answer to
-// truncate its diverging records (KIP-101, KIP-279; OffsetsForLeaderEpoch).
-func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
-	l.append.Lock()
-	epochs := l.epochs.Cache
-	l.append.Unlock()
-	e, offset := epochs.EndOffsetFor(epoch, l.end.Load())
-	return EpochEnd{e, offset}
-}
-
-// fenceLocked returns an *EpochError if epoch is older than the log's epoch. A newer epoch is an
-// error too, unless the argument `newer` is true. A nil epoch is always accepted.
-func (l *Log) fenceLocked(epoch *int32, newer bool) error {
-	switch {
-	case epoch == nil || *epoch == l.epochs.Current():
-		return nil
-	case *epoch < l.epochs.Current():
-		return &EpochError{Err: ErrFencedLeaderEpoch, Epoch: *epoch, Current: l.epochs.Current()}
-	case !newer:
-		return &EpochError{Err: ErrUnknownLeaderEpoch, Epoch: *epoch, Current: l.epochs.Current()}
-	}
-	return nil
-}
-
-// epochPolicy says which leader epochs a log may choose by itself.
-type epochPolicy struct {
-	root   string // the log directory, or "" for a standalone log that no server has served
-	served bool   // Kafka clients read the log
-}
-
-func (l *Log) epochPolicy() (epochPolicy, error) {
-	root, err := l.files.ServedDirectory()
-	if l.owner != nil {
-		return epochPolicy{l.owner.LogDirectory(), root != "" || l.owner.served()}, err
-	}
-	return epochPolicy{root, root != ""}, err
-}
-
-// epochLimit returns the highest epoch with which the directory's Kafka broker can still load the log.
-func (l *Log) epochLimit(root string) int32 {
-	if l.owner != nil {
-		return l.owner.leaderEpochLimit()
-	}
-	return brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path))
-}
-
-// beginEpochAfterCrash raises the leader epoch of a recovered or truncated log that Kafka clients read. The
-// log may have lost records that clients have already fetched. The new epoch lets the clients detect the
-// truncation, so that they do not skip the new records that reuse those offsets (KIP-320).
-func (l *Log) beginEpochAfterCrash() error {
-	if l.opts.Replicated {
-		return nil
-	}
-	policy, err := l.epochPolicy()
-	if err != nil || !policy.served {
-		return err
-	}
-	if l.epochs.Current() >= l.epochLimit(policy.root) {
-		l.logger().Warn("the leader epoch is not bumped after this crash, so that the original broker can still load the directory; "+
-			"if records were lost in a power loss, running consumers may skip new ones", "epoch", l.epochs.Current())
-		return nil
-	}
-	return l.epochs.Advance(l.end.Load())
-}
-
-// adoptEpochFloor makes a log of a restored directory continue above every epoch that the lost directory
-// may have used. That includes a new log, because the lost directory may have had it too. A log that no
-// server serves keeps the epochs that its program has chosen, which are below any floor.
-func (l *Log) adoptEpochFloor() error {
-	if l.opts.ReadOnly || l.opts.Replicated {
-		return nil
-	}
-	policy, err := l.epochPolicy()
-	if err != nil || policy.root == "" {
-		return err
-	}
-	floor, err := checkpoint.ReadEpochFloor(l.opts.FS, policy.root)
-	if err != nil || floor <= l.epochs.Least || floor > l.epochLimit(policy.root) {
-		return err
-	}
-	latest, _ := l.epochs.Latest()
-	if epoch := max(latest.Epoch, l.epochs.Least); policy.served || epoch == 0 || epoch >= backup.EpochsPerClaim {
-		l.epochs.Least, l.epochs.Provisional = floor, !policy.served
-	}
-	return nil
-}
-
-// readEpochs reads the leader epoch checkpoint. If the file is lost or damaged, collectEpochs
-// rebuilds it later.
-func (l *Log) readEpochs() error {
-	e := &l.epochs
-	e.FS, e.Path = l.opts.FS, filepath.Join(l.files.Path, layout.LeaderEpochCheckpointName)
-	e.ReadOnly, e.Replicated, e.Least = l.opts.ReadOnly, l.opts.Replicated, l.opts.LeaderEpoch
-	if err := e.Read(l.files.PutAside); err != nil {
-		return err
-	}
-	return l.adoptEpochFloor()
-}
-
-// collectEpochs rebuilds the leader epochs from the batch headers, if the checkpoint was lost.
-func (l *Log) collectEpochs(segments []*segment.Segment) error {
-	if !l.epochs.Lost() {
-		return nil
-	}
-	l.epochs.Found = leaderepoch.Collector{}
-	for _, s := range segments {
-		if err := l.acquireHere(s); err != nil {
-			return err
-		}
-		err := s.Headers(func(h record.Summary) { l.noteEpoch(h.LeaderEpoch, h.BaseOffset, h.LastOffset) })
-		s.Release()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// noteEpoch records the epoch of a stored batch. It ignores a batch below the log start, because a
-// log that was emptied forgets its epochs, and may have continued with a lower epoch.
-func (l *Log) noteEpoch(epoch int32, first, last int64) {
-	if last >= l.files.State.LogStartOffset {
-		l.epochs.Found.Add(epoch, first)
-	}
-}
-
-// LeaderEpochAt returns the leader epoch of the record at offset, or -1 if it is unknown.
-func (l *Log) LeaderEpochAt(offset int64) int32 {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if epoch, ok := l.epochs.EpochForOffset(offset); ok {
-		return epoch
-	}
-	return -1
-}
-
-// settled holds the settledState. Its lock is never held during I/O.
-type settled struct {
-	sync.Mutex
-	settledState
-}
-
-// settledState is a copy of some state under the append lock, as of the last time that the lock was released.
-// Work that covers many logs, such as a shipment, reads it instead of taking that lock, which is held during I/O.
-type settledState struct {
-	view        *view // nil until the log is observed
-	end         int64
-	activeSize  int64
-	sizeErr     error
-	epoch       int32
-	queued      []*producerstate.Snapshot // not yet on disk
-	recent      []byte                    // see producerstate.RecentName; nil if the log has not read it
-	truncations int64
-	syncFirst   int64 // see shipping.syncFirst
-
-	producers, transactional, closed, failed bool
-}
-
-// observe makes the log keep its settledState from now on.
-func (l *Log) observe() {
-	if l.settledNow().view == nil {
-		l.append.Lock()
-		l.append.beforeUnlock = func() { l.settleLocked(l.end.Load()) }
-		l.append.Unlock()
-	}
-}
-
-// settledNow returns the settledState. It does not wait for the append lock.
-func (l *Log) settledNow() settledState {
-	l.settled.Lock()
-	defer l.settled.Unlock()
-	return l.settled.settledState
-}
-
-// settleLocked updates the settledState. The active segment ends at the offset `end`.
-func (l *Log) settleLocked(end int64) {
-	size, err := l.set().Active.Size()
-	l.settled.Lock()
-	defer l.settled.Unlock()
-	s := &l.settled
-	if s.view == nil || s.view.generation != l.generation() {
-		s.truncations = l.files.StateNow().Truncations
-	}
-	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
-	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.append.failed != nil
-	s.syncFirst = min(l.shipping.syncFirst, end)
-	if !slices.Equal(s.queued, l.producers.snapshots) {
-		s.queued = slices.Clone(l.producers.snapshots)
-	}
-	s.recent = nil
-	if l.producers.Manager != nil {
-		s.recent = l.producers.Recent()
-	}
-	if l.opts.ReadOnly { // a read-only log may not have loaded its producers
-		s.producers = !l.noProducers() || !l.writerClosed
 	}
 }

@@ -130,10 +130,10 @@ func (l *Log) addFileFindings() {
 	r.Removed, r.Swapped, r.SetAside = f.Removed, f.Swapped, f.SetAside
 }
 
-// unexplained returns the value for State.KnownGaps in a log that another program wrote. Gaps below
+// knownGaps returns the value for State.KnownGaps in a log that another program wrote. Gaps below
 // this offset are assumed to be intentional, for example from a broker's compaction. The result is
 // the first offset known to be lost, or the log end if nothing is lost.
-func (l *Log) unexplained(end int64) int64 {
+func (l *Log) knownGaps(end int64) int64 {
 	if missing := l.files.Findings.Missing; len(missing) > 0 {
 		return min(missing[0].First, end)
 	}
@@ -145,6 +145,9 @@ func (l *Log) unexplained(end int64) int64 {
 // it removes the segment's files.
 func (l *Log) readRemote(found logfiles.Segments) (*tier.List, error) {
 	list, err := tier.ReadList(l.opts.FS, l.files.Path)
+	if list != nil && l.files.Manifest().Deleted < list.End() { // the file may be older
+		list = list.From(l.files.Manifest().Deleted)
+	}
 	if l.tiers.cache == nil && l.opts.Remote.Store == nil && l.lacksLocally(list, found) {
 		return nil, &NeedsStoreError{Path: l.files.Path, Store: list.Store}
 	}
@@ -168,6 +171,9 @@ func startOf(list *tier.List, local int64) int64 {
 // adoptRemote adds the remote segments to a log whose local segments are open.
 func (l *Log) adoptRemote(stored *tier.List) error {
 	l.tiers.opening = nil
+	if st := l.files.State; stored == nil && st.Offloaded && st.LogStartOffset > 0 && !(l.opts.ReadOnly && l.files.LockedElsewhere()) {
+		l.files.NoteMissing(OffsetRange{Next: st.LogStartOffset})
+	}
 	if stored == nil && l.opts.ReadOnly {
 		return nil
 	} else if stored == nil {
@@ -180,11 +186,8 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 	if l.files.Foreign() && !l.opts.ReadOnly { // a broker may have rewritten the local segments
 		list = list.Below(v.start)
 	}
-	if end := list.End(); list != nil && end < v.start {
-		// Unless compaction or a repair has left an empty segment there, the first local segment is lost.
-		if h := l.files.ReadHistory(); v.start > max(h.CleanedTo, l.files.State.KnownGaps) && !h.LeftOut(end, v.start) {
-			l.files.NoteMissing(OffsetRange{First: end, Next: v.start})
-		}
+	if hole := tier.Hole(list, l.files.State.LogStartOffset, l.files.State.KnownGaps); hole.First < hole.Next {
+		l.files.NoteMissing(hole)
 	}
 	l.publish(func(v *view) {
 		v.remote = list
@@ -291,7 +294,7 @@ func (l *Log) refresh() error {
 	l.end.Store(min(before, fresh.end.Load()))
 	l.publish(func(v *view) {
 		now := fresh.view.Load()
-		v.set, v.start, v.remote, v.local = set, now.start, now.remote, now.local
+		v.set, v.start, v.remote, v.local, v.point = set, now.start, now.remote, now.local, now.point
 		if cut < before {
 			v.truncate(cut)
 		}
@@ -352,6 +355,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 		fresh.opened, fresh.places = l.opened, l.places
 		fresh.tiers.store, fresh.tiers.cache = l.tiers.store, l.tiers.cache
 		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
+		fresh.files.Ships, fresh.files.Thorough = l.files.Ships, l.files.Thorough
 		if err = fresh.openReadOnly(l.set()); err == nil && producers {
 			err = fresh.knowProducersLocked()
 		}
@@ -385,6 +389,10 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 	if err != nil {
 		return err
 	}
+	if l.files.InDoubt() {
+		l.files.Changed()
+	}
+	l.publish(func(v *view) { v.point = l.files.Manifest().Now() })
 	remote, err := l.readRemote(found)
 	if err != nil {
 		return err
@@ -470,6 +478,9 @@ func (l *Log) findEnd(remote *tier.List) error {
 	end := max(set.Active.NextOffset(), start)
 	l.publishBounds(Offsets{start, end, end}, end)
 	l.nothingLost(end)
+	if want := l.files.State.DurableEnd; max(end, r.Reach) < want && !l.files.LockedElsewhere() && !l.files.Changed() {
+		l.files.NoteMissing(OffsetRange{First: end, Next: want})
+	}
 	// Read the epochs last. An epoch is on disk before its records, so the file covers every record
 	// found.
 	if err := l.readEpochs(); err != nil {
@@ -596,11 +607,11 @@ func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 		l.append.Lock()
 		defer l.append.Unlock()
 		if l.set() == set {
-			return cmp.Or(l.failureLocked(), ErrClosed)
+			return cmp.Or(l.failureLocked(), l.errClosed())
 		}
 	}
 	if l.closed() {
-		return ErrClosed
+		return l.errClosed()
 	}
 	return nil
 }

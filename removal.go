@@ -3,13 +3,13 @@ package seglog
 import (
 	"cmp"
 	"errors"
-	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -21,9 +21,6 @@ type removalQueue struct {
 	failed    bool               // the last attempt failed
 	diskFull  atomic.Bool        // an append got ENOSPC since the last DeleteBefore
 	undelayed atomic.Bool        // skip FileDeleteDelay; see applyRetentionBytes
-	// unrecorded is 0, or the end of the shipped segments whose removal the state file does not have yet.
-	// After a crash the next open would fetch them again.
-	unrecorded atomic.Int64
 
 	turn  sync.Mutex  // held while files are removed; taken before tasks.turn
 	asked atomic.Bool // a removal goroutine has started, but does not hold the turn lock yet
@@ -117,7 +114,7 @@ func (l *Log) finishRemoval() error {
 
 func (l *Log) saveStart(start int64) error {
 	if l.files.StateNow().LogStartOffset >= start {
-		return nil
+		return l.files.SaveManifest()
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) })
 }
@@ -150,30 +147,17 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
 	}
+	// Retention must work on a disk that refuses even this write. It is repeated once there is space.
+	if err := l.files.RecordStart(start); err != nil && !vfs.IsNoSpace(err) {
+		return err
+	}
 	for _, s := range gone {
 		if err := errors.Join(l.removeSegment(s), l.opts.FS.SyncDir(l.files.Path)); err != nil {
 			return err
 		}
 	}
-	if l.shipping.to != nil {
-		l.removal.unrecorded.Store(start)
-		_ = l.recordRemoval() // raiseRecoveryPoint and the next deletion try again
-	}
+	_ = l.files.SaveManifest() // the next change of the state tries again
 	return nil
-}
-
-// recordRemoval saves the log start after a removal that could not save it. The caller holds a lock that
-// excludes truncations.
-func (l *Log) recordRemoval() error {
-	start := l.removal.unrecorded.Load()
-	if start == 0 {
-		return nil
-	}
-	err := l.saveStart(min(start, l.set().First().Base())) // a truncation may have lowered the start
-	if err == nil {
-		l.removal.unrecorded.CompareAndSwap(start, 0)
-	}
-	return err
 }
 
 // removeSegment removes the files of a segment, and its producer snapshot.
@@ -209,7 +193,7 @@ func (l *Log) removeFiles(paths []string) error {
 			// Check the path each time, because the previous removal may have been slow.
 			return err
 		}
-		if err := l.opts.FS.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(l.opts.FS, p); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -98,6 +100,10 @@ func (l *Log) rollLocked(base int64) error {
 	}
 	if base != old.NextOffset() {
 		return l.rollAfterGapLocked(old, base)
+	}
+	// A power cut may keep only an index of the new segment. At the recovery point, that would look like a lost segment.
+	if base > old.Base() && l.files.LastState().RecoveryPoint == base {
+		_ = l.files.ChangeState(func(st *checkpoint.State) { st.RecoveryPoint = recoveryPointIn(old, base) }) // a full disk must not stop the roll
 	}
 	// set this even if the roll fails, because removing the new file must be durable too.
 	l.append.pending.set(pendingNames, true)
@@ -191,14 +197,15 @@ func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 	}
 	next, err := l.nextSegmentLocked(base)
 	if err == nil {
-		err = checkpoint.AddGap(l.opts.FS, l.files.Path, l.logStart(), checkpoint.Gap{From: old.NextOffset(), To: base})
-	}
-	if err == nil {
 		// Fsync the directory first, or the recovery point could refer to a file that a crash
 		// loses.
 		err = l.opts.FS.SyncDir(l.files.Path)
 	}
 	if err == nil {
+		err = l.files.ListSealed(l.set().From, old.NextOffset(), base)
+	}
+	listed := err == nil
+	if listed {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
 			st.RecoveryPoint = max(st.RecoveryPoint, base)
 			st.KnownGaps = max(st.KnownGaps, base)
@@ -206,7 +213,7 @@ func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 		})
 	}
 	if err != nil {
-		return l.cannotRollLocked(errors.Join(err, l.unrollLocked(old, next)))
+		return l.cannotRollLocked(errors.Join(err, l.unrollLocked(old, next, listed)))
 	}
 	l.activateLocked(next)
 	return nil
@@ -218,17 +225,23 @@ func (l *Log) withdrawLocked() error {
 	all := l.set().Slice()
 	n := len(all) - 1
 	l.publishSegments(all[:n])
-	return l.unrollLocked(all[n-1], all[n])
+	return l.unrollLocked(all[n-1], all[n], true)
 }
 
 // unrollLocked removes the segment that was started after a gap, if it was created, and reactivates
 // the old segment. It lowers the recovery point first. If the process crashes after that step,
-// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap.
-func (l *Log) unrollLocked(old, next *segment.Segment) error {
+// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. If the
+// segment is `listed` in the manifest and that cannot be undone, the segment must stay.
+func (l *Log) unrollLocked(old, next *segment.Segment, listed bool) error {
 	end := l.end.Load()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
 	err := l.files.ChangeState(lower)
 	full := vfs.IsNoSpace(err)
+	if (err == nil || full) && l.files.Manifest().End() > old.Base() {
+		if failed := l.files.RecordEdits(manifest.Unlist(old.Base())); failed != nil {
+			err, full = failed, vfs.IsNoSpace(failed) && !(listed && full)
+		}
+	}
 	if next != nil && (err == nil || full) {
 		err = next.Remove()
 	}
@@ -432,6 +445,9 @@ func (l *Log) flushSealed() (base int64, err error) {
 		return base, err
 	}
 	if l.durable.Load() >= base { // otherwise the roll skipped offsets and has moved the point itself
+		if err := l.listSealed(base); err != nil {
+			return base, err
+		}
 		l.raiseRecoveryPoint(base)
 	}
 	// Remove the segments from the sealed list last, because a resume point must cover every segment
@@ -440,6 +456,22 @@ func (l *Log) flushSealed() (base int64, err error) {
 	l.append.sealed = slices.Delete(l.append.sealed, 0, len(sealed))
 	l.append.Unlock()
 	return base, nil
+}
+
+// listSealed adds the flushed segments to the manifest. That makes the segment at base one that must exist.
+func (l *Log) listSealed(base int64) error {
+	if l.files.Manifest().End() >= base || l.set().First().Base() >= base {
+		return nil
+	}
+	if l.durable.Load() == base { // the last fsync may have come before the roll
+		if err := l.syncFiles(unsynced{unnamed: true}); errors.Is(err, fs.ErrNotExist) {
+			return nil // the directory was moved, which the next change of a file reports
+		} else if err != nil {
+			return l.fail(err)
+		}
+	}
+	_ = l.files.ListSealed(l.set().From, base, base) // the next write of the manifest repeats this one
+	return nil
 }
 
 // startMovingPoint schedules a task that advances the recovery point to the durable part of the
@@ -477,11 +509,9 @@ func (l *Log) raiseRecoveryPoint(point int64) {
 	l.append.Lock()
 	producers := l.producers.any
 	l.append.Unlock()
-	removed := min(l.removal.unrecorded.Load(), l.set().First().Base())
 	_ = l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = max(st.RecoveryPoint, point), max(st.DurableEnd, point)
 		st.Producers = st.Producers || producers
-		st.LogStartOffset = max(st.LogStartOffset, min(removed, st.RecoveryPoint))
 	})
 }
 

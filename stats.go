@@ -58,7 +58,7 @@ func (l *Log) Segments() (infos []SegmentInfo, err error) {
 // that keeps replacing segments could force endless retries.
 func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]SegmentInfo, error) {
 	if l.closed() {
-		return nil, fmt.Errorf("segments: %w", ErrClosed)
+		return nil, fmt.Errorf("segments: %w", l.errClosed())
 	}
 	var infos []SegmentInfo
 	v := l.view.Load()
@@ -191,7 +191,7 @@ type Stats struct {
 // Stats returns the log's current statistics.
 func (l *Log) Stats() (Stats, error) {
 	if l.closed() {
-		return Stats{}, fmt.Errorf("stats: %w", ErrClosed)
+		return Stats{}, fmt.Errorf("stats: %w", l.errClosed())
 	}
 	size, err := l.size()
 	l.append.Lock()

@@ -39,7 +39,7 @@ func (l *Log) Sync() error {
 		return fmt.Errorf("sync: %w", ErrReadOnly)
 	}
 	if l.closed() {
-		return fmt.Errorf("sync: %w", ErrClosed)
+		return fmt.Errorf("sync: %w", l.errClosed())
 	}
 	lost := l.append.later.Drain()
 	err := l.commitDurably(l.end.Load())
@@ -153,7 +153,7 @@ func (l *Log) takeWork() (unsynced, error) {
 		return unsynced{}, err
 	}
 	if l.ended() { // Close has already synced what it could
-		return unsynced{}, ErrClosed
+		return unsynced{}, l.errClosed()
 	}
 	if err := l.writeAgainLocked(); err != nil {
 		return unsynced{}, err
@@ -316,16 +316,7 @@ func (l *Log) syncDue(lastOffset int64) bool {
 
 // flushEvery syncs in the background, at most once in each interval.
 func (l *Log) flushEvery(interval time.Duration) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			l.syncTo(l.end.Load()) // a failure is stored, and the next append returns it
-		case <-l.life.stop:
-			return
-		}
-	}
+	l.every(interval, func() { l.syncTo(l.end.Load()) }) // a failure is stored, and the next append returns it
 }
 
 // WaitDurable returns once every record below offset is on disk, and starts a sync if needed. If
@@ -562,10 +553,7 @@ func (q *syncQueue) add(s queuedSync) {
 	q.mu.Lock()
 	q.logs = append(q.logs, s)
 	q.mu.Unlock()
-	select {
-	case q.added <- struct{}{}:
-	default:
-	}
+	waiting.Nudge(q.added)
 }
 
 // take empties the queue and returns its entries. It reuses the slice `spare` to store future

@@ -17,11 +17,12 @@ type shipping struct {
 	sync    bool            // RemoteOptions.Sync
 	timeout time.Duration
 
-	end       atomic.Int64 // the remote store has all records below this offset; written under the settled lock
-	holdsBack atomic.Bool  // the last retention run kept a segment only because the segment was not shipped
-	byTime    atomic.Bool  // a retention run kept an unshipped segment while applying the time limit
-	overtake  atomic.Bool  // the disk is full, so retention must not wait for uploads
-	overtaken atomic.Bool  // retention has removed unshipped records since the last shipment
+	end       atomic.Int64          // the remote store has all records below this offset; written under the settled lock
+	holdsBack atomic.Bool           // the last retention run kept a segment only because the segment was not shipped
+	byTime    atomic.Bool           // a retention run kept an unshipped segment while applying the time limit
+	overtake  atomic.Bool           // the disk is full, so retention must not wait for uploads
+	overtaken atomic.Bool           // retention has removed unshipped records since the last shipment
+	refused   atomic.Pointer[error] // why the gate has refused the log; see noteRefusal
 
 	// syncFirst is the offset after the last batch with AppendOptions.ShipAfterSync. The append lock guards it.
 	syncFirst int64

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
@@ -167,19 +168,54 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 // is the segment that contains offset.
 func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 	l.lowerDurable(offset)
-	err := l.files.ChangeState(func(st *checkpoint.State) {
+	return l.recordTruncation(endBelow(last, offset), offset, func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
 		// A batch that cannot be split is removed whole, so only the segment's base is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
-		st.Truncations++
-		st.TruncatedTo = offset
 	})
-	if err != nil {
-		return err
+}
+
+// endBelow returns the offset at which a truncation at `offset` makes the segment end. That is lower if the offset
+// is in a gap. For a segment that cannot be read, the result is too low.
+func endBelow(s *segment.Segment, offset int64) (end int64) {
+	if end = s.Base(); offset == end || s.Acquire() != nil {
+		return end
 	}
-	return l.lowerCheckpoints(offset)
+	defer s.Release()
+	var c segment.Scanner
+	if s.SeekOffset(&c, offset-1) == nil {
+		if b, err := c.Checked(); err == nil && b.NextOffset() == offset {
+			return offset
+		}
+	}
+	_ = s.Headers(func(b record.Summary) {
+		if b.LastOffset < offset {
+			end = b.LastOffset + 1
+		}
+	})
+	return end
+}
+
+// recordTruncation records that the records from the offset `from` on are removed. It changes the state, and caps
+// the checkpoints at `end`. The manifest lists the segments until then, so a crash leaves a whole log.
+func (l *Log) recordTruncation(from, end int64, change func(*checkpoint.State)) error {
+	count := l.files.Manifest().Truncations + 1
+	err := l.files.RecordChange(manifest.Truncated, from, count)
+	if err == nil {
+		err = l.files.ChangeState(func(st *checkpoint.State) {
+			change(st)
+			st.Truncations, st.TruncatedTo = count, from
+		})
+	}
+	if err == nil {
+		err = l.lowerCheckpoints(end)
+	}
+	if err == nil && from < l.files.Manifest().End() {
+		err = l.files.RecordEdits(manifest.Unlist(from))
+	}
+	return err
 }
 
 // cutFiles removes the segments in `later`, and truncates the segment `last` at offset.
@@ -290,7 +326,7 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.shipping.end.Store(min(l.shipping.end.Load(), lowest))
 	l.shipping.ordered = min(l.shipping.ordered, lowest)
 	l.publish(func(v *view) {
-		v.set = segmentset.New(keep)
+		v.set, v.point = segmentset.New(keep), l.files.Manifest().Now()
 		if !v.offloads() {
 			v.start, v.local = max(keep[0].Base(), min(v.start, offset)), 0
 		}
@@ -338,19 +374,14 @@ func (l *Log) restartLocked(offset int64) error {
 	// records where the log starts.
 	err := l.forgetProducers(offset)
 	if err == nil {
-		err = l.files.ChangeState(func(st *checkpoint.State) {
+		err = l.recordTruncation(0, offset, func(st *checkpoint.State) {
 			st.LogStartOffset = max(st.LogStartOffset, offset)
 			st.RecoveryPoint, st.Producers = offset, false
 			st.FirstDirty, st.KnownGaps = 0, 0
 			st.DurableEnd = min(st.DurableEnd, offset)
-			st.Truncations++
-			st.TruncatedTo = 0
 		})
 	}
 	if err != nil {
-		return err
-	}
-	if err := l.lowerCheckpoints(offset); err != nil {
 		return err
 	}
 	fresh, err := l.replaceAll(old, offset)

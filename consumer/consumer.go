@@ -42,8 +42,9 @@ type Consumer struct {
 	lastPoll atomic.Int64 // nanoseconds since began, or polling
 	began    time.Time
 
-	refreshAt time.Time // of a read-only Dir; guarded by turn
-	errorDue  bool      // an error was held back for records, and comes next; guarded by turn
+	refreshAt time.Time       // of a read-only Dir; guarded by turn
+	missing   map[string]bool // the topics that warnOfMissing has logged; only the join under way uses it
+	errorDue  bool            // an error was held back for records, and comes next; guarded by turn
 
 	mu struct {
 		sync.Mutex
@@ -98,7 +99,7 @@ func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
 		return nil, err
 	}
 	c := &Consumer{
-		dir: dir, opts: opts, began: time.Now(),
+		dir: dir, opts: opts, began: time.Now(), missing: map[string]bool{},
 		turn: make(chan struct{}, 1), sending: make(chan struct{}, 1), wake: make(chan struct{}, 1),
 	}
 	c.local, _ = opts.Coordinator.(localStore)
@@ -120,8 +121,8 @@ func (c *Consumer) wakeUp() {
 
 // Subscribe makes the consumer a member of its group, which assigns it partitions of
 // these topics within Poll. It replaces an earlier subscription. A topic need not be
-// there yet: see Options.TopicRefresh. A name that no topic can have is refused with
-// offsetslog.ErrInvalidTopic.
+// there yet: see Options.TopicRefresh and Options.Logger. A name that no topic can have
+// is refused with offsetslog.ErrInvalidTopic.
 func (c *Consumer) Subscribe(topics ...string) error {
 	if len(topics) == 0 {
 		return &seglog.OptionError{Field: "topics", Value: "none", Want: "at least one; Unsubscribe ends a subscription"}

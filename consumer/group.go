@@ -1,10 +1,12 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -282,6 +284,7 @@ func (c *Consumer) joinOnce(ctx context.Context) (r offsetslog.JoinResult, parti
 	c.mu.Lock()
 	id, topics := c.mu.group.member.ID, c.mu.topics
 	c.mu.Unlock()
+	c.warnOfMissing(topics)
 	req := offsetslog.JoinRequest{
 		Group: c.opts.Group, MemberID: id, InstanceID: c.opts.InstanceID, ClientID: c.opts.ClientID,
 		SessionTimeout: c.opts.SessionTimeout, RebalanceTimeout: c.opts.MaxPollInterval,
@@ -325,6 +328,21 @@ func (c *Consumer) joinOnce(ctx context.Context) (r offsetslog.JoinResult, parti
 	c.mu.group.counts, c.mu.group.refreshAt = counts, time.Now().Add(c.opts.TopicRefresh)
 	c.mu.Unlock()
 	return r, a.Partitions, err
+}
+
+// warnOfMissing logs each topic that does not exist, once. With a misspelt name the consumer waits for ever.
+func (c *Consumer) warnOfMissing(topics []string) {
+	if c.dir == nil {
+		return
+	}
+	counts := partitionCounts(c.dir)
+	for _, topic := range topics {
+		if counts[topic] == 0 && !c.missing[topic] {
+			c.missing[topic] = true
+			log := cmp.Or(c.opts.Logger, c.dir.Options().Logger, slog.Default())
+			log.Warn("a subscribed topic does not exist; the consumer waits for it", "topic", topic, "group", c.opts.Group)
+		}
+	}
 }
 
 // assignor is the one that the group has agreed on.

@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -151,6 +152,9 @@ type Options struct {
 
 	Listener Listener
 	Events   Events
+	// Logger gets one warning for each subscribed topic that does not exist. Default: the
+	// Logger of the Dir, or else slog.Default().
+	Logger *slog.Logger
 }
 
 func (o Options) complete() (Options, error) {

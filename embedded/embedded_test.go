@@ -2,6 +2,8 @@ package embedded_test
 
 import (
 	"context"
+	"log/slog"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -157,4 +159,45 @@ func TestAFailedOpenReleasesTheDirectory(t *testing.T) {
 			order(t, open(t, disk), "tea")
 		}
 	})
+}
+
+func TestAMisspeltTopicIsLoggedOnce(t *testing.T) {
+	var logged strings.Builder
+	node := open(t, logtest.NewDisk(logtest.DiskOptions{}))
+	order(t, node, "tea")
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+	c := billing(t, node)
+	for range 2 { // each subscription joins the group again
+		require.NoError(t, c.Subscribe("orders", "odrers"))
+		order(t, node, "tea")
+		_, err := c.Poll(t.Context())
+		require.NoError(t, err)
+	}
+	require.Regexp(t, `^[^\n]*does not exist[^\n]* topic=odrers group=billing\n$`, logged.String())
+}
+
+func TestAStoredPolicyCompactsATopic(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	node := open(t, disk)
+	err := node.Dir().StoreTopicSettings("customers", map[string]string{"cleanup.policy": "compact"})
+	require.NoError(t, err)
+	customers, err := node.Dir().EnsurePartition("customers", 0)
+	require.NoError(t, err)
+	_, err = customers.Append([]seglog.Record{{Key: []byte("ann"), Value: []byte("old")}, {Key: []byte("ann"), Value: []byte("new")}}, nil)
+	require.NoError(t, err)
+	require.NoError(t, node.Close())
+
+	node = open(t, disk)
+	customers, err = node.Dir().Partition("customers", 0)
+	require.NoError(t, err)
+	_, err = customers.Roll()
+	require.NoError(t, err)
+	require.NoError(t, node.Dir().Clean(t.Context()))
+	var values []string
+	for rec, err := range customers.Records(t.Context(), seglog.FromStart, nil) {
+		require.NoError(t, err)
+		values = append(values, string(rec.Value))
+	}
+	require.Equal(t, []string{"new"}, values)
 }

@@ -152,6 +152,10 @@ func Start(dir *seglog.Dir, url string, opts Options) (*Forwarder, error) {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
 	log := dir.ReportingLogger(opts.Logger).With("cluster", cluster.URL.Cluster())
+	var throttled sync.Once
+	cluster.Throttled = func(time.Duration) {
+		throttled.Do(func() { log.Info("forwarding is throttled by a quota of the cluster") })
+	}
 	f := &Forwarder{source: newSource(dir, opts), interval: cmp.Or(opts.Interval, mirror.DefaultInterval)}
 	f.copier = mirror.New(f.source, mirror.ToCluster(cluster, opts.Name, opts.Merge), mirror.Options{
 		Follow: true, Persist: true, Interval: f.interval, BytesPerSecond: opts.BytesPerSecond, Force: slices.Clone(opts.Force), NoGroups: opts.Groups == nil,

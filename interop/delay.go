@@ -1,6 +1,9 @@
 package interop
 
 import (
+	"bytes"
+	"encoding/binary"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,6 +18,7 @@ type LongLink struct {
 	Addr   string
 	target atomic.Value // a string
 	delay  atomic.Int64 // in one direction
+	filter atomic.Pointer[func([]byte) bool]
 }
 
 // StartLongLink listens until the test ends. See BrokerOptions.Link.
@@ -38,12 +42,39 @@ func (l *LongLink) To(address string) { l.target.Store(address) }
 // SetRoundTrip changes the delay, also for open connections. It is 0 at first.
 func (l *LongLink) SetRoundTrip(d time.Duration) { l.delay.Store(int64(d / 2)) }
 
+// Filter makes new connections call `pass` with each Kafka request, without its length. The request waits until
+// that call returns. If the result is false, the connection is closed instead.
+func (l *LongLink) Filter(pass func(request []byte) bool) { l.filter.Store(&pass) }
+
+// filteredConn reads whole requests, and shows each to a filter first.
+type filteredConn struct {
+	net.Conn
+	pass   func([]byte) bool
+	unread bytes.Buffer
+}
+
+func (c *filteredConn) Read(p []byte) (int, error) {
+	if c.unread.Len() == 0 {
+		_, err := io.CopyN(&c.unread, c.Conn, 4)
+		if err == nil {
+			_, err = io.CopyN(&c.unread, c.Conn, int64(binary.BigEndian.Uint32(c.unread.Bytes())))
+		}
+		if err != nil || !c.pass(c.unread.Bytes()[4:]) {
+			return 0, io.EOF
+		}
+	}
+	return c.unread.Read(p)
+}
+
 func (l *LongLink) serve(near net.Conn) {
 	time.Sleep(2 * time.Duration(l.delay.Load())) // TCP's handshake
 	far, err := net.Dial("tcp", l.target.Load().(string))
 	if err != nil {
 		near.Close()
 		return
+	}
+	if pass := l.filter.Load(); pass != nil {
+		near = &filteredConn{Conn: near, pass: *pass}
 	}
 	go l.pass(near, far)
 	l.pass(far, near)

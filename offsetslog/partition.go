@@ -17,6 +17,7 @@ import (
 type partition struct {
 	store *Store
 	n     int32
+	name  string
 	log   atomic.Pointer[seglog.Log] // nil until the log is opened or created
 
 	// `loading` is held by the goroutine that loads the partition. `loaded` is set once loading has
@@ -57,7 +58,7 @@ type change struct {
 }
 
 func newPartition(s *Store, n int32, exists bool) *partition {
-	p := &partition{store: s, n: n, sequences: map[int64]sequence{}}
+	p := &partition{store: s, n: n, name: TopicPartition{Topic, n}.String(), sequences: map[int64]sequence{}}
 	p.mu.state, p.mu.held = newState(), map[string]int{}
 	p.mu.assigns = s.opts.Topics != nil
 	p.loaded.Store(!exists && !s.opts.Elsewhere) // nothing to load

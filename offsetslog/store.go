@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/offsetslog/internal/rewinds"
 )
 
 // Topic is the name of the topic that stores offsets and group metadata.
@@ -196,6 +197,9 @@ type Store struct {
 	clock      expiryClock
 	remote     *waiting.Limit // nil unless the Dir has Remote.Sync
 
+	rewinds   *rewinds.List // nil for a read-only Store
+	rewinding sync.Mutex    // held by followRewinds, before the locks of the partitions
+
 	closed atomic.Bool
 	// `ending` ensures that the Store is closed only once, and holds the result of Close.
 	ending struct {
@@ -219,7 +223,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
-	s := &Store{logs: dir, dir: dir, opts: opts}
+	s := &Store{logs: dir, dir: dir, opts: opts, rewinds: &rewinds.List{Dir: dir}}
 	s.clock.start()
 	if remote := dir.RemoteOptions(); remote.Sync {
 		s.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
@@ -233,7 +237,9 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	release := dir.KeepOffsetsInBulk(s.forgetDeleted)
-	s.stop = func() { stop(); release() }
+	s.stop = func() { stop(); release(); s.rewinds.Watchers.Delete(s) }
+	s.rewinds.Watchers.Store(s, s.onRewind)
+	s.onRewind()
 	if opts.RetentionCheckInterval > 0 {
 		s.done.Add(1)
 		go s.expireOnTheClock(ctx)
@@ -279,7 +285,8 @@ func (s *Store) open() error {
 	for i := range n {
 		s.partitions = append(s.partitions, newPartition(s, i, exists[i]))
 	}
-	return nil
+	s.dir.OnRewind(s.rewinds.Changed)
+	return s.rewinds.Load()
 }
 
 // count infers the topic's partition count from the number of partitions present (`are`) and the
@@ -360,6 +367,8 @@ func (s *Store) closeOnce() error {
 	s.remote.EndAfter(closeGrace)
 	s.closed.Store(true)
 	s.done.Wait()
+	s.rewinding.Lock()
+	defer s.rewinding.Unlock()
 	var errs []error
 	for _, p := range s.partitions {
 		errs = append(errs, p.close())
@@ -437,6 +446,9 @@ func (s *Store) group(ctx context.Context, op Operation, group string) (*partiti
 	}
 	p := s.partitions[PartitionFor(group, int32(len(s.partitions)))]
 	if err := p.ready(ctx, false); err != nil {
+		return nil, err
+	}
+	if err := p.awaitRewinds(ctx); err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -23,6 +25,11 @@ func (r *repairing) apply() error {
 	served, err := r.log.ServedDirectory()
 	if err != nil {
 		return err
+	}
+	if r.givesUpRecords() {
+		if err := backup.Rewind(r.log.FS, r.log.Path, r.report.End); err != nil {
+			return err
+		}
 	}
 	crashed := r.log.State.Clean == nil
 	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget()); err != nil {
@@ -50,10 +57,26 @@ func (r *repairing) apply() error {
 			return err
 		}
 	}
+	if err := r.log.relist(); err != nil {
+		return err
+	}
 	if crashed && served != "" { // the next open must detect the crash and bump the leader epoch
 		return nil
 	}
 	return r.log.markClosed(r.report.End)
+}
+
+// givesUpRecords reports whether the plan accepts the loss of records that may have been acknowledged. Lost first
+// segments do not count: they hide no marker, and no offset is used again.
+func (r *repairing) givesUpRecords() bool {
+	p := &r.report
+	inside := func(gap segment.OffsetRange) bool { return gap.Next > r.dir.Bases[0] }
+	hadRecords := func(d DamagedRange) bool {
+		closed := r.log.State.Clean
+		return d.mayHoldRecords() && (closed == nil || d.FirstOffset < closed.EndOffset)
+	}
+	return slices.ContainsFunc(p.Gaps, inside) || p.Missing.First < p.Missing.Next || r.log.Findings.LostSegment > 0 ||
+		p.Damage > 0 && slices.ContainsFunc(p.Removed, hadRecords)
 }
 
 // secure fsyncs the existing segments, and then advances the recovery point in the state file to the
@@ -66,6 +89,9 @@ func (r *repairing) secure() error {
 			return err
 		}
 	}
+	if err := r.recordLosses(); err != nil {
+		return err
+	}
 	last := r.segments[len(r.segments)-1]
 	if r.report.End > last.next {
 		// The last offsets have no batches. Create an empty segment at the log end, because only a
@@ -76,6 +102,16 @@ func (r *repairing) secure() error {
 		}
 		if err := errors.Join(s.Retire(), l.FS.SyncDir(l.Path)); err != nil {
 			return err
+		}
+	}
+	if err := l.relist(); err != nil {
+		return err
+	}
+	for i, out := range r.segments {
+		if whole := (manifest.Range{First: r.dir.Bases[i], Next: min(r.baseAt(i+1), r.report.End+1)}); out.rewritten {
+			if err := l.Changing(manifest.Rewritten, whole, false); err != nil {
+				return err
+			}
 		}
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
@@ -90,11 +126,43 @@ func (r *repairing) secure() error {
 	})
 }
 
+// recordLosses records the offsets that the repair gives up. If the store was not asked, the next open with the
+// store fetches those that it has.
+func (r *repairing) recordLosses() error {
+	l, report, kind := r.log, &r.report, manifest.Rewritten
+	if l.Ships && r.store == nil {
+		kind = manifest.Lost
+	}
+	lost := append(slices.Concat(report.Gaps, l.Findings.Missing, r.removedOffsets()), report.Missing)
+	for _, base := range l.Findings.Replaced {
+		i, _ := slices.BinarySearch(r.dir.Bases, base)
+		lost = append(lost, manifest.Range{First: base, Next: r.baseAt(i + 1)})
+	}
+	lost = slices.DeleteFunc(lost, func(r manifest.Range) bool { return r.First >= r.Next })
+	return l.Record(func(m *manifest.Manifest) (edits []manifest.Edit) {
+		for _, r := range lost {
+			edits = append(edits, m.Change(kind, r.First, r.Next))
+		}
+		return edits
+	})
+}
+
+// removedOffsets returns the offsets that the damaged ranges may have had.
+func (r *repairing) removedOffsets() (all []manifest.Range) {
+	for _, d := range r.report.Removed {
+		if d.LastOffset < 0 {
+			d.LastOffset = r.report.End - 1
+		}
+		all = append(all, manifest.Range{First: d.FirstOffset, Next: d.LastOffset + 1})
+	}
+	return all
+}
+
 // dropOrphans removes the remaining files of lost segments. It runs after the offsets of those segments
-// have been saved in the state file as known gaps.
+// have been recorded as gaps.
 func (r *repairing) dropOrphans() error {
 	return r.log.RemoveFiles(r.dir.Orphans, func(f layout.File) bool {
-		return slices.ContainsFunc(r.report.Gaps, func(gap segment.OffsetRange) bool { return f.Base >= gap.First && f.Base < gap.Next })
+		return f.Base != r.report.End || r.report.End == r.segments[len(r.segments)-1].next
 	})
 }
 

@@ -2,11 +2,13 @@ package repair
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/indexfile"
 	"github.com/seglog/seglog/internal/layout"
@@ -41,7 +43,7 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 		fsys = vfs.OS
 	}
 	files := logfiles.New(fsys, logfiles.Located(fsys, dir), false)
-	files.Host = hosted.Host
+	files.Host, files.Ships = hosted.Host, backup.Ships(fsys, files.Path)
 	files.SegmentOptions = func() segment.Options {
 		return segment.Options{
 			FS: files.FS, AheadBytes: aheadBytes, IndexMaxBytes: logfiles.DefaultIndexBytes,
@@ -60,6 +62,9 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		return found, err
 	}
 	if len(found.Bases) == 0 {
+		if _, err := l.FS.Stat(filepath.Join(l.Path, layout.ManifestName)); err == nil {
+			return found, errors.New("all its segments are lost: fetch them with --remote URL, or start the server or append to the log, and then repair it")
+		}
 		entries, err := l.FS.ReadDir(l.Path)
 		if err != nil {
 			return found, err
@@ -74,14 +79,14 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		if err != nil { // a real run replays the journal first
 			return found, err
 		}
-		return found.WithoutBegun(l.FS, l.Path), l.ReadState()
+		return l.Survey()
 	}
 	if !l.locked {
 		if err := l.Lock(); err != nil {
 			return found, err
 		}
 	}
-	if err := l.ReadState(); err != nil {
+	if found, err = l.Survey(); err != nil {
 		return found, err
 	}
 	if found, err = l.CleanUpAfterCrash(); err != nil {
@@ -97,6 +102,23 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	return found, l.RemoveBegun(found)
 }
 
+// end returns the offset after the last intact batch.
+func (l *closedLog) end(found logfiles.Segments) (int64, error) {
+	if len(found.Bases) == 0 {
+		return l.State.LogStartOffset, nil
+	}
+	return l.EndOf(found, len(found.Bases)-1)
+}
+
+// relist makes the manifest list the segments as they are, and so accepts every hole.
+func (l *closedLog) relist() error {
+	found, err := l.Resurvey()
+	if err != nil {
+		return err
+	}
+	return l.Relist(found, math.MaxInt64, math.MaxInt64, nil)
+}
+
 // repairOptions returns the options for a segment whose log file has the given size. The indexes are
 // preallocated no larger than necessary, because they stay mapped while they grow.
 func (l *closedLog) repairOptions(bytes int64) segment.Options {
@@ -109,7 +131,7 @@ func (l *closedLog) repairOptions(bytes int64) segment.Options {
 // markClosed records that the log is verified and durable up to end, so the next Open can skip
 // recovery.
 func (l *closedLog) markClosed(end int64) error {
-	found, err := l.ListSegments()
+	found, err := l.Resurvey()
 	if err != nil {
 		return err
 	}

@@ -2,13 +2,16 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/refetch"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/record"
@@ -50,7 +53,7 @@ func (r *repairing) fetchWhole(l *closedLog) (done bool, err error) {
 	if err == nil {
 		err = r.store.find()
 	}
-	if err != nil || r.store.Copy == nil || r.store.Copy.Log == nil {
+	if err != nil || r.store.Copy == nil {
 		return false, err
 	}
 	if r.opts.Apply {
@@ -59,99 +62,143 @@ func (r *repairing) fetchWhole(l *closedLog) (done bool, err error) {
 		}
 		l.locked = true
 	}
-	if r.opts.Apply && vacant {
-		if err := r.store.Seed(); err != nil {
-			return false, err
-		}
-	}
-	if vacant && !r.opts.Apply {
-		l.State = r.store.Copy.Log.State()
-	} else if err := l.ReadState(); err != nil {
-		return false, err
-	}
-	r.report.Downloaded, err = r.store.Absent(logfiles.Segments{})
-	if len(r.report.Downloaded) == 0 || err != nil {
+	if err := r.fetchAll(l, vacant); err != nil || len(r.store.Names) == 0 {
 		return false, err
 	}
 	r.report.Applied, r.report.Damage, r.report.End = r.opts.Apply, 1, r.store.Copy.Log.End
+	r.noteFetched()
 	return !r.opts.Apply, nil
+}
+
+// fetchAll fetches every segment that the log lacks. If `seed` is true, the log first gets the copy's state.
+func (r *repairing) fetchAll(l *closedLog, seed bool) (err error) {
+	if seed && r.opts.Apply {
+		err = r.store.Seed()
+	}
+	var found logfiles.Segments
+	if seed && !r.opts.Apply {
+		l.State = r.store.Copy.Log.State()
+	} else if err == nil {
+		found, err = l.Survey()
+	}
+	if err != nil {
+		return err
+	}
+	return r.fetchMissing(l, found)
+}
+
+// fetchMissing fetches the offsets that the log's manifest requires, and those after its end.
+func (r *repairing) fetchMissing(l *closedLog, found logfiles.Segments, damaged ...manifest.Range) error {
+	before := l.Manifest()
+	end, err := l.end(found)
+	if err == nil {
+		err = r.store.Fetch(found, end, damaged...)
+	}
+	if err != nil || !r.opts.Apply {
+		return err
+	}
+	if found, err = l.Resurvey(); err != nil {
+		return err
+	}
+	if err := r.store.Accept(found, before); err != nil {
+		return err
+	}
+	return l.ChangeState(func(*checkpoint.State) {}) // makes a rebuilt manifest valid
+}
+
+func (r *repairing) noteFetched() {
+	r.report.Downloaded = slices.Compact(slices.Sorted(slices.Values(r.store.Names)))
+	r.report.UnshippedLost = r.store.Rewound
 }
 
 // useCopies fetches what the plan would give up, as far as the store has it intact. It reports whether it has
 // changed a file. A dry run only checks the copies, and corrects the report.
 func (r *repairing) useCopies() (changed bool, err error) {
-	report := &r.report
-	lostList := slices.ContainsFunc(report.Left, func(p verify.Problem) bool { return p.File == layout.TiersName })
+	report, l := &r.report, r.log
+	unchecked := slices.ContainsFunc(l.Manifest().Changes, func(c manifest.Change) bool { return c.Kind == manifest.Lost || c.Kind == manifest.Resumed })
+	lostList := slices.ContainsFunc(report.Left, func(p verify.Problem) bool { return p.File == layout.TiersName || p.Kind == "store_conflict" })
 	switch {
-	case len(report.Removed)+len(report.Gaps) == 0 && report.Missing.First == report.Missing.Next && !lostList && !refetch.LacksStart(r.log.Dir, r.dir):
+	case len(report.Removed)+len(report.Gaps) == 0 && report.Missing.First == report.Missing.Next && !lostList && !l.InDoubt() && !unchecked:
 		return false, nil
 	case r.store == nil:
 		r.noteInStore()
 		return false, nil
 	}
-	if err := r.store.find(); err != nil {
+	end, err := l.end(r.dir)
+	if err == nil {
+		err = r.store.find()
+	}
+	if err == nil {
+		err = r.store.Compare(r.dir, end)
+	}
+	if errors.Is(err, refetch.ErrConflict) {
+		return r.opts.Apply, r.takeCopy()
+	} else if err != nil {
 		return false, err
 	}
-	var names []string
 	for i, base := range r.dir.Bases {
-		name := layout.LogName(base)
 		covered, err := r.fetchDamaged(i)
 		if err != nil {
 			return false, err
-		} else if covered > 0 {
-			names = append(names, name)
-			report.Removed = slices.DeleteFunc(report.Removed, func(d DamagedRange) bool { return d.File == name && d.Position < covered })
 		}
+		report.Removed = slices.DeleteFunc(report.Removed, func(d DamagedRange) bool { return d.File == layout.LogName(base) && d.Position < covered })
 	}
-	absent, err := r.store.Absent(r.dir)
-	if err != nil {
-		return false, err
+	if r.opts.Apply {
+		err = l.Check(r.dir)
 	}
-	names = append(names, absent...)
-	slices.Sort(names)
-	names = slices.Compact(names)
-	r.dropFetchedGaps(absent)
-	report.Downloaded = append(report.Downloaded, names...)
-	return r.opts.Apply && len(names) > 0, nil
+	if err == nil {
+		err = r.fetchMissing(l, r.dir, r.removedOffsets()...) // the store may have them in another version of the segment
+	}
+	r.noteFetched()
+	r.dropFetched()
+	return r.opts.Apply && (len(report.Downloaded) > 0 || l.Findings.ManifestLost), err
+}
+
+// takeCopy replaces a log that conflicts with its copy.
+func (r *repairing) takeCopy() (err error) {
+	r.conflicts, err = r.store.TakeCopy(r.dir)
+	if err == nil {
+		err = r.fetchAll(r.log, !r.opts.Apply)
+	}
+	r.report = RepairReport{SetAside: r.conflicts, Damage: 1, End: r.store.Copy.Log.End, JournalMissing: r.report.JournalMissing}
+	r.noteFetched()
+	return err
 }
 
 // fetchDamaged replaces the bad ranges of segment i. See refetch.Log.Damaged for the result.
 func (r *repairing) fetchDamaged(i int) (covered int64, err error) {
-	var ranges []refetch.Range
+	var ranges []refetch.Bytes
 	for _, d := range r.segments[i].ranges {
 		to := d.Position + d.Length
 		if to >= r.sizes[i] { // the file may have been cut
 			to = math.MaxInt64
 		}
-		ranges = append(ranges, refetch.Range{From: d.Position, To: to})
+		ranges = append(ranges, refetch.Bytes{From: d.Position, To: to})
 	}
 	if len(ranges) == 0 || r.dir.Suffix[r.dir.Bases[i]] != "" {
 		return 0, nil
 	}
 	for _, m := range r.corrected[r.name(i)] {
-		ranges = append(ranges, refetch.Range{From: m.Position, To: m.Position + record.HeaderSize})
+		ranges = append(ranges, refetch.Bytes{From: m.Position, To: m.Position + record.HeaderSize})
 	}
 	return r.store.Damaged(r.dir.Bases[i], r.baseAt(i+1), ranges)
 }
 
-// dropFetchedGaps removes from the report the lost offsets that the files bring back.
-func (r *repairing) dropFetchedGaps(names []string) {
-	report := &r.report
-	for _, name := range names {
-		f, _ := layout.ParseFile(name)
-		if f.Kind != layout.Log {
-			report.Left = slices.DeleteFunc(report.Left, func(p verify.Problem) bool { return p.File == name })
-			continue
-		}
-		i, present := slices.BinarySearch(r.dir.Bases, f.Base)
-		if present {
-			i++
-		}
-		report.Gaps = slices.DeleteFunc(report.Gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i) })
-		if c := r.store.Copy; i == len(r.dir.Bases) && c != nil && c.Log.End >= report.Missing.Next {
-			report.Missing, report.Filled = segment.OffsetRange{}, segment.OffsetRange{}
-		}
+// dropFetched removes from the report what the fetched files bring back.
+func (r *repairing) dropFetched() {
+	report, missing := &r.report, []segment.OffsetRange{r.report.Missing}
+	for _, got := range r.store.Fetched {
+		report.Removed = slices.DeleteFunc(report.Removed, func(d DamagedRange) bool {
+			return got.First <= d.FirstOffset && d.LastOffset < got.Next && d.FirstOffset < got.Next
+		})
+		report.Gaps, missing = manifest.Without(report.Gaps, got), manifest.Without(missing, got)
 	}
+	if len(missing) == 0 {
+		report.Missing, report.Filled = segment.OffsetRange{}, segment.OffsetRange{}
+	} else {
+		report.Missing = missing[0]
+	}
+	report.Left = slices.DeleteFunc(report.Left, func(p verify.Problem) bool { return slices.Contains(report.Downloaded, p.File) })
 }
 
 // noteInStore names the tiered segments that the plan takes records from.

@@ -181,10 +181,11 @@ func (f *findings) sort(p verify.Problem) {
 	switch {
 	case p.Kind == "missing_end":
 		f.endMissing = true
-	case p.Kind == "segment_gap" && p.Severity == verify.Damage:
+	case p.Kind == "segment_gap" && p.Severity == verify.Damage, p.Kind == "missing_start":
 		i, _ := slices.BinarySearch(f.dir.Bases, p.Offset+1)
 		f.gaps = append(f.gaps, segment.OffsetRange{First: p.Offset, Next: f.dir.Bases[i]})
 	case p.Severity == verify.Note, p.Kind == "orphan": // opening the log for writing removes orphans
+	case p.Kind == "segment_replaced", p.Kind == "manifest_lost": // the repair lists the segments again
 	case file.Kind == layout.Log && f.inLog(file.Base, p):
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex:
 		f.stale[file.Base] = true

@@ -27,18 +27,11 @@ func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) err
 			break
 		}
 		first, open := t.open[e.ProducerID]
-		epoch, seen := t.epochs[e.ProducerID]
+		_, seen := t.epochs[e.ProducerID]
 		if !open || !seen || e.FirstOffset > first || e.LastOffset < t.next {
 			continue
 		}
-		data, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
-			Offset: e.LastOffset, LeaderEpoch: t.last.LeaderEpoch, Timestamp: max(t.last.MaxTimestamp, record.NoTimestamp), ProducerID: e.ProducerID, ProducerEpoch: epoch,
-			Marker: record.EndTxnMarker{Type: record.Abort, CoordinatorEpoch: t.coordinators[e.ProducerID]},
-		})
-		if err != nil {
-			return err
-		}
-		marker, err := record.Parse(data)
+		marker, err := t.marker(e.ProducerID, e.LastOffset, record.Abort)
 		if err == nil {
 			err = take(marker, e.LastOffset)
 		}
@@ -47,6 +40,18 @@ func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) err
 		}
 	}
 	return nil
+}
+
+// marker builds the marker that ends the open transaction of a producer.
+func (t *abortedTxns) marker(producer, offset int64, result record.ControlType) (record.Batch, error) {
+	data, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
+		Offset: offset, LeaderEpoch: t.last.LeaderEpoch, Timestamp: max(t.last.MaxTimestamp, record.NoTimestamp), ProducerID: producer, ProducerEpoch: t.epochs[producer],
+		Marker: record.EndTxnMarker{Type: result, CoordinatorEpoch: t.coordinators[producer]},
+	})
+	if err != nil {
+		return record.Batch{}, err
+	}
+	return record.Parse(data)
 }
 
 // markerLimit returns an exclusive upper bound for lost markers: any marker that was lost from the end

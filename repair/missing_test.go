@@ -43,13 +43,13 @@ func TestALostSegmentIsDamage(t *testing.T) {
 		{"its log, of a log that was never compacted", func(v specimen.Log) { v.RemoveSegment(8, layout.Log) },
 			"their segment is lost, and only 00000000000000000008.index remains"},
 		{"all its files", func(v specimen.Log) { v.RemoveSegment(8, all...) },
-			"the log was never compacted there, so a segment is lost"},
+			"no removal is recorded there, so a segment is lost"},
 		{"its bytes", func(v specimen.Log) { v.Write(layout.LogName(8), nil) },
-			"the log is empty, but its indexes are not"},
+			"no removal is recorded there, so a segment is lost"},
 		{"its log, and the state", func(v specimen.Log) { v.RemoveSegment(8, layout.Log, layout.OffsetIndex); v.ForgetState() },
 			"their segment is lost, and only 00000000000000000008.timeindex remains"},
 		{"its bytes, and the state", func(v specimen.Log) { v.Write(layout.LogName(8), nil); v.ForgetState() },
-			"the log is empty, but its indexes are not"},
+			"no removal is recorded there, so a segment is lost"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,10 +60,9 @@ func TestALostSegmentIsDamage(t *testing.T) {
 			require.Contains(t, gap(r), "offsets 8 to 15 are missing before the next segment: "+tt.want)
 			require.Equal(t, int64(8), r.ReadableBelow)
 
-			// Opening it for writing does not make it sound.
-			l, err := seglog.Open(v.Dir, seglog.Options{})
-			require.NoError(t, err)
-			require.NoError(t, l.Close())
+			_, err := seglog.Open(v.Dir, seglog.Options{})
+			require.ErrorIs(t, err, seglog.ErrCorrupt)
+			require.ErrorContains(t, err, "offsets 8 to 15 are missing")
 			require.Contains(t, gap(v.Verify(seglog.VerifyOptions{})), "damage segment_gap")
 		})
 	}
@@ -133,20 +132,18 @@ func TestAGapThatTheLogWasGivenIsNotDamage(t *testing.T) {
 func TestOpeningTellsOfALostSegmentAndKeepsItsIndexes(t *testing.T) {
 	v := missingLog(t)
 	v.Remove(layout.LogName(8))
-	for range 2 {
-		for _, readOnly := range []bool{true, false} {
-			l, err := seglog.Open(v.Dir, seglog.Options{ReadOnly: readOnly})
-			require.NoError(t, err)
-			s, err := l.Stats()
-			require.NoError(t, err)
-			require.Equal(t, []seglog.OffsetRange{{First: 8, Next: 16}}, s.Recovery.Missing)
-			require.Empty(t, s.Recovery.Removed)
-			require.NoError(t, l.Close())
-		}
-	}
+	_, err := seglog.Open(v.Dir, seglog.Options{})
+	require.ErrorContains(t, err, "logtool repair "+v.Dir+" --yes")
+	reader, err := seglog.Open(v.Dir, seglog.Options{ReadOnly: true})
+	require.NoError(t, err)
+	found, err := reader.Stats()
+	require.NoError(t, err)
+	require.Equal(t, []seglog.OffsetRange{{First: 8, Next: 16}}, found.Recovery.Missing)
+	require.NoError(t, reader.Close())
 	require.FileExists(t, v.Path(layout.OffsetIndexName(8)))
 
 	// One that says nothing goes: its offsets are in the segment before.
+	v.Repaired()
 	v.Write(layout.OffsetIndexName(4), make([]byte, 8))
 	l, err := seglog.Open(v.Dir, seglog.Options{})
 	require.NoError(t, err)
@@ -161,9 +158,14 @@ func TestReadingAnEmptiedSegmentIsDamage(t *testing.T) {
 		v := missingLog(t)
 		v.Write(layout.LogName(8), nil)
 		l, err := seglog.Open(v.Dir, seglog.Options{ReadOnly: readOnly})
+		var damage *seglog.CorruptionError
+		if !readOnly {
+			require.ErrorAs(t, err, &damage)
+			require.Equal(t, [2]int64{8, 15}, [2]int64{damage.FirstOffset, damage.LastOffset})
+			continue
+		}
 		require.NoError(t, err)
 		_, err = l.Get(9)
-		var damage *seglog.CorruptionError
 		require.ErrorAs(t, err, &damage)
 		require.Equal(t, [2]int64{8, 15}, [2]int64{damage.FirstOffset, damage.LastOffset})
 		var offsets []int64

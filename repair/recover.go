@@ -283,6 +283,10 @@ func (r *recovering) copy() (err error) {
 		return err
 	}
 	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: len(r.txns.open) > 0}
+	r.out.State.Truncations, r.out.State.TruncatedTo = r.log.State.Truncations, r.log.State.TruncatedTo
+	if err := r.out.relist(); err != nil {
+		return err
+	}
 	return r.out.markClosed(r.report.End)
 }
 
@@ -293,7 +297,7 @@ func (r *recovering) knownGaps() int64 {
 	if r.log.Foreign() || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
 		return r.report.End
 	}
-	return min(max(r.log.ReadHistory().CleanedTo, r.log.State.KnownGaps), r.report.End)
+	return min(max(r.log.CleanedTo(), r.log.State.KnownGaps), r.report.End)
 }
 
 // beginEmpty handles a copy without batches: it starts an empty log at r.from.

@@ -47,7 +47,10 @@ func TestARecoveredLogHoldsWhatTheOldOneDid(t *testing.T) {
 	for _, segmentBytes := range []int64{0, 400} {
 		v := specimen.New(t, 20, 3, segmentBytes)
 		out, r := v.Recovered(seglog.RecoverOptions{IndexIntervalBytes: 1})
-		require.Equal(t, specimen.Contents(t, v.Dir, "*"), specimen.Contents(t, out.Dir, "*"))
+		want, got := specimen.Contents(t, v.Dir, "*"), specimen.Contents(t, out.Dir, "*")
+		require.Contains(t, got, layout.ManifestName)
+		got[layout.ManifestName] = want[layout.ManifestName] // each has its own id
+		require.Equal(t, want, got)
 		require.Equal(t, []seglog.OffsetRange{{First: 0, Next: 60}}, r.Kept)
 		require.Empty(t, r.LeftOut)
 		require.False(t, r.Stopped)

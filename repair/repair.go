@@ -60,7 +60,7 @@ type RepairReport struct {
 	// Missing is the range of offsets at the log end that were once durable but are not in the log. The
 	// range is empty if First equals Next. After the repair, new records get offsets after this range.
 	Missing segment.OffsetRange
-	// Gaps lists the offsets that were lost with a segment in the middle of the log. After the repair
+	// Gaps lists the offsets that were lost with a segment other than the last. After the repair
 	// they no longer count as damage.
 	Gaps []segment.OffsetRange
 	// Mended lists the batches whose length field was wrong. They are kept, with the length corrected.
@@ -84,6 +84,9 @@ type RepairReport struct {
 	// JournalMissing is true if the log may lack its newest records; see Recovery.JournalMissing.
 	// Except after a dry run, the journal can no longer restore them.
 	JournalMissing bool
+	// UnshippedLost is true if the end of the log is fetched from the store, and the log may have had newer records than
+	// its copy. New records then get their offsets again.
+	UnshippedLost bool
 }
 
 // Needed reports whether there is anything to repair.
@@ -146,6 +149,9 @@ type repairing struct {
 	report RepairReport
 	store  *copies // nil without RepairOptions.Remote
 
+	outcomes  outcomes // nil until a marker may be lost
+	conflicts []string // the segments that were set aside for the store's copy
+
 	segments []outline
 	epochs   leaderepoch.Collector // collected from the batches
 	lastTime int64                 // timestamp of the last good batch
@@ -156,7 +162,7 @@ type outline struct {
 	ranges       []DamagedRange // the byte ranges to remove
 	next         int64          // offset after the last good batch
 	filler       []byte         // an empty batch to be added, or nil
-	markers      []record.Batch // rebuilt ABORT markers
+	markers      []record.Batch // rebuilt markers
 	aborted      []txnindex.Entry
 	rewritten    bool // the segment is rewritten without the bad ranges, and split if offsets overflow
 	reindexed    bool // the offset and time indexes are rebuilt
@@ -169,6 +175,7 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 		return err
 	}
 	defer l.Unlock()
+	l.Thorough = true
 	r.report.JournalMissing = logfiles.LacksJournal(l.FS, l.Path)
 	r.store = newCopies(ctx, l, r.opts)
 	if done, err := r.fetchWhole(l); done || err != nil {
@@ -181,11 +188,15 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	if err := r.examine(ctx, l, found); err != nil {
 		return err
 	}
-	if changed, err := r.useCopies(); err != nil {
-		return err
-	} else if changed {
-		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: RepairReport{Applied: true, Downloaded: r.report.Downloaded, JournalMissing: r.report.JournalMissing}}
-		if found, err = l.ListSegments(); err != nil {
+	for range 2 { // the segments that remain after a conflict may be damaged too
+		if changed, err := r.useCopies(); err != nil {
+			return err
+		} else if !changed {
+			break
+		}
+		done := RepairReport{Applied: true, Downloaded: r.report.Downloaded, JournalMissing: r.report.JournalMissing, UnshippedLost: r.report.UnshippedLost}
+		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: done, store: r.store, conflicts: r.conflicts}
+		if found, err = l.Resurvey(); err != nil {
 			return err
 		}
 		if err := r.examine(ctx, l, found); err != nil {
@@ -257,7 +268,10 @@ func (r *repairing) plan() (err error) {
 		r.segments[i].reindexed = r.segments[i].rewritten || r.stale[base]
 		r.announce(base, r.segments[i])
 	}
-	r.report.SetAside = r.aside
+	r.report.SetAside = slices.Concat(r.conflicts, r.aside)
+	if f := l.Findings; f.LostSegment > 0 || len(f.Replaced) > 0 {
+		r.report.Rebuilt = append(r.report.Rebuilt, layout.ManifestName)
+	}
 	if r.noEpochs {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.LeaderEpochCheckpointName)
 	}
@@ -282,16 +296,23 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 		r.lastTime = b.MaxTimestamp()
 		r.epochs.Add(b.LeaderEpoch(), b.BaseOffset())
 	}
-	restore := func(marker record.Batch, offset int64) error {
+	insert := func(marker record.Batch) error {
 		count(marker)
-		out.markers, r.report.Aborts = append(out.markers, marker), append(r.report.Aborts, offset)
+		out.markers = append(out.markers, marker)
 		return nil
+	}
+	restore := func(marker record.Batch, offset int64) error {
+		r.report.Aborts = append(r.report.Aborts, offset)
+		return insert(marker)
 	}
 	s, err := r.eachGoodBatch(i, func(b record.Batch, _ int64) error {
 		count(b)
 		return nil
 	}, func(d DamagedRange) error {
 		if err := txns.lostAborts(d.LastOffset+1, restore); err != nil {
+			return err
+		}
+		if err := r.lostMarkers(txns, d.FirstOffset, d.LastOffset+1, insert); err != nil {
 			return err
 		}
 		if txns.next <= d.LastOffset {
@@ -311,10 +332,14 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	if err == nil {
 		err = txns.lostAborts(r.log.markerLimit(r.dir.Bases, i), restore)
 	}
+	gap := slices.ContainsFunc(r.gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i+1) })
+	if err == nil && gap {
+		err = r.lostMarkers(txns, s.next, r.baseAt(i+1), insert)
+	}
 	if len(out.markers) > 0 {
 		s.next = max(s.next, txns.next)
 	}
-	if slices.ContainsFunc(r.gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i+1) }) {
+	if gap {
 		r.markUndecided(txns)
 	}
 	corrected := keptOf(r.corrected[r.name(i)], out.ranges)

@@ -361,6 +361,7 @@ func TestRepairKeepsTransactionIndexesInStepWithTheLog(t *testing.T) {
 func TestAnEmptySwapReplacesItsSegment(t *testing.T) {
 	v := specimen.New(t, 30, 2, 800)
 	bases := segmentBases(t, vfs.OS, v.Dir)
+	v.ForgetState() // a broker has made the swap
 	v.Write(layout.LogName(bases[1])+layout.SwapSuffix, nil)
 	require.Equal(t, bases, segmentBases(t, vfs.OS, v.Dir))
 	l, err := seglog.Open(v.Dir, seglog.Options{})

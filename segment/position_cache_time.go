@@ -4,7 +4,9 @@ import (
 	"runtime/debug"
 	"sort"
 
+	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/timeindex"
 )
 
 // Timestamps usually increase from record to record. In that case a look-up by time is a binary search
@@ -35,7 +37,9 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 	// The time index has no entry for an interval that did not raise the maximum timestamp.
 	for n := range maxTimeIntervals {
 		v := p.find(s.memory.owner.Load(), slot, 0)
+		end, inside := s.open.index.IfAt(slot)
 		switch {
+		case v == nil && n == 0 && inside && s.endsWith(end, entry): // all its records are older, so it need not be read
 		case v == nil:
 			return at, false, offset
 		case v.records == 0 || !v.rising, n == 0 && entry.Timestamp >= 0 && (v.newest > entry.Timestamp || v.first > entry.Offset):
@@ -44,7 +48,6 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 			at, found = s.bisect(it, v, timestamp)
 			return at, found && at.Offset >= start, -1
 		}
-		end, inside := s.open.index.IfAt(slot)
 		if !inside {
 			return at, false, -1
 		}
@@ -52,6 +55,21 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 		slot++
 	}
 	return at, false, -1
+}
+
+// endsWith reports whether the interval that ends at the entry `end` ends with the batch of a time index entry,
+// and whether that batch confirms the entry.
+func (s *Segment) endsWith(end index.Entry, e timeindex.Entry) (ok bool) {
+	if e.Timestamp < 0 || e.Offset != end.Offset || end.Position+record.HeaderSize > s.size.Load() {
+		return false
+	}
+	memory := s.mappedTo(end.Position + record.HeaderSize)
+	if memory == nil {
+		return false
+	}
+	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
+	h, err := record.Summarize(memory[end.Position:][:record.HeaderSize])
+	return err == nil && h.LastOffset == e.Offset && h.MaxTimestamp == e.Timestamp
 }
 
 // maxTimeIntervals is the maximum number of intervals that TimeAt examines.

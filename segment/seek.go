@@ -60,14 +60,19 @@ func (s *Segment) seekIndexedBatch(c *Scanner, offset int64, p span, b Bound, si
 	c.Bound(b)
 	c.readUpTo(p.next)
 	c.last = p.from.Offset
-	if c.Trace != nil {
+	trace := c.Trace
+	c.Trace = nil // a wrong guess reads one header, and is no search of its own
+	h, err := c.Header()
+	c.Trace = trace
+	if err != nil || h.BaseOffset != p.from.Offset+1 || h.LastOffset != p.to.Offset {
+		s.noGuess.Store(guessPause)
+		return false
+	}
+	if trace != nil {
 		c.traceEntry(offset, p.to)
+		trace.Batch(c.pos, h)
 	}
-	if h, err := c.Header(); err == nil && h.BaseOffset == p.from.Offset+1 && h.LastOffset == p.to.Offset {
-		return true
-	}
-	s.noGuess.Store(guessPause)
-	return false
+	return true
 }
 
 // seekInterval positions c at the first batch of the interval that ends with the index entry number

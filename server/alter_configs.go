@@ -149,10 +149,10 @@ func (a alteration) apply(known *properties.Table, settings, inEffect map[string
 			return refuse(invalidConfig, "%.300s is not a list", change.Name)
 		case len(value) > math.MaxInt16: // refused below
 		case change.Op == kmsg.IncrementalAlterConfigOpAppend:
-			value = s.Normal(strings.Join(append(listItems(cmp.Or(settings[s.Name], inEffect[s.Name])), listItems(value)...), ","))
+			value = s.Normal(strings.Join(append(properties.Words(cmp.Or(settings[s.Name], inEffect[s.Name])), properties.Words(value)...), ","))
 		default:
-			named := listItems(value)
-			items := listItems(cmp.Or(settings[s.Name], inEffect[s.Name]))
+			named := properties.Words(value)
+			items := properties.Words(cmp.Or(settings[s.Name], inEffect[s.Name]))
 			value = strings.Join(slices.DeleteFunc(items, func(item string) bool { return slices.Contains(named, item) }), ",")
 		}
 		if err := checkValue(change.Name, &value); err != nil {

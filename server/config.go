@@ -62,11 +62,7 @@ func ConfigWithUsers(props map[string]string, users *access.Store) (Config, erro
 		case key == properties.DeadLetterPrefix && value == "":
 			p.values[key], c.Server.Shares.AnyDeadLetterName = value, true
 		case value != "":
-			if want, ok := s.Check(value); ok {
-				p.values[key] = value
-			} else {
-				p.refuse(key, value, want)
-			}
+			p.add(s, key, value)
 		}
 	}
 	var err error
@@ -102,6 +98,24 @@ func suggestions(key string) []string {
 type parser struct {
 	values map[string]string
 	errs   []error
+}
+
+// add takes a setting of the server if its value is valid.
+func (p *parser) add(s *properties.Setting, key, value string) {
+	want, ok := s.Check(value)
+	if ok && !hasData(key, value) {
+		want, ok = properties.CheckList(key, value)
+	}
+	if !ok {
+		p.refuse(key, value, want)
+		return
+	}
+	p.values[key] = value
+}
+
+// hasData reports whether a setting names a log directory that is in use, however odd its name is.
+func hasData(key, value string) bool {
+	return (key == "log.dirs" || key == "log.dir") && slices.ContainsFunc(properties.Items(value), mayHavePartitions)
 }
 
 func (p *parser) refuse(key, value, want string) {
@@ -166,7 +180,7 @@ func mayHavePartitions(path string) bool {
 
 func (p *parser) connectionOverrides() (limits map[string]int) {
 	const key = "max.connections.per.ip.overrides"
-	for _, item := range pairs(p.values[key]) {
+	for _, item := range properties.Pairs(p.values[key]) {
 		colon := strings.LastIndexByte(item, ':')
 		n, err := strconv.ParseInt(item[colon+1:], 10, 32)
 		if colon < 1 || err != nil {
@@ -181,19 +195,11 @@ func (p *parser) connectionOverrides() (limits map[string]int) {
 	return limits
 }
 
-// listItems splits at commas and spaces.
-func listItems(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
-
-var spacedColon = regexp.MustCompile(`\s*:\s*`)
-
-// pairs splits a list of KEY:VALUE.
-func pairs(list string) []string { return listItems(spacedColon.ReplaceAllString(list, ":")) }
-
 // listeners leaves out those of the controller.
 func (p *parser) listeners(tls tlsSettings) (all []Listener) {
-	controllers := listItems(strings.ToUpper(p.values["controller.listener.names"]))
+	controllers := properties.Words(strings.ToUpper(p.values["controller.listener.names"]))
 	protocols := map[string]string{"SSL": "SSL", "SASL_SSL": "SASL_SSL", "SASL_PLAINTEXT": "SASL_PLAINTEXT"}
-	for _, item := range pairs(strings.ToUpper(p.values["listener.security.protocol.map"])) {
+	for _, item := range properties.Pairs(strings.ToUpper(p.values["listener.security.protocol.map"])) {
 		name, protocol, _ := strings.Cut(item, ":")
 		protocols[name] = protocol
 	}
@@ -208,6 +214,9 @@ func (p *parser) listeners(tls tlsSettings) (all []Listener) {
 		}
 	}
 	for _, name := range names {
+		if protocols[name] == "" && properties.SeemsSecure(name) {
+			p.refuse("listeners", name, "SSL, SASL_PLAINTEXT, SASL_SSL, or a name that listener.security.protocol.map has")
+		}
 		opts, err := p.tls("listener.name."+strings.ToLower(name)+".", tls).listener(cmp.Or(protocols[name], "PLAINTEXT"))
 		if err != nil {
 			p.errs = append(p.errs, fmt.Errorf("listeners: %s: %w", name, err))
@@ -220,7 +229,7 @@ func (p *parser) listeners(tls tlsSettings) (all []Listener) {
 
 func (p *parser) endpoints(key string, without []string) (names []string, addresses map[string]string) {
 	addresses = map[string]string{}
-	for _, item := range listItems(p.values[key]) {
+	for _, item := range properties.Words(p.values[key]) {
 		name, hostPort, _ := strings.Cut(item, "://")
 		name = strings.ToUpper(name)
 		if _, ok := parseAddress(hostPort); !ok || addresses[name] != "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/server/access"
 )
 
@@ -21,22 +22,30 @@ func (p *parser) security(s *Security) {
 		p.refuse("authorizer.class.name", class, "a users file for the ACLs, too (seglog.users.file)")
 	}
 	mechanisms := p.values["sasl.enabled.mechanisms"]
-	for _, name := range listItems(strings.ToUpper(mechanisms)) {
+	for _, name := range properties.Words(strings.ToUpper(mechanisms)) {
 		if m := access.Mechanism(name); m == access.Plain || m.Hash() != nil {
 			s.Mechanisms = append(s.Mechanisms, m)
 		}
 	}
-	if len(listItems(mechanisms)) > 0 && len(s.Mechanisms) == 0 && hasUsers {
+	if len(properties.Words(mechanisms)) > 0 && len(s.Mechanisms) == 0 && hasUsers {
 		p.refuse("sasl.enabled.mechanisms", mechanisms, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512 among them")
 	}
 	for principal := range strings.SplitSeq(p.values["super.users"], ";") {
 		principal = strings.TrimSpace(principal)
-		if name, ok := strings.CutPrefix(principal, "User:"); ok && name != "" {
+		name, ok := properties.SuperUser(principal)
+		if name != "" {
 			s.SuperUsers = append(s.SuperUsers, name)
-		} else if principal != "" && !strings.Contains(principal, ":") && hasUsers {
-			p.refuse("super.users", principal, "User:NAME;User:NAME")
+		}
+		if !ok && principal != "" && s.Users != nil && !hasUser(s.Users, name) {
+			p.refuse("super.users", principal, "User:NAME;User:NAME, with semicolons between the users, and without quotes or wildcards")
 		}
 	}
+}
+
+// hasUser reports whether there is a user of exactly this name, however odd it is.
+func hasUser(users *access.Store, name string) bool {
+	_, known := users.Policy().Users[name]
+	return known
 }
 
 // tlsSettings are the ssl.* keys of the broker or of a listener.

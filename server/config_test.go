@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
@@ -99,4 +100,36 @@ func TestAMistypedSettingOfTheServerNamesTheRightOne(t *testing.T) {
 	config, err := server.ConfigFromProperties(propertiesOf("max.conections=5", "group.consumer.min.session.timeout.ms=5"))
 	require.NoError(t, err)
 	is(t, []seglog.UnknownPropertyError{{Key: "group.consumer.min.session.timeout.ms"}, {Key: "max.conections", Near: []string{"max.connections"}}}, config.Ignored)
+}
+
+func TestAListThatCannotMeanWhatItSeemsToIsRefused(t *testing.T) {
+	users := access.InMemory()
+	require.NoError(t, users.Update(func(p *access.Policy) error { return p.SetPassword("doe, j", "secret") }))
+	refused := map[string][]string{
+		"super.users": {"User:admin,User:bob", "User:admin User:bob", "User:admin,bob", `"User:admin"`, `"User:a;User:b"`, `User:"a"`, "[User:a]", "user:a",
+			"User: a", "User:", "User:*", "User:a # admin", "User:CN=a,O=b,User:CN=c", "Group:ops,User:a"},
+		"listeners":                        {`"SSL://:1"`, "[A://:1]", "SASL://:1", "OUTER_TLS://:1"},
+		"controller.listener.names":        {"A://:1", "A # the controller"},
+		"listener.security.protocol.map":   {"A=SSL", "A:TLS", "A:SSL,A:PLAINTEXT", "'A:SSL'", "A:SSL;B:SSL"},
+		"sasl.enabled.mechanisms":          {"PLAIN,SCRAM-SHA256", "PLAIN,SHA-512"},
+		"max.connections.per.ip.overrides": {"a:1;b:2", `"a":1`},
+	}
+	for _, s := range properties.OfBrokers().Rows {
+		if s.Type == properties.List && s.Inert == "" {
+			refused[s.Name] = append(refused[s.Name], `"a,b"`, "a;b", "[a, b]")
+		}
+	}
+	for key, values := range refused {
+		for _, value := range values {
+			_, err := server.ConfigWithUsers(map[string]string{key: value}, users)
+			require.ErrorContains(t, err, key, value)
+		}
+	}
+
+	odd := filepath.Join(t.TempDir(), "a;b")
+	require.NoError(t, os.MkdirAll(filepath.Join(odd, "t-0"), 0o755))
+	config, err := server.ConfigWithUsers(propertiesOf(`super.users=User:o'neil; User:CN=a,O="b, c";User:doe, j;`, "log.dirs="+odd,
+		"max.connections.per.ip.overrides=[::1]:5", "listeners=CLASSLESS://[::1]:1"), users)
+	require.NoError(t, err)
+	is(t, []string{"o'neil", `CN=a,O="b, c"`, "doe, j"}, config.Server.Security.SuperUsers)
 }

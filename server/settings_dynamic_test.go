@@ -151,7 +151,7 @@ func TestAGroupHasItsOwnTimes(t *testing.T) {
 
 // changeAll makes one change of each kind, and calls done after each.
 func (c *client) changeAll(done func()) {
-	is(c.t, "", c.change(ofBroker, "", "log.retention.ms=-1", "log.roll.ms=7"))
+	is(c.t, "", c.change(ofBroker, "", "log.retention.ms=999999999", "log.roll.ms=7"))
 	done()
 	is(c.t, "", c.change(ofGroup, "g", interval+"=9"))
 	done()
@@ -165,7 +165,7 @@ func (c *client) changes() int {
 	value := func(kind kmsg.ConfigResourceType, name, key string) string { return *c.describe(kind, name)[key].Value }
 	const topic = kmsg.ConfigResourceTypeTopic
 	state := fmt.Sprintln(value(topic, "t", "retention.ms"), value(topic, "t", "segment.ms"), value(ofGroup, "g", interval), levels["transaction.version"])
-	n, known := map[string]int{"604800000 604800000 5000 2\n": 0, "-1 7 5000 2\n": 1, "-1 7 9 2\n": 2, "-1 7 9 1\n": 3}[state]
+	n, known := map[string]int{"-1 604800000 5000 2\n": 0, "999999999 7 5000 2\n": 1, "999999999 7 9 2\n": 2, "999999999 7 9 1\n": 3}[state]
 	require.True(c.t, known, state)
 	return n
 }

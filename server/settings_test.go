@@ -102,6 +102,7 @@ func TestEverySettingIsDescribedWithTheDefaultOfTheTable(t *testing.T) {
 	_, c := start(t, configured(t))
 	broker := c.describeBroker()
 	ofThisBroker := map[string]bool{"node.id": true, "broker.id": true, "log.dirs": true, "listeners": true, "advertised.listeners": true}
+	ofThisBroker["log.retention.ms"], ofThisBroker["offsets.retention.minutes"] = true, true // servertest keeps all records
 	for _, s := range properties.OfBrokers().Rows {
 		e, described := broker[s.Name]
 		require.Equal(t, s.Origin != properties.Kafka3, described, s.Name)

@@ -96,6 +96,9 @@ func (s *Server) CreateTopic(name string, partitions int32, settings map[string]
 	return err
 }
 
+// ErrorCode returns the code of Kafka's protocol that a client would get for an error of CreateTopic.
+func (s *Server) ErrorCode(err error) int16 { return s.code(err) }
+
 // createTopic returns the existing topic together with the error that it exists.
 func (s *Server) createTopic(name string, partitions int32, settings map[string]string, dryRun bool) (*catalog.Topic, error) {
 	exists := refuse(topicAlreadyExists, "Topic '%s' already exists.", name) // scripts match Kafka's words

@@ -130,7 +130,7 @@ func TestTopicSettings(t *testing.T) {
 		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}},
 	}}).Topics[0].Partitions[0].ErrorCode)
 	is(t, 0, c.alter("t", unset, "retention.ms", ""))
-	is(t, "604800000 DEFAULT_CONFIG", c.setting("t", "retention.ms"))
+	is(t, "-1 STATIC_BROKER_CONFIG", c.setting("t", "retention.ms"))
 	ask(c, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
 		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "segment.ms", Value: kmsg.StringPtr("9")}},
@@ -144,7 +144,9 @@ func TestAPlainOpenKeepsCompactedTopics(t *testing.T) {
 	path := t.TempDir()
 	t.Run("served", func(t *testing.T) {
 		_, c := start(t, servertest.WithDir(path),
-			servertest.WithOptions(func(_ *server.Options, d *seglog.DirOptions) { d.Log.CleanupPolicy = seglog.CleanupCompact }),
+			servertest.WithOptions(func(_ *server.Options, d *seglog.DirOptions) {
+				d.Log.CleanupPolicy, d.Log.RetentionTime = seglog.CleanupCompact, time.Hour
+			}),
 			servertest.WithTopic("compacted", 1, "cleanup.policy=compact"), servertest.WithTopic("expiring", 1, "cleanup.policy=delete"))
 		for _, topic := range []string{"t", "compacted", "expiring"} {
 			is(t, 0, c.produce(topic, 0, batchOf(record.BuilderOptions{}, record.Record{Key: []byte("k"), Value: []byte("old"), Timestamp: 1})).ErrorCode)

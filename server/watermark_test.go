@@ -181,9 +181,9 @@ func TestAConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
 					p.CurrentLeaderEpoch = 0
 					is(t, 74, c.fetch(req).ErrorCode)
 					p.CurrentLeaderEpoch = c.topic("t").Partitions[0].LeaderEpoch
-					is(t, 1, p.CurrentLeaderEpoch)
+					require.True(t, p.CurrentLeaderEpoch == 1 || name == "Repair" && p.CurrentLeaderEpoch > 1, "a repair may raise the epoch further")
 					end := ask(c, &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
-						{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: 1, LeaderEpoch: 0}}},
+						{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: p.CurrentLeaderEpoch, LeaderEpoch: 0}}},
 					}}).Topics[0].Partitions[0]
 					is(t, []int64{0, kept}, []int64{int64(end.LeaderEpoch), end.EndOffset})
 					if kept < position {
@@ -193,7 +193,7 @@ func TestAConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
 					is(t, []string{"1", "2", "3", "4"}, valuesIn(t, c.fetch(req).RecordBatches))
 
 					b.Restart()
-					is(t, 1, dial(t, b.Addr()).topic("t").Partitions[0].LeaderEpoch)
+					is(t, p.CurrentLeaderEpoch, dial(t, b.Addr()).topic("t").Partitions[0].LeaderEpoch)
 				}
 				is(t, policy == seglog.SyncNever, truncations > 0)
 			})

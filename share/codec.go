@@ -129,3 +129,43 @@ func parseValue(b []byte, kind int16) (v value, err error) {
 	r.Tags(nil)
 	return v, r.End()
 }
+
+// StateRecord is a record of Topic.
+type StateRecord struct {
+	Group     string
+	Partition Partition
+	// Snapshot is true if the record replaces the earlier state, and false if it is merged into that.
+	Snapshot bool
+	// Start is the first offset that is not finished, or -1.
+	Start  int64
+	Ranges []StateRange
+}
+
+// StateRange is the state of the offsets from First to Last, inclusive.
+type StateRange struct {
+	First, Last int64
+	// State is "available", "acquired", "acknowledged", "archiving" or "archived".
+	State      string
+	Deliveries int
+}
+
+// ParseRecord decodes a record of Topic. For a nil value, Start is -1 and there are no Ranges. known is false
+// for a type of record that a newer broker wrote.
+func ParseRecord(key, value []byte) (r StateRecord, known bool, err error) {
+	k, kind, err := parseKey(key)
+	r = StateRecord{Group: k.group, Partition: k.Partition, Snapshot: kind == snapshotKey, Start: noStart}
+	known = kind == snapshotKey || kind == updateKey
+	if err != nil || !known || value == nil {
+		return r, known, err
+	}
+	v, err := parseValue(value, kind)
+	if err != nil {
+		return r, known, err
+	}
+	r.Start = v.start
+	for _, s := range v.batches {
+		name := [...]string{available: "available", acquired: "acquired", acknowledged: "acknowledged", archiving: "archiving", archived: "archived"}[s.state]
+		r.Ranges = append(r.Ranges, StateRange{First: s.first, Last: s.last, State: name, Deliveries: int(s.count)})
+	}
+	return r, known, nil
+}

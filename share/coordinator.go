@@ -32,6 +32,7 @@ type Coordinator struct {
 	groups     map[string]map[Partition]*partition
 
 	deadLetters deadLetters
+	rewinding   sync.Mutex // held by followRewinds, before mu and partition.mu
 
 	running context.Context
 	stop    context.CancelFunc
@@ -54,6 +55,8 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	for _, p := range c.all() {
 		c.resume(p)
 	}
+	store.Rewinds().Watchers.Store(c, c.followRewinds)
+	c.followRewinds()
 	// Ignore the error: the code that opened the store reports the groups that fail to load.
 	groups, _ := store.Groups(c.running)
 	for _, g := range groups {
@@ -167,6 +170,9 @@ func (c *Coordinator) closeOnce() error {
 	c.stop()
 	c.remote.EndAfter(closeGrace)
 	c.working.Wait()
+	c.store.Rewinds().Watchers.Delete(c)
+	c.rewinding.Lock()
+	defer c.rewinding.Unlock()
 	for _, p := range c.all() {
 		p.mu.Lock()
 		if p.stopTimer(); p.needsSnapshot && !p.gone {

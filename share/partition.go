@@ -39,7 +39,9 @@ type partition struct {
 	// resets counts how often the window was replaced or truncated. Coordinator.archive uses it to detect
 	// such a change while p.mu was unlocked.
 	resets int
-	gone   bool // the state was removed
+	// rewound is the epoch of the last rewind that was applied; see adjustToRewinds.
+	rewound int32
+	gone    bool // the state was removed
 
 	timer   *time.Timer // expires locks at `due`
 	due     time.Time   // zero while the timer is stopped
@@ -82,6 +84,7 @@ func (p *partition) adjustToLog(src source) {
 		p.replace(noStart)
 	}
 	p.serial = src.serial
+	p.adjustToRewinds(src.topic)
 	if p.start == noStart {
 		return
 	}

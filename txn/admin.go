@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/deletions"
 )
 
 // List returns all transactional ids, sorted.
@@ -56,6 +57,13 @@ func AbortStored(ctx context.Context, dir *seglog.Dir, id string) error {
 	c, err := load(dir, nil, Options{})
 	if err != nil {
 		return err
+	}
+	// The marker could end an earlier transaction, whose own marker is lost.
+	rewinds, err := deletions.ChangeRewinds(dir.TopicOptions(Topic).FS, dir.Path(), func(all []deletions.Rewind) []deletions.Rewind { return all })
+	if err != nil {
+		return err
+	} else if slices.ContainsFunc(rewinds, func(r deletions.Rewind) bool { return r.Log != "" && !slices.Contains(r.Done, Topic) }) {
+		return fmt.Errorf("%w: a partition may have lost records, so the next start of a server aborts all transactions", ErrNotAvailable)
 	}
 	return c.Abort(ctx, id)
 }

@@ -41,6 +41,16 @@ func parseKey(b []byte) (id string, known bool, err error) {
 	return id, true, r.End()
 }
 
+// ParseRecord decodes a record of Topic. For a nil value it sets only the ID. known is false for a type of
+// record that a newer broker wrote.
+func ParseRecord(key, value []byte) (m Metadata, known bool, err error) {
+	m.ID, known, err = parseKey(key)
+	if known && err == nil && value != nil {
+		m, err = parseValue(m.ID, value)
+	}
+	return m, known, err
+}
+
 func parseValue(id string, b []byte) (Metadata, error) {
 	r := wire.NewReader("transaction value", b, undecodable)
 	version := r.Int16("version")

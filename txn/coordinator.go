@@ -36,12 +36,13 @@ type Coordinator struct {
 	cluster cluster
 	remote  *waiting.Limit // nil unless the Dir has Remote.Sync
 
-	// Lock order: alarms.turn, entry.mu, then mu or the locks of the state log, the store
+	// Lock order: alarms.turn, rewinds.turn, entry.mu, rewinds.mu, then mu or the locks of the state log, the store
 	// and the logs.
 	mu      sync.RWMutex
 	entries map[string]*entry
 	idle    idleIDs
 
+	rewinds                      rewinds
 	alarms                       alarms
 	committed, aborted, timedOut atomic.Int64
 
@@ -70,6 +71,10 @@ type entry struct {
 	// written holds what must be on disk before the next step: the records of an ongoing
 	// transaction, or the markers of a prepared one.
 	written positions
+	// spans holds the offsets of the ongoing transaction. It is nil if an earlier process began that.
+	spans map[TopicPartition]span
+	// outcomes are the headers for the records of the decision and the end.
+	outcomes []seglog.Header
 	// marked holds the partitions that got their marker in a round that failed elsewhere.
 	marked map[TopicPartition]bool
 	// renewed is the session that asked for the present epoch. It may ask again.
@@ -85,8 +90,9 @@ type entry struct {
 // and those that a Producer of an earlier process left open. Kafka clients may continue
 // theirs. A transaction that cannot be finished yet does not fail Open: see Events.Failed.
 //
-// In a restored directory that may lack acknowledged writes, Open aborts all transactions, forgets
-// all ids and removes the members of all groups, so that no client builds on a lost write.
+// If the directory may lack acknowledged writes, after a restore or the repair of a partition, the Coordinator
+// aborts all transactions, forgets all ids and removes the members of all groups, so that no client builds on
+// a lost write.
 //
 // Close the Coordinator first, then the store, then the Dir.
 func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
@@ -106,6 +112,7 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	c.stop, c.close = stop, sync.OnceValue(c.closeOnce)
+	store.Rewinds().Watchers.Store(c, func() { _ = c.followRewinds() }) // Maintain tries again and reports
 	c.report(errors.Join(c.problems()...))
 	c.report(errors.Join(c.each(c.abortLocal), c.Maintain(ctx)))
 	if c.opts.CheckInterval > 0 {
@@ -183,6 +190,9 @@ func (c *Coordinator) closeOnce() error {
 	c.remote.EndAfter(closeGrace)
 	c.background.Wait()
 	c.closed.Store(true)
+	c.store.Rewinds().Watchers.Delete(c)
+	c.rewinds.turn.Lock()
+	defer c.rewinds.turn.Unlock()
 	return errors.Join(c.each(c.abortLocal), c.state.ends().sync())
 }
 
@@ -285,6 +295,9 @@ func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 	if next.State != Dead {
 		e.buf = next.appendValue(e.buf)
 		r.Value = e.buf[len(r.Key):]
+	}
+	if next.State.prepared() || next.State == CompleteCommit || next.State == CompleteAbort {
+		r.Headers = e.outcomes
 	}
 	// If only the store had a commit after a power loss, this directory would abort the transaction. A later
 	// restore would then commit records that consumers have already skipped.

@@ -57,7 +57,14 @@ func (c *Coordinator) decide(e *entry, result seglog.TransactionResult, version 
 	if !e.State.undecided() { // V2 may abort a transaction that wrote nothing
 		next.Partitions, next.Started = nil, time.Now().UnixMilli()
 	}
+	outcomes, err := c.outcomes(e, result) // an abort needs none
 	if result == seglog.Commit {
+		if err != nil { // the partition may come back without the records
+			return unavailable(err)
+		}
+		if len(c.unfenced()) > 0 {
+			return errRewound
+		}
 		if err := c.syncWritten(e); err != nil {
 			return fmt.Errorf("%w: %w", ErrNotDurable, err)
 		}
@@ -72,6 +79,7 @@ func (c *Coordinator) decide(e *entry, result seglog.TransactionResult, version 
 			}
 		}
 	}
+	e.outcomes = outcomes
 	return c.write(e, next)
 }
 
@@ -95,6 +103,7 @@ func (c *Coordinator) finish(e *entry) error {
 		return err
 	}
 	clear(e.marked)
+	e.spans, e.outcomes = nil, nil
 	if e.State == CompleteCommit {
 		c.committed.Add(1)
 	} else {
@@ -133,7 +142,7 @@ func (c *Coordinator) writeMarkers(e *entry) (failed error) {
 }
 
 func (c *Coordinator) mark(e *entry, tp TopicPartition, m Marker) error {
-	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	log, err := c.partition(tp)
 	if errors.Is(err, seglog.ErrNoPartition) {
 		if c.cluster.elsewhere(tp) || c.cluster.blind && m.ProducerID < firstID {
 			return errElsewhere

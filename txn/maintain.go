@@ -2,6 +2,7 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -42,7 +43,7 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 		return errClosed
 	}
 	var timedOut, long []Metadata
-	now := time.Now()
+	now, rewound := time.Now(), c.followRewinds()
 	err := c.each(func(e *entry) error {
 		if ctx.Err() != nil || c.closed.Load() {
 			return nil
@@ -63,7 +64,7 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 	if c.opts.AlarmAfter > 0 {
 		c.watchStableOffsets(now)
 	}
-	if err != nil {
+	if err = errors.Join(rewound, err); err != nil {
 		return err
 	}
 	return waiting.Err(ctx)

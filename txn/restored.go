@@ -5,59 +5,265 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/deletions"
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// resetAfterRestore handles a directory that was restored without the last writes that its clients
-// saw acknowledged. A producer that went on would commit a transaction whose first records are
-// lost. A member of a group would commit offsets past input whose output is lost.
-//
-// It also handles a directory that last ran with Remote.Sync, now runs without, and could not tell its
-// store. A restore would let the current producers continue, although it lacks their next writes. So they
-// are fenced now, and continue with ids that the store does not have.
-func (c *Coordinator) resetAfterRestore() error {
-	err := c.resetClients(layout.RewoundName, "the restored directory may lack acknowledged writes")
-	if err != nil || c.dir.RemoteOptions().Sync || c.opts.NoProducers {
-		return err
-	}
-	return c.resetClients(layout.SyncedName, "the directory no longer waits for its remote store, and could not tell the store")
+// rewinds is the coordinator's progress with the rewinds of its Dir.
+type rewinds struct {
+	turn sync.Mutex // held while the clients are reset; taken before any entry.mu
+	// fenced has the rewinds since which no transaction from before is undecided.
+	fenced atomic.Pointer[[]deletions.Rewind]
+	reset  []deletions.Rewind // those for which resetClients has finished; guarded by turn
+
+	mu sync.Mutex // taken after entry.mu
+	// unsettled has the partitions in which transactions may be open because their markers are lost. Nothing is
+	// written to such a partition before settle has ended them.
+	unsettled map[TopicPartition]bool
+	any       atomic.Bool // unsettled is not empty
+	history   *history    // of the unsettled partitions; nil until it is needed
+	undecided bool        // a transaction was left open, because a partition of the state does not load
 }
 
-// resetClients does nothing unless the directory has the named marker file, which it removes at the end.
-//
-// It aborts the open transactions, forgets all transactional ids, and removes the members of all
-// groups. Raising the epochs would not do: a producer may have reached the next epoch already.
-func (c *Coordinator) resetClients(name, reason string) error {
-	fsys, marker := c.dir.TopicOptions(Topic).FS, filepath.Join(c.dir.Path(), name)
+var errRewound = fmt.Errorf("%w: a partition may have lost records, and the transactions are being reset", ErrConcurrent)
+
+// unfenced returns the rewinds that the open transactions may be older than.
+func (c *Coordinator) unfenced() []deletions.Rewind {
+	pending := c.store.Rewinds().Pending(Topic)
+	if fenced := c.rewinds.fenced.Load(); fenced != nil {
+		return slices.DeleteFunc(pending, func(r deletions.Rewind) bool { return slices.ContainsFunc(*fenced, r.Is) })
+	}
+	return pending
+}
+
+// resetAfterRestore calls awaitReset. It also handles a directory that last ran with Remote.Sync, now runs
+// without, and could not tell its store. A restore would let the current producers continue, although it lacks
+// their next writes. So they are fenced now, and continue with ids that the store does not have.
+func (c *Coordinator) resetAfterRestore() error {
+	if err := c.awaitReset(); err != nil { // Maintain does the rest
+		return err
+	}
+	if c.dir.RemoteOptions().Sync || c.opts.NoProducers {
+		return nil
+	}
+	fsys, marker := c.dir.TopicOptions(Topic).FS, filepath.Join(c.dir.Path(), layout.SyncedName)
 	if _, err := fsys.Stat(marker); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	ids := len(c.entries)
+	if err := c.resetClients("the directory no longer waits for its remote store, and could not tell the store", len(c.entries) > 0, false); err != nil {
+		return err
+	}
+	return errors.Join(fsys.Remove(marker), fsys.SyncDir(c.dir.Path()))
+}
+
+// followRewinds handles a directory, or single partitions, that may lack writes which clients saw
+// acknowledged. A producer that went on would commit a transaction whose first records are lost. A member of
+// a group would commit offsets past input whose output is lost. The caller holds no entry.
+func (c *Coordinator) followRewinds() error {
+	s := &c.rewinds
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	pending := c.store.Rewinds().Pending(Topic)
+	if len(pending) == 0 || c.closed.Load() {
+		return nil
+	}
+	if err := c.resetLocked(pending); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var err error
+	for _, tp := range slices.Collect(maps.Keys(s.unsettled)) {
+		err = errors.Join(err, c.settleLocked(tp))
+	}
+	if err != nil || s.undecided {
+		return err // the rewinds stay in the file, so that the next Open goes on
+	}
+	return c.store.Rewinds().Done(pending, Topic)
+}
+
+// awaitReset returns when the clients have been reset for all rewinds. Unlike followRewinds, it does not try
+// again to open a partition that no transaction needs.
+func (c *Coordinator) awaitReset() error {
+	c.rewinds.turn.Lock()
+	defer c.rewinds.turn.Unlock()
+	if c.closed.Load() {
+		return seglog.ErrClosed
+	}
+	return c.resetLocked(c.store.Rewinds().Pending(Topic))
+}
+
+// resetLocked resets the clients, unless that was done for all of the pending rewinds.
+func (c *Coordinator) resetLocked(pending []deletions.Rewind) error {
+	if !slices.ContainsFunc(pending, func(r deletions.Rewind) bool { return !slices.ContainsFunc(c.rewinds.reset, r.Is) }) {
+		return nil
+	}
+	err := c.abortOpen(pending)
+	if err == nil {
+		err = c.resetClients("acknowledged writes may be lost", true, true)
+	}
+	if err == nil {
+		c.rewinds.reset = pending
+	}
+	return err
+}
+
+// abortOpen decides to abort each open transaction, but writes no marker. It then lists the partitions
+// that may have lost markers.
+func (c *Coordinator) abortOpen(pending []deletions.Rewind) error {
+	fresh := slices.DeleteFunc(c.unfenced(), func(r deletions.Rewind) bool { return !slices.ContainsFunc(pending, r.Is) })
 	err := c.each(func(e *entry) error {
+		if e.State.undecided() {
+			return c.decide(e, seglog.Abort, 2)
+		}
+		return c.settle(e) // a marker must not be more durable than its decision
+	})
+	if err != nil {
+		return fmt.Errorf("abort the open transactions, because acknowledged writes may be lost: %w", err)
+	}
+	s := &c.rewinds
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history = nil
+	if s.unsettled == nil {
+		s.unsettled = map[TopicPartition]bool{}
+	}
+	for _, p := range c.dir.Partitions() {
+		// If the state has lost records, any partition may have a transaction that the state does not know.
+		affects := func(r deletions.Rewind) bool { return r.Log == p.Name || strings.HasPrefix(r.Log, Topic+"-") }
+		if p.Topic != Topic && slices.ContainsFunc(fresh, affects) {
+			s.unsettled[TopicPartition{Topic: p.Topic, Partition: p.Partition}] = true
+		}
+	}
+	s.any.Store(len(s.unsettled) > 0)
+	s.fenced.Store(&pending)
+	return nil
+}
+
+// partition returns a log for records or markers. Opening the log may rewind it, so the check comes second.
+func (c *Coordinator) partition(tp TopicPartition) (*seglog.Log, error) {
+	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(c.unfenced()) > 0:
+		return nil, errRewound
+	case !c.rewinds.any.Load():
+		return log, nil
+	}
+	c.rewinds.mu.Lock()
+	defer c.rewinds.mu.Unlock()
+	return log, c.settleLocked(tp)
+}
+
+// settleLocked ends the open transactions of an unsettled partition. Otherwise they would hang, or get the
+// marker of their producer's next transaction.
+func (c *Coordinator) settleLocked(tp TopicPartition) error {
+	s := &c.rewinds
+	if !s.unsettled[tp] {
+		return nil
+	}
+	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	if err == nil && s.history == nil {
+		logs := map[string]bool{}
+		for tp := range s.unsettled {
+			logs[tp.String()] = true
+		}
+		var h history
+		if h, err = c.readHistory(logs); err == nil {
+			s.history = &h
+		}
+	}
+	if err == nil {
+		err = c.endLost(log, tp, *s.history)
+	}
+	if err != nil && !errors.Is(err, seglog.ErrNoPartition) {
+		return fmt.Errorf("end the transactions that %s has open: %w", tp, err)
+	}
+	if delete(s.unsettled, tp); len(s.unsettled) == 0 {
+		s.history = nil
+		s.any.Store(false)
+	}
+	return nil
+}
+
+// endLost writes the lost markers of a log, and reports the committed transactions that have lost records.
+func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history) error {
+	open, err := log.Transactions()
+	if err != nil {
+		return err
+	}
+	for _, t := range open {
+		result, known := h.outcomeOf(tp, t)
+		if !known && !h.producers[t.ProducerID] {
+			if t.ProducerID < firstID { // of another broker, or of a program that runs it on the Log
+				continue
+			} else if len(c.state.broken) > 0 {
+				c.rewinds.undecided = true
+				continue
+			}
+		}
+		if !known {
+			c.logger.Warn("aborted a transaction whose outcome is lost", "topic", tp.Topic, "partition", tp.Partition, "producer", t.ProducerID, "first_offset", t.FirstOffset)
+		}
+		p, _ := producerIn(log, t.ProducerID)
+		if err := c.appendMarker(log, tp, Marker{t.ProducerID, t.ProducerEpoch, result, max(p.CoordinatorEpoch, 0)}); err != nil {
+			return err
+		}
+	}
+	var torn []string
+	for _, r := range c.store.Rewinds().Pending(Topic) {
+		for p, o := range h.parts {
+			if r.Log == tp.String() && p.log == r.Log && o.committed && o.end > r.End {
+				torn = append(torn, o.id)
+			}
+		}
+	}
+	if len(torn) > 0 {
+		c.logger.Warn("committed transactions have lost records", "topic", tp.Topic, "partition", tp.Partition, "transactions", len(torn), "transactional_id", slices.Min(torn))
+	}
+	return log.SyncLocal(log.Offsets().End)
+}
+
+// resetClients aborts the open transactions, forgets all transactional ids, and optionally removes the members
+// of all groups. Raising the epochs would not do: a producer may have reached the next epoch already.
+//
+// With `lenient`, an id whose markers cannot be written yet is left to Maintain, so that one offline partition
+// does not stop all producers.
+func (c *Coordinator) resetClients(reason string, members, lenient bool) error {
+	ids := 0
+	err := c.each(func(e *entry) error {
+		ids++
 		err := c.finish(e)
 		if err == nil && e.State.undecided() {
 			err = c.fence(e)
 		}
-		if err != nil {
-			return err
+		switch {
+		case err == nil:
+			return c.forget(e)
+		case lenient && e.State.prepared():
+			return nil
 		}
-		return c.forget(e)
+		return err
 	})
 	ctx := context.Background()
 	groups, _ := c.store.Groups(ctx) // a group that cannot be loaded takes no commits
 	for _, g := range groups {
-		if g.MemberCount > 0 && (ids > 0 || name == layout.RewoundName) {
+		if g.MemberCount > 0 && members {
 			err = errors.Join(err, c.store.RemoveMembers(ctx, g.Group))
 		}
 	}
-	if err = errors.Join(err, c.state.ends().sync()); err == nil {
-		err = errors.Join(fsys.Remove(marker), fsys.SyncDir(c.dir.Path()))
-	}
-	if err != nil {
+	if err = errors.Join(err, c.state.ends().sync()); err != nil {
 		return fmt.Errorf("reset the clients, because %s: %w", reason, err)
 	}
 	if ids > 0 {

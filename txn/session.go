@@ -46,6 +46,11 @@ func (c *Coordinator) enter(ctx context.Context, id string, create bool) (*entry
 	if err := waiting.Err(ctx); err != nil {
 		return nil, unavailable(err)
 	}
+	if len(c.store.Rewinds().Pending(Topic)) > 0 {
+		if err := c.awaitReset(); err != nil {
+			return nil, unavailable(err)
+		}
+	}
 	e, err := c.lock(id, create)
 	if errors.Is(err, ErrNotFound) {
 		return nil, errExpired
@@ -187,7 +192,7 @@ func (c *Coordinator) add(e *entry, s Session, partitions ...TopicPartition) err
 	next := e.Metadata
 	if e.State != Ongoing {
 		next.State, next.Started, next.Partitions = Ongoing, time.Now().UnixMilli(), nil
-		e.alarmed = false
+		e.alarmed, e.spans = false, map[TopicPartition]span{}
 	}
 	var added []TopicPartition
 	for _, tp := range partitions {
@@ -230,7 +235,7 @@ func (c *Coordinator) Produce(ctx context.Context, s Session, tp TopicPartition,
 		if err := c.CheckPartition(tp); err != nil {
 			return err
 		}
-		log, err := c.dir.Partition(tp.Topic, tp.Partition)
+		log, err := c.partition(tp)
 		if err != nil {
 			return err
 		}
@@ -250,6 +255,7 @@ func (c *Coordinator) Produce(ctx context.Context, s Session, tp TopicPartition,
 		}
 		if at, err = write(log); err == nil {
 			e.wrote(log, at.LastOffset+1)
+			e.produced(tp, at)
 		}
 		return err
 	})
@@ -261,6 +267,9 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, s Session, group string
 	return c.as(ctx, s, func(e *entry) error {
 		tp := c.offsetsOf(group)
 		if err := c.admit(e, s, tp); err != nil {
+			return err
+		}
+		if _, err := c.partition(tp); errors.Is(err, errRewound) { // the store reports a log that does not open
 			return err
 		}
 		ctx, release := c.remote.Bound(context.WithoutCancel(ctx))

@@ -27,6 +27,7 @@ func (v *verification) directory() error {
 	if v.still {
 		to = 0 // nothing needs to be pinned
 	}
+	v.history = v.readHistory()
 	pinned, err := logfiles.Pin(v.opts.FS, v.dir, 0, to)
 	if err != nil {
 		return err
@@ -34,7 +35,7 @@ func (v *verification) directory() error {
 	defer pinned.Close()
 	found := pinned.Segments
 	v.opts.FS = pinned
-	v.History, v.orphans = v.files().ReadHistory(), found.Orphans
+	v.listed, v.log.FS = found, pinned
 	v.broker = v.readBrokerFacts()
 	jobs := make([]*segmentCheck, len(found.Bases))
 	for i, base := range found.Bases {
@@ -49,13 +50,21 @@ func (v *verification) directory() error {
 	if err := v.tiers(found.Bases[0]); err != nil {
 		return err
 	}
+	if err := v.start(); err != nil {
+		return err
+	}
 	if err := v.segments(jobs); err != nil {
 		return err
 	}
 	if err := v.others(pinned); err != nil {
 		return err
 	}
-	if err := v.brokersStart(found.Bases[0]); err != nil {
+	if !v.ended && v.tail.err == nil && (v.tail.unreadable == 0 || v.tail.reach > 0) { // the state files are lost
+		if err := v.missing(v.log.State); err != nil {
+			return err
+		}
+	}
+	if err := v.lostSegment(); err != nil {
 		return err
 	}
 	return v.brokersEnd()
@@ -93,7 +102,7 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
 		case e.Name() == layout.TiersName, e.Name() == layout.TiersSpareName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
 		// Damage to these files loses no records.
-		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), producerstate.IsRecentFile(e.Name()), e.Name() == checkpoint.GapsName:
+		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), producerstate.IsRecentFile(e.Name()), e.Name() == layout.GapsName:
 		case journal.IsTag(e.Name()) && pinned.InJournal > 0:
 			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records are only in the journal of the log directory: run logtool replay there")
 		case journal.IsTag(e.Name()) && v.files().JournalMissing(found.Entries):
@@ -142,7 +151,7 @@ func (v *verification) other(f layout.File, found logfiles.Segments) error {
 			return v.fileProblem(Warning, "orphan", f.Name, "it has no .log file: removed when the log is next opened for writing")
 		}
 		return nil
-	case layout.Log, layout.LockFile:
+	case layout.Log, layout.LockFile, layout.Manifest:
 		return nil
 	}
 	return v.small(f)
@@ -223,10 +232,7 @@ func (v *verification) state(f layout.File, path string) error {
 // writer may be truncating the log.
 func (v *verification) missing(state checkpoint.State) error {
 	tail := v.tail
-	want := state.DurableEnd
-	if !v.files().Untouched() {
-		want = min(want, v.files().BrokerState().RecoveryPoint)
-	}
+	want := v.readHistory().log.State.DurableEnd
 	if max(tail.next, tail.reach) >= want || state.LogStartOffset >= want || v.writer() {
 		return nil
 	}
@@ -320,7 +326,7 @@ func (v *verification) segmentFile(f layout.File) error {
 	job := v.newSegmentCheck(f.Base, f.State.Suffix())
 	job.only = f.Kind
 	job.last = v.lastLog() <= f.Base
-	job.left = job.last && v.files().ReadHistory().Left
+	job.left = job.last && v.readHistory().Left
 	if _, err := v.opts.FS.Stat(filepath.Join(v.dir, job.name)); errors.Is(err, fs.ErrNotExist) {
 		job.alone = true
 	}

@@ -32,6 +32,9 @@ func (s Segment) Verify(ctx context.Context, opts VerifyOptions) (VerifyReport, 
 	job.last, job.left, job.size = s.Next < 0, !s.Flushed, s.Size
 	err = v.segments([]*segmentCheck{job})
 	if err == nil && !job.last && !job.gone && job.err == nil {
+		if job.next < s.Next {
+			v.history = v.readHistory()
+		}
 		err = errors.Join(v.gap(job, &segmentCheck{base: s.Next}), v.overlap(job, s.Next))
 	}
 	if errors.Is(err, errFailFast) {

@@ -33,7 +33,8 @@ func (p Part) Verify(ctx context.Context, opts VerifyOptions) (report VerifyRepo
 }
 
 func (v *verification) part(p Part) error {
-	v.History, v.orphans = v.files().ReadHistory(), p.Segments.Orphans
+	v.history = v.readHistory()
+	v.listed = p.Segments
 	v.broker = v.readBrokerFacts()
 	var jobs []*segmentCheck
 	for i := p.First; i < p.End; i++ {

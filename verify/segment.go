@@ -273,7 +273,7 @@ func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	}
 	// A writer has finished the batches below its recovery point. A truncation during the check lowers
 	// that point, so it is read again.
-	if part.Kind == segment.Damaged && s.next < s.v.Closed && s.next < s.v.files().ReadHistory().Closed {
+	if part.Kind == segment.Damaged && s.next < s.v.Closed && s.next < s.v.readHistory().Closed {
 		return false, nil
 	}
 	return s.zeros(part.Position+part.Size, s.end)

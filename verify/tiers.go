@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/segment"
@@ -31,6 +30,9 @@ func (v *verification) readTiers() (*tier.List, error) {
 // lists a segment before it removes the segment's files, so tiers must run after those were listed.
 func (v *verification) tiers(firstBase int64) error {
 	list, err := v.readTiers()
+	if err == nil && list == nil && v.log.State.Offloaded && !v.writer() && v.report.Damage == 0 {
+		return v.fileProblem(Damage, "tiers_bad", layout.TiersName, "it is absent, although the log has offloaded segments")
+	}
 	if list == nil || list.Start >= firstBase {
 		return err
 	}
@@ -44,13 +46,10 @@ func (v *verification) tiers(firstBase int64) error {
 	v.report.Offloaded = count
 	err = v.fileProblem(Note, "offloaded", layout.TiersName, "%v are only in the remote store %.300q, and were not checked",
 		segment.OffsetRange{First: list.Start, Next: end}, list.Store)
-	state, _ := (&checkpoint.StateFiles{FS: v.opts.FS, Dir: v.dir}).Read() // a damaged state is reported elsewhere
-	if err != nil || end >= firstBase || firstBase <= max(state.KnownGaps, v.CleanedTo) || v.LeftOut(end, firstBase) || v.writer() {
+	hole := tier.Hole(list, v.log.State.LogStartOffset, v.log.State.KnownGaps)
+	if err != nil || hole.First >= hole.Next || v.writer() {
 		return err
 	}
-	v.readableUpTo(end, true)
-	return v.found(-1, Problem{
-		Severity: Damage, Kind: "missing_start", File: layout.TiersName, Position: -1, Offset: end, Entry: -1,
-		Detail: segment.OffsetRange{First: end, Next: firstBase}.String() + " are in neither tier: a local segment is lost",
-	})
+	v.readableUpTo(hole.First, true)
+	return v.missingStart(layout.TiersName, hole, "are in neither tier: the list is older than the log")
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/segment"
 )
 
 // VerifyOptions are choices for Verify. The zero value checks everything.
@@ -90,9 +89,8 @@ type verification struct {
 	still      bool        // no writer can change the files: the caller has the lock, or they are not in use
 	writerSeen atomic.Bool // see writer
 
-	logfiles.History               // the log's history, used to explain gaps
-	orphans          []layout.File // index files whose log is gone
-	lostBases        []int64       // base offsets of the orphans that prove a lost segment
+	history
+	lostBases []int64 // base offsets of the orphans that prove a lost segment
 
 	broker     brokerFacts
 	endMissing bool // missing_end was already reported
@@ -329,55 +327,6 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 func (v *verification) left(job *segmentCheck) bool {
 	pinned, ok := v.opts.FS.(*logfiles.Pinned)
 	return ok && pinned.Left(job.base)
-}
-
-// gap reports offsets that are missing between two segments, unless something explains them.
-func (v *verification) gap(before, job *segmentCheck) error {
-	if before == nil || before.next >= job.base || before.damagedFrom >= 0 {
-		return nil
-	}
-	if v.writer() {
-		v.History = v.files().ReadHistory() // compaction may have begun since
-	}
-	missing := segment.OffsetRange{First: before.next, Next: job.base}
-	p := Problem{Severity: Warning, Kind: "segment_gap", File: before.name, Position: -1, Offset: before.next, Entry: -1}
-	why := v.loss(before, missing)
-	switch {
-	case why != "":
-		p.Severity = Damage
-		v.readableUpTo(before.next, true)
-	case before.thinned || job.base <= v.CleanedTo || v.LeftOut(before.next, job.base):
-		return nil
-	default:
-		why = "compacted away, or lost"
-	}
-	p.Detail = fmt.Sprintf("%v are missing before the next segment: %s", missing, why)
-	return v.found(before.base, p)
-}
-
-// loss returns the evidence that the offsets missing after a segment were lost, or "" if there is
-// none. Offsets below the log start were removed on purpose.
-func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) string {
-	if missing.Next <= v.Explained {
-		return ""
-	}
-	for _, f := range v.orphans {
-		if f.Base >= missing.First && f.Base < missing.Next && !v.writer() {
-			v.lostBases = append(v.lostBases, f.Base)
-			return fmt.Sprintf("their segment is lost, and only %s remains", f.Name)
-		}
-	}
-	switch {
-	case missing.Next <= v.CleanedTo:
-		return ""
-	case before.bytes == 0 && before.offsets.Count+before.times.Count > 0 && !v.writer():
-		return "the log is empty, but its indexes are not"
-	case !before.thinned && missing.Next <= v.Closed:
-		return "the log was never compacted there, so a segment is lost"
-	case !before.thinned && missing.Next <= v.broker.flushed && missing.Next > v.broker.start && v.broker.dense():
-		return "the topic was never compacted, so they are lost"
-	}
-	return ""
 }
 
 // readableUpTo advances ReadableBelow. After a call with `final` set, later calls have no effect.

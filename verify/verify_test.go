@@ -565,7 +565,7 @@ func TestASegmentWithoutBatchesIsAGap(t *testing.T) {
 	v.Write(layout.TimeIndexName(8), nil)
 	r := v.Verify(seglog.VerifyOptions{})
 	require.Equal(t, []string{
-		"damage segment_gap " + layout.LogName(8) + ": offsets 8 to 15 are missing before the next segment: the log was never compacted there, so a segment is lost",
+		"damage segment_gap " + layout.LogName(8) + ": offsets 8 to 15 are missing before the next segment: no removal is recorded there, so a segment is lost",
 	}, specimen.Lines(r))
 
 	v.Remove(layout.LogName(8))

@@ -82,6 +82,11 @@ func HasShipped(fsys vfs.FS, dir string) bool {
 	return false
 }
 
+// Ships reports whether a log, or the log directory that contains it, has claimed a store before.
+func Ships(fsys vfs.FS, log string) bool {
+	return HasShipped(fsys, log) || HasShipped(fsys, filepath.Dir(log))
+}
+
 // ShippedTo returns the sorted URLs of the stores that a directory has claimed.
 func ShippedTo(fsys vfs.FS, dir string) (urls []string) {
 	t, _ := readTies(fsys, dir) // Claim reports the error

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"sort"
 	"time"
 
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
@@ -83,8 +86,22 @@ func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, 
 		if s.History == "" && slices.Contains(ShippedTo(fsys, root), r.c.store.String()) {
 			return nil, errors.New("the store is empty, although this directory has shipped to it; mount it")
 		}
+		if c := s.copyOf(dir, r.c.store); s.Claim.Owner == "" && c != nil && c.Log != nil && isBackupOf(fsys, path, c.Log) {
+			return c, nil
+		}
 	}
 	return nil, nil
+}
+
+// isBackupOf reports whether a one-time backup was made of the log at path, and has no record that a compaction
+// or a repair has removed since.
+func isBackupOf(fsys vfs.FS, path string, stored *Log) bool {
+	f := manifest.File{FS: fsys, Path: filepath.Join(path, layout.ManifestName)}
+	if f.Read(0) != nil || f.Manifest().ID == 0 || f.Manifest().ID != stored.Manifest {
+		return false
+	}
+	_, changed := f.Manifest().Explain(stored.Point(), manifest.Range{Next: math.MaxInt64})
+	return !changed
 }
 
 // Ping returns an error unless the store answers.

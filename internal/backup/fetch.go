@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 const (
@@ -113,7 +114,7 @@ func (x wanted) copy(from io.Reader, buf []byte) (err error) {
 			return err
 		}
 		if sum.add(chunk); out != nil {
-			if err := writeFull(out, chunk, x.position+done); err != nil {
+			if _, err := vfs.WriteFull(out, chunk, x.position+done); err != nil {
 				return localError{err}
 			}
 		}

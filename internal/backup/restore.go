@@ -141,11 +141,6 @@ func (t *target) open() (vfs.File, error) {
 	return t.fs.OpenFile(t.path, os.O_RDWR|os.O_CREATE, mode)
 }
 
-func writeFull(to io.WriterAt, b []byte, position int64) error {
-	_, err := vfs.WriteFull(to, b, position)
-	return err
-}
-
 type targetFolder struct {
 	dir     string
 	log     *Log
@@ -385,10 +380,7 @@ func (r *Restore) Tie(p *Point, earlier bool) error {
 		}
 	}
 	if p == nil || p.Head == nil || p.version1 || !p.Claim.Directory && p.Claim.Owner == "" {
-		if err := r.FS.Remove(filepath.Join(r.Target, layout.RemoteStateName)); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return vfs.RemoveIfExists(r.FS, filepath.Join(r.Target, layout.RemoteStateName))
 	}
 	return ties{1, map[string]tie{}}.write(r.FS, r.Target, p.History, tie{Restored: &restored{p.Head.Seq, earlier}})
 }

@@ -85,6 +85,9 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	if err := s.compare(ctx); err != nil {
 		return err
 	}
+	if err := s.gate(); err != nil {
+		return err
+	}
 	if err := s.uploadLarge(ctx); err != nil {
 		return err
 	}
@@ -383,12 +386,10 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 // Normally the point deletes a log only if the directory has recorded the log's deletion (see
 // Capture.Deleted). That record is not needed if the folder is not a log. It is also not needed in the first
 // point after a restore to an earlier point.
-//
-// A history of one-time backups needs no record of the deletion either, for two reasons. The directory may
-// belong to a Kafka broker, which does not record deletions. And such a history never holds the only copy of
-// a log.
+// One-time backups of a broker's directory keep only the logs that are known to be lost.
 func (s *shipment) isDeleted(dir string) bool {
-	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier || s.state.Claim.Owner == ""
+	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier ||
+		s.Unrecorded && s.state.Claim.Owner == "" && !slices.Contains(s.LeftOut, dir)
 }
 
 // absent returns the sorted keys of `have` that are not the name of any element of `present`.

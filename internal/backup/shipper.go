@@ -89,14 +89,7 @@ func (s *Shipper) Start() {
 // Request makes the next shipment begin as soon as possible.
 func (s *Shipper) Request() {
 	s.callers.Add(1)
-	signal(s.requested)
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	waiting.Nudge(s.requested)
 }
 
 // Wait returns once the store has everything that the directory held when Wait was called.
@@ -142,7 +135,7 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 		}
 		began := time.Now()
 		s.shipRound(ctx)
-		signal(s.tidyDue)
+		waiting.Nudge(s.tidyDue)
 		// If several producers were waiting, pause briefly, so that their next appends share one shipment.
 		// Without the pause, the first append would start a shipment alone, and the other producers would
 		// have to wait for two shipments.
@@ -180,7 +173,7 @@ func (s *Shipper) shipRound(ctx context.Context) {
 			return
 		}
 		s.noteFailure(r.err)
-		signal(s.tidyDue)
+		waiting.Nudge(s.tidyDue)
 		r.err = waiting.Sleep(ctx, backoff.Next())
 		if r.err != nil {
 			return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -36,6 +37,8 @@ type Capture struct {
 	// Deleted has the logs whose deletion the directory has recorded. A log that is in neither AllFolders nor
 	// Deleted counts as absent, not as deleted, and stays in the store.
 	Deleted map[string]bool
+	// Unrecorded is true for a Kafka broker's directory, where the broker deletes logs without such a record.
+	Unrecorded bool
 	// LeftOut has the sorted paths of the logs that may have changed but are not shipped. Such a log either
 	// cannot be read, or depends on a log that cannot be read.
 	LeftOut []string
@@ -44,6 +47,8 @@ type Capture struct {
 	// Unreadable, if not nil, is called with the error when a file in the folder dir cannot be read. If it
 	// returns true, the writer takes a new capture, which may leave that folder out.
 	Unreadable func(dir string, err error) (again bool)
+	// Refused, if not nil, is called when the gate refuses a log. The writer then takes a new capture.
+	Refused func(*RefusedError)
 }
 
 // FolderCapture is the part of a Capture that describes one folder.
@@ -57,6 +62,11 @@ type FolderCapture struct {
 	Grown bool
 	// Overtaken is true if retention may have removed records before they were shipped.
 	Overtaken bool
+	// Manifest is at least as new as Log. Missing has the offsets that the log is known to have lost.
+	Manifest *manifest.Manifest
+	Missing  []manifest.Range
+	// Replaces is true if the directory has recorded the deletion of an earlier log of this name.
+	Replaces bool
 }
 
 // Source is the first Size bytes of a local file.

@@ -44,6 +44,7 @@
 //	yield.go           making a busy writer pause, so that another process can claim the store
 //	lock.go            locking a backup that is in a local directory
 //	ship.go            one shipment: comparing the files with the State, and building the entry
+//	gate.go            refusing a point that loses records without a recorded removal
 //	upload.go          uploading packs and segment objects
 //	merge.go           merging
 //	clean.go           snapshots and the clean-up
@@ -86,6 +87,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/tier"
 )
 
@@ -162,6 +164,16 @@ type Log struct {
 	LocalStart int64 `json:"local_start,omitempty"`
 	// Truncations is checkpoint.State.Truncations.
 	Truncations int64 `json:"truncations,omitempty"`
+	// Manifest is the id of the log's manifest, and Change is the number of its last change that the files reflect.
+	Manifest int64 `json:"manifest,omitempty"`
+	Change   int64 `json:"change,omitempty"`
+	// Unsynced is how many of the last offsets were neither on the local disk nor acknowledged as durable.
+	Unsynced int64 `json:"unsynced,omitempty"`
+}
+
+// Point identifies this state in the log's manifest.
+func (l *Log) Point() manifest.Point {
+	return manifest.Point{ID: l.Manifest, Number: l.Change, Truncations: l.Truncations, End: l.End, Unsynced: l.Unsynced}
 }
 
 // State returns the content of seglog.state for a restored log.

@@ -13,16 +13,19 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
 // ownFiles are the files at the top of a log directory that must be consistent with the directory's
 // logs. Each file is replaced by a rename, so a reader never sees a partial file.
-var ownFiles = []string{
-	"seglog.topics", layout.ServerStateName, "seglog.producer-ids", "seglog.deleted-partitions", layout.MetaPropertiesName,
-	layout.RewoundName, layout.ServerSettingsName, layout.SyncedName, layout.EpochFloorName,
-}
+var ownFiles = func() (names []string) {
+	for _, a := range layout.AddedFiles {
+		if a.Shipped && a.Where == layout.InDir {
+			names = append(names, a.Pattern)
+		}
+	}
+	return append(names, layout.MetaPropertiesName)
+}()
 
 const (
 	// maxOwnFile is the size limit for a file in ownFiles. maxOtherFile is the size limit for any other
@@ -38,7 +41,7 @@ const (
 
 // TopFiles tracks the files at the top of a log directory. These are seglog's own files and any others, such
 // as a server's users file. TopFiles omits the offset checkpoints, because a restore generates them. It also
-// omits the files that concern only this disk: the scrub state, the reserve file and the partition list.
+// omits the files that layout.AddedFiles does not mark as shipped.
 type TopFiles struct {
 	fs         vfs.FS
 	dir        string
@@ -151,12 +154,9 @@ func (t *TopFiles) Capture() FolderCapture {
 func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
 	name := e.Name()
 	f, _ := layout.ParseFile(name)
-	switch name {
-	case layout.LogStartName, layout.HighWatermarkName, layout.RecoveryPointName, layout.CleanerOffsetName, layout.CleanShutdownName, layout.RemoteStateName,
-		layout.ScrubStateName, layout.ReserveName, partitionlist.FileName:
-		return false
-	}
-	return e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&
+	local := slices.Contains([]layout.Kind{layout.LogStart, layout.HighWatermark, layout.RecoveryPoint, layout.CleanerOffset, layout.CleanShutdown}, f.Kind) ||
+		slices.ContainsFunc(layout.AddedFiles, func(a layout.Added) bool { return !a.Shipped && a.Matches(name, layout.InDir) })
+	return !local && e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&
 		!strings.HasSuffix(name, layout.LockFileName) && !strings.HasSuffix(name, layout.TempSuffix)
 }
 

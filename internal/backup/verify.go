@@ -207,7 +207,7 @@ func (v *verifying) adopt(s *State) {
 		}
 		for _, r := range folder.Remote {
 			f := folder.Files[layout.LogName(r.BaseOffset)]
-			v.addRemote(r, len(f.Extents) > 0 && f.Extents[0].Object == r.Key+tier.LogSuffix)
+			v.addRemote(r, f.isStoredAs(r))
 		}
 	}
 }

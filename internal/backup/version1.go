@@ -27,7 +27,7 @@ const (
 
 var version1Manifests = []string{layout.BackupManifestName, layout.BackupManifestName + layout.TempSuffix}
 
-type manifest struct {
+type manifest1 struct {
 	Version int       `json:"version"`
 	Time    time.Time `json:"time"`
 	Source  string    `json:"source"`
@@ -46,7 +46,7 @@ type manifest struct {
 	SHA256 string `json:"sha256"` // hash of the compact JSON of the manifest with this field empty
 }
 
-func (m manifest) hash() string {
+func (m manifest1) hash() string {
 	m.SHA256 = ""
 	data, _ := json.Marshal(m) // a failure gives a hash that does not match
 	sum := sha256.Sum256(data)
@@ -82,7 +82,7 @@ func (c *client) readVersion1(ctx context.Context) (*State, error) {
 }
 
 func parseManifest(data []byte) (*State, error) {
-	var m manifest
+	var m manifest1
 	switch err := json.Unmarshal(data, &m); {
 	case err != nil:
 		return nil, err

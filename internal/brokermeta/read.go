@@ -1,6 +1,7 @@
 package brokermeta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -90,9 +91,7 @@ func (f files) read() (*Metadata, error) {
 		if err == nil {
 			return m, nil
 		}
-		if first == nil {
-			first = err
-		}
+		first = cmp.Or(first, err)
 	}
 	return nil, first
 }

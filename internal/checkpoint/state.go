@@ -24,6 +24,7 @@ const (
 	keyOffloaded      = "offloaded"
 	keyTruncations    = "truncations"
 	keyTruncatedTo    = "truncated-to"
+	keyManifest       = "manifest"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -56,6 +57,7 @@ const (
 //	offloaded 1                     only while segments are only in the remote store
 //	truncations 1                   only if the log was truncated
 //	truncated-to 40000              only if the last truncation kept some offsets
+//	manifest 3                      only if the last writer kept a manifest
 //	durable-end-offset 41022
 //	clean-end-offset 41022
 //	clean-segment 0
@@ -85,20 +87,21 @@ type State struct {
 	DurableEnd int64
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
-	// KnownGaps is the offset below which gaps between segments are not data loss: the log came
-	// from another writer or was repaired, or compaction or replication skipped offsets. It is 0 if
-	// there is no such gap, and any gap then means a lost segment.
+	// KnownGaps is the offset below which there may be gaps between segments that are not data loss. It
+	// matters only if the manifest must be rebuilt.
 	KnownGaps int64
 	// Joined is the offset below which packing may have merged batches. Packed is the offset below
 	// which background packing is complete.
 	Joined, Packed int64
 	// Offloaded is true while the log has records below LogStartOffset in the remote store.
 	Offloaded bool
-	// Truncations counts the truncations. While it equals the count of the log's copy in the remote store, the
-	// log has removed none of that copy's last records on purpose.
+	// Truncations counts the truncations.
 	Truncations int64
 	// TruncatedTo is the offset of the last truncation. It is 0 if that one removed all records.
 	TruncatedTo int64
+	// Manifest is the number of a change that seglog.manifest has on disk. A release before 0.5.0 drops the
+	// key, which shows that the manifest is outdated.
+	Manifest int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
@@ -161,7 +164,7 @@ func ParseState(data []byte) (State, error) {
 
 func knownStateKey(key string) bool {
 	switch key {
-	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyTruncations, keyTruncatedTo, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
+	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
 		return true
 	}
 	return false
@@ -190,6 +193,7 @@ func stateOf(values map[string]int64) (State, error) {
 		Offloaded:      values[keyOffloaded] != 0,
 		Truncations:    values[keyTruncations],
 		TruncatedTo:    values[keyTruncatedTo],
+		Manifest:       values[keyManifest],
 		Sequence:       values[keySequence],
 	}
 	end, hasEnd := values[keyCleanEndOffset]
@@ -230,33 +234,25 @@ func AppendState(dst []byte, s State) []byte {
 		{keyLogStartOffset, number(s.LogStartOffset)},
 		{keyRecoveryPoint, number(s.RecoveryPoint)},
 	}
+	addUnlessZero := func(key string, n int64) {
+		if n != 0 {
+			lines = append(lines, stateLine{key, number(n)})
+		}
+	}
 	if s.Producers {
 		lines = append(lines, stateLine{keyProducers, "1"})
 	}
-	if s.FirstDirty != 0 {
-		lines = append(lines, stateLine{keyFirstDirty, number(s.FirstDirty)})
-	}
-	if s.KnownGaps != 0 {
-		lines = append(lines, stateLine{keyKnownGaps, number(s.KnownGaps)})
-	}
+	addUnlessZero(keyFirstDirty, s.FirstDirty)
+	addUnlessZero(keyKnownGaps, s.KnownGaps)
 	if s.Offloaded {
 		lines = append(lines, stateLine{keyOffloaded, "1"})
 	}
-	if s.Truncations != 0 {
-		lines = append(lines, stateLine{keyTruncations, number(s.Truncations)})
-	}
-	if s.TruncatedTo != 0 {
-		lines = append(lines, stateLine{keyTruncatedTo, number(s.TruncatedTo)})
-	}
-	if s.Joined != 0 {
-		lines = append(lines, stateLine{keyJoined, number(s.Joined)})
-	}
-	if s.Packed != 0 {
-		lines = append(lines, stateLine{keyPacked, number(s.Packed)})
-	}
-	if s.DurableEnd != 0 {
-		lines = append(lines, stateLine{keyDurableEnd, number(s.DurableEnd)})
-	}
+	addUnlessZero(keyTruncations, s.Truncations)
+	addUnlessZero(keyManifest, s.Manifest)
+	addUnlessZero(keyTruncatedTo, s.TruncatedTo)
+	addUnlessZero(keyJoined, s.Joined)
+	addUnlessZero(keyPacked, s.Packed)
+	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
 			stateLine{keyCleanEndOffset, number(s.Clean.EndOffset)},
@@ -265,6 +261,10 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	lines = append(lines, stateLine{keySequence, number(s.Sequence)}, stateLine{key: keyPadding})
 	padding := stateFileSize - len(stateLines().Encode(nil, lines)) - crcLineLen
+	if padding < 0 && s.TruncatedTo != 0 { // only with offsets near the maximum; 0 is the safe value
+		s.TruncatedTo = 0
+		return AppendState(dst, s)
+	}
 	lines[len(lines)-1].value = strings.Repeat(".", padding)
 	start := len(dst)
 	dst = stateLines().Encode(dst, lines)

@@ -25,10 +25,12 @@ var messages = map[string]treatment{
 	// Logs
 	"opened": notice, // a loss that the recovery has found gets a line of its own
 	"opened without its journal: the newest records may be missing":                 recent(Logged),
+	"a partition may have lost acknowledged records":                                recent(Logged),
 	"cannot restore some appends from the journal":                                  recent(Logged),
 	"log failed, it must be opened again to write":                                  checkedBy("failed_partition"),
 	"partition set aside":                                                           checkedBy("failed_partition"),
 	"partition taken offline for a repair":                                          checkedBy("failed_partition"),
+	"a repair has given up records, so clients are reset":                           notice,
 	"partition is online again":                                                     notice,
 	"damage in the log":                                                             checkedBy("damaged_segment"),
 	"a segment is damaged":                                                          checkedBy("damaged_segment"),
@@ -67,6 +69,9 @@ var messages = map[string]treatment{
 	"the store is empty, so there is nothing to restore":                                                                  notice,
 	"these topics have remote.storage.enable=true, but there is no remote store, so their segments stay on disk":          notice,
 	"fetched absent files from the remote store":                                                                          notice,
+	"the end of the log was lost; records that no store has may be gone":                                                  recent(Logged),
+	"a power loss took shipped records, and their offsets were used again while the store was away":                       recent(Logged),
+	"a restored log lacks records, and stays offline until it is repaired":                                                checkedBy("failed_partition"),
 	"rebuilt the lost indexes of a tiered segment":                                                                        notice,
 	"the store has lost a tiered segment; it is uploaded again":                                                           recent(RemoteStore),
 	"the remote history has a gap: retention removed records before they were shipped":                                    recent(RemoteStore),
@@ -79,20 +84,24 @@ var messages = map[string]treatment{
 	"no topic to forward matches yet": notice,
 
 	// Coordinators
-	"transaction coordinator":                                     checkedBy("transaction_state"),
-	"transaction is still open after the maximum timeout":         notice,
-	"last stable offset is not advancing":                         notice,
-	"transactional producers and group members must start again":  notice,
-	"transaction timed out":                                       notice,
-	"transaction has been open for a long time":                   notice,
-	"expelled a member":                                           notice,
-	"cannot bring the share groups up to date":                    recent(Logged),
-	"some states of share groups cannot be read":                  recent(Logged),
-	"the state of a share group is only in memory":                recent(Logged),
-	"cannot prune the states of share groups":                     recent(Logged),
-	"archived records without dead letters":                       recent(Logged),
-	"records were deleted before a share group had finished them": notice, // retention, as for any consumer
-	"a share group would give up records without dead letters":    notice,
+	"transaction coordinator":                                      checkedBy("transaction_state"),
+	"transaction is still open after the maximum timeout":          notice,
+	"last stable offset is not advancing":                          notice,
+	"transactional producers and group members must start again":   notice,
+	"aborted a transaction whose outcome is lost":                  recent(Logged),
+	"committed transactions have lost records":                     recent(Logged),
+	"cannot reset the groups after a loss of records":              recent(Logged),
+	"transaction timed out":                                        notice,
+	"transaction has been open for a long time":                    notice,
+	"a subscribed topic does not exist; the consumer waits for it": notice,
+	"expelled a member":                                            notice,
+	"cannot bring the share groups up to date":                     recent(Logged),
+	"some states of share groups cannot be read":                   recent(Logged),
+	"the state of a share group is only in memory":                 recent(Logged),
+	"cannot prune the states of share groups":                      recent(Logged),
+	"archived records without dead letters":                        recent(Logged),
+	"records were deleted before a share group had finished them":  notice, // retention, as for any consumer
+	"a share group would give up records without dead letters":     notice,
 
 	// The server
 	"a request failed":                   notice, // the part that has failed reports its own state

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -106,7 +105,7 @@ func (f *file) close(keep bool) error {
 func removeFiles(fsys vfs.FS, root string, paths ...string) error {
 	for _, path := range paths {
 		for _, name := range []string{path, lockOf(path), missingOf(path)} {
-			if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := vfs.RemoveIfExists(fsys, name); err != nil {
 				return err
 			}
 		}

@@ -3,9 +3,7 @@ package journal
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -109,7 +107,7 @@ func removeTags(fsys vfs.FS, dir string, tags []tag) error {
 		return nil
 	}
 	for _, t := range tags {
-		if err := fsys.Remove(t.path(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(fsys, t.path(dir)); err != nil {
 			return err
 		}
 	}

@@ -2,7 +2,8 @@
 // returns the library's types, so that a command prints them as it does for a directory.
 //
 // franz-go provides the connections, the logins and the routing to coordinators. Records travel as
-// encoded batches, which package record builds and decodes. Every call ends within Options.Timeout.
+// encoded batches, which package record builds and decodes. Every call ends within Options.Timeout,
+// plus the pauses that brokers request: see Throttle.
 package kafka
 
 import (
@@ -14,7 +15,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -43,8 +43,12 @@ type Options struct {
 	Security
 	// Timeout limits each call, with its retries. Default: 10 seconds for Connect, and 30 for the others.
 	Timeout time.Duration
+	// Patience is the default of Timeout for Connect and Survey, which needs it.
+	Patience time.Duration
 	// Dial replaces TCP.
 	Dial DialFunc
+	// Throttle, if not nil, tracks the pauses of this client. Successive clients of one cluster may share it.
+	Throttle *Throttle
 }
 
 // Client is a connection to a cluster. One goroutine at a time may use it and its partitions.
@@ -54,6 +58,10 @@ type Client struct {
 
 	kgo      *kgo.Client
 	timeout  time.Duration
+	patience time.Duration // for Connect and Survey
+	survey
+	throttle *Throttle
+	tokens   *tokenLogin // nil unless the mechanism is OAUTHBEARER
 	dialer   *dialer
 	producer *producer // nil before the first append
 	lost     error     // see ErrUnreachable
@@ -83,15 +91,25 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 	if err != nil {
 		return nil, settingsError{err}
 	}
-	patience := cmp.Or(opts.Timeout, connectTimeout)
-	c := &Client{URL: u.Cluster(), timeout: cmp.Or(opts.Timeout, requestTimeout)}
-	c.dialer = &dialer{open: opts.Dial, tls: config, timeout: patience / time.Duration(len(u.Seeds)), reached: map[string]bool{}}
+	patience := cmp.Or(opts.Timeout, opts.Patience, connectTimeout)
+	c := &Client{URL: u.Cluster(), timeout: cmp.Or(opts.Timeout, requestTimeout), patience: patience, throttle: cmp.Or(opts.Throttle, new(Throttle))}
+	if mechanisms[0] == OAuthBearer {
+		c.tokens, err = opts.OAuth.login(c.timeout)
+		if err != nil {
+			return nil, settingsError{err}
+		}
+	}
+	c.dialer = &dialer{open: opts.Dial, tls: config, throttle: c.throttle, reached: map[string]bool{}}
+	c.dialer.timeout = cmp.Or(opts.Timeout, connectTimeout) / time.Duration(len(u.Seeds))
+	if opts.Patience > 0 {
+		c.dialer.conns = map[string][]net.Conn{}
+	}
 	for i, mechanism := range mechanisms {
 		c.kgo, err = kgo.NewClient(c.options(u, &opts.Security, mechanism)...)
 		if err != nil {
 			return nil, settingsError{err}
 		}
-		if err = c.greet(ctx, patience); err == nil {
+		if err = c.greet(ctx, u.Seeds); err == nil {
 			return c, nil
 		}
 		c.Close()
@@ -109,7 +127,7 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 			break
 		}
 	}
-	return nil, fmt.Errorf("cannot connect to %s: %w", strings.Join(u.Seeds, ","), err)
+	return nil, fmt.Errorf("cannot connect to %s: %w", strings.Join(u.Seeds, ","), opts.nameUnsupported(err))
 }
 
 func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
@@ -123,7 +141,7 @@ func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(u.Seeds...), kgo.ClientID("logtool"), kgo.Dialer(c.dialer.dial), kgo.MaxVersions(versions), kgo.DisableClientMetrics(),
 		kgo.RequestTimeoutOverhead(max(c.timeout, time.Second)), kgo.ProduceRequestTimeout(max(c.timeout, time.Second)),
-		kgo.RequestRetries(2), kgo.RetryBackoffFn(func(int) time.Duration { return retryPause / 4 }),
+		kgo.WithHooks(c.throttle), kgo.RequestRetries(2), kgo.RetryBackoffFn(func(int) time.Duration { return retryPause / 4 }),
 		// The first bytes of an HTTP or TLS answer, read as a length, are above this limit.
 		kgo.BrokerMaxReadBytes(300 << 20),
 	}
@@ -135,24 +153,46 @@ func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
 	case ScramSHA512:
 		return append(opts, kgo.SASL(login.AsSha512Mechanism()))
 	case OAuthBearer:
-		return append(opts, kgo.SASL(s.OAuth.mechanism(c.timeout)))
+		return append(opts, kgo.SASL(c.tokens), kgo.WithHooks(c.tokens))
 	case MSKIAM:
 		return append(opts, kgo.SASL(iamMechanism(s.AWS)))
 	}
 	return opts
 }
 
+// headStart is how long a seed is asked alone, before the next one is asked too.
+const headStart = 300 * time.Millisecond
+
 // greet asks the seeds for the list of brokers, until one answers or refuses the login.
-func (c *Client) greet(ctx context.Context, patience time.Duration) (err error) {
+func (c *Client) greet(ctx context.Context, addresses []string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.patience)
+	defer cancel()
+	type outcome struct {
+		survey
+		err error
+	}
 	seeds := c.kgo.SeedBrokers()
-	for _, seed := range seeds {
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{}
-		limited, cancel := context.WithTimeout(ctx, patience/time.Duration(len(seeds)))
-		_, err = seed.Request(limited, req)
-		cancel()
-		if code := (*kerr.Error)(nil); err == nil || errors.As(err, &code) {
-			break
+	outcomes := make(chan outcome, len(seeds))
+	for asked, ended := 0, 0; ended < len(seeds); {
+		var next <-chan time.Time
+		if i := asked; i < len(seeds) {
+			go func() {
+				brokers, err := listBrokers(ctx, seeds[i])
+				outcomes <- outcome{survey{seed: addresses[i], brokers: brokers}, err}
+			}()
+			asked++
+			next = time.After(headStart)
+		}
+		select {
+		case <-next:
+		case <-ctx.Done(): // franz-go may not end the first request of a connection
+			return ctx.Err()
+		case o := <-outcomes:
+			c.survey, err = o.survey, o.err
+			if err == nil || IsRefusal(err) || errors.Is(err, errTokenRefused) {
+				return err
+			}
+			ended++
 		}
 	}
 	return err
@@ -167,8 +207,8 @@ func (c *Client) explainGreeting(err error, s *Security, mechanism string, patie
 		err = failed.err
 	}
 	switch {
-	case mechanism == OAuthBearer && (errors.Is(err, kerr.SaslAuthenticationFailed) || strings.Contains(err.Error(), "unexpected data in oauth response")):
-		return errors.New("the broker refused the token: it has expired, or has the wrong issuer, audience, scope or extensions")
+	case errors.Is(c.tokens.explain(err), errTokenRefused) && !errors.Is(err, kerr.IllegalSaslState):
+		return errTokenRefused
 	case mechanism == MSKIAM && errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("the broker refused the AWS credentials, or their policy lacks kafka-cluster:Connect: %.300s", err.Error())
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
@@ -215,69 +255,6 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// dialer opens connections, and remembers the last failure, because franz-go may report another error
-// in its place.
-type dialer struct {
-	open    DialFunc // nil for TCP
-	tls     *tls.Config
-	timeout time.Duration
-
-	mu      sync.Mutex
-	reached map[string]bool
-	failure *dialFailure
-}
-
-type dialFailure struct {
-	address   string
-	cause     error
-	err       error // the cause without the address
-	handshake bool  // the error is from the TLS handshake
-	reached   bool  // an earlier connection to this address succeeded
-}
-
-func (f *dialFailure) Error() string { return f.err.Error() }
-func (f *dialFailure) Unwrap() error { return f.cause }
-
-func (d *dialer) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
-	ctx, cancel := context.WithTimeout(ctx, d.timeout)
-	defer cancel()
-	if d.open != nil {
-		conn, err = d.open(ctx, address)
-	} else {
-		conn, err = new(net.Dialer).DialContext(ctx, network, address)
-	}
-	handshake := err == nil && d.tls != nil
-	if handshake {
-		config := d.tls.Clone()
-		config.ServerName, _, _ = net.SplitHostPort(address)
-		secure := tls.Client(conn, config)
-		if err = secure.HandshakeContext(ctx); err != nil {
-			conn.Close()
-		}
-		conn = secure
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if err == nil {
-		d.reached[address], d.failure = true, nil
-		return conn, nil
-	}
-	d.failure = &dialFailure{address, err, err, handshake, d.reached[address]}
-	if op := (*net.OpError)(nil); !handshake && errors.As(err, &op) {
-		d.failure.err = op.Err
-	}
-	return nil, d.failure
-}
-
-// lastFailure returns the failure of the last dial, or nil, and forgets it.
-func (d *dialer) lastFailure() *dialFailure {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	failure := d.failure
-	d.failure = nil
-	return failure
-}
-
 func isTimeout(err error) bool {
 	var timeout interface{ Timeout() bool }
 	return errors.As(err, &timeout) && timeout.Timeout()
@@ -308,15 +285,19 @@ func passing(err error) bool {
 	return code.Retriable || code == kerr.ConcurrentTransactions
 }
 
+// triesOfOtherBrokers is how often a call meets a broker that was never reached. Many requests may go to any broker.
+const triesOfOtherBrokers = 4
+
 // retry repeats attempt while it fails with a passing error, for at most the client's timeout. It waits
 // for a broker that restarts, but not for an address that it has never reached.
 func (c *Client) retry(ctx context.Context, attempt func(context.Context) error) error {
-	limited, cancel := context.WithTimeout(ctx, c.timeout)
+	limited, cancel := c.throttle.withTimeout(ctx, c.timeout)
 	defer cancel()
 	var last error
+	began := time.Now()
 	backoff := waiting.Backoff{First: retryPause / 4, Max: 5 * retryPause}
-	for c.lost == nil {
-		err := attempt(limited)
+	for tries := 1; c.lost == nil; tries++ {
+		err := c.tokens.explain(attempt(limited))
 		failed := c.dialer.lastFailure()
 		switch {
 		case err == nil:
@@ -325,6 +306,7 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 			return ctx.Err()
 		case limited.Err() != nil || isTimeout(err) && failed == nil:
 			return c.giveUp(last)
+		case failed != nil && isBroken(err) && !failed.reached && tries < triesOfOtherBrokers:
 		case failed != nil && isBroken(err) && !failed.reached:
 			c.lost = unreachable{fmt.Errorf("cannot connect to %s, which %s advertises: %w", failed.address, c.URL, failed.err)}
 			return c.lost
@@ -332,6 +314,9 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 			err = fmt.Errorf("lost the connection to %s: %w", failed.address, failed.err)
 		case !passing(err):
 			return err
+		}
+		if c.surveyed() && time.Since(began) > surveyedRetries {
+			return again{err}
 		}
 		last = err
 		select {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +17,13 @@ const fetchWaitMs = 500
 // errNothing is the error for a response without records. A broker sends none while it throttles the user or
 // waits for a remote store, and for a partition that does not fit into the response.
 var errNothing = again{errors.New("the broker sends no records, although its log ends after that offset")}
+
+// maxThrottledFetches is how many responses in a row may have a pause in place of the records, once they have also
+// taken the client's timeout. Kafka never sends a batch that alone exceeds the quota of its measuring window, so
+// such a fetch would be repeated for ever. That many attempts outlast the default window of 11 seconds.
+const maxThrottledFetches = 30
+
+var errAboveQuota = errors.New("the broker keeps throttling the fetch and sends no records; the batch may exceed what the quota consumer_byte_rate allows in ten seconds")
 
 // Read asks for about Bytes bytes of a partition, from the batch that has Offset.
 type Read struct {
@@ -90,16 +98,26 @@ func (p *Partition) fetch(ctx context.Context, r Read, committed bool) (got fetc
 		return ahead[0], nil
 	}
 	delete(c.prefetched, p) // those results are older than this one
-	err = askLeader(ctx, p, fetchRequest([]Read{r}, r.Bytes, committed), func(resp *kmsg.FetchResponse) (err error) {
+	req, throttled, began := fetchRequest([]Read{r}, r.Bytes, committed), 0, time.Now()
+	err = askLeader(ctx, p, req, func(resp *kmsg.FetchResponse) (err error) {
 		if err := refused(resp.ErrorCode, nil); err != nil {
 			return err
 		}
-		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return errNothing
+		err = errNothing
+		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
+			got, err = parseFetched(&resp.Topics[0].Partitions[0], r.Offset, committed)
 		}
-		got, err = parseFetched(&resp.Topics[0].Partitions[0], r.Offset, committed)
+		if errors.Is(err, errNothing) && resp.ThrottleMillis > 0 {
+			req.MaxBytes = max(req.MaxBytes/2, 1) // a smaller response fits into the quota sooner
+			if throttled++; throttled >= maxThrottledFetches && time.Since(began) > c.timeout {
+				return errAboveQuota
+			}
+		}
 		return err
 	})
+	if errors.Is(err, errAboveQuota) {
+		err = again{err} // other clients of the same user may have used up the quota
+	}
 	return got, err
 }
 

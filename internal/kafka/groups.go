@@ -27,18 +27,20 @@ type Groups struct {
 // Groups returns the cluster's consumer groups.
 func (c *Client) Groups() *Groups { return &Groups{c, map[string][]*Partition{}} }
 
-func (g *Groups) list(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {
-	resp, err := ask(ctx, g.c, kmsg.NewPtrListGroupsRequest(), func(resp *kmsg.ListGroupsResponse) error { return refused(resp.ErrorCode, nil) })
-	if err != nil {
-		return nil, err
+// list may return some groups with an error. See askCoordinators for `topic`.
+func (g *Groups) list(ctx context.Context, topic string) (all []kmsg.ListGroupsResponseGroup, err error) {
+	responses, err := askCoordinators(ctx, g.c, topic, "groups", func() kmsg.Request { return kmsg.NewPtrListGroupsRequest() },
+		func(resp *kmsg.ListGroupsResponse) int16 { return resp.ErrorCode })
+	for _, resp := range responses {
+		all = append(all, resp.Groups...)
 	}
-	slices.SortFunc(resp.Groups, func(a, b kmsg.ListGroupsResponseGroup) int { return cmp.Compare(a.Group, b.Group) })
-	return resp.Groups, nil
+	slices.SortFunc(all, func(a, b kmsg.ListGroupsResponseGroup) int { return cmp.Compare(a.Group, b.Group) })
+	return slices.CompactFunc(all, func(a, b kmsg.ListGroupsResponseGroup) bool { return a.Group == b.Group }), err
 }
 
-// Groups lists the groups that the user may see, sorted by name.
+// Groups lists the groups that the user may see, sorted by name. It may return some with an error.
 func (g *Groups) Groups(ctx context.Context) (all []offsetslog.GroupListing, err error) {
-	listed, err := g.list(ctx)
+	listed, err := g.list(ctx, offsetslog.Topic)
 	for _, in := range listed {
 		d, err := g.DescribeGroup(ctx, in.Group)
 		if err == nil {
@@ -53,7 +55,7 @@ func (g *Groups) Groups(ctx context.Context) (all []offsetslog.GroupListing, err
 // Names returns the names of the groups that the user may see, sorted: those that commit offsets, and the
 // share groups.
 func (g *Groups) Names(ctx context.Context) (committing, shares []string, err error) {
-	listed, err := g.list(ctx)
+	listed, err := g.list(ctx, offsetslog.Topic)
 	for _, in := range listed {
 		if strings.EqualFold(in.GroupType, offsetslog.ShareGroup.String()) {
 			shares = append(shares, in.Group)
@@ -136,7 +138,7 @@ func appendPartitions(all []offsetslog.TopicPartition, topic string, numbers []i
 // describeOther describes a streams group, or a share group of a broker before 4.1. It does not count their
 // members.
 func (g *Groups) describeOther(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
-	listed, err := g.list(ctx)
+	listed, err := g.list(ctx, "") // the group's coordinator has just answered, and the others do not matter
 	for _, in := range listed {
 		for _, kind := range []offsetslog.GroupType{offsetslog.ShareGroup, offsetslog.StreamsGroup} {
 			if in.Group == group && strings.EqualFold(in.GroupType, kind.String()) {

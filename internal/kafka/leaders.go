@@ -71,7 +71,7 @@ func (c *Client) askLeaders(ctx context.Context, parts []*Partition, build func(
 // leadership. It returns the errors of single partitions, and an error if no partition was answered.
 func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (map[*Partition]error, error) {
 	run := &seriesRun{series: s, next: map[*Partition]int{}, failed: map[*Partition]error{}}
-	pending, began := parts, time.Now()
+	pending, began := parts, c.throttle.Now()
 	if len(parts) == 0 {
 		return run.failed, nil
 	}
@@ -89,10 +89,10 @@ func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (
 		}
 		pending = slices.DeleteFunc(slices.Clone(pending), func(p *Partition) bool {
 			err := run.failed[p]
-			return err == nil || !passing(err) && !isTimeout(err) && !errors.Is(err, context.Canceled) || relocated && p.leaderless && p.Leader < 0
+			return err == nil || !passing(err) && !isTimeout(err) && !errors.Is(err, context.Canceled) || relocated && p.leaderless && p.Leader < 0 || c.givesUpOn(p.Leader)
 		})
 		noLeaders := !slices.ContainsFunc(pending, func(p *Partition) bool { return p.Leader >= 0 })
-		if len(pending) == 0 || (run.finished > 0 || s.urgent && noLeaders) && time.Since(began) > leaderPatience {
+		if len(pending) == 0 || (run.finished > 0 || s.urgent && noLeaders) && c.throttle.Since(began) > leaderPatience {
 			for _, p := range pending {
 				if !isAnswer(run.failed[p]) { // its broker is away, and the metadata does not know that yet
 					run.failed[p] = again{run.failed[p]}
@@ -207,7 +207,7 @@ func (c *Client) send(ctx context.Context, calls map[int32][]*call) {
 	for leader, ofLeader := range calls {
 		broker := c.kgo.Broker(int(leader))
 		running.Go(func() {
-			var unsent error
+			unsent := c.down[leader]
 			for _, call := range ofLeader {
 				if unsent != nil { // do not dial a broker that is away once for each call
 					call.err = unsent
@@ -217,6 +217,7 @@ func (c *Client) send(ctx context.Context, calls map[int32][]*call) {
 				running.Go(func() {
 					defer close(ended)
 					call.resp, call.err = broker.Request(ctx, &watchedRequest{call.req, sync.OnceFunc(func() { close(encoded) })})
+					call.err = c.tokens.explain(call.err)
 				})
 				select {
 				case <-encoded:
@@ -244,6 +245,16 @@ func (r *watchedRequest) AppendTo(dst []byte) []byte {
 // FindLeaders updates the leaders of partitions.
 func (c *Client) FindLeaders(ctx context.Context, parts []*Partition) error {
 	return c.retry(ctx, func(ctx context.Context) error { return c.relocate(ctx, parts, map[*Partition]error{}) })
+}
+
+// CheckTopics sets the Err of the partitions whose topics were deleted, even if they were created again.
+func (c *Client) CheckTopics(ctx context.Context, parts []*Partition) error {
+	failed := map[*Partition]error{}
+	err := c.retry(ctx, func(ctx context.Context) error { return c.relocate(ctx, parts, failed) })
+	for p, cause := range failed {
+		p.Err = cause
+	}
+	return err
 }
 
 // again marks an error after which a request is repeated.

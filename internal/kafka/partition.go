@@ -36,6 +36,9 @@ func (p *Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Num
 // URL returns the URL that names the partition.
 func (p *Partition) URL() string { return fmt.Sprintf("%s/%s/%d", p.Client.URL, p.Topic, p.Number) }
 
+// TopicID returns the id that the topic had when it was looked up, or zero.
+func (p *Partition) TopicID() [16]byte { return p.topicID }
+
 // Offsets returns the log start offset and the high watermark.
 func (p *Partition) Offsets() seglog.Offsets {
 	return seglog.Offsets{Start: p.start, Durable: p.end, End: p.end}
@@ -133,6 +136,36 @@ func (p *Partition) EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.
 		return end, nil
 	}
 	return end, err
+}
+
+// DeleteRecords raises the log start offsets of partitions, and returns how many it has raised.
+func (c *Client) DeleteRecords(ctx context.Context, starts map[*Partition]int64) (raised int, err error) {
+	failed, err := c.askLeaders(ctx, slices.Collect(maps.Keys(starts)), func(asked answers) kmsg.Request {
+		req := &kmsg.DeleteRecordsRequest{TimeoutMillis: c.timeoutMillis()}
+		for topic, partitions := range asked {
+			t := kmsg.DeleteRecordsRequestTopic{Topic: topic}
+			for n, p := range partitions {
+				t.Partitions = append(t.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: n, Offset: starts[p]})
+			}
+			req.Topics = append(req.Topics, t)
+		}
+		return req
+	}, func(resp kmsg.Response, asked answers, done func(*Partition, error)) {
+		for _, t := range resp.(*kmsg.DeleteRecordsResponse).Topics {
+			for _, out := range t.Partitions {
+				if p := asked.take(t.Topic, out.Partition); p != nil {
+					done(p, refused(out.ErrorCode, nil))
+				}
+			}
+		}
+	})
+	if err != nil {
+		return 0, err
+	}
+	for p, cause := range failed {
+		err = errors.Join(err, fmt.Errorf("%s: %w", p, cause))
+	}
+	return len(starts) - len(failed), err
 }
 
 // Figures is what a broker tells of a partition besides its offsets.

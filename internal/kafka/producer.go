@@ -45,7 +45,7 @@ func (c *Client) Producer(ctx context.Context, transactionalID string, timeout t
 	p := &Producer{c: c, name: transactionalID, coordinator: -1, sequences: map[sequenceKey]int32{}, reportBlocked: reportBlocked}
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &p.name, int32(timeout.Milliseconds())
-	began := time.Now()
+	began := c.throttle.Now()
 	resp, err := ask(ctx, c, req, func(resp *kmsg.InitProducerIDResponse) error {
 		return p.explainDelay(ctx, began, refused(resp.ErrorCode, nil))
 	})
@@ -59,7 +59,7 @@ func (c *Client) Producer(ctx context.Context, transactionalID string, timeout t
 // explainDelay returns a *BlockedError in place of `err` if a request that was first sent at `began` keeps
 // failing because the transactional id is blocked.
 func (p *Producer) explainDelay(ctx context.Context, began time.Time, err error) error {
-	if p.reportBlocked && errors.Is(err, kerr.ConcurrentTransactions) && time.Since(began) > usualMarkerDelay {
+	if p.reportBlocked && errors.Is(err, kerr.ConcurrentTransactions) && p.c.throttle.Since(began) > usualMarkerDelay {
 		return cmp.Or(p.c.checkBlocked(ctx, p.name), err)
 	}
 	return err
@@ -67,6 +67,20 @@ func (p *Producer) explainDelay(ctx context.Context, began time.Time, err error)
 
 // ID returns the producer id.
 func (p *Producer) ID() int64 { return p.id }
+
+// TransactionalID returns the transactional id.
+func (p *Producer) TransactionalID() string { return p.name }
+
+// OpenIn returns those of the partitions in which the producer has an open transaction.
+func (p *Producer) OpenIn(ctx context.Context, parts []*Partition) (open []*Partition, err error) {
+	all, err := p.c.openIn(ctx, parts)
+	for _, t := range all {
+		if t.ProducerID == p.id {
+			open = append(open, t.Partition)
+		}
+	}
+	return open, err
+}
 
 // ask sends a request to the coordinator. It repeats the request only after an answer. A request without
 // an answer may still arrive, and a late EndTxn would end the next transaction in its middle (KIP-890).
@@ -82,7 +96,9 @@ func (p *Producer) ask(ctx context.Context, req kmsg.Request, check func(context
 			p.coordinator = found.NodeID
 		}
 		resp, err := p.c.kgo.Broker(int(p.coordinator)).Request(ctx, req)
-		if err != nil {
+		if errors.Is(p.c.tokens.explain(err), errTokenRefused) { // the request was not sent
+			return err
+		} else if err != nil {
 			p.c.lost = unreachable{fmt.Errorf("%s: no answer from the coordinator of transactions: %v", p.c.URL, err)}
 			return p.c.lost
 		}
@@ -115,7 +131,7 @@ func (p *Producer) Add(ctx context.Context, parts []*Partition) error {
 	for topic, numbers := range asked {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: slices.Collect(maps.Keys(numbers))})
 	}
-	began := time.Now()
+	began := p.c.throttle.Now()
 	return p.ask(ctx, req, func(ctx context.Context, resp kmsg.Response) (skipped error) {
 		for _, t := range resp.(*kmsg.AddPartitionsToTxnResponse).Topics {
 			for _, out := range t.Partitions {

@@ -65,12 +65,16 @@ func (p *Partition) batches(ctx context.Context, from, end int64, committed bool
 	}
 }
 
-// AbortedAcross reports whether an aborted transaction of a producer begins below `offset` and has its marker at
-// or after it. It fetches about `bytes` bytes. The offset must be below the last stable offset.
-func (p *Partition) AbortedAcross(ctx context.Context, offset int64, bytes int32, producerID int64) (bool, error) {
+// AbortedAcross reports whether an aborted transaction begins below `offset` and has its marker at or after it.
+// It fetches about `bytes` bytes. The offset must be below the last stable offset.
+func (p *Partition) AbortedAcross(ctx context.Context, offset int64, bytes int32) (bool, error) {
 	got, err := p.fetch(ctx, Read{p, offset, bytes}, true)
-	firsts := got.aborted[producerID]
-	return len(firsts) > 0 && firsts[0] < offset, err
+	for _, firsts := range got.aborted {
+		if firsts[0] < offset {
+			return true, err
+		}
+	}
+	return false, err
 }
 
 // abortedIn has the first offsets of the aborted transactions in one response, ascending, by producer.

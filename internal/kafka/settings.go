@@ -42,6 +42,9 @@ type Security struct {
 	// settings name, for the code that sets AWS.
 	AWS        AWSCredentials
 	AWSProfile string
+	// Unsupported names the login options in the client's settings that have no effect here, separated by commas.
+	// The error of a failed login repeats them.
+	Unsupported string
 }
 
 // SettingError is an error in the value of one of the keys of a client's settings.
@@ -115,23 +118,26 @@ func SecurityOf(props map[string]string) (s Security, err error) {
 	if !s.SASL {
 		return s, nil
 	}
-	var options map[string]string
+	var options loginOptions
 	if jaas := get(jaasKey); jaas != "" {
 		if options, err = parseJAAS(jaas); err != nil {
 			return s, blame(err, jaasKey)
 		}
-		s.User, s.Password = options["username"], options["password"]
+		s.User, s.Password = options.take("username"), options.take("password")
+		options.takeIf("tokenauth", "false")
 	}
 	// Amazon's handler logs in with the same credentials and rights as its own mechanism.
 	if s.Mechanism == OAuthBearer && strings.HasPrefix(get("sasl.login.callback.handler.class"), "software.amazon.msk.") {
 		s.Mechanism = MSKIAM
 	}
+	others := loginOptionsOf(props, s.Mechanism)
 	switch s.Mechanism {
 	case OAuthBearer:
-		s.OAuth = oauthOf(get, options)
+		s.OAuth = oauthOf(others, options)
 	case MSKIAM:
 		s.AWSProfile, err = awsProfileOf(options)
 	}
+	s.Unsupported = strings.Join(append(options.unused(), others.unused()...), ", ")
 	return s, blame(err, jaasKey)
 }
 
@@ -175,7 +181,7 @@ func (s *Security) mechanisms() ([]string, error) {
 	case !s.SASL:
 		return []string{""}, nil
 	case s.Mechanism == OAuthBearer:
-		return []string{OAuthBearer}, s.OAuth.check()
+		return []string{OAuthBearer}, s.nameUnsupported(s.OAuth.check())
 	case s.Mechanism == MSKIAM && s.AWS == nil:
 		return nil, errors.New("AWS_MSK_IAM needs credentials: set Security.AWS")
 	case s.Mechanism == MSKIAM:
@@ -203,17 +209,11 @@ func (s *Security) tlsConfig() (*tls.Config, error) {
 	if !s.TLS {
 		return nil, nil
 	}
-	config := &tls.Config{InsecureSkipVerify: s.AnyHost || s.AnyCertificate}
-	if s.CA != (PEM{}) {
-		text, err := s.CA.read()
-		if err != nil {
-			return nil, blame(err, caKeys...)
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, blame(fmt.Errorf("%s has no certificate", s.CA.name()), caKeys...)
-		}
+	authorities, err := s.CA.authorities()
+	if err != nil {
+		return nil, blame(err, caKeys...)
 	}
+	config := &tls.Config{RootCAs: authorities, InsecureSkipVerify: s.AnyHost || s.AnyCertificate}
 	if s.AnyHost && !s.AnyCertificate {
 		config.VerifyConnection = func(c tls.ConnectionState) error {
 			opts := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
@@ -248,6 +248,22 @@ func (s *Security) tlsConfig() (*tls.Config, error) {
 	}
 	config.Certificates = []tls.Certificate{pair}
 	return config, nil
+}
+
+// authorities returns the certificates as a pool, or nil for the zero value.
+func (p PEM) authorities() (*x509.CertPool, error) {
+	if p == (PEM{}) {
+		return nil, nil
+	}
+	text, err := p.read()
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s has no certificate", p.name())
+	}
+	return pool, nil
 }
 
 func (p PEM) name() string { return cmp.Or(p.Path, "the text in the client's settings") }

@@ -107,7 +107,7 @@ func (c *Client) lookUp(ctx context.Context, names []string, current func(*kmsg.
 	if len(doubted) == 0 || len(first.Brokers) < 2 {
 		return found, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, secondOpinion)
+	limited, cancel := c.throttle.withTimeout(ctx, secondOpinion)
 	defer cancel()
 	var asking sync.WaitGroup
 	for _, b := range first.Brokers {
@@ -283,7 +283,7 @@ func (c *Client) createTopic(ctx context.Context, name string, partitions int32,
 // await waits a few seconds until a change is visible. Kafka's brokers learn of a change after its
 // controller has confirmed it, and the user's next command must see it. The change is made in any case.
 func (c *Client) await(ctx context.Context, visible func(context.Context) bool) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := c.throttle.withTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for !visible(ctx) && ctx.Err() == nil {
 		time.Sleep(retryPause / 4)

@@ -123,17 +123,18 @@ func (c *Client) seesAllIDs(ctx context.Context) bool {
 }
 
 // TransactionalIDs returns the ids that the user may see, sorted: all, or those of some producers. The
-// protocol does not tell when an id was updated, so that time is record.NoTimestamp.
+// protocol does not tell when an id was updated, so that time is record.NoTimestamp. It may return some ids with an error.
 func (c *Client) TransactionalIDs(ctx context.Context, producers ...int64) (all []txn.Metadata, err error) {
-	req := kmsg.NewPtrListTransactionsRequest()
-	req.ProducerIDFilters = producers
-	listed, err := ask(ctx, c, req, func(resp *kmsg.ListTransactionsResponse) error { return refused(resp.ErrorCode, nil) })
-	if err != nil {
-		return nil, err
-	}
+	responses, partial := askCoordinators(ctx, c, txn.Topic, "transactional ids", func() kmsg.Request {
+		req := kmsg.NewPtrListTransactionsRequest()
+		req.ProducerIDFilters = producers
+		return req
+	}, func(resp *kmsg.ListTransactionsResponse) int16 { return resp.ErrorCode })
 	var ids []string
-	for _, s := range listed.TransactionStates {
-		ids = append(ids, s.TransactionalID)
+	for _, resp := range responses {
+		for _, s := range resp.TransactionStates {
+			ids = append(ids, s.TransactionalID)
+		}
 	}
 	for some := range slices.Chunk(ids, 1000) {
 		described, err := c.describeIDs(ctx, some, true)
@@ -143,7 +144,7 @@ func (c *Client) TransactionalIDs(ctx context.Context, producers ...int64) (all 
 		all = append(all, described...)
 	}
 	slices.SortFunc(all, func(a, b txn.Metadata) int { return cmp.Compare(a.ID, b.ID) })
-	return all, nil
+	return all, partial
 }
 
 // TransactionalID describes one id. The error for an unknown id matches seglog.ErrNoTransaction.

@@ -21,12 +21,6 @@ const (
 	strayDirSuffix   = "-stray"
 )
 
-// ScrubStateName is the file in which a log directory keeps the progress and findings of its scrub.
-const ScrubStateName = "seglog.scrub"
-
-// ReserveName is the file that holds a log directory's reserve of disk space. Its content has no meaning.
-const ReserveName = "seglog.reserve"
-
 // ErrName matches every *NameError with errors.Is.
 var ErrName = errors.New("name breaks a rule of the directory layout")
 
@@ -225,16 +219,7 @@ func ParsePartition(s string) (int32, error) {
 }
 
 func isID(s string) bool {
-	for i := range len(s) {
-		if !isHexDigit(s[i]) {
-			return false
-		}
-	}
-	return len(s) == idDigits
-}
-
-func isHexDigit(c byte) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F'
+	return len(s) == idDigits && strings.Trim(s, "0123456789abcdefABCDEF") == ""
 }
 
 func dirSuffix(s State) string {

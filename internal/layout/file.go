@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"math"
 	"path"
 	"strconv"
@@ -26,18 +27,12 @@ const (
 	QuorumStateName           = "quorum-state"
 	SeglogStateName           = "seglog.state"
 	SeglogStateCopyName       = "seglog.state.copy"
+	GapsName                  = "seglog.gaps" // written by the releases before 0.5.0
+	ManifestName              = "seglog.manifest"
 	UntouchedName             = "seglog.untouched" + DeletedSuffix
 	CheckpointLockName        = "seglog.checkpoints.lock"
 	ServerStateName           = "seglog.server"
 	ServerSettingsName        = "seglog.settings"
-)
-
-// Names of the files of a preallocated segment that has no base offset yet. Only seglog creates these
-// files, and opening a log treats them as leftover temporary files.
-const (
-	SpareLogName         = "seglog.spare.log" + TempSuffix
-	SpareOffsetIndexName = "seglog.spare.index" + TempSuffix
-	SpareTimeIndexName   = "seglog.spare.timeindex" + TempSuffix
 )
 
 // Suffixes that give the state of a file. They follow the suffix for its kind, as in ".log.deleted".
@@ -129,54 +124,35 @@ const (
 	SeglogState
 	Untouched // an empty file that a broker removes when it loads the log
 	Spare     // a file of a segment without a base offset yet
+	Manifest
 )
 
-// String returns the kind in words, for messages.
-func (k Kind) String() string {
-	switch k {
-	case Log:
-		return "log"
-	case OffsetIndex:
-		return "offset index"
-	case TimeIndex:
-		return "time index"
-	case TxnIndex:
-		return "transaction index"
-	case Snapshot:
-		return "producer snapshot"
-	case LeaderEpochCheckpoint:
-		return "leader epoch checkpoint"
-	case PartitionMetadata:
-		return "partition metadata"
-	case RecoveryPoint:
-		return "recovery point checkpoint"
-	case LogStart:
-		return "log start offset checkpoint"
-	case HighWatermark:
-		return "high watermark checkpoint"
-	case CleanerOffset:
-		return "cleaner offset checkpoint"
-	case MetaProperties:
-		return "meta properties"
-	case LockFile:
-		return "lock file"
-	case CleanShutdown:
-		return "clean shutdown marker"
-	case KRaftCheckpoint:
-		return "kraft checkpoint"
-	case KRaftBootstrap:
-		return "kraft bootstrap checkpoint"
-	case QuorumState:
-		return "kraft quorum state"
-	case SeglogState:
-		return "seglog state"
-	case Untouched:
-		return "mark that no broker was here"
-	case Spare:
-		return "spare segment"
-	}
-	return "unknown"
+var kindNames = map[Kind]string{
+	Log:                   "log",
+	OffsetIndex:           "offset index",
+	TimeIndex:             "time index",
+	TxnIndex:              "transaction index",
+	Snapshot:              "producer snapshot",
+	LeaderEpochCheckpoint: "leader epoch checkpoint",
+	PartitionMetadata:     "partition metadata",
+	RecoveryPoint:         "recovery point checkpoint",
+	LogStart:              "log start offset checkpoint",
+	HighWatermark:         "high watermark checkpoint",
+	CleanerOffset:         "cleaner offset checkpoint",
+	MetaProperties:        "meta properties",
+	LockFile:              "lock file",
+	CleanShutdown:         "clean shutdown marker",
+	KRaftCheckpoint:       "kraft checkpoint",
+	KRaftBootstrap:        "kraft bootstrap checkpoint",
+	QuorumState:           "kraft quorum state",
+	SeglogState:           "seglog state",
+	Untouched:             "mark that no broker was here",
+	Spare:                 "spare segment",
+	Manifest:              "manifest",
 }
+
+// String returns the kind in words, for messages.
+func (k Kind) String() string { return cmp.Or(kindNames[k], "unknown") }
 
 // Suffix returns the suffix of a kind that is numbered by an offset, such as
 // ".log", and "" for every other kind.
@@ -213,26 +189,18 @@ const (
 	Stray                // directories: found at startup, but not part of any known replica
 )
 
-// String returns the state in one word, for messages.
-func (s State) String() string {
-	switch s {
-	case Live:
-		return "live"
-	case Deleted:
-		return "deleted"
-	case Cleaned:
-		return "cleaned"
-	case Swap:
-		return "swap"
-	case Temp:
-		return "temp"
-	case Future:
-		return "future"
-	case Stray:
-		return "stray"
-	}
-	return "unknown"
+var stateNames = map[State]string{
+	Live:    "live",
+	Deleted: "deleted",
+	Cleaned: "cleaned",
+	Swap:    "swap",
+	Temp:    "temp",
+	Future:  "future",
+	Stray:   "stray",
 }
+
+// String returns the state in one word, for messages.
+func (s State) String() string { return cmp.Or(stateNames[s], "unknown") }
 
 // Suffix returns the suffix that the state adds to a file name, or "" if it adds none. For directory
 // names, see [Dir.Name].
@@ -344,11 +312,11 @@ func parseSingleFile(name string) (File, bool) {
 	case SpareLogName, SpareOffsetIndexName, SpareTimeIndexName:
 		return File{Kind: Spare, State: Temp, Name: name}, true
 	}
-	if kind := singleKind(name); kind != Unknown {
+	if kind := singleKinds[name]; kind != Unknown {
 		return File{Kind: kind, Name: name}, true
 	}
 	if whole, found := strings.CutSuffix(name, TempSuffix); found {
-		kind := singleKind(whole)
+		kind := singleKinds[whole]
 		if kind != Unknown && kind != LockFile && kind != Untouched {
 			return File{Kind: kind, State: Temp, Name: name}, true
 		}
@@ -356,36 +324,24 @@ func parseSingleFile(name string) (File, bool) {
 	return File{}, false
 }
 
-func singleKind(name string) Kind {
-	switch name {
-	case LeaderEpochCheckpointName:
-		return LeaderEpochCheckpoint
-	case PartitionMetadataName:
-		return PartitionMetadata
-	case RecoveryPointName:
-		return RecoveryPoint
-	case LogStartName:
-		return LogStart
-	case HighWatermarkName:
-		return HighWatermark
-	case CleanerOffsetName:
-		return CleanerOffset
-	case MetaPropertiesName:
-		return MetaProperties
-	case LockFileName, CheckpointLockName:
-		return LockFile
-	case CleanShutdownName:
-		return CleanShutdown
-	case KRaftBootstrapName:
-		return KRaftBootstrap
-	case QuorumStateName:
-		return QuorumState
-	case SeglogStateName, SeglogStateCopyName:
-		return SeglogState
-	case UntouchedName:
-		return Untouched
-	}
-	return Unknown
+// singleKinds has the files with fixed names. Any other name gives Unknown.
+var singleKinds = map[string]Kind{
+	LeaderEpochCheckpointName: LeaderEpochCheckpoint,
+	PartitionMetadataName:     PartitionMetadata,
+	RecoveryPointName:         RecoveryPoint,
+	LogStartName:              LogStart,
+	HighWatermarkName:         HighWatermark,
+	CleanerOffsetName:         CleanerOffset,
+	MetaPropertiesName:        MetaProperties,
+	LockFileName:              LockFile,
+	CheckpointLockName:        LockFile,
+	CleanShutdownName:         CleanShutdown,
+	KRaftBootstrapName:        KRaftBootstrap,
+	QuorumStateName:           QuorumState,
+	SeglogStateName:           SeglogState,
+	SeglogStateCopyName:       SeglogState,
+	UntouchedName:             Untouched,
+	ManifestName:              Manifest,
 }
 
 // parseKRaftCheckpoint accepts three forms (Kafka's Snapshots.java):
@@ -443,14 +399,7 @@ func parseInt31(digits string) (int32, bool) {
 }
 
 // allDigits reports whether s is one or more digits. Unlike strconv, it rejects a leading sign.
-func allDigits(s string) bool {
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return false
-		}
-	}
-	return s != ""
-}
+func allDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 func padded(n int64, digits int) string {
 	s := strconv.FormatInt(n, 10)
@@ -464,28 +413,21 @@ const (
 	StoreLockName      = ".seglog-store.lock"
 )
 
+// Names that AddedFiles describes.
 const (
-	// RemoteStateName is the file that ties a log directory to the history in a remote store.
-	RemoteStateName = "seglog.remote"
-	// RestoringName is the directory that marks a restore as unfinished.
-	RestoringName = "seglog.restoring"
-	// RewoundName is the empty file that marks a restored directory which may lack acknowledged
-	// writes. The transaction coordinator resets its clients, and removes the file.
-	RewoundName = "seglog.rewound"
-	// SyncedName is the empty file that marks a log directory whose store counts as complete: a restore
-	// from it lets transactional producers continue.
-	SyncedName = "seglog.synced"
-	// EpochFloorName is the file with the lowest leader epoch for new batches in a restored log directory.
-	EpochFloorName = "seglog.epoch-floor"
-
-	// TiersName is the file that lists the remote segments of a log.
-	TiersName = "seglog.tiers"
-	// TiersSpareName is the file that reserves disk space for the next version of that list.
-	TiersSpareName = "seglog.tiers.spare"
-	// OffloadedName is the empty file that marks a log with segments that are only in the remote store.
-	// Kafka takes it for an index with an invalid name, and refuses to load the log.
-	OffloadedName = "seglog-needs-remote-store.index"
-	// RemoteCacheName is the directory of the cache of remote segments. Kafka has the same name for its
-	// own cache, and so ignores the directory.
-	RemoteCacheName = "remote-log-index-cache"
+	SpareLogName         = "seglog.spare.log" + TempSuffix
+	SpareOffsetIndexName = "seglog.spare.index" + TempSuffix
+	SpareTimeIndexName   = "seglog.spare.timeindex" + TempSuffix
+	RemoteStateName      = "seglog.remote"
+	RestoringName        = "seglog.restoring"
+	RewoundName          = "seglog.rewound"
+	SyncedName           = "seglog.synced"
+	EpochFloorName       = "seglog.epoch-floor"
+	TiersName            = "seglog.tiers"
+	TiersSpareName       = "seglog.tiers.spare"
+	OffloadedName        = "seglog-needs-remote-store.index" // Kafka takes it for an index with an invalid name
+	RemoteCacheName      = "remote-log-index-cache"          // Kafka ignores it, as the name of its own cache
+	ScrubStateName       = "seglog.scrub"
+	ReserveName          = "seglog.reserve"
+	SocketName           = "seglog.sock"
 )

@@ -224,13 +224,6 @@ func (c *Cache) Next(epoch int32) (Entry, bool) {
 	return c.atLocked(c.firstLocked(func(e Entry) bool { return e.Epoch > epoch }))
 }
 
-// Earliest returns the first entry, if there is one.
-func (c *Cache) Earliest() (Entry, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.atLocked(0)
-}
-
 // Latest returns the last entry, if there is one.
 func (c *Cache) Latest() (Entry, bool) {
 	if e := c.latest.Load(); e != nil {
@@ -244,16 +237,6 @@ func (c *Cache) Entries() []Entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.mu.entries)
-}
-
-// Dirty reports whether entries changed since they were last read or flushed.
-// It waits for a Flush that is under way.
-func (c *Cache) Dirty() bool {
-	c.flush.Lock()
-	defer c.flush.Unlock()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.flush.version != c.mu.version
 }
 
 // Flush durably writes the entries to the file at path, unless the file is up to date. When Flush

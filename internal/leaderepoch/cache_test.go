@@ -483,3 +483,20 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// Earliest returns the first entry, if there is one.
+func (c *Cache) Earliest() (Entry, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.atLocked(0)
+}
+
+// Dirty reports whether entries changed since they were last read or flushed.
+// It waits for a Flush that is under way.
+func (c *Cache) Dirty() bool {
+	c.flush.Lock()
+	defer c.flush.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.flush.version != c.mu.version
+}

@@ -80,7 +80,7 @@ var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 // Size returns an upper bound on the size of a batch that holds the records. It is faster but less
 // tight than record.SizeUpperBound.
 func Size(records []record.Record) int64 {
-	const overhead = 36 // lengths, deltas and attributes
+	const overhead = 36 // the maximum encoded size of a record's lengths, deltas and attributes
 	size := int64(record.HeaderSize)
 	for i := range records {
 		r := &records[i]

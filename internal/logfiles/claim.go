@@ -249,6 +249,9 @@ func (d *Dir) checkAlone() error {
 
 // Unlock releases the locks.
 func (d *Dir) Unlock() (err error) {
+	d.mu.Lock()
+	d.unlocked = true
+	d.mu.Unlock()
 	for _, lock := range slices.Backward(d.locks) {
 		err = errors.Join(err, lock.Close())
 	}

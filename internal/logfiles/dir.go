@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -30,14 +32,29 @@ type Dir struct {
 	SegmentOptions func() segment.Options
 	Findings       Findings
 	Points         resume.Files // guarded by the log's append lock
+	// Ships says that a remote store may have a copy of the log. Thorough makes Check find every hole,
+	// also in a log that is only read and has no manifest, or that needs recovery. Set both before Survey.
+	Ships, Thorough bool
+	// Existed says that a log of this name existed and was not deleted, so an empty directory is no new log.
+	Existed bool
+	// Still says that no writer is running, even if the log is locked.
+	Still bool
 
 	// State is what the state files hold. Once the log is open, use StateNow and ChangeState.
 	State      checkpoint.State
-	mu         sync.Mutex // guards State and stateFiles
+	mu         sync.Mutex // guards State, stateFiles, manifest and unlocked
 	reading    sync.Mutex // is also held for a change of State, but never during I/O; the last in lock order
 	stateFiles checkpoint.StateFiles
 	mode       writeMode
 	pending    atomic.Bool // the state files are stale, and must be written before the next write to the log
+
+	manifest    manifest.File
+	recorded    bool // the manifest describes the log, because it was valid or has been rebuilt
+	brokerHadIt bool // a broker may have changed the log since the manifest was written
+	checked     bool // Findings has the results of Check
+	unlocked    bool
+	asRead      [4]int64           // see Changed
+	sealed      []manifest.Segment // as Check has found them
 
 	hadLockFile   bool // seglog has opened the directory for writing before
 	lastWriter    writer
@@ -91,6 +108,8 @@ type Host interface {
 	CheckpointState() checkpoint.State
 	// BrokerClosed reports whether the last writer shut the log directory down cleanly.
 	BrokerClosed() bool
+	// IsBrokers reports whether the log directory is a Kafka broker's.
+	IsBrokers() bool
 }
 
 // Findings records the problems that opening the log found in its files, and the repairs that it
@@ -100,6 +119,12 @@ type Findings struct {
 	Missing                    []segment.OffsetRange
 	Split                      []int64
 	Removed, Swapped, SetAside []string
+
+	// LostSegment is 0, or the base offset of a segment that must exist after the last one that does.
+	LostSegment int64
+	// Replaced has the base offsets of the segments whose file is another version than the recorded one.
+	Replaced     []int64
+	ManifestLost bool
 }
 
 // Kafka's defaults for the indexes of a segment.
@@ -113,6 +138,7 @@ func New(fsys vfs.FS, path string, readOnly bool) *Dir {
 	d := &Dir{FS: fsys, Path: path, readOnly: readOnly}
 	d.Points = resume.Files{FS: fsys, Dir: path, CheckPath: d.CheckPath}
 	d.stateFiles = checkpoint.StateFiles{FS: fsys, Dir: path}
+	d.manifest.FS, d.manifest.Path = fsys, filepath.Join(path, layout.ManifestName)
 	d.SegmentOptions = func() segment.Options { return segment.Options{FS: fsys, ReadOnly: readOnly} }
 	return d
 }

@@ -1,18 +1,15 @@
 package logfiles
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
 
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -21,8 +18,11 @@ type Segments struct {
 	Bases   []int64 // base offsets of the segments, ascending
 	Suffix  map[int64]string
 	Logs    map[int64]fs.FileInfo // the segments' log files; set only by Find
+	Ends    map[int64]int64       // where some segments end, if the caller of Check has read them
 	Orphans []layout.File         // index files whose log file is missing for no known reason
 	Begun   []int64               // the base offsets that withoutBegun removed from Bases
+
+	sizes map[int64]int64 // of some log files, for the Check in Resurvey
 }
 
 // WithoutBegun is like Dir.withoutBegun, but reads the state itself. On an error it keeps all
@@ -54,12 +54,9 @@ func (d *Dir) withoutBegun(s Segments) (Segments, error) {
 		} else if size > 0 {
 			continue
 		}
-		before := d.look(s, i-1)
-		_, err := before.BoundTail(0)
-		if err := errors.Join(err, before.Retire()); err != nil {
+		if end, err := d.EndOf(s, i-1); err != nil {
 			return s, err
-		}
-		if before.NextOffset() > base {
+		} else if end > base {
 			s.Begun, s.Bases = append(s.Begun, base), slices.Delete(slices.Clone(s.Bases), i, i+1)
 			i--
 		}
@@ -74,17 +71,11 @@ func (d *Dir) look(s Segments, i int) *segment.Segment {
 	return segment.Open(d.Path, s.Bases[i], o)
 }
 
-// EndOf returns the offset after the last batch of segment i whose header can be read.
-func (d *Dir) EndOf(s Segments, i int) (end int64, err error) {
+// EndOf returns the offset after the last intact batch of segment i.
+func (d *Dir) EndOf(s Segments, i int) (int64, error) {
 	seg := d.look(s, i)
-	defer seg.Retire()
-	if err := seg.Acquire(); err != nil {
-		return 0, err
-	}
-	defer seg.Release()
-	end = seg.Base()
-	err = seg.Headers(func(h record.Summary) { end = h.LastOffset + 1 })
-	return end, err
+	_, err := seg.BoundTail(0)
+	return seg.NextOffset(), errors.Join(err, seg.Retire())
 }
 
 // RemoveBegun removes the segments that withoutBegun omitted.
@@ -101,10 +92,6 @@ func (d *Dir) RemoveBegun(s Segments) error {
 // Open returns the segments, with their files still closed.
 func (d *Dir) Open(s Segments) []*segment.Segment {
 	all, o := make([]*segment.Segment, len(s.Bases)), d.SegmentOptions()
-	var gaps []checkpoint.Gap
-	if s.Logs != nil && len(all) > 1 {
-		gaps = checkpoint.ReadGaps(d.FS, d.Path)
-	}
 	for i, base := range s.Bases {
 		o.Suffix = s.Suffix[base]
 		all[i] = segment.Open(d.Path, base, o)
@@ -112,7 +99,7 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 			// If a gap follows the segment, do not pass the next base offset, because trimming the
 			// preallocated space would then look like data loss.
 			var next int64
-			if i+1 < len(all) && !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.To == s.Bases[i+1] }) {
+			if i+1 < len(all) && !d.precedesGap(i) {
 				next = s.Bases[i+1]
 			}
 			all[i].Listed(log, next)
@@ -121,13 +108,18 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 	return all
 }
 
-// neighbours returns the base offsets on either side of offset, which is not itself a base offset.
-func (s *Segments) neighbours(offset int64) (below, above int64, between bool) {
-	i, _ := slices.BinarySearch(s.Bases, offset)
-	if i == 0 || i == len(s.Bases) {
-		return 0, 0, false
-	}
-	return s.Bases[i-1], s.Bases[i], true
+// OpenOne is like Open for segment i.
+func (d *Dir) OpenOne(s Segments, i int) *segment.Segment {
+	return d.Open(Segments{Bases: s.Bases[i : i+1], Suffix: s.Suffix})[0]
+}
+
+func (d *Dir) precedesGap(i int) bool {
+	return i < len(d.sealed) && d.sealed[i].End < d.sealed[i].Next && !d.IsMissing(d.sealed[i].End)
+}
+
+// hasOrphan reports whether an index without a log file has a base offset in [from, to).
+func (s *Segments) hasOrphan(from, to int64) bool {
+	return slices.ContainsFunc(s.Orphans, func(f layout.File) bool { return from <= f.Base && f.Base < to })
 }
 
 // Verdict says which files of a directory to keep, rename and remove. As in Kafka's LogLoader.java,
@@ -146,10 +138,7 @@ type Verdict struct {
 // above its base offset belongs to the same unfinished swap. All other .swap files are complete, and
 // replace the segments in their offset range.
 func decide(found Listing, covered func(swap []layout.File) (from, to int64, err error)) (Verdict, error) {
-	var v Verdict
-	v.Remove = append(v.Remove, found.deleted...)
-	v.Remove = append(v.Remove, found.Cleaned...)
-	v.Remove = append(v.Remove, found.temp...)
+	v := Verdict{Remove: slices.Concat(found.deleted, found.Cleaned, found.temp)}
 	unfinished := int64(-1)
 	for _, f := range found.Cleaned {
 		if unfinished < 0 || f.Base < unfinished {
@@ -231,12 +220,9 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 		return Segments{}, err
 	}
 	dir := v.Segments()
-	lost, err := d.findMissing(&dir)
-	if err != nil {
-		return Segments{}, err
-	}
 	for _, f := range orphans(v) {
-		if !slices.Contains(lost, f) {
+		// An orphan may be the only sign of a lost segment.
+		if !slices.Contains(dir.Orphans, f) || d.checked && !d.IsMissing(f.Base) && d.Findings.LostSegment == 0 {
 			v.Remove = append(v.Remove, f)
 		}
 	}
@@ -267,7 +253,7 @@ func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) err
 		if !meant(f) {
 			continue
 		}
-		if err := d.FS.Remove(filepath.Join(d.Path, f.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(d.FS, filepath.Join(d.Path, f.Name)); err != nil {
 			return err
 		}
 		d.Findings.Removed = append(d.Findings.Removed, f.Name)
@@ -283,49 +269,7 @@ func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) err
 // their .swap names.
 func (d *Dir) ListSegments() (Segments, error) {
 	v, err := d.Plan()
-	if err != nil {
-		return Segments{}, err
-	}
-	dir := v.Segments()
-	_, err = d.findMissing(&dir)
-	return dir, err
-}
-
-// findMissing looks for segments of which only an index file remains. It records their offsets as
-// lost, and returns the index files. Offsets below the log start offset or in known gaps do not count
-// as lost. findMissing does no I/O unless an index has no log file.
-func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
-	d.Findings.Missing = nil
-	for _, f := range dir.Orphans {
-		below, above, between := dir.neighbours(f.Base)
-		if !between || above <= max(d.State.LogStartOffset, d.State.KnownGaps) {
-			continue
-		}
-		o := d.SegmentOptions()
-		o.ReadOnly, o.Suffix, o.Open = true, dir.Suffix[below], nil
-		end, err := endOf(segment.Open(d.Path, below, o))
-		if errors.Is(err, segment.ErrCorrupt) {
-			lost = append(lost, f) // the offsets of both segments are unknown
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("check files left by a crash: %w", err)
-		}
-		if f.Base < end {
-			continue // compaction merged this segment into the previous segment
-		}
-		lost = append(lost, f)
-		d.NoteMissing(segment.OffsetRange{First: end, Next: above})
-	}
-	return lost, nil
-}
-
-// NoteMissing adds an offset range to Findings.Missing.
-func (d *Dir) NoteMissing(r segment.OffsetRange) {
-	at, found := slices.BinarySearchFunc(d.Findings.Missing, r.First, func(m segment.OffsetRange, first int64) int { return cmp.Compare(m.First, first) })
-	if !found {
-		d.Findings.Missing = slices.Insert(d.Findings.Missing, at, r)
-	}
+	return v.Segments(), err
 }
 
 // Segments lists the segments that remain once the verdict is applied.

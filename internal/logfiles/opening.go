@@ -7,26 +7,40 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 )
 
-// Survey reads the state, and returns the valid segments under their current file names. It changes
-// nothing. A reader passes the base offsets that it has seen before.
+// Survey reads the state, returns the valid segments under their current file names, and calls Check. It
+// changes nothing. A reader passes the base offsets that it has seen before.
 func (d *Dir) Survey(known ...int64) (found Segments, err error) {
 	if d.readOnly {
 		err = d.checkExists()
-	} else {
-		err = d.cacheListing()
 	}
 	if err == nil {
 		err = d.ReadState()
 	}
-	if err == nil && d.readOnly {
-		found, err = d.surveyReadOnly(known)
-	} else if err == nil {
-		found, err = d.ListSegments()
-	}
 	if err != nil {
 		return found, err
 	}
-	return d.withoutBegun(found)
+	return d.Resurvey(known...)
+}
+
+// Resurvey is like Survey, but keeps the state and the manifest that are in memory.
+func (d *Dir) Resurvey(known ...int64) (found Segments, err error) {
+	if d.readOnly {
+		found, err = d.surveyReadOnly(known)
+	} else {
+		sizes := d.statListed()
+		if err = d.cacheListing(); err == nil {
+			found, err = d.ListSegments()
+		}
+		found.sizes = sizes()
+	}
+	if err == nil {
+		found, err = d.withoutBegun(found)
+	}
+	if err == nil {
+		err = d.Check(found)
+	}
+	found.sizes = nil // the caller may change files
+	return found, err
 }
 
 // surveyReadOnly lists the segments for a reader that has read the state.
@@ -35,18 +49,35 @@ func (d *Dir) surveyReadOnly(known []int64) (Segments, error) {
 	if err != nil {
 		return Segments{}, err
 	}
-	if len(found.Bases) > 0 && found.Bases[0] > d.State.LogStartOffset {
-		// The log start offset may have advanced since ReadState.
-		later := New(d.FS, d.Path, true)
-		later.Host = d.Host
-		if err := later.ReadState(); err != nil {
-			return Segments{}, err
-		}
-		d.State.LogStartOffset = max(d.State.LogStartOffset, later.State.LogStartOffset)
-	}
 	d.Findings.JournalMissing = d.JournalMissing(found.Entries)
-	_, err = d.findMissing(&found.Segments)
-	return found.Segments, err
+	return found.Segments, nil
+}
+
+// InDoubt reports whether Check has found a loss.
+func (d *Dir) InDoubt() bool {
+	f := &d.Findings
+	return len(f.Missing)+len(f.Replaced) > 0 || f.LostSegment > 0
+}
+
+// Changed reports whether a writer has recorded a removal since a reader has read the state. If so, it takes
+// the new log start offset, and drops the findings of Check that the removal may explain.
+func (d *Dir) Changed() bool {
+	later := New(d.FS, d.Path, true)
+	later.Host = d.Host
+	if later.ReadState() != nil || later.asRead == d.asRead {
+		return false
+	}
+	if later.State.Truncations == d.State.Truncations {
+		d.State.LogStartOffset = later.State.LogStartOffset
+	}
+	f, missing := &d.Findings, d.Findings.Missing
+	f.Missing, f.Replaced, f.LostSegment = nil, nil, 0
+	for _, r := range missing {
+		r.First = max(r.First, later.State.LogStartOffset)
+		lost, _ := later.Manifest().Explain(d.Manifest().Now(), r)
+		f.Missing = append(f.Missing, lost...)
+	}
+	return true
 }
 
 // checkExists verifies that the directory exists. A reader calls it instead of Claim.
@@ -137,6 +168,7 @@ func (d *Dir) Adopt(later *Dir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lastWriter = later.lastWriter
+	d.manifest.Adopt(&later.manifest)
 	d.setState(later.State)
 }
 

@@ -32,6 +32,12 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 	if err := d.FS.SyncDir(d.Path); err != nil {
 		return 0, err
 	}
+	// The segments below the start count as synced, so the start moves only within the durable part.
+	if d.recorded && next <= d.State.RecoveryPoint {
+		if err := d.RecordStart(next); err != nil && !vfs.IsNoSpace(err) {
+			return 0, err
+		}
+	}
 	n, exists := slices.BinarySearch(found.Bases, next)
 	for i, base := range found.Bases[:n] {
 		if i == n-1 && !exists { // as late as possible, since even an empty file may need space
@@ -43,14 +49,16 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 			return i, err
 		}
 	}
-	if d.Foreign() || d.State.LogStartOffset >= next {
-		return n, nil
+	// Without this record the segments would count as lost.
+	if d.recorded {
+		err = d.RecordStart(next)
+	} else if !d.Foreign() && d.State.LogStartOffset < next {
+		err = d.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = next })
 	}
-	// Without this record the segments would count as lost, and would be fetched from the remote store.
-	if err := d.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = next }); !vfs.IsNoSpace(err) {
-		return n, err
+	if vfs.IsNoSpace(err) {
+		err = nil
 	}
-	return n, nil
+	return n, err
 }
 
 func (d *Dir) createEmptySegment(base int64) error {

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -24,9 +25,20 @@ func (d *Dir) Split(s *segment.Segment) ([]int64, error) {
 	if damage != nil {
 		dispose = func() error { return d.SetAside(s) }
 	}
-	if err := d.Replace(bases, dispose); err != nil {
+	swapped, next := bases[:len(bases)-1], bases[len(bases)-1] // the last segment is not listed
+	if listed := d.Manifest().Within(manifest.Range{First: s.Base(), Next: s.Base() + 1}); len(listed) > 0 {
+		swapped, next = bases, listed[0].Next
+	}
+	if len(swapped) > 0 {
+		err = d.RecordSwap(swapped, next)
+	}
+	if err == nil {
+		err = d.Replace(bases, dispose)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("split segment %d: %w", s.Base(), err)
 	}
+	d.Note(manifest.Swapped(true))
 	d.Findings.Split = append(d.Findings.Split, s.Base())
 	return bases, nil
 }

@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -27,13 +29,22 @@ func (d *Dir) ReadState() (err error) {
 		return err
 	}
 	state, err := d.stateFiles.Read()
-	broker := checkpoint.State{RecoveryPoint: UnknownOffset}
-	if err != nil || !d.noBrokerSince {
-		broker = d.BrokerState()
+	if err := d.manifest.Read(state.Manifest); err != nil {
+		return err
+	}
+	m, broker := d.Manifest(), d.BrokerState()
+	kept := m.ID != 0 && err != nil || state.Manifest != 0 // the last seglog to write the log kept a manifest
+	d.brokerHadIt = !d.noBrokerSince && (err != nil && !kept && !d.Ships || d.inBrokersDirectory())
+	d.recorded = kept && !d.brokerHadIt && m.ID != 0 && m.Number >= state.Manifest
+	// The checkpoints lag the state, unless that is lost, or the log has been replaced by an older copy of itself.
+	var checkpointed int64
+	if !d.brokerHadIt && (kept || d.noBrokerSince) && broker.RecoveryPoint < UnknownOffset && broker.RecoveryPoint > state.RecoveryPoint {
+		checkpointed = broker.RecoveryPoint
 	}
 	switch {
-	case err == nil && (d.noBrokerSince || !d.brokerMayHaveWritten(broker)):
+	case err == nil && !d.brokerHadIt && (kept || d.noBrokerSince || !d.brokerMayHaveWritten(broker)):
 		d.lastWriter = bySeglog
+		broker = checkpoint.State{RecoveryPoint: UnknownOffset}
 	case err == nil:
 		d.lastWriter = byBroker
 	case errors.Is(err, checkpoint.ErrCorrupt):
@@ -52,22 +63,56 @@ func (d *Dir) ReadState() (err error) {
 			d.GapsBelow = max(d.GapsBelow, point)
 		}
 	}
-	d.State = checkpoint.State{
-		LogStartOffset: max(state.LogStartOffset, broker.LogStartOffset),
-		RecoveryPoint:  min(state.RecoveryPoint, broker.RecoveryPoint),
-		DurableEnd:     min(state.DurableEnd, broker.RecoveryPoint),
-		Producers:      state.Producers,
-		Clean:          state.Clean,
-		FirstDirty:     d.firstDirty(state, broker),
-		KnownGaps:      state.KnownGaps,
-		Joined:         state.Joined,
-		Packed:         state.Packed,
-		Offloaded:      state.Offloaded,
-		Truncations:    state.Truncations,
-		TruncatedTo:    state.TruncatedTo,
+	state.LogStartOffset = max(state.LogStartOffset, broker.LogStartOffset)
+	state.RecoveryPoint = min(state.RecoveryPoint, broker.RecoveryPoint)
+	state.DurableEnd = min(state.DurableEnd, broker.RecoveryPoint)
+	state.FirstDirty = d.firstDirty(state, broker)
+	state.Sequence = 0 // stateFiles numbers the writes
+	d.State = state
+	st := &d.State
+	if d.recorded { // the state may be lost or older
+		if st.Truncations != m.Truncations {
+			st.Truncations, st.TruncatedTo = m.Truncations, 0
+		}
+		if d.isUndoneRoll(m) {
+			d.manifest.Note(false, manifest.Unlist(m.End()-1))
+			m = d.Manifest()
+		}
+		st.LogStartOffset, st.KnownGaps = max(st.LogStartOffset, m.Start), max(st.KnownGaps, m.GapsBelow())
+		st.Offloaded = st.Offloaded || !d.HasOwnState() && m.Offloaded
+		d.GapsBelow, checkpointed = max(d.GapsBelow, m.End()), max(checkpointed, m.End())
+		if st.LogStartOffset != m.Start {
+			d.manifest.Note(false, manifest.Start(st.LogStartOffset, st.Offloaded))
+		}
+	}
+	d.asRead = [...]int64{m.Number, st.LogStartOffset, st.KnownGaps, st.Truncations}
+	st.DurableEnd = max(st.DurableEnd, checkpointed)
+	if st.Clean != nil && st.Clean.EndOffset < checkpointed {
+		st.Clean = nil
 	}
 	return nil
 }
+
+// isUndoneRoll reports whether m ends with a roll after a gap that the state has not confirmed, and whose new
+// segment was removed again. A full disk can keep the log from recording that.
+func (d *Dir) isUndoneRoll(m *manifest.Manifest) bool {
+	if end := m.End(); end <= d.State.RecoveryPoint || end > m.GapsBelow() {
+		return false
+	}
+	exists, err := d.has(layout.LogName(m.End()))
+	return err == nil && !exists
+}
+
+// inBrokersDirectory reports whether a broker can have loaded the log.
+func (d *Dir) inBrokersDirectory() bool {
+	root := filepath.Dir(d.Path)
+	meta, err := checkpoint.ReadMetaProperties(d.FS, filepath.Join(root, layout.MetaPropertiesName))
+	zooKeeper := err == nil && meta.Version == 0
+	return zooKeeper || d.Host != nil && d.Host.IsBrokers() || brokermeta.HadBroker(d.FS, root)
+}
+
+// Untouched reports whether no broker has loaded the log since seglog last wrote it.
+func (d *Dir) Untouched() bool { return d.noBrokerSince || !d.Foreign() }
 
 // brokerMayHaveWritten reports whether the log is in a broker's log directory, or has an entry in the
 // parent directory's recovery point checkpoint.
@@ -103,11 +148,8 @@ func (d *Dir) BrokerState() checkpoint.State {
 		return state
 	}
 	lookup := func(name string) (int64, bool) {
-		data, err := vfs.ReadFile(d.FS, filepath.Join(filepath.Dir(d.Path), name), MaxCheckpoint)
-		if err != nil {
-			return 0, false
-		}
-		entries, _, _ := checkpoint.ParseOffsets(data) // use the valid lines of a damaged file
+		// Use the valid lines of a damaged file. An unreadable file has none.
+		entries, _, _ := checkpoint.ReadOffsets(d.FS, filepath.Join(filepath.Dir(d.Path), name))
 		for _, e := range slices.Backward(entries) {
 			if e.Topic == dir.Topic && e.Partition == dir.Partition {
 				return e.Offset, true // a broker uses the last of duplicate entries
@@ -139,6 +181,31 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	defer d.mu.Unlock()
 	next := d.State
 	change(&next)
+	start := manifest.Start(next.LogStartOffset, next.Offloaded)
+	if d.recorded && next.LogStartOffset < d.Manifest().Start { // the higher of the two counts
+		d.manifest.Note(true, start)
+		if err := d.flushManifest(); err != nil {
+			return err
+		}
+	}
+	next.Manifest = 0
+	if d.recorded {
+		_ = d.flushManifest() // the state names only what is on disk
+		next.Manifest = d.manifest.Durable
+	} else if !d.brokerHadIt {
+		next.Manifest = d.State.Manifest
+	}
+	if err := d.writeState(next); err != nil {
+		return err
+	}
+	if m := d.Manifest(); d.recorded && (m.Start != next.LogStartOffset || m.Offloaded != next.Offloaded) {
+		d.manifest.Note(false, start)
+		_ = d.flushManifest() // the state has it
+	}
+	return nil
+}
+
+func (d *Dir) writeState(next checkpoint.State) error {
 	if d.mode == deferWrite {
 		if same, closed := d.stateFiles.Says(next); same || closed {
 			d.setState(next)
@@ -209,7 +276,7 @@ func (d *Dir) OnDiskBelow() int64 {
 // assigned again.
 func (d *Dir) NextBase() (int64, error) {
 	base, err := d.lastSnapshot()
-	base = max(base, d.State.LogStartOffset)
+	base = max(base, d.State.LogStartOffset, d.State.DurableEnd)
 	if d.State.RecoveryPoint < UnknownOffset {
 		base = max(base, d.State.RecoveryPoint)
 	}

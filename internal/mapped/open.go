@@ -1,11 +1,13 @@
 package mapped
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
+	"slices"
 	"sort"
 	"unsafe"
 
@@ -33,9 +35,7 @@ func OpenReadOnly(path string, layout Layout, o Options) (*Table, error) {
 }
 
 func open(path string, flag int, layout Layout, o Options) (*Table, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = cmp.Or(o.FS, vfs.FS(vfs.OS))
 	var maxSlots int
 	if flag != os.O_RDONLY {
 		slots, err := o.slots(layout)
@@ -61,10 +61,7 @@ func open(path string, flag int, layout Layout, o Options) (*Table, error) {
 }
 
 func (o Options) slots(layout Layout) (int, error) {
-	size := o.MaxBytes
-	if size == 0 {
-		size = DefaultMaxBytes
-	}
+	size := cmp.Or(o.MaxBytes, DefaultMaxBytes)
 	if size < layout.EntrySize || size > math.MaxInt32 {
 		return 0, fmt.Errorf("max bytes %d: want %d to %d", size, layout.EntrySize, math.MaxInt32)
 	}
@@ -184,17 +181,8 @@ func (t *Table) countEntries(slots int) (int, error) {
 		return slots, failed // the file has no padding
 	}
 	count := 1 + sort.Search(slots-2, func(i int) bool { return padding(i + 1) })
-	if count == 1 && padding(0) && allZero(entry) {
+	if count == 1 && padding(0) && slices.Max(entry) == 0 {
 		count = 0
 	}
 	return count, failed
-}
-
-func allZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/layout"
@@ -31,8 +32,9 @@ func CheckName(name string) error {
 // partitions that already have records.
 func ToCluster(c Cluster, name string, merge bool) Target {
 	return &clusterTarget{
-		Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
-		maxRounds: math.MaxInt, allowedIDs: maxIDs,
+		Cluster: c.withThrottle(), name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
+		maxRounds: math.MaxInt, allowedIDs: maxIDs, transactionTimeout: usualTransactionTimeout,
+		unconfirmed: map[offsetslog.TopicPartition]Totals{}, decisions: map[int64]decision{},
 	}
 }
 
@@ -54,6 +56,12 @@ type clusterTarget struct {
 	// doubles each time a transaction reaches it and commits. Without this limit, a record that the target
 	// refuses would make each retry send and abort the same large transaction.
 	maxRounds int
+	// transactionTimeout starts at usualTransactionTimeout; see explainTimeout.
+	transactionTimeout time.Duration
+	// unconfirmed holds what this run has committed to partitions that have not shown the marker yet. It is added
+	// to the totals when the partition is attached again.
+	unconfirmed map[offsetslog.TopicPartition]Totals
+	decisions   map[int64]decision // by producer id; see noteDecisions
 }
 
 // clusterSink is the sink for a cluster.
@@ -71,6 +79,12 @@ type clusterSink struct {
 	// awaitingMarkers maps each blocked transactional id (see kafka.BlockedError) to the partitions that still
 	// lack the commit or abort marker of that id's last transaction.
 	awaitingMarkers map[string][]offsetslog.TopicPartition
+	// inactiveEnds holds the end offsets of the partitions that wait in endOpenTransaction.
+	inactiveEnds map[offsetslog.TopicPartition]int64
+	// answered holds when a partition's leader last confirmed a commit.
+	answered map[*kafka.Partition]time.Time
+	// ownIDs maps producer ids to the copy's transactional ids. It is nil until idOfProducer needs it.
+	ownIDs map[int64]string
 
 	positions    map[offsetslog.TopicPartition]*position
 	others       map[string]string // see stateReader
@@ -101,6 +115,7 @@ func (t *clusterTarget) open(ctx context.Context, c *Copier) (sink, error) {
 	s := &clusterSink{
 		clusterTarget: t, c: c, client: client, budget: minBudget,
 		destinations: map[offsetslog.TopicPartition]destination{}, awaitingMarkers: map[string][]offsetslog.TopicPartition{},
+		inactiveEnds: map[offsetslog.TopicPartition]int64{}, answered: map[*kafka.Partition]time.Time{},
 	}
 	if err := s.takeOver(ctx); err != nil {
 		client.Close()
@@ -257,11 +272,20 @@ func (s *clusterSink) checkUnoccupied(d *kafka.Partition) error {
 // the target. Without a position, the next run would mistake those records for another writer's records.
 func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destination, targetID string) (err error) {
 	pos, from := s.positions[p.TopicPartition], p.bounds.Start
-	switch end := d.Offsets().End; {
+	switch {
 	case d.Err != nil:
 		return fmt.Errorf("in the target: %w", d.Err)
 	case s.awaitsMarker(d.Partition):
-		return fmt.Errorf("in the target: the leader is back, but the marker of the last transaction has not arrived; before that: %w", kafka.ErrLeaderless)
+		return fmt.Errorf("%w: the leader is back, but the marker has not arrived", ErrUnconfirmed)
+	case pos != nil && !differ(pos.TargetID, targetID):
+		err = s.endOpenTransaction(ctx, d.Partition, pos.TargetEnd)
+	case pos != nil || s.merge:
+		err = s.endOpenTransaction(ctx, d.Partition, 0)
+	}
+	if err != nil {
+		return err
+	}
+	switch end := d.Offsets().End; {
 	case pos == nil:
 		from, err = s.firstOffset(ctx, p, d, targetID)
 	case differ(pos.TargetID, targetID):
@@ -269,7 +293,7 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	case end < pos.TargetEnd:
 		err = fmt.Errorf("%w: the target ends at offset %d, but had the copied records up to %d", ErrDiverged, end, pos.TargetEnd)
 	default:
-		if err = s.checkMarker(ctx, d.Partition, pos); err == nil {
+		if err = s.checkOutcome(ctx, d.Partition, pos); err == nil {
 			err = pos.check(ctx, p, &s.c.it)
 		}
 		if err == nil {
@@ -279,7 +303,7 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 			pos.SourceID = cmp.Or(p.id, pos.SourceID)
 			s.c.warnIfFromIgnored(p)
 			s.warnIfDeleted(p, pos, d)
-			s.c.begin(p, pos.Next)
+			s.activate(p, pos, s.unconfirmed[p.TopicPartition])
 			return nil
 		}
 	}
@@ -304,8 +328,17 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	}
 	s.positions[p.TopicPartition] = pos
 	s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
-	s.c.begin(p, pos.Next)
+	s.activate(p, pos, Totals{})
 	return nil
+}
+
+// activate makes a partition active, and adds the records that have just been confirmed to the totals.
+func (s *clusterSink) activate(p *partition, pos *position, confirmed Totals) {
+	delete(s.unconfirmed, p.TopicPartition)
+	delete(s.inactiveEnds, p.TopicPartition)
+	pos.aborted = nil
+	s.c.count(confirmed.Records, confirmed.Bytes)
+	s.c.begin(p, pos.Next)
 }
 
 // firstOffset returns the source offset at which to start copying a partition that has no position yet.
@@ -387,10 +420,23 @@ func (s *clusterSink) groups() (groupStore, error) { return s.client.Groups(), n
 
 func (s *clusterSink) shares() (shareStore, error) { return s.client.Groups(), nil }
 
-func (s *clusterSink) finish(parts []*partition) error {
+func (s *clusterSink) finish(ctx context.Context, parts []*partition) error {
+	var shared []*kafka.Partition
 	for _, p := range parts {
+		if s.positions[p.TopicPartition].Foreign >= 0 {
+			shared = append(shared, s.destinations[p.TopicPartition].Partition)
+		}
 		if p.next == p.bounds.Stable && p.next < p.bounds.End && s.c.opts.To == nil {
 			s.c.warnf("%s is copied up to offset %d, where a transaction is open", p, p.next)
+		}
+	}
+	if s.client.Refresh(ctx, shared) != nil {
+		return ctx.Err() // the copy is complete without these warnings
+	}
+	for _, d := range shared {
+		pos := s.positions[nameOf(d)]
+		if stable, _ := d.LastStableOffset(); d.Err == nil && pos.TargetEnd > max(stable, pos.TargetStart) {
+			s.c.warnf("%s: read_committed consumers of the target wait at offset %d until another producer ends its transaction", d, stable)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/txn"
 )
 
 // This file makes sure that only one session at a time commits the positions of a copy.
@@ -23,9 +23,11 @@ import (
 // written to the copy's state: see checkSoleWriter.
 
 const (
-	// transactionTimeout is the timeout of the copy's transactions. If a run is killed, its open transaction
+	// usualTransactionTimeout is the timeout of the copy's transactions. If a run is killed, its open transaction
 	// blocks the target's read_committed consumers for up to this long.
-	transactionTimeout = time.Minute
+	usualTransactionTimeout = time.Minute
+	// maxTransactionTimeout is the default of Kafka's transaction.max.timeout.ms.
+	maxTransactionTimeout = 15 * time.Minute
 	// maxIDs limits the transactional ids of one copy, including the usual one.
 	maxIDs = 10
 )
@@ -51,6 +53,9 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := s.noteDecisions(ctx, reader); err != nil {
+		return err
+	}
 	ids, err := s.initProducer(ctx, before.IDs)
 	if err != nil {
 		return err
@@ -62,7 +67,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	case current.IDs > max(before.IDs, 1), current.IDs == 0 && ids > 1:
 		return fmt.Errorf("%w: another run of the copy %q has just started", errStale, s.name)
 	case len(reader.open) > 0:
-		return fmt.Errorf("%w: %s has no marker for an earlier transaction of the copy %q", ErrHanging, s.state.URL(), s.name)
+		return s.endOpenState(ctx, reader)
 	}
 	s.others, s.checked = reader.others, reader.next
 	s.positions, err = reader.positions()
@@ -112,7 +117,7 @@ func (s *clusterSink) initProducer(ctx context.Context, used int) (ids int, err 
 		// fencing stops such a run. So wait for the usual id, even if it is blocked until a leader returns. Also
 		// wait if this is the last id that the copy can try.
 		wait := s.producer == nil && (used == 0 || n+1 >= max(used, s.allowedIDs))
-		producer, err := s.client.Producer(ctx, s.transactionalID(n), transactionTimeout, !wait)
+		producer, err := s.client.Producer(ctx, s.transactionalID(n), s.transactionTimeout, !wait)
 		var blocked *kafka.BlockedError
 		switch {
 		case errors.As(err, &blocked):
@@ -158,19 +163,35 @@ func (s *clusterSink) checkSoleWriter(ctx context.Context, base, end int64) erro
 	return nil
 }
 
-// isOwnProducer reports whether a producer id belongs to one of the copy's transactional ids.
-func (s *clusterSink) isOwnProducer(ctx context.Context, producerID int64) (bool, error) {
-	if producerID == s.producer.ID() {
-		return true, nil
-	}
+// describeIDs returns what the coordinators know of the copy's transactional ids, as far as they tell.
+func (s *clusterSink) describeIDs(ctx context.Context) (all []txn.Metadata, err error) {
 	for n := range maxIDs {
 		// The ids are used in their order. So the search ends at an id that is unknown or not permitted.
 		described, err := s.client.TransactionalID(ctx, s.transactionalID(n))
-		if err != nil || described.ProducerID == producerID {
-			return err == nil, endsSession(ctx, err)
+		if err != nil {
+			return all, endsSession(ctx, err)
+		}
+		all = append(all, described)
+	}
+	return all, nil
+}
+
+// idOfProducer returns the copy's transactional id that has a producer id, or "" for another writer's producer.
+func (s *clusterSink) idOfProducer(ctx context.Context, producerID int64) (string, error) {
+	if producerID == s.producer.ID() {
+		return s.producer.TransactionalID(), nil
+	}
+	if s.ownIDs == nil {
+		all, err := s.describeIDs(ctx)
+		if err != nil {
+			return "", err
+		}
+		s.ownIDs = map[int64]string{}
+		for _, m := range all {
+			s.ownIDs[m.ProducerID] = m.ID
 		}
 	}
-	return false, nil
+	return s.ownIDs[producerID], nil
 }
 
 // refreshMarkers updates s.awaitingMarkers.
@@ -194,7 +215,7 @@ func (s *clusterSink) refreshMarkers(ctx context.Context) error {
 // unfinished transaction for the records of another writer.
 func (s *clusterSink) awaitsMarker(d *kafka.Partition) bool {
 	for _, waiting := range s.awaitingMarkers {
-		if slices.Contains(waiting, offsetslog.TopicPartition{Topic: d.Topic, Partition: d.Number}) {
+		if slices.Contains(waiting, nameOf(d)) {
 			return true
 		}
 	}

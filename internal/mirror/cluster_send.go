@@ -31,6 +31,12 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 			return err
 		}
 	}
+	if len(parts) == 0 {
+		return nil
+	}
+	if err := s.awaitThrottle(ctx); err != nil {
+		return err
+	}
 	parts, err := s.withLeader(ctx, parts)
 	if err != nil {
 		return err
@@ -49,13 +55,14 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 	// read_committed consumers.
 	late, cancel := kafka.Lingering(ctx)
 	defer cancel()
-	txn, limit := newTransaction(), s.maxRounds
+	txn, limit, opened := newTransaction(), s.maxRounds, s.startTimer()
 	s.maxRounds = 1 // if the transaction fails, the next transaction has only one round
 	for rounds, roundBegan := 1, began; len(round) > 0; rounds++ {
+		sending := s.startTimer()
 		if err := s.sendRound(late, txn, round); err != nil {
-			return s.abort(ctx, late, txn, round, err)
+			return s.explainTimeout(s.abort(ctx, txn, round, err), opened)
 		}
-		s.budget = nextBudget(s.budget, full, time.Since(roundBegan), maxBudget)
+		s.adaptBudget(full, time.Since(roundBegan), sending)
 		if !full {
 			break
 		}
@@ -64,10 +71,11 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 			break
 		}
 		roundBegan = time.Now()
-		round, full = s.gatherMore(ctx, s.c.nextRound(ctx, began, parts, s.readAt))
+		_, pause := s.Throttle.Pauses() // the next round would have to wait that long
+		round, full = s.gatherMore(ctx, s.c.nextRound(ctx, began.Add(-pause), parts, s.readAt))
 	}
 	if err := s.commit(ctx, late, txn); err != nil {
-		return err
+		return s.explainTimeout(err, opened)
 	}
 	s.maxRounds = limit
 	return nil
@@ -75,24 +83,33 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 
 // save writes s.unsaved in a transaction of its own.
 func (s *clusterSink) save(ctx context.Context) error {
+	if err := s.awaitThrottle(ctx); err != nil {
+		return err
+	}
 	late, cancel := kafka.Lingering(ctx)
 	defer cancel()
 	txn := newTransaction()
 	if err := s.sendRound(late, txn, nil); err != nil {
-		return s.abort(ctx, late, txn, nil, err)
+		return s.abort(ctx, txn, nil, err)
 	}
 	return s.commit(ctx, late, txn)
 }
 
+// freshLeader is how long the answer of a leader saves the round trip of withLeader.
+const freshLeader = 500 * time.Millisecond
+
 // withLeader returns the partitions that have a leader in the target, and deactivates the others. A transaction
 // that included a partition without a leader could not end, and would block the transactional id.
 func (s *clusterSink) withLeader(ctx context.Context, parts []*partition) (led []*partition, err error) {
-	if len(parts) == 0 || len(s.destinations) == 1 {
+	if len(s.destinations) == 1 {
 		return parts, nil
 	}
 	var all []*kafka.Partition
 	for _, p := range parts {
 		all = append(all, s.destinations[p.TopicPartition].Partition)
+	}
+	if !slices.ContainsFunc(all, func(d *kafka.Partition) bool { return time.Since(s.answered[d]) > freshLeader }) {
+		return parts, nil
 	}
 	if err := s.client.FindLeaders(ctx, all); err != nil {
 		return nil, err
@@ -144,17 +161,39 @@ func (s *clusterSink) sendRound(ctx context.Context, txn *transaction, round []*
 	return nil
 }
 
-// commit writes the new positions and s.unsaved, and commits the transaction. It sends its requests with the
-// context `late`, which outlasts ctx.
+// commit writes the new positions and s.unsaved, and commits the transaction. It then advances the partitions that
+// show the commit, and deactivates the others. It sends its requests with the context `late`, which outlasts ctx.
 func (s *clusterSink) commit(ctx, late context.Context, txn *transaction) error {
 	if err := s.sendState(late, txn.sources); err != nil {
-		return s.abort(ctx, late, txn, nil, err)
+		return s.abort(ctx, txn, nil, err)
 	}
 	if err := s.producer.End(late, true); err != nil {
 		return err
 	}
+	ends := map[*kafka.Partition]int64{s.state.Partition: s.checked}
 	for _, p := range txn.sources {
-		s.c.advance(p, s.positions[p.TopicPartition].Next, txn.sent[p].Records, txn.sent[p].Bytes)
+		if d := s.destinations[p.TopicPartition].Partition; txn.added[d] {
+			ends[d] = s.positions[p.TopicPartition].TargetEnd
+		}
+	}
+	unconfirmed := s.awaitEnd(late, s.producer, ends)
+	clear(s.answered)
+	for d := range ends {
+		if !slices.Contains(unconfirmed, d) {
+			s.answered[d] = time.Now()
+		}
+	}
+	// Without its marker, the state topic does not have the position of any partition.
+	stateUnconfirmed := slices.Contains(unconfirmed, s.state.Partition)
+	for _, p := range txn.sources {
+		if stateUnconfirmed || slices.Contains(unconfirmed, s.destinations[p.TopicPartition].Partition) {
+			p.active, s.unconfirmed[p.TopicPartition] = false, txn.sent[p]
+		} else {
+			s.c.advance(p, s.positions[p.TopicPartition].Next, txn.sent[p].Records, txn.sent[p].Bytes)
+		}
+	}
+	if stateUnconfirmed {
+		return fmt.Errorf("%w: %s: %v", errStale, s.state.URL(), ErrUnconfirmed)
 	}
 	return nil
 }
@@ -162,8 +201,11 @@ func (s *clusterSink) commit(ctx, late context.Context, txn *transaction) error 
 // abort aborts the transaction after the error `err`. If the target has refused a shipment of `round`, that
 // partition fails. The positions in memory are now wrong, so this method always returns an error, which ends
 // the session.
-func (s *clusterSink) abort(ctx, late context.Context, txn *transaction, round []*shipment, err error) error {
+func (s *clusterSink) abort(ctx context.Context, txn *transaction, round []*shipment, err error) error {
 	if len(txn.added) > 0 {
+		// The transaction's own context may have ended while a broker was throttling its records.
+		late, cancel := kafka.Lingering(ctx)
+		defer cancel()
 		_ = s.producer.End(late, false) // on failure, the next session or a timeout aborts the transaction
 	}
 	var refusal *kafka.PartitionError
@@ -272,8 +314,9 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64)
 	if sh.first && i == 0 && pos.TargetEnd > pos.TargetStart {
 		expected++ // the marker of the previous transaction
 	}
-	// A missing marker is not an error here. The previous transaction has committed, and the commit of the
-	// current transaction supplies the marker. An abort would discard the records of both transactions.
+	// The previous marker is missing only if the target has lost it after it had shown it. That is not an error
+	// here: the commit of the current transaction supplies the marker, and an abort would discard the records of
+	// both transactions.
 	if base < pos.TargetEnd {
 		return fmt.Errorf("%w: %s has put a batch at offset %d, want at least %d", errStale, sh.URL(), base, pos.TargetEnd)
 	}
@@ -310,8 +353,8 @@ func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, 
 		} else if b.IsControl() || b.Count() == 0 {
 			continue
 		}
-		own, err := s.isOwnProducer(ctx, b.ProducerID())
-		if own && !s.c.opts.Force.Match(d.Topic) {
+		id, err := s.idOfProducer(ctx, b.ProducerID())
+		if id != "" && !s.c.opts.Force.Match(d.Topic) {
 			err = &kafka.PartitionError{Partition: d, Err: fmt.Errorf("%w: the target has copied records at offset %d, but has lost their position", ErrDiverged, b.BaseOffset())}
 		}
 		return true, err

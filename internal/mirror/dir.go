@@ -389,7 +389,7 @@ func (s *dirSink) groups() (groupStore, error) {
 	return s.store, nil
 }
 
-func (s *dirSink) finish(parts []*partition) error {
+func (s *dirSink) finish(_ context.Context, parts []*partition) error {
 	for _, p := range parts {
 		r := s.logs[p.TopicPartition]
 		if stable, err := r.LastStableOffset(); err != nil {

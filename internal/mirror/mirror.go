@@ -36,15 +36,16 @@
 //	source.go            the Source and Log interfaces; helpers for sources that are directories
 //	source_cluster.go    a cluster as the source
 //	prefetch.go          reading many partitions of a source cluster in one round trip
-//	failures.go          partitions that have failed, or wait for a leader
+//	failures.go          partitions that have failed, or wait for a leader or a marker
 //	dir.go               a directory as the target
 //	cluster.go           a cluster as the target: attaching partitions
 //	cluster_owner.go     fencing earlier runs; the transactional ids of a copy
-//	cluster_markers.go   transaction markers that a target cluster has failed to write
+//	cluster_markers.go   confirming that a transaction has ended in each partition; writing lost markers
 //	cluster_prepare.go   finding and creating many topics of a target cluster at once
 //	cluster_gather.go    reading the records that a round sends to a cluster
 //	cluster_pack.go      building the batches from those records
 //	cluster_send.go      the transactions that write those batches
+//	cluster_throttle.go  fitting the transactions to a target with a quota
 //	cluster_settings.go  the settings of topics in a target cluster
 //	state.go             the records of StateTopic
 //	pairs.go             the stored position, and its mapping from source offsets to target offsets
@@ -108,8 +109,8 @@ type Options struct {
 	// Warn gets each warning once.
 	Warn func(text string)
 	// Trouble is called with an error after which Run will retry: either a session has failed, or a partition is
-	// waiting for a leader. Trouble is called with nil once a later step has completed and no partition is
-	// waiting for a leader.
+	// waiting for a leader or a marker. Trouble is called with nil once a later step has completed and no
+	// partition is waiting.
 	Trouble func(error)
 	// Advanced reports a position: the target has all records of the source log `l` below the offset `next`.
 	Advanced func(l Log, next int64)
@@ -146,7 +147,7 @@ type sink interface {
 	groups() (groupStore, error)
 	shares() (shareStore, error)
 	// finish is called at the end of a copy without Options.Follow, to warn about open transactions.
-	finish(parts []*partition) error
+	finish(ctx context.Context, parts []*partition) error
 	close() error
 }
 
@@ -239,7 +240,7 @@ func (c *Copier) Err() (failures []error, trouble error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, tp := range slices.SortedFunc(maps.Keys(c.failures), compare) {
-		if f := c.failures[tp]; f.leaderless.IsZero() {
+		if f := c.failures[tp]; f.waiting.IsZero() {
 			failures = append(failures, f.err)
 		}
 	}
@@ -344,23 +345,23 @@ func (c *Copier) session(ctx context.Context) (err error) {
 			return err
 		}
 		more, err := c.step(ctx, s)
-		leaderless := c.awaitedLeader()
-		if err == nil && (c.opts.Follow || !more && leaderless == nil) {
+		awaited := c.firstWaiting()
+		if err == nil && (c.opts.Follow || !more && awaited == nil) {
 			err = groups.move(ctx)
 		}
 		if err != nil {
 			return err
 		}
 		failures, _ := c.Err()
-		if gaveUp := slices.ContainsFunc(failures, kafka.IsLeaderless); leaderless != nil || !gaveUp {
-			c.setTrouble(leaderless)
+		if gaveUp := slices.ContainsFunc(failures, mustWait); awaited != nil || !gaveUp {
+			c.setTrouble(awaited)
 		}
 		switch {
 		case c.opts.Follow && !c.opts.Persist && len(failures) > 0:
 			return nil
 		case more:
-		case !c.opts.Follow && leaderless == nil:
-			return s.finish(c.where(func(p *partition) bool { return p.active }))
+		case !c.opts.Follow && awaited == nil:
+			return s.finish(ctx, c.where(func(p *partition) bool { return p.active }))
 		default:
 			if err := waiting.Sleep(ctx, c.opts.Interval); err != nil {
 				return err
@@ -533,13 +534,17 @@ func (c *Copier) advance(p *partition, next, records, bytes int64) {
 	c.turn++
 	p.next, p.misses, p.turn = next, 0, c.turn
 	c.succeed(p)
-	c.mu.Lock()
-	c.totals.Records += records
-	c.totals.Bytes += bytes
-	c.mu.Unlock()
+	c.count(records, bytes)
 	if c.opts.Advanced != nil {
 		c.opts.Advanced(p.log, next)
 	}
+}
+
+func (c *Copier) count(records, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.totals.Records += records
+	c.totals.Bytes += bytes
 }
 
 // maxWarnings limits how many warnings are remembered to suppress duplicates. After that many, earlier

@@ -90,6 +90,8 @@ type position struct {
 
 	// full holds the full pages, oldest first. Each is stored in its own record of the state topic.
 	full []page
+	// aborted is the newest position that an aborted transaction has written after this one, or nil.
+	aborted *position
 }
 
 // pair adds a run to the mapping. It reports whether the run has filled a page. That page is then the last

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/kafka"
@@ -15,10 +16,26 @@ import (
 type Cluster struct {
 	URL kafka.URL
 	kafka.Options
+	// Throttled, if not nil, is called from any goroutine with each pause that a broker requests.
+	Throttled func(pause time.Duration)
+}
+
+// withThrottle returns the cluster with a Throttle that outlasts the sessions of one copy.
+func (c Cluster) withThrottle() Cluster {
+	c.Throttle = &kafka.Throttle{Notify: c.Throttled}
+	return c
+}
+
+// paused returns the time that has passed in the cluster's pauses.
+func (c Cluster) paused() time.Duration {
+	passed, _ := c.Throttle.Pauses()
+	return passed
 }
 
 // Source returns the cluster as a source. A topic or a partition in its URL narrows the selection.
-func (c Cluster) Source(topics Patterns) Source { return &clusterSource{Cluster: c, topics: topics} }
+func (c Cluster) Source(topics Patterns) Source {
+	return &clusterSource{Cluster: c.withThrottle(), topics: topics}
+}
 
 type clusterSource struct {
 	Cluster

@@ -83,6 +83,8 @@ type stateReader struct {
 	next   int64
 	values map[string][]byte
 	open   map[int64][]record.Record // the records of open transactions, by producer id
+	// aborted holds the values that aborted transactions have written after those in `values`.
+	aborted map[string][]byte
 	// others maps "TOPIC" and "TOPIC/SOURCE_ID" to the name of another copy that has written to that topic.
 	// SOURCE_ID is the topic id in that copy's source. The map is used only for errors and warnings.
 	others map[string]string
@@ -90,7 +92,9 @@ type stateReader struct {
 
 // newStateReader returns a reader for the copy `name` that begins at the offset `from`.
 func newStateReader(name string, from int64) *stateReader {
-	return &stateReader{name: name, next: from, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
+	return &stateReader{
+		name: name, next: from, values: map[string][]byte{}, open: map[int64][]record.Record{}, aborted: map[string][]byte{}, others: map[string]string{},
+	}
 }
 
 func (s *stateReader) noteOther(r *record.Record) {
@@ -117,6 +121,10 @@ func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.I
 		if b.IsControl() {
 			if kafka.Marker(b) == record.Commit {
 				s.apply(s.open[producer]...)
+			} else {
+				for _, r := range s.open[producer] {
+					s.aborted[string(r.Key)] = r.Value
+				}
 			}
 			delete(s.open, producer)
 			continue
@@ -140,6 +148,7 @@ func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.I
 func (s *stateReader) apply(records ...record.Record) {
 	for _, r := range records {
 		s.values[string(r.Key)] = r.Value
+		delete(s.aborted, string(r.Key))
 		if r.Value == nil {
 			delete(s.values, string(r.Key))
 		}
@@ -191,6 +200,9 @@ func (s *stateReader) positions() (map[offsetslog.TopicPartition]*position, erro
 		case len(fields) == 3:
 			positions[tp] = new(position)
 			err = s.decode(key, positions[tp])
+			if aborted := new(position); json.Unmarshal(s.aborted[key], aborted) == nil && aborted.TargetID == positions[tp].TargetID {
+				positions[tp].aborted = aborted
+			}
 		default:
 			var p storedPage
 			err = s.decode(key, &p)

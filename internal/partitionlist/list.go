@@ -41,6 +41,9 @@ const (
 	// Discarded is like Deleted, for a partition whose directory was absent and may come back. It lasts
 	// until the name is used again.
 	Discarded State = "discarded"
+	// Gone and Lost are for one-time backups, and last until the name is used again.
+	Gone State = "gone" // deleted, and no shipment needs to know that
+	Lost State = "lost" // absent without a deletion, from a directory that does not ship
 )
 
 const unlistedWord = "unlisted"
@@ -61,6 +64,8 @@ func (e Entry) Unshipped() bool {
 
 // List is the content of the file. It is safe for concurrent use. A nil *List is empty.
 type List struct {
+	ReadOnly bool // changes stay in memory
+
 	fsys vfs.FS
 	path string
 
@@ -136,14 +141,20 @@ func (l *List) Get(name string) Entry {
 	return l.entries[name]
 }
 
-// Names returns all listed names in order.
-func (l *List) Names() []string {
+// Names returns the names that have one of the states, in order. The default is all states but Gone and Lost.
+func (l *List) Names(states ...State) (names []string) {
 	if l == nil {
 		return nil
 	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return slices.Sorted(maps.Keys(l.entries))
+	for name, e := range l.entries {
+		if slices.Contains(states, e.State) || len(states) == 0 && e.State != Gone && e.State != Lost {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Unshipped returns the entries whose deletion the store may lack.
@@ -173,7 +184,7 @@ func (l *List) Change(names []string, to func(name string, e Entry) Entry) error
 			added, l.lines = appendLine(added, name, e), l.lines+1
 		}
 	}
-	if len(added) == 0 && !l.stale {
+	if len(added) == 0 && !l.stale || l.ReadOnly {
 		return nil
 	}
 	if l.stale || l.size == 0 || l.lines > 2*len(l.entries)+slack || l.extend(added) != nil {
@@ -206,7 +217,7 @@ func (l *List) extend(lines []byte) error {
 
 func (l *List) replace() error {
 	data := []byte(header)
-	for _, name := range l.Names() {
+	for _, name := range slices.Sorted(maps.Keys(l.entries)) {
 		data = appendLine(data, name, l.entries[name])
 	}
 	err := vfs.WriteFileAtomic(l.fsys, l.path, data)

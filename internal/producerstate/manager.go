@@ -1,6 +1,7 @@
 package producerstate
 
 import (
+	"cmp"
 	"io/fs"
 	"iter"
 	"math"
@@ -73,15 +74,9 @@ type Manager struct {
 // New returns an empty Manager. It lists the snapshots in the log's directory, but does not load any;
 // TruncateAndReload does that.
 func New(dir string, o Options) (*Manager, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
-	if o.ProducerIDExpiration == 0 {
-		o.ProducerIDExpiration = defaultExpiration
-	}
-	if o.MaxTransactionTimeout == 0 {
-		o.MaxTransactionTimeout = defaultTimeout
-	}
+	o.FS = cmp.Or(o.FS, vfs.FS(vfs.OS))
+	o.ProducerIDExpiration = cmp.Or(o.ProducerIDExpiration, defaultExpiration)
+	o.MaxTransactionTimeout = cmp.Or(o.MaxTransactionTimeout, defaultTimeout)
 	var err error
 	entries := o.Entries
 	if entries == nil {

@@ -585,3 +585,13 @@ func TestManagerDoesAsTheModel(t *testing.T) {
 		})
 	})
 }
+
+// LastStableOffset returns the offset at which readers of committed data stop: the high watermark, or
+// the first unstable offset if that is lower. If the result is below the log start offset, the caller
+// must use the log start offset instead.
+func (m *Manager) LastStableOffset(highWatermark int64) int64 {
+	if first, ok := m.FirstUnstableOffset(); ok {
+		return min(first, highWatermark)
+	}
+	return highWatermark
+}

@@ -50,16 +50,6 @@ func (m *Manager) FirstUnstableOffset() (int64, bool) {
 	return first, ok
 }
 
-// LastStableOffset returns the offset at which readers of committed data stop: the high watermark, or
-// the first unstable offset if that is lower. If the result is below the log start offset, the caller
-// must use the log start offset instead.
-func (m *Manager) LastStableOffset(highWatermark int64) int64 {
-	if first, ok := m.FirstUnstableOffset(); ok {
-		return min(first, highWatermark)
-	}
-	return highWatermark
-}
-
 // OnHighWatermark drops the completed transactions whose markers are below the high watermark. A
 // later call with a lower high watermark does not restore them.
 func (m *Manager) OnHighWatermark(highWatermark int64) { m.unreplicated.below(highWatermark) }

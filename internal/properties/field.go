@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -123,12 +124,7 @@ func (s *Setting) choice(value string) int64 {
 	if value = s.Normal(value); value == "delete,compact" {
 		value = "compact,delete"
 	}
-	for i, choice := range s.enum() {
-		if choice == value {
-			return int64(i)
-		}
-	}
-	return 0
+	return int64(max(0, slices.Index(s.enum(), value)))
 }
 
 // IsZero reports whether the field at path is left to its default.

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// IsVacant reports whether the directory of a log is absent, or has neither a segment nor a state, as the
+// IsVacant reports whether the directory of a log is absent, or has no segment, state or manifest, as the
 // mount point of a disk that is not mounted.
 func IsVacant(fsys vfs.FS, dir string) (bool, error) {
 	entries, err := fsys.ReadDir(dir)
@@ -21,14 +21,20 @@ func IsVacant(fsys vfs.FS, dir string) (bool, error) {
 	}
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		f, _ := layout.ParseFile(e.Name())
-		return f.State != layout.Temp && (f.Kind == layout.Log || f.Kind == layout.SeglogState)
+		return f.State != layout.Temp && (f.Kind == layout.Log || f.Kind == layout.SeglogState || f.Kind == layout.Manifest)
 	}), nil
 }
 
-// Seed gives a vacant directory all files of the copy but its segments. The state comes last. It says which
-// segments are absent, so Absent then fetches them, also after a crash.
+// Seed gives a directory all files of the copy but its segments. The state comes last. It outdates any manifest,
+// and says which offsets are absent, so Fetch then fetches them, also after a crash.
 func (l *Log) Seed() error {
-	fsys, dir, log := l.Files.FS, l.Files.Path, l.Copy.Log
+	state := l.Copy.Log.State()
+	state.DurableEnd = l.Copy.Log.End
+	return l.seed(l.Copy.Log.Start, state)
+}
+
+func (l *Log) seed(start int64, state checkpoint.State) error {
+	fsys, dir := l.Files.FS, l.Files.Path
 	if err := vfs.MakeDirectory(fsys, dir); err != nil {
 		return err
 	}
@@ -40,13 +46,11 @@ func (l *Log) Seed() error {
 			return err
 		}
 	}
-	if err := tier.WriteList(fsys, dir, tier.NewList(l.Copy.Origin, 0, l.Copy.Remote).From(log.Start)); err != nil {
+	if err := tier.WriteList(fsys, dir, tier.NewList(l.Copy.Origin, 0, l.Copy.Remote).From(start).Below(state.DurableEnd)); err != nil {
 		return err
 	}
 	if err := vfs.MakeEmpty(fsys, l.path(layout.UntouchedName)); err != nil {
 		return err
 	}
-	state := log.State()
-	state.DurableEnd = log.End
 	return vfs.WriteCopiesAtomic(fsys, checkpoint.AppendState(nil, state), l.path(layout.SeglogStateName), l.path(layout.SeglogStateCopyName))
 }

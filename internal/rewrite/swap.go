@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
@@ -77,6 +78,9 @@ func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Grou
 		err = w.files.ChangeState(first)
 	}
 	if err == nil {
+		err = w.files.RecordSwap(g.Bases, g.Next)
+	}
+	if err == nil {
 		err = w.files.CommitSwap(g.Bases)
 	}
 	if errors.Is(err, fault.ErrMoved) {
@@ -85,6 +89,7 @@ func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Grou
 	if err != nil {
 		return errors.Join(err, w.undoSwap())
 	}
+	w.files.Note(manifest.Swapped(true))
 	if err := w.finishSwap(g); err != nil {
 		return w.log.Fail(err)
 	}
@@ -110,6 +115,7 @@ func (w *Rewriter) undoSwap() error {
 		err = w.dropUnswapped(found)
 	}
 	if err == nil {
+		w.files.Note(manifest.Swapped(false))
 		return nil
 	}
 	// The next open may treat the swap as committed.

@@ -29,9 +29,16 @@ func (w *Rewriter) noteCleaned(horizon time.Time, swept int64) {
 	*t = tombstones{lookAt: horizon.UnixMilli(), swept: max(t.swept, swept)}
 }
 
+// holdsTombstones reports whether no tombstone or marker may expire. While the store has records that the log
+// has removed, a fetch may bring them back, and must find what deletes or aborts them.
+func (w *Rewriter) holdsTombstones() bool { return w.files.Ships && w.files.Manifest().StoreHasMore() }
+
 // expiredHorizon returns the latest delete horizon of the log if that horizon has passed and has not
 // yet been handled by a compaction. Otherwise it returns 0.
 func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
+	if w.holdsTombstones() {
+		return 0
+	}
 	w.mu.Lock()
 	t := w.tombstones
 	w.mu.Unlock()

@@ -69,10 +69,7 @@ func (s *Scrubber) Report(d Damage, current func() bool) {
 	}
 	s.mu.Unlock()
 	if added {
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
+		waiting.Nudge(s.changed)
 		s.opts.Found(d)
 	}
 }

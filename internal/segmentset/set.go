@@ -197,13 +197,7 @@ func (r *run[S]) from(offset int64, yield func(S) bool) bool {
 	return true
 }
 
-func (s *Of[S]) Slice() []S {
-	all := make([]S, 0, s.Len())
-	for seg := range s.Ascending() {
-		all = append(all, seg)
-	}
-	return all
-}
+func (s *Of[S]) Slice() []S { return slices.AppendSeq(make([]S, 0, s.Len()), s.Ascending()) }
 
 // Bases returns the base offsets in order. A nil Set has none.
 func (s *Of[S]) Bases() (bases []int64) {

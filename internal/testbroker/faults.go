@@ -1,5 +1,5 @@
 // Package testbroker has the parts of a broker for tests that package servertest and
-// "logtool serve --test" share: planned faults, and a port that outlasts a restart.
+// "logtool serve --test" share: planned faults, kills, and a port that outlasts a restart.
 package testbroker
 
 import (

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -121,48 +120,6 @@ func Complete(found, kept []int64) error {
 		return fmt.Errorf("%d of %d records are missing: %v", len(missing), len(kept), missing)
 	}
 	return nil
-}
-
-// ScanChurn reads the whole log of a Churn. It returns an error if a value is wrong, or if the offsets
-// fail the check of Complete.
-func ScanChurn(l *seglog.Log, kept []int64) error {
-	var found []int64
-	for r, err := range l.Records(context.Background(), seglog.FromStart, nil) {
-		if err != nil {
-			return err
-		}
-		if string(r.Value) != ChurnValue(r.Offset) {
-			return fmt.Errorf("offset %d has the value %q", r.Offset, r.Value)
-		}
-		found = append(found, r.Offset)
-	}
-	return Complete(found, kept)
-}
-
-// Beside calls the readers round-robin in another goroutine while the writer runs the given number of
-// rounds. The writer runs extra rounds if needed, until each reader has been called at least once.
-func (c *Churn) Beside(t *testing.T, rounds int, readers ...func() error) {
-	var called atomic.Bool
-	stop, done := make(chan struct{}), make(chan struct{})
-	defer func() { close(stop); <-done }()
-	go func() {
-		defer close(done)
-		defer called.Store(true)
-		for n := 0; !t.Failed(); n++ {
-			select {
-			case <-stop:
-				return
-			default:
-			}
-			if err := readers[n%len(readers)](); err != nil {
-				t.Errorf("call %d: %v", n, err)
-			}
-			called.Store(n+1 >= len(readers))
-		}
-	}()
-	for n := 0; n < rounds || !called.Load(); n++ {
-		require.NoError(t, c.Round())
-	}
 }
 
 // Lockstep runs a Churn continuously on a simulated disk whose directory listings are not atomic. It

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -145,19 +144,6 @@ func FiveSegments(t *testing.T, l *seglog.Log) {
 		}
 		AppendEach(t, l, Many(10, 10*i)...)
 	}
-}
-
-// SegmentsIn counts the .log files in dir, not including those that are marked for deletion.
-func SegmentsIn(t *testing.T, disk *logtest.Disk, dir string) (n int) {
-	t.Helper()
-	names, err := disk.ReadDir(dir)
-	require.NoError(t, err)
-	for _, name := range names {
-		if strings.HasSuffix(name, ".log") {
-			n++
-		}
-	}
-	return n
 }
 
 const Day = 24 * time.Hour

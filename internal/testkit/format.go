@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"path/filepath"
-	"testing"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/record"
@@ -40,16 +38,6 @@ func TimeEntries(t TB, dir string, base int64) []TimeEntry {
 			int64(binary.BigEndian.Uint64(data)), base + int64(int32(binary.BigEndian.Uint32(data[8:])))})
 	}
 	return entries
-}
-
-func WriteIndex(t TB, dir string, base int64, entries ...IndexEntry) {
-	t.Helper()
-	var data []byte
-	for _, e := range entries {
-		data = binary.BigEndian.AppendUint32(data, uint32(e.Offset-base))
-		data = binary.BigEndian.AppendUint32(data, uint32(e.Position))
-	}
-	WriteFile(t, SegmentFile(dir, base, ".index"), data)
 }
 
 // Stored is a batch together with its position in a file.
@@ -149,27 +137,4 @@ func requireSoundTimes(t TB, dir string, base int64, batches []Stored) {
 			}
 		}
 	}
-}
-
-// rebuilt returns the indexes that seglog rebuilds for a segment. It copies the directory, removes the
-// segment's index files from the copy, and opens the copy.
-func rebuilt(t testing.TB, dir string, base int64, opts seglog.Options) (index, timeIndex []byte) {
-	t.Helper()
-	fresh := CopyDir(t, dir, filepath.Join(t.TempDir(), "rebuilt"))
-	require.NoError(t, os.Remove(SegmentFile(fresh, base, ".index")))
-	require.NoError(t, os.Remove(SegmentFile(fresh, base, ".timeindex")))
-	l, err := seglog.Open(fresh, opts)
-	require.NoError(t, err)
-	_ = Segments(t, l) // opens every segment, which rebuilds missing indexes
-	require.NoError(t, l.Close())
-	return ReadFile(t, SegmentFile(fresh, base, ".index")), ReadFile(t, SegmentFile(fresh, base, ".timeindex"))
-}
-
-// RequireRebuiltAlike requires that rebuilding the indexes of a closed log's segment would produce
-// identical files.
-func RequireRebuiltAlike(t testing.TB, dir string, base int64, opts seglog.Options) {
-	t.Helper()
-	index, timeIndex := rebuilt(t, dir, base, opts)
-	require.Equal(t, index, ReadFile(t, SegmentFile(dir, base, ".index")))
-	require.Equal(t, timeIndex, ReadFile(t, SegmentFile(dir, base, ".timeindex")))
 }

@@ -158,26 +158,3 @@ func (r *Remote) RequireTidy(t TB, l *seglog.Log) {
 	require.ElementsMatch(t, want, got)
 	r.RequireRestores(t, l)
 }
-
-// RequireAllTiered requires that each sealed segment of l has a remote copy, unless it has no records to read.
-func RequireAllTiered(t TB, l *seglog.Log) {
-	t.Helper()
-	all := Segments(t, l)
-	for _, s := range all {
-		require.True(t, s.Remote || s.Active || s.Size == 0 || s.NextOffset <= l.Offsets().Start, "segment %d of %+v", s.BaseOffset, all)
-	}
-}
-
-// RequireNeedsStore opens the directory of l without its store. That must fail if l has offloaded
-// segments. Otherwise it must give a log that starts where l does.
-func RequireNeedsStore(t TB, l *seglog.Log, fsys seglog.FS) {
-	t.Helper()
-	alone, err := seglog.Open(l.Dir(), seglog.Options{FS: fsys, ReadOnly: true})
-	if l.Tiers().OffloadedSegments > 0 || err != nil && l.Tiers().LocalStart > l.Offsets().Start {
-		require.ErrorIs(t, err, seglog.ErrNeedsStore)
-		return
-	}
-	require.NoError(t, err)
-	defer alone.Close()
-	require.Equal(t, l.Offsets().Start, alone.Offsets().Start)
-}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"path"
 	"regexp"
@@ -164,8 +163,7 @@ func (d *Description) sections() ([Sections][]byte, map[int32]int64) {
 // epochs returns the leader epoch checkpoint up to the end of the segment, and the first offset of each
 // epoch within the segment.
 func (d *Description) epochs() (checkpoint []byte, within map[int32]int64) {
-	var lines []byte
-	count := 0
+	var entries []leaderepoch.Entry
 	within = map[int32]int64{}
 	for _, e := range d.Epochs {
 		if e.StartOffset >= d.Next {
@@ -175,12 +173,12 @@ func (d *Description) epochs() (checkpoint []byte, within map[int32]int64) {
 			clear(within)
 		}
 		within[e.Epoch] = max(e.StartOffset, d.BaseOffset)
-		lines, count = fmt.Appendf(lines, "%d %d\n", e.Epoch, e.StartOffset), count+1
+		entries = append(entries, e)
 	}
-	if count == 0 { // Kafka requires an epoch
-		within[0], lines, count = d.BaseOffset, fmt.Appendf(nil, "0 %d\n", d.BaseOffset), 1
+	if len(entries) == 0 { // Kafka requires an epoch
+		within[0], entries = d.BaseOffset, []leaderepoch.Entry{{StartOffset: d.BaseOffset}}
 	}
-	return fmt.Appendf(nil, "0\n%d\n%s", count, lines), within
+	return leaderepoch.Append(nil, entries), within
 }
 
 // idLength is the length of a topic id or a segment id in a key.

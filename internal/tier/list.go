@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/internal/crc32c"
 	"github.com/seglog/seglog/internal/layout"
@@ -94,6 +95,15 @@ func (l *List) Covers(from, to int64) bool {
 	return from >= to
 }
 
+// Hole returns the offsets between the list and the first local offset. Below `gaps` a segment may have been
+// empty, and such a segment has no remote copy.
+func Hole(l *List, local, gaps int64) segment.OffsetRange {
+	if l == nil || l.End() >= local || local <= gaps {
+		return segment.OffsetRange{}
+	}
+	return segment.OffsetRange{First: l.End(), Next: local}
+}
+
 // With returns the list with more segments at its end.
 func (l *List) With(origin Origin, start int64, more []*Segment) *List {
 	if l == nil {
@@ -128,10 +138,7 @@ func (l *List) Below(end int64) *List {
 	if l.End() <= end {
 		return l
 	}
-	var gone []*Segment
-	for s := range l.Between(end, math.MaxInt64) {
-		gone = append(gone, s)
-	}
+	gone := slices.Collect(l.Between(end, math.MaxInt64))
 	return l.without(gone, l.Start)
 }
 
@@ -237,7 +244,7 @@ func listDamage(cause error) error {
 // caller must call RemoveOffloadedFile first.
 func WriteList(fsys vfs.FS, dir string, l *List) error {
 	if l == nil {
-		return removeDurably(fsys, dir, layout.TiersName)
+		return vfs.RemoveDurably(fsys, filepath.Join(dir, layout.TiersName))
 	}
 	data := l.Encode()
 	err := vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.TiersName), data)
@@ -306,7 +313,7 @@ func writeIntoSpare(fsys vfs.FS, dir string, data []byte) error {
 
 // RemoveSpare removes the spare file of a log that is not tiered any more.
 func RemoveSpare(fsys vfs.FS, dir string) error {
-	return removeDurably(fsys, dir, layout.TiersSpareName)
+	return vfs.RemoveDurably(fsys, filepath.Join(dir, layout.TiersSpareName))
 }
 
 // HasOffloadedFile reports whether the log in dir has the offloaded file, layout.OffloadedName. The presence
@@ -327,12 +334,5 @@ func CreateOffloadedFile(fsys vfs.FS, dir string) error {
 
 // RemoveOffloadedFile durably removes the offloaded file.
 func RemoveOffloadedFile(fsys vfs.FS, dir string) error {
-	return removeDurably(fsys, dir, layout.OffloadedName)
-}
-
-func removeDurably(fsys vfs.FS, dir, name string) error {
-	if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return fsys.SyncDir(dir)
+	return vfs.RemoveDurably(fsys, filepath.Join(dir, layout.OffloadedName))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/crc32c"
@@ -97,11 +98,7 @@ func (c *Cache) findAborted(ctx context.Context, list *List, s *Segment) ([]txni
 		if list == nil {
 			return nil, errOtherIndexes
 		}
-		segments = nil
-		for earlier := range list.Between(s.AbortedFrom, s.BaseOffset) {
-			segments = append(segments, earlier)
-		}
-		segments = append(segments, s)
+		segments = append(slices.Collect(list.Between(s.AbortedFrom, s.BaseOffset)), s)
 	}
 	var all []txnindex.Entry
 	var it record.Iterator

@@ -1,6 +1,7 @@
 package txnindex
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -83,9 +84,7 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 func open(path string, base int64, o Options, flag int) (*Index, error) {
 	x := &Index{fs: o.FS, base: base, readOnly: flag == os.O_RDONLY, last: -1}
 	x.path = path
-	if x.fs == nil {
-		x.fs = vfs.OS
-	}
+	x.fs = cmp.Or(x.fs, vfs.FS(vfs.OS))
 	file, err := x.fs.OpenFile(path, flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		x.lastKnown = true

@@ -52,7 +52,7 @@ type Reserve struct {
 func OpenReserve(fsys vfs.FS, dir string, bytes int64) (*Reserve, error) {
 	path := filepath.Join(dir, layout.ReserveName)
 	if bytes < 0 {
-		if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(fsys, path); err != nil {
 			return nil, err
 		}
 	}

@@ -1,10 +1,5 @@
 package vfs
 
-func freeSpace(dir string) (int64, error) {
-	free, _, err := diskSpace(dir)
-	return free, err
-}
-
 // TotalSpace returns the size in bytes of the operating system's file system that holds dir, or -1 if
 // the size cannot be determined.
 func TotalSpace(dir string) int64 {

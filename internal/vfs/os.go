@@ -55,7 +55,7 @@ func (osFS) SetModTime(name string, t time.Time) error {
 }
 
 func (osFS) FreeSpace(dir string) (int64, error) {
-	free, err := freeSpace(dir)
+	free, _, err := diskSpace(dir)
 	if err != nil {
 		return 0, &fs.PathError{Op: "free space", Path: dir, Err: err}
 	}

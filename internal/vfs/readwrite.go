@@ -104,7 +104,7 @@ func WriteCopiesAtomic(fsys FS, data []byte, names ...string) error {
 func removeTemporary(fsys FS, names []string) error {
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, removeIfExists(fsys, name+".tmp"))
+		errs = append(errs, RemoveIfExists(fsys, name+".tmp"))
 	}
 	return errors.Join(errs...)
 }
@@ -142,9 +142,18 @@ func syncAll(files []File) error {
 	return errors.Join(errs...)
 }
 
-func removeIfExists(fsys FS, name string) error {
+// RemoveIfExists removes a file. A missing file is no error.
+func RemoveIfExists(fsys FS, name string) error {
 	if err := fsys.Remove(name); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
+}
+
+// RemoveDurably removes a file if it exists, and syncs its directory in either case.
+func RemoveDurably(fsys FS, name string) error {
+	if err := RemoveIfExists(fsys, name); err != nil {
+		return err
+	}
+	return fsys.SyncDir(filepath.Dir(name))
 }

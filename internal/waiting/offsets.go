@@ -3,6 +3,7 @@ package waiting
 import (
 	"container/heap"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -42,10 +43,8 @@ func (o *Offsets[L]) Add(limit L, offset int64) *Waiter {
 }
 
 func (o *Offsets[L]) queueOf(limit L) *queue {
-	for i, l := range o.limits {
-		if l == limit {
-			return o.queues[i]
-		}
+	if i := slices.Index(o.limits, limit); i >= 0 {
+		return o.queues[i]
 	}
 	q := new(queue)
 	o.limits, o.queues = append(o.limits, limit), append(o.queues, q)

@@ -46,10 +46,7 @@ func (s *Signal) ring() {
 		s.ch = nil
 	}
 	for w := range s.watchers {
-		select {
-		case w <- struct{}{}:
-		default:
-		}
+		Nudge(w)
 	}
 }
 
@@ -67,4 +64,12 @@ func (s *Signal) Watch(w chan<- struct{}, on bool) {
 		delete(s.watchers, w)
 	}
 	s.waiting.Add(int64(len(s.watchers) - before))
+}
+
+// Nudge sends to c, unless that would block.
+func Nudge(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }

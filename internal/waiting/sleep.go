@@ -10,10 +10,8 @@ func Sleep(ctx context.Context, wait time.Duration) error {
 	if wait <= 0 {
 		return Err(ctx)
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(wait):
 		return nil
 	case <-ctx.Done():
 		return Err(ctx)

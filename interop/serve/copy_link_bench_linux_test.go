@@ -34,8 +34,12 @@ func farKafka(t *testing.T) *interop.LongLink {
 
 // timedCopy runs logtool copy to its end. The time includes its start, and the creation of the topics.
 func timedCopy(t *testing.T, args ...string) copyRun {
+	return timedCopyWith(t, interop.LogtoolPath(t), args...)
+}
+
+func timedCopyWith(t *testing.T, program string, args ...string) copyRun {
 	began, kiB := time.Now(), 0.0
-	p := interop.StartProcess(t, logtool(t, append([]string{"copy"}, args...)...))
+	p := interop.StartProcess(t, exec.Command(program, append([]string{"copy"}, args...)...))
 	// The peak in the exit status would include the memory of this process, from before the exec.
 	for tick := time.Tick(10 * time.Millisecond); !p.Exited(); <-tick {
 		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid())) // the process may just have ended
@@ -88,6 +92,37 @@ func TestCopyOverALongLink(t *testing.T) {
 				rates, peaks = append(rates, r.perSecond), append(peaks, r.peakMiB)
 			}
 			fmt.Printf("| %d | %s | %.0f records/s | %.0f MiB |\n", partitions, row, medianOf(rates), medianOf(peaks))
+		}
+	}
+}
+
+// TestRatesBesideAnotherBuild compares the rates over a long link with those of -copy.logtool. The two programs run
+// in pairs, in alternating order, so that other load on the machine affects both.
+func TestRatesBesideAnotherBuild(t *testing.T) {
+	link := farKafka(t)
+	kafka, url := at(t, link.Addr), "kafka://"+link.Addr
+	programs := [2]string{interop.LogtoolPath(t), chosenLogtool(t)}
+	for _, partitions := range []int{200, 1} {
+		topic, data := fmt.Sprint("paired-", partitions), t.TempDir()
+		fillForCopy(t, data, topic, partitions)
+		ratios := map[string][]float64{}
+		for round := range *copyRounds + 1 {
+			var to, from [2]float64
+			for _, i := range []int{round % 2, 1 - round%2} {
+				back := t.TempDir()
+				to[i] = timedCopyWith(t, programs[i], data, url, "--name", fmt.Sprint(topic, "-", round, "-", i)).perSecond
+				from[i] = timedCopyWith(t, programs[i], url, back, "--topic", topic).perSecond
+				_, err := kafka.admin.DeleteTopic(limited(t), topic)
+				require.NoError(t, errors.Join(err, os.RemoveAll(back)))
+			}
+			t.Logf("%d partitions, records/s of this build and the other: to Kafka %.0f, from Kafka %.0f", partitions, to, from)
+			if round > 0 { // the first pair warms the broker up
+				ratios["to"], ratios["from"] = append(ratios["to"], to[0]/to[1]), append(ratios["from"], from[0]/from[1])
+			}
+		}
+		for _, direction := range []string{"to", "from"} {
+			all := ratios[direction]
+			fmt.Printf("%d partitions %s Kafka: %.2f times the other rate (%.2f to %.2f)\n", partitions, direction, medianOf(all), slices.Min(all), slices.Max(all))
 		}
 	}
 }

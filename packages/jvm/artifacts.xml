@@ -40,16 +40,21 @@
 </project>
 {{end}}
 
+{{/*
+Spring's artifacts have the oldest supported versions, so that a project's own versions also win in Gradle, which
+takes the highest. JUnit's launcher must match the project's engine, so only Boot, which manages both, gets one.
+*/}}
 {{define "seglog-spring"}}{{template "head" .}}
   <description>Takes the place of spring-kafka-test, without Kafka's server.</description>
   <dependencies>
     <dependency><groupId>io.github.seglog</groupId><artifactId>seglog-junit</artifactId><version>{{.Version}}</version></dependency>
     <dependency>
-      <groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId><version>4.2.0</version>
+      <groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId><version>3.1.0</version>
       <exclusions>
         <exclusion><groupId>org.apache.kafka</groupId><artifactId>*</artifactId></exclusion>
         <exclusion><groupId>org.apache.zookeeper</groupId><artifactId>*</artifactId></exclusion>
         <exclusion><groupId>org.bouncycastle</groupId><artifactId>*</artifactId></exclusion>
+        <exclusion><groupId>org.junit.platform</groupId><artifactId>junit-platform-launcher</artifactId></exclusion>
       </exclusions>
     </dependency>
   </dependencies>
@@ -60,8 +65,9 @@
   <description>Takes the place of spring-boot-starter-kafka-test, without Kafka's server.</description>
   <dependencies>
     <dependency><groupId>io.github.seglog</groupId><artifactId>seglog-spring</artifactId><version>{{.Version}}</version></dependency>
+    <dependency><groupId>org.junit.platform</groupId><artifactId>junit-platform-launcher</artifactId><version>6.0.0</version></dependency>
     <dependency>
-      <groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-kafka-test</artifactId><version>4.2.0</version>
+      <groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-kafka-test</artifactId><version>4.0.0</version>
       <exclusions>
         <exclusion><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId></exclusion>
       </exclusions>

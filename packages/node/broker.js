@@ -10,7 +10,10 @@ const { binaryPath } = require('./binary')
 
 /** @import { Socket } from 'node:net' */
 /** @import { Broker, BrokerOptions } from './index' */
-/** @typedef {{ ok: boolean, error: string, bootstrap_servers: string, dir: string, temporary: boolean, count: number, topics: Record<string, number> }} Answer */
+/** @typedef {{ ok: boolean, error: string, bootstrap_servers: string, listeners: string[], resume: string, dir: string, temporary: boolean, count: number, topics: Record<string, number> }} Answer */
+
+/** The exit status after a panic, which a restart must not hide. */
+const PANIC = 2
 
 /** The process of a broker. It answers the commands in their order. */
 class Logtool {
@@ -36,7 +39,8 @@ class Logtool {
       this.child.on('error', cause => resolve(new Error(`seglog: cannot run ${program}: ${cause.message}`, { cause })))
       this.child.on('close', (status, signal) => {
         const how = signal ?? `status ${status}`
-        resolve(status === 0 ? undefined : new Error(`seglog: the broker has ended with ${how}:\n${this.log.slice(-4000)}`))
+        const log = this.log.replace(/^try: .*\n/gm, '') // that advice is for a command line
+        resolve(status === 0 ? undefined : new Error(`seglog: the broker has ended with ${how}:\n${log.slice(-4000)}`))
       })
     })
     void this.ended.then(failure => {
@@ -55,6 +59,16 @@ class Logtool {
     if (this.#refusal) throw this.#refusal
     this.child.stdin.write(JSON.stringify({ command, ...fields }, refuseNonFinite) + '\n')
     return this.#nextAnswer()
+  }
+
+  /** Returns a process on the same ports and data, if this one has ended without a stop or a panic. */
+  successor(/** @type {string} */ token) {
+    const { exitCode, signalCode, spawnfile, spawnargs } = this.child
+    if (this.#stopping || (exitCode ?? signalCode ?? PANIC) === PANIC) return undefined
+    const [, serve = '', ...options] = spawnargs.filter(arg => !arg.startsWith('--resume='))
+    const next = new Logtool(spawnfile, [serve, `--resume=${token}`, ...options])
+    next.log = this.log
+    return next
   }
 
   stop() {
@@ -121,7 +135,8 @@ const asyncDispose = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
 async function startBroker({ topics = {}, settings = {}, directory, ...unknown } = {}) {
   for (const name of Object.keys(unknown)) throw new TypeError(`seglog: unknown option ${name}, want topics, settings or directory`)
   if (typeof topics !== 'object' || Symbol.iterator in topics) throw new TypeError('seglog: topics must have names with partitions, such as { orders: 3 }')
-  const args = ['serve', '--test', ...Object.entries(settings).map(([key, value]) => `--set=${key}=${[value].flat().join(',')}`)]
+  const flags = Object.entries(settings).map(([key, value]) => `--set=${key}=${[value].flat().join(key === 'super.users' ? ';' : ',')}`)
+  const args = ['serve', '--test', ...flags]
   const logtool = new Logtool(binaryPath(), directory === undefined ? args : [...args, '--', toPath(directory)])
   try {
     const broker = newBroker(logtool, await logtool.ready)
@@ -149,6 +164,17 @@ function newBroker(logtool, ready) {
     for (const name of Object.keys(unknown)) throw new TypeError(`seglog: unknown option ${name}, want error, delayMs or dropResponse`)
     await run('inject', { request, count, error, delay_ms: delayMs, drop_response: dropResponse })
   }
+  /** Runs a command that starts the broker. If a signal has killed the process, it starts another. */
+  const start = async (/** @type {string} */ command) => {
+    const asked = logtool
+    try {
+      await asked.call(command)
+    } catch (error) {
+      if (logtool === asked) logtool = asked.successor(ready.resume) ?? asked
+      if (logtool === asked) throw error
+      await logtool.ready
+    }
+  }
   const stop = async () => {
     const failure = await logtool.stop()
     if (!failure) return
@@ -157,8 +183,11 @@ function newBroker(logtool, ready) {
   }
   return {
     bootstrapServers: ready.bootstrap_servers,
+    listeners: ready.listeners,
     directory: ready.dir,
-    pid: Number(logtool.child.pid),
+    get pid() {
+      return Number(logtool.child.pid)
+    },
     get log() {
       return logtool.log
     },
@@ -173,7 +202,10 @@ function newBroker(logtool, ready) {
     requests: async request => (await logtool.call('requests', { request })).count,
     closeConnections: () => run('close_connections'),
     forgetGroup: group => run('forget_group', { group }),
-    restart: () => run('restart'),
+    shutdown: () => run('shutdown'),
+    kill: () => run('kill'),
+    startAgain: () => start('start_again'),
+    restart: () => start('restart'),
     stop,
     [asyncDispose]: stop,
   }

@@ -31,6 +31,8 @@ export interface Fault {
 export interface Broker extends AsyncDisposable {
   /** The broker's `host:port`. */
   readonly bootstrapServers: string
+  /** The `host:port` of each listener, in the order of the setting `listeners`. */
+  readonly listeners: readonly string[]
   /** The broker's log directory. */
   readonly directory: string
   /** The id of the broker's process. */
@@ -63,9 +65,15 @@ export interface Broker extends AsyncDisposable {
   closeConnections(): Promise<void>
   /** Removes a consumer group with its members and committed offsets. */
   forgetGroup(group: string): Promise<void>
-  /** Stops the broker and starts it again, with the same address, data and planned faults. */
+  /** Stops the broker cleanly, and keeps its data. Connections are refused until `startAgain`. */
+  shutdown(): Promise<void>
+  /** Is like `shutdown`, but acts like a crash: no waiting request is answered, and the next start recovers the logs. */
+  kill(): Promise<void>
+  /** Starts the broker after `shutdown` or `kill`, with the same address, data and planned faults. */
+  startAgain(): Promise<void>
+  /** Stops the broker, unless it is down, and starts it again. */
   restart(): Promise<void>
-  /** Stops the broker, and removes its temporary directory. It may be called more than once. */
+  /** Stops the broker for good, and removes its temporary directory. It may be called more than once. */
   stop(): Promise<void>
 }
 

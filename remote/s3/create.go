@@ -55,6 +55,16 @@ func (s *Store) Create(ctx context.Context, key string, body io.Reader, size int
 	switch a := answerIn(err); {
 	case a.status == http.StatusPreconditionFailed:
 		return remote.ErrExists
+	case a.isLocked():
+		// R2 checks its bucket lock before the condition. Only an existing object should be locked, but
+		// ErrExists must be certain.
+		r, cause := s.Read(ctx, key, 0, 1)
+		if cause == nil {
+			_ = r.Close()
+			return remote.ErrExists
+		} else if !errors.Is(cause, remote.ErrNotFound) {
+			return cause
+		}
 	case a.status == 0 && err != nil && sent.healthy.Load():
 		// A server that rejects a PUT may close the connection while the body arrives. Its answer
 		// is then lost, in every attempt, so ask for the cause. The probe at the start is smaller,

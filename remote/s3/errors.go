@@ -29,6 +29,12 @@ func (a answer) fromS3() bool {
 	return a.code != "" && a.code != strings.ReplaceAll(http.StatusText(a.status), " ", "")
 }
 
+// isLocked reports whether a retention rule of the bucket forbids replacing or deleting the object. The first
+// code is Cloudflare's, and the others are Google's.
+func (a answer) isLocked() bool {
+	return a.code == "ObjectLockedByBucketPolicy" || a.code == "RetentionPolicyNotMet" || a.code == "ObjectUnderActiveHold"
+}
+
 // answerIn returns the zero value unless err is an answer of S3 with the status of an error.
 func answerIn(err error) (a answer) {
 	var call, inner *smithy.OperationError
@@ -90,6 +96,9 @@ func (s *Store) explain(ctx context.Context, err error) error {
 
 // classify marks the answers that will be the same until a setting changes.
 func (s *Store) classify(a answer) error {
+	if a.isLocked() {
+		return fmt.Errorf("%w: a retention rule of the bucket locks the object (%v)", remote.ErrRefused, a)
+	}
 	var cause string
 	switch a.code {
 	case "ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired":

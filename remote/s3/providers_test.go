@@ -180,12 +180,10 @@ func (c *pauseCounter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestCredentialsThatMayNotDeleteWork(t *testing.T) {
-	mock := s3test.NewMock(t)
-	mock.Profile, mock.NoDeletes = s3test.AmazonLocked, true
-	var log pauseCounter
-	o := seglog.RemoteOptions{Store: open(t, mock.Endpoint), Sync: true, Window: time.Millisecond, Interval: 10 * time.Millisecond}
-	path := t.TempDir()
+// shipWithoutDeletions ships a log to a bucket that refuses the clean-up, and returns the closed directory.
+func shipWithoutDeletions(t *testing.T, mock *s3test.Mock, refusal string) (path string, o seglog.RemoteOptions) {
+	o = seglog.RemoteOptions{Store: open(t, mock.Endpoint), Sync: true, Window: time.Millisecond, Interval: 10 * time.Millisecond}
+	path = t.TempDir()
 	dir, err := openDir(path, o)
 	require.NoError(t, err)
 	put(t, testkit.Create(t, dir, "t", 0), 10)
@@ -195,14 +193,51 @@ func TestCredentialsThatMayNotDeleteWork(t *testing.T) {
 	require.NoError(t, dir.Close())
 	made, err := seglog.BackupTo(t.Context(), path, o.Store, seglog.BackupOptions{Window: time.Millisecond})
 	require.NoError(t, err)
-	require.Contains(t, made.CleanupRefused, "access is denied")
+	require.Contains(t, made.CleanupRefused, refusal)
+	return path, o
+}
+
+func TestABucketThatLocksItsObjectsWorks(t *testing.T) {
+	mock := s3test.NewMock(t)
+	mock.Profile = s3test.LockedR2
+	path, o := shipWithoutDeletions(t, mock, "a retention rule of the bucket locks the object")
+	dir, err := openDir(path, o)
+	require.NoError(t, err)
+	defer dir.Close()
+	l := testkit.Partition(t, dir, "t", 0)
+	put(t, l, 10)
+	require.NoError(t, dir.Ship(t.Context()))
+
+	point, err := seglog.TakeOver(t.Context(), o.Store, filepath.Join(t.TempDir(), "new"), seglog.RestoreFromOptions{})
+	require.NoError(t, err)
+	require.EqualValues(t, 2, point.Logs["t-0"].End)
+	_, err = l.Append([]seglog.Record{{}}, nil)
+	require.ErrorIs(t, errors.Join(err, dir.Ship(t.Context())), seglog.ErrTakenOver)
+}
+
+func TestALockIsNotTakenForAnObjectThatIsAbsent(t *testing.T) {
+	store := open(t, s3test.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			s3test.Fail(w, http.StatusConflict, "ObjectLockedByBucketPolicy")
+		} else {
+			s3test.Fail(w, http.StatusNotFound, "NoSuchKey")
+		}
+	}))
+	require.ErrorIs(t, storetest.Put(t.Context(), store, "k", []byte("v")), remote.ErrRefused)
+}
+
+func TestCredentialsThatMayNotDeleteWork(t *testing.T) {
+	mock := s3test.NewMock(t)
+	mock.Profile, mock.NoDeletes = s3test.AmazonLocked, true
+	var log pauseCounter
+	path, o := shipWithoutDeletions(t, mock, "access is denied")
 
 	// Two earlier takeovers have left their requests to pause.
 	for _, suffix := range []string{"", "-1"} {
 		require.NoError(t, storetest.Put(t.Context(), o.Store, "packs/00000000000000000000-yield"+suffix, []byte("yield")))
 	}
 	o.Window = time.Hour
-	dir, err = seglog.OpenDir(path, seglog.DirOptions{Remote: o, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	dir, err := seglog.OpenDir(path, seglog.DirOptions{Remote: o, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	require.NoError(t, err)
 	defer dir.Close()
 	l, pauses := testkit.Partition(t, dir, "t", 0), func() int { return int(log.Load()) }

@@ -57,5 +57,6 @@ func (b *Broker) CloseConnections() { b.Server().CloseConnections() }
 // ForgetGroup removes a group with its members and committed offsets.
 func (b *Broker) ForgetGroup(group string) {
 	b.tb.Helper()
+	b.checkRunning()
 	b.check(testbroker.ForgetGroup(b.Server(), group))
 }

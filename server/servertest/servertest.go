@@ -8,10 +8,12 @@
 package servertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"strings"
 	"sync"
@@ -23,6 +25,7 @@ import (
 	"github.com/seglog/seglog/internal/testbroker"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
+	"github.com/seglog/seglog/server/access"
 )
 
 // Start starts a broker and returns its host:port. The broker is ready at once.
@@ -39,6 +42,9 @@ type config struct {
 	dir    seglog.DirOptions
 	server server.Options
 	topics []func(*Broker)
+
+	listener server.ListenerOptions
+	users    []func(*access.Policy) error
 }
 
 // WithTopic creates a topic. Without it, a client's first use creates a topic with one
@@ -52,19 +58,30 @@ func WithTopic(name string, partitions int32, settings ...string) Option {
 // WithDir serves the given log directory instead of an empty one.
 func WithDir(path string) Option { return func(c *config) { c.path = path } }
 
-// WithOptions lets edit change the settings. A test broker differs from a server in four
-// defaults: it does not wait for the disk, it takes any session timeout, it accepts any
-// replication factor, and it logs warnings to the test.
+// WithOptions lets edit change the settings. A test broker differs from a server in five
+// defaults: it does not wait for the disk, it keeps records of any age, it takes any session
+// timeout, it accepts any replication factor, and it logs warnings to the test.
 func WithOptions(edit func(*server.Options, *seglog.DirOptions)) Option {
 	return func(c *config) { edit(&c.server, &c.dir) }
 }
 
-// Broker is a running broker. Call CreateTopic, ForgetGroup and Restart from the test's
-// goroutine, and the other methods from any.
+// keepRecords turns off the default retention, which would delete the records of a test with old timestamps.
+func (c *config) keepRecords() {
+	c.dir.Log.RetentionTime = cmp.Or(c.dir.Log.RetentionTime, seglog.Forever)
+	c.dir.Topics = maps.Clone(c.dir.Topics)
+	for topic, o := range c.dir.Topics {
+		o.RetentionTime = cmp.Or(o.RetentionTime, seglog.Forever)
+		c.dir.Topics[topic] = o
+	}
+}
+
+// Broker is a running broker. Call CreateTopic, ForgetGroup, Shutdown, Kill, StartAgain and
+// Restart from the test's goroutine, and the other methods from any.
 type Broker struct {
 	tb     testing.TB
 	config config
-	port   testbroker.Port
+	port   *testbroker.Port
+	down   bool
 	run    atomic.Pointer[run]
 	faults testbroker.Faults
 }
@@ -94,10 +111,13 @@ func New(tb testing.TB, opts ...Option) *Broker {
 	if b.config.path == "" {
 		b.config.path = tb.TempDir()
 	}
-	socket, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	b.config.keepRecords()
+	address := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
+	b.check(b.config.secure(address))
+	socket, err := listen(address)
 	b.check(err)
-	tb.Cleanup(func() { socket.Close() })
-	b.port.Socket = socket
+	b.port = testbroker.NewPort(socket, listen)
+	tb.Cleanup(b.port.Close)
 	b.start()
 	tb.Cleanup(func() { b.run.Load().stop() })
 	for _, create := range b.config.topics {
@@ -105,6 +125,8 @@ func New(tb testing.TB, opts ...Option) *Broker {
 	}
 	return b
 }
+
+func listen(address *net.TCPAddr) (net.Listener, error) { return net.ListenTCP("tcp", address) }
 
 func (b *Broker) check(err error) {
 	b.tb.Helper()
@@ -115,6 +137,7 @@ func (b *Broker) check(err error) {
 
 func (b *Broker) start() {
 	b.tb.Helper()
+	b.check(b.port.Open())
 	listener, err := b.port.Lend()
 	b.check(err)
 	b.config.dir.Served = true
@@ -125,10 +148,11 @@ func (b *Broker) start() {
 		b.check(errors.Join(err, dir.Close()))
 	}
 	served := make(chan error, 1)
-	go func() { served <- srv.Serve(listener) }()
+	go func() { served <- srv.ServeListener(listener, b.config.listener) }()
+	b.down = false
 	b.run.Store(&run{dir: dir, server: srv, stop: sync.OnceFunc(func() {
 		err := errors.Join(srv.Shutdown(context.Background()), dir.Close())
-		if end := <-served; !errors.Is(end, server.ErrServerClosed) {
+		if end := <-served; !errors.Is(end, server.ErrServerClosed) && !errors.Is(end, net.ErrClosed) { // Kill closes the port first
 			err = errors.Join(err, end)
 		}
 		if err != nil {
@@ -138,18 +162,19 @@ func (b *Broker) start() {
 }
 
 // Addr returns the host:port for a client's bootstrap servers.
-func (b *Broker) Addr() string { return b.port.Socket.Addr().String() }
+func (b *Broker) Addr() string { return b.port.Addr() }
 
-// Dir returns the broker's logs, to read or write records without a client. Restart
+// Dir returns the broker's logs, to read or write records without a client. Each start
 // replaces it.
 func (b *Broker) Dir() *seglog.Dir { return b.run.Load().dir }
 
-// Server returns the server. Restart replaces it.
+// Server returns the server. Each start replaces it.
 func (b *Broker) Server() *server.Server { return b.run.Load().server }
 
 // CreateTopic creates a topic. Each setting looks like "cleanup.policy=compact".
 func (b *Broker) CreateTopic(name string, partitions int32, settings ...string) {
 	b.tb.Helper()
+	b.checkRunning()
 	props := map[string]string{}
 	for _, s := range settings {
 		key, value, ok := strings.Cut(s, "=")
@@ -161,7 +186,42 @@ func (b *Broker) CreateTopic(name string, partitions int32, settings ...string) 
 	b.check(b.Server().CreateTopic(name, partitions, props))
 }
 
-// Restart stops the broker and starts it again, with the same address and data.
+func (b *Broker) checkRunning() {
+	b.tb.Helper()
+	if b.down {
+		b.check(errors.New("the broker is down: call StartAgain first"))
+	}
+}
+
+// Shutdown stops the broker cleanly, and keeps its data. Connections are refused until StartAgain.
+func (b *Broker) Shutdown() {
+	b.run.Load().stop()
+	b.port.Close()
+	b.down = true
+}
+
+// Kill is like Shutdown, but acts like a crash: no waiting request gets an answer, and the next start
+// recovers the logs. Both do nothing if the broker is down.
+func (b *Broker) Kill() {
+	b.tb.Helper()
+	if b.down {
+		return
+	}
+	testbroker.Disconnect(b.Server(), b.port)
+	b.Shutdown()
+	b.check(testbroker.MarkCrashed(b.config.dir.FS, b.config.path))
+}
+
+// StartAgain starts the broker after Shutdown or Kill, with the same address, data and planned faults.
+func (b *Broker) StartAgain() {
+	b.tb.Helper()
+	if !b.down {
+		b.check(errors.New("the broker is running: call Shutdown or Kill first, or Restart"))
+	}
+	b.start()
+}
+
+// Restart stops the broker, unless it is down, and starts it again with the same address and data.
 func (b *Broker) Restart() {
 	b.tb.Helper()
 	b.run.Load().stop()

@@ -67,8 +67,8 @@ var commands = []action{
 	{"alter a topic", []string{"topics alter"}, (*world).alterTopic},
 	{"change offsets", []string{"offsets set", "offsets reset", "offsets import", "offsets delete"}, (*world).changeOffsets},
 	{"send in the console", []string{"console send"}, (*world).sendInConsole},
-	{"re-create a topic in the console", []string{"console delete", "console new-topic"}, (*world).recreateTopicInConsole},
-	{"reset in the console", []string{"console reset"}, (*world).resetInConsole},
+	{"re-create a topic in the console", []string{"console delete", "console new-topic", "console empty"}, (*world).recreateTopicInConsole},
+	{"reset in the console", []string{"console reset", "console delete-offsets"}, (*world).resetInConsole},
 	{"abort a transaction", []string{"transactions abort"}, (*world).abortTransaction},
 	{"change users", []string{"users add", "users passwd", "users grant", "users revoke", "users quota", "users remove"}, (*world).changeUsers},
 }

@@ -2,6 +2,7 @@ package checker
 
 import (
 	"fmt"
+	"html"
 	"io"
 	"net/http"
 	"net/url"
@@ -48,7 +49,8 @@ func (w *world) console(path string, form url.Values) string {
 	case http.StatusOK:
 		return string(page)
 	case http.StatusSeeOther:
-		w.ran["console "+path[strings.LastIndex(path, "/")+1:]] = true
+		route, _, _ := strings.Cut(path, "?")
+		w.ran["console "+route[strings.LastIndex(route, "/")+1:]] = true
 		return answer.Header.Get("Location")
 	}
 	w.abandon(wrongBehavior, "the console answers %s with %s: %s", path, answer.Status, regexp.MustCompile(`role="alert">.*`).Find(page))
@@ -80,9 +82,22 @@ func (w *world) recreateTopicInConsole() {
 	w.change(scratch, "", func() { w.console("/topics/"+scratch+"/delete", url.Values{"confirm": {scratch}}) })
 	w.change(scratch, "records: ", func() { w.console("/new-topic", url.Values{"name": {scratch}, "partitions": {"1"}}) })
 	w.change(scratch, "records: "+value, func() { w.console("/topics/"+scratch+"/send", url.Values{"value": {value}}) })
+	w.change(scratch, "records: ", func() { w.confirmInConsole("/topics/" + scratch + "/empty") })
+}
+
+// confirmInConsole posts the form of a preview.
+func (w *world) confirmInConsole(preview string) {
+	form := regexp.MustCompile(`(?s)method="post" action="([^"]*)".*?</form>`).FindStringSubmatch(w.console(preview, nil))
+	fields := url.Values{}
+	for _, m := range regexp.MustCompile(`type="hidden" name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(form[0], -1) {
+		fields.Add(m[1], html.UnescapeString(m[2]))
+	}
+	w.console(html.UnescapeString(form[1]), fields)
 }
 
 func (w *world) resetInConsole() {
 	w.changeOffsets()
 	w.change(parked, "3", func() { w.console("/groups/"+parked+"/reset", url.Values{"offset": {"plain 0 3"}}) })
+	w.change(parked, "", func() { w.confirmInConsole("/groups/" + parked + "?delete=on&topic=" + oneOf(w.random, "", plain)) })
+	w.change(parked, "1", func() { w.run("offsets set", w.server.url(), parked, plain, 0, "--offset", 1) })
 }

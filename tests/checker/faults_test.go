@@ -3,6 +3,7 @@ package checker
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -77,13 +78,15 @@ var faults = []action{
 	{"outage, kill, restart, lost disk", nil, func(w *world) {
 		w.store.set(storeAway)
 		w.server.kill()
-		w.sync = oneOf(w.random, "always", "never")
+		w.beginOutage()
 		w.start()
 		w.progress(producer)
 		w.loseDisk()
 	}},
 	{"lost files that can be rebuilt", nil, (*world).loseDerivedFiles},
 	{"lost local segment", nil, (*world).loseTieredSegment},
+	{"lost segment during an outage", nil, (*world).loseSegmentDuringOutage},
+	{"older copy during an outage", nil, (*world).serveOlderCopyDuringOutage},
 	{"lost or damaged object", nil, (*world).damageObject},
 	{"start without a partition", nil, (*world).startWithoutPartition},
 	{"partition is moved away", nil, (*world).movePartitionAway},
@@ -106,6 +109,13 @@ func (w *world) withStore(fault storeFault, f func()) {
 	w.store.set(fault)
 	f()
 	w.store.set(storeWorks)
+}
+
+// beginOutage takes the store from the stopped server. With --sync remote it could not start.
+func (w *world) beginOutage() {
+	w.logf("  the store is away")
+	w.store.set(storeAway)
+	w.sync = oneOf(w.random, "always", "never")
 }
 
 func (w *world) useSync(policy string) {
@@ -228,13 +238,101 @@ func (w *world) stopWithSegments(p partition, n int) []string {
 // loseTieredSegment removes the files of a sealed segment that the store has.
 func (w *world) loseTieredSegment() {
 	segments := w.stopWithSegments(partition{tiered, 0}, 3)
-	base := strings.TrimSuffix(oneOf(w.random, segments[:len(segments)-1]...), "log")
-	w.logf("  remove %s*", base)
-	for _, suffix := range []string{"log", "index", "timeindex"} {
-		w.must(os.RemoveAll(base + suffix)) // an earlier fault may have taken an index
-	}
+	w.removeSegment(oneOf(w.random, segments[:len(segments)-1]...))
 	w.start()
 	w.auditServer("the server after a lost segment")
+}
+
+// removeSegment removes a .log file and its indexes.
+func (w *world) removeSegment(name string) {
+	base := strings.TrimSuffix(name, "log")
+	w.logf("  remove %s*", base)
+	for _, suffix := range []string{"log", "index", "timeindex", "txnindex"} {
+		w.must(os.RemoveAll(base + suffix)) // an index may be absent
+	}
+	w.mayRemoveDeletedFiles(filepath.Base(filepath.Dir(name)))
+}
+
+// mayRemoveDeletedFiles removes the *.deleted files of a partition in half of its calls, as the manual allows.
+func (w *world) mayRemoveDeletedFiles(dir string) {
+	if oneOf(w.random, true, false) {
+		w.logf("  remove %s/*.deleted", dir)
+		for _, name := range w.glob(dir, "*.deleted") {
+			w.must(os.Remove(name))
+		}
+	}
+}
+
+// awaitOffline requires that /healthz names the repair of a partition, and that the partition is not served.
+func (w *world) awaitOffline(p partition) {
+	command := "logtool repair " + w.path(p.String()) + " --yes"
+	w.await("/healthz advises "+command, func() bool { return strings.Contains(w.server.unhealthy(), command) })
+	w.requireNotServed(p)
+}
+
+func (w *world) requireNotServed(p partition) {
+	url := fmt.Sprintf("%s/%s/%d", w.server.url(), p.topic, p.n)
+	if r := w.try("", "cat", url, "--timeout", "300ms"); r.stdout != "" {
+		w.abandon(wrongBehavior, "%s is served although it lacks records", p)
+	}
+}
+
+// loseSegmentDuringOutage removes a segment from the middle of a partition. The partition must be offline
+// until the store answers, and complete afterwards.
+func (w *world) loseSegmentDuringOutage() {
+	p := oneOf(w.random, partition{plain, 0}, partition{ledger, 0})
+	segments := w.stopWithSegments(p, 3)
+	w.removeSegment(oneOf(w.random, segments[1:len(segments)-1]...))
+	w.beginOutage()
+	w.start()
+	w.requireNotServed(p)
+	w.awaitOffline(p)
+	if oneOf(w.random, true, false) {
+		w.server.kill()
+		w.start()
+	}
+	w.store.set(storeWorks)
+	w.progress(producer, teller)
+	w.auditServer("the server after a lost segment and an outage")
+}
+
+// serveOlderCopyDuringOutage appends to an older copy of a partition. When the store answers, the partition must
+// go offline, and its repair must take the store's records. It uses a topic of its own, because an offset gets
+// two records.
+func (w *world) serveOlderCopyDuringOutage() {
+	p := partition{"older", 0}
+	name, older, url := w.path(p.String()), w.newPath("older"), w.server.url()+"/"+p.topic+"/0"
+	w.run("topics create", w.server.url(), p.topic, "--partitions", 1)
+	w.pipe("first\n", "append", url)
+	w.stop()
+	w.must(os.CopyFS(older, os.DirFS(name)))
+	w.start()
+	w.pipe("second\n", "append", url)
+	w.stop()
+	w.must(os.RemoveAll(name))
+	w.must(os.Rename(older, name))
+	w.mayRemoveDeletedFiles(p.String())
+
+	w.beginOutage()
+	w.start()
+	conflicts := w.try("conflicting\nconflicting\n", "append", url, "--timeout", "2s").status == 0
+	if oneOf(w.random, true, false) {
+		w.server.kill()
+		w.start()
+	}
+	w.store.set(storeWorks)
+	if conflicts {
+		w.awaitOffline(p)
+	}
+	// The repair fails until the server has reached the store.
+	w.await("the repair succeeds", func() bool { return w.try("", "repair", name, "--yes").status == 0 })
+	if conflicts && len(w.glob(p.String(), "*.cut")) == 0 {
+		w.found.add(lost, "the repair of %s has not set the conflicting records aside", p)
+	}
+	if got := w.lookUp("cat", url, "--format", `%v\n`); got != "first\nsecond\n" {
+		w.found.add(lost, "after its repair %s has %q, not the records of the store", p, got)
+	}
+	w.run("topics delete", w.server.url(), p.topic, "--yes")
 }
 
 // damageObject loses or damages an object whose content the stopped server's directory can replace.
@@ -263,13 +361,19 @@ func (w *world) damageObject() {
 }
 
 // startWithoutPartition runs the server for longer than the window without a tiered partition, as if
-// its disk were not mounted. The server may refuse to start. Otherwise it must report the partition.
+// its disk were not mounted. The server may refuse to start. Otherwise it must report the partition. In half
+// of the calls the store is away at the start.
 func (w *world) startWithoutPartition() {
 	p := partition{tiered, 0}
 	w.stop()
 	away := w.newPath("unmounted")
 	w.must(os.Rename(w.path(p.String()), away))
-	if w.tryStart() {
+	if oneOf(w.random, true, false) {
+		w.beginOutage()
+	}
+	started := w.tryStart()
+	w.store.set(storeWorks)
+	if started {
 		time.Sleep(window + window/2) // lets the clean-up pass the last point with the partition
 		if _, err := os.Stat(w.path(p.String())); err == nil {
 			w.logf("  the server has fetched the partition")

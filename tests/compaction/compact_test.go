@@ -171,6 +171,9 @@ func TestOffsetsOfALogThatWasCleanedAwayAreNotGivenOutAgain_K009(t *testing.T) {
 		require.NoError(t, os.Remove(testkit.SegmentFile(h.Dir, 11, suffix)))
 	}
 	testkit.RemoveState(t, h.Dir)
+	_, err := seglog.Open(h.Dir, h.Opts)
+	require.ErrorContains(t, err, "00000000000000000011.log: the segment is lost")
+	require.NoError(t, os.Remove(filepath.Join(h.Dir, "seglog.manifest")))
 	h.Log = testkit.OpenLog(t, h.Dir, h.Opts)
 	require.EqualValues(t, 11, h.Log.Offsets().End)
 	h.Run("d:k")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,14 +48,14 @@ func readersOf(t *testing.T, c *testkit.Churn, fsys vfs.FS, out string) map[stri
 		if err != nil {
 			return err
 		}
-		return errors.Join(testkit.ScanChurn(l, kept), l.Close())
+		return errors.Join(scanChurn(l, kept), l.Close())
 	}
 	copies := 0
 	return map[string]func() error{
 		"open":    func() error { return scanNew(dir, c.Kept()) },
-		"refresh": refreshed(0, testkit.ScanChurn),
+		"refresh": refreshed(0, scanChurn),
 		"few open files": refreshed(1, func(l *seglog.Log, kept []int64) error {
-			return errors.Join(testkit.ScanChurn(l, kept), testkit.ScanChurn(l, kept))
+			return errors.Join(scanChurn(l, kept), scanChurn(l, kept))
 		}),
 		"read": refreshed(0, func(l *seglog.Log, kept []int64) error {
 			var found []int64
@@ -151,7 +152,7 @@ func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
 			})
 		}
 	}
-	c.Beside(t, effort.Size(1, 6), reads...)
+	besideChurn(t, c, effort.Size(1, 6), reads...)
 }
 
 func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
@@ -169,5 +170,47 @@ func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// scanChurn reads the whole log of a Churn. It returns an error if a value is wrong, or if the offsets
+// fail the check of Complete.
+func scanChurn(l *seglog.Log, kept []int64) error {
+	var found []int64
+	for r, err := range l.Records(context.Background(), seglog.FromStart, nil) {
+		if err != nil {
+			return err
+		}
+		if string(r.Value) != testkit.ChurnValue(r.Offset) {
+			return fmt.Errorf("offset %d has the value %q", r.Offset, r.Value)
+		}
+		found = append(found, r.Offset)
+	}
+	return testkit.Complete(found, kept)
+}
+
+// besideChurn calls the readers round-robin in another goroutine while the writer runs the given number of
+// rounds. The writer runs extra rounds if needed, until each reader has been called at least once.
+func besideChurn(t *testing.T, c *testkit.Churn, rounds int, readers ...func() error) {
+	var called atomic.Bool
+	stop, done := make(chan struct{}), make(chan struct{})
+	defer func() { close(stop); <-done }()
+	go func() {
+		defer close(done)
+		defer called.Store(true)
+		for n := 0; !t.Failed(); n++ {
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			if err := readers[n%len(readers)](); err != nil {
+				t.Errorf("call %d: %v", n, err)
+			}
+			called.Store(n+1 >= len(readers))
+		}
+	}()
+	for n := 0; n < rounds || !called.Load(); n++ {
+		require.NoError(t, c.Round())
 	}
 }

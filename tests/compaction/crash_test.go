@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/logtest"
 )
@@ -226,6 +227,10 @@ func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
 	require.NoError(t, l.Close())
 	// It was not looked at when the log was opened, or it had been split then.
 	write(0, keyedBatch(t, 0, "a", "old"), keyedBatch(t, 5, "b", "v"), keyedBatch(t, far+10, "a", "new"), keyedBatch(t, far+12, "c", "v"))
+	recorded := manifest.File{FS: opts.FS, Path: "log/seglog.manifest"}
+	require.NoError(t, recorded.Read(0))
+	recorded.Note(true, manifest.List(manifest.Segment{Next: far + 20, Size: manifest.AnySize}))
+	require.NoError(t, recorded.Flush())
 	disk.SyncAll()
 	want := []string{"5 b=v", fmt.Sprint(far+10, " a=new"), fmt.Sprint(far+12, " c=v"), fmt.Sprint(far+20, " d=v")}
 	survived := func(disk *logtest.Disk, what string) {

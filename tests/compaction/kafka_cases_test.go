@@ -154,6 +154,9 @@ func TestALegacyTombstoneGoesByTheAgeOfItsSegment(t *testing.T) {
 				require.NoError(t, os.Chtimes(first, clean, clean))
 				require.NoError(t, os.Chtimes(second, at, at))
 				cleanBelow(t, dir, "topic", 21, row.clean)
+				if row.clean == 0 { // after a clean stop, the gaps of a log that was never compacted are losses
+					require.NoError(t, os.Remove(filepath.Join(dir, "..", ".kafka_cleanshutdown")))
+				}
 				opts := testkit.Compacted
 				opts.DeleteRetention = time.Hour
 				l := testkit.OpenLog(t, dir, opts)

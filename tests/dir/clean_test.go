@@ -187,7 +187,7 @@ func TestALogThatWasNotOpenedIsCompactedOnlyIfDue(t *testing.T) {
 		{"nothing is due", func(*testing.T, string) {}, false, 0},
 		{"the checkpoint is above the end", func(t *testing.T, dir string) {
 			testkit.WriteFile(t, filepath.Join(dir, "cleaner-offset-checkpoint"), []byte("0\n1\ntopic 0 200\n"))
-			removeUntouchedFile(t, filepath.Join(dir, "topic-0"))
+			loadByBroker(t, filepath.Join(dir, "topic-0"))
 		}, false, 1},
 		{"a swap was cut short", func(t *testing.T, dir string) {
 			testkit.WriteFile(t, testkit.SegmentFile(filepath.Join(dir, "topic-0"), 0, ".log.cleaned"), nil)
@@ -401,7 +401,7 @@ func TestCompactionGoesOnWhereItWas(t *testing.T) {
 	for _, at := range []int64{12, 7} {
 		path := filepath.Join(dir, "cleaner-offset-checkpoint")
 		testkit.WriteFile(t, path, fmt.Appendf(nil, "0\n1\ntopic 0 %d\n", at))
-		removeUntouchedFile(t, filepath.Join(dir, "topic-0"))
+		loadByBroker(t, filepath.Join(dir, "topic-0"))
 		d = testkit.OpenDir(t, dir, compactedDir)
 		require.EqualValues(t, at, testkit.FirstDirty(t, testkit.Partition(t, d, "topic", 0)))
 		require.NoError(t, d.Close())
@@ -411,7 +411,7 @@ func TestCompactionGoesOnWhereItWas(t *testing.T) {
 	for _, row := range []struct{ checkpoint, want int64 }{{12, 7}, {5, 5}, {0, 0}} {
 		testkit.WriteFile(t, filepath.Join(dir, "cleaner-offset-checkpoint"), fmt.Appendf(nil, "0\n1\ntopic 0 %d\n", row.checkpoint))
 		require.NoError(t, os.Remove(filepath.Join(dir, ".kafka_cleanshutdown")))
-		removeUntouchedFile(t, filepath.Join(dir, "topic-0"))
+		loadByBroker(t, filepath.Join(dir, "topic-0"))
 		d = testkit.OpenDir(t, dir, compactedDir)
 		require.EqualValues(t, row.want, testkit.FirstDirty(t, testkit.Partition(t, d, "topic", 0)))
 		require.NoError(t, d.Close())
@@ -469,7 +469,7 @@ func TestACheckpointOutsideOfTheLogIsReset_K016(t *testing.T) {
 			require.NoError(t, l.DeleteBefore(4))
 			require.NoError(t, d.Close())
 			testkit.WriteFile(t, filepath.Join(dir, "cleaner-offset-checkpoint"), []byte("0\n1\ntopic 0 "+row.checkpoint+"\n"))
-			removeUntouchedFile(t, filepath.Join(dir, "topic-0"))
+			loadByBroker(t, filepath.Join(dir, "topic-0"))
 			var text bytes.Buffer
 			opts.Logger = slog.New(slog.NewTextHandler(&text, nil))
 			d = testkit.OpenDir(t, dir, opts)
@@ -512,9 +512,9 @@ func TestTruncationLowersTheCleanerCheckpoint_353(t *testing.T) {
 	testkit.Put(t, l, "k", "v")
 	require.NoError(t, l.TruncateTo(10))
 	require.Equal(t, "0\n2\nother 0 10\ntopic 0 10\n", line(disk), "it is not above")
-	before := testkit.SegmentsIn(t, disk, "logs/topic-0")
+	before := segmentsIn(t, disk, "logs/topic-0")
 	disk.OnCrash(4, 1, nil, func(c logtest.Crash) {
-		if testkit.SegmentsIn(t, c.Disk, "logs/topic-0") < before {
+		if segmentsIn(t, c.Disk, "logs/topic-0") < before {
 			require.Equal(t, "0\n2\nother 0 10\ntopic 0 1\n", line(c.Disk), c.String())
 		}
 	})

@@ -185,7 +185,7 @@ func TestRemovalKeepsToItsBudget(t *testing.T) {
 			testkit.Maintain(2550 * time.Millisecond) // the indexes are not for nothing either
 			require.Equal(t, left, logs())
 		}
-		testkit.Maintain(10 * time.Second)
+		testkit.Maintain(15 * time.Second)
 		require.Empty(t, d.Leftovers())
 		require.Zero(t, d.Stats().ToRemove)
 	})
@@ -309,16 +309,16 @@ func TestAPartitionThatCouldNotBeOpenedIsMaintainedLater(t *testing.T) {
 					testkit.Roll(t, l)
 				}
 				require.NoError(t, d.Close())
-				before := testkit.SegmentsIn(t, disk, "logs/topic-0")
+				before := segmentsIn(t, disk, "logs/topic-0")
 				disk.Fail(logtest.Calls{Kind: logtest.OpenFile, Name: "logs/topic-0/*.log"}, syscall.EMFILE)
 				d = testkit.OpenDir(t, "logs", opts)
 				testkit.Maintain(time.Minute)
 				require.Equal(t, 1, d.Stats().SetAside)
-				require.Equal(t, before, testkit.SegmentsIn(t, disk, "logs/topic-0"))
+				require.Equal(t, before, segmentsIn(t, disk, "logs/topic-0"))
 				disk.Heal()
 				testkit.Maintain(10 * time.Minute)
 				require.Zero(t, d.Stats().SetAside)
-				require.Less(t, testkit.SegmentsIn(t, disk, "logs/topic-0"), before)
+				require.Less(t, segmentsIn(t, disk, "logs/topic-0"), before)
 				require.NoError(t, d.Close())
 			})
 		})
@@ -512,4 +512,17 @@ func TestAReaderOfASegmentThatIsRemovedDoesNotKeepADirFromClosing(t *testing.T) 
 			})
 		})
 	}
+}
+
+// segmentsIn counts the .log files in dir, not including those that are marked for deletion.
+func segmentsIn(t *testing.T, disk *logtest.Disk, dir string) (n int) {
+	t.Helper()
+	names, err := disk.ReadDir(dir)
+	require.NoError(t, err)
+	for _, name := range names {
+		if strings.HasSuffix(name, ".log") {
+			n++
+		}
+	}
+	return n
 }

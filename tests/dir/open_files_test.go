@@ -271,8 +271,8 @@ func TestALogThatWasIdleLeavesTheSameFiles(t *testing.T) {
 		testkit.RequireSound(t, idle+topic)
 		require.Equal(t, testkit.Names(t, busy+topic), testkit.Names(t, idle+topic))
 		for _, name := range testkit.Names(t, busy+topic) {
-			if strings.HasSuffix(name, ".timeindex") {
-				continue // the closing entry of each time it was closed
+			if strings.HasSuffix(name, ".timeindex") || name == "seglog.manifest" {
+				continue // the closing entry of each time it was closed, and a random id
 			}
 			require.Equal(t, testkit.ReadFile(t, busy+topic+"/"+name), testkit.ReadFile(t, idle+topic+"/"+name), name)
 		}

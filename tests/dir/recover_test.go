@@ -338,7 +338,7 @@ func TestWhatCompactionHasEmptiedIsNotTakenForLost(t *testing.T) {
 				}
 			}
 			testkit.WriteFile(t, filepath.Join(dir, "recovery-point-offset-checkpoint"), fmt.Appendf(nil, "0\n1\ntopic 0 %d\n", row.checkpoint))
-			removeUntouchedFile(t, filepath.Join(dir, "topic-0")) // else the log's own state says all
+			loadByBroker(t, filepath.Join(dir, "topic-0")) // else the log's own state says all
 			d = testkit.OpenDir(t, dir, opts)
 			l = testkit.Partition(t, d, "topic", 0)
 			require.Equal(t, []string{"9 k0=value 9", "10 k1=value 10", "11 k2=value 11"}, testkit.Contents(t, l))

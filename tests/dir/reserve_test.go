@@ -169,3 +169,25 @@ func TestOnlyANegativeReserveRemovesTheFile(t *testing.T) {
 		require.Equal(t, bytes < 0, errors.Is(err, os.ErrNotExist), "ReserveBytes %d", bytes)
 	}
 }
+
+func TestEveryMarkerDrawsOnTheReserve(t *testing.T) {
+	for name, write := range map[string]func(*seglog.Log) (seglog.AppendResult, error){
+		"EndTransaction": func(l *seglog.Log) (seglog.AppendResult, error) {
+			return l.EndTransaction(seglog.Producer{ID: 7}, seglog.Abort, nil)
+		},
+		"AbortTransaction": func(l *seglog.Log) (seglog.AppendResult, error) { return l.AbortTransaction(7, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := openReserved(t, logtest.NewDisk(logtest.DiskOptions{}))
+				l := testkit.Create(t, r.Dir, "bulk", 0)
+				(&testkit.Producer{T: t, Log: l, ID: 7, Txn: true}).Send(1)
+				testkit.Roll(t, l) // so that the write needs a block
+				synctest.Wait()
+				r.takeRest("a")
+				_, err := write(l)
+				require.NoError(t, err)
+			})
+		})
+	}
+}

@@ -101,15 +101,15 @@ func TestTheScrubFindsDamageThatARepairClears(t *testing.T) {
 	}
 }
 
-func TestTheScrubFindsASegmentThatWasLostBeforeTheStart(t *testing.T) {
+func TestTheScrubSkipsAPartitionThatHasLostASegment(t *testing.T) {
 	path, partition := scrubbedDir(t)
 	for _, suffix := range []string{".log", ".index", ".timeindex"} {
 		require.NoError(t, os.Remove(testkit.SegmentFile(partition, 10, suffix)))
 	}
 	d := testkit.OpenDir(t, path, scrubOptions(true))
 	require.NoError(t, d.Scrub(t.Context()))
-	require.Equal(t, []int64{0}, damagedBases(d))
-	require.Contains(t, d.Damage()[0].Problem, "a segment is lost")
+	_, err := d.Partition("orders", 0)
+	require.ErrorContains(t, err, "offsets 10 to 19 are missing")
 }
 
 func TestDamageIsListedUntilItIsRepairedOrGone(t *testing.T) {

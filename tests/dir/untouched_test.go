@@ -63,7 +63,7 @@ func TestALogInADirKnowsWhatWasDurableItself(t *testing.T) {
 	})
 	t.Run("what a broker has had since is its own", func(t *testing.T) {
 		dir := copyDirTree(t, dir)
-		require.NoError(t, os.Remove(filepath.Join(dir, "orders-0", untouched)), "as a broker does that loads the log")
+		loadByBroker(t, filepath.Join(dir, "orders-0"))
 		for _, path := range []string{last, logs[len(logs)-1]} { // and then truncates
 			require.NoError(t, os.Remove(filepath.Join(dir, "orders-0", filepath.Base(path))))
 		}
@@ -99,6 +99,7 @@ func TestALostStateInADirIsTold(t *testing.T) {
 		start  int64
 	}{
 		"both copies are there":        {func(*testing.T, string) {}, false, 7},
+		"the manifest remains":         {func(t *testing.T, dir string) { testkit.RemoveState(t, dir) }, true, 7},
 		"both copies are gone":         {removeStateOf, true, 0},
 		"they are gone, checkpoint":    {func(t *testing.T, dir string) { removeStateOf(t, dir); startCheckpoint(t, dir) }, true, 5},
 		"a broker had it, they remain": {func(t *testing.T, dir string) { removeUntouchedFile(t, dir) }, false, 7},
@@ -115,10 +116,19 @@ func TestALostStateInADirIsTold(t *testing.T) {
 	}
 }
 
-func removeStateOf(t *testing.T, dir string) { testkit.RemoveState(t, dir) }
+func removeStateOf(t *testing.T, dir string) {
+	testkit.RemoveState(t, dir)
+	require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
+}
 
 func removeUntouchedFile(t *testing.T, dir string) {
 	require.NoError(t, os.Remove(filepath.Join(dir, untouched)))
+}
+
+// loadByBroker leaves the traces of a broker that has loaded the log in dir.
+func loadByBroker(t *testing.T, dir string) {
+	removeUntouchedFile(t, dir)
+	testkit.WriteFile(t, filepath.Join(filepath.Dir(dir), "bootstrap.checkpoint"), nil)
 }
 
 func startCheckpoint(t *testing.T, dir string) {
@@ -135,4 +145,18 @@ func TestOnlyLogsOfALogDirectoryAreMarked(t *testing.T) {
 	require.NoError(t, testkit.OpenDir(t, dir, testkit.Manual).Close())
 	l = testkit.OpenLog(t, filepath.Join(dir, "orders-0"), testkit.Quick)
 	require.FileExists(t, filepath.Join(l.Dir(), untouched))
+}
+
+func TestAKilledPartitionThatHasLostAllSegmentsIsRewound(t *testing.T) {
+	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
+	l, err := d.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{1}})
+	require.NoError(t, err)
+	testkit.AppendEach(t, l, testkit.Many(20, 1)...)
+	dir := killDir(t, d)
+	require.NoError(t, os.Remove(testkit.SegmentFile(filepath.Join(dir, "orders-0"), 0, ".log")))
+
+	l = testkit.Partition(t, testkit.OpenDir(t, dir, testkit.Manual), "orders", 0)
+	require.True(t, testkit.Stats(t, l).Recovery.Rewound)
+	testkit.AppendEach(t, l, testkit.Many(1, 1)...)
+	require.Greater(t, l.LeaderEpoch(), int32(1000))
 }

@@ -57,8 +57,8 @@ func TestAnIndexEntryAtTheBaseOffsetIsValid(t *testing.T) {
 	require.NoError(t, err)
 	testkit.AppendEach(t, l, testkit.One(1001, "another"))
 	testkit.CloseLog(t, l)
-	testkit.WriteIndex(t, dir, 2076, testkit.IndexEntry{Offset: 2076, Position: 0})
-	testkit.WriteIndex(t, dir, 2077, testkit.IndexEntry{Offset: 2077, Position: 0})
+	writeIndex(t, dir, 2076, testkit.IndexEntry{Offset: 2076, Position: 0})
+	writeIndex(t, dir, 2077, testkit.IndexEntry{Offset: 2077, Position: 0})
 	testkit.Age(t, dir, time.Hour)
 	before := testkit.Traces(t, dir)
 	for range 3 {
@@ -276,7 +276,7 @@ func TestAnIndexEntryMayNameAnyOffsetOfItsBatch(t *testing.T) {
 			l := testkit.OpenLog(t, dir, testkit.Quick) // makes the indexes
 			_ = testkit.Segments(t, l)
 			testkit.CloseLog(t, l)
-			testkit.WriteIndex(t, dir, 0, tt.entries...)
+			writeIndex(t, dir, 0, tt.entries...)
 			index := testkit.ReadFile(t, testkit.SegmentFile(dir, 0, ".index"))
 
 			l = testkit.OpenLog(t, dir, testkit.Quick)
@@ -382,7 +382,7 @@ func TestFirstLookupsAtOnceOpenAnIndexOnce(t *testing.T) {
 		wg.Wait()
 		testkit.CloseLog(t, l)
 		testkit.RequireSound(t, dir)
-		testkit.RequireRebuiltAlike(t, dir, 0, testkit.Dense)
+		requireRebuiltAlike(t, dir, 0, testkit.Dense)
 	}
 }
 
@@ -423,7 +423,7 @@ func TestIndexesWrittenLiveEqualThoseRebuilt(t *testing.T) {
 			}
 			require.Equal(t, wantTimes, testkit.TimeEntries(t, dir, 0))
 			testkit.RequireSound(t, dir)
-			testkit.RequireRebuiltAlike(t, dir, 0, opts)
+			requireRebuiltAlike(t, dir, 0, opts)
 		})
 	}
 }
@@ -497,7 +497,7 @@ func TestAnIndexThatPointsNowhereIsNotBelieved(t *testing.T) {
 			l := testkit.OpenLog(t, dir, testkit.Quick)
 			_ = testkit.Segments(t, l)
 			testkit.CloseLog(t, l)
-			testkit.WriteIndex(t, dir, 0, tt.entries...)
+			writeIndex(t, dir, 0, tt.entries...)
 			for _, readOnly := range []bool{true, false} {
 				l = testkit.OpenLog(t, dir, seglog.Options{ReadOnly: readOnly})
 				for o := range int64(31) {
@@ -523,7 +523,7 @@ func TestTruncatingWithinABatchRemovesAnEntryOfItsFirstOffset(t *testing.T) {
 	require.NoError(t, err)
 	testkit.AppendEach(t, l, testkit.Many(3, 2000)...)
 	testkit.CloseLog(t, l)
-	testkit.WriteIndex(t, dir, 0, testkit.IndexEntry{Offset: 0, Position: 0})
+	writeIndex(t, dir, 0, testkit.IndexEntry{Offset: 0, Position: 0})
 	l = testkit.OpenLog(t, dir, opts)
 	_, err = l.Get(1)
 	require.NoError(t, err)
@@ -536,4 +536,37 @@ func TestTruncatingWithinABatchRemovesAnEntryOfItsFirstOffset(t *testing.T) {
 	require.Equal(t, "next", string(r.Value))
 	testkit.CloseLog(t, l)
 	testkit.RequireSound(t, dir)
+}
+
+func writeIndex(t testkit.TB, dir string, base int64, entries ...testkit.IndexEntry) {
+	t.Helper()
+	var data []byte
+	for _, e := range entries {
+		data = binary.BigEndian.AppendUint32(data, uint32(e.Offset-base))
+		data = binary.BigEndian.AppendUint32(data, uint32(e.Position))
+	}
+	testkit.WriteFile(t, testkit.SegmentFile(dir, base, ".index"), data)
+}
+
+// requireRebuiltAlike requires that rebuilding the indexes of a closed log's segment would produce
+// identical files.
+func requireRebuiltAlike(t testing.TB, dir string, base int64, opts seglog.Options) {
+	t.Helper()
+	index, timeIndex := rebuilt(t, dir, base, opts)
+	require.Equal(t, index, testkit.ReadFile(t, testkit.SegmentFile(dir, base, ".index")))
+	require.Equal(t, timeIndex, testkit.ReadFile(t, testkit.SegmentFile(dir, base, ".timeindex")))
+}
+
+// rebuilt returns the indexes that seglog rebuilds for a segment. It copies the directory, removes the
+// segment's index files from the copy, and opens the copy.
+func rebuilt(t testing.TB, dir string, base int64, opts seglog.Options) (index, timeIndex []byte) {
+	t.Helper()
+	fresh := testkit.CopyDir(t, dir, filepath.Join(t.TempDir(), "rebuilt"))
+	require.NoError(t, os.Remove(testkit.SegmentFile(fresh, base, ".index")))
+	require.NoError(t, os.Remove(testkit.SegmentFile(fresh, base, ".timeindex")))
+	l, err := seglog.Open(fresh, opts)
+	require.NoError(t, err)
+	_ = testkit.Segments(t, l) // opens every segment, which rebuilds missing indexes
+	require.NoError(t, l.Close())
+	return testkit.ReadFile(t, testkit.SegmentFile(fresh, base, ".index")), testkit.ReadFile(t, testkit.SegmentFile(fresh, base, ".timeindex"))
 }

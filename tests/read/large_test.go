@@ -128,7 +128,7 @@ func writeManySegments(t *testing.T) string {
 	for base := int64(0); base < 2*manySegments; base += 2 {
 		testkit.WriteLog(t, dir, base, testkit.BatchAt(t, record.BuilderOptions{BaseOffset: base},
 			testkit.At(base, 7, valueAt(base)), testkit.At(base+1, 7, valueAt(base+1))))
-		testkit.WriteIndex(t, dir, base)
+		writeIndex(t, dir, base)
 		testkit.WriteFile(t, testkit.SegmentFile(dir, base, ".timeindex"), []byte{7: 7, 11: 1})
 		if base%20 == 0 {
 			testkit.WriteFile(t, testkit.SegmentFile(dir, base, ".txnindex"), txnindex.AppendEntry(nil, txnindex.Entry{FirstOffset: base, LastOffset: base + 1}))

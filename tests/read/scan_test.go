@@ -59,9 +59,10 @@ func TestAScanReportsDamageInAClosedSegment(t *testing.T) {
 			dir := smallSegments(t)
 			file, err := os.ReadFile(testkit.SegmentFile(dir, 50, ".log"))
 			require.NoError(t, err)
+			l := testkit.OpenLog(t, dir, seglog.Options{}) // first, because Open refuses a truncated segment
 			require.NoError(t, os.WriteFile(testkit.SegmentFile(dir, 50, ".log"), tt.damage(file, len(file)/10), 0o644))
 			next, reported := int64(0), false
-			for r, err := range testkit.OpenLog(t, dir, seglog.Options{}).Records(t.Context(), 0, &seglog.IterOptions{SkipDamaged: true}) {
+			for r, err := range l.Records(t.Context(), 0, &seglog.IterOptions{SkipDamaged: true}) {
 				if err != nil {
 					require.ErrorIs(t, err, seglog.ErrCorrupt)
 					require.True(t, next == tt.from || reported && next == tt.to, "an error at offset %d", next)

@@ -38,12 +38,12 @@ func TestASealedSegmentCutBetweenBatchesIsAnError(t *testing.T) {
 			if !state {
 				testkit.RemoveState(t, dir)
 			}
-			for _, readOnly := range []bool{true, false, false} {
-				l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: readOnly})
-				requireLostUpTo199(t, l, 100+kept)
-				testkit.CloseLog(t, l)
-			}
-			_, err := seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
+			_, err := seglog.Open(dir, seglog.Options{})
+			require.ErrorContains(t, err, seglog.OffsetRange{First: 100 + kept, Next: 200}.String()+" are missing")
+			l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
+			requireLostUpTo199(t, l, 100+kept)
+			testkit.CloseLog(t, l)
+			_, err = seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
 			require.NoError(t, err)
 			require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, dir, testkit.Quick), 0), 200+int(kept), "a repair accepts the loss")
 		}

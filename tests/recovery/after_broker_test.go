@@ -30,6 +30,7 @@ func TestAGapThatAKilledBrokerLeftDoesNotEndTheLog(t *testing.T) {
 	for _, inDir := range []bool{false, true} {
 		root, dir := withGap(t)
 		require.NoError(t, os.Remove(filepath.Join(dir, "seglog.untouched.deleted")), "as a broker does")
+		testkit.WriteFile(t, filepath.Join(root, "meta.properties"), []byte("version=0\nbroker.id=1\n"))
 		var l *seglog.Log
 		if inDir {
 			l = testkit.Partition(t, testkit.OpenDir(t, root, testkit.Manual), "orders", 0)

@@ -3,6 +3,7 @@ package recovery_test
 import (
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,12 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
 
-// meter counts what is read from a file system.
+// meter counts what is read from a file system, except for the bytes of the manifest, which lists each segment.
 type meter struct {
 	vfs.FS
 	opened, bytes atomic.Int64 // files; bytes read or mapped
@@ -24,8 +26,8 @@ type meter struct {
 func (m *meter) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	m.opened.Add(1)
 	f, err := m.FS.OpenFile(name, flag, perm)
-	if err != nil {
-		return nil, err
+	if err != nil || filepath.Base(name) == layout.ManifestName {
+		return f, err
 	}
 	return meteredFile{f, m}, nil
 }

@@ -722,6 +722,12 @@ func TestALostStateIsReported(t *testing.T) {
 	t.Run("both are gone", func(t *testing.T) {
 		dir := t.TempDir()
 		build(t, dir)
+		requireLost(t, dir, true, 8) // the manifest has the start too
+	})
+	t.Run("the manifest is gone too", func(t *testing.T) {
+		dir := t.TempDir()
+		build(t, dir)
+		require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
 		requireLost(t, dir, true, 0)
 	})
 	t.Run("a broker never had one", func(t *testing.T) {
@@ -733,6 +739,7 @@ func TestALostStateIsReported(t *testing.T) {
 		broker := t.TempDir()
 		dir := filepath.Join(broker, "orders-0")
 		build(t, dir)
+		require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
 		testkit.WriteFile(t, filepath.Join(broker, "log-start-offset-checkpoint"), []byte("0\n1\norders 0 7\n"))
 		requireLost(t, dir, false, 7)
 	})

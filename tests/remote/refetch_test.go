@@ -103,6 +103,14 @@ func TestAnOpenFetchesLostFiles(t *testing.T) {
 	}
 }
 
+// requireOffline checks that the first partition of a topic does not open, because it has lost the offsets r.
+func (w *world) requireOffline(topic string, r seglog.OffsetRange) {
+	_, err := w.Partition(topic, 0)
+	require.ErrorIs(w, err, seglog.ErrCorrupt)
+	require.ErrorContains(w, err, r.String()+" are missing")
+	require.ErrorContains(w, err, "logtool repair data/"+topic+"-0 --yes")
+}
+
 func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := withBoth(t)
@@ -122,10 +130,7 @@ func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
 
 		for range 2 { // the second open fetches nothing
 			require.NoError(t, w.open())
-			missing := testkit.Stats(t, w.log("plain", 0)).Recovery.Missing
-			require.Equal(t, []seglog.OffsetRange{{First: shipped, Next: shipped + 3}}, missing)
-			require.Contains(t, w.problems(), "missing_segment")
-			require.Zero(t, w.log("plain", 0).Offsets().Start)
+			w.requireOffline("plain", seglog.OffsetRange{First: shipped, Next: shipped + 3})
 			require.NoError(t, w.Close())
 		}
 
@@ -135,6 +140,7 @@ func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
 		require.NoError(t, w.Close())
 		require.NoError(t, w.open())
 		require.NotContains(t, w.problems(), "missing_segment", "a repair accepts the gap")
+		require.Len(t, testkit.ReadAll(t, w.log("plain", 0), 0), int(shipped+3))
 	})
 }
 
@@ -163,7 +169,7 @@ func TestWhatALostEntryHeldIsReportedAsMissing(t *testing.T) {
 			}
 
 			require.NoError(t, w.open())
-			require.Equal(t, []seglog.OffsetRange{{First: lost, Next: 4}}, testkit.Stats(t, w.log("plain", 0)).Recovery.Missing)
+			w.requireOffline("plain", seglog.OffsetRange{First: lost, Next: 4})
 		})
 	}
 }
@@ -439,7 +445,7 @@ func TestAnOlderCopyOfAPartitionIsCompleted(t *testing.T) {
 	}
 }
 
-func TestAnOlderCopyThatOpensDuringAnOutageIsNotShipped(t *testing.T) {
+func TestAnOlderCopyIsOfflineUntilTheStoreAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := withBoth(t)
 		w.copyPartition("plain-0", "older")
@@ -451,10 +457,11 @@ func TestAnOlderCopyThatOpensDuringAnOutageIsNotShipped(t *testing.T) {
 		w.move("older", "data/plain-0")
 		w.client.SetFaults(away)
 		require.NoError(t, w.open())
-		w.write(w.log("plain", 0), 3)
+		_, err := w.Partition("plain", 0)
+		require.ErrorIs(t, err, seglog.ErrRemoteUnavailable)
 		w.client.SetFaults(nil)
 		pass(time.Minute)
-		require.ErrorContains(t, w.RemoteStats().Err, "older than its copy")
+		require.Equal(t, want, pictureOf(t, w.Dir)["plain-0"])
 		require.Equal(t, want, restored(t, w.store.Client(), time.Time{})["plain-0"])
 	})
 }

@@ -82,17 +82,17 @@ func TestAFetchBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
 	}{
 		{[]int64{4}, 0, false, "a00 a01 a02 a03 b04 b05 b06 b07 b08 b09 b10 b11"},
 		{[]int64{4}, 0, true, "a00 a01 a02 a03 b04 b05 b06 b07 b08 b09 b10 b11"},
-		{[]int64{4}, 1, false, "a00 a01 a02 a03 b06 b07 b08 b09 b10 b11 missing_segment"},
-		{[]int64{4}, 1, true, "a00 a01 a02 a03 corrupt"},
-		{[]int64{4}, 2, false, "a00 a01 a02 a03 b04 b05 b09 b10 b11 missing_segment"},
-		{[]int64{4}, 2, true, "a00 a01 a02 a03 b04 b05 corrupt"},
+		{[]int64{4}, 1, false, "repaired: a00 a01 a02 a03 b06 b07 b08 b09 b10 b11"},
+		{[]int64{4}, 1, true, "repaired: a00 a01 a02 a03 b06 b07 b08 b09 b10 b11"},
+		{[]int64{4}, 2, false, "repaired: a00 a01 a02 a03 b04 b05 b09 b10 b11"},
+		{[]int64{4}, 2, true, "repaired: a00 a01 a02 a03 b04 b05 b09 b10 b11"},
 		{[]int64{4}, 3, false, "offline"},
 		{[]int64{10}, 3, false, "offline"},
 		{[]int64{10}, 3, true, "offline"},
-		{[]int64{0}, 0, false, "start=3 b03 b04 b05 b06 b07 b08 b09 b10 b11"},
-		{[]int64{fully}, 1, false, "b00 b01 b02 b06 b07 b08 b09 b10 b11 missing_segment"},
+		{[]int64{0}, 0, false, "start=3 b03 b04 b05 b06 b07 b08 b09 b10 b11 missing_segment"},
+		{[]int64{fully}, 1, false, "repaired: b00 b01 b02 b06 b07 b08 b09 b10 b11"},
 		{[]int64{7, 10}, 0, false, "a00 a01 a02 a03 a04 a05 a06 b07 b08 b09 b10 b11"},
-		{[]int64{3, 10}, 1, false, "a00 a01 a02 b06 b07 b08 b09 b10 b11 missing_segment"},
+		{[]int64{3, 10}, 1, false, "repaired: a00 a01 a02 b06 b07 b08 b09 b10 b11"},
 	} {
 		t.Run(fmt.Sprint(c.truncations, c.lost, c.cut), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -103,7 +103,13 @@ func TestAFetchBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
 					w.removeSegment("plain-0", path)
 				}
 				require.NoError(t, w.open())
-				require.Equal(t, c.want, w.outcome())
+				got := w.outcome()
+				if got == "offline" && c.want != got {
+					_, err := w.Repair(t.Context(), "plain", 0, seglog.RepairOptions{Apply: true})
+					require.NoError(t, err)
+					got = "repaired: " + w.outcome()
+				}
+				require.Equal(t, c.want, got)
 			})
 		})
 	}
@@ -158,6 +164,9 @@ func TestAFetchedListHasNoTieredSegmentThatWasTruncated(t *testing.T) {
 		}
 
 		require.NoError(t, w.open())
+		w.requireOffline("cold", seglog.OffsetRange{First: at, Next: end})
+		_, err := w.Repair(t.Context(), "cold", 0, seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
 		l = w.log("cold", 0)
 		require.Equal(t, end, l.Offsets().End)
 		require.Empty(t, testkit.ReadAll(t, l, max(at, l.Offsets().Start)))

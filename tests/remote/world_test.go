@@ -5,6 +5,7 @@ package remote_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -216,7 +217,7 @@ func (w *world) abandon() {
 
 func (w *world) log(topic string, n int32) *seglog.Log {
 	l, err := w.Partition(topic, n)
-	if err != nil {
+	if errors.Is(err, seglog.ErrNoPartition) {
 		var id [16]byte
 		copy(id[:], fmt.Sprint(topic, time.Now().Unix()))
 		l, err = w.CreatePartition(topic, n, &seglog.CreateOptions{TopicID: id})

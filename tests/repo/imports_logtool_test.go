@@ -18,11 +18,12 @@ import (
 // toolLayers orders the packages in cmd/logtool/internal, from the lowest up. A package may import
 // those of lower layers. A name is a pattern, so a new package in commands/ needs no entry.
 var toolLayers = [][]string{
-	{"interrupt", "typed", "profile", "schema", "users", "monitor", "kafkadump", "bench", "stores", "testcontrol"},
+	{"interrupt", "typed", "profile", "schema", "users", "monitor", "kafkadump", "bench", "stores", "testcontrol", "jaas"},
 	{"health", "htmlreport", "storefs"},
 	{"app"},
-	{"control"},
+	{"control", "match", "website", "views", "listeners"},
 	{"logdir"},
+	{"decoding"},
 	{"browse"},
 	{"commands/*"},
 	{"cli"},

@@ -20,9 +20,11 @@ import (
 // What is not listed here may not exist: a new package says where it stands.
 var floors = map[string][]string{
 	"offsetslog/internal/consumergroup": {"internal/wire"},
+	"offsetslog/internal/rewinds":       {"", "internal/brokermeta", "internal/deletions"},
 
+	"internal/manifest":      {"segment", "internal/crc32c", "internal/vfs"},
 	"internal/partitionlist": {"internal/crc32c", "internal/vfs"},
-	"internal/refetch": {"record", "segment", "internal/backup", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/partitionlist",
+	"internal/refetch": {"internal/producerstate", "internal/keyindex", "internal/manifest", "record", "segment", "internal/backup", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/partitionlist",
 		"internal/tier", "internal/vfs"},
 
 	"internal/vfs":           {},
@@ -30,7 +32,7 @@ var floors = map[string][]string{
 	"internal/wire":          {},
 	"internal/version":       {},
 	"internal/x500":          {},
-	"internal/deletions":     {"internal/vfs"},
+	"internal/deletions":     {"internal/layout", "internal/vfs"},
 	"internal/serverfile":    {"internal/layout", "internal/vfs"},
 	"internal/prefetch":      {},
 	"internal/crc32c":        {},
@@ -48,7 +50,7 @@ var floors = map[string][]string{
 	"internal/pages":         {},
 	"internal/tier": {"internal/waiting", "record", "remote", "segment", "internal/crc32c", "internal/layout", "internal/leaderepoch", "internal/segmentset", "internal/trace",
 		"internal/producerstate", "internal/txnindex", "internal/vfs"},
-	"internal/backup":     {"internal/serverfile", "internal/pages", "record", "segment", "internal/partitionlist", "internal/condition", "internal/tier", "internal/waiting", "fault", "remote", "internal/crc32c", "internal/vfs", "internal/layout", "internal/checkpoint"},
+	"internal/backup":     {"internal/manifest", "internal/deletions", "internal/leaderepoch", "internal/serverfile", "internal/pages", "record", "segment", "internal/partitionlist", "internal/condition", "internal/tier", "internal/waiting", "fault", "remote", "internal/crc32c", "internal/vfs", "internal/layout", "internal/checkpoint"},
 	"internal/journal":    {"internal/checkpoint", "internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
 	"internal/waiting":    {},
 	"internal/condition":  {"internal/properties"},
@@ -59,15 +61,15 @@ var floors = map[string][]string{
 	"internal/indexfile":  {"internal/vfs"},
 	"internal/handles":    {"segment", "internal/vfs"},
 	"internal/segmentset": {"segment"},
-	"internal/logfiles":   {"internal/resume", "internal/segmentset", "internal/journal", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/producerstate", "internal/vfs"},
+	"internal/logfiles":   {"internal/brokermeta", "internal/leaderepoch", "internal/manifest", "internal/resume", "internal/segmentset", "internal/journal", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/producerstate", "internal/vfs"},
 	"internal/replay":     {"record", "segment", "internal/producerstate", "internal/segmentset"},
 	"internal/lookup":     {"internal/trace", "record", "segment", "internal/segmentset"},
 	"internal/retention":  {"segment", "internal/segmentset", "internal/waiting"},
 	"internal/resume":     {"segment", "internal/crc32c", "internal/layout", "internal/producerstate", "internal/vfs"},
 	"internal/recovery":   {"record", "segment", "internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/replay", "internal/resume", "internal/vfs"},
-	"verify": {"internal/tier", "internal/waiting", "internal/resume", "internal/journal", "internal/brokermeta", "fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
+	"verify": {"internal/backup", "internal/manifest", "internal/tier", "internal/waiting", "internal/resume", "internal/journal", "internal/brokermeta", "fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
 		"internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
-	"repair": {"internal/backup", "internal/refetch", "remote", "internal/tier", "internal/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
+	"repair": {"internal/manifest", "internal/backup", "internal/refetch", "remote", "internal/tier", "internal/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
 		"internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
 	"compaction":           {"internal/waiting", "record", "segment", "internal/txnindex", "internal/layout", "internal/vfs"},
 	"internal/topicfile":   {"internal/serverfile", "internal/crc32c", "internal/layout", "internal/brokermeta", "internal/vfs"},
@@ -75,19 +77,19 @@ var floors = map[string][]string{
 	"internal/topicconfig": {"fault", "internal/brokermeta", "internal/checkpoint", "internal/layout", "internal/properties", "internal/topicfile", "internal/vfs"},
 	"internal/scrub":       {"internal/layout", "internal/vfs", "internal/waiting", "verify"},
 	"internal/upkeep":      {"internal/layout", "internal/vfs"},
-	"": {"internal/partitionlist", "internal/refetch", "internal/condition", "internal/scrub", "internal/tier", "internal/trace", "remote", "internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
+	"": {"internal/manifest", "internal/partitionlist", "internal/refetch", "internal/condition", "internal/scrub", "internal/tier", "internal/trace", "remote", "internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
 		"internal/handles", "internal/topicconfig", "internal/topicfile", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction", "internal/rewrite", "internal/linger"},
-	"offsetslog": {"internal/topicfile", "internal/waiting", "", "record", "internal/wire", "offsetslog/internal/consumergroup"},
-	"txn":        {"internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
+	"offsetslog": {"offsetslog/internal/rewinds", "internal/deletions", "internal/topicfile", "internal/waiting", "", "record", "internal/wire", "offsetslog/internal/consumergroup"},
+	"txn":        {"internal/deletions", "internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
 	"share":      {"internal/condition", "internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "offsetslog", "record", "internal/wire"},
 	"consumer":   {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout"},
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
 	"internal/linger":  {"internal/waiting", "record", "internal/vfs"},
-	"internal/rewrite": {"internal/waiting", "compaction", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/segmentset"},
+	"internal/rewrite": {"internal/manifest", "internal/waiting", "compaction", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/segmentset"},
 
 	"server/access":           {"internal/vfs"},
 	"server/internal/auth":    {"server/access", "internal/x500"},
@@ -102,11 +104,11 @@ var floors = map[string][]string{
 
 	"internal/kafka":     {"internal/waiting", "", "share", "internal/wire", "offsetslog", "record", "txn", "internal/vfs"},
 	"internal/dirtopics": {"", "offsetslog", "internal/checkpoint"},
-	"internal/mirror":    {"", "share", "internal/dirtopics", "internal/dynamic", "internal/properties", "internal/vfs", "compaction", "offsetslog", "record", "internal/brokermeta", "internal/checkpoint", "internal/kafka", "internal/layout", "internal/waiting"},
+	"internal/mirror":    {"", "share", "internal/dirtopics", "internal/dynamic", "internal/properties", "internal/vfs", "compaction", "offsetslog", "record", "txn", "internal/brokermeta", "internal/checkpoint", "internal/kafka", "internal/layout", "internal/waiting"},
 	"forward":            {"internal/condition", "", "share", "internal/brokermeta", "offsetslog", "internal/kafka", "internal/mirror", "internal/waiting"},
 
-	"internal/testbroker": {"offsetslog", "server"},
-	"server/servertest":   {"", "offsetslog", "server", "internal/testbroker"},
+	"internal/testbroker": {"offsetslog", "server", "internal/layout", "internal/vfs"},
+	"server/servertest":   {"", "offsetslog", "server", "server/access", "internal/testbroker"},
 }
 
 const module = "github.com/seglog/seglog"

@@ -361,6 +361,8 @@ func TestARemovalThatACrashCutShortIsFinished(t *testing.T) {
 	for renamed := range len(suffixes) + 1 {
 		t.Run(fmt.Sprint(renamed), func(t *testing.T) {
 			dir := testkit.SealedAndActive(t, 1000)
+			testkit.RemoveState(t, dir) // a broker renames first, and seglog records first
+			require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
 			for _, s := range suffixes[:renamed] {
 				path := testkit.SegmentFile(dir, 0, s)
 				require.NoError(t, os.Rename(path, path+".deleted"))

@@ -76,7 +76,7 @@ func requireTiersSurvived(t *testing.T, c logtest.Crash, remote *testkit.Remote,
 	require.NoError(t, c.Check(t.Context(), l))
 	want := testkit.Readable(t, l, 0)
 	require.NoError(t, l.Offload(t.Context()))
-	testkit.RequireAllTiered(t, l)
+	requireAllTiered(t, l)
 	remote.RequireTidy(t, l)
 	require.Equal(t, want, testkit.Readable(t, l, 0))
 	require.NoError(t, l.Close())

@@ -114,7 +114,7 @@ func (h *troubled) stepOfTiers() {
 		h.say("a window has passed")
 	case 2:
 		if !h.faulty && !h.undecided {
-			testkit.RequireNeedsStore(h.t, h.log, h.opts.FS)
+			requireNeedsStore(h.t, h.log, h.opts.FS)
 			h.remote.RequireRestores(h.t, h.log)
 		}
 	case 3, 4:
@@ -137,7 +137,7 @@ func (h *troubled) offload() {
 	// After a failed sync of an index, no later segment counts as flushed until the log is opened again.
 	h.require(err == nil || h.faulty || strings.Contains(err.Error(), "trim indexes"), "%v", err)
 	if err == nil && !h.faulty && !h.opts.RemoteCopyDisabled {
-		testkit.RequireAllTiered(h.t, h.log)
+		requireAllTiered(h.t, h.log)
 	}
 }
 

@@ -458,7 +458,9 @@ func (m *model) PowerLoss(t *rapid.T) {
 	m.harmIndexes(t)
 	m.open(t)
 	cut := testkit.Stats(t, m.log).Recovery.Cut
-	if int64(len(data)) == sound.bytes {
+	if end := m.log.Offsets().End; m.remote != nil && end > sound.next {
+		sound.next = end // the open has fetched batches that were shipped
+	} else if int64(len(data)) == sound.bytes {
 		require.Empty(t, cut)
 	} else {
 		require.Len(t, cut, 1)

@@ -62,7 +62,7 @@ func (m tieredModel) Offload(t *rapid.T) {
 		require.Equal(t, before, m.log.Tiers())
 		return
 	}
-	testkit.RequireAllTiered(t, m.log)
+	requireAllTiered(t, m.log)
 	local := slices.DeleteFunc(testkit.Segments(t, m.log), func(s seglog.SegmentInfo) bool { return !s.Remote || s.Offloaded })
 	if m.opts.LocalRetentionBytes == 1 {
 		require.LessOrEqual(t, len(local), 1, "the last sealed segment stays if the active one is empty")
@@ -99,7 +99,7 @@ func (m tieredModel) DropRemoteSegments(t *rapid.T) {
 
 // ReadOnly opens a reader, and reads through it after the writer has offloaded what the reader has listed.
 func (m tieredModel) ReadOnly(t *rapid.T) {
-	testkit.RequireNeedsStore(t, m.log, nil)
+	requireNeedsStore(t, m.log, nil)
 	reader := *m.model
 	reader.log = testkit.OpenLog(t, m.dir, seglog.Options{ReadOnly: true, Remote: m.opts.Remote})
 	defer reader.log.Close()
@@ -112,3 +112,26 @@ func (m tieredModel) ReadOnly(t *rapid.T) {
 }
 
 func (m tieredModel) Restore(t *rapid.T) { m.remote.RequireRestores(t, m.log) }
+
+// requireAllTiered requires that each sealed segment of l has a remote copy, unless it has no records to read.
+func requireAllTiered(t testkit.TB, l *seglog.Log) {
+	t.Helper()
+	all := testkit.Segments(t, l)
+	for _, s := range all {
+		require.True(t, s.Remote || s.Active || s.Size == 0 || s.NextOffset <= l.Offsets().Start, "segment %d of %+v", s.BaseOffset, all)
+	}
+}
+
+// requireNeedsStore opens the directory of l without its store. That must fail if l has offloaded
+// segments. Otherwise it must give a log that starts where l does.
+func requireNeedsStore(t testkit.TB, l *seglog.Log, fsys seglog.FS) {
+	t.Helper()
+	alone, err := seglog.Open(l.Dir(), seglog.Options{FS: fsys, ReadOnly: true})
+	if l.Tiers().OffloadedSegments > 0 || err != nil && l.Tiers().LocalStart > l.Offsets().Start {
+		require.ErrorIs(t, err, seglog.ErrNeedsStore)
+		return
+	}
+	require.NoError(t, err)
+	defer alone.Close()
+	require.Equal(t, l.Offsets().Start, alone.Offsets().Start)
+}

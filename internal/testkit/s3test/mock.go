@@ -89,7 +89,10 @@ func (m *Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (m *Mock) put(w http.ResponseWriter, r *http.Request, key string, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, exists := m.objects[key]; exists && m.onlyIfAbsent(r) {
+	if _, exists := m.objects[key]; exists && m.BucketLock {
+		Fail(w, http.StatusConflict, "ObjectLockedByBucketPolicy")
+		return
+	} else if exists && m.onlyIfAbsent(r) {
 		Fail(w, http.StatusPreconditionFailed, "PreconditionFailed")
 		return
 	}
@@ -163,6 +166,10 @@ func (m *Mock) delete(w http.ResponseWriter, body []byte) {
 	for _, o := range request.Object {
 		if m.NoDeletes {
 			result.Error = append(result.Error, failure{o.Key, "AccessDenied"})
+			continue
+		}
+		if _, exists := m.objects[o.Key]; exists && m.BucketLock {
+			result.Error = append(result.Error, failure{o.Key, "ObjectLockedByBucketPolicy"})
 			continue
 		}
 		delete(m.objects, o.Key)

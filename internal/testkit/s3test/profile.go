@@ -20,6 +20,9 @@ type Profile struct {
 	Versioned bool
 	// ObjectLock is a bucket with default retention, which refuses an upload without a checksum.
 	ObjectLock bool
+	// BucketLock keeps every object, as R2 does within the period of a lock rule. It refuses to replace or delete
+	// an object, and does so before it evaluates a condition.
+	BucketLock bool
 	// DeletesNeedMD5 refuses a deletion without Content-MD5.
 	DeletesNeedMD5 bool
 	// OneChecksum refuses a request with two checksums, or with one in a trailer.
@@ -37,6 +40,7 @@ var (
 	AmazonLocked = Profile{Signatures: true, DeletesNeedMD5: true, Versioned: true, ObjectLock: true}
 	Google       = Profile{Signatures: true, Unconditional: true, Google: true, OneHeaderFamily: true}
 	CloudflareR2 = Profile{Signatures: true, OneChecksum: true}
+	LockedR2     = Profile{Signatures: true, OneChecksum: true, BucketLock: true}
 	BackblazeB2  = Profile{Signatures: true, Versioned: true, ConditionsRefused: true}
 	Garage       = Profile{Signatures: true, Unconditional: true}
 )

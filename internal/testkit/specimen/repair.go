@@ -16,6 +16,7 @@ import (
 func (v Log) ForgetState() {
 	v.Remove(layout.SeglogStateName)
 	v.Remove(layout.SeglogStateCopyName)
+	v.Remove(layout.ManifestName)
 }
 
 func (v Log) RemoveSegment(base int64, kinds ...layout.Kind) {

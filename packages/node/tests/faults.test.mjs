@@ -96,6 +96,45 @@ test('a restart keeps the address and the records', async t => {
   assert.equal(broker.log.match(/msg=started/g)?.length, 2)
 })
 
+test('clients outlast a shutdown, a kill and a signal', async t => {
+  const { broker, send, receive } = await start(t)
+  for (const end of [() => broker.shutdown(), () => broker.kill()]) {
+    await send('before')
+    await end()
+    await assert.rejects(broker.topics(), /is down/)
+    await broker.startAgain()
+  }
+  for (const start of [() => broker.restart(), () => broker.startAgain()]) {
+    process.kill(broker.pid, 'SIGKILL')
+    await start()
+  }
+  await send('after')
+  assert.deepEqual(await receive(3), ['before', 'before', 'after'])
+  await assert.rejects(broker.startAgain(), /is running/)
+})
+
+test('only a super user writes', async t => {
+  const broker = await startBroker({
+    topics: { [topic]: 1 },
+    settings: {
+      listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+      'listener.name.sasl_plaintext.plain.sasl.jaas.config':
+        'org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="secret" user_shop="secret";',
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'super.users': ['User:root', 'User:admin'],
+    },
+  })
+  t.after(() => broker.stop())
+  const sendAs = async (/** @type {string} */ username) => {
+    const kafka = new Kafka({ brokers: [...broker.listeners], logLevel: logLevel.NOTHING, sasl: { mechanism: 'plain', username, password: 'secret' } })
+    const producer = kafka.producer()
+    await producer.connect()
+    await producer.send({ topic, messages: [{ value: 'created' }] }).finally(() => producer.disconnect())
+  }
+  await sendAs('admin')
+  await assert.rejects(sendAs('shop'), /Topic authorization failed/)
+})
+
 test('a production topic with three replicas is accepted', async t => {
   const { broker, admin } = await start(t)
   await admin.createTopics({ topics: [{ topic: 'payments', numPartitions: 2, replicationFactor: 3 }] })

@@ -75,6 +75,7 @@ test('the command logtool passes on arguments, signals and the exit status', asy
 
 test('a failed start names its cause', async () => {
   await assert.rejects(startBroker({ settings: { 'num.partition': 2 } }), /did you mean num.partitions/)
+  await assert.rejects(startBroker({ settings: { listeners: 'SASL_PLAINTEXT://:0' } }), /set listener\.name\..* set seglog.users.file\n$/)
   await assert.rejects(startBroker({ topics: { orders: 0 } }), /0 partitions/)
   // @ts-expect-error the types refuse it too
   await assert.rejects(startBroker({ topics: ['orders'] }), /names with partitions/)

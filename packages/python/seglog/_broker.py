@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,8 @@ Settings = Mapping[str, str | int | float | bool | Sequence[str | int]]
 
 # The broker disconnects its clients 5 seconds after a stop, so it needs far less than this.
 _STOP_SECONDS = 60
+# The exit status after a panic, which a restart must not hide.
+_PANIC = 2
 
 if sys.platform == "win32":
     _PROGRAM, _CREATION_FLAGS = "logtool.exe", subprocess.CREATE_NEW_PROCESS_GROUP
@@ -36,12 +39,12 @@ def binary_path() -> Path:
     return Path(os.environ.get("SEGLOG_BINARY") or PACKAGED_PROGRAM).absolute()
 
 
-def _setting_text(value: object) -> str:
+def _setting_text(value: object, separator: str = ",") -> str:
     """Return a value as it stands in a properties file."""
     if isinstance(value, str):
         return value
     if isinstance(value, Sequence):
-        return ",".join(map(_setting_text, value))
+        return separator.join(map(_setting_text, value))
     return json.dumps(value)
 
 
@@ -78,17 +81,33 @@ class Broker:
 
     bootstrap_servers: str
     """The broker's ``host:port``."""
+    listeners: list[str]
+    """The ``host:port`` of each listener, in the order of the setting ``listeners``."""
     directory: Path
     """The broker's log directory."""
     pid: int
     """The id of the broker's process."""
 
     def __init__(self, settings: Settings, directory: str | os.PathLike[str] | None) -> None:
-        command = [str(binary_path()), "serve", "--test"]
+        self._command = [str(binary_path()), "serve", "--test"]
         for key, value in settings.items():
-            command.append(f"--set={key}={_setting_text(value)}")
-        if directory is not None:
-            command += ["--", os.fspath(directory)]
+            self._command.append(f"--set={key}={_setting_text(value, ';' if key == 'super.users' else ',')}")
+        self._lock = threading.Lock()
+        self._log = bytearray()
+        try:
+            ready = self._spawn([] if directory is None else ["--", os.fspath(directory)])
+        except BaseException:
+            _running.discard(self)
+            raise
+        self.bootstrap_servers = ready["bootstrap_servers"]
+        self.listeners = ready["listeners"]
+        self.directory = Path(ready["dir"])
+        self._temporary: bool = ready["temporary"]
+        self._resume: str = ready["resume"]
+
+    def _spawn(self, arguments: list[str]) -> dict[str, Any]:
+        """Start a process, and return its first line."""
+        command = self._command + arguments
         try:
             # A signal to this process's group must not kill the broker before it has removed its directory.
             self._process = subprocess.Popen(
@@ -106,22 +125,15 @@ class Broker:
         self.pid = self._process.pid
         self._stdin = cast(IO[bytes], self._process.stdin)
         self._stdout = cast(IO[bytes], self._process.stdout)
-        self._temporary: str | None = None
-        self._lock = threading.Lock()
         self._unanswered = 1  # the line that says that the broker is ready
-        self._log = bytearray()
         self._log_reader = threading.Thread(target=self._read_log, name="seglog log", daemon=True)
         self._log_reader.start()
         _running.add(self)
         try:
-            ready = self._answer()
+            return self._answer()
         except BaseException:
             self._end()
             raise
-        self.bootstrap_servers = ready["bootstrap_servers"]
-        self.directory = Path(ready["dir"])
-        if ready["temporary"]:
-            self._temporary = ready["dir"]
 
     @property
     def log(self) -> str:
@@ -185,14 +197,34 @@ class Broker:
         """Remove a consumer group with its members and committed offsets."""
         self._call("forget_group", group=group)
 
+    def shutdown(self) -> None:
+        """Stop the broker cleanly, and keep its data. Connections are refused until ``start_again``."""
+        self._call("shutdown")
+
+    def kill(self) -> None:
+        """Like ``shutdown``, but as a crash: no waiting request is answered, and the next start recovers the logs."""
+        self._call("kill")
+
+    def start_again(self) -> None:
+        """Start the broker after ``shutdown`` or ``kill``, with the same address, data and planned faults."""
+        self._start("start_again")
+
     def restart(self) -> None:
-        """Stop the broker and start it again, with the same address, data and planned faults."""
-        self._call("restart")
+        """Stop the broker, unless it is down, and start it again."""
+        self._start("restart")
 
     def stop(self) -> None:
-        """Stop the broker, and remove its temporary directory. A second call does nothing."""
+        """Stop the broker for good, and remove its temporary directory. A second call does nothing."""
         with self._lock:
-            if self in _running and self._end() != 0:
+            if self not in _running:
+                return
+            _running.remove(self)
+            reported = self._process.returncode is not None
+            if self._end() == 0:
+                return
+            if self._temporary:  # a killed process has left it
+                shutil.rmtree(self.directory, ignore_errors=True)
+            if not reported:
                 raise self._ended()
 
     def __enter__(self) -> Broker:
@@ -201,11 +233,23 @@ class Broker:
     def __exit__(self, *_: object) -> None:
         self.stop()
 
+    def _start(self, command: str) -> None:
+        """Run a command that starts the broker. If a signal has killed the process, start another."""
+        try:
+            self._call(command)
+        except BrokerError:
+            with self._lock:
+                if self not in _running or self._process.returncode in (None, _PANIC):
+                    raise
+                self._spawn([f"--resume={self._resume}"])
+
     def _call(self, command: str, **fields: object) -> dict[str, Any]:
         line = json.dumps({"command": command, **fields}, allow_nan=False).encode() + b"\n"
         with self._lock:
             if self not in _running:
                 raise BrokerError("the broker was stopped, or belongs to the process that forked this one")
+            if self._process.returncode is not None:
+                raise self._ended()
             with contextlib.suppress(OSError):  # the missing answer reports that the broker has ended
                 while line:
                     line = line[self._stdin.write(line) :]
@@ -235,21 +279,20 @@ class Broker:
                 self._log += chunk
 
     def _end(self) -> int:
-        if self in _running:
-            _running.remove(self)
+        if self._process.returncode is None:
             with contextlib.suppress(OSError), self._stdin:  # the broker may have ended
                 self._stdin.write(b'{"command":"stop"}\n')
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self._process.wait(_STOP_SECONDS)
             self._process.kill()
-            if self._process.wait() != 0 and self._temporary:  # a killed broker has left it
-                shutil.rmtree(self._temporary, ignore_errors=True)
+            self._process.wait()
             self._log_reader.join(_STOP_SECONDS)
             self._stdout.close()
         return self._process.returncode
 
     def _ended(self) -> BrokerError:
-        return BrokerError(f"the broker has ended with status {self._process.returncode}:\n{self.log[-4000:]}")
+        log = re.sub(r"(?m)^try: .*\n", "", self.log)  # that advice is for a command line
+        return BrokerError(f"the broker has ended with status {self._process.returncode}:\n{log[-4000:]}")
 
 
 _running: set[Broker] = set()

@@ -1,6 +1,8 @@
 """Each fault, as confluent-kafka and aiokafka see it."""
 
 import asyncio
+import os
+import signal
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -12,7 +14,7 @@ from confluent_kafka import OFFSET_INVALID, Consumer, KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from seglog import Broker
+from seglog import Broker, BrokerError
 
 pytestmark = pytest.mark.kafka_broker(topics={"orders": 1})
 
@@ -138,6 +140,42 @@ def test_a_restart_keeps_address_records_and_offsets(
     assert stored(consumer) == [b"before", b"after"]
     kafka_broker.stop()
     assert kafka_broker.log.count("msg=started") == 2
+
+
+def test_clients_outlast_a_shutdown_a_kill_and_a_signal(
+    kafka_broker: Broker, producer: Producer, consumer: Consumer
+) -> None:
+    for end in (kafka_broker.shutdown, kafka_broker.kill):
+        assert send(producer, b"before") is None
+        end()
+        with pytest.raises(BrokerError, match="is down"):
+            kafka_broker.topics()
+        kafka_broker.start_again()
+    os.kill(kafka_broker.pid, signal.SIGKILL)
+    kafka_broker.restart()
+    assert send(producer, b"after") is None
+    assert stored(consumer) == [b"before", b"before", b"after"]
+    with pytest.raises(BrokerError, match="is running"):
+        kafka_broker.start_again()
+    kafka_broker.stop()
+    assert not kafka_broker.directory.exists()
+
+
+@pytest.mark.kafka_broker(
+    topics={"orders": 1},
+    settings={
+        "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule"
+        ' required user_admin="secret" user_shop="secret";',
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": ["User:root", "User:admin"],
+    },
+)
+def test_only_a_super_user_writes(kafka_broker: Broker) -> None:
+    login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.password": "secret"}
+    for user, error in (("admin", None), ("shop", KafkaError.TOPIC_AUTHORIZATION_FAILED)):
+        assert send(Producer(config(kafka_broker) | login | {"sasl.username": user}), b"created") == error
+    assert kafka_broker.listeners == [kafka_broker.bootstrap_servers]
 
 
 def test_a_production_topic_with_three_replicas_is_accepted(kafka_broker: Broker) -> None:

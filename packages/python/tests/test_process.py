@@ -97,6 +97,7 @@ def test_a_setting_of_kafka_without_effect_is_accepted() -> None:
     ("options", "cause"),
     [
         ({"settings": {"num.partition": 2}}, "did you mean num.partitions"),
+        ({"settings": {"listeners": "SASL_PLAINTEXT://:0"}}, r"set listener\.name\..* set seglog.users.file\n$"),
         ({"topics": {"a b": 1}}, "a b"),
         ({"topics": {"orders": 0}}, "0 partitions"),
         ({"topics": ["orders"]}, "want names with partitions"),

@@ -88,11 +88,13 @@ type App struct {
 	Clients
 	// LogDirs is the cache of package logdir: the log directories that this run has listed, by
 	// real path. A path that is no log directory maps to nil.
-	LogDirs map[string]io.Closer
-	warned  map[string]bool
+	LogDirs      map[string]io.Closer
+	warned       map[string]bool
+	loneSegments map[string]vfs.File // see ShowAsLog
 
-	UsageHint string // the hint that follows a usage error
-	Began     bool   // a command has started, so later errors are not usage errors
+	ArgumentWarnings []string // see WarnOfArgument
+	UsageHint        string   // the hint that follows a usage error
+	Began            bool     // a command has started, so later errors are not usage errors
 }
 
 // Begin applies the global flags. It is called after parsing and before the command runs.
@@ -136,6 +138,15 @@ func (a *App) WarnOnce(format string, args ...any) {
 		a.Warnf("%s", text)
 	}
 }
+
+// WarnOfArgument is Warnf for a warning that holds for the whole run. The console repeats it on each page.
+func (a *App) WarnOfArgument(text string) {
+	a.ArgumentWarnings = append(a.ArgumentWarnings, text)
+	a.Warnf("%s", text)
+}
+
+// ForgetWarnings makes WarnOnce print each text again.
+func (a *App) ForgetWarnings() { clear(a.warned) }
 
 // NoteTime prints how a time argument was interpreted, unless it is unambiguous.
 func (a *App) NoteTime(text string, ms int64) {
@@ -210,6 +221,8 @@ func New(env Env) *App {
 		Clients: Clients{Connected: map[string]*kafka.Client{}, Dialers: map[string]kafka.DialFunc{}},
 		LogDirs: map[string]io.Closer{},
 		warned:  map[string]bool{},
+
+		loneSegments: map[string]vfs.File{},
 	}
 	a.Out.lineFlush = env.StdoutTerminal
 	return a
@@ -255,6 +268,9 @@ func (a *App) Close() {
 	}
 	for _, v := range a.views {
 		v.Close()
+	}
+	for _, f := range a.loneSegments {
+		f.Close()
 	}
 	for _, d := range a.LogDirs {
 		if d != nil {

@@ -18,6 +18,8 @@ type Clients struct {
 	Security kafka.Security
 	// Timeout is 0 unless the flag was given.
 	Timeout time.Duration
+	// Patience is the kafka.Options.Patience of new connections.
+	Patience time.Duration
 
 	// Connected and Dialers are indexed by the URL of a cluster. A cluster with a dialer is a server on
 	// this machine, to which the flags do not apply.

@@ -21,6 +21,20 @@ type Object struct {
 	w io.Writer // if nil, the whole object stays in b
 }
 
+// AppendLine appends what Output.Emit writes for an object. fields adds its fields.
+func AppendLine(dst []byte, kind string, fields func(*Object)) []byte {
+	o := Object{b: appendJSONString(append(dst, `{"type":`...), kind)}
+	fields(&o)
+	return append(o.end(), '\n')
+}
+
+// BareObject returns an object without a type. fields adds its fields.
+func BareObject(fields func(*Object)) []byte {
+	o := Object{b: append(make([]byte, 0, 128), '{')}
+	fields(&o)
+	return o.end()
+}
+
 func (o *Object) begin(kind string) *Object {
 	o.b = append(o.b[:0], `{"type":`...)
 	o.b = appendJSONString(o.b, kind)

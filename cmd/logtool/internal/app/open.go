@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
@@ -49,6 +51,17 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 func (a *App) ReadOptions(dir string) seglog.Options {
 	return seglog.Options{FS: a.FS, ReadOnly: true, LookupBytes: -1, Remote: a.ReadRemote(dir)}
 }
+
+// ShowAsLog makes the open file at path appear in a.FS as a log with one segment. The App closes the file.
+func (a *App) ShowAsLog(path string, file vfs.File, info fs.FileInfo, base int64) {
+	a.Verbosef("reading %s as a segment with the base offset %d", path, base)
+	a.FS = storefs.ShowAsLog(a.FS, path, file, info, base)
+	abs, _ := vfs.Abs(a.FS, path) // without it, only a warning is not suppressed
+	a.loneSegments[cmp.Or(abs, path)] = file
+}
+
+// IsLoneSegment reports whether ShowAsLog was called for the file with an absolute path.
+func (a *App) IsLoneSegment(path string) bool { return a.loneSegments[path] != nil }
 
 // Pin serves commands that open segment files by name. Until release is called, a.FS and OpenLog see
 // the current segments of dir, even if a writer deletes or replaces them. If dir is not a log, Pin does

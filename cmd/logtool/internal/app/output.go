@@ -270,7 +270,9 @@ type Progress struct {
 	app   *App
 	what  string
 	Began time.Time
-	last  time.Time // when the line was written; zero before that
+	// Remark, if not empty, follows the amount in parentheses.
+	Remark string
+	last   time.Time // when the line was written; zero before that
 }
 
 const (
@@ -297,6 +299,9 @@ func (p *Progress) Update(done, total int64) {
 	amount := SizeText(done)
 	if total > 0 {
 		amount = fmt.Sprintf("%3d%% of %s", min(100, done*100/total), SizeText(total))
+	}
+	if p.Remark != "" {
+		amount += " (" + Visible(p.Remark) + ")"
 	}
 	fmt.Fprintf(p.app.Stderr, "\r\x1b[K%s %s", Visible(p.what), amount)
 }

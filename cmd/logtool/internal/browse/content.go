@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"unicode/utf8"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/schema"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 )
 
 // This file turns stored bytes into text. JSON is only indented and never parsed, so numbers keep all
@@ -24,6 +25,10 @@ type Content struct {
 	Before, Match, After string
 	Size                 int
 	Shortened, Decoded   bool
+	// Undecoded is why bytes that should have a schema are shown as they are stored.
+	Undecoded string
+	// Registered means that it was decoded with a registry's schema.
+	Registered bool
 }
 
 // Header is the header of a record.
@@ -110,14 +115,20 @@ func isShallowJSON(b []byte) bool {
 	return depth <= 24
 }
 
-// DecodeValue returns a value as JSON if it fits the schema, and otherwise as it is.
-func DecodeValue(decode schema.Decoder, value []byte) (_ []byte, decoded bool) {
-	if decode == nil || value == nil {
-		return value, false
+// Of returns c as the content of a key or a value, of which it shows part.Or(stored).
+func (c Content) Of(stored []byte, part decoding.Part) Content {
+	c.Size, c.Decoded, c.Registered = len(stored), part.JSON != nil, part.Registered
+	if part.Err != nil {
+		c.Undecoded = app.Visible(fmt.Sprintf("%.400s", part.Err))
 	}
-	text, err := decode(value)
-	if err != nil {
-		return value, false
+	return c
+}
+
+// Decoded returns the key and the value of a record as its page shows them.
+func (s *Stored) Decoded(d *decoding.Decoder) (key, value Content) {
+	if s.Batch.Marker != "" {
+		d = nil
 	}
-	return text, true
+	k, v := d.Key(&s.Record), d.Value(&s.Record)
+	return Whole(k.Or(s.Key), ShownBytes).Of(s.Key, k), Whole(v.Or(s.Value), ShownBytes).Of(s.Value, v)
 }

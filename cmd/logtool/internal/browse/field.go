@@ -14,8 +14,10 @@ import (
 type Field struct {
 	Name string // of a header
 	Text string
-	// Encoding is "text", "hex", "base64" or "null".
+	// Encoding is "text", "hex", "base64" or "null". A key or a value may also have "schema": Text is then JSON,
+	// for the newest schema of Subject.
 	Encoding string
+	Subject  string
 }
 
 // FieldOf returns the field that gives exactly the bytes b. A browser would change a carriage return, a

@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strconv"
 	"strings"
@@ -14,6 +15,8 @@ type Form struct {
 	Partition  string
 	Key, Value Field
 	Headers    []Field
+	// Original identifies the partition and the key of a record that is sent again. It may be empty.
+	Original string
 }
 
 // headerName is how a form has the name of a header. A name that would not survive there is quoted as in Go.
@@ -51,9 +54,21 @@ func (f *Form) Record() (rec record.Record, err error) {
 	return rec, nil
 }
 
+func originalPrefix(topic string, key []byte) string {
+	return fmt.Sprintf("%s %x ", topic, sha256.Sum256(key))
+}
+
+// OriginalPartition returns the partition of a record that is sent again, if it keeps its topic and its key.
+// Its producer may have had another partitioner than Java's.
+func (f *Form) OriginalPartition(topic string, key []byte) (partition int, same bool) {
+	text, same := strings.CutPrefix(f.Original, originalPrefix(topic, key))
+	partition, err := strconv.Atoi(text)
+	return partition, same && err == nil && partition >= 0
+}
+
 // FormOf returns the form that sends a stored record again.
 func FormOf(s *Stored) Form {
-	form := Form{Partition: strconv.Itoa(int(s.P.Partition)), Key: FieldOf(s.Key, true), Value: FieldOf(s.Value, false)}
+	form := Form{Original: originalPrefix(s.P.Topic, s.Key) + strconv.Itoa(int(s.P.Partition)), Key: FieldOf(s.Key, true), Value: FieldOf(s.Value, false)}
 	for _, h := range s.Headers {
 		f := FieldOf(h.Value, true)
 		f.Name = headerName(h.Key)

@@ -51,6 +51,8 @@ type Listing struct {
 	// Fill sets the other fields.
 	Rows   []Row
 	Failed bool // a partition could not be read
+	// Breaks says where this page does not continue the one before it.
+	Breaks []string
 	// Covered has the offsets that this page and those before it have read. Read is their number.
 	Covered    []Covered
 	Read, Left int64
@@ -62,6 +64,11 @@ type Listing struct {
 
 // Forward reports whether the oldest record comes first.
 func (l *Listing) Forward() bool { return l.Start.IsSet() }
+
+// Restart discards the positions of earlier pages, which belong to another log. Call it before Fill.
+func (l *Listing) Restart(reason string) {
+	l.At, l.Began, l.After, l.Breaks = Cursor{}, Cursor{}, Cursor{}, []string{reason}
+}
 
 // Covered is a range of offsets.
 type Covered struct {
@@ -87,6 +94,9 @@ func (l *Listing) Fill(ctx context.Context, partitions []*Partition, explain fun
 		page, err := l.readPartition(ctx, p)
 		if err != nil {
 			l.Failed = true
+			if after, follows := l.After[p.Partition]; follows { // the next request asks for these records again
+				l.Ends[p.Partition] = after
+			}
 			l.Rows = append(l.Rows, Row{Partition: p.Partition, Offset: -1, Damage: explain(err)})
 		}
 		if page != nil {
@@ -115,6 +125,7 @@ func (l *Listing) readPartition(ctx context.Context, p *Partition) (page *pageOf
 		end = p.Stable
 	}
 	l.Ends[p.Partition] = end
+	l.noteBreak(p)
 	at, continues := l.At[p.Partition]
 	switch {
 	case continues:
@@ -139,6 +150,16 @@ func (l *Listing) readPartition(ctx context.Context, p *Partition) (page *pageOf
 		page.rows, page.next, err = reader.backward(page.limit, at)
 	}
 	return page, err
+}
+
+// noteBreak notes if a partition has lost the place at which it is followed.
+func (l *Listing) noteBreak(p *Partition) {
+	switch after, follows := l.After[p.Partition]; {
+	case follows && after > p.End:
+		l.Breaks = append(l.Breaks, fmt.Sprintf("Partition %d was truncated. Its offsets continue at %d, and not at %d.", p.Partition, p.End, after))
+	case follows && after < p.Start:
+		l.Breaks = append(l.Breaks, fmt.Sprintf("Offsets %d to %d of partition %d were deleted before they could be shown.", after, p.Start-1, p.Partition))
+	}
 }
 
 // nextPage returns the page whose first row comes next, or nil. Damage has no time, and comes at once.

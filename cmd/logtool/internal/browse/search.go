@@ -11,8 +11,9 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/schema"
+	"github.com/seglog/seglog/cmd/logtool/internal/match"
 	"github.com/seglog/seglog/record"
 )
 
@@ -46,9 +47,12 @@ type Search struct {
 	In      string         // "key", "value" or "header"; anything else stands for all three
 	// Committed leaves out aborted and open transactions. Markers includes the markers.
 	Committed, Markers bool
-	Decode             schema.Decoder // may be nil
+	Decode             *decoding.Decoder // may be nil
+	// Undecoded counts the records that did not match, but might have if they could be decoded.
+	Undecoded int
 
-	bytes    int // read so far
+	pattern  *match.Pattern // of Pattern
+	bytes    int            // read so far
 	maxBytes int
 	deadline time.Time
 }
@@ -64,9 +68,18 @@ type partitionReader struct {
 	it       record.Iterator
 	open     []seglog.Transaction
 	missing  []seglog.OffsetRange
+
+	// An export needs no previews. It needs the last batch, and the record that was last passed to take.
+	noPreviews bool
+	last       logdir.Bookmark
+	matched    *record.Record
+	key, value decoding.Part
 }
 
 func (s *Search) reader(ctx context.Context, p *Partition) *partitionReader {
+	if s.pattern == nil {
+		s.pattern = match.New(s.Pattern)
+	}
 	r := &partitionReader{Search: s, ctx: ctx, p: p, outcomes: logdir.NewOutcomes(p.Reader)}
 	if p.Stable < p.End {
 		r.open, _ = p.Reader.Transactions() // without them, the records of open transactions have no label
@@ -97,7 +110,7 @@ func (r *partitionReader) forward(from, to int64) (rows []Row, next int64, err e
 func (r *partitionReader) backward(from, to int64) (rows []Row, next int64, err error) {
 	for stride, end := int64(PageRows), to; from < to && len(rows) < PageRows && (to == end || !r.spent()); {
 		var window []Row
-		first, before := max(from, to-stride), r.bytes
+		first, before, began := max(from, to-stride), r.bytes, time.Now()
 		reached, err := r.scan(first, to, func() bool { return r.bytes-before > 8*windowBytes }, func(found Row) bool {
 			window = append(window, found)
 			if len(rows)+len(window) > PageRows {
@@ -120,7 +133,7 @@ func (r *partitionReader) backward(from, to int64) (rows []Row, next int64, err 
 		if to = first; len(window) > 0 && len(rows) >= PageRows-1 {
 			return rows, window[0].Offset, nil
 		}
-		if r.bytes-before < windowBytes {
+		if r.bytes-before < windowBytes && time.Since(began) < searchTime/16 { // decoding can make few bytes slow
 			stride = min(4*stride, 1<<40)
 		}
 	}
@@ -151,6 +164,7 @@ func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) 
 		}
 		passGaps(min(to, b.NextOffset()))
 		r.bytes += b.Size()
+		r.last = logdir.BookmarkOf(b)
 		last, err := r.scanBatch(b, from, to, take)
 		if errors.Is(err, errRecords) {
 			damaged(err.Error())
@@ -214,43 +228,67 @@ func (r *partitionReader) state(b record.Batch, rec *record.Record) (string, err
 	return "", err
 }
 
-// match applies the search to a record. A value with a schema is searched as its JSON, as cat does.
+// match applies the search to a record. A key or a value with a schema is searched as its JSON, as cat does.
 func (r *partitionReader) match(rec *record.Record, control bool) (found Row, matches bool) {
-	value, decoded := rec.Value, false
-	if !control {
-		value, decoded = DecodeValue(r.Decode, rec.Value)
+	decoder := r.Decode
+	if control {
+		decoder = nil
 	}
-	var inKey, inValue []int
-	if r.Pattern != nil {
-		inKey, inValue = r.find("key", rec.Key), r.find("value", value)
-		for _, h := range rec.Headers {
-			if inKey != nil || inValue != nil || found.Matched != nil || r.In == "key" || r.In == "value" {
-				break
-			}
-			inName, inHeader := r.find("header", []byte(h.Key)), r.find("header", h.Value)
-			if inName != nil || inHeader != nil || r.findsPair(h) {
-				found.Matched = &Header{Preview([]byte(h.Key), inName), Preview(h.Value, inHeader)}
-			}
+	var key, value decoding.Part
+	if r.searches("key") {
+		key = decoder.Key(rec)
+	}
+	if r.searches("value") {
+		value = decoder.Value(rec)
+	}
+	keyText, inKey := r.find("key", key.Or(rec.Key))
+	valueText, inValue := r.find("value", value.Or(rec.Value))
+	if r.Pattern != nil && inKey == nil && inValue == nil {
+		if key.Err != nil || value.Err != nil {
+			r.Undecoded++
 		}
-		if inKey == nil && inValue == nil && found.Matched == nil {
+		found.Matched = r.findHeader(rec.Headers)
+		if found.Matched == nil {
 			return found, false
 		}
 	}
+	if !r.searches("key") {
+		key = decoder.Key(rec)
+		keyText = key.Or(rec.Key)
+	}
+	if !r.searches("value") {
+		value = decoder.Value(rec)
+		valueText = value.Or(rec.Value)
+	}
+	r.matched, r.key, r.value = rec, key, value
 	found.Partition, found.Offset, found.Timestamp, found.Headers = r.p.Partition, rec.Offset, rec.Timestamp, len(rec.Headers)
-	found.Key, found.Value = Preview(rec.Key, inKey), Preview(value, inValue)
-	found.Value.Size, found.Value.Decoded = len(rec.Value), decoded
+	if !r.noPreviews {
+		found.Key, found.Value = Preview(keyText, inKey).Of(rec.Key, key), Preview(valueText, inValue).Of(rec.Value, value)
+	}
 	return found, true
 }
 
-// findsPair matches a header as NAME=VALUE.
-func (s *Search) findsPair(h record.Header) bool {
-	return strings.Contains(s.Pattern.String(), "=") && s.Pattern.Match(slices.Concat([]byte(h.Key), []byte("="), h.Value))
-}
-
-// find returns the position of the first match in a part of a record, or nil.
-func (s *Search) find(part string, b []byte) []int {
-	if b == nil || cmp.Or(s.In, part) != part {
+// findHeader returns the first header that matches by its name, its value or as NAME=VALUE, or nil.
+func (s *Search) findHeader(headers []record.Header) *Header {
+	if !s.searches("header") {
 		return nil
 	}
-	return s.Pattern.FindIndex(b)
+	for _, h := range headers {
+		name, inName := s.find("header", []byte(h.Key))
+		value, inValue := s.find("header", h.Value)
+		if inName != nil || inValue != nil || strings.Contains(s.Pattern.String(), "=") && s.pattern.Matches(slices.Concat([]byte(h.Key), []byte("="), h.Value)) {
+			return &Header{Preview(name, inName), Preview(value, inValue)}
+		}
+	}
+	return nil
+}
+
+func (s *Search) searches(part string) bool { return s.Pattern != nil && cmp.Or(s.In, part) == part }
+
+// find is Pattern.Find for a part of a record.
+func (s *Search) find(part string, b []byte) (text []byte, at []int) {
+	if b == nil || !s.searches(part) {
+		return b, nil
+	}
+	return s.pattern.Find(b)
 }

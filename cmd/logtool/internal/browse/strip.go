@@ -151,3 +151,36 @@ type Finding struct {
 	Where, Text, Fix string
 	Offset           int64 // in the affected segment, or -1
 }
+
+// Draw returns the strip of a partition, with its known damage and the positions of groups.
+func (c *Counting) Draw(p *Partition, damage []Finding, groups []Pin) *Strip {
+	s := &Strip{P: p, Damage: damage}
+	infos, err := p.Segments(c.App)
+	if err != nil {
+		s.Err = err
+		return s
+	}
+	for _, info := range infos {
+		seg := Segment{SegmentInfo: info, URL: fmt.Sprintf("%s/%d", p.URL(), info.BaseOffset)}
+		for _, f := range s.Damage {
+			if f.Severity == "damage" && f.Offset >= info.BaseOffset && f.Offset < max(info.NextOffset, info.BaseOffset+1) {
+				seg.Damage = append(seg.Damage, f)
+			}
+		}
+		if seg.Damage == nil && c.Cache.Damaged(p, info) {
+			seg.Damage = []Finding{DamagedSegment(p, info.BaseOffset, "A read has met damage in this segment.")}
+			s.Damage = append(s.Damage, seg.Damage...)
+		}
+		s.Segments, s.Size = append(s.Segments, seg), s.Size+info.Size
+	}
+	s.Pins = append([]Pin{{Offset: p.Start, Kind: "start", Text: "log start"}}, groups...)
+	if p.Stable < p.End {
+		open, _ := p.Reader.Transactions() // Use has returned the error
+		for _, t := range open {
+			s.Pins = append(s.Pins, Pin{Offset: t.FirstOffset, Kind: "transaction", Text: fmt.Sprintf("open transaction of producer %d", t.ProducerID)})
+		}
+	}
+	s.Pins = append(s.Pins, Pin{Offset: p.End, Kind: "end", Text: "high watermark"})
+	s.LayOut()
+	return s
+}

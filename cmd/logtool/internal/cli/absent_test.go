@@ -21,7 +21,7 @@ func TestRepairFetchesAnAbsentPartition(t *testing.T) {
 	require.Contains(t, s.text(), "logtool repair ")
 	if staysLocked(t) {
 		require.Zero(t, s.stop())
-		require.Contains(t, run(t, "repair", partition, "--yes", "--remote", url).stdout, "no record is lost")
+		require.Contains(t, run(t, "repair", partition, "--yes", "--remote", url).stdout, "not shipped may be lost")
 		s = startServing(t, data, "--remote", url)
 	} else {
 		require.Contains(t, run(t, "repair", partition, "--yes").stdout, "no record is lost")
@@ -32,4 +32,19 @@ func TestRepairFetchesAnAbsentPartition(t *testing.T) {
 	require.NoError(t, os.RemoveAll(partition))
 	require.Contains(t, run(t, "repair", partition, "--yes", "--remote", url).stdout, "no record is lost")
 	require.Equal(t, "one\ntwo\n", run(t, "cat", partition).stdout)
+}
+
+func TestRepairSaysThatUnshippedRecordsMayBeLost(t *testing.T) {
+	url, data := urlOfStore(t, t.TempDir()), t.TempDir()
+	partition := filepath.Join(data, "t-0")
+	s := startServing(t, data, "--remote", url)
+	require.Zero(t, s.produce("one"))
+	require.Zero(t, s.stop())
+	require.NoError(t, os.Remove(filepath.Join(data, ".kafka_cleanshutdown"))) // as after a kill
+	require.NoError(t, os.RemoveAll(partition))
+
+	require.Contains(t, run(t, "repair", partition, "--remote", url, "-o", "json").stdout, `{"type":"unshipped_lost","end_offset":1}`)
+	out := run(t, "repair", partition, "--yes", "--remote", url).stdout
+	require.Contains(t, out, "records that were not shipped may be lost")
+	require.NotContains(t, out, "no record is lost")
 }

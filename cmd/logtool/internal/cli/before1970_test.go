@@ -2,6 +2,7 @@ package cli
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,4 +25,16 @@ func TestTimesBefore1970AreWrittenShownAndFound(t *testing.T) {
 	kept := recordsOf(t, dir)
 	require.Len(t, kept, 2)
 	require.EqualValues(t, int64(-14182940000), kept[0].Timestamp)
+}
+
+func TestATimeInAnotherUnitGivesOneWarning(t *testing.T) {
+	for value, advice := range map[string]string{
+		"1700000000": "year 1970; multiply seconds", "1700000000000000": "divide microseconds", "1700000000000000000": "divide nanoseconds",
+		"1700000000000": "", "5": "", "-14182940000": "", `"1970-01-20T16:13:20Z"`: "",
+	} {
+		r := appendStdin(t, strings.Repeat(`{"time":`+value+"}\n", 2), filepath.Join(t.TempDir(), "t-0"), "--input", "json", "--create")
+		require.Zero(t, r.status, r.stderr)
+		require.Contains(t, r.stderr, advice)
+		require.Equal(t, min(len(advice), 1), strings.Count(r.stderr, "warning"), value)
+	}
 }

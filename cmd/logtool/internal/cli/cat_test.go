@@ -19,6 +19,7 @@ import (
 // follower runs cat --follow and hands out its lines.
 type follower struct {
 	t      *testing.T
+	output io.Reader
 	lines  *bufio.Scanner
 	cancel context.CancelCauseFunc
 	status chan int
@@ -28,7 +29,7 @@ type follower struct {
 func follow(t *testing.T, args ...string) *follower {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	out, in := io.Pipe()
-	f := &follower{t: t, lines: bufio.NewScanner(out), cancel: cancel, status: make(chan int, 1), stderr: &strings.Builder{}}
+	f := &follower{t: t, output: out, lines: bufio.NewScanner(out), cancel: cancel, status: make(chan int, 1), stderr: &strings.Builder{}}
 	env := app.System()
 	env.Stdout, env.Stderr, env.Getenv = in, f.stderr, func(string) string { return "" }
 	go func() {

@@ -169,7 +169,7 @@ func scriptCopydir(ts *testscript.TestScript, _ bool, args []string) {
 // batch=10 records each, segment=1073741824 bytes, codec=none; keys are k-0 and
 // so on, values have value=20 bytes, and record n is n seconds after 2026-09-01.
 func scriptMakelog(ts *testscript.TestScript, _ bool, args []string) {
-	settings := map[string]string{"records": "100", "batch": "10", "segment": "0", "codec": "none", "value": "20"}
+	settings := map[string]string{"records": "100", "batch": "10", "segment": "0", "codec": "none", "value": "20", "interval": "512"}
 	for _, arg := range args[1:] {
 		name, value, _ := strings.Cut(arg, "=")
 		if _, known := settings[name]; !known {
@@ -181,7 +181,7 @@ func scriptMakelog(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	log, err := seglog.Open(ts.MkAbs(args[0]), seglog.Options{
 		SegmentBytes:       int64(number(ts, settings["segment"])),
-		IndexIntervalBytes: 512,
+		IndexIntervalBytes: number(ts, settings["interval"]),
 		Compression:        codec,
 		Sync:               seglog.SyncNever,
 	})

@@ -220,7 +220,7 @@ func TestTheConsoleShowsAServerADirectoryAndABrokerAlike(t *testing.T) {
 	check(stopped)
 	assert.Regexp(t, `billing 100 .*high watermark 505`, stopped.get("/storage"))
 	assert.Regexp(t, `Find the segment .* Search the offset index .* Scan the batches .* Found offset 420 `, stopped.get("/storage/orders/0?find=420"))
-	for _, path := range []string{"/new-topic", "/topics/orders/send", "/topics/orders/delete", "/groups/billing/reset"} {
+	for _, path := range []string{"/new-topic", "/topics/orders/send", "/topics/orders/delete", "/topics/orders/empty", "/groups/billing/reset", "/groups/billing/delete-offsets"} {
 		stopped.page(http.StatusForbidden, path, form("name", "new", "confirm", "orders", "value", "v", "offset", "orders 0 0"))
 	}
 	require.Equal(t, files, contentOfFiles(t, data))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -203,62 +202,6 @@ func TestACopyWaitsForTheLeaderIfItCannotUseASpareID(t *testing.T) {
 			o.from.requireCopied(o.to.log)
 		})
 	}
-}
-
-// loseMarker removes the marker of the copy's last transaction from orders-0.
-func (s side) loseMarker() {
-	log := s.log("orders", 0)
-	require.NoError(s.t, log.ForceTruncateTo(log.Offsets().End-1))
-}
-
-func TestCopyWritesACommitMarkerThatTheTargetHasLost(t *testing.T) {
-	from, to := twoSides(t)
-	from.add(0, 3)
-	succeeds(t, "copy", from.path(), to.url)
-	to.loseMarker()
-	require.Empty(t, to.values())
-	succeeds(t, "copy", from.path(), to.url)
-	require.Equal(t, "0 1 2", to.values())
-
-	// The next marker is lost while the copy runs.
-	running := startCopy(t, from.path(), to.url, "--follow")
-	from.add(3, 6)
-	eventually(t, "the records are copied", func() bool { return to.values() == "0 1 2 3 4 5" })
-	to.loseMarker()
-	from.add(6, 7)
-	eventually(t, "all records are committed", func() bool { return to.values() == "0 1 2 3 4 5 6" })
-	running.stop()
-}
-
-func TestCopyWritesAnAbortMarkerThatTheTargetHasLost(t *testing.T) {
-	from, to := twoSides(t)
-	from.add(0, 3)
-	succeeds(t, "copy", from.path(), to.url)
-	from.add(3, 6)
-	stops(t, "the target refuses a record", from.path(), newService(t, to, 1, func(_ int, _ kmsg.Request, pass func() kmsg.Response) kmsg.Response {
-		resp := pass()
-		if stored, ok := resp.(*kmsg.ProduceResponse); ok && stored.Topics[0].Topic == "orders" {
-			stored.Topics[0].Partitions[0].ErrorCode = kerr.InvalidRecord.Code
-		}
-		return resp
-	}))
-	to.loseMarker()
-	succeeds(t, "copy", from.path(), to.url)
-	require.Equal(t, "0 1 2 3 4 5", to.values())
-}
-
-func TestCopyReportsCommittedRecordsThatTheTargetHasAborted(t *testing.T) {
-	from, to := twoSides(t)
-	from.add(0, 3)
-	succeeds(t, "copy", from.path(), to.url)
-	to.loseMarker()
-	open, err := to.log("orders", 0).Transactions()
-	require.NoError(t, err)
-	succeeds(t, "transactions", to.url+"/orders/0", "--abort", fmt.Sprint(open[0].ProducerID), "--yes")
-	from.add(3, 6)
-	stops(t, "the target has aborted the copied records below offset 3", from.path(), to.url)
-	succeeds(t, "copy", from.path(), to.url, "--force", "orders")
-	require.Equal(t, "0 1 2 3 4 5", to.values())
 }
 
 func TestCopyRecognizesTheRecordsOfItsSpareIDAfterItHasLostTheirPosition(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -30,7 +31,7 @@ import (
 )
 
 // service shows a server as a managed service with one or more brokers. Its rule answers each request: it
-// gets the number of the broker, and a function that passes the request on.
+// gets the number of the broker, and a function that passes the request on. A nil answer closes the connection.
 type service struct {
 	t       *testing.T
 	backend string
@@ -99,8 +100,15 @@ func (s *service) serve(broker int, near net.Conn) {
 			}
 			return resp
 		})
+		if resp == nil {
+			return
+		}
 		s.advertise(resp)
 		writeFrame(near, resp.AppendTo(header))
+		if throttled, ok := resp.(kmsg.ThrottleResponse); ok {
+			millis, _ := throttled.Throttle()
+			time.Sleep(time.Duration(millis) * time.Millisecond) // as Kafka does, read nothing during the pause
+		}
 	}
 }
 
@@ -151,7 +159,8 @@ func TestCopyOutlastsBrokersThatDoNotKnowANewTopic(t *testing.T) {
 }
 
 func TestEveryCopyWarnsOfATargetThatDeletesMore(t *testing.T) {
-	from, to := twoSides(t, "retention.ms=-1")
+	from := newSide(t, servertest.WithTopic("orders", 1, "retention.ms=-1"))
+	to := newSide(t, servertest.WithOptions(func(_ *server.Options, dir *seglog.DirOptions) { dir.Log.RetentionTime = 7 * 24 * time.Hour }))
 	from.add(0, 5)
 	url := newService(t, to, 1, func(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg.Response {
 		create, ok := req.(*kmsg.CreateTopicsRequest)
@@ -284,7 +293,7 @@ func TestLoginsWithAToken(t *testing.T) {
 		endpoint + issuer + jaas + ";\nsasl.oauthbearer.client.credentials.client.id=app\nsasl.oauthbearer.client.credentials.client.secret=hush\nsasl.oauthbearer.scope=kafka":                                 "",
 		endpoint + issuer + "\nsasl.oauthbearer.method=oidc\nsasl.oauthbearer.client.id=app\nsasl.oauthbearer.client.secret=hush\nsasl.oauthbearer.scope=kafka\nsasl.oauthbearer.extensions=logicalCluster=lkc": "",
 		jaas + `oauth.token.endpoint.uri="` + issuer + `" oauth.client.id=app oauth.client.secret=hush oauth.scope=kafka;`:                                                                                      "",
-		endpoint + issuer + jaas + `clientId="app" clientSecret="hush!";`:                                                                                                                                       "the token endpoint refused the client id, the secret or the scope (HTTP 401 invalid_client)",
+		endpoint + issuer + jaas + `clientId="app" clientSecret="hush!";`:                                                                                                                                       "the token endpoint refused the client id, the secret, the scope or the audience (HTTP 401 invalid_client)",
 		endpoint + issuer + jaas + ";":                      "client.properties: line 4: OAUTHBEARER needs a client id",
 		endpoint + file("hush.expired") + jaas + ";":        "the broker refused the token",
 		endpoint + file(`{"token": "hush"}`) + jaas + ";":   "must have one token as plain text",

@@ -213,7 +213,7 @@ func TestCommandsWarnOfAMissingPartitionBesideAWriter(t *testing.T) {
 	require.NoError(t, d.Close())
 	require.NoError(t, os.RemoveAll(filepath.Join(dir, "orders-1")))
 	testkit.OpenDir(t, dir, opts)
-	require.Contains(t, run(t, "verify", dir).stdout, "records may be missing: there is no directory of orders-1\n")
+	require.Contains(t, run(t, "verify", dir).stdout, "records are missing or damaged in orders-1\n")
 	require.Contains(t, run(t, "copy", dir, t.TempDir()).stderr, "lacks partitions of its topics: orders-1")
 }
 

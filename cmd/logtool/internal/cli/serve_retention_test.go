@@ -14,13 +14,15 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
 
 func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
 	data := t.TempDir()
 	t.Run("served", func(t *testing.T) {
-		servertest.Start(t, servertest.WithDir(data), servertest.WithTopic("orders", 1))
+		transient := servertest.WithOptions(func(_ *server.Options, d *seglog.DirOptions) { d.TransientSettings = true })
+		servertest.Start(t, servertest.WithDir(data), servertest.WithTopic("orders", 1), transient)
 	})
 	dir := testkit.OpenDir(t, data, noSettings)
 	store, err := offsetslog.Open(dir, offsetslog.Options{})

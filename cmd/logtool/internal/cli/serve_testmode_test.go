@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/layout"
@@ -189,4 +192,61 @@ func TestAnEndlessCommandStopsATestBroker(t *testing.T) {
 	got := runWithInput(t, strings.Repeat("x", 1<<20), "serve", "--test")
 	require.Equal(t, 1, got.status)
 	require.Contains(t, got.stderr, "cannot read a command: the line is too long")
+}
+
+func TestABrokerIsDownBetweenAStopAndAStart(t *testing.T) {
+	p := servePiped(t, "--test")
+	ready := p.next()
+	address, marker := ready["bootstrap_servers"].(string), filepath.Join(ready["dir"].(string), layout.CleanShutdownName)
+	url := "kafka://" + address + "/orders"
+	for command, clean := range map[string]bool{`{"command":"shutdown"}`: true, `{"command":"kill"}`: false} {
+		require.Contains(t, p.send(`{"command":"start_again"}`)["error"], "is running")
+		require.Zero(t, runWithInput(t, "a\n", "append", url, "--create").status)
+		p.must(command)
+		p.must(`{"command":"kill"}`) // it does nothing now
+		_, err := os.Stat(marker)
+		require.Equal(t, clean, err == nil, command)
+		require.Contains(t, p.send(`{"command":"topics"}`)["error"], "is down")
+		require.NotZero(t, p.must(`{"command":"requests","request":"Produce"}`)["count"])
+
+		other, err := net.Listen("tcp", address)
+		require.NoError(t, err, "the port is still open")
+		require.Contains(t, p.send(`{"command":"start_again"}`)["error"], "cannot get its port back")
+		require.NoError(t, other.Close())
+		require.Equal(t, ready, p.must(`{"command":"start_again"}`))
+	}
+	require.Equal(t, "aa", run(t, "cat", url, "-o", "raw").stdout)
+
+	p.must(`{"command":"kill"}`)
+	p.input.Close()
+	require.Zero(t, p.wait())
+	require.NoDirExists(t, ready["dir"].(string))
+	require.Contains(t, serveOnce(t, "--test", "--resume", ready["resume"].(string)).stderr, "its data is gone")
+}
+
+func TestAWrongTokenRemovesNothing(t *testing.T) {
+	dir := t.TempDir()
+	state, err := json.Marshal(map[string]any{"Listeners": []string{"127.0.0.1:0"}, "Dir": dir, "Temporary": true})
+	require.NoError(t, err)
+	for _, token := range []string{"?", "e30", base64.RawURLEncoding.EncodeToString(state)} {
+		require.Equal(t, 2, serveOnce(t, "--test", "--resume", token).status, token)
+	}
+	require.DirExists(t, dir)
+}
+
+func TestATestBrokerKeepsOldRecordsUnlessARetentionIsSet(t *testing.T) {
+	for setting, want := range map[string]string{
+		"num.partitions=1": "-1", "log.retention.hours=1": "3600000", "log.retention.minutes=1": "60000", "log.retention.ms=5": "5",
+	} {
+		p := servePiped(t, "--test", "--set", setting)
+		client, err := kgo.NewClient(kgo.SeedBrokers(p.next()["bootstrap_servers"].(string)))
+		require.NoError(t, err)
+		defer client.Close()
+		p.must(`{"command":"create_topic","topic":"orders"}`)
+		resp, err := (&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "orders", ConfigNames: []string{"retention.ms"}},
+		}}).RequestWith(t.Context(), client)
+		require.NoError(t, err)
+		require.Equal(t, want, *resp.Resources[0].Configs[0].Value, setting)
+	}
 }

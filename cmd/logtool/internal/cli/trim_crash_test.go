@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/logtest"
 )
@@ -55,6 +56,10 @@ func fullDiskLog(t *testing.T, how string) (*logtest.Disk, *logtest.Model) {
 		second, err := disk.ReadFile(path(layout.LogName(5)))
 		require.NoError(t, err)
 		require.NoError(t, disk.WriteFile(path(layout.LogName(0)+layout.SwapSuffix), append(first, second...)))
+		recorded := manifest.File{FS: disk.FS(), Path: path(layout.ManifestName)}
+		require.NoError(t, recorded.Read(0))
+		recorded.Note(true, manifest.Swap(manifest.Segment{End: 10, Next: 10, Size: int64(len(first) + len(second))}))
+		require.NoError(t, recorded.Flush())
 	}
 	disk.SyncAll()
 	return disk, model

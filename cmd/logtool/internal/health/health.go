@@ -39,7 +39,7 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	switch {
 	case p.Kind == "journal_pending" && logfiles.LacksJournal(vfs.OS, path):
 		f.Fix = PutJournalBack
-	case p.Severity == seglog.Note, p.Kind == "orphan", p.Kind == "bad_codec", p.Kind == "too_large":
+	case p.Severity == seglog.Note, p.Kind == KindOffline, p.Kind == "orphan", p.Kind == "bad_codec", p.Kind == "too_large":
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex, file.Kind == layout.TxnIndex:
 		f.Fix = "logtool reindex " + typed.ShellWord(path)
 	case !damage:
@@ -54,12 +54,15 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	case file.Kind == layout.Log && layout.IsRaftLog(f.Partition):
 		f.Lost, f.Fix = true, ReplaceRaftNode
 	default:
-		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start" || p.Kind == "manifest_bad"
+		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start" || p.Kind == "manifest_bad" || p.Kind == "store_conflict"
 		f.Stops = file.Kind == layout.LeaderEpochCheckpoint && !parsesAsEpochs(filepath.Join(path, p.File))
 		f.Fix = "logtool repair " + typed.ShellWord(path) + " --yes"
 	}
 	return f
 }
+
+// KindOffline is the kind of problem of a partition that a server keeps offline. Its detail has the advice.
+const KindOffline = "partition_offline"
 
 // PutJournalBack is the advice for a log that was separated from its journal. It precedes other advice.
 const PutJournalBack = "first, if the journal (" + layout.JournalDirName + ") still exists, put it back next to the partitions and run " +
@@ -101,7 +104,8 @@ type Directory struct {
 	// Cluster is the broker's metadata, from any of its directories. If it is nil, ClusterErr says why.
 	Cluster    *brokermeta.Metadata
 	ClusterErr error
-	Missing    []layout.Dir // the partitions that should have a directory here, but have none
+	Missing    []layout.Dir     // the partitions that should have a directory here, but have none
+	Offline    map[string]error // the partitions that a server keeps offline
 }
 
 // Check checks the log directories of one broker. properties is its server.properties, or nil.

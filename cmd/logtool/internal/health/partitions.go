@@ -152,6 +152,11 @@ func (c *check) absentPartitions() {
 	if !c.Broker {
 		fix = "put the partition back if it was moved, or restore it from a backup"
 	}
+	for name := range c.Offline {
+		if p, _ := layout.ParseDir(name); reasons[p] == "" {
+			reasons[p] = "it was not deleted, so a server keeps it offline"
+		}
+	}
 	for p, reason := range reasons {
 		if _, present := c.partitions[p]; !present {
 			c.lost("partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), fix, "the partition is missing: "+reason)

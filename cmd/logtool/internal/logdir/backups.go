@@ -104,7 +104,23 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 			}
 		}
 	}
+	if takesLoneSegments(cmd) {
+		if err := ShowAsLogs(a, args, cmd.Name() != "recover" && cmd.Name() != "report"); err != nil {
+			return err
+		}
+	}
 	return throughServer(a, cmd, args)
+}
+
+// takesLoneSegments reports whether a command only reads logs. dump and verify read single files themselves.
+func takesLoneSegments(cmd *cobra.Command) bool {
+	switch cmd.Name() {
+	case "dump":
+		return false
+	case "recover", "bench", "find-hanging":
+		return true
+	}
+	return cmd.GroupID == app.GroupInspect && !cmd.Flags().Changed("abort")
 }
 
 // IsURL reports whether an argument is a URL, and not the path of an existing file.

@@ -101,7 +101,7 @@ func Connect(a *app.App, arg string) (*kafka.Client, kafka.URL, error) {
 	if c := a.Connected[u.Cluster()]; c != nil {
 		return c, u, nil
 	}
-	opts := kafka.Options{Timeout: a.Timeout, Dial: a.Dialers[u.Cluster()]}
+	opts := kafka.Options{Timeout: a.Timeout, Patience: a.Patience, Dial: a.Dialers[u.Cluster()]}
 	if opts.Dial != nil {
 		opts.Timeout = cmp.Or(opts.Timeout, kafka.MaxTimeout)
 	} else {
@@ -196,6 +196,16 @@ func ByBroker(logs []Target) map[*kafka.Client][]*kafka.Partition {
 		}
 	}
 	return parts
+}
+
+// CheckTopics sets the Err of those partitions on brokers whose topics were deleted, even if they were created again.
+func CheckTopics(a *app.App, logs []Target) error {
+	for c, parts := range ByBroker(logs) {
+		if err := c.CheckTopics(a.Context(), parts); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // RefreshBrokers reads the offsets of those of the logs that are on brokers, all at once.

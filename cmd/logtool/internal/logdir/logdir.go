@@ -36,6 +36,8 @@ type Dir struct {
 	Cluster     func() (*brokermeta.Metadata, error) // read once
 	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
 	server      *serverDefaults                      // nil until Open, and unless they are known
+
+	offline map[string]error // see Offline
 }
 
 // otherDir is a directory that holds no live partition.

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -27,6 +29,20 @@ func (d *Dir) Missing() []layout.Dir {
 		}
 	}
 	return missing
+}
+
+// Offline returns the partitions that a server would keep offline, by name, with the reasons.
+func (d *Dir) Offline() map[string]error {
+	if d.offline != nil || !d.Has(partitionlist.FileName) && !d.Has(layout.ServerStateName) {
+		return d.offline
+	}
+	d.offline, _ = seglog.OfflinePartitions(d.Path, d.App.FS) // other checks report the files that cannot be read
+	if len(d.offline) > 0 {
+		// A writer may have deleted or replaced a partition during the first look.
+		again, _ := seglog.OfflinePartitions(d.Path, d.App.FS)
+		maps.DeleteFunc(d.offline, func(name string, _ error) bool { return again[name] == nil })
+	}
+	return d.offline
 }
 
 // listedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it

@@ -51,6 +51,9 @@ func (f *clientFile) read(a *app.App) (s kafka.Security, err error) {
 	if !s.TLS && !s.SASL && a.Security == (kafka.Security{}) && (s != kafka.Security{} || props["sasl.jaas.config"] != "") {
 		a.Warnf("%s: without security.protocol=SSL, SASL_SSL or SASL_PLAINTEXT, its TLS and SASL settings have no effect", f.path)
 	}
+	if s.Unsupported != "" {
+		a.WarnOnce("%s: these login options are not supported, and have no effect: %.300s", f.path, s.Unsupported)
+	}
 	return s, nil
 }
 

@@ -20,7 +20,7 @@ import (
 // PathsHelp is the paragraph of the help that explains PATH arguments.
 const PathsHelp = `A PATH is a log directory, a partition's directory, a file in it, a topic (data/orders),
 a glob ('data/orders-*'), a list as in log.dirs (/disk1,/disk2), or a broker's
-server.properties.`
+server.properties. Commands that only read also take a single segment with any name.`
 
 // URLHelp is the paragraph of the help that explains URL arguments.
 const URLHelp = `ls, stat, cat, dump, lookup, verify, console and bench also read a store in place: seglog's

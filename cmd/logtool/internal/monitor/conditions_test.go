@@ -79,11 +79,11 @@ func TestAMissingSegmentIsReportedUntilItIsRepairedOrExpired(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := threeSegments(t)
-			require.NoError(t, os.Remove(testkit.SegmentFile(filepath.Join(path, "orders-0"), 2, ".log")))
+			require.NoError(t, os.Remove(testkit.SegmentFile(filepath.Join(path, "orders-0"), 0, ".log")))
 			m := serveDir(t, path, seglog.DirOptions{})
 			defer m.stop()
 			testkit.Partition(t, m.dir, "orders", 0)
-			m.expect(503, `^a segment is missing \(log=.*orders-0, lost=offsets 2.*3\); run: logtool repair .*orders-0'? --yes\n$`)
+			m.expect(503, `^a segment is missing \(log=.*orders-0, lost=offsets 0.*1\); run: logtool repair .*orders-0'? --yes\n$`)
 			require.NoError(t, end(m.dir))
 			m.expect(200, "^ok")
 		})

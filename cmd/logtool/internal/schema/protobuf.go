@@ -30,7 +30,7 @@ func loadProto(ctx context.Context, path, message string) (Decoder, error) {
 	for dir := path; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		sources.ImportPaths = append(sources.ImportPaths, filepath.Dir(dir))
 	}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(&sources)}
+	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.CompositeResolver{&sources, protocompile.ResolverFunc(builtinProto)})}
 	files, err := compiler.Compile(ctx, filepath.Base(path))
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ type types interface {
 }
 
 func protobufDecoder(file protoreflect.FileDescriptor, name string, known types) (Decoder, error) {
-	chosen, unchosen := findMessage(file, name)
+	chosen, unchosen := findMessage(file, name, "--message")
 	if name != "" && unchosen != nil {
 		return nil, unchosen
 	}
@@ -80,26 +80,30 @@ func protobufDecoder(file protoreflect.FileDescriptor, name string, known types)
 		if message == nil {
 			return nil, unchosen
 		}
-		m := dynamicpb.NewMessage(message)
-		if err := proto.Unmarshal(value, m); err != nil {
-			return nil, err
-		}
-		if len(value) > 0 && len(m.GetUnknown()) == len(value) {
-			return nil, fmt.Errorf("it has no field of %s", message.FullName())
-		}
-		text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: known}.Marshal(m)
-		if err != nil {
-			return nil, err
-		}
-		var compact bytes.Buffer // protojson varies its spaces on purpose
-		err = json.Compact(&compact, text)
-		return compact.Bytes(), err
+		return decodeProtobuf(message, value, known)
 	}, nil
 }
 
+func decodeProtobuf(message protoreflect.MessageDescriptor, value []byte, known types) ([]byte, error) {
+	m := dynamicpb.NewMessage(message)
+	if err := proto.Unmarshal(value, m); err != nil {
+		return nil, err
+	}
+	if len(value) > 0 && len(m.GetUnknown()) == len(value) {
+		return nil, fmt.Errorf("it has no field of %s", message.FullName())
+	}
+	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: known}.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	var compact bytes.Buffer // protojson varies its spaces on purpose
+	err = json.Compact(&compact, text)
+	return compact.Bytes(), err
+}
+
 // findMessage finds a message by its full or short name. Without a name the file must
-// have only one at its top level.
-func findMessage(file protoreflect.FileDescriptor, name string) (protoreflect.MessageDescriptor, error) {
+// have only one at its top level. how says in the error where the name belongs.
+func findMessage(file protoreflect.FileDescriptor, name, how string) (protoreflect.MessageDescriptor, error) {
 	if name == "" && file.Messages().Len() == 1 {
 		return file.Messages().Get(0), nil
 	}
@@ -115,7 +119,7 @@ func findMessage(file protoreflect.FileDescriptor, name string) (protoreflect.Me
 			}
 		}
 	}
-	return nil, fmt.Errorf("pass one of these as --message: %s", strings.Join(names, ", "))
+	return nil, fmt.Errorf("pass one of these as %s: %s", how, strings.Join(names, ", "))
 }
 
 // messageByIndexes reads the path to a message that follows a registry's frame. An empty

@@ -1,4 +1,5 @@
-// Package schema turns Avro and Protobuf values into JSON, by a schema in a file.
+// Package schema converts between JSON and the formats Avro, Protobuf and JSON Schema. A schema comes from
+// a file, from a schema registry, or from the topic in which a registry stores it.
 package schema
 
 import (

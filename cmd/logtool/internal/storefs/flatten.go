@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
@@ -55,13 +56,22 @@ func Flatten(ctx context.Context, fsys vfs.FS, dir string, p *Partition, store r
 			local = min(local, file.Base)
 		}
 	}
+	var edits []manifest.Edit
 	for s := range list.Between(0, local) {
 		f.addSegment(ctx, list, s, local)
+		edits = append(edits, manifest.List(manifest.Segment{Base: s.BaseOffset, End: s.LastOffset + 1, Next: min(s.Next, local), Size: s.Size}))
+	}
+	recorded := manifest.File{FS: fsys, Path: filepath.Join(dir, layout.ManifestName)}
+	if err := recorded.Read(0); err != nil {
+		return nil, err
+	}
+	if m := recorded.Manifest(); m.ID != 0 && list != nil { // it has the local start too
+		f.files[layout.ManifestName] = nodeOf(m.With(manifest.Start(min(m.Start, list.Start), false)).With(edits...).Encode())
 	}
 	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
 		// The state has the local start. A damaged copy stays visible.
 		if state, err := checkpoint.ReadState(fsys, filepath.Join(dir, name)); err == nil && list != nil {
-			state.LogStartOffset = min(state.LogStartOffset, list.Start)
+			state.LogStartOffset, state.Offloaded = min(state.LogStartOffset, list.Start), false
 			f.files[name] = nodeOf(checkpoint.AppendState(nil, state))
 		}
 	}

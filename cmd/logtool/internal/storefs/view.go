@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -148,8 +149,11 @@ func (v *View) Mount(fsys vfs.FS) (vfs.FS, error) {
 		o.FS, o.dirs = earlier.FS, maps.Clone(earlier.dirs)
 	}
 	for name, load := range v.partitions {
-		if only.Topic == "" || name == v.below[0] {
+		named := only.Topic == "" || name == v.below[0]
+		if named {
 			top[name] = &node{}
+		}
+		if named || name == schema.Topic+"-0" { // it is not listed, but decodes the records that are
 			o.dirs[key(v.Root+"/"+name)] = func() (folder, error) {
 				p, err := load()
 				if err != nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/seglog/seglog/server"
 )
 
-// Broker is what the commands act on.
+// Broker is what the commands act on. Dir and Server are nil while it is down.
 type Broker struct {
 	Dir    *seglog.Dir
 	Server *server.Server
@@ -36,14 +36,17 @@ type Broker struct {
 type Answer struct {
 	OK     bool             `json:"ok"`
 	Error  string           `json:"error,omitzero"`
+	Code   int16            `json:"code,omitzero"` // of Kafka's protocol, for an error of create_topic
 	Count  *int             `json:"count,omitzero"`
 	Topics map[string]int32 `json:"topics,omitzero"`
 }
 
 // Run returns these for the commands that its caller has to carry out.
 var (
-	ErrRestart = errors.New("the command restart")
-	ErrStop    = errors.New("the command stop")
+	ErrRestart  = errors.New("the command restart")
+	ErrStop     = errors.New("the command stop")
+	ErrShutdown = errors.New("the command shutdown")
+	ErrKill     = errors.New("the command kill")
 )
 
 // arguments has the fields of all commands, with their defaults set by Run.
@@ -61,33 +64,56 @@ type arguments struct {
 
 type command struct {
 	required, optional []string
-	run                func(Broker, arguments, *Answer) error
+	run                action
 }
 
+type action func(Broker, arguments, *Answer) error
+
 var commands = map[string]command{
-	"create_topic":      {[]string{"topic"}, []string{"partitions", "settings"}, Broker.createTopic},
-	"topics":            {run: Broker.topics},
+	"create_topic":      {[]string{"topic"}, []string{"partitions", "settings"}, running(Broker.createTopic)},
+	"topics":            {run: running(Broker.topics)},
 	"inject":            {[]string{"request"}, []string{"count", "error", "delay_ms", "drop_response"}, Broker.inject},
 	"delay":             {required: []string{"delay_ms"}, run: Broker.delay},
 	"requests":          {required: []string{"request"}, run: Broker.requests},
-	"close_connections": {run: Broker.closeConnections},
-	"forget_group":      {required: []string{"group"}, run: Broker.forgetGroup},
+	"close_connections": {run: running(Broker.closeConnections)},
+	"forget_group":      {required: []string{"group"}, run: running(Broker.forgetGroup)},
+	"shutdown":          {run: func(Broker, arguments, *Answer) error { return ErrShutdown }},
+	"kill":              {run: func(Broker, arguments, *Answer) error { return ErrKill }},
+	"start_again":       {run: Broker.startAgain},
 	"restart":           {run: func(Broker, arguments, *Answer) error { return ErrRestart }},
 	"stop":              {run: func(Broker, arguments, *Answer) error { return ErrStop }},
 }
 
+// running refuses an action while the broker is down.
+func running(run action) action {
+	return func(b Broker, args arguments, answer *Answer) error {
+		if b.Server == nil {
+			return errors.New("the broker is down: start it again first")
+		}
+		return run(b, args, answer)
+	}
+}
+
+func (b Broker) startAgain(arguments, *Answer) error {
+	if b.Server != nil {
+		return errors.New("the broker is running: shut it down or kill it first, or restart it")
+	}
+	return ErrRestart
+}
+
 // Run runs the command on a line. A command that fails changes nothing, and its answer has the
-// cause. The error is ErrRestart, ErrStop or nil.
+// cause. The error is ErrRestart, ErrStop, ErrShutdown, ErrKill or nil.
 func (b Broker) Run(line []byte) (Answer, error) {
 	answer, args := Answer{OK: true}, arguments{Partitions: 1, Count: 1}
 	c, err := parse(line, &args)
 	if err == nil {
 		err = c.run(b, args, &answer)
 	}
-	if err == nil || err == ErrRestart || err == ErrStop {
+	switch err {
+	case nil, ErrRestart, ErrStop, ErrShutdown, ErrKill:
 		return answer, err
 	}
-	return Answer{Error: err.Error()}, nil
+	return Answer{Error: err.Error(), Code: answer.Code}, nil
 }
 
 func parse(line []byte, args *arguments) (command, error) {
@@ -149,12 +175,14 @@ func (l *list) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-func (b Broker) createTopic(args arguments, _ *Answer) error {
+func (b Broker) createTopic(args arguments, answer *Answer) error {
 	settings := map[string]string{}
 	for key, value := range args.Settings {
 		settings[key] = string(value)
 	}
-	return b.Server.CreateTopic(args.Topic, args.Partitions, settings)
+	err := b.Server.CreateTopic(args.Topic, args.Partitions, settings)
+	answer.Code = b.Server.ErrorCode(err)
+	return err
 }
 
 func (b Broker) topics(_ arguments, answer *Answer) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -96,6 +97,12 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 		if res.CleanupRefused != "" {
 			o.app.Warnf("the backup is complete, but %s", app.Visible(res.CleanupRefused))
 		}
+		if len(res.Absent) > 0 {
+			o.app.Warnf("not backed up, because absent or offline: %s; the store keeps any earlier copy", app.Visible(strings.Join(res.Absent, ", ")))
+		}
+		if len(res.Incomplete) > 0 {
+			o.app.Warnf("backed up without their lost segments: %s; logtool verify shows which offsets are missing", app.Visible(strings.Join(res.Incomplete, ", ")))
+		}
 		return o.print(dir, store, res)
 	case ctx.Err() != nil:
 		o.app.Notef("the backup was interrupted; run the same command again to continue it")
@@ -157,6 +164,12 @@ func (o *backupOptions) print(dir string, store remote.Store, res seglog.BackupR
 	if out.JSON() {
 		obj := out.Object("backed_up").Text("directory", dir).Text("store", store.String())
 		addTime(obj, "time", res.Time)
+		if len(res.Absent) > 0 {
+			obj.Value("absent", res.Absent)
+		}
+		if len(res.Incomplete) > 0 {
+			obj.Value("incomplete", res.Incomplete)
+		}
 		return out.Emit(obj.Int("partitions", int64(len(res.Logs))).Int("bytes", res.Bytes).Int("copied_bytes", res.Copied))
 	}
 	return out.Linef("backed up %s to %s as the point at %s: %s, %s uploaded",

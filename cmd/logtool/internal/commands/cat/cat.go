@@ -50,6 +50,11 @@ is printed if the bytes are UTF-8, and hex if not; control characters are escape
 and null is <null>. -o raw prints only the unescaped values. -o json prints one
 object per record, which append --input json accepts.
 
+Keys and values with a schema registry's header are printed and searched as JSON. The schemas
+come from --registry, or else from the topic _schemas of the same directory, store or cluster.
+Internal topics are decoded too. What cannot be decoded has the reason before it, in brackets.
+-o raw and the forms in braces print the stored bytes, and --registry none turns this off.
+
 Records in a damaged batch are skipped and reported on stderr, and the exit
 status is 3.
 
@@ -126,7 +131,7 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 	case o.groupName != "" && o.span.To.Base == app.OffsetAtTime:
 		return app.UsageErrorf("--group cannot be combined with a time in --to: the records up to a time need not end at one offset")
 	}
-	return o.filter.prepare(cmd.Context())
+	return o.filter.prepare(o.app)
 }
 
 func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
@@ -155,6 +160,7 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if !cmd.Flags().Changed("format") && len(s.Logs) > 1 && (mixed || o.last || o.filter.searches()) {
 		c.text, _ = parseFormat(labelledFormat, o.key.Value, o.value.Value)
 	}
+	c.prepareDecoders()
 	if o.groupName != "" {
 		c.group, err = openGroup(cmd.Context(), s, o.groupName)
 		if err != nil {
@@ -183,7 +189,8 @@ type catter struct {
 	group     *group // nil without --group
 
 	printed, unmarked int64
-	damage, misfit    error
+	damage            error
+	decoders
 
 	it      record.Iterator
 	present hit
@@ -193,6 +200,9 @@ type catter struct {
 func (c *catter) result() error {
 	if c.unmarked > 0 {
 		c.app.Warnf("%s from aborted transactions: %%a marks them, --committed skips them", app.Plural(c.unmarked, "record is", "records are"))
+	}
+	if c.undecoded != nil && c.undecoded != c.misfit {
+		c.app.Warnf("%v", c.undecoded)
 	}
 	switch err := cmp.Or(c.selection.Unread(), c.misfit); {
 	case err != nil:
@@ -242,12 +252,11 @@ func (s *source) printLast(ctx context.Context) error {
 		if h == nil {
 			return err
 		}
-		found := string(h.Key)
-		s.filter.keys = slices.DeleteFunc(s.filter.keys, func(key string) bool { return key == found })
+		s.filter.keys = slices.DeleteFunc(s.filter.keys, h.hasKey)
 		if err := s.print(h); err != nil || len(s.filter.keys) == 0 {
 			return err
 		}
-		s.held = slices.DeleteFunc(s.held, func(h hit) bool { return string(h.Key) == found })
+		s.held = slices.DeleteFunc(s.held, func(h hit) bool { return !s.filter.wantsKey(&h) })
 	}
 }
 
@@ -307,6 +316,9 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 			followed = append(followed, s.Target)
 		}
 		if err := logdir.RefreshBrokers(c.app, followed); err != nil {
+			return err
+		}
+		if err := logdir.CheckTopics(c.app, followed); err != nil {
 			return err
 		}
 		for _, s := range sources {

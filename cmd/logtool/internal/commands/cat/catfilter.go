@@ -1,8 +1,8 @@
 package cat
 
 import (
-	"context"
 	"encoding/hex"
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
+	"github.com/seglog/seglog/cmd/logtool/internal/match"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/record"
 )
@@ -19,15 +21,16 @@ type recordFilter struct {
 	keys, hexKeys, headers   []string
 	keyPattern, valuePattern string
 	schemaFile, message      string
+	registry                 decoding.Flags
 
-	key, value  *regexp.Regexp
+	key, value  *match.Pattern
 	headerTests []headerTest
-	decode      schema.Decoder // nil without a schema
+	schemas     *decoding.Schemas
 }
 
 type headerTest struct {
 	name  string
-	value *regexp.Regexp
+	value *match.Pattern
 }
 
 func (f *recordFilter) addFlags(cmd *cobra.Command) {
@@ -35,14 +38,15 @@ func (f *recordFilter) addFlags(cmd *cobra.Command) {
 	flags.StringArrayVar(&f.keys, "key", nil, "only records with exactly this `KEY`; may be repeated")
 	flags.StringArrayVar(&f.hexKeys, "key-hex", nil, "like --key, with the key in `HEX`")
 	flags.StringVar(&f.keyPattern, "key-match", "", "only records whose key matches this `REGEXP`")
-	flags.StringVar(&f.valuePattern, "value-match", "", "only records whose value (with --schema, its JSON) matches this `REGEXP`")
+	flags.StringVar(&f.valuePattern, "value-match", "", "only records whose value (with a schema, its JSON) matches this `REGEXP`")
 	flags.StringArrayVar(&f.headers, "header", nil, "only records with this header: `NAME[=REGEXP]`; may be repeated")
 	flags.StringVar(&f.schemaFile, "schema", "", "decode values to JSON with this Avro (.avsc) or Protobuf (.proto, .desc) `FILE`")
 	flags.StringVar(&f.message, "message", "", "the `NAME` of the Protobuf message, if the file has several")
+	f.registry.Add(flags, "")
 }
 
-func (f *recordFilter) prepare(ctx context.Context) (err error) {
-	compile := func(flag, pattern string) *regexp.Regexp {
+func (f *recordFilter) prepare(a *app.App) (err error) {
+	compile := func(flag, pattern string) *match.Pattern {
 		if pattern == "" {
 			return nil
 		}
@@ -50,7 +54,7 @@ func (f *recordFilter) prepare(ctx context.Context) (err error) {
 		if bad != nil {
 			err = app.UsageErrorf("--%s: %v", flag, bad)
 		}
-		return re
+		return match.New(re)
 	}
 	f.key, f.value = compile("key-match", f.keyPattern), compile("value-match", f.valuePattern)
 	for _, h := range f.headers {
@@ -64,10 +68,15 @@ func (f *recordFilter) prepare(ctx context.Context) (err error) {
 		}
 		f.keys = append(f.keys, string(key))
 	}
+	if err == nil {
+		f.schemas, err = f.registry.Open(a)
+	}
 	switch {
 	case err != nil:
 	case f.schemaFile != "":
-		f.decode, err = schema.Load(ctx, f.schemaFile, f.message)
+		var decode schema.Decoder
+		decode, err = schema.Load(a.Context(), f.schemaFile, f.message)
+		f.schemas.UseFile(decode)
 	case f.message != "":
 		err = app.UsageErrorf("--message needs --schema")
 	}
@@ -79,18 +88,35 @@ func (f *recordFilter) searches() bool {
 	return len(f.keys)+len(f.headerTests) > 0 || f.key != nil || f.value != nil
 }
 
-func contains(re *regexp.Regexp, b []byte) bool { return re == nil || b != nil && re.Match(b) }
-
-// wantsKeyAndHeaders applies the key and header filters. The value is matched later, because it may
-// need decoding.
-func (f *recordFilter) wantsKeyAndHeaders(r *record.Record) bool {
-	if len(f.keys) > 0 && !slices.ContainsFunc(f.keys, func(key string) bool { return r.Key != nil && string(r.Key) == key }) {
-		return false
-	}
+func (f *recordFilter) wantsHeaders(r *record.Record) bool {
 	for _, want := range f.headerTests {
-		if !slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == want.name && contains(want.value, h.Value) }) {
+		if !slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == want.name && want.value.Matches(h.Value) }) {
 			return false
 		}
 	}
-	return contains(f.key, r.Key)
+	return true
+}
+
+func (f *recordFilter) wantsKey(h *hit) bool {
+	if len(f.keys) > 0 && !slices.ContainsFunc(f.keys, h.hasKey) {
+		return false
+	}
+	return f.key.Matches(h.Key) || h.key.JSON != nil && f.key.Matches(h.key.JSON)
+}
+
+// wantsValue also matches the stored bytes, unless the user has given the schema.
+func (f *recordFilter) wantsValue(h *hit) bool {
+	return f.value.Matches(h.value.Or(h.Value)) || h.value.JSON != nil && f.schemaFile == "" && f.value.Matches(h.Value)
+}
+
+// hasKey compares with the stored key and with its JSON. A decoded string needs no quotes.
+func (h *hit) hasKey(key string) bool {
+	switch {
+	case h.Key != nil && string(h.Key) == key:
+		return true
+	case h.key.JSON == nil:
+		return false
+	}
+	var text string
+	return string(h.key.JSON) == key || h.key.JSON[0] == '"' && json.Unmarshal(h.key.JSON, &text) == nil && text == key
 }

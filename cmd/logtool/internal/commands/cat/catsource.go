@@ -3,7 +3,6 @@ package cat
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
@@ -23,10 +23,12 @@ import (
 type source struct {
 	*catter
 	logdir.Target
-	log      logdir.Reader
-	locator  logdir.Locator
-	flat     *storefs.Flat // may be nil
-	outcomes logdir.Outcomes
+	log         logdir.Reader
+	locator     logdir.Locator
+	flat        *storefs.Flat // may be nil
+	outcomes    logdir.Outcomes
+	decoder     *decoding.Decoder
+	incarnation string // only for --follow
 
 	next, to     int64 // the remaining offset range
 	since, until int64 // the requested time range
@@ -41,25 +43,64 @@ type source struct {
 // hit is a record that is to be printed.
 type hit struct {
 	record.Record
-	aborted bool
-	decoded []byte // the value as JSON, with --schema
+	aborted    bool
+	key, value decoding.Part
 }
 
 // errEnough ends a scan at --limit.
 var errEnough = errors.New("enough records")
 
 func (c *catter) openSource(t logdir.Target) (*source, error) {
+	if t.File != "" && !logdir.IsLogFile(t.File) {
+		return nil, app.Hint(fmt.Errorf("%s has no record batch at its beginning, and is no file of a log", t.File),
+			"if it is compressed, an archive or a pipe, save its segment as a file")
+	}
+	if c.follow && t.File != "" {
+		c.app.Warnf("--follow ends with the segment %s; to follow the log, name %s", t.File, t.Path)
+	} else if t.File == "" && t.Broker == nil && !t.Implicit {
+		logdir.WarnOfRenamed(c.app, t.Path)
+	}
 	log, err := logdir.OpenReader(c.app, t)
 	if err != nil {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, stride: 64, consumed: -1}
+		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, stride: 64, consumed: -1, decoder: c.decoderOf(t)}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
 	}
+	s.warnOfLostEnds()
+	s.warnOfUnknownOutcomes()
+	if c.follow {
+		s.incarnation = t.Incarnation(c.app)
+	}
 	return s, nil
+}
+
+// warnOfLostEnds names the lost first and last segments, which no scan passes.
+func (s *source) warnOfLostEnds() {
+	log, ok := s.log.(*seglog.Log)
+	if !ok {
+		return
+	}
+	stats, _ := log.Stats() // the scan returns the error
+	for _, m := range stats.Recovery.Missing {
+		if m.Next <= stats.Start || m.First >= stats.End {
+			s.app.Warnf("%s: %v are missing: the segment that held them is lost", s.Name(), m)
+		}
+	}
+}
+
+// warnOfUnknownOutcomes warns if a lone segment lacks the marker of a transaction, which may have been aborted.
+func (s *source) warnOfUnknownOutcomes() {
+	log, ok := s.log.(*seglog.Log)
+	if !ok || s.committed || !s.app.IsLoneSegment(log.Dir()) {
+		return
+	}
+	if stable, err := log.LastStableOffset(); err == nil && stable < log.Offsets().End {
+		s.app.Warnf("%s: a transaction from offset %d on does not end in this file, so its records may be aborted", s.Name(), stable)
+	}
 }
 
 // locateOffloaded lets the locator find the positions in offloaded segments, if the format shows positions.
@@ -195,7 +236,12 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			s.late = true
 			continue
 		}
-		if r.Offset < from || r.Offset >= to || r.Timestamp < s.since || !s.filter.wantsKeyAndHeaders(r) {
+		if r.Offset < from || r.Offset >= to || r.Timestamp < s.since || !s.filter.wantsHeaders(r) {
+			continue
+		}
+		h.Record = *r
+		s.decodeKey(h, b.IsControl())
+		if !s.filter.wantsKey(h) {
 			continue
 		}
 		if !asked {
@@ -206,8 +252,8 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			}
 			asked = true
 		}
-		h.Record = *r
-		if s.wantsValue(h, b.IsControl()) {
+		s.decodeValue(h, b.IsControl())
+		if s.filter.wantsValue(h) {
 			if err := take(h); err != nil {
 				return err
 			}
@@ -217,22 +263,6 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 		s.damaged(fmt.Errorf("offsets %d to %d: %w", b.BaseOffset(), b.LastOffset(), bad))
 	}
 	return nil
-}
-
-// wantsValue decodes the value, if there is a schema, and matches it.
-func (s *source) wantsValue(h *hit, control bool) bool {
-	h.decoded = nil
-	if s.filter.decode != nil && h.Value != nil && !control {
-		decoded, err := s.filter.decode(h.Value)
-		if err == nil {
-			h.decoded = decoded
-			return contains(s.filter.value, decoded)
-		}
-		if s.misfit == nil {
-			s.misfit = fmt.Errorf("values that do not match the schema are shown undecoded; the first is at offset %d of %s: %w", h.Offset, s.Name(), err)
-		}
-	}
-	return contains(s.filter.value, h.Value)
 }
 
 // forward prints the records up to the current end of the log.
@@ -252,7 +282,7 @@ func (s *source) forward(ctx context.Context) error {
 // newest returns the last matching record that has not been consumed, or nil. A log can only be read
 // forwards, so it steps back one range at a time and buffers about budget bytes of records.
 func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
-	weight := func(h *hit) int { return 200 + record.RecordSize(h.Record, 0, 0) + len(h.decoded) }
+	weight := func(h *hit) int { return 200 + record.RecordSize(h.Record, 0, 0) + len(h.key.JSON) + len(h.value.JSON) }
 	for len(s.held) == 0 {
 		to, err := s.end()
 		if err != nil || to <= s.next {
@@ -261,7 +291,7 @@ func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
 		s.to, s.held = max(s.next, to-s.stride), nil
 		size := 0
 		err = s.scan(ctx, s.to, to, func(h *hit) error {
-			s.held, size = append(s.held, hit{h.Clone(), h.aborted, h.decoded}), size+weight(h)
+			s.held, size = append(s.held, hit{h.Clone(), h.aborted, h.key, h.value}), size+weight(h)
 			for size > budget && len(s.held) > 1 { // the next step reads it again
 				size -= weight(&s.held[0])
 				s.to, s.held[0], s.held = s.held[0].Offset+1, hit{}, s.held[1:]
@@ -281,7 +311,10 @@ func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
 
 // refresh picks up what another process has written.
 func (s *source) refresh() error {
-	if err := s.log.Refresh(); err != nil {
+	err := s.log.Refresh()
+	if now := s.Incarnation(s.app); s.incarnation != "" && now != "" && now != s.incarnation {
+		return app.NotFoundf("%s was deleted and created again, so its offsets begin anew", s.Name())
+	} else if err != nil {
 		return err
 	}
 	s.outcomes.Refresh()
@@ -301,10 +334,7 @@ func (s *source) print(h *hit) (err error) {
 		if !s.selection.Single {
 			obj.String("topic", s.Topic).Int("partition", int64(s.Partition))
 		}
-		if obj.Record(&h.Record).Flag("aborted", h.aborted); h.decoded != nil {
-			obj.Value("decoded", json.RawMessage(h.decoded))
-		}
-		err = out.Emit(obj)
+		err = out.Emit(decoding.AddParts(obj.Record(&h.Record).Flag("aborted", h.aborted), h.key, h.value))
 	} else {
 		err = s.printText(h)
 	}
@@ -320,8 +350,9 @@ func (s *source) print(h *hit) (err error) {
 
 func (s *source) printText(h *hit) (err error) {
 	out := s.app.Out
-	if h.decoded != nil {
-		h.Value = h.decoded
+	value := h.value
+	if s.filter.schemaFile != "" { // in every form, also raw
+		h.Value, value = value.Or(h.Value), decoding.Part{}
 	}
 	if h.aborted && (out.Raw() || !s.text.aborted) {
 		s.unmarked++
@@ -330,7 +361,10 @@ func (s *source) printText(h *hit) (err error) {
 		_, err = out.Write(h.Value)
 		return err
 	}
-	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted}
+	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted, key: h.key, value: value}
+	if log, ok := s.log.(*seglog.Log); ok && s.Topic == "" && s.app.IsLoneSegment(log.Dir()) {
+		at.Topic = s.Path
+	}
 	if s.text.position {
 		at.position, err = s.locator.Position(h.Offset)
 		if err != nil {

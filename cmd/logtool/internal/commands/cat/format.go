@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -25,8 +26,9 @@ type recordFormat struct {
 // recordPlace holds the facts about a record that are not stored in the record.
 type recordPlace struct {
 	layout.Dir
-	position int64
-	aborted  bool
+	position   int64
+	aborted    bool
+	key, value decoding.Part
 }
 
 type formatPart struct {
@@ -142,9 +144,9 @@ func (f *recordFormat) append(dst []byte, r *record.Record, at recordPlace) []by
 				dst = append(dst, app.TimeText(r.Timestamp)...)
 			}
 		case 'k':
-			dst = appendBytes(dst, r.Key, p.form)
+			dst = appendPart(dst, r.Key, at.key, p.form)
 		case 'v':
-			dst = appendBytes(dst, r.Value, p.form)
+			dst = appendPart(dst, r.Value, at.value, p.form)
 		case 'K':
 			dst = appendLength(dst, r.Key)
 		case 'V':

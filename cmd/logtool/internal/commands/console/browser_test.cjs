@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { execFileSync, spawn } = require("node:child_process");
 const fs = require("node:fs");
+const net = require("node:net");
 const path = require("node:path");
 const readline = require("node:readline");
 const { chromium } = require("playwright-core");
@@ -163,6 +164,27 @@ async function checkSearchAndFollow(v, broker) {
   await v.check("follow");
 }
 
+async function checkSchemasAndExport(v, broker) {
+  const schema = JSON.stringify({ type: "record", name: "R", fields: [{ name: "state", type: "string" }] });
+  const json = (topic, record) => run(["append", `${broker}/${topic}`, "--create", "--input", "json", "-q"], JSON.stringify(record));
+  json("_schemas", { key: { keytype: "SCHEMA", subject: "avro-value", version: 1 }, value: { id: 1, schema } });
+  json("avro", { value: "\0\0\0\0\x02unknown" });
+  json("avro", { value: "\0\0\0\0\x01\x06new" });
+  await v.go("topics/avro/0/1");
+  await v.press("link", "Edit as JSON");
+  await v.page.locator("[name=value]").fill(JSON.stringify({ state: markup }));
+  await v.check("encode");
+  await v.press("button", "Send");
+  const shown = await v.text("pre[aria-label=Value]");
+  await v.go("topics/avro");
+  await v.check("decoded");
+  await v.label("Search").fill(shown);
+  await v.press("button", "Show");
+  await v.check("decoded-search");
+  const [download] = await Promise.all([v.page.waitForEvent("download"), v.page.getByRole("button", { name: "Export JSON lines" }).click()]);
+  assert.deepEqual(JSON.parse(fs.readFileSync(await download.path())).decoded, { state: markup });
+}
+
 async function checkChanges(v, broker) {
   await v.go("topics");
   await v.press("link", "Create a topic");
@@ -195,7 +217,70 @@ async function checkChanges(v, broker) {
     await v.check("preview");
     await v.press("button", "Reset to these offsets");
     assert.equal(committed(), 0);
+    await v.press("button", "Preview the deletion");
+    await v.check("deletion");
+    await v.press("button", "Delete the group");
+    assert.match(await v.text(), /The group was deleted/);
   }
+
+  await v.go("topics/worst/settings");
+  await v.press("link", "Preview");
+  await v.check("empty");
+  await v.press("button", "Delete these records");
+  assert.equal(run(["cat", `${broker}/worst`]), "");
+}
+
+const freePort = () => new Promise((done) => {
+  const socket = net.createServer().listen(0, "127.0.0.1", () => {
+    const { port } = socket.address();
+    socket.close(() => done(port));
+  });
+});
+
+// checkProxy uses plain HTTP and a name other than localhost, so the browser sends no Sec-Fetch headers.
+async function checkProxy(browser) {
+  const server = await start("serve", "proxied", "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--topic", "orders",
+    "--console-host", "console.test", "--console-base-path", "/kafka");
+  const [upstream, passing, stripping, other] = [new URL(server.console).origin, await freePort(), await freePort(), await freePort()];
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`).join(" ");
+  fs.writeFileSync(path.join(out, "nginx.conf"), `daemon off; master_process off; pid nginx.pid; events {}
+    http { access_log access.log; ${temporary} proxy_set_header Host $host;
+      server { listen 127.0.0.1:${passing}; location /kafka/ { proxy_pass ${upstream}; } }
+      server { listen 127.0.0.1:${stripping}; location /kafka/ { proxy_pass ${upstream}/; } }
+      server { listen 127.0.0.1:${other}; default_type text/html; return 200 '<title>another site</title>'; } }`);
+  children.push(spawn("nginx", ["-p", out, "-c", "nginx.conf", "-e", "stderr"], { stdio: "inherit" }));
+  while (!await fetch(`http://127.0.0.1:${other}`).then(() => true, () => false));
+
+  for (const port of [passing, stripping]) {
+    const v = await Visitor.open(browser, `http://console.test:${port}/kafka/`);
+    await v.go("");
+    await v.press("link", "orders");
+    await v.press("link", "Follow");
+    run(["append", `kafka://${server.listen}/orders`, "-q"], `followed ${port}\n`);
+    await v.page.locator("#records .value", { hasText: `followed ${port}` }).waitFor();
+    await v.press("link", "Send");
+    await v.page.locator("[name=value]").fill("sent");
+    await v.press("button", "Send");
+    assert.equal(`${await v.download("Download Value")}`, "sent");
+    await v.check("proxy");
+    await v.page.close();
+  }
+
+  const site = await browser.newPage();
+  await site.goto(`http://console.test:${other}/`);
+  const proxied = `http://console.test:${passing}/kafka`;
+  const logged = async (pattern) => {
+    for (;;) {
+      const line = fs.readFileSync(path.join(out, "access.log"), "utf8").match(pattern);
+      if (line) return line[1];
+      await site.evaluate(() => fetch("/"));
+    }
+  };
+  await site.setContent(`<img src="${proxied}/health?check=image">`);
+  assert.equal(await logged(/check=image \S+ (\d+)/), "403");
+  await site.evaluate((url) => fetch(url, { method: "POST", mode: "no-cors", headers: { Accept: "text/html" }, body: new URLSearchParams({ confirm: "orders" }) })
+    .catch(() => {}), `${proxied}/topics/orders/delete`);
+  assert.equal(await logged(/orders\/delete \S+ (\d+)/), "403");
 }
 
 async function checkStorage(v) {
@@ -245,7 +330,7 @@ async function main() {
     "--remote-interval", "100ms", "--sync", "never");
   const broker = `kafka://${server.listen}`;
   fill(broker);
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM });
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--no-proxy-server", "--host-resolver-rules=MAP console.test 127.0.0.1"] });
   try {
     const v = await Visitor.open(browser, server.console);
     do await v.go("storage?filter=orders"); while (await v.page.locator("rect.offloaded").count() < 12);
@@ -254,7 +339,9 @@ async function main() {
     await checkSearchAndFollow(v, broker);
     await checkChanges(v, broker);
     await checkStorage(v);
+    await checkSchemasAndExport(v, broker);
     await checkDamage(v);
+    await checkProxy(browser);
   } finally {
     await browser.close();
   }

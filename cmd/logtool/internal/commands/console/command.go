@@ -4,15 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/cmd/logtool/internal/schema"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/server/access"
 )
 
@@ -31,7 +29,7 @@ Ctrl-C stops it.
 
 The console counts records exactly, searches and follows them, shows the lag of groups,
 and draws the segments of each partition. "logtool serve --console" has the same pages,
-and can also create topics, send records and reset groups.
+and can also change topics and groups, and send records.
 
 A non-loopback address requires --tls-cert, and --users or --tls-client-ca. With --users,
 each user logs in, and sees what the ACLs allow.`,
@@ -96,6 +94,7 @@ func checkPath(ctx context.Context, a *app.App, path string) error {
 		return err
 	}
 	defer s.run.Close()
+	s.run.Patience = 0 // a broker may still be starting
 	selection, err := logdir.SelectWhole(s.run, []string{s.path}, nil)
 	if err != nil || !selection.Single {
 		return err
@@ -112,38 +111,18 @@ func checkPath(ctx context.Context, a *app.App, path string) error {
 // Flags are the flags that both commands have for the console.
 type Flags struct {
 	// Hosts are the names that a browser may use, besides localhost and IP addresses.
-	Hosts   []string
-	schemas []string
-	prefix  string
+	Hosts []string
+	// BasePath is the path under which a proxy serves the console.
+	BasePath string
+	schemas  decoding.Flags
+	prefix   string
 }
 
 // AddFlags adds the flags, each with the prefix before its name.
 func (f *Flags) AddFlags(flags *pflag.FlagSet, prefix string) {
 	f.prefix = prefix
 	flags.StringSliceVar(&f.Hosts, prefix+"host", nil, "let browsers reach the console under this `NAME`, besides localhost and IP addresses")
-	flags.StringArrayVar(&f.schemas, prefix+"schema", nil, "decode values in the console with an Avro or Protobuf schema: `[TOPIC=]SCHEMA[#MESSAGE]`")
-}
-
-func (f *Flags) loadSchemas(ctx context.Context) (map[string]schema.Decoder, error) {
-	decoders := map[string]schema.Decoder{}
-	for _, arg := range f.schemas {
-		topic, file, found := strings.Cut(arg, "=")
-		if !found || layout.CheckTopic(topic) != nil {
-			topic, file = "", arg
-		}
-		file, message, _ := strings.Cut(file, "#")
-		decode, err := schema.Load(ctx, file, message)
-		if err != nil {
-			return nil, app.UsageErrorf("--%sschema: %w", f.prefix, err)
-		}
-		decoders[topic] = decode
-	}
-	return decoders, nil
-}
-
-func (c *Console) decoderOf(topic string) schema.Decoder {
-	if decode := c.decoders[topic]; decode != nil {
-		return decode
-	}
-	return c.decoders[""]
+	flags.StringVar(&f.BasePath, prefix+"base-path", "", "serve the console under `/PREFIX`, as for a proxy")
+	f.schemas.Add(flags, prefix)
+	f.schemas.AddFiles()
 }

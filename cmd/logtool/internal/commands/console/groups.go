@@ -3,8 +3,6 @@ package console
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"math"
 	"net/url"
 	"regexp"
 	"slices"
@@ -14,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
@@ -58,19 +57,23 @@ func (r *request) groupNames() ([]string, error) {
 	}
 	names, err := d.Names(r.ctx)
 	if err != nil {
-		r.notef("Some groups cannot be read: %v", err)
+		r.notef("The list of groups is incomplete: %v", err)
+		r.lacksGroups = true
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return !r.may(describe, onGroup, name) }), nil
 }
 
 type group struct {
 	offsetslog.GroupDescription
-	Share     bool
-	Positions []position
+	Undescribed bool // only its name and Err are known
+	Share       bool
+	Positions   []position
 	// These are set by measure.
 	Lag    browse.Count
 	Oldest int64
 	Err    error
+	// Unmeasured is the number of partitions that Lag and Oldest leave out, because they cannot be read here.
+	Unmeasured int
 	// Uncommitted names the partitions of the group's topics that have records but no committed offset.
 	Uncommitted []string
 }
@@ -128,6 +131,9 @@ func (r *request) measure(g *group) {
 		at := &g.Positions[i]
 		r.measurePosition(at, g.Share)
 		g.Lag.Add(at.Unread)
+		if at.Err != nil {
+			g.Unmeasured++
+		}
 		if at.Oldest != record.NoTimestamp && (g.Oldest == record.NoTimestamp || at.Oldest < g.Oldest) {
 			g.Oldest = at.Oldest
 		}
@@ -175,7 +181,7 @@ func (r *request) measurePosition(at *position, share bool) {
 // partitionOf opens a partition. It returns nil if that is not here, or cannot be read.
 func (r *request) partitionOf(tp offsetslog.TopicPartition) *browse.Partition {
 	t, _ := r.topicNamed(tp.Topic) // the lag in offsets is shown instead
-	if p := t.numbered(tp.Partition); p != nil && r.open(p).Err == nil {
+	if p := t.Numbered(tp.Partition); p != nil && r.open(p).Err == nil {
 		return p
 	}
 	return nil
@@ -188,20 +194,20 @@ func (r *request) groupsPage() (*response, error) {
 	}
 	filter := strings.ToLower(strings.TrimSpace(r.query.Get("filter")))
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(strings.ToLower(name), filter) })
-	from, to, pager := r.paged("page", len(names), pageRows)
+	from, to, pager := website.Paged(r.http, "page", len(names), pageRows)
 	var rows []*group
 	for _, name := range names[from:to] {
 		if g, err := r.group(name); err == nil {
 			rows = append(rows, g)
 		} else if !errors.Is(err, offsetslog.ErrGroupNotFound) {
-			r.notef("%v", err)
+			rows = append(rows, &group{GroupDescription: offsetslog.GroupDescription{GroupListing: offsetslog.GroupListing{Group: name}}, Err: err, Undescribed: true})
 		}
 	}
 	r.counting.Began = time.Now()
 	for _, g := range rows {
 		r.measure(g)
 	}
-	return r.page("groups", "Groups", data{"Rows": rows, "Pager": pager})
+	return r.page("groups", "Groups", data{"Rows": rows, "Pager": pager, "Incomplete": r.lacksGroups})
 }
 
 func (r *request) groupOfURL() (*group, error) {
@@ -212,7 +218,7 @@ func (r *request) groupOfURL() (*group, error) {
 	return r.group(name)
 }
 
-// groupPage shows a group. With the parameter "reset" it also previews a reset, which changes nothing.
+// groupPage shows a group. With the parameter "delete" or "reset" it also has a preview, which changes nothing.
 func (r *request) groupPage() (*response, error) {
 	g, err := r.groupOfURL()
 	if err != nil {
@@ -224,118 +230,15 @@ func (r *request) groupPage() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	from, to, pager := r.paged("page", len(g.Positions), 2*pageRows)
+	from, to, pager := website.Paged(r.http, "page", len(g.Positions), 2*pageRows)
 	d := data{"Group": g, "Rows": g.Positions[from:to], "Pager": pager, "AllTopics": topics}
-	if r.query.Has("reset") {
-		if d["Preview"], err = r.previewReset(g); err != nil {
-			return r.refusedForm(err, "group", app.Escaped(g.Group), d)
-		}
+	if r.query.Has("delete") {
+		d["Deletion"], err = r.previewDeletion(g)
+	} else if r.query.Has("reset") {
+		d["Preview"], err = r.previewReset(g)
+	}
+	if err != nil {
+		return r.refusedForm(err, "group", app.Escaped(g.Group), d)
 	}
 	return r.page("group", app.Escaped(g.Group), d)
-}
-
-// resetRow is what a reset would do in one partition.
-type resetRow struct {
-	offsetslog.ResetRow
-	Unread browse.Count
-}
-
-func (r *request) resetTarget() (offsetslog.Target, error) {
-	text := strings.TrimSpace(r.query.Get("to"))
-	kind := r.query.Get("reset")
-	if text != "" && (kind == "earliest" || kind == "latest") {
-		return offsetslog.Target{}, app.UsageErrorf("choose whether %.100q is a time, an offset or a distance, or leave that field empty", text)
-	}
-	switch kind {
-	case "earliest":
-		return offsetslog.ToEarliest(), nil
-	case "latest":
-		return offsetslog.ToLatest(), nil
-	case "offset":
-		n, err := number("the offset", cmp.Or(text, "missing"), 0, math.MaxInt64)
-		return offsetslog.ToOffset(n), err
-	case "shift":
-		n, err := number("the distance", cmp.Or(strings.TrimLeft(text, "+-"), "missing"), 0, math.MaxInt64)
-		if strings.HasPrefix(text, "-") {
-			n = -n
-		}
-		return offsetslog.ShiftBy(n), err
-	case "time":
-		ms, err := app.ParseTime(text, r.run.Now())
-		if err != nil {
-			err = app.UsageErrorf("the time %.100q: %v", text, err)
-		} else {
-			r.notef("The time is %s.", app.TimeText(ms))
-		}
-		return offsetslog.ToTime(time.UnixMilli(ms)), err
-	}
-	return offsetslog.Target{}, app.UsageErrorf("choose where to reset the group to")
-}
-
-func (r *request) previewReset(g *group) (rows []resetRow, err error) {
-	req := offsetslog.ResetRequest{Group: g.Group, Clamp: true}
-	req.To, err = r.resetTarget()
-	if err != nil {
-		return nil, err
-	}
-	if name := r.query.Get("topic"); name == "" {
-		for _, at := range g.Positions {
-			req.Partitions = append(req.Partitions, at.TopicPartition)
-		}
-	} else if t, _ := r.topicNamed(name); t != nil {
-		for _, p := range t.Partitions {
-			req.Partitions = append(req.Partitions, offsetslog.TopicPartition{Topic: name, Partition: p.Partition})
-		}
-	}
-	if len(req.Partitions) == 0 {
-		return nil, app.UsageErrorf("the group has no offsets to reset: choose a topic that exists")
-	}
-	planned, err := r.offsets.ResetGroup(r.ctx, req)
-	for _, row := range planned {
-		lag := browse.Unread(0, row.Lag)
-		if p := r.partitionOf(row.Before.TopicPartition); p != nil && row.Err == nil && !g.Share {
-			lag = r.counting.Count(p, row.Offset)
-		}
-		rows = append(rows, resetRow{row, lag})
-	}
-	return rows, err
-}
-
-// resetGroup commits exactly the offsets that the preview has shown.
-func (r *request) resetGroup() (*response, error) {
-	if r.live == nil {
-		return nil, errReadOnly
-	}
-	g, err := r.groupOfURL()
-	if err != nil {
-		return nil, err
-	}
-	req, to := offsetslog.ResetRequest{Group: g.Group}, map[offsetslog.TopicPartition]int64{}
-	for _, text := range r.http.PostForm["offset"] {
-		var tp offsetslog.TopicPartition
-		var offset int64
-		if _, err := fmt.Sscan(text, &tp.Topic, &tp.Partition, &offset); err != nil {
-			return nil, app.UsageErrorf("the offset is %.300q, want TOPIC PARTITION OFFSET", text)
-		}
-		req.Partitions, to[tp] = append(req.Partitions, tp), offset
-	}
-	if len(to) == 0 {
-		return nil, app.UsageErrorf("the form has no offsets")
-	}
-	req.To = offsetslog.ToOffsets(to)
-	// The first round changes nothing. So a preview that has become out of date changes no partition.
-	for _, execute := range []bool{false, true} {
-		req.Execute = execute
-		rows, err := r.offsets.ResetGroup(r.ctx, req)
-		for _, row := range rows {
-			if row.Err != nil && err == nil {
-				err = app.UsageErrorf("%s-%d: %w", row.Before.Topic, row.Before.Partition, row.Err)
-			}
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	r.logChange("reset a group", "group", g.Group, "partitions", len(to))
-	return redirect(g.URL() + "?done=reset"), nil
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -20,17 +19,13 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server/access"
 )
-
-func damagedSegment(p *browse.Partition, base int64, text string) browse.Finding {
-	return browse.Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: scrub.RepairCommand(p.Path), Offset: base}
-}
 
 // problems returns what a running server or broker reports. Files have problems only after a check.
 func (r *request) problems() (all []browse.Finding, err error) {
@@ -53,61 +48,26 @@ func (r *request) problems() (all []browse.Finding, err error) {
 	return all, nil
 }
 
-// checks has the findings of the last check of each log, so that its strip can show them.
-type checks struct {
-	mu    sync.Mutex
-	byLog map[string][]remembered
-}
-
-// remembered is a finding that holds until its file changes.
-type remembered struct {
-	browse.Finding
-	path, version string
-}
-
-// version returns a text that changes when a file is written, replaced or removed, as by a repair.
-func (r *request) version(path string) string {
-	info, err := r.run.FS.Stat(path)
-	if err != nil {
-		return ""
-	}
-	return fmt.Sprint(info.Size(), info.ModTime())
-}
-
 // damageOf returns the known damage of a partition: from the server's scrub, from its open, and from checks.
 func (r *request) damageOf(p *browse.Partition) (all []browse.Finding) {
 	if r.live != nil {
 		for _, d := range r.live.Dir.Damage() {
 			if d.Topic == p.Topic && d.Partition == p.Partition {
-				all = append(all, damagedSegment(p, d.BaseOffset, d.Problem))
+				all = append(all, browse.DamagedSegment(p, d.BaseOffset, d.Problem))
 			}
 		}
 	}
 	if r.open(p).Log != nil {
 		stats, _ := p.Log.Stats() // the strip has the error
 		for _, m := range stats.Recovery.Missing {
-			all = append(all, damagedSegment(p, m.First, fmt.Sprintf("%v are missing: the segment that held them is lost", m)))
+			all = append(all, browse.DamagedSegment(p, m.First, fmt.Sprintf("%v are missing: the segment that held them is lost", m)))
 		}
 	} else if app.IsDamage(p.Err) {
-		all = append(all, damagedSegment(p, -1, p.Err.Error()))
+		all = append(all, browse.DamagedSegment(p, -1, p.Err.Error()))
 	}
-	for _, f := range r.foundByChecks(func(log string) bool { return log == p.Path }) {
+	for _, f := range r.checks.Found(r.run.FS, func(log string) bool { return log == p.Path }) {
 		if !slices.ContainsFunc(all, func(known browse.Finding) bool { return known.Offset == f.Offset }) {
 			all = append(all, f)
-		}
-	}
-	return all
-}
-
-// foundByChecks returns the damage that checks have found in the wanted logs, unless the file has changed since.
-func (r *request) foundByChecks(wanted func(log string) bool) (all []browse.Finding) {
-	r.checks.mu.Lock()
-	defer r.checks.mu.Unlock()
-	for _, log := range slices.Sorted(maps.Keys(r.checks.byLog)) {
-		for _, f := range r.checks.byLog[log] {
-			if wanted(log) && f.version == r.version(f.path) {
-				all = append(all, f.Finding)
-			}
 		}
 	}
 	return all
@@ -135,7 +95,7 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, byLog := &checked{}, map[string][]remembered{}
+	c, byLog := &checked{}, map[string][]browse.FileDamage{}
 	for _, t := range s.Logs {
 		byLog[t.Path] = nil
 	}
@@ -150,8 +110,7 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 		c.Findings = append(c.Findings, found)
 		for _, t := range s.Logs {
 			if f.Severity == seglog.Damage && filepath.Base(t.Path) == f.Partition {
-				file := filepath.Join(t.Path, f.File)
-				byLog[t.Path] = append(byLog[t.Path], remembered{found, file, r.version(file)})
+				byLog[t.Path] = append(byLog[t.Path], browse.DamageIn(r.run.FS, filepath.Join(t.Path, f.File), found))
 			}
 		}
 		return nil
@@ -163,13 +122,7 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 	if report.Failed > 0 {
 		r.notef("%s could not be checked.", app.Plural(int64(report.Failed), "partition", "partitions"))
 	}
-	r.checks.mu.Lock()
-	defer r.checks.mu.Unlock()
-	if r.checks.byLog == nil {
-		r.checks.byLog = map[string][]remembered{}
-	}
-	maps.Copy(r.checks.byLog, byLog)
-	maps.DeleteFunc(r.checks.byLog, func(_ string, found []remembered) bool { return found == nil })
+	r.checks.Replace(byLog)
 	return c, nil
 }
 
@@ -190,7 +143,7 @@ func (r *request) healthPage() (*response, error) {
 			return nil, err
 		}
 	} else {
-		d["Problems"] = append(problems, r.foundByChecks(func(string) bool { return true })...)
+		d["Problems"] = append(problems, r.checks.Found(r.run.FS, func(string) bool { return true })...)
 	}
 	return r.page("health", "Health", d)
 }
@@ -255,7 +208,7 @@ func (r *request) backupPage() (*response, error) {
 		}
 	}
 	names = append(names, internal...)
-	from, to, pager := r.paged("page", len(names), pageRows)
+	from, to, pager := website.Paged(r.http, "page", len(names), pageRows)
 	d["Point"], d["Logs"], d["Pager"], d["Command"] = point, names[from:to], pager, command
 	return r.page("backup", "Backup", d)
 }

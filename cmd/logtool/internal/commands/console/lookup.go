@@ -7,6 +7,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
+	"github.com/seglog/seglog/cmd/logtool/internal/views"
 	"github.com/seglog/seglog/internal/trace"
 )
 
@@ -57,7 +58,7 @@ func (r *request) lookUp(s *browse.Strip, text string) (steps []step, err error)
 		case trace.Scan:
 			st.Scanned = f.Batches[max(0, len(f.Batches)-maxScanned):]
 		case trace.Found:
-			st.URL = recordURL(s.P.Topic, s.P.Partition, f.Offset)
+			st.URL = views.RecordURL(s.P.Topic, s.P.Partition, f.Offset)
 		}
 		if st.Title != "" {
 			steps = append(steps, st)

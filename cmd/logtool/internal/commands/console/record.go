@@ -8,15 +8,12 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/scrub"
 )
 
-func recordURL(topic string, partition int32, offset int64) string {
-	return fmt.Sprintf("/topics/%s/%d/%d", topic, partition, offset)
-}
-
 func (r *request) record(p *browse.Partition, text string) (*browse.Stored, error) {
-	offset, err := number("the offset", text, 0, math.MaxInt64-1)
+	offset, err := website.Number("the offset", text, 0, math.MaxInt64-1)
 	if err != nil {
 		return nil, err
 	}
@@ -43,18 +40,13 @@ func (r *request) recordPage() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, decoded := browse.DecodeValue(r.decoderOf(s.P.Topic), s.Value)
-	if !decoded && s.Value != nil && r.decoderOf(s.P.Topic) != nil && s.Batch.Marker == "" {
-		r.notef("The value does not match the schema, and is shown as it is stored.")
-	}
-	value := browse.Whole(text, browse.ShownBytes)
-	value.Size, value.Decoded = len(s.Value), decoded
+	key, value := s.Decoded(r.schemasFor(s.P.Target).Decoder(s.P.Topic))
 	var headers []browse.Header
 	for _, h := range s.Headers[:min(len(s.Headers), maxHeaders)] {
 		headers = append(headers, browse.Header{Name: browse.Preview([]byte(h.Key), nil), Value: browse.Preview(h.Value, nil)})
 	}
 	return r.page("record", fmt.Sprintf("%s, offset %d", s.P.Name(), s.Offset), data{
-		"Record": s, "Key": browse.Whole(s.Key, browse.ShownBytes), "Value": value, "Headers": headers,
+		"Record": s, "Key": key, "Value": value, "Headers": headers,
 		"Download": fmt.Sprintf("/download/%s/%d/%d", s.P.Topic, s.P.Partition, s.Offset),
 	})
 }

@@ -13,9 +13,9 @@ import (
 // maxMerged is the number of partitions that one list can show together. Its URL has an offset for each.
 const maxMerged = 200
 
-func (r *request) parseListing(t *topic) (l *browse.Listing, err error) {
+func (r *request) parseListing(t *browse.Topic) (l *browse.Listing, err error) {
 	q := r.query
-	l = &browse.Listing{Search: browse.Search{Committed: q.Has("committed"), Markers: q.Has("markers"), Decode: r.decoderOf(t.Name)}}
+	l = &browse.Listing{Search: browse.Search{Committed: q.Has("committed"), Markers: q.Has("markers"), Decode: r.schemasFor(t.Partitions[0].Target).Decoder(t.Name)}}
 	if in := q.Get("in"); in == "key" || in == "value" || in == "header" {
 		l.In = in
 	}
@@ -47,34 +47,44 @@ func (r *request) recordsPage() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !r.may(read, onTopic, t.Name) {
+	exports := r.query.Has("export")
+	if err := r.require(read, onTopic, t.Name); err != nil && exports {
+		return nil, err
+	} else if err != nil {
 		return redirect(t.URL() + "/partitions"), nil
 	}
 	partitions := t.Partitions
 	if text := r.query.Get("partition"); text != "" {
-		p, err := t.partition(text)
+		p, err := partitionIn(t, text)
 		if err != nil {
 			return nil, err
 		}
 		partitions = []*browse.Partition{p}
-	} else if len(partitions) > maxMerged {
+	} else if len(partitions) > maxMerged && !exports {
 		return redirect(r.link("partition", strconv.Itoa(int(partitions[0].Partition)))), nil
 	}
 	l, err := r.parseListing(t)
 	if err != nil {
 		return r.refusedForm(err, "records", t.Name, data{"Topic": t, "Tab": "records", "Figures": r.figures(t.Partitions...), "List": l})
 	}
+	if exports {
+		return r.export(t, partitions, l)
+	}
 	for _, p := range partitions {
 		r.open(p)
 	}
+	incarnation := t.Incarnation(r.run)
+	if of := r.query.Get("of"); of != "" && incarnation != "" && of != incarnation {
+		l.Restart("The topic was deleted and created again. Its offsets begin anew.")
+	}
 	l.Fill(r.ctx, partitions, r.explain)
-	d := data{"List": l, "Newest": r.link("at", "", "began", "", "go", "", "follow", ""), "Following": r.link("at", "", "began", "", "go", "", "follow", "on")}
-	d["Follow"] = r.link("after", l.Ends.String(), "at", "", "began", "")
+	d := data{"List": l, "Newest": r.link("at", "", "began", "", "of", "", "go", "", "follow", ""), "Following": r.link("at", "", "began", "", "of", "", "go", "", "follow", "on")}
+	d["Follow"] = r.link("after", l.Ends.String(), "of", incarnation, "at", "", "began", "")
 	if l.Left > 0 {
-		d["Next"] = r.link("at", l.Next.String(), "began", l.Began.String(), "follow", "")
+		d["Next"] = r.link("at", l.Next.String(), "began", l.Began.String(), "of", incarnation, "follow", "")
 	}
 	if r.http.Header.Get("X-Rows-Only") != "" { // the script asks for more rows, and needs no counts
-		d["Topic"], d["Tab"], d["Figures"] = t, "records", figures{}
+		d["Topic"], d["Tab"], d["Figures"] = t, "records", browse.Figures{}
 		return r.page("records", t.Name, d)
 	}
 	r.counting.Began = time.Now()

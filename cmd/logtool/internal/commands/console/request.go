@@ -2,14 +2,12 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -17,17 +15,18 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/server/access"
 )
 
 const (
-	// transferTimeout is the time that a browser has to send a request, and to read a response.
-	transferTimeout = time.Minute
 	// maxFormBytes is enough for a value of 4 MiB in any encoding.
 	maxFormBytes = 16 << 20
 	// sessionAge is how long a connection to a broker, or the listing of a store, is used again.
 	sessionAge = 30 * time.Second
+	// brokerPatience is how long a page waits for a broker that may be down, unless --timeout is set.
+	brokerPatience = 2 * time.Second
 )
 
 type handler func(*request) (*response, error)
@@ -37,6 +36,9 @@ type response struct {
 	status int
 	header http.Header
 	body   []byte
+
+	export  *browse.Export // set if body is one step of it
+	refusal string         // the text of an error page
 }
 
 func redirect(to string) *response {
@@ -53,12 +55,15 @@ type request struct {
 	client access.Client
 	live   *Live // nil in a read-only console
 
-	counting browse.Counting
+	counting  browse.Counting
+	exporting *browse.Export // nil in its first step
+	dirs      []*logdir.Dir  // that the path names; set with all
 
-	all       []*topic // nil until topics is called
-	hasGroups bool     // a log directory has __consumer_offsets; set with all
-	offsets   *offsets.Dir
-	closers   []func()
+	all         []*browse.Topic // nil until topics is called
+	hasGroups   bool            // a log directory has __consumer_offsets; set with all
+	lacksGroups bool            // groupNames has returned an incomplete list
+	offsets     *offsets.Dir
+	closers     []func()
 }
 
 // session is what the code of the commands works with.
@@ -73,6 +78,7 @@ type session struct {
 func openSession(ctx context.Context, a *app.App, path string) (_ *session, err error) {
 	s := &session{path: path, made: time.Now()}
 	s.run = a.Fork(ctx, &s.notes)
+	s.run.Patience = brokerPatience
 	if kafka.IsURL(path) || !logdir.IsURL(s.run, path) {
 		return s, nil
 	}
@@ -89,25 +95,36 @@ func openSession(ctx context.Context, a *app.App, path string) (_ *session, err 
 }
 
 func (c *Console) serve(w http.ResponseWriter, in *http.Request, h handler) {
+	if website.IsEmbedded(in) {
+		http.Error(w, "the pages of the console cannot be part of another page", http.StatusForbidden)
+		return
+	}
 	in.Body = http.MaxBytesReader(w, in.Body, maxFormBytes)
 	r := &request{Console: c, ctx: in.Context(), http: in, query: in.URL.Query()}
 	resp := r.answer(h)
 	for name, values := range resp.header {
 		w.Header()[name] = values
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTimeout))
+	if to := resp.header.Get("Location"); to != "" {
+		w.Header().Set("Location", c.BasePath+to)
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(website.TransferTimeout))
 	w.WriteHeader(resp.status)
 	_, _ = w.Write(resp.body) // the browser has gone
+	c.finishExport(w, in, h, resp.export)
 }
 
 func (r *request) answer(h handler) *response {
 	var err error
-	r.client, err = r.identify(r.http)
+	r.client, err = r.Identify(r.http)
 	if err != nil {
 		return r.errorPage(err)
 	}
 	if err := r.http.ParseForm(); err != nil {
 		return r.errorPage(app.UsageErrorf("cannot read the form, which may have up to %s: %v", app.SizeText(maxFormBytes), err))
+	}
+	if err := r.CheckOrigin(r.http, r.client.User); err != nil {
+		return r.errorPage(err)
 	}
 	select {
 	case r.turns <- struct{}{}:
@@ -178,13 +195,36 @@ func (r *request) usePath() (err error) {
 	r.closers = append(r.closers, func() {
 		logdir.Forget(s.run)
 		s.notes.Reset()
+		s.run.ForgetWarnings()
 		if (s.view != nil || kafka.IsURL(s.path)) && time.Since(s.made) < sessionAge {
 			r.keep(s)
 		} else {
 			s.run.Close()
 		}
 	})
-	return nil
+	for _, text := range r.app.ArgumentWarnings {
+		r.notef("%s", text)
+	}
+	return r.surveyBrokers()
+}
+
+// surveyBrokers notes the brokers that are down, so that the rest of the request does not wait for them.
+func (r *request) surveyBrokers() error {
+	if !kafka.IsURL(r.path) {
+		return nil
+	}
+	c, _, err := logdir.Connect(r.run, r.path)
+	if err != nil {
+		return err
+	}
+	down, err := c.Survey(r.ctx)
+	for _, cause := range down {
+		r.notef("This page may be incomplete: %v", cause)
+	}
+	if err != nil {
+		r.made = time.Time{} // the next request connects again
+	}
+	return err
 }
 
 // keep replaces the idle session, and closes the new one when it gets too old.
@@ -220,55 +260,10 @@ func (r *request) connect() (*kafka.Client, error) {
 
 // logChange records who has changed what.
 func (r *request) logChange(change string, args ...any) {
-	r.opts.Server.Logger.Info("a change in the console", append([]any{"change", change, "user", r.client.User, "peer", r.http.RemoteAddr}, args...)...)
+	r.Server.Logger.Info("a change in the console", append([]any{"change", change, "user", r.client.User, "peer", r.http.RemoteAddr}, args...)...)
 }
 
 // notef adds a warning to the top of the page.
 func (r *request) notef(format string, args ...any) { fmt.Fprintf(&r.notes, format+"\n", args...) }
 
-// number parses a number of a URL or a form. An empty text gives the default.
-func number(name, text string, byDefault, most int64) (int64, error) {
-	if text == "" {
-		return byDefault, nil
-	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > most {
-		return 0, app.UsageErrorf("%s is %.40q, want a number from 0 to %d", name, text, most)
-	}
-	return n, nil
-}
-
-// link returns the URL of this page with other values for some parameters. An empty value removes one.
-func (r *request) link(pairs ...string) string {
-	query := r.http.URL.Query()
-	for i := 0; i < len(pairs); i += 2 {
-		query.Set(pairs[i], pairs[i+1])
-	}
-	for name := range query {
-		if query.Get(name) == "" {
-			query.Del(name)
-		}
-	}
-	return (&url.URL{Path: r.http.URL.Path, RawPath: r.http.URL.RawPath, RawQuery: query.Encode()}).String()
-}
-
-// pager is the position in a long list.
-type pager struct {
-	First, Last, Total int
-	Previous, Next     string
-}
-
-// paged returns the range of a list of the given length that the parameter `name` selects.
-func (r *request) paged(name string, total, size int) (from, to int, p pager) {
-	n, _ := strconv.Atoi(cmp.Or(r.query.Get(name), "1"))
-	n = max(1, min(n, (total+size-1)/size))
-	from, to = (n-1)*size, min(n*size, total)
-	p = pager{First: from + 1, Last: to, Total: total}
-	if n > 1 {
-		p.Previous = r.link(name, strconv.Itoa(n-1))
-	}
-	if to < total {
-		p.Next = r.link(name, strconv.Itoa(n+1))
-	}
-	return from, to, p
-}
+func (r *request) link(pairs ...string) string { return website.Link(r.http, pairs...) }

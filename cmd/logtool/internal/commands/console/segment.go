@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/timeindex"
@@ -18,7 +19,7 @@ import (
 // indexPage is a page of the entries of an index.
 type indexPage[E any] struct {
 	Entries []numbered[E]
-	Pager   pager
+	Pager   website.Pager
 	Err     error
 }
 
@@ -38,7 +39,7 @@ func pageOfIndex[E any](r *request, parameter string, x indexOf[E], err error) (
 		return indexPage[E]{Err: err}
 	}
 	defer x.Close()
-	from, to, pager := r.paged(parameter, x.Len(), pageRows/2)
+	from, to, pager := website.Paged(r.http, parameter, x.Len(), pageRows/2)
 	for n := from; n < to; n++ {
 		page.Entries = append(page.Entries, numbered[E]{n, x.At(n)})
 	}
@@ -51,7 +52,7 @@ func (r *request) segmentPage() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	base, err := number("the base offset", r.http.PathValue("base"), 0, math.MaxInt64)
+	base, err := website.Number("the base offset", r.http.PathValue("base"), 0, math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func (r *request) segmentPage() (*response, error) {
 		return nil, app.NotFoundf("%s has no segment %d; retention or compaction may have removed it", p.Name(), base)
 	}
 	seg := s.Segments[i]
-	from, err := number("from", r.query.Get("from"), base, math.MaxInt64)
+	from, err := website.Number("from", r.query.Get("from"), base, math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}

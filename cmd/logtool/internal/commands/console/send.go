@@ -6,15 +6,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/views"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/record"
 )
 
-func (r *request) sendData(t *topic, form browse.Form) data {
+func (r *request) sendData(t *browse.Topic, form browse.Form) data {
 	form.Headers = append(slices.Clip(form.Headers), browse.Field{Encoding: "text"}, browse.Field{Encoding: "text"})
 	return data{"Topic": t, "Tab": "send", "Figures": r.figures(t.Partitions...), "Send": form}
 }
@@ -28,6 +29,9 @@ func (r *request) sendPage() (*response, error) {
 	if r.live == nil {
 		return nil, errReadOnly
 	}
+	if !(offers{r}).SendAgain() {
+		return nil, r.require(write, onTopic, t.Name)
+	}
 	form := browse.Form{Value: browse.Field{Encoding: "text"}}
 	if r.query.Has("offset") {
 		if form, err = r.formOfRecord(t); err != nil {
@@ -37,17 +41,20 @@ func (r *request) sendPage() (*response, error) {
 	return r.page("send", t.Name, r.sendData(t, form))
 }
 
-func (r *request) formOfRecord(t *topic) (form browse.Form, err error) {
+func (r *request) formOfRecord(t *browse.Topic) (form browse.Form, err error) {
 	if err := r.require(read, onTopic, t.Name); err != nil {
 		return form, err
 	}
-	p, err := t.partition(r.query.Get("partition"))
+	p, err := partitionIn(t, r.query.Get("partition"))
 	if err != nil {
 		return form, err
 	}
 	s, err := r.record(r.open(p), r.query.Get("offset"))
 	if err != nil {
 		return form, err
+	}
+	if r.query.Has("json") {
+		return browse.FormOf(s).WithJSON(s, r.schemasFor(p.Target).Decoder(t.Name)), nil
 	}
 	return browse.FormOf(s), nil
 }
@@ -60,8 +67,9 @@ func (r *request) send() (*response, error) {
 	posted := r.http.PostForm
 	form := browse.Form{
 		Partition: strings.TrimSpace(posted.Get("partition")),
-		Key:       browse.Field{Text: posted.Get("key"), Encoding: posted.Get("key-encoding")},
-		Value:     browse.Field{Text: posted.Get("value"), Encoding: posted.Get("value-encoding")},
+		Original:  posted.Get("original"),
+		Key:       browse.Field{Text: posted.Get("key"), Encoding: posted.Get("key-encoding"), Subject: posted.Get("key-subject")},
+		Value:     browse.Field{Text: posted.Get("value"), Encoding: posted.Get("value-encoding"), Subject: posted.Get("value-subject")},
 	}
 	names, texts, encodings := posted["header-name"], posted["header-value"], posted["header-encoding"]
 	if len(texts) != len(names) || len(encodings) != len(names) {
@@ -87,7 +95,10 @@ func (r *request) send() (*response, error) {
 func (r *request) produce(topic string, form browse.Form) (url string, err error) {
 	c, err := r.connect()
 	if err == nil {
-		err = r.require(kmsg.ACLOperationWrite, onTopic, topic) // the server's refusal would name the right to get a producer id
+		err = r.require(write, onTopic, topic) // the server's refusal would name the right to get a producer id
+	}
+	if err == nil {
+		form, err = form.Encoded(topic, r.schemasFor(logdir.Target{}))
 	}
 	if err != nil {
 		return "", err
@@ -107,7 +118,10 @@ func (r *request) produce(topic string, form browse.Form) (url string, err error
 	if rec.Key != nil {
 		chosen = int64(seglog.PartitionFor(rec.Key, int32(len(t.Partitions))))
 	}
-	n, err := number("the partition", form.Partition, chosen, int64(len(t.Partitions)-1))
+	if n, same := form.OriginalPartition(topic, rec.Key); same && n < len(t.Partitions) {
+		chosen = int64(n)
+	}
+	n, err := website.Number("the partition", form.Partition, chosen, int64(len(t.Partitions)-1))
 	if err != nil {
 		return "", err
 	}
@@ -128,5 +142,5 @@ func (r *request) produce(topic string, form browse.Form) (url string, err error
 	if !r.may(read, onTopic, topic) {
 		return fmt.Sprintf("/topics/%s/send?done=sent", topic), nil
 	}
-	return recordURL(topic, int32(n), at.BaseOffset) + "?done=sent", nil
+	return views.RecordURL(topic, int32(n), at.BaseOffset) + "?done=sent", nil
 }

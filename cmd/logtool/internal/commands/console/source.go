@@ -13,21 +13,13 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 )
 
 // This file lists and opens the partitions of a server, a directory, a store or a broker.
-
-type topic struct {
-	Name       string
-	Internal   bool
-	Partitions []*browse.Partition // in order; a directory may lack some
-}
-
-// URL is the page of the topic's records.
-func (t *topic) URL() string { return "/topics/" + t.Name }
 
 // unnamedLog is the topic of a log whose directory is not named TOPIC-NUMBER.
 const unnamedLog = "log"
@@ -39,6 +31,7 @@ func (r *request) targets() (all []logdir.Target, err error) {
 			return nil, err
 		}
 		r.hasGroups = len(s.Dirs) > 0 && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == offsetslog.Topic })
+		r.dirs = s.Dirs
 		return s.Logs, nil
 	}
 	for _, p := range r.live.Dir.Partitions() {
@@ -53,7 +46,7 @@ func (r *request) targets() (all []logdir.Target, err error) {
 }
 
 // topics returns the topics that the user may see, sorted. It opens no log.
-func (r *request) topics() ([]*topic, error) {
+func (r *request) topics() ([]*browse.Topic, error) {
 	if r.all != nil {
 		return r.all, nil
 	}
@@ -61,32 +54,32 @@ func (r *request) topics() ([]*topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []*topic{}
+	all := []*browse.Topic{}
 	for i, t := range targets {
 		if t.Topic == "" {
 			t.Topic, t.Partition = unnamedLog, int32(i)
 		}
 		if len(all) == 0 || all[len(all)-1].Name != t.Topic {
-			all = append(all, &topic{Name: t.Topic, Internal: brokermeta.IsInternal(t.Topic)})
+			all = append(all, &browse.Topic{Name: t.Topic, Internal: brokermeta.IsInternal(t.Topic)})
 		}
 		last := all[len(all)-1]
 		last.Partitions = append(last.Partitions, &browse.Partition{Target: t})
 	}
-	r.all = slices.DeleteFunc(all, func(t *topic) bool { return !r.may(describe, onTopic, t.Name) })
+	r.all = slices.DeleteFunc(all, func(t *browse.Topic) bool { return !r.may(describe, onTopic, t.Name) })
 	return r.all, nil
 }
 
 // topicNamed returns nil if there is no such topic, or if the user may not see it.
-func (r *request) topicNamed(name string) (*topic, error) {
+func (r *request) topicNamed(name string) (*browse.Topic, error) {
 	all, err := r.topics()
-	if i, found := slices.BinarySearchFunc(all, name, func(t *topic, name string) int { return strings.Compare(t.Name, name) }); found {
+	if i, found := slices.BinarySearchFunc(all, name, func(t *browse.Topic, name string) int { return strings.Compare(t.Name, name) }); found {
 		return all[i], nil
 	}
 	return nil, err
 }
 
 // topic returns the topic of the URL, if the user has the given right on it.
-func (r *request) topic(op kmsg.ACLOperation) (*topic, error) {
+func (r *request) topic(op kmsg.ACLOperation) (*browse.Topic, error) {
 	name := r.http.PathValue("topic")
 	if err := r.require(op, onTopic, name); err != nil {
 		return nil, err
@@ -98,24 +91,12 @@ func (r *request) topic(op kmsg.ACLOperation) (*topic, error) {
 	return t, err
 }
 
-// numbered returns nil if the topic lacks the partition. t may be nil.
-func (t *topic) numbered(n int32) *browse.Partition {
-	if t == nil {
-		return nil
-	}
-	i, found := slices.BinarySearchFunc(t.Partitions, n, func(p *browse.Partition, n int32) int { return cmp.Compare(p.Partition, n) })
-	if !found {
-		return nil
-	}
-	return t.Partitions[i]
-}
-
-func (t *topic) partition(text string) (*browse.Partition, error) {
-	n, err := number("the partition", text, 0, math.MaxInt32)
+func partitionIn(t *browse.Topic, text string) (*browse.Partition, error) {
+	n, err := website.Number("the partition", text, 0, math.MaxInt32)
 	if err != nil {
 		return nil, err
 	}
-	if p := t.numbered(int32(n)); p != nil {
+	if p := t.Numbered(int32(n)); p != nil {
 		return p, nil
 	}
 	return nil, app.NotFoundf("topic %q has no partition %d here", t.Name, n)
@@ -128,7 +109,7 @@ func (r *request) partition(op kmsg.ACLOperation) (*browse.Partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := t.partition(r.http.PathValue("partition"))
+	p, err := partitionIn(t, r.http.PathValue("partition"))
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +134,7 @@ func (r *request) open(p *browse.Partition) *browse.Partition {
 	if r.live == nil {
 		r.closers = append(r.closers, func() { reader.Close() })
 	}
-	if err := p.Use(reader, r.live != nil && r.opts.Server.Sync == seglog.SyncAlways); err != nil {
+	if err := p.Use(reader, r.live != nil && r.Server.Sync == seglog.SyncAlways); err != nil {
 		r.notef("%s: its open transactions are unknown: %v", p.Name(), err)
 	}
 	return p

@@ -1,11 +1,11 @@
 package console
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -32,7 +32,8 @@ func (r *request) groupPins() map[offsetslog.TopicPartition][]browse.Pin {
 		}
 		g, err := r.group(names[i])
 		if err != nil {
-			continue // the page of the groups has the reason
+			r.notef("A group is not drawn: %v", err)
+			continue
 		}
 		for _, at := range g.Positions {
 			if at.Offset >= 0 {
@@ -45,35 +46,7 @@ func (r *request) groupPins() map[offsetslog.TopicPartition][]browse.Pin {
 
 // draw returns the strip of a partition. groups may be nil.
 func (r *request) draw(p *browse.Partition, groups map[offsetslog.TopicPartition][]browse.Pin) *browse.Strip {
-	s := &browse.Strip{P: r.open(p), Damage: r.damageOf(p)}
-	infos, err := p.Segments(r.run)
-	if err != nil {
-		s.Err = err
-		return s
-	}
-	for _, info := range infos {
-		seg := browse.Segment{SegmentInfo: info, URL: fmt.Sprintf("%s/%d", p.URL(), info.BaseOffset)}
-		for _, f := range s.Damage {
-			if f.Severity == "damage" && f.Offset >= info.BaseOffset && f.Offset < max(info.NextOffset, info.BaseOffset+1) {
-				seg.Damage = append(seg.Damage, f)
-			}
-		}
-		if seg.Damage == nil && r.counts.Damaged(p, info) {
-			seg.Damage = []browse.Finding{damagedSegment(p, info.BaseOffset, "A read has met damage in this segment.")}
-			s.Damage = append(s.Damage, seg.Damage...)
-		}
-		s.Segments, s.Size = append(s.Segments, seg), s.Size+info.Size
-	}
-	s.Pins = append([]browse.Pin{{Offset: p.Start, Kind: "start", Text: "log start"}}, groups[offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}]...)
-	if p.Stable < p.End {
-		open, _ := p.Reader.Transactions() // open has noted the error
-		for _, t := range open {
-			s.Pins = append(s.Pins, browse.Pin{Offset: t.FirstOffset, Kind: "transaction", Text: fmt.Sprintf("open transaction of producer %d", t.ProducerID)})
-		}
-	}
-	s.Pins = append(s.Pins, browse.Pin{Offset: p.End, Kind: "end", Text: "high watermark"})
-	s.LayOut()
-	return s
+	return r.counting.Draw(r.open(p), r.damageOf(p), groups[offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}])
 }
 
 func (r *request) storagePage() (*response, error) {
@@ -88,7 +61,7 @@ func (r *request) storagePage() (*response, error) {
 	if len(partitions) > 0 && partitions[0].Broker != nil {
 		return nil, browse.ErrNoFiles
 	}
-	from, to, pager := r.paged("page", len(partitions), stripRows)
+	from, to, pager := website.Paged(r.http, "page", len(partitions), stripRows)
 	groups := r.groupPins()
 	var strips []*browse.Strip
 	for _, p := range partitions[from:to] {
@@ -113,7 +86,7 @@ func (r *request) partitionPage() (*response, error) {
 		}
 	}
 	s := r.draw(p, r.groupPins())
-	from, to, pager := r.paged("page", len(s.Segments), pageRows)
+	from, to, pager := website.Paged(r.http, "page", len(s.Segments), pageRows)
 	d["Strip"], d["Rows"], d["Pager"] = s, s.Segments[from:to], pager
 	if text := r.query.Get("find"); text != "" && s.Err == nil {
 		if d["Lookup"], err = r.lookUp(s, text); err != nil {

@@ -9,52 +9,22 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/server/access"
 )
 
 const pageRows = browse.PageRows
 
-// figures are the sums of some partitions.
-type figures struct {
-	Records browse.Count
-	// Size is -1 if a broker does not tell it. Offloaded is the part of it that is only in a store.
-	Size, Offloaded int64
-	Failed          int // partitions that cannot be read
-	Err             error
-}
-
-func (r *request) figures(partitions ...*browse.Partition) (f figures) {
-	var onBroker []*kafka.Partition
+func (r *request) figures(partitions ...*browse.Partition) browse.Figures {
 	for _, p := range partitions {
-		if r.open(p).Err != nil {
-			f.Failed, f.Err = f.Failed+1, p.Err
-			continue
-		}
-		f.Records.Add(r.counting.Count(p, p.Start))
-		if p.Log == nil {
-			onBroker = append(onBroker, p.Broker)
-			continue
-		}
-		local, err := p.Log.Size()
-		offloaded := p.Log.Tiers().OffloadedBytes
-		f.Size, f.Offloaded, f.Err = f.Size+local+offloaded, f.Offloaded+offloaded, cmp.Or(f.Err, err)
+		r.open(p)
 	}
-	if len(onBroker) == 0 {
-		return f
-	}
-	sizes, err := onBroker[0].Client.Figures(r.ctx, onBroker)
-	for _, p := range onBroker {
-		if err != nil || sizes[p].Size < 0 {
-			f.Size = -1
-			break
-		}
-		f.Size += sizes[p].Size
-	}
-	return f
+	return r.counting.Sum(r.ctx, partitions)
 }
 
 // settings returns the settings of a topic, sorted by name, or nil if they are unknown.
-func (r *request) settings(t *topic) (all []kafka.Setting, err error) {
+func (r *request) settings(t *browse.Topic) (all []kafka.Setting, err error) {
 	if err := r.require(describeConfigs, onTopic, t.Name); err != nil {
 		return nil, err
 	}
@@ -78,7 +48,7 @@ func (r *request) settings(t *topic) (all []kafka.Setting, err error) {
 }
 
 // listedTopics returns the topics that the filter of a list selects, and the number of hidden internal ones.
-func (r *request) listedTopics() (listed []*topic, hidden int, err error) {
+func (r *request) listedTopics() (listed []*browse.Topic, hidden int, err error) {
 	all, err := r.topics()
 	filter := strings.ToLower(strings.TrimSpace(r.query.Get("filter")))
 	for _, t := range all {
@@ -99,14 +69,14 @@ func (r *request) topicsPage() (*response, error) {
 		return nil, err
 	}
 	type row struct {
-		*topic
-		figures
+		*browse.Topic
+		browse.Figures
 		Policy string
 	}
 	var rows []row
-	from, to, pager := r.paged("page", len(listed), pageRows)
+	from, to, pager := website.Paged(r.http, "page", len(listed), pageRows)
 	for _, t := range listed[from:to] {
-		row := row{topic: t, figures: r.figures(t.Partitions...)}
+		row := row{Topic: t, Figures: r.figures(t.Partitions...)}
 		settings, _ := r.settings(t) // the page of the settings has the reason
 		for _, s := range settings {
 			if s.Name == "cleanup.policy" {
@@ -123,7 +93,7 @@ func (r *request) topicsPage() (*response, error) {
 }
 
 // topicPage renders one of the tabs of a topic.
-func (r *request) topicPage(t *topic, tab string, d data) (*response, error) {
+func (r *request) topicPage(t *browse.Topic, tab string, d data) (*response, error) {
 	d["Topic"], d["Tab"], d["Figures"] = t, tab, r.figures(t.Partitions...)
 	return r.page(tab, t.Name, d)
 }
@@ -135,10 +105,10 @@ func (r *request) partitionsPage() (*response, error) {
 	}
 	type row struct {
 		P *browse.Partition
-		figures
+		browse.Figures
 	}
 	var rows []row
-	from, to, pager := r.paged("page", len(t.Partitions), pageRows)
+	from, to, pager := website.Paged(r.http, "page", len(t.Partitions), pageRows)
 	for _, p := range t.Partitions[from:to] {
 		rows = append(rows, row{p, r.figures(p)})
 	}
@@ -154,12 +124,15 @@ func (r *request) settingsPage() (*response, error) {
 	if err != nil {
 		r.notef("%v", err)
 	}
-	return r.topicPage(t, "settings", data{"Settings": settings})
+	return r.topicPage(t, "settings", data{"Settings": settings, "CanBeEmptied": r.canBeEmptied(t)})
 }
 
 func (r *request) newTopicPage() (*response, error) {
 	if r.live == nil {
 		return nil, errReadOnly
+	}
+	if !(offers{r}).CreateTopic() {
+		return nil, r.require(create, onCluster, access.Cluster)
 	}
 	return r.page("new-topic", "New topic", data{})
 }
@@ -170,7 +143,7 @@ func (r *request) createTopic() (*response, error) {
 		return nil, err
 	}
 	name := strings.TrimSpace(r.http.PostFormValue("name"))
-	partitions, err := number("the number of partitions", strings.TrimSpace(r.http.PostFormValue("partitions")), -1, math.MaxInt32)
+	partitions, err := website.Number("the number of partitions", strings.TrimSpace(r.http.PostFormValue("partitions")), -1, math.MaxInt32)
 	settings := map[string]string{}
 	for line := range strings.Lines(r.http.PostFormValue("settings")) {
 		if key, value, found := strings.Cut(line, "="); found {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,10 +35,11 @@ type copyCommand struct {
 	span               app.Range
 	name, sourceConfig string
 	merge              bool
+	status             status
 }
 
 func newCopyCommand(a *app.App) *cobra.Command {
-	c := &copyCommand{app: a}
+	c := &copyCommand{app: a, status: status{app: a}}
 	cmd := &cobra.Command{
 		Use:   "copy FROM TO",
 		Short: "copy topics and groups to or from a Kafka cluster",
@@ -147,22 +149,11 @@ func (c *copyCommand) run(ctx context.Context) error {
 	if err := c.checkTopics(ctx, source); err != nil {
 		return cmp.Or(app.Interrupted(ctx), err)
 	}
-	progress := a.Progress("copying")
-	c.Progress = progress.Update
-	c.Warn = func(text string) {
-		progress.Clear()
-		a.Warnf("%s", text)
-	}
-	c.Trouble = func(err error) {
-		if progress.Clear(); err != nil {
-			a.Warnf("%v; trying again", err)
-		} else if !a.Quiet {
-			a.Notef("the copy continues")
-		}
-	}
+	c.Progress, c.Warn, c.Trouble = c.status.update, c.status.warn, c.status.trouble
 	copier := mirror.New(source, target, c.Options)
+	c.status.start()
 	err = copier.Run(ctx)
-	progress.Clear()
+	c.status.stop()
 	if totals := copier.Totals(); err == nil || totals.Records > 0 {
 		err = errors.Join(err, c.print(totals))
 	}
@@ -189,12 +180,13 @@ func (c *copyCommand) checkTopics(ctx context.Context, source mirror.Source) err
 	return nil
 }
 
-func (c *copyCommand) cluster(arg string, security func(*app.App) (kafka.Security, error)) (cluster mirror.Cluster, err error) {
+func (c *copyCommand) cluster(side, arg string, security func(*app.App) (kafka.Security, error)) (cluster mirror.Cluster, err error) {
 	cluster.URL, err = kafka.ParseURL(arg)
 	if err != nil {
 		return cluster, app.UsageErrorf("%w", err)
 	}
 	cluster.Timeout = c.app.Timeout
+	cluster.Throttled = func(pause time.Duration) { c.status.throttled(side, pause) }
 	cluster.Security, err = security(c.app)
 	return cluster, err
 }
@@ -203,7 +195,7 @@ func (c *copyCommand) source() (mirror.Source, error) {
 	if !kafka.IsURL(c.from) {
 		return openFiles(c.app, c.from, c.topics, c.Follow)
 	}
-	cluster, err := c.cluster(c.from, func(a *app.App) (kafka.Security, error) {
+	cluster, err := c.cluster("source", c.from, func(a *app.App) (kafka.Security, error) {
 		switch {
 		case !kafka.IsURL(c.to):
 			return logdir.Security(a)
@@ -218,7 +210,7 @@ func (c *copyCommand) source() (mirror.Source, error) {
 func (c *copyCommand) target() (mirror.Target, error) {
 	a := c.app
 	if kafka.IsURL(c.to) {
-		cluster, err := c.cluster(c.to, logdir.Security)
+		cluster, err := c.cluster("target", c.to, logdir.Security)
 		if err == nil && cluster.URL.Topic != "" {
 			err = app.UsageErrorf("topics keep their names: pass %s as TO, and select them with --topic", cluster.URL.Cluster())
 		}
@@ -262,7 +254,7 @@ func (c *copyCommand) explain(err error) error {
 	add("the --name of the copy that wrote them; or --merge, to append to them", mirror.ErrOccupied)
 	add("copy in one direction only; after a move, --merge --from OFFSET copies back what was written since", mirror.ErrLoop)
 	add("raise max.message.bytes of the topic in the target, and copy again", mirror.ErrTooLarge)
-	add("logtool transactions find-hanging "+typed.ShellWord(c.to), mirror.ErrHanging)
+	add("logtool transactions find-hanging "+typed.ShellWord(c.to), mirror.ErrHanging, mirror.ErrUnconfirmed)
 	add("a different --name for each source", mirror.ErrFenced)
 	add("check the address, and run the command again to continue; --follow waits out outages", kafka.ErrUnreachable)
 	if advice == nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
@@ -313,7 +314,7 @@ func baseOf(path string) int64 {
 	return f.Base
 }
 
-// file dumps a single file, according to the type that its name indicates.
+// file dumps a single file, according to its type.
 func (d *dumper) file(path string) error {
 	if filepath.Base(path) == layout.TiersName {
 		return d.tiers(path)
@@ -354,18 +355,18 @@ func (d *dumper) file(path string) error {
 	}
 }
 
-// identify determines a file's type from its name, and warns if it is not a live file of a log.
+// identify determines a file's type, and warns if it is not a live file of a log.
 func (d *dumper) identify(path string) (layout.File, error) {
 	name := filepath.Base(path)
 	plain := strings.TrimSuffix(name, cutSuffix)
 	f, ok := layout.ParseFile(plain)
 	switch {
 	case !ok:
-		if f = bySuffix(plain); f.Kind == layout.Unknown {
-			return f, app.Hint(fmt.Errorf("%s: cannot determine the file type from the name", path),
+		if f = d.byContent(path, plain); f.Kind == layout.Unknown {
+			return f, app.Hint(fmt.Errorf("%s: cannot determine the file type from the name, and it has no record batch", path),
 				"one of .log .index .timeindex .txnindex .snapshot .checkpoint, or a file that Kafka or seglog has named")
 		}
-		d.app.Warnf("%s: not a standard file name; assuming file type %s and base offset 0", path, f.Kind)
+		d.app.Warnf("%s: not a standard file name; assuming file type %s and base offset %d", path, f.Kind, f.Base)
 	case plain != name:
 		d.app.Warnf("%s was set aside by recovery; file type: %s", path, f.Kind)
 	case f.State != layout.Live:
@@ -380,19 +381,19 @@ func (d *dumper) identify(path string) (layout.File, error) {
 // cutSuffix marks what recovery has set aside.
 const cutSuffix = ".cut"
 
-// bySuffix determines the type of a file with a nonstandard name, such as a user's copy, from its
-// suffix.
-func bySuffix(name string) layout.File {
-	for _, state := range []layout.State{layout.Deleted, layout.Cleaned, layout.Swap} {
-		name = strings.TrimSuffix(name, state.Suffix())
+// byContent determines the type of a file with a nonstandard name, such as a user's copy. If the file has no record
+// batch, a suffix within its name decides.
+func (d *dumper) byContent(path, name string) layout.File {
+	if file, size, err := d.app.OpenFile(path); err == nil { // the dump reports the error
+		defer file.Close()
+		if base, found := storefs.SegmentBase(path, file, size); found {
+			return layout.File{Kind: layout.Log, Name: name, Base: base}
+		}
 	}
-	// The name of a saved part of a log has the position after ".log.".
-	if i := strings.Index(name, layout.Log.Suffix()+"."); i >= 0 {
-		name = name[:i+len(layout.Log.Suffix())]
-	}
-	for kind := layout.Log; kind <= layout.Snapshot; kind++ {
-		if strings.HasSuffix(name, kind.Suffix()) {
-			return layout.File{Kind: kind, Name: name}
+	base, _ := storefs.BaseInName(name)
+	for kind := layout.Snapshot; kind >= layout.Log; kind-- {
+		if strings.Contains(name+".", kind.Suffix()+".") {
+			return layout.File{Kind: kind, Name: name, Base: base}
 		}
 	}
 	return layout.File{}
@@ -402,7 +403,7 @@ func bySuffix(name string) layout.File {
 // an incomplete batch.
 func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
 	found, err := findSegments(fsys, filepath.Dir(path))
-	if err != nil || f.Kind != layout.Log {
+	if err != nil || f.Kind != layout.Log || !logdir.IsLogFile(strings.TrimSuffix(path, cutSuffix)) {
 		return true
 	}
 	return len(found.Bases) == 0 || slices.Max(found.Bases) <= f.Base

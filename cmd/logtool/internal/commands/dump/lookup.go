@@ -22,8 +22,8 @@ func newLookupCommand(a *app.App) *cobra.Command {
 		Use:   "lookup DIR",
 		Short: "show how an offset or a time is found",
 		Long: `Find an offset or a time and show each step of the library's search: the segment, the
-position cache, the index entries, the batches read, and the record. The cache starts
-empty, as in a program that has just opened the log.
+index entries, the batches read, and the record. --cache adds the position cache, which
+starts empty, as in a program that has just opened the log.
 
 For an offloaded segment, and for the URL of a partition in a store, it also shows each
 request to the store with its bytes.`,
@@ -36,6 +36,7 @@ request to the store with its bytes.`,
 	}
 	cmd.Flags().Var(app.NewOffsetFlag(&opts.offset, a.Now), "offset", "the `OFFSET` to find: N, start, or -N from the end")
 	cmd.Flags().StringVar(&opts.time, "time", "", "the first record at or after `TIME`, such as 'yesterday 10:00' or -2h")
+	cmd.Flags().BoolVar(&opts.cache, "cache", false, "search through the position cache, and show its steps")
 	return cmd
 }
 
@@ -43,6 +44,7 @@ type lookupOptions struct {
 	app    *app.App
 	offset app.OffsetFlag
 	time   string
+	cache  bool
 }
 
 func (o *lookupOptions) run(dir string) error {
@@ -75,7 +77,11 @@ const maxLooks = 10
 
 func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 	defer o.app.Pin(dir)()
-	log, err := o.app.OpenLogWithCache(dir)
+	open := o.app.OpenLog
+	if o.cache {
+		open = o.app.OpenLogWithCache
+	}
+	log, err := open(dir)
 	if err != nil {
 		return err
 	}
@@ -132,7 +138,10 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 	if len(steps) == 0 || logdir.ChangedConcurrently(err) || errors.Is(err, seglog.ErrRemoteUnavailable) && !o.app.HasStore(dir) {
 		return nil, err
 	}
-	p := &stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil}
+	if !o.cache {
+		steps = slices.DeleteFunc(steps, func(s trace.Step) bool { return s.Kind == trace.CacheUnusable })
+	}
+	p := &stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil, lone: o.app.IsLoneSegment(dir)}
 	p.describeAll(steps)
 	return p, err
 }

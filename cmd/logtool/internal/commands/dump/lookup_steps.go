@@ -18,6 +18,7 @@ type stepPrinter struct {
 	segments int64      // in the log
 	segment  trace.Step // the latest Segment step
 	inStore  bool       // a segment that is not tiered has no indexes there
+	lone     bool       // the log is a single file
 	current  trace.Step // the step that is being described
 	lines    []stepLine
 
@@ -106,7 +107,7 @@ func (p *stepPrinter) describe(s trace.Step) {
 func isObject(name string) bool { return strings.Contains(name, "/") }
 
 func (p *stepPrinter) warnOfIndex(name, problem string) {
-	if p.inStore && !isObject(p.segment.File) {
+	if p.lone || p.inStore && !isObject(p.segment.File) {
 		return
 	}
 	p.app.Warnf("%s%s: reading %s from its start", name, problem, p.segment.File)

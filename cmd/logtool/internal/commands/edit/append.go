@@ -50,6 +50,10 @@ are skipped. A key or value that is an object, a list or a number is stored as i
 text. Without "time", a record gets the current time; "time": null stores none. A bad
 line ends the command; the records before it are appended.
 
+With --subject, each value is JSON, and is encoded with that subject's newest Avro, Protobuf
+or JSON schema, from --registry or from the topic _schemas. --key-subject does so for keys.
+With --input json, "decoded" and "decoded_key" then take the place of the stored bytes.
+
 An incomplete batch that a crash left at the end of the log is truncated first, with a
 warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.
 
@@ -75,6 +79,7 @@ to the partitions in turn, a batch to each. Every batch waits for acks=all, as w
 	flags.BoolVar(&opts.setAside, "set-aside", false, "truncate the log at damage left by a crash; later valid batches are saved in .cut files")
 	flags.BoolVar(&opts.sync, "sync", false, "fsync after each batch, not only at the end")
 	flags.Var((*app.SizeFlag)(&opts.maxLine), "max-line", "maximum length of an input line")
+	opts.subjects.addFlags(cmd)
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
 	opts.AddForceFlag(cmd)
 	opts.AddReplicasFlag(cmd)
@@ -89,6 +94,7 @@ type appendOptions struct {
 	create, sync bool
 	setAside     bool
 	maxLine      int64
+	subjects     subjects
 	logdir.Guard
 }
 
@@ -107,6 +113,11 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
+	in := &lineParser{delim: delim, now: o.app.Now, warn: o.app.Warnf}
+	in.encoders, err = o.subjects.encoders(cmd, o.app, dir)
+	if err != nil {
+		return err
+	}
 	a := &appender{max: o.batch, maxBytes: appendMaxBytes, codec: codec}
 	if kafka.IsURL(dir) {
 		sending, cancel := kafka.Lingering(cmd.Context())
@@ -119,7 +130,6 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	in := &lineParser{delim: delim, now: o.app.Now, warn: o.app.Warnf}
 	parse := in.line
 	if o.input.Value == "json" {
 		parse = in.json

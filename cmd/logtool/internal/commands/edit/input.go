@@ -31,6 +31,9 @@ type lineParser struct {
 	warn  func(format string, args ...any)
 	// warned limits the warning about Windows text to the first such line.
 	warned bool
+	// warnedOfTime does the same for the warning about the unit of a time.
+	warnedOfTime bool
+	encoders
 }
 
 // checkBytes warns of a byte order mark or carriage return, which is stored but is rarely intended.
@@ -48,7 +51,9 @@ func (p *lineParser) checkBytes(text []byte) {
 
 // line parses a value, or a key and a value.
 func (p *lineParser) line(text []byte) (record.Record, error) {
-	p.checkBytes(text)
+	if p.value == nil {
+		p.checkBytes(text)
+	}
 	r := record.Record{Timestamp: p.now().UnixMilli(), Value: text}
 	if p.delim != "" {
 		if key, value, found := bytes.Cut(text, []byte(p.delim)); found {
@@ -58,7 +63,7 @@ func (p *lineParser) line(text []byte) (record.Record, error) {
 	if r.Value == nil {
 		r.Value = []byte{}
 	}
-	return r, nil
+	return p.encode(r)
 }
 
 // json parses an object as Object.Record writes it. It rejects unknown keys, because a misspelled
@@ -74,8 +79,16 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		ValueBase64 []byte          `json:"value_base64"`
 		Headers     jsonHeaders     `json:"headers"`
 
+		// These matter only with a subject.
+		Decoded        json.RawMessage
+		DecodeError    json.RawMessage `json:"decode_error"`
+		KeyDecodeError json.RawMessage `json:"key_decode_error"`
+		DecodedKey     json.RawMessage `json:"decoded_key"`
+
 		// Ignored fields that cat adds to a record.
-		Topic, Partition, Aborted, Decoded json.RawMessage
+		Topic, Partition, Aborted json.RawMessage
+
+		Error *string // in the console's export, in place of records that could not be read
 	}
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	if len(bytes.TrimSpace(text)) == 0 {
@@ -86,6 +99,9 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	}
 	if err := unmarshalObject(text, &in); err != nil {
 		return record.Record{}, fmt.Errorf("not a valid JSON record: %w", err)
+	}
+	if in.Error != nil {
+		return record.Record{}, fmt.Errorf("it reports an error in place of records: %.300s", *in.Error)
 	}
 	if in.Type != nil && *in.Type != "record" {
 		return record.Record{}, fmt.Errorf("type %.60q, want record", *in.Type)
@@ -100,12 +116,43 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	if err != nil {
 		return record.Record{}, err
 	}
+	p.checkUnit(in.Time)
 	if in.Time == nil { // a search by time would skip a record without one
 		timestamp = p.now().UnixMilli()
 	}
 	r := record.Record{Timestamp: timestamp, Key: jsonBytes(in.Key, in.KeyBase64), Value: jsonBytes(in.Value, in.ValueBase64)}
 	r.Headers = in.Headers
-	return r, nil
+	if p.key != nil && in.KeyDecodeError != nil || p.value != nil && in.DecodeError != nil {
+		return r, errors.New("the record was not decoded, so it cannot be encoded")
+	}
+	if p.key != nil && in.DecodedKey != nil {
+		r.Key = in.DecodedKey
+	}
+	if p.value != nil && in.Decoded != nil {
+		r.Value = in.Decoded
+	}
+	return p.encode(r)
+}
+
+// checkUnit warns of a number that would be a recent time in another unit than milliseconds.
+func (p *lineParser) checkUnit(raw json.RawMessage) {
+	n, err := strconv.ParseInt(string(raw), 10, 64)
+	if err != nil || p.warnedOfTime {
+		return
+	}
+	var advice string
+	switch {
+	case n >= 1e8 && n < 1e10: // as seconds, from 1973 to 2286
+		advice = "multiply seconds by 1000"
+	case n >= 1e14 && n < 1e16:
+		advice = "divide microseconds by 1000"
+	case n >= 1e17:
+		advice = "divide nanoseconds by 1000000"
+	default:
+		return
+	}
+	p.warnedOfTime = true
+	p.warn("time %d is stored as milliseconds, which is in the year %d; %s, or write RFC 3339", n, time.UnixMilli(n).UTC().Year(), advice)
 }
 
 // maxHeaders bounds memory use: a decoded header is several times larger than its JSON.

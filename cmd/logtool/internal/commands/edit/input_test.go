@@ -34,7 +34,7 @@ func TestJSONCarriesEveryRecordOver(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var line bytes.Buffer
 		out := app.New(app.Env{Stdout: &line}).Out
-		parser := lineParser{now: time.Now}
+		parser := lineParser{now: time.Now, warn: t.Logf}
 		for _, want := range records.Draw(t, "records") {
 			line.Reset()
 			require.NoError(t, out.Emit(out.Object("record").Record(&want)))

@@ -410,10 +410,14 @@ func (d *Dir) find(ctx context.Context, wanted []string) (found []offsetslog.Gro
 
 // warnOfMissing warns if some partitions of __consumer_offsets are not in the directory.
 func (d *Dir) warnOfMissing() {
-	if n := d.Missing(); n > 0 {
-		d.app.Warnf("%d of %s of %s are not in %s, so their groups are omitted; they are in another entry of log.dirs or on another broker",
-			n, app.Plural(int64(d.count), "partition", "partitions"), offsetslog.Topic, d.path)
+	if d.Missing() > 0 {
+		d.app.Warnf("%s", d.omitted())
 	}
+}
+
+func (d *Dir) omitted() string {
+	return fmt.Sprintf("%d of %s of %s are not in %s, so their groups are omitted; they are in another entry of log.dirs or on another broker",
+		d.Missing(), app.Plural(int64(d.count), "partition", "partitions"), offsetslog.Topic, d.path)
 }
 
 // addGroupFlag adds --group, which may be repeated.

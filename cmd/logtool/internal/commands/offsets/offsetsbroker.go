@@ -2,6 +2,7 @@ package offsets
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
@@ -55,13 +56,16 @@ func (d *Dir) onBroker(tp offsetslog.TopicPartition) (*kafka.Partition, error) {
 	return p, p.Err
 }
 
-// Names lists the groups, sorted. A broker is not asked to describe each one.
+// Names lists the groups, sorted, with an error if the list is incomplete. A broker is not asked to describe each one.
 func (d *Dir) Names(ctx context.Context) (names []string, err error) {
 	if d.cluster != nil {
 		committing, shares, err := d.cluster.Names(ctx)
 		return slices.Sorted(slices.Values(append(committing, shares...))), err
 	}
 	groups, err := d.Groups(ctx)
+	if err == nil && d.Missing() > 0 {
+		err = errors.New(d.omitted())
+	}
 	for _, g := range groups {
 		names = append(names, g.Group)
 	}
@@ -74,4 +78,17 @@ func (d *Dir) ResetGroup(ctx context.Context, r offsetslog.ResetRequest) ([]offs
 		return d.resetShare(ctx, r, r.Execute)
 	}
 	return d.Reset(ctx, r)
+}
+
+// Delete deletes a group of any kind, or only its offsets in some partitions of one topic.
+func (d *Dir) Delete(ctx context.Context, g offsetslog.GroupListing, only []offsetslog.TopicPartition) error {
+	switch share := g.Type == offsetslog.ShareGroup; {
+	case share && only == nil:
+		return d.deleteShare(ctx, g.Group, nil)
+	case share:
+		return d.deleteShare(ctx, g.Group, []string{only[0].Topic})
+	case only == nil:
+		return d.DeleteGroup(ctx, g.Group)
+	}
+	return d.DeleteOffsets(ctx, g.Group, only)
 }

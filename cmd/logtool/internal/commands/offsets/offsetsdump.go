@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/layout"
@@ -209,8 +210,11 @@ func (d *offsetsDumper) object(b record.Batch, r *record.Record) error {
 	obj := d.app.Out.Object("offsets_record").Int("log_partition", int64(d.dir.partition)).Int("log_offset", r.Offset).Time("time", r.Timestamp)
 	app.OptionalInt(obj, "producer_id", b.ProducerID())
 	if err == nil && kind.Known() {
-		obj.Int("key_type", int64(kind)).Text("group", k.Group)
-		err = d.value(obj, k, r.Value)
+		decoding.AddOffsetsKey(obj, k)
+		obj.Bool("tombstone", r.Value == nil)
+		if r.Value != nil {
+			err = decoding.AddOffsetsValue(obj, k, r.Value)
+		}
 	} else {
 		if len(r.Key) >= 2 {
 			obj.Int("key_type", int64(kind))
@@ -222,44 +226,4 @@ func (d *offsetsDumper) object(b record.Batch, r *record.Record) error {
 		d.bad++
 	}
 	return d.app.Out.Emit(obj)
-}
-
-func (d *offsetsDumper) value(obj *app.Object, k offsetslog.Key, value []byte) error {
-	switch {
-	case k.Type.IsOffset():
-		obj.Text("topic", k.Topic).Int("partition", int64(k.Partition))
-	case k.Regex != "":
-		obj.Text("regex", k.Regex)
-	case k.Member != "":
-		obj.Text("member", k.Member)
-	}
-	if obj.Bool("tombstone", value == nil); value == nil {
-		return nil
-	}
-	switch {
-	case k.Type.IsOffset():
-		c, version, err := offsetslog.ParseOffsetValue(value)
-		if err != nil {
-			obj.Base64("value", value)
-			return err
-		}
-		obj.Int("value_version", int64(version)).Int("offset", c.Offset)
-		app.OptionalInt(obj, "leader_epoch", int64(c.LeaderEpoch))
-		obj.Bytes("metadata", []byte(c.Metadata)).Time("committed", c.CommitTimestamp).Time("expires", c.ExpireTimestamp)
-	case k.Type == offsetslog.GroupKey:
-		g, version, err := offsetslog.ParseGroupValue(value)
-		if err != nil {
-			obj.Base64("value", value)
-			return err
-		}
-		obj.Int("value_version", int64(version)).Text("protocol_type", g.ProtocolType).Int("generation", int64(g.Generation))
-		obj.Array("members", func() {
-			for _, m := range g.Members {
-				obj.Element(func() { obj.Text("member", m.ID).Text("client_id", m.ClientID).Text("client_host", m.ClientHost) })
-			}
-		})
-	default:
-		obj.Base64("value", value)
-	}
-	return nil
 }

@@ -228,15 +228,10 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 			return err
 		}
 	}
-	err = o.write(ctx, d, group, func(d *Dir) error {
-		if g.Type == offsetslog.ShareGroup {
-			return d.deleteShare(ctx, group, part)
-		}
-		if all {
-			return d.DeleteGroup(ctx, group)
-		}
-		return d.DeleteOffsets(ctx, group, tps)
-	})
+	if all {
+		tps = nil
+	}
+	err = o.write(ctx, d, group, func(d *Dir) error { return d.Delete(ctx, g.GroupListing, tps) })
 	if errors.Is(err, offsetslog.ErrNonEmptyGroup) || errors.Is(err, offsetslog.ErrSubscribed) {
 		return fmt.Errorf("group %q: %w; %s", group, err, kafka.StopConsumers)
 	} else if err != nil {

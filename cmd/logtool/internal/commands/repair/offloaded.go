@@ -20,7 +20,7 @@ func withOffloaded(a *app.App, path string) (_ seglog.FS, release func(), err er
 		return a.FS, release, err
 	}
 	if !stores.IsURL(path) && (a.Remote == nil || !a.IsTiered(path)) {
-		return nil, func() {}, nil
+		return a.FS, func() {}, nil
 	}
 	unpin := a.Pin(path)
 	unflatten, err := a.Flatten(path)

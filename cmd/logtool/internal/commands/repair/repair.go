@@ -13,8 +13,10 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 func newRepairCommand(a *app.App) *cobra.Command {
@@ -119,7 +121,12 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 			return plan, err
 		}
 	}
-	return seglog.Repair(ctx, t.Path, seglog.RepairOptions{Apply: true, Progress: progress.Update, Remote: o.app.Remote})
+	r, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Apply: true, Progress: progress.Update, Remote: o.app.Remote})
+	if err == nil && o.app.Remote == nil && losesRecords(r) && backup.Ships(vfs.OS, t.Path) {
+		progress.Clear()
+		o.app.Warnf("%s: its store was not asked; the next start with the store, or a repair with --remote URL, puts back what that has", t.Name())
+	}
+	return r, err
 }
 
 func losesRecords(r seglog.RepairReport) bool {
@@ -225,7 +232,13 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 	if !r.Needed() {
 		return o.app.Out.Linef("nothing to repair")
 	}
+	if r.UnshippedLost {
+		o.app.Out.Linef("%s", o.app.Out.Paint(app.Bad, "records that were not shipped may be lost; groups and transactional producers "+o.word("are reset", "would be reset (dry run)")))
+	}
 	if len(r.Downloaded) > 0 && !losesRecords(r) {
+		if r.UnshippedLost {
+			return nil
+		}
 		return o.app.Out.Linef("no record %s", o.word("is lost", "would be lost (dry run)"))
 	}
 	bytes := int64(0)
@@ -260,6 +273,9 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 		if err := out.Emit(o.app.LogObject("gap", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
 			return err
 		}
+	}
+	if r.UnshippedLost {
+		out.Emit(o.app.LogObject("unshipped_lost", o.partition).Int("end_offset", r.End))
 	}
 	for _, m := range r.Mended {
 		out.Emit(o.app.LogObject("mended", o.partition).Text("file", m.File).Int("position", m.Position).Int("size", m.Size))

@@ -38,6 +38,7 @@ A finding is damage, a warning or a note. Only damage makes the exit status 3. M
 are repaired when the log is next opened for writing. A warning of a missing journal or
 partition means that records may be missing, and the summary says so. In JSON, a known loss
 is "records_missing", and a possible one is "records_may_be_missing".
+A partition that "logtool serve" keeps offline is damage.
 After a bad batch the check continues at the next valid one. A writer may be running: an
 incomplete batch at the end of the log is then not reported as damage.
 
@@ -114,6 +115,9 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	if o.jobs < 0 {
 		return app.UsageErrorf("--jobs %d: want 0 or more", o.jobs)
 	}
+	if err := logdir.ShowAsLogs(o.app, slices.DeleteFunc(slices.Clone(args), logdir.IsLogFile), false); err != nil {
+		return err
+	}
 	s, err := logdir.Select(o.app, args, o.topics)
 	if err != nil {
 		return err
@@ -122,7 +126,7 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 		return o.all(ctx, s)
 	}
 	path := cmp.Or(s.Logs[0].File, s.Logs[0].Path)
-	report, err := o.check(ctx, path, func(p seglog.Problem) error { return o.problem(health.Finding{Problem: p}, false) })
+	report, err := o.check(ctx, s.Logs[0], func(p seglog.Problem) error { return o.problem(health.Finding{Problem: p}, false) })
 	o.printPadding()
 	switch {
 	case errors.Is(err, errWriting):
@@ -148,7 +152,8 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 var errWriting = errors.New("write results")
 
 // check verifies a log or one of its files, and calls found for each problem.
-func (o *verifyOptions) check(ctx context.Context, path string, found func(seglog.Problem) error) (seglog.VerifyReport, error) {
+func (o *verifyOptions) check(ctx context.Context, t logdir.Target, found func(seglog.Problem) error) (seglog.VerifyReport, error) {
+	path := cmp.Or(t.File, t.Path)
 	o.app.Verbosef("checking %s", path)
 	var written error
 	var mu sync.Mutex // Progress and OnProblem are called from different goroutines
@@ -164,6 +169,11 @@ func (o *verifyOptions) check(ctx context.Context, path string, found func(seglo
 	var omitted []seglog.Problem
 	if stored := o.app.InStore(path); stored != nil {
 		omitted = stored.TakeDamage()
+	} else if t.Home != nil && t.File == "" {
+		if cause := t.Home.Offline()[t.Name()]; cause != nil {
+			omitted = []seglog.Problem{{Severity: seglog.Damage, Kind: health.KindOffline, Position: -1, Offset: -1, Entry: -1,
+				Detail: "a server keeps it offline: " + cause.Error()}}
+		}
 	}
 	for _, p := range omitted {
 		written = errors.Join(written, found(p))

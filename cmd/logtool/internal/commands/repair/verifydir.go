@@ -25,7 +25,7 @@ type DirReport struct {
 	Problems, Warnings, notes         int64
 	gaps                              int64 // offset gaps that are not provably data loss
 
-	damaged, lost, absent, stops, fixes app.OrderedSet
+	damaged, lost, absent, offline, stops, fixes app.OrderedSet
 
 	broker, running bool
 	repaired        bool   // there are .cut files from an earlier repair
@@ -57,6 +57,7 @@ func (r *DirReport) take(f health.Finding) {
 	r.damaged.AddIf(f.Severity == seglog.Damage && f.Partition != "", filepath.Join(f.Dir, f.Partition))
 	r.lost.AddIf(f.Lost, cmp.Or(f.Partition, f.File))
 	r.absent.AddIf(f.Kind == "partition_missing", f.File)
+	r.offline.AddIf(f.Kind == health.KindOffline, f.Partition)
 	cause := filepath.Join(f.Dir, f.Partition, f.File)
 	if f.Kind == "disk_full" {
 		cause = "the full disk of " + cause
@@ -100,7 +101,7 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 			cluster, _ = t.Home.Cluster()
 		}
 		o.place = fmt.Sprintf(" %s (%d of %d)", t.Name(), i+1, len(logs))
-		one, err := o.check(ctx, cmp.Or(t.File, t.Path), func(p seglog.Problem) error {
+		one, err := o.check(ctx, t, func(p seglog.Problem) error {
 			f := health.OfLog(p, t.Path, cluster)
 			f.Dir = o.app.Shown(f.Dir)
 			if isRemote(o.app, t.Path, p) {
@@ -138,7 +139,7 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 			continue
 		}
 		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
-		dir.Missing = d.Missing()
+		dir.Missing, dir.Offline = d.Missing(), d.Offline()
 		dir.Cluster, dir.ClusterErr = d.Cluster()
 		if errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
 			r.doubt = "no " + brokermeta.DirName + " was found; pass all log directories of the broker"
@@ -195,6 +196,8 @@ func (r *DirReport) MissingText() string {
 	switch {
 	case len(r.lost.List) > 0:
 		return "records are missing or damaged in " + r.lost.String()
+	case len(r.offline.List) > 0:
+		return "records may be missing: a server does not serve " + r.offline.String()
 	case r.Failed > 0:
 		return "records may be missing in the partitions that could not be checked"
 	case len(r.absent.List) > 0:
@@ -238,7 +241,7 @@ func (o *verifyOptions) print(r *DirReport) error {
 			Int("damaged_partitions", int64(len(r.damaged.List))).Int("unchecked_partitions", int64(r.Failed)).
 			Int("segments", r.segments).Int("batches", r.batches).Int("records", r.records).Int("bytes", r.bytes).
 			Int("problems", r.Problems).Int("warnings", r.Warnings).Int("notes", r.notes).Bool("records_missing", len(r.lost.List) > 0)
-		obj.Flag("records_may_be_missing", len(r.absent.List) > 0 || r.separated || r.Failed > 0)
+		obj.Flag("records_may_be_missing", len(r.absent.List)+len(r.offline.List) > 0 || r.separated || r.Failed > 0)
 		if obj.Flag("offloaded_unchecked", r.offloaded); word != "" {
 			obj.String("broker_starts", word)
 		}

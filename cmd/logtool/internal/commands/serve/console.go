@@ -12,10 +12,11 @@ import (
 	"github.com/seglog/seglog/server"
 )
 
-// The keys of KAFKA_SEGLOG_CONSOLE and KAFKA_SEGLOG_CONSOLE_HOSTS, which stand for flags and not for settings.
+// The keys of KAFKA_SEGLOG_CONSOLE and the variables that go with it, which stand for flags and not for settings.
 const (
-	consoleKey      = "seglog.console"
-	consoleHostsKey = "seglog.console.hosts"
+	consoleKey         = "seglog.console"
+	consoleHostsKey    = "seglog.console.hosts"
+	consoleBasePathKey = "seglog.console.base.path"
 )
 
 // consoleFlags has the flag --console and those that go with it.
@@ -36,8 +37,12 @@ func (f *consoleFlags) takeVariables(v *variables) {
 		f.address = v.values[consoleKey]
 	}
 	if hosts := v.values[consoleHostsKey]; hosts != "" && f.Hosts == nil {
-		f.Hosts = strings.Split(hosts, ",")
+		f.Hosts = strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(hosts))
 	}
+	if f.BasePath == "" {
+		f.BasePath = v.values[consoleBasePathKey]
+	}
+	v.take(consoleBasePathKey)
 	v.take(consoleKey)
 	v.take(consoleHostsKey)
 }
@@ -45,7 +50,7 @@ func (f *consoleFlags) takeVariables(v *variables) {
 // startConsole gives the console the users of the server, and the certificate of its first listener with TLS.
 func (s *serve) startConsole(cmd *cobra.Command, config server.Config) (err error) {
 	if s.console.address == "" {
-		for _, name := range []string{"console-host", "console-schema"} {
+		for _, name := range []string{"console-host", "console-base-path", "console-schema", "console-registry", "console-registry-ca", "console-registry-cert", "console-registry-key"} {
 			if cmd.Flags().Changed(name) {
 				return app.UsageErrorf("--%s needs --console HOST:PORT", name)
 			}

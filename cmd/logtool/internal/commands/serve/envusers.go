@@ -9,12 +9,15 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/jaas"
+	"github.com/seglog/seglog/cmd/logtool/internal/listeners"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
 )
 
-// This file finds the users of a server with --env where Kafka finds them: in JAAS configurations.
+// This file finds the users of a server with --env or --test where Kafka finds them: in JAAS configurations.
 
 const (
 	jaasKey       = "sasl.jaas.config"
@@ -29,18 +32,18 @@ type logins struct {
 	props      map[string]string
 	passwords  map[string]string
 	mechanisms []string
-	file       jaasFile // nil until a listener needs it
-	used       []string // the keys that were read
+	file       jaas.File // nil until a listener needs it
+	used       []string  // the keys that were read
 }
 
-// usersFromVariables returns users in memory if a listener has SASL or the settings name an
+// usersFromJAAS returns users in memory if a listener has SASL or the settings name an
 // authorizer, unless there is a users file. It removes the settings that it has applied from props.
-func (s *serve) usersFromVariables(props map[string]string) (*access.Store, error) {
-	if !s.env {
+func (s *serve) usersFromJAAS(props map[string]string) (*access.Store, error) {
+	if !s.env && !s.test.on {
 		return nil, nil
 	}
 	l := logins{variables: s.variables, props: props, passwords: map[string]string{}}
-	protocols := listenerProtocols(props, s.listen)
+	protocols := listeners.Protocols(props, s.listen)
 	l.respellListenerKeys(slices.Collect(maps.Keys(protocols)))
 	if props[usersKey] != "" {
 		return nil, nil
@@ -57,8 +60,14 @@ func (s *serve) usersFromVariables(props map[string]string) (*access.Store, erro
 		l.take(key)
 	}
 	open := props["authorizer.class.name"] == ""
+	if open && len(l.mechanisms) == 0 && !s.env {
+		return nil, nil
+	}
 	if open { // Kafka then lets every client do everything, whatever its name is
 		for _, key := range []string{"super.users", "allow.everyone.if.no.acl.found", "principal.builder.class", "ssl.principal.mapping.rules"} {
+			if s.isSet(key) {
+				s.warnOfSetting(key + " has no effect without authorizer.class.name: every user may do everything")
+			}
 			delete(props, key)
 			l.drop(key)
 		}
@@ -84,55 +93,45 @@ func (s *serve) usersFromVariables(props map[string]string) (*access.Store, erro
 }
 
 // checkLogins refuses users in memory if no client could ever log in, and says how long they last.
-func (s *serve) checkLogins(users *access.Store, listeners []server.Listener) error {
+func (s *serve) checkLogins(users *access.Store, all []server.Listener) error {
 	if users == nil {
 		return nil
 	}
-	hasPassword := func(u access.User) bool { return len(u.Credentials) > 0 }
-	if !slices.ContainsFunc(slices.Collect(maps.Values(users.Policy().Users)), hasPassword) {
-		if !slices.ContainsFunc(listeners, func(l server.Listener) bool { return !l.SASL }) {
-			return app.Hint(app.UsageErrorf("all listeners have SASL, but no JAAS configuration has a user for their mechanisms"),
+	if !hasPasswords(users) {
+		if !slices.ContainsFunc(all, func(l server.Listener) bool { return !l.SASL }) {
+			const cause = "all listeners have SASL, but no JAAS configuration has a user for their mechanisms"
+			if !s.env {
+				return app.UsageErrorf(`%s: set listener.name.<listener>.plain.%s to %s required user_NAME="PASSWORD"; or set %s`,
+					cause, jaasKey, "org.apache.kafka.common.security.plain.PlainLoginModule", usersKey)
+			}
+			return app.Hint(app.UsageErrorf(cause),
 				`user_NAME="PASSWORD" in KAFKA_LISTENER_NAME_<LISTENER>_PLAIN_SASL_JAAS_CONFIG, or `+variableOf(usersKey))
 		}
-		if slices.ContainsFunc(listeners, func(l server.Listener) bool { return l.SASL }) {
+		if slices.ContainsFunc(all, func(l server.Listener) bool { return l.SASL }) {
 			s.app.Warnf("no JAAS configuration has a user, so SASL logins fail until kafka-configs adds one")
 		}
 	}
-	s.app.Warnf("passwords, ACLs and quotas that clients add last until the server stops, unless you set %s", variableOf(usersKey))
+	if !s.test.on {
+		s.app.Warnf("passwords, ACLs and quotas that clients add last until the server stops, unless you set %s", variableOf(usersKey))
+	}
 	return nil
 }
 
+func hasPasswords(users *access.Store) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(users.Policy().Users)), func(u access.User) bool { return len(u.Credentials) > 0 })
+}
+
 // items splits a list of settings, in lower case.
-func items(list string) []string {
-	return strings.Fields(strings.ReplaceAll(strings.ToLower(list), ",", " "))
-}
-
-var spacedColon = regexp.MustCompile(`\s*:\s*`)
-
-// listenerProtocols returns the protocol of each listener for clients, all in lower case.
-func listenerProtocols(props map[string]string, flags []string) map[string]string {
-	mapped, protocols := map[string]string{}, map[string]string{}
-	for _, item := range items(spacedColon.ReplaceAllString(props["listener.security.protocol.map"], ":")) {
-		name, protocol, _ := strings.Cut(item, ":")
-		mapped[name] = protocol
-	}
-	for _, item := range items(props["listeners"] + "," + strings.Join(flags, ",")) {
-		if name, _, named := strings.Cut(item, "://"); named && !slices.Contains(items(props["controller.listener.names"]), name) {
-			protocols[name] = cmp.Or(mapped[name], name)
-		}
-	}
-	return protocols
-}
+func items(list string) []string { return properties.Words(strings.ToLower(list)) }
 
 // respellListenerKeys corrects the keys of variables that have one underscore for the underscore or
 // dash in the name of a listener or mechanism, as in KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_...
-func (l *logins) respellListenerKeys(listeners []string) {
-	dotted := strings.NewReplacer("_", ".", "-", ".")
-	slices.SortFunc(listeners, func(a, b string) int { return len(b) - len(a) })
+func (l *logins) respellListenerKeys(names []string) {
+	slices.SortFunc(names, func(a, b string) int { return len(b) - len(a) })
 	for _, key := range slices.Sorted(maps.Keys(l.names)) {
-		for _, listener := range listeners {
+		for _, listener := range names {
 			prefix := "listener.name." + listener + "."
-			rest, ok := strings.CutPrefix(dotted.Replace(key), dotted.Replace(prefix))
+			rest, ok := strings.CutPrefix(listeners.Dotted(key), listeners.Dotted(prefix))
 			if first, _, _ := strings.Cut(rest, "."); !ok || !slices.Contains([]string{"ssl", "seglog", "sasl", "plain", "scram"}, first) {
 				continue
 			}
@@ -155,6 +154,9 @@ func (l *logins) get(key string) string {
 func (l *logins) addListener(name string) error {
 	prefix := "listener.name." + name + "."
 	given := cmp.Or(l.get(prefix+mechanismsKey), l.props[mechanismsKey], strings.Join(allMechanisms, ","))
+	if want, ok := properties.CheckList(mechanismsKey, given); !ok {
+		return fmt.Errorf("%s is %q, want %s", mechanismsKey, given, want)
+	}
 	supported := slices.DeleteFunc(items(given), func(m string) bool { return !slices.Contains(allMechanisms, strings.ToUpper(m)) })
 	if len(supported) == 0 {
 		return fmt.Errorf("its SASL mechanisms are %q, want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512 among them", given)
@@ -168,7 +170,7 @@ func (l *logins) addListener(name string) error {
 			return err
 		}
 		for _, m := range modules {
-			for user, password := range m.users(mechanism == "plain") {
+			for user, password := range m.Users(mechanism == "plain") {
 				if err := l.addUser(user, password); err != nil {
 					return err
 				}
@@ -182,12 +184,12 @@ var loginConfig = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["
 
 // modules returns the JAAS configuration of one mechanism of a listener: that of the key, or else a
 // section of the file in KAFKA_OPTS, or else sasl.jaas.config without a prefix.
-func (l *logins) modules(listener, key string) ([]loginModule, error) {
+func (l *logins) modules(listener, key string) ([]jaas.Module, error) {
 	if path := loginConfig.FindStringSubmatch(l.values["opts"]); path != nil && l.props[key] == "" {
 		if l.get("opts"); l.file == nil {
 			text, err := vfs.ReadFile(vfs.OS, path[1], 1<<20)
 			if err == nil {
-				l.file, err = parseJAASFile(string(text))
+				l.file, err = jaas.ParseFile(string(text))
 			}
 			if err != nil {
 				return nil, fmt.Errorf("the JAAS file %s of KAFKA_OPTS: %w", path[1], err)
@@ -202,7 +204,7 @@ func (l *logins) modules(listener, key string) ([]loginModule, error) {
 	if l.props[key] == "" {
 		key = jaasKey
 	}
-	modules, err := parseJAAS(l.get(key))
+	modules, err := jaas.Parse(l.get(key))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(l.names[key], key), err)
 	}

@@ -3,7 +3,6 @@ package serve
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"time"
@@ -85,13 +84,10 @@ func (s *serve) awaitEnd(ctx context.Context, log *slog.Logger, dir *seglog.Dir,
 				log.Info("SIGHUP: the users and certificates are up to date")
 			}
 		case line, open := <-s.test.commands:
-			reason := errStdinEnded
-			if line.Err != nil {
-				return fmt.Errorf("cannot read a command: %w", line.Err)
-			} else if open {
-				reason = s.runTestCommand(line.Text, dir, srv)
+			if err := s.runTestCommand(line, open, dir, srv); err != nil {
+				return err
 			}
-			if reason != nil {
+			if reason := s.test.stoppedBy; reason != nil {
 				log.Info("stopping", "reason", reason)
 				return nil
 			}

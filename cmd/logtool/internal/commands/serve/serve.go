@@ -25,6 +25,7 @@ import (
 
 const (
 	defaultListen   = "127.0.0.1:9092"
+	temporaryPrefix = "seglog-"
 	networkFlag     = "allow-unauthenticated-network"
 	unencryptedFlag = "allow-unencrypted-network"
 	metricsFlag     = "allow-unauthenticated-metrics"
@@ -73,6 +74,7 @@ the same order.
 A non-loopback address requires --tls-cert, and --users or --tls-client-ca. These apply
 to every --listen, unless a prefix sets its protocol: PLAINTEXT://, SSL://,
 SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded when they change, and at SIGHUP.
+--listen replaces the setting listeners, and is refused if it has less security.
 
 --env reads settings from KAFKA_* variables and CLUSTER_ID, as the apache/kafka image
 does: KAFKA_NUM_PARTITIONS is num.partitions. They override --config, and flags override them.
@@ -91,8 +93,9 @@ yet, up to --forward-hold in each partition.
 create topics, send records and reset groups. It has the server's certificate, users and ACLs.
 
 --test runs a broker for a test, only on loopback. By default it takes a free port, does
-not sync, and accepts any replication factor. It prints its address as JSON, reads commands
-that create topics and inject faults from stdin, and stops when stdin ends.
+not sync, keeps records of any age, and accepts any replication factor. It prints its address
+as JSON, reads commands that create topics and inject faults from stdin, and stops when stdin
+ends. As with --env, its users can come from JAAS settings.
 
 The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
@@ -141,6 +144,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if s.logFormat.Value == "json" {
 		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
 	}
+	if err := s.test.checkFlags(); err != nil {
+		return err
+	}
 	if s.test.newSession {
 		if err := interrupt.NewSession(); err != nil {
 			return fmt.Errorf("--new-session: %w", err)
@@ -173,6 +179,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := s.test.applyResume(&config); err != nil {
+		return err
+	}
 	if err := s.fitResources(cmd, &config); err != nil {
 		return err
 	}
@@ -197,15 +206,17 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	if config.Path == "" {
-		config.Path, err = os.MkdirTemp("", "seglog-")
+		config.Path, err = os.MkdirTemp("", temporaryPrefix)
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(config.Path)
 		s.test.temporary = true
 		if !s.test.on {
 			s.app.Warnf("no DIR given: the data is removed when the server stops")
 		}
+	}
+	if s.test.temporary {
+		defer os.RemoveAll(config.Path)
 	}
 	if s.test.on {
 		s.skipDiskWaits(cmd, &config)
@@ -296,9 +307,17 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 		}
 		return nil, refused
 	}
-	socket, err := net.ListenTCP("tcp", tcp)
+	socket, err := listenTCP(tcp)
+	if err != nil && s.test.on {
+		return nil, fmt.Errorf("%w; port 0 takes a free one", err)
+	}
+	return socket, app.Hint(err, "another address with --listen; port 0 takes a free one")
+}
+
+func listenTCP(address *net.TCPAddr) (net.Listener, error) {
+	socket, err := net.ListenTCP("tcp", address)
 	if err != nil {
-		return nil, app.Hint(err, "another address with --listen; port 0 takes a free one")
+		return nil, err
 	}
 	return tuning.Listener(socket), nil
 }
@@ -327,7 +346,7 @@ func (s *serve) startMonitor(config *server.Config) (*monitor.Monitor, error) {
 // announce prints a line for each listener. Clients can connect from then on.
 func (s *serve) announce(path string, sockets []net.Listener, listeners []server.Listener) {
 	if s.test.on {
-		s.announceTest(path, sockets)
+		s.announceTest(path, listeners)
 		return
 	}
 	out := s.app.Out

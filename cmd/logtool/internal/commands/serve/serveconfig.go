@@ -11,12 +11,14 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/listeners"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/server"
+	"github.com/seglog/seglog/server/access"
 )
 
 // configure builds the server's configuration. Flags override variables, which override the --config file.
@@ -36,6 +38,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 			delete(props, key)
 		}
 	}
+	given := maps.Clone(props)
 	if len(s.listen) > 0 {
 		for _, key := range []string{"listeners", "advertised.listeners"} {
 			s.variables.drop(key)
@@ -44,7 +47,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	}
 	s.test.addDefaults(props)
 	s.mentionVariables()
-	users, err := s.usersFromVariables(props)
+	users, err := s.usersFromJAAS(props)
 	if err != nil {
 		return server.Config{}, err
 	}
@@ -52,7 +55,8 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	if err != nil {
 		return config, s.blameVariables(app.UsageErrorf("%v", err))
 	}
-	if err := s.reportIgnored(s.reportVariables(config.Ignored)); err != nil {
+	ignored := s.reportVariables(config.Ignored)
+	if err := s.reportIgnored(ignored); err != nil {
 		return config, err
 	}
 	if len(args) > 0 {
@@ -76,8 +80,12 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	config.Server.AllowUnauthenticatedNetwork = config.Server.AllowUnauthenticatedNetwork || s.network
 	config.Server.AllowUnencryptedNetwork = config.Server.AllowUnencryptedNetwork || s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
-	config.Listeners, err = s.listeners(config)
+	flags := s.listen
+	config.Listeners, err = s.listeners(config, users)
 	if err != nil {
+		return config, err
+	}
+	if err := s.checkSecurity(given, flags, ignored, config.Listeners); err != nil {
 		return config, err
 	}
 	return config, s.checkLogins(users, config.Listeners)
@@ -124,14 +132,15 @@ func (s *serve) properties() (map[string]string, error) {
 func (s *serve) reportIgnored(ignored []seglog.UnknownPropertyError) error {
 	var keys []string
 	for _, e := range ignored {
-		switch isSet := slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, e.Key+"=") }); {
-		case isSet && (s.ignoreUnknown || properties.OfBrokers().Get(e.Key) != nil):
+		switch isSet := s.isSet(e.Key); {
+		case isSet && (s.ignoreUnknown || properties.OfBrokers().Get(e.Key) != nil || s.test.on && listeners.IsLoginKey(e.Key)):
 			text := app.Escaped(e.Key) + " has no effect here"
 			if len(e.Near) > 0 && hasEffect(e.Near[0]) {
 				text += " (did you mean " + e.Near[0] + "?)"
 			}
-			s.app.Warnf("--set: %s", text)
-			s.test.warnings = append(s.test.warnings, text)
+			s.warnOfSetting(text)
+		case isSet && s.test.on:
+			return app.UsageErrorf("%v", &e)
 		case isSet:
 			return app.UsageErrorf("--set: %v", &e)
 		case len(e.Near) > 0:
@@ -146,12 +155,44 @@ func (s *serve) reportIgnored(ignored []seglog.UnknownPropertyError) error {
 	return nil
 }
 
-func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
+// checkSecurity refuses security settings that --listen, --ignore-unknown or --test would leave without effect.
+func (s *serve) checkSecurity(props map[string]string, flags []string, ignored []seglog.UnknownPropertyError, all []server.Listener) error {
+	var unused error
+	if s.test.on {
+		unused = listeners.CheckUnused(props, all)
+	} else { // a Kafka broker's file only gets warnings
+		ignored = slices.DeleteFunc(slices.Clone(ignored), func(e seglog.UnknownPropertyError) bool { return !s.isSet(e.Key) })
+	}
+	return cmp.Or(listeners.CheckReplaced(props, flags, all), listeners.CheckIgnored(props, ignored, all), unused)
+}
+
+func (s *serve) isSet(key string) bool {
+	return slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, key+"=") })
+}
+
+// warnOfSetting also keeps the warning for the first line of --test. A test's author has typed no flag.
+func (s *serve) warnOfSetting(text string) {
+	s.test.warnings = append(s.test.warnings, text)
+	if !s.test.on {
+		text = "--set: " + text
+	}
+	s.app.Warnf("%s", text)
+}
+
+// listeners returns those of the settings and of the flags. inMemory is the result of usersFromJAAS.
+func (s *serve) listeners(config server.Config, inMemory *access.Store) ([]server.Listener, error) {
+	if inMemory != nil && !hasPasswords(inMemory) {
+		config.Server.Security.Users = nil // an authorizer alone does not make SASL the default
+	}
 	all := config.Listeners
 	for i, l := range all {
 		// Kafka's sample file says PLAINTEXT://:9092. In a container nobody could reach loopback, so
 		// with --env the server refuses to start instead.
-		if strings.HasPrefix(l.Address, ":") && l.Protocol() == "PLAINTEXT" && !config.Server.AllowUnauthenticatedNetwork && !s.env {
+		switch {
+		case !strings.HasPrefix(l.Address, ":") || config.Server.AllowUnauthenticatedNetwork || s.env:
+		case s.test.on:
+			all[i].Address = "127.0.0.1" + l.Address
+		case l.Protocol() == "PLAINTEXT":
 			all[i].Address = "127.0.0.1" + l.Address
 			s.app.Warnf("listening on %s only; --%s opens %s to the network", all[i].Address, networkFlag, l.Address)
 		}
@@ -169,6 +210,7 @@ func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
 		}
 		all = append(all, l)
 	}
+	s.test.applyPort(all)
 	if len(s.advertise) > 0 && len(s.advertise) != len(all) {
 		return nil, app.UsageErrorf("pass one --advertise for each listener: got %d for %d", len(s.advertise), len(all))
 	}

@@ -1,19 +1,18 @@
 package serve
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
-	"github.com/seglog/seglog/cmd/logtool/internal/testcontrol"
 	"github.com/seglog/seglog/internal/testbroker"
 	"github.com/seglog/seglog/server"
 )
@@ -24,6 +23,7 @@ const testListen = "127.0.0.1:0"
 // testSettings are the defaults of --test that have a key. Package servertest has the same.
 var testSettings = map[string]string{
 	"group.min.session.timeout.ms":         "1",
+	"log.retention.hours":                  "-1", // tests often have old timestamps; minutes and milliseconds override this
 	"seglog.accept.any.replication.factor": "true",
 }
 
@@ -32,18 +32,23 @@ var errStdinEnded = errors.New("the standard input has ended")
 // testMode has the flags for a server that another program starts, and the state that outlasts a restart.
 type testMode struct {
 	on, stopWithStdin, newSession bool
+	port                          uint16
+	resume                        string
 
-	warnings   []string // about keys of --set that have no effect
-	faults     testbroker.Faults
-	commands   <-chan app.InputLine // nil without --test
-	temporary  bool                 // the server removes its directory in the end
-	restarting bool
+	warnings  []string // about keys of --set that have no effect
+	faults    testbroker.Faults
+	commands  <-chan app.InputLine // nil without --test
+	temporary bool                 // the server removes its directory in the end
+	ports     []*testbroker.Port
+	stoppedBy error // the command that ends the present run
 }
 
 func (t *testMode) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&t.on, "test", false, "be a test's broker, with faults by command on stdin")
 	cmd.Flags().BoolVar(&t.stopWithStdin, "stop-with-stdin", false, "stop when stdin ends, as it does with a parent process")
 	cmd.Flags().BoolVar(&t.newSession, "new-session", false, "leave the parent's process group, and so avoid its signals")
+	cmd.Flags().Uint16Var(&t.port, "port", 0, "with --test, move the first listener to this `PORT`, and keep its security")
+	cmd.Flags().StringVar(&t.resume, "resume", "", "with --test, take the ports and data of the killed broker that printed `TOKEN`")
 }
 
 // followStdin returns a context that ends with the standard input, if the flags ask for that. Under
@@ -84,65 +89,27 @@ func (t *testMode) addDefaults(props map[string]string) {
 // checkAddress keeps a broker with faults from serving other machines, whatever the other flags allow.
 func (t *testMode) checkAddress(address string, tcp *net.TCPAddr) error {
 	if t.on && !tcp.IP.IsLoopback() {
-		return app.Hint(app.UsageErrorf("cannot listen on %s: --test allows only loopback addresses", address), "--listen "+testListen)
+		return app.UsageErrorf("cannot listen on %s: --test allows only loopback addresses, so use the host 127.0.0.1, also in the setting listeners", address)
 	}
 	return nil
 }
 
-// serveTest serves the directory again after each restart, on the same sockets.
-func (s *serve) serveTest(ctx context.Context, config server.Config, sockets []net.Listener, watcher *monitor.Monitor) (err error) {
-	config.Server.Faults = s.test.faults.Next
-	ports := make([]testbroker.Port, len(sockets))
-	for i, socket := range sockets {
-		ports[i].Socket = socket.(testbroker.Socket) // bind returns TCP listeners
+// checkFlags refuses the flags that need --test.
+func (t *testMode) checkFlags() error {
+	if !t.on && (t.port != 0 || t.resume != "") {
+		return app.Hint(app.UsageErrorf("--port and --resume need --test"), "--listen HOST:PORT")
 	}
-	for {
-		lent := make([]net.Listener, len(ports))
-		for i := range ports {
-			if lent[i], err = ports[i].Lend(); err != nil {
-				return err
-			}
-		}
-		if err := s.serve(ctx, config, lent, watcher); err != nil || !s.test.restarting || ctx.Err() != nil {
-			return err
-		}
-	}
+	return nil
 }
 
-// announceTest prints the line that tells the test where to connect. It also answers a restart.
-func (s *serve) announceTest(path string, sockets []net.Listener) {
-	s.test.restarting = false
-	var listeners []string
-	for _, socket := range sockets {
-		listeners = append(listeners, socket.Addr().String())
+// applyPort makes the listener with the port of --port the first. If there is none, the first gets that port.
+func (t *testMode) applyPort(listeners []server.Listener) {
+	if t.port == 0 {
+		return
 	}
-	line := map[string]any{
-		"ok": true, "bootstrap_servers": listeners[0], "listeners": listeners, "metrics": s.metrics, "dir": path, "temporary": s.test.temporary,
+	suffix := ":" + strconv.Itoa(int(t.port))
+	if i := slices.IndexFunc(listeners, func(l server.Listener) bool { return strings.HasSuffix(l.Address, suffix) }); i > 0 {
+		listeners[0], listeners[i] = listeners[i], listeners[0]
 	}
-	if url := s.console.url(); url != "" {
-		line["console"] = url
-	}
-	if len(s.test.warnings) > 0 {
-		line["warnings"] = s.test.warnings
-	}
-	s.answer(line)
-}
-
-// runTestCommand runs a line of the standard input. It returns the reason if the server has to stop.
-func (s *serve) runTestCommand(line []byte, dir *seglog.Dir, srv *server.Server) (reason error) {
-	if len(bytes.TrimSpace(line)) == 0 {
-		return nil
-	}
-	answer, reason := testcontrol.Broker{Dir: dir, Server: srv, Faults: &s.test.faults}.Run(line)
-	s.test.restarting = reason == testcontrol.ErrRestart
-	if !s.test.restarting {
-		s.answer(answer)
-	}
-	return reason
-}
-
-// answer prints a line for the test. If that fails, the test is gone, and the input ends too.
-func (s *serve) answer(line any) {
-	json.NewEncoder(s.app.Out).Encode(line)
-	s.app.Out.Flush()
+	listeners[0].Address, listeners[0].Advertise = "127.0.0.1"+suffix, ""
 }

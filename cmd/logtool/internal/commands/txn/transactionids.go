@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/kafka"
@@ -141,9 +142,7 @@ func openFor(a *app.App, m txn.Metadata) string {
 }
 
 func emitTransactionalID(a *app.App, m txn.Metadata) error {
-	return a.Out.Emit(a.Out.Object("transactional_id").String("transactional_id", m.ID).String("state", m.State.String()).
-		Int("producer_id", m.ProducerID).Int("epoch", int64(m.Epoch)).Int("timeout_ms", m.Timeout.Milliseconds()).
-		Time("started", m.Started).Time("updated", m.Updated).Value("partitions", partitionsOfTransaction(m)))
+	return a.Out.Emit(decoding.AddTransaction(a.Out.Object("transactional_id").String("transactional_id", m.ID), m))
 }
 
 func printTransactionalIDs(a *app.App, ids []txn.Metadata) error {

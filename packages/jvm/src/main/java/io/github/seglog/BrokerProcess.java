@@ -19,6 +19,8 @@ final class BrokerProcess {
     /** The broker disconnects its clients 5 seconds after a stop, so it needs far less than this. */
     private static final int STOP_SECONDS = 60;
     private static final int LOG_CHARACTERS_IN_ERRORS = 4000;
+    /** The exit status after a panic, which a restart must not hide. */
+    private static final int PANIC = 2;
 
     private final String program;
     private final Process process;
@@ -30,7 +32,8 @@ final class BrokerProcess {
     private int unanswered = 1;
     private boolean outputEnded;
 
-    BrokerProcess(List<String> command) {
+    BrokerProcess(List<String> command, String earlierLog) {
+        log.writeBytes(earlierLog.getBytes(UTF_8));
         program = command.get(0);
         try {
             process = new ProcessBuilder(command).start(); // it inherits no stream, because Surefire uses the standard output
@@ -46,6 +49,11 @@ final class BrokerProcess {
 
     long pid() {
         return process.pid();
+    }
+
+    /** Reports whether a call has found the process ended, and not by a panic. */
+    synchronized boolean canBeReplaced() {
+        return outputEnded && process.exitValue() != PANIC;
     }
 
     String log() {
@@ -84,7 +92,7 @@ final class BrokerProcess {
             throw new BrokerException(program + " is not logtool: it printed " + line.substring(0, Math.min(line.length(), 200)));
         }
         if (!ok) {
-            throw new BrokerException(String.valueOf(answer.get("error")));
+            throw new BrokerException(String.valueOf(answer.get("error")), answer.get("code") instanceof Long code ? code.shortValue() : (short) -1);
         }
         return answer;
     }

@@ -28,16 +28,22 @@ import java.util.stream.Stream;
  * Any thread may call the methods. Each returns when its effect is in place, or throws {@link BrokerException}.
  */
 public final class SeglogBroker implements AutoCloseable {
-    private final BrokerProcess process;
+    private final List<String> resumeCommand;
+    private volatile BrokerProcess process;
     private final String bootstrapServers;
+    private final String securityProtocol;
+    private final List<String> listeners;
     private final Path directory;
     private final boolean temporary;
     private volatile boolean stopped;
 
-    private SeglogBroker(BrokerProcess process) {
+    private SeglogBroker(BrokerProcess process, List<String> command) {
         this.process = process;
         Map<?, ?> ready = process.lastAnswer();
         bootstrapServers = (String) ready.get("bootstrap_servers");
+        securityProtocol = (String) ready.get("security_protocol");
+        listeners = ((List<?>) ready.get("listeners")).stream().map(String.class::cast).toList();
+        resumeCommand = Stream.concat(command.stream(), Stream.of("--resume=" + ready.get("resume"))).toList();
         directory = Path.of((String) ready.get("dir"));
         temporary = (Boolean) ready.get("temporary");
         if (ready.get("warnings") instanceof List<?> warnings) {
@@ -65,6 +71,16 @@ public final class SeglogBroker implements AutoCloseable {
     /** Returns the broker's {@code host:port}. */
     public String bootstrapServers() {
         return bootstrapServers;
+    }
+
+    /** Returns what a client of {@link #bootstrapServers} must set as {@code security.protocol}. */
+    public String securityProtocol() {
+        return securityProtocol;
+    }
+
+    /** Returns the {@code host:port} of each listener. The first is {@link #bootstrapServers}. */
+    public List<String> listeners() {
+        return listeners;
     }
 
     /** Returns the broker's log directory. */
@@ -174,12 +190,27 @@ public final class SeglogBroker implements AutoCloseable {
         call("forget_group", "group", group);
     }
 
-    /** Stops the broker and starts it again, with the same address, data and planned faults. */
-    public void restart() {
-        call("restart");
+    /** Stops the broker cleanly, and keeps its data. Connections are refused until {@link #startAgain}. */
+    public void shutdown() {
+        call("shutdown");
     }
 
-    /** Stops the broker, and removes its temporary directory. It reports a broker that has crashed. A second call does nothing. */
+    /** Is like {@link #shutdown}, but acts like a crash: no waiting request is answered, and the next start recovers the logs. */
+    public void kill() {
+        call("kill");
+    }
+
+    /** Starts the broker after {@link #shutdown} or {@link #kill}, with the same address, data and planned faults. */
+    public void startAgain() {
+        callStart("start_again");
+    }
+
+    /** Stops the broker, unless it is down, and starts it again. */
+    public void restart() {
+        callStart("restart");
+    }
+
+    /** Stops the broker for good, and removes its temporary directory. It reports a broker that has crashed. A second call does nothing. */
     public synchronized void stop() {
         if (stopped) {
             return;
@@ -206,6 +237,19 @@ public final class SeglogBroker implements AutoCloseable {
         stop();
     }
 
+    /** Runs a command that starts the broker. If a signal has killed the process, it starts another. */
+    private synchronized void callStart(String command) {
+        try {
+            call(command);
+        } catch (BrokerException e) {
+            if (stopped || !process.canBeReplaced()) {
+                throw e;
+            }
+            process = new BrokerProcess(resumeCommand, process.log());
+            process.lastAnswer();
+        }
+    }
+
     private Map<?, ?> call(String command, Object... keysAndValues) {
         if (stopped) {
             throw new BrokerException("the broker was stopped");
@@ -224,7 +268,7 @@ public final class SeglogBroker implements AutoCloseable {
     /** Returns a value as it stands in a properties file. */
     private static String settingText(String key, Object value) {
         if (value instanceof Collection<?> items) {
-            return items.stream().map(String::valueOf).collect(Collectors.joining(","));
+            return items.stream().map(String::valueOf).collect(Collectors.joining(key.equals("super.users") ? ";" : ","));
         }
         return Objects.requireNonNull(value, "the setting " + key + " is null").toString();
     }
@@ -262,7 +306,7 @@ public final class SeglogBroker implements AutoCloseable {
             return this;
         }
 
-        /** Listens on this loopback port, and not on those of the property {@code listeners}. Default: 0, a free port. */
+        /** Gives this loopback port to the first of the property {@code listeners}, which keeps its security. Default: 0, no change. */
         public Builder port(int port) {
             this.port = port;
             return this;
@@ -270,9 +314,10 @@ public final class SeglogBroker implements AutoCloseable {
 
         /** Starts a broker, and returns it when it is ready. */
         public SeglogBroker start() {
-            BrokerProcess process = new BrokerProcess(command());
+            List<String> command = command();
+            BrokerProcess process = new BrokerProcess(command, "");
             try {
-                SeglogBroker broker = new SeglogBroker(process);
+                SeglogBroker broker = new SeglogBroker(process, command);
                 Map<String, Integer> existing = broker.topics(); // in a directory that is kept
                 for (Map.Entry<String, Integer> topic : topics.entrySet()) {
                     if (!topic.getValue().equals(existing.get(topic.getKey()))) {
@@ -293,7 +338,7 @@ public final class SeglogBroker implements AutoCloseable {
                 command.add("--set=" + setting.getKey() + "=" + setting.getValue());
             }
             if (port != 0) {
-                command.add("--listen=127.0.0.1:" + port);
+                command.add("--port=" + port);
             }
             if (directory != null) {
                 command.add(directory.toAbsolutePath().toString());

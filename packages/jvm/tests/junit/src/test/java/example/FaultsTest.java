@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.github.seglog.BrokerException;
 import io.github.seglog.Fault;
 import io.github.seglog.SeglogBroker;
 import io.github.seglog.junit.WithSeglog;
@@ -110,6 +111,23 @@ class FaultsTest {
             assertTrue(System.nanoTime() - start >= delay.toNanos());
         }
         broker.delay(Duration.ZERO);
+    }
+
+    @Test
+    void clientsOutlastAShutdownAKillAndASignal() throws Exception {
+        send("one");
+        for (Runnable end : List.<Runnable>of(broker::shutdown, broker::kill)) {
+            end.run();
+            var sent = producer.send(new ProducerRecord<>("orders", "meanwhile"));
+            assertTrue(assertThrows(BrokerException.class, broker::topics).getMessage().contains("is down"));
+            broker.startAgain();
+            sent.get();
+        }
+        ProcessHandle.of(broker.pid()).orElseThrow().destroyForcibly();
+        broker.restart();
+        send("last");
+        assertEquals(List.of("one", "meanwhile", "meanwhile", "last"), readAll());
+        assertTrue(assertThrows(BrokerException.class, broker::startAgain).getMessage().contains("is running"));
     }
 
     @Test

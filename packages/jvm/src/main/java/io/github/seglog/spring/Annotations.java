@@ -16,6 +16,7 @@ final class Annotations {
     private Annotations() {}
 
     static EmbeddedSeglogBroker start(EmbeddedSeglog annotation, UnaryOperator<String> placeholders) {
+        SpringVersion.check();
         String[] topics = Arrays.stream(annotation.topics()).map(placeholders).toArray(String[]::new);
         EmbeddedSeglogBroker broker = new EmbeddedSeglogBroker(annotation.count(), annotation.partitions(), topics)
                 .kafkaPorts(annotation.ports())

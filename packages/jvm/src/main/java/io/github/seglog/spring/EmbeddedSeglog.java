@@ -32,7 +32,7 @@ public @interface EmbeddedSeglog {
     @AliasFor("value")
     int count() default 1;
 
-    /** The broker's port. 0 takes the property {@code listeners}, or else a free port. */
+    /** The port of the first listener, which keeps its security. 0 takes that of the property {@code listeners}, or else a free port. */
     int[] ports() default {0};
 
     /** The partitions of each of the {@link #topics}, and the default of {@code num.partitions}. */
@@ -50,7 +50,7 @@ public @interface EmbeddedSeglog {
     /** The property that gets the broker's address, besides {@code spring.embedded.kafka.brokers}. */
     String bootstrapServersProperty() default EmbeddedSeglogBroker.BOOTSTRAP_SERVERS;
 
-    /** The time limit of {@code addTopics}, in seconds. */
+    /** Has no effect: {@code addTopics} needs no client. */
     int adminTimeout() default EmbeddedKafkaBroker.DEFAULT_ADMIN_TIMEOUT;
 
     /** Has no effect: the broker always stops cleanly. */

@@ -1,5 +1,6 @@
 package io.github.seglog.spring;
 
+import io.github.seglog.BrokerException;
 import io.github.seglog.SeglogBroker;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -9,11 +10,10 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Function;
 import org.apache.kafka.clients.admin.AdminClient;
@@ -22,6 +22,7 @@ import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.protocol.Errors;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
 
 /**
@@ -36,8 +37,8 @@ public class EmbeddedSeglogBroker implements EmbeddedKafkaBroker {
     private final Set<String> topics = ConcurrentHashMap.newKeySet();
     private final Map<String, String> properties = new HashMap<>();
     private String brokerListProperty = BOOTSTRAP_SERVERS;
-    private int adminTimeoutSeconds = DEFAULT_ADMIN_TIMEOUT;
     private int port;
+    private volatile Map<String, ?> adminProperties = Map.of();
     private volatile SeglogBroker broker;
 
     /** Describes a broker whose topics each have that many partitions. {@code count} must be 1. */
@@ -87,9 +88,15 @@ public class EmbeddedSeglogBroker implements EmbeddedKafkaBroker {
         return this;
     }
 
+    /** Has no effect: {@code addTopics} needs no client. */
     @Override
     public EmbeddedSeglogBroker adminTimeout(int seconds) {
-        adminTimeoutSeconds = seconds;
+        return this;
+    }
+
+    /** Sets properties for the client of {@link #doWithAdmin}, such as its login. It also works after the start. */
+    public EmbeddedSeglogBroker adminProperties(Map<String, ?> properties) {
+        adminProperties = Map.copyOf(properties);
         return this;
     }
 
@@ -110,7 +117,12 @@ public class EmbeddedSeglogBroker implements EmbeddedKafkaBroker {
         Map<String, String> settings = new HashMap<>(properties);
         settings.putIfAbsent("num.partitions", Integer.toString(partitions));
         settings.putIfAbsent("group.initial.rebalance.delay.ms", "0");
-        if (settings.getOrDefault("listeners", "").contains("CONTROLLER:")) {
+        // Spring's broker names its listeners EXTERNAL and CONTROLLER, so a test may set only their protocols.
+        String protocols = settings.getOrDefault("listener.security.protocol.map", "");
+        if (protocols.matches("(?s)(.*[,\\s])?EXTERNAL\\s*:\\s*(SASL|SSL).*")) {
+            settings.putIfAbsent("listeners", "EXTERNAL://127.0.0.1:0");
+        }
+        if ((settings.get("listeners") + protocols).contains("CONTROLLER:")) {
             settings.putIfAbsent("controller.listener.names", "CONTROLLER");
         }
         // Spring's broker ignores these too. A directory that is kept would give a test the records of its last run.
@@ -173,29 +185,42 @@ public class EmbeddedSeglogBroker implements EmbeddedKafkaBroker {
             if (topics.contains(topic.name())) {
                 throw new IllegalArgumentException("topic already exists: " + topic);
             }
-            if (topic.replicationFactor() > 1) { // Spring's broker refuses this too
+            if (topic.replicationFactor() > 1 || assignments(topic).values().stream().anyMatch(replicas -> replicas.size() > 1)) {
+                // Spring's broker refuses this too.
                 throw new IllegalArgumentException("one broker does not support the requested replication factor: " + topic);
             }
         }
         return create(List.of(newTopics));
     }
 
-    /** Uses Kafka's client, so that the results have the exceptions that tests expect. */
+    /** Needs no login and no right. The results have the exceptions of Kafka's client, which tests expect. */
     private Map<String, Exception> create(List<NewTopic> newTopics) {
         Map<String, Exception> results = new HashMap<>();
-        doWithAdmin(admin -> admin.createTopics(newTopics).values().forEach((name, created) -> {
-            topics.add(name); // Spring's broker also lists a topic that a client has created before
+        for (NewTopic topic : newTopics) {
+            topics.add(topic.name()); // Spring's broker also lists a topic that a client has created before
             try {
-                created.get(adminTimeoutSeconds, TimeUnit.SECONDS);
-                results.put(name, null);
-            } catch (InterruptedException e) {
-                Thread.currentThread().interrupt();
-                results.put(name, e);
-            } catch (ExecutionException | TimeoutException e) {
-                results.put(name, e);
+                getSeglogBroker().createTopic(topic.name(), partitionsOf(topic), Objects.requireNonNullElse(topic.configs(), Map.of()));
+                results.put(topic.name(), null);
+            } catch (BrokerException e) {
+                results.put(topic.name(), new ExecutionException(Errors.forCode(e.errorCode()).exception(e.getMessage())));
             }
-        }));
+        }
         return results;
+    }
+
+    private int partitionsOf(NewTopic topic) {
+        if (topic.numPartitions() != -1) {
+            return topic.numPartitions();
+        }
+        if (!assignments(topic).isEmpty()) {
+            return assignments(topic).size();
+        }
+        String standard = properties.getOrDefault("num.partitions", "").strip();
+        return standard.isEmpty() ? partitions : Integer.parseInt(standard);
+    }
+
+    private static Map<Integer, List<Integer>> assignments(NewTopic topic) {
+        return Objects.requireNonNullElse(topic.replicasAssignments(), Map.of());
     }
 
     private static void throwFirst(Map<String, Exception> results) {
@@ -216,7 +241,13 @@ public class EmbeddedSeglogBroker implements EmbeddedKafkaBroker {
 
     /** Is like {@link #doWithAdmin}, and returns the callback's result. */
     public <T> T doWithAdminFunction(Function<AdminClient, T> callback) {
-        try (AdminClient admin = AdminClient.create(Map.<String, Object>of("bootstrap.servers", getBrokersAsString()))) {
+        String protocol = getSeglogBroker().securityProtocol();
+        if (!protocol.equals("PLAINTEXT") && adminProperties.isEmpty()) {
+            throw new IllegalStateException("the broker has " + protocol + ", so its client needs a login or certificates: call adminProperties first");
+        }
+        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", getBrokersAsString(), "security.protocol", protocol));
+        config.putAll(adminProperties);
+        try (AdminClient admin = AdminClient.create(config)) {
             return callback.apply(admin);
         }
     }

@@ -8,7 +8,7 @@ import org.springframework.test.context.TestExecutionListener;
 final class FailureListener implements TestExecutionListener {
     @Override
     public void afterTestMethod(TestContext test) {
-        if (test.getTestException() == null || !test.hasApplicationContext()) {
+        if (test.getTestException() == null || !test.hasApplicationContext() || !SpringVersion.isSupported()) {
             return;
         }
         for (EmbeddedSeglogBroker broker : test.getApplicationContext().getBeansOfType(EmbeddedSeglogBroker.class, false, false).values()) {

@@ -21,6 +21,7 @@ final class WithoutContextExtension implements BeforeAllCallback, ParameterResol
 
     @Override
     public void beforeAll(ExtensionContext context) {
+        SpringVersion.check();
         if (owner(context) == context) {
             brokerOf(context); // a test may find it through the system properties alone
         }
@@ -47,6 +48,9 @@ final class WithoutContextExtension implements BeforeAllCallback, ParameterResol
 
     @Override
     public void afterAll(ExtensionContext context) {
+        if (!SpringVersion.isSupported()) {
+            return; // beforeAll has reported it
+        }
         EmbeddedSeglogBroker broker = context.getStore(NAMESPACE).remove(context.getUniqueId(), EmbeddedSeglogBroker.class);
         if (broker != null) {
             broker.destroy();

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// followLink returns the address that a following page asks for next.
+func (b *browser) followLink(path string) string {
+	_, body := b.request(path, nil)
+	return html.UnescapeString(regexp.MustCompile(`data-follow="([^"]*)`).FindStringSubmatch(body)[1])
+}
+
+func TestFollowingMarksWhereItCannotContinue(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	server := startConsole(t, "serve", data, "--topic", "orders")
+	orders := server.broker() + "/orders"
+	appendLines(t, orders, "1", "2", "3", "4", "5")
+	links := map[*browser]string{}
+	for _, b := range []*browser{server, startConsole(t, "console", server.broker()), startConsole(t, "console", data)} {
+		links[b] = b.followLink("/topics/orders?follow=on")
+	}
+	succeeds(t, "topics", "delete", server.broker(), "orders", "--yes")
+	succeeds(t, "topics", "create", orders)
+	appendLines(t, orders, "a", "b", "c", "d", "e", "f", "g")
+	for b, link := range links {
+		require.Regexp(t, ` g 1 B .* a 1 B The topic was deleted and created again`, b.get(link))
+		links[b] = b.followLink(link)
+		require.NotRegexp(t, `created again| 1 B`, b.get(links[b]))
+	}
+
+	appendLines(t, orders, "h", "i")
+	action, fields := server.formOn("/topics/orders/empty")
+	server.request(action, fields)
+	require.Contains(t, server.get(links[server]), "Offsets 7 to 8 of partition 0 were deleted before they could be shown")
+	require.Contains(t, server.get("/topics/orders?follow=on&after=0:12"), "Partition 0 was truncated. Its offsets continue at 9, and not at 12")
+}
+
+// The follower waits in its write of the last line, so it does not see the time without the topic.
+func TestCatStopsFollowingALogThatWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	server, log := startConsole(t, "serve", t.TempDir(), "--topic", "orders"), filepath.Join(t.TempDir(), "orders-0")
+	create := func() { require.Zero(t, runWithInput(t, "0\n", "append", log, "--create").status) }
+	create()
+	cases := map[string]func(){server.broker() + "/orders": func() {
+		succeeds(t, "topics", "delete", server.broker(), "orders", "--yes")
+		succeeds(t, "topics", "create", server.broker()+"/orders")
+	}}
+	if runtime.GOOS != "windows" { // it removes no open file
+		cases[log] = func() {
+			require.NoError(t, os.RemoveAll(log))
+			create()
+		}
+	}
+	for path, createAgain := range cases {
+		appendLines(t, path, "1", "2", "3", "4", "5")
+		f := follow(t, path, "--from", "-5")
+		var first [1]byte
+		_, err := f.output.Read(first[:])
+		require.NoError(t, err)
+		createAgain()
+		appendLines(t, path, "a", "b", "c", "d", "e", "f", "g")
+		for _, want := range []string{"", "2", "3", "4", "5"} {
+			require.Equal(t, want, f.next())
+		}
+		require.False(t, f.lines.Scan(), f.lines.Text())
+		require.Equal(t, 4, <-f.status)
+		require.Contains(t, f.stderr.String(), "was deleted")
+	}
+}

@@ -1,0 +1,252 @@
+package decoding
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/schema"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/record"
+)
+
+// Schemas is what a run or a console knows of schemas. It is safe for concurrent use.
+type Schemas struct {
+	files map[string]schema.Decoder // by topic; "" stands for all others
+
+	// At most one of these is set. Without them, the schemas are in the topic beside the records.
+	remote *schema.Registry
+	path   string
+	none   bool
+
+	mu     sync.Mutex
+	topics map[string]*replayed // by Place.Name
+}
+
+// UseFile makes all values decode with one schema.
+func (s *Schemas) UseFile(decode schema.Decoder) { s.files[""] = decode }
+
+// Place is where the topic of a registry may be.
+type Place struct {
+	Name string
+	// Open returns a nil log if there is no such topic. Otherwise the caller calls release.
+	Open func(context.Context) (log logdir.Reader, release func(), err error)
+}
+
+// Unless returns a place that fails with `refusal` if it has the topic. refusal may be nil.
+func (p Place) Unless(refusal error) Place {
+	return Place{p.Name, func(ctx context.Context) (logdir.Reader, func(), error) {
+		log, release, err := p.Open(ctx)
+		if log == nil || err != nil || refusal == nil {
+			return log, release, err
+		}
+		release()
+		return nil, nil, refusal
+	}}
+}
+
+// Beside returns the place in the directory, the store or the cluster of a log. dirs are other log
+// directories, which may belong to the same cluster.
+func Beside(a *app.App, t logdir.Target, dirs []*logdir.Dir) Place {
+	if t.Broker != nil {
+		return OnBroker(a, t.Broker.Client)
+	}
+	home := filepath.Join(t.Path, "..")
+	if t.Home != nil {
+		home = t.Home.Path
+	}
+	return Place{home, func(ctx context.Context) (logdir.Reader, func(), error) {
+		for _, dir := range append([]string{home}, sameCluster(a, home, dirs)...) {
+			path := filepath.Join(dir, schema.Topic+"-0")
+			if _, err := a.FS.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+				return at(a, path).Open(ctx)
+			}
+		}
+		return nil, nil, nil
+	}}
+}
+
+// sameCluster leaves out the directories of other clusters, whose ids mean other schemas.
+func sameCluster(a *app.App, home string, dirs []*logdir.Dir) (paths []string) {
+	clusterOf := func(dir string) string {
+		meta, _ := checkpoint.ReadMetaProperties(a.FS, filepath.Join(dir, layout.MetaPropertiesName)) // unknown is not the same
+		return meta.ClusterID
+	}
+	for _, d := range dirs {
+		if d.Path != home && clusterOf(home) != "" && clusterOf(d.Path) == clusterOf(home) {
+			paths = append(paths, d.Path)
+		}
+	}
+	return paths
+}
+
+func at(a *app.App, path string) Place {
+	return Place{path, func(context.Context) (logdir.Reader, func(), error) {
+		log, err := a.OpenLog(path)
+		if err != nil {
+			return nil, nil, err
+		}
+		return log, func() { log.Close() }, nil
+	}}
+}
+
+// OnBroker returns the place in a cluster.
+func OnBroker(a *app.App, c *kafka.Client) Place {
+	return Place{c.URL, func(ctx context.Context) (logdir.Reader, func(), error) {
+		t, err := c.Topic(ctx, schema.Topic)
+		switch {
+		case errors.As(err, new(*kafka.MissingError)):
+			return nil, nil, nil
+		case kafka.IsDenied(err): // a broker denies a topic that it lacks, too
+			a.WarnOnce("this user may not read the topic %s, so records with a schema are shown and searched as they are stored", schema.Topic)
+			return nil, nil, nil
+		case err != nil || len(t.Partitions) == 0:
+			return nil, nil, err
+		}
+		err = c.Refresh(ctx, t.Partitions[:1])
+		return logdir.BrokerReader(a, t.Partitions[0]), func() {}, cmp.Or(err, t.Partitions[0].Err)
+	}}
+}
+
+// Source is the Schemas for one place. Only one goroutine uses it.
+type Source struct {
+	ctx     context.Context
+	schemas *Schemas
+	place   Place
+
+	// The result of the last refresh. The registry is nil if there is none.
+	registry *schema.Registry
+	err      error
+	asked    time.Time
+}
+
+// Source returns the schemas for the records beside a place, unless the flags name another registry.
+func (s *Schemas) Source(ctx context.Context, a *app.App, place Place) *Source {
+	if s.path != "" {
+		place = at(a, s.path)
+	}
+	return &Source{ctx: ctx, schemas: s, place: place}
+}
+
+func (s *Source) refresh() {
+	s.registry, s.err = s.schemas.remote, nil
+	if s.registry == nil && !s.schemas.none {
+		s.registry, s.err = s.schemas.replay(s.ctx, s.place)
+	}
+	if s.err != nil {
+		s.err = fmt.Errorf("cannot read %s: %w", schema.Topic, s.err)
+	}
+	s.asked = time.Now()
+}
+
+// decoder returns nil without an error if there is no registry.
+func (s *Source) decoder(id schema.ID) (decode schema.Decoder, err error) {
+	if time.Since(s.asked) < schema.RetryAfter {
+		if s.err != nil {
+			return nil, s.err
+		}
+		if s.registry != nil {
+			if decode, err = s.registry.Decoder(s.ctx, id); !errors.Is(err, schema.ErrUnknown) {
+				return decode, err
+			}
+		}
+	}
+	s.refresh() // the schema may be newer than what was read of the topic
+	if s.registry == nil {
+		return nil, s.err
+	}
+	return s.registry.Decoder(s.ctx, id)
+}
+
+// Encoder encodes with the newest schema of SUBJECT or SUBJECT#MESSAGE.
+func (s *Source) Encoder(subject string) (schema.Encoder, error) {
+	s.refresh()
+	if s.registry == nil {
+		return nil, cmp.Or(s.err, app.Hint(app.NotFoundf("subject %.200q: there is no registry, and no topic %s", subject, schema.Topic), "--registry URL"))
+	}
+	subject, message, _ := strings.Cut(subject, "#")
+	encode, err := s.registry.Encoder(s.ctx, subject, message)
+	switch {
+	case errors.Is(err, schema.ErrUnknown):
+		return nil, app.NotFoundf("%w", err)
+	case err != nil && !errors.Is(err, schema.ErrUnavailable) && !app.IsDamage(err):
+		return nil, app.UsageErrorf("%w", err)
+	}
+	return encode, err
+}
+
+// replayed is a registry's topic, read up to an offset.
+type replayed struct {
+	table    *schema.Table
+	registry *schema.Registry
+	next     int64
+	last     logdir.Bookmark
+}
+
+// replay reads what is new in the topic at a place. It starts over if the topic has changed otherwise.
+func (s *Schemas) replay(ctx context.Context, place Place) (*schema.Registry, error) {
+	log, release, err := place.Open(ctx)
+	if log == nil || err != nil {
+		return nil, err
+	}
+	defer release()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r, offsets := replayed{}, log.Offsets()
+	if before := s.topics[place.Name]; before != nil && before.table.Damage == nil {
+		holds, _ := before.last.Holds(ctx, log) // the read below meets the error again
+		if holds && before.next == offsets.End {
+			return before.registry, nil
+		} else if holds {
+			r = *before
+		}
+	}
+	r.table = r.table.Clone()
+	if err := r.read(ctx, log, max(r.next, offsets.Start), offsets.End); err != nil {
+		return nil, err
+	}
+	r.registry, r.next = r.table.Registry(), offsets.End
+	s.topics[place.Name] = &r
+	return r.registry, nil
+}
+
+func (r *replayed) read(ctx context.Context, log logdir.Reader, from, to int64) error {
+	if local, ok := log.(*seglog.Log); ok {
+		if stats, _ := local.Stats(); len(stats.Recovery.Missing) > 0 { // the read reports an error
+			r.table.Damage = app.Damagef("%v are missing", stats.Recovery.Missing[0])
+		}
+	}
+	if from >= to {
+		return nil
+	}
+	var it record.Iterator
+	defer it.Close()
+	for b, err := range log.Batches(ctx, from, &seglog.IterOptions{To: to, SkipDamaged: true}) {
+		if errors.Is(err, seglog.ErrCorrupt) {
+			r.table.Damage = err
+			continue
+		} else if err != nil {
+			return err
+		}
+		r.last = logdir.BookmarkOf(b)
+		for rec, err := range b.Records(&it) {
+			if err != nil {
+				r.table.Damage = app.Damagef("offsets %d to %d: %v", b.BaseOffset(), b.LastOffset(), err)
+			} else {
+				r.table.Apply(rec.Key, rec.Value)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,263 @@
+package seglog
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// This file deletes partitions, and tells a partition from an earlier one of the same name.
+
+// DeletePartition deletes a partition as Kafka does: it closes the log and renames the partition's
+// directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
+// (file.delete.delay.ms). A partition that was set aside can be deleted too. The offsets that
+// consumer groups have committed for the partition in this Dir are removed.
+func (d *Dir) DeletePartition(topic string, n int32) error {
+	if err := d.delete(topic, []int32{n}); err != nil {
+		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
+	}
+	return nil
+}
+
+// DeletePartitions is like DeletePartition for several partitions of a topic. It is much faster for many
+// partitions, because they share their syncs, and the checkpoints are written once. If one of the
+// partitions does not exist, nothing is deleted. After another error, the partitions with the lowest
+// numbers may remain. After a crash, any of the partitions may remain.
+func (d *Dir) DeletePartitions(topic string, partitions []int32) error {
+	if err := d.delete(topic, partitions); err != nil {
+		return fmt.Errorf("delete partitions of %.300s: %w", topic, err)
+	}
+	return nil
+}
+
+func (d *Dir) delete(topic string, numbers []int32) error {
+	var parts []*partition
+	for _, n := range slices.Compact(slices.Sorted(slices.Values(numbers))) { // sorted for the lock order
+		p, err := d.partition(topicPartition{topic, n})
+		if err != nil {
+			return err
+		}
+		parts = append(parts, p)
+	}
+	if d.opts.ReadOnly {
+		return ErrReadOnly
+	}
+	if err := d.begin(); err != nil {
+		return err
+	}
+	defer d.working.Done()
+	d.reserve.Release()
+	for _, p := range parts {
+		p.lockOnline()
+		defer p.mu.Unlock()
+		if p.gone {
+			return ErrNoPartition
+		}
+		// A shipment must not wait for p.mu, because this call may wait for the shipment.
+		p.setPhase(phaseDeleting)
+		defer func() {
+			if !p.gone {
+				p.setPhase(phaseLive)
+			}
+		}()
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	return d.deleteLocked(topic, parts)
+}
+
+func (d *Dir) deleteLocked(topic string, parts []*partition) error {
+	d.forEach(parts, func(p *partition) error {
+		if l := p.log.Load(); l != nil {
+			l.close() // ignore the error: the data is about to be deleted
+		}
+		return nil
+	})
+	var leftovers []PartitionInfo
+	kept := len(parts)
+	relist, err := d.recordDeleted(parts)
+	undo := func([]int32) {}
+	if err == nil {
+		undo, err = d.noteDeletion(topic, parts)
+	}
+	for err == nil && kept > 0 {
+		var leftover PartitionInfo
+		if leftover, err = parts[kept-1].renameLocked(); err != nil {
+			undo(numbersOf(parts[:kept]))
+		} else {
+			leftovers, kept = append(leftovers, leftover), kept-1
+		}
+	}
+	relist(parts[:kept])
+	if len(leftovers) == 0 {
+		return err
+	}
+	return errors.Join(err, d.finishDeletion(topic, parts[kept:], leftovers))
+}
+
+// renameLocked gives the partition's directory the name of a deleted partition.
+func (p *partition) renameLocked() (PartitionInfo, error) {
+	var id [16]byte
+	rand.Read(id[:])
+	name, err := layout.Dir{Topic: p.topic, Partition: p.partition, State: layout.Deleted, ID: hex.EncodeToString(id[:])}.Name()
+	if err != nil {
+		return PartitionInfo{}, err
+	}
+	if err := p.dir.opts.FS.Rename(p.path, p.dir.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return PartitionInfo{}, err
+	}
+	p.gone = true
+	p.setPhase(phaseAbsent)
+	return PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted}, nil
+}
+
+// finishDeletion makes the renames durable, and removes all that refers to the partitions.
+func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []PartitionInfo) error {
+	err := d.opts.FS.SyncDir(d.path)
+	d.report(forgetOffsets, d.deletions.Deleted(topic, numbersOf(parts)))
+	for _, p := range slices.Backward(parts) {
+		d.drop(p)
+	}
+	d.mu.Lock()
+	d.mu.doubtful = d.mu.doubtful || err != nil
+	d.mu.others = append(d.mu.others, leftovers...)
+	d.mu.Unlock()
+	for _, leftover := range leftovers {
+		d.maintenance.removals.AddDir(d.opts.Log.FileDeleteDelay, d.file(leftover.Name))
+	}
+	// Kafka rewrites the checkpoints now too.
+	return errors.Join(err, d.forget(parts))
+}
+
+// Incarnation distinguishes a partition from earlier, deleted partitions with the same name.
+type Incarnation struct {
+	// TopicID is the id in partition.metadata, or zero.
+	TopicID [16]byte
+	// Serial changes when the partition is deleted and created again. Serial numbers are valid only
+	// until the Dir is closed. Serial is 0 if the partition does not exist.
+	Serial int64
+	// DeletedAt is when an earlier partition of this name was deleted, in milliseconds since the Unix
+	// epoch. It becomes 0 once the offsets committed to that partition have been removed. To find out
+	// whether a commit preceded the deletion, use Outdates.
+	DeletedAt int64
+
+	deleted *deletions.Moment
+}
+
+// Outdates reports whether an offset commit was made to an earlier partition of this name. The
+// arguments partition and offset locate the commit's record in __consumer_offsets, and timestamp is
+// the commit time. Outdates compares offsets. It compares timestamps only if the directory has stored
+// nothing but the time of the deletion.
+func (in Incarnation) Outdates(partition int32, offset, timestamp int64) bool {
+	return in.deleted.Follows(partition, offset, timestamp)
+}
+
+// Incarnation identifies a partition without opening its log.
+func (d *Dir) Incarnation(topic string, n int32) Incarnation {
+	in := Incarnation{deleted: d.deletions.At(deletions.Partition{Topic: topic, N: n})}
+	if in.deleted != nil {
+		in.DeletedAt = in.deleted.Time
+	}
+	if p, err := d.partition(topicPartition{topic, n}); err == nil {
+		in.Serial, in.TopicID = p.serial, p.readTopicID()
+	}
+	return in
+}
+
+func (p *partition) readTopicID() [16]byte {
+	if id := p.topicID.Load(); id != nil {
+		return *id
+	}
+	m, err := checkpoint.ReadPartitionMetadata(p.dir.opts.FS, filepath.Join(p.path, layout.PartitionMetadataName))
+	id := [16]byte(m.TopicID)
+	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, checkpoint.ErrCorrupt) {
+		p.topicID.CompareAndSwap(nil, &id)
+	}
+	return id
+}
+
+// KeepOffsets registers a store of committed offsets with the Dir. A Dir
+// has one store at a time; call the returned function to unregister the store.
+//
+// The Dir calls forget for each partition that it deletes. KeepOffsets also calls forget immediately
+// for partitions that were deleted while no store was registered. If the argument `until` is
+// math.MaxInt64, forget must remove all offsets of the partition. Otherwise `until` is
+// Incarnation.DeletedAt, and forget must remove the commits for which Incarnation.Outdates is true.
+// If forget fails, DirEvents.MaintenanceFailed gets the error, and the call is repeated when the next
+// store registers.
+func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64) error) (release func()) {
+	return d.KeepOffsetsInBulk(func(topic string, partitions []int32, until int64) error {
+		var errs []error
+		for _, n := range partitions {
+			errs = append(errs, forget(topic, n, until))
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// KeepOffsetsInBulk is like KeepOffsets, but calls forget once for all the partitions of a topic that are
+// deleted together. offsetslog.Open calls it.
+func (d *Dir) KeepOffsetsInBulk(forget func(topic string, partitions []int32, until int64) error) (release func()) {
+	if d.opts.ReadOnly {
+		return func() {}
+	}
+	release, err := d.deletions.Attach(forget)
+	d.report(forgetOffsets, err)
+	return release
+}
+
+const forgetOffsets = "remove the committed offsets of a deleted partition"
+
+func (d *Dir) has(p deletions.Partition) bool {
+	_, err := d.partition(topicPartition{p.Topic, p.N})
+	return err == nil
+}
+
+func (d *Dir) loadDeletions() error {
+	d.deletions.Ends = d.offsetsEnds
+	err := d.deletions.Load(d.has)
+	if errors.Is(err, deletions.ErrDamaged) {
+		d.findings = append(d.findings, err)
+		return nil
+	}
+	return err
+}
+
+// offsetsEnds returns the log end of each partition of __consumer_offsets. It syncs those logs, so
+// that no later commit can get an offset below the returned end. For a log that cannot be opened it
+// returns math.MaxInt64, so all commits in that log count as older than the deletion.
+func (d *Dir) offsetsEnds() deletions.Ends {
+	ends := deletions.Ends{}
+	for _, p := range d.all() {
+		if p.topic != brokermeta.OffsetsTopic {
+			continue
+		}
+		ends[p.partition] = math.MaxInt64
+		if l, err := p.open(); err == nil {
+			ends[p.partition] = l.end.Load()
+			// The log reports a failure itself, and deleting must work on a full disk.
+			_ = l.syncTo(ends[p.partition])
+		}
+	}
+	return ends
+}
+
+// noteDeletion records the deletion before the partitions are renamed, so that their committed offsets
+// cannot survive a crash. Call undo for the partitions that are not renamed.
+func (d *Dir) noteDeletion(topic string, parts []*partition) (undo func(kept []int32), err error) {
+	if topic == brokermeta.OffsetsTopic || !d.hasTopic(brokermeta.OffsetsTopic) {
+		return func([]int32) {}, nil
+	}
+	return d.deletions.Deleting(topic, numbersOf(parts))
+}

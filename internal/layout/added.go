@@ -1,0 +1,57 @@
+package layout
+
+import "path"
+
+// The places of an added file: a log's directory, and the top of a log directory.
+const InLog, InDir = 1, 2
+
+// Added is a kind of file that seglog adds to Kafka's.
+type Added struct {
+	Pattern            string // for path.Match
+	Where              int
+	Owner              string
+	Shipped, Removable bool   // Removable: after a clean stop, every record is read as before without it
+	Meaning            string // in Markdown, for directory-layout.md
+}
+
+// AddedFiles has every kind. A name that ends in TempSuffix and has no row is a new version of another file.
+var AddedFiles = []Added{
+	{"seglog.state", InLog, "log", false, false, "The log's [state](checkpoints.md). Its copy replaces it."},
+	{"seglog.state.copy", InLog, "log", false, true, "The same once more."},
+	{"seglog.manifest", InLog, "log", false, false, "The [segments that must exist, and the removals](manifest.md)."},
+	{"seglog.gaps", InLog, "log", false, true, "Written by the releases before 0.5.0, and not read."},
+	{"seglog.untouched.deleted", InLog, "log", false, true, "Empty. No broker has loaded the log since seglog. A journal needs it."},
+	{"seglog.resume.*.deleted", InLog, "log", false, true, "[Resume points](resume-points.md), which shorten recovery."},
+	{"seglog.producers", InLog, "log", true, true, "Each producer's [last batches](producer-snapshot.md), to recognize retries."},
+	{"seglog.spare.*.tmp", InLog, "log", false, true, "The files of the next segment."},
+	{"*.keyindex", InLog, "log", false, true, "The [key index](key-index.md)."},
+	{".lock", InLog, "log", false, true, "Empty. A `Log` that is opened alone locks it."},
+	{"*.cut", InLog, "repair", false, true, "What recovery or a repair took out of the log."},
+	{"seglog.tiers", InLog, "tiers", true, false, "The [remote segments](remote-segments.md)."},
+	{"seglog.tiers.spare", InLog, "tiers", false, true, "Disk space for the next `seglog.tiers`."},
+	{"seglog-needs-remote-store.index", InLog, "tiers", false, false, "Empty. It makes a broker refuse a log with offloaded segments."},
+	{"remote-log-index-cache", InLog | InDir, "tiers", false, true, "A directory: the cache of remote segments."},
+	{"seglog.remote", InLog | InDir, "backup", false, false, "The [history](remote-store.md#local-files) that may be continued."},
+	{"seglog.synced", InDir, "backup", true, false, "Empty. The store has all acknowledged writes."},
+	{"seglog.rewound", InDir, "backup", true, false, "The directory [may lack acknowledged writes](rewound.md), after a restore or a repair."},
+	{"seglog.epoch-floor", InDir, "backup", true, false, "The [lowest leader epoch](remote-store.md#leader-epochs) after a restore or a rewind."},
+	{"seglog.restoring", InLog | InDir, "backup", false, false, "A directory that marks an unfinished restore."},
+	{"seglog.journal.run_logtool_replay", InDir, "journal", false, false, "A directory: the [journal](journal.md)."},
+	{"*-2147483647-*.checkpoint.part", InLog, "journal", false, false, "Empty. It [ties](journal.md#tags) the journal's entries to a segment."},
+	{"seglog.partitions", InDir, "Dir", false, false, "The [partitions](partition-list.md) that must exist, and the deleted ones."},
+	{"seglog.deleted-partitions", InDir, "Dir", true, false, "The [deletions](deleted-partitions.md) whose offsets must still go."},
+	{"seglog.topics", InDir, "Dir", true, false, "The [stored settings](server-files.md) of topics."},
+	{"seglog.scrub", InDir, "Dir", false, true, "The [scrub's](scrub.md) progress and findings."},
+	{"seglog.reserve", InDir, "Dir", false, true, "[Space for a full disk](../../operate/full-disk.md#the-servers-reserve)."},
+	{"seglog.checkpoints.lock", InDir, "Dir", false, true, "Empty. It is locked to lower a line of a checkpoint."},
+	{"seglog.server", InDir, "server", true, false, "The server's [identity and defaults](server-files.md)."},
+	{"seglog.settings", InDir, "server", true, false, "The [stored settings](server-files.md) of groups."},
+	{"seglog.sock", InDir, "server", false, true, "The [socket](socket.md) of a running `logtool serve`."},
+	{"seglog.producer-ids", InDir, "transactions", true, true, "The next [producer id](transaction-state.md#producer-ids)."},
+}
+
+// Matches reports whether a file in the given place is of this kind.
+func (a Added) Matches(name string, where int) bool {
+	ok, _ := path.Match(a.Pattern, name) // the patterns are valid
+	return ok && a.Where&where != 0
+}

@@ -1,0 +1,158 @@
+package offsetslog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/offsetslog/internal/rewinds"
+	"github.com/seglog/seglog/record"
+)
+
+// Rewinds is a hook for the coordinators of transactions and share groups: it has the partitions that may have
+// lost acknowledged records. An application does not need it. It returns nil for a nil or read-only Store.
+func (s *Store) Rewinds() *rewinds.List {
+	if s == nil {
+		return nil
+	}
+	return s.rewinds
+}
+
+func (p *partition) pendingRewinds() []deletions.Rewind { return p.store.rewinds.Pending(p.name) }
+
+// followRewinds applies the pending rewinds. A partition serves no group while it has one, so all commits
+// that this lowers are older than the rewind.
+func (s *Store) followRewinds(ctx context.Context) (err error) {
+	s.rewinding.Lock()
+	defer s.rewinding.Unlock()
+	for _, r := range s.rewinds.Pending(Topic) {
+		var done []string
+		for _, p := range s.partitions {
+			if !slices.ContainsFunc(p.pendingRewinds(), r.Is) {
+				continue
+			}
+			failed := p.ready(ctx, true)
+			if failed == nil {
+				failed = p.rewind(r)
+			}
+			if failed == nil {
+				done = append(done, p.name)
+			} else if !errors.Is(failed, errElsewhere) {
+				err = errors.Join(err, fmt.Errorf("%s: %w", p.name, failed))
+			}
+		}
+		if len(done) > 0 {
+			err = errors.Join(err, s.rewinds.Done([]deletions.Rewind{r}, done...))
+		}
+	}
+	return err
+}
+
+// onRewind is the Store's watcher. After a failure, the next request of a group tries again.
+func (s *Store) onRewind() {
+	if err := s.followRewinds(context.Background()); err != nil && !s.closed.Load() {
+		s.dir.ReportingLogger(s.opts.Logger).Error("cannot reset the groups after a loss of records", "cause", err)
+	}
+}
+
+// awaitRewinds returns nil once p has no pending rewind.
+func (p *partition) awaitRewinds(ctx context.Context) error {
+	for pending := p.pendingRewinds(); len(pending) > 0; pending = p.pendingRewinds() {
+		if err := p.store.followRewinds(ctx); err != nil && slices.ContainsFunc(p.pendingRewinds(), pending[0].Is) {
+			return fmt.Errorf("%w: %w", ErrNotAvailable, err)
+		}
+	}
+	return nil
+}
+
+// rewind removes the members of all groups, which would otherwise commit their old positions, and lowers the
+// offsets that lie beyond the end of the rewound log.
+func (p *partition) rewind(r deletions.Rewind) error {
+	err := p.update(func(e *encoder) (err error) {
+		for _, g := range p.mu.groups {
+			if g.modern == nil || len(g.modern.members) > 0 {
+				err = errors.Join(err, g.removeMembers(e))
+			}
+		}
+		return err
+	})
+	log := p.log.Load()
+	if err != nil || log == nil {
+		return err
+	}
+	p.order.Lock()
+	defer p.order.Unlock()
+	if err := p.drain(); err != nil {
+		return err
+	}
+	for _, c := range p.commitsBeyond(r) {
+		if err := p.rewrite(log, c); err != nil {
+			return err
+		}
+	}
+	if err := p.drain(); err != nil {
+		return err
+	}
+	return log.SyncLocal(log.Offsets().End) // also with SyncNever: if this were lost, the group would skip records
+}
+
+// storedCommit is a committed offset, or the pending offset of a producer.
+type storedCommit struct {
+	entry
+	group      string
+	tp         TopicPartition
+	producerID int64
+}
+
+// commitsBeyond returns what must be written to lower the offsets. The newest record decides between a
+// committed offset and a pending one, so it returns all of a group's offsets for the log, in their order.
+func (p *partition) commitsBeyond(r deletions.Rewind) (all []storedCommit) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	for _, g := range p.mu.groups {
+		var own []storedCommit
+		beyond := false
+		collect := func(producerID int64, offsets *table) {
+			for tp, e := range offsets.all() {
+				if tp.String() != r.Log {
+					continue
+				}
+				if e.Offset > r.End {
+					e.Offset, e.LeaderEpoch, beyond = r.End, -1, true
+				}
+				own = append(own, storedCommit{e, g.id, tp, producerID})
+			}
+		}
+		collect(record.NoProducerID, &g.offsets)
+		for id, offsets := range g.pending {
+			collect(id, offsets)
+		}
+		if beyond {
+			all = append(all, own...)
+		}
+	}
+	slices.SortFunc(all, func(a, b storedCommit) int { return cmp.Compare(a.record, b.record) })
+	return all
+}
+
+// rewrite appends c again. A pending offset stays part of its transaction. p.order must be held.
+func (p *partition) rewrite(log *seglog.Log, c storedCommit) error {
+	var producer *seglog.Producer
+	if c.producerID != record.NoProducerID {
+		known, err := log.Producers()
+		i := slices.IndexFunc(known, func(k seglog.ProducerInfo) bool { return k.ID == c.producerID })
+		if i < 0 {
+			return err
+		}
+		producer = &seglog.Producer{ID: c.producerID, Epoch: known[i].Epoch, Sequence: record.IncrementSequence(known[i].LastSequence, 1), Transactional: true}
+		delete(p.sequences, c.producerID)
+	}
+	e := newEncoder()
+	e.offset(c.group, c.tp, c.Committed)
+	_, err := p.append(e, producer)
+	return err
+}

@@ -1,0 +1,224 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/manifest"
+	"github.com/seglog/seglog/internal/refetch"
+	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file decides whether a log may be served. It must have what its manifest requires, and must continue its
+// copy in the store. What it lacks is fetched.
+
+// plan reads the log and decides whether it needs recovery or must be refused. Apart from fetching
+// lost files, it changes nothing.
+func (o *opening) plan() (err error) {
+	o.found, err = o.files.Survey()
+	if err != nil {
+		return err
+	}
+	return o.compare(o.examine())
+}
+
+// examine plans the open of the surveyed log. It returns the reason to refuse the log, or nil.
+func (o *opening) examine() (err error) {
+	o.clean, o.toRecover, o.endsAt = o.files.State.Clean, nil, o.files.State.LogStartOffset
+	o.remote, err = o.readRemote(o.found)
+	if len(o.found.Bases) == 0 || errors.Is(err, ErrNeedsStore) {
+		return err
+	}
+	err = cmp.Or(err, o.refuseHoles())
+	last := len(o.found.Bases) - 1
+	closed := o.closedCleanly(o.files.OpenOne(o.found, last), o.clean)
+	if err == nil && !closed && (o.owner == nil || !o.owner.BrokerClosed()) {
+		o.toRecover, err = o.recoverer().Plan(o.files.Open(o.found))
+	}
+	if base := o.files.Findings.LostSegment; base > 0 && err == nil {
+		err = o.lostFile(layout.LogName(base), OffsetRange{First: base}, errors.New("the segment is lost"))
+	}
+	switch p := o.toRecover; {
+	case p != nil && len(p.Segments) > 0:
+		o.endsAt = p.Segments[len(p.Segments)-1].NextOffset
+	case closed:
+		o.endsAt = o.clean.EndOffset
+	case o.files.Ships:
+		var failed error
+		o.endsAt, failed = o.files.EndOf(o.found, last)
+		if err == nil && o.endsAt < o.files.State.DurableEnd {
+			_, err = o.recoverer().Plan(o.files.Open(o.found))
+		}
+		err = cmp.Or(failed, err)
+	}
+	o.endsAt = max(o.endsAt, o.files.State.LogStartOffset) // a log that ends below its start begins again there
+	return err
+}
+
+// refuseHoles returns an error if offsets are lost between records that exist. First segments may be absent,
+// because people move old segments away by hand.
+func (o *opening) refuseHoles() error {
+	f, st := &o.files.Findings, o.files.State
+	if len(f.Replaced) > 0 {
+		return o.lostFile(layout.LogName(f.Replaced[0]), OffsetRange{}, errors.New("it is not the version that the manifest records"))
+	} else if hole := tier.Hole(o.remote, st.LogStartOffset, st.KnownGaps); hole.First < hole.Next {
+		return o.lostFile(layout.TiersName, hole, fmt.Errorf("%v are in neither tier", hole))
+	}
+	for _, r := range f.Missing {
+		switch {
+		case r.Next <= o.found.Bases[0] && !o.lacksLocally(o.remote, logfiles.Segments{Bases: []int64{r.First}}):
+		case f.ManifestLost:
+			return o.lostFile(layout.ManifestName, r, fmt.Errorf("it is lost, so nothing shows that the absent %v were removed on purpose", r))
+		default:
+			return o.lostFile(layout.LogName(r.First), r, fmt.Errorf("%v are missing, and were not deleted", r))
+		}
+	}
+	return nil
+}
+
+func (o *opening) lostFile(name string, r OffsetRange, why error) error {
+	return &lostError{CorruptionError{File: name, BaseOffset: r.First, FirstOffset: r.First, LastOffset: r.Next - 1, Err: why}}
+}
+
+// compare completes the log from its copy, if the store is claimed or the log shows a loss. The argument
+// `refusal` is the result of examine. compare returns the reason to refuse the log that remains.
+func (o *opening) compare(refusal error) error {
+	f := o.files
+	r := &refetch.Log{Ctx: context.Background(), Files: f}
+	if o.tiers.cache != nil {
+		r.Store = o.tiers.cache.Store.(backup.Reader)
+	} else if store := o.opts.Remote; store.Store != nil {
+		r.Store = backup.NewReader(store.Store, store.Timeout)
+	}
+	if to := o.shipping.to; to != nil {
+		var stored *backup.Copy
+		stored, o.tiers.compared = to.Copy(o.folder())
+		r.UseCopy(stored, o.tiers.replaces)
+	}
+	conflict := f.Ships && len(f.Manifest().Ranges(manifest.Conflict)) > 0
+	lost := f.InDoubt() || f.State.Offloaded && o.remote == nil || len(o.found.Bases) == 0 && f.State.DurableEnd > f.State.LogStartOffset
+	switch {
+	case o.tiers.compared:
+	case conflict:
+		return o.inDoubt(refetch.ErrConflict)
+	case !f.Ships || errors.Is(refusal, ErrNeedsStore) || !lost && !isLoss(refusal):
+		return o.inDoubt(refusal)
+	case r.Store == backup.Reader{}:
+		return o.inDoubt(cmp.Or(refusal, o.lostFile(filepath.Base(f.Path), OffsetRange{}, errors.New("its first records are absent, and were not deleted"))))
+	default:
+		if err := r.FindCopy(); err != nil {
+			return o.cannotFetch(err)
+		}
+	}
+	refusal, err := o.fetch(r, refusal)
+	if r.Overwritten {
+		o.logger().Warn(backup.Overwritten)
+	}
+	if len(r.Names) > 0 {
+		o.logger().Warn("fetched absent files from the remote store", "files", len(r.Names), "first", r.Names[0])
+		o.fetched, o.recovery.Rewound = append(o.fetched, r.Fetched...), o.recovery.Rewound || r.Rewound
+	}
+	if errors.Is(err, refetch.ErrConflict) || errors.Is(err, refetch.ErrOtherTopic) {
+		return o.inDoubt(err)
+	} else if err != nil {
+		return o.cannotFetch(err)
+	}
+	return o.inDoubt(refusal)
+}
+
+// fetch fetches and examines the log until its end no longer changes.
+func (o *opening) fetch(r *refetch.Log, refusal error) (_, err error) {
+	f := o.files
+	if vacant, _ := refetch.IsVacant(f.FS, f.Path); vacant && r.Copy != nil {
+		if err = r.Seed(); err == nil {
+			o.found, err = f.Survey()
+		}
+		refusal = o.examine()
+	}
+	if err == nil {
+		err = r.Compare(o.found, o.endsAt)
+	}
+	before := f.Manifest()
+	for tried := map[int64]bool{}; err == nil && !tried[o.endsAt]; {
+		names, missing := len(r.Names), len(f.Findings.Missing)
+		if tried[o.endsAt], err = true, r.Fetch(o.found, o.endsAt); err == nil && len(r.Names) > names {
+			o.found, err = f.Resurvey()
+		}
+		if err == nil {
+			err = r.Accept(o.found, before)
+		}
+		if err == nil && (len(r.Names) > names || len(f.Findings.Missing) < missing) {
+			refusal = o.examine()
+		}
+	}
+	return refusal, err
+}
+
+func (l *Log) folder() string {
+	if l.owner == nil {
+		return "."
+	}
+	return filepath.Base(l.files.Path)
+}
+
+func isLoss(err error) bool {
+	var damage *CorruptionError
+	return errors.As(err, new(*lostError)) || errors.As(err, new(*MissingEndError)) || errors.As(err, &damage) && damage.File == layout.TiersName
+}
+
+// inDoubt adds to a refusal for a loss the command that ends it.
+func (o *opening) inDoubt(refusal error) error {
+	if refusal == nil {
+		return nil
+	}
+	repair := scrub.RepairCommand(o.files.Path)
+	switch {
+	case errors.Is(refusal, refetch.ErrOtherTopic):
+		return &doubtError{refusal}
+	case errors.Is(refusal, refetch.ErrConflict):
+		return &doubtError{fmt.Errorf("%w; to take the copy, and keep differing segments as .cut files, run %s (add --remote URL unless a server has the store)", refusal, repair)}
+	case !isLoss(refusal):
+		return refusal
+	case o.files.Ships && o.tiers.cache == nil && o.opts.Remote.Store == nil:
+		return &doubtError{fmt.Errorf("%w; open it with its remote store to fetch them, or accept the loss with %s", refusal, repair)}
+	}
+	return &doubtError{fmt.Errorf("%w; put the files back and restart, or accept the loss with %s", refusal, repair)}
+}
+
+func (o *opening) cannotFetch(err error) error {
+	return fmt.Errorf("%w: %w: %w; wait for the store, or accept the loss with %s",
+		errCannotFetch, ErrRemoteUnavailable, err, scrub.RepairCommand(o.files.Path))
+}
+
+// recordOpen brings the manifest up to date with the opened log. If the log was not compared with its copy, it
+// records where the log continues, so that the comparison can follow at any time.
+func (o *opening) recordOpen() error {
+	f := o.files
+	unchanged := f.State.RecoveryPoint
+	if p := o.toRecover; p != nil && (f.Foreign() || p.First == 0) {
+		unchanged = 0
+	} else if p != nil {
+		unchanged = o.found.Bases[p.First]
+	}
+	opened := logfiles.Segments{Bases: o.set().Bases(), Ends: map[int64]int64{}}
+	for i := len(opened.Bases) - 1; i > 0 && opened.Bases[i] > f.GapsBelow && !f.Foreign(); i-- {
+		opened.Ends[opened.Bases[i-1]] = opened.Bases[i] // recovery leaves no gap there
+	}
+	err := f.Relist(opened, unchanged, f.State.RecoveryPoint, f.Findings.Missing)
+	if f.Ships && !o.tiers.compared && (err == nil || vfs.IsNoSpace(err)) {
+		err = f.RecordEdits(f.Manifest().Resume(o.end.Load(), o.toRecover != nil))
+	}
+	o.publish(func(v *view) { v.point = f.Manifest().Now() })
+	if vfs.IsNoSpace(err) { // a log must open on a full disk
+		return nil
+	}
+	return err
+}

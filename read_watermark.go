@@ -1,0 +1,93 @@
+package seglog
+
+import (
+	"context"
+	"fmt"
+)
+
+// This file has the high watermark and the last stable offset, which limit reads, and the waiting for them.
+
+// SetHighWatermark sets the high watermark of a log with Options.Replicated, and wakes readers. It
+// clamps offset to the range from the log start to the log end, and returns the new high watermark.
+// Only a Dir stores high watermarks on disk. A standalone log opens with its high watermark at the
+// log start.
+func (l *Log) SetHighWatermark(offset int64) (int64, error) {
+	if !l.opts.Replicated {
+		return l.end.Load(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.writableLocked(); err != nil {
+		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
+	}
+	offset = max(l.logStart(), min(offset, l.end.Load()))
+	l.watermark.Store(offset)
+	if l.producers.any {
+		l.publishStableLocked(offset)
+	}
+	l.advanced()
+	return offset, nil
+}
+
+// LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
+// high watermark and the first offset of the oldest unfinished transaction. A transaction is
+// unfinished until its marker is below the high watermark.
+func (l *Log) LastStableOffset() (int64, error) {
+	if l.opts.ReadOnly {
+		if err := l.lockProducers(); err != nil {
+			return 0, fmt.Errorf("last stable offset: %w", err)
+		}
+		l.append.Unlock()
+	}
+	return l.lastStable(), nil
+}
+
+// stableAsIs is like LastStableOffset, but never calls Refresh. It is for callers that hold the
+// maintain lock, because Refresh takes that lock.
+func (l *Log) stableAsIs() (int64, error) {
+	if l.opts.ReadOnly {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if err := l.knowProducersLocked(); err != nil {
+			return 0, err
+		}
+	}
+	return l.lastStable(), nil
+}
+
+// Notify sends to ch whenever the log may have more to read, was truncated or was closed, until
+// StopNotify is called. The send never blocks, so give ch a buffer of size 1. One goroutine can wait
+// for many logs by passing the same channel to each.
+func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
+
+// StopNotify undoes Notify.
+func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.Watch(ch, false) }
+
+// Wait returns once the log end is above offset, or with ctx's error or ErrClosed. It keeps
+// waiting through a truncation.
+func (l *Log) Wait(ctx context.Context, offset int64) error {
+	_, err := l.waitFor(ctx, offset, -1, readLimit{isolation: ReadLogEnd})
+	return err
+}
+
+// waitFor waits until the read limit b is above offset. If generation >= 0, waitFor also returns when
+// the log has been truncated since that generation, and sets the result `truncated`.
+func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit) (truncated bool, err error) {
+	for {
+		w := l.arrivals.offsets.Add(b, offset)
+		switch {
+		case l.closed():
+			err = l.errClosed()
+		case generation >= 0 && l.generation() != generation:
+			truncated = true
+		case l.limit(b) > offset:
+		default:
+			if err := l.arrivals.offsets.Sleep(ctx, w); err != nil {
+				return false, err
+			}
+			continue
+		}
+		l.arrivals.offsets.Remove(w)
+		return truncated, err
+	}
+}

@@ -1,0 +1,245 @@
+package losses_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+)
+
+const repairCommand = "logtool repair " + partition + " --yes"
+
+var (
+	dirs      = []owner{aDir, aFormattedDir}
+	allOwners = []owner{aLog, aDir, aFormattedDir}
+)
+
+// forEach runs a test for each owner, on a partition that was closed cleanly with everything shipped.
+func forEach(t *testing.T, owners []owner, s shipping, test func(*world)) {
+	for _, o := range owners {
+		t.Run(string(o), func(t *testing.T) { setup{owner: o, shipping: s, change: nothing}.run(t, test) })
+	}
+}
+
+// requireWhole requires that the partition has every record, and that the store has them after a shipment.
+func (w *world) requireWhole() {
+	w.t.Helper()
+	w.step = "with the store"
+	require.NoError(w.t, w.open())
+	require.NoError(w.t, w.probe())
+	require.Nil(w.t, w.lacksStored(), "the partition lacks a record")
+	require.NoError(w.t, w.look())
+}
+
+// requireRefused requires that the partition is not served, with an error that names its repair.
+func (w *world) requireRefused(want error) {
+	w.t.Helper()
+	err := w.look()
+	require.Nil(w.t, w.log, "the partition is served")
+	require.ErrorIs(w.t, err, want)
+	require.ErrorContains(w.t, err, repairCommand)
+	if w.owner != aLog {
+		require.Equal(w.t, seglog.PartitionSetAside, w.dir.Partitions()[0].State)
+	}
+}
+
+func (w *world) verify() seglog.VerifyReport {
+	report, err := seglog.Verify(w.t.Context(), partition, seglog.VerifyOptions{FS: w.disk.FS()})
+	require.NoError(w.t, err)
+	return report
+}
+
+// offsetsOf returns the offsets of a sealed segment, by its position among the local ones.
+func (w *world) offsetsOf(segment int) []seglog.OffsetRange {
+	logs := w.files(".log")
+	return []seglog.OffsetRange{{First: w.baseOf(logs[segment]), Next: w.baseOf(logs[segment+1])}}
+}
+
+func TestASegmentIsFetchedWithoutTheDeletedFiles(t *testing.T) {
+	for _, lost := range []string{"first-segment", "middle-segment", "last-segment"} {
+		t.Run(lost, func(t *testing.T) {
+			forEach(t, allOwners, ships, func(w *world) {
+				w.lose("deleted-files", lost)
+				w.requireWhole()
+			})
+		})
+	}
+}
+
+func TestARepairWithoutTheStoreIsUndoneWithoutItsCutFiles(t *testing.T) {
+	forEach(t, allOwners, ships, func(w *world) {
+		w.lose("middle-damaged")
+		require.NoError(w.t, w.repairAlone())
+		require.NotEmpty(w.t, w.files(".cut"))
+		w.removeFiles(w.files(".cut")...)
+		w.requireWhole()
+	})
+}
+
+func TestASecondRepairWithoutTheStoreIsUndone(t *testing.T) {
+	forEach(t, allOwners, ships, func(w *world) {
+		for _, w.step = range []string{"the first repair", "the second repair"} { // nothing is appended between them
+			w.lose("middle-damaged")
+			require.NoError(w.t, w.repairAlone())
+			require.NoError(w.t, w.open())
+			require.NoError(w.t, w.log.Ship(w.t.Context()))
+			w.checkStore()
+			require.NoError(w.t, w.stop())
+		}
+		w.requireWhole()
+	})
+}
+
+func TestALostFirstSegmentIsReportedAndTheLogOpens(t *testing.T) {
+	forEach(t, allOwners, noStore, func(w *world) {
+		lost := w.offsetsOf(0)
+		w.lose("first-segment")
+		require.NoError(w.t, w.open())
+		stats, err := w.log.Stats()
+		require.NoError(w.t, err)
+		require.Equal(w.t, lost, stats.Recovery.Missing)
+		require.True(w.t, w.owner == aLog || w.healthReportsLoss(), "health reports nothing")
+		require.NoError(w.t, w.probe())
+	})
+}
+
+func TestVerifyReportsALostFirstSegment(t *testing.T) {
+	forEach(t, allOwners, noStore, func(w *world) {
+		w.lose("first-segment")
+		require.Positive(w.t, w.verify().Damage)
+	})
+}
+
+func TestAHoleIsNotServedUntilARepairAcceptsIt(t *testing.T) {
+	forEach(t, allOwners, noStore, func(w *world) {
+		lost := w.offsetsOf(2)
+		w.lose("middle-segment")
+		for range 2 {
+			w.requireRefused(seglog.ErrCorrupt)
+			require.NoError(w.t, w.stop())
+		}
+		report, err := seglog.Repair(w.t.Context(), partition, seglog.RepairOptions{Apply: true, FS: w.disk.FS()})
+		require.NoError(w.t, err)
+		require.Equal(w.t, lost, report.Gaps)
+		w.noteRepair(report, nil)
+		w.checkWorks()
+	})
+}
+
+func TestAHoleIsNotServedUntilTheStoreAnswers(t *testing.T) {
+	forEach(t, allOwners, ships, func(w *world) {
+		w.lose("middle-segment")
+		w.setAway(true)
+		w.requireRefused(seglog.ErrRemoteUnavailable)
+		w.setAway(false)
+		pass(2 * time.Minute)
+		w.requireWhole()
+	})
+}
+
+func TestInspectingAHoleReadsTheRestAndListsIt(t *testing.T) {
+	forEach(t, allOwners, noStore, func(w *world) {
+		lost := w.offsetsOf(2)
+		w.lose("middle-segment")
+		l, err := seglog.Open(partition, seglog.Options{FS: w.disk.FS(), ReadOnly: true})
+		require.NoError(w.t, err)
+		defer l.Close()
+		stats, err := l.Stats()
+		require.NoError(w.t, err)
+		require.Equal(w.t, lost, stats.Recovery.Missing)
+		require.True(w.t, w.read(l, lost[0].Next).has(&w.entries[len(w.entries)-1]))
+		require.Positive(w.t, w.verify().Damage)
+	})
+}
+
+func TestAnIntactPartitionOpensDuringAnOutage(t *testing.T) {
+	forEach(t, allOwners, ships, func(w *world) {
+		w.setAway(true)
+		require.NoError(w.t, w.look())
+		w.writePlain(1)
+		w.setAway(false)
+		w.requireWhole()
+	})
+}
+
+// divergeDuringAnOutage serves an older copy of the partition, whose new records get offsets that the store has.
+func (w *world) divergeDuringAnOutage(records int) {
+	w.lose("older-partition")
+	// The checkpoint would keep the partition offline from the start. After a kill, it may lag as far as the copy.
+	require.NoError(w.t, w.disk.WriteFile(root+"/recovery-point-offset-checkpoint", []byte("0\n0\n")))
+	w.setAway(true)
+	require.NoError(w.t, w.open(), "nothing shows yet that the copy is older")
+	w.writePlain(records)
+}
+
+func TestAnOlderCopyGoesOfflineWhenTheStoreAnswers(t *testing.T) {
+	forEach(t, dirs, ships, func(w *world) {
+		w.divergeDuringAnOutage(3)
+		w.setAway(false)
+		pass(2 * time.Minute)
+		require.Error(w.t, w.open(), "the partition is served")
+		require.True(w.t, w.reportedOffline())
+		w.checkStore()
+
+		report, err := w.dir.Repair(w.t.Context(), topic, 0, seglog.RepairOptions{Apply: true})
+		require.NoError(w.t, err)
+		w.noteRepair(report, nil)
+		require.False(w.t, slices.ContainsFunc(w.entries[w.beforeLoss:], func(r entry) bool { return !r.accepted }),
+			"the report lacks the conflicting records: %+v", report)
+		require.NotEmpty(w.t, w.files(".cut"))
+		w.requireWhole()
+	})
+}
+
+func TestAnOlderCopyNeverReplacesTheNewerRecordsInTheStore(t *testing.T) {
+	for name, next := range map[string]func(*world){
+		"restart": func(w *world) { _ = w.stop() }, // it cannot ship
+		"kill":    (*world).kill,
+		"compaction": func(w *world) {
+			_, err := w.log.Roll()
+			require.NoError(w.t, err)
+			require.NoError(w.t, w.compact())
+			_ = w.stop() // it cannot ship
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEach(t, dirs, ships, func(w *world) {
+				w.divergeDuringAnOutage(20) // more than the copy lacks
+				next(w)
+				w.setAway(false)
+				w.step = "with the store"
+				require.Error(w.t, w.probe(), "the partition is served")
+				require.NoError(w.t, w.repair())
+				w.requireWhole()
+			})
+		})
+	}
+}
+
+func TestABackupOfADamagedDirectoryKeepsTheGoodCopy(t *testing.T) {
+	for _, lost := range []string{"first-segment", "middle-segment", "middle-damaged", "last-cut-at-batch", "older-partition"} {
+		t.Run(lost, func(t *testing.T) {
+			forEach(t, dirs, ships, func(w *world) {
+				w.lose(lost)
+				w.step = "backup"
+				err := w.backUp()
+				w.checkStore()
+				require.Error(w.t, err)
+			})
+		})
+	}
+}
+
+func TestATornTailIsFetchedWithRemoteSync(t *testing.T) {
+	for _, o := range allOwners {
+		t.Run(string(o), func(t *testing.T) {
+			setup{owner: o, shipping: syncs, change: nothing, killed: true}.run(t, func(w *world) {
+				w.lose("last-cut-in-batch")
+				w.requireWhole()
+			})
+		})
+	}
+}

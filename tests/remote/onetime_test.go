@@ -1,0 +1,72 @@
+package remote_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/remote"
+)
+
+// backedUpOnce returns a directory that does not ship, with 30 records in three sealed segments, and a store with
+// its backup.
+func backedUpOnce(t *testing.T) (dir string, store remote.Store) {
+	dir, store = t.TempDir(), simstore.New().Client()
+	d := testkit.OpenDir(t, dir, testkit.Manual)
+	l, err := d.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{1}})
+	require.NoError(t, err)
+	for range 3 {
+		testkit.AppendEach(t, l, testkit.Many(10, 1)...)
+		testkit.Roll(t, l)
+	}
+	_, err = d.BackupTo(t.Context(), store, seglog.BackupOptions{})
+	require.NoError(t, err)
+	require.NoError(t, d.Close())
+	return dir, store
+}
+
+func TestANewPartitionReplacesAOneTimeBackupOnlyAfterADeletion(t *testing.T) {
+	for _, how := range []string{"deleted", "removed", "emptied"} {
+		t.Run(how, func(t *testing.T) {
+			dir, store := backedUpOnce(t)
+			partition := filepath.Join(dir, "orders-0")
+			if how != "deleted" {
+				require.NoError(t, os.RemoveAll(partition))
+			}
+			if how == "emptied" {
+				require.NoError(t, os.Mkdir(partition, 0o755))
+			}
+			d := testkit.OpenDir(t, dir, testkit.Manual)
+			if how == "deleted" {
+				require.NoError(t, d.DeletePartition("orders", 0))
+			}
+			if how != "emptied" {
+				_, err := d.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{2}})
+				require.NoError(t, err)
+			}
+			testkit.AppendEach(t, testkit.Partition(t, d, "orders", 0), testkit.Many(5, 1)...)
+
+			_, err := d.BackupTo(t.Context(), store, seglog.BackupOptions{})
+			if how == "deleted" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, "lacks offsets 0 to 9")
+			}
+		})
+	}
+}
+
+func TestARepairFetchesFromAOneTimeBackup(t *testing.T) {
+	dir, store := backedUpOnce(t)
+	partition := filepath.Join(dir, "orders-0")
+	require.NoError(t, os.Remove(testkit.SegmentFile(partition, 10, ".log")))
+	report, err := seglog.Repair(t.Context(), partition, seglog.RepairOptions{Apply: true, Remote: store})
+	require.NoError(t, err)
+	require.Empty(t, report.Gaps)
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, partition, testkit.Quick), 0), 30)
+}

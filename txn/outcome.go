@@ -1,0 +1,120 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// Kafka's state says how an id's last transaction has ended, but not which records belong to it. After a
+// partition has lost markers, the transaction that is open there may be an earlier one. So each decision
+// has a header for each partition, which names the offsets that the transaction has there.
+
+// The value of a header has the log, the producer id, the span, and whether the transaction is committed.
+// Package repair reads it too.
+const outcomeHeader, outcomeFormat = "seglog.outcome.v1", "%s %d %d %d %t"
+
+// span is the offset of a transaction's first record in a partition, and the offset after its last one.
+type span struct{ first, end int64 }
+
+func (e *entry) produced(tp TopicPartition, at seglog.AppendResult) {
+	i, found := slices.BinarySearchFunc(e.Partitions, tp, comparePartitions)
+	if !found || e.spans == nil {
+		return
+	}
+	s, known := e.spans[tp]
+	if !known {
+		s.first = at.BaseOffset
+	}
+	e.spans[e.Partitions[i]] = span{min(s.first, at.BaseOffset), max(s.end, at.LastOffset+1)} // tp may point into a request
+}
+
+// outcomes returns the headers for the decision of e. It fails if a partition cannot show its part.
+func (c *Coordinator) outcomes(e *entry, result seglog.TransactionResult) (headers []seglog.Header, failed error) {
+	for _, tp := range e.Partitions {
+		s, wrote := e.spans[tp]
+		if e.spans == nil || tp.Topic == offsetslog.Topic {
+			open, err := openIn(c.dir, tp)
+			failed = errors.Join(failed, err)
+			if i := slices.IndexFunc(open, func(t seglog.Transaction) bool { return t.ProducerID == e.ProducerID }); i >= 0 {
+				s, wrote = span{open[i].FirstOffset, open[i].FirstOffset + 1}, true
+				if log, err := c.dir.Partition(tp.Topic, tp.Partition); err == nil && e.spans == nil {
+					p, _ := producerIn(log, e.ProducerID)
+					s.end = max(s.end, p.LastOffset+1)
+				}
+			}
+		}
+		if wrote {
+			value := fmt.Appendf(nil, outcomeFormat, tp.String(), e.ProducerID, s.first, s.end, result == seglog.Commit)
+			headers = append(headers, seglog.Header{Key: outcomeHeader, Value: value})
+		}
+	}
+	return headers, failed
+}
+
+// history is what __transaction_state still has about the transactions of some partitions.
+type history struct {
+	parts map[part]outcome
+	// byEpoch has the commits without headers that a producer id and an epoch identify (KIP-890).
+	byEpoch   map[offsetslog.Producer]bool
+	producers map[int64]bool
+}
+
+// part is a transaction's share of one log.
+type part struct {
+	log               string
+	producerID, first int64
+}
+
+type outcome struct {
+	id        string
+	end       int64
+	committed bool
+}
+
+// readHistory reads all records, also those of forgotten ids. The headers are kept for the given logs only.
+func (c *Coordinator) readHistory(logs map[string]bool) (history, error) {
+	h := history{map[part]outcome{}, map[offsetslog.Producer]bool{}, map[int64]bool{}}
+	for log := range c.state.ends() {
+		for r, err := range log.Records(context.Background(), log.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
+			if err != nil {
+				return h, err
+			}
+			id, known, err := parseKey(r.Key)
+			if err != nil || !known || r.Value == nil {
+				continue
+			}
+			if m, err := parseValue(id, r.Value); err == nil {
+				h.add(m, r.Headers, logs)
+			}
+		}
+	}
+	return h, nil
+}
+
+func (h history) add(m Metadata, headers []seglog.Header, logs map[string]bool) {
+	h.producers[m.ProducerID] = true
+	if len(headers) == 0 && m.version >= 2 && m.result() == seglog.Commit {
+		h.byEpoch[offsetslog.Producer{ID: m.ProducerID, Epoch: m.Epoch - 1}] = true
+	}
+	for _, header := range headers {
+		p, o := part{}, outcome{id: m.ID}
+		_, err := fmt.Sscanf(string(header.Value), outcomeFormat, &p.log, &p.producerID, &p.first, &o.end, &o.committed)
+		if err == nil && header.Key == outcomeHeader && logs[p.log] {
+			h.parts[p] = o
+		}
+	}
+}
+
+// outcomeOf returns how a transaction that is open in tp has ended. One that is unknown is aborted.
+func (h history) outcomeOf(tp TopicPartition, t seglog.Transaction) (result seglog.TransactionResult, known bool) {
+	o, known := h.parts[part{tp.String(), t.ProducerID, t.FirstOffset}]
+	if o.committed || !known && h.byEpoch[offsetslog.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}] {
+		return seglog.Commit, true
+	}
+	return seglog.Abort, known
+}
