@@ -152,7 +152,7 @@ func securityRows() []*Setting {
 			Doc: "Allows a listener beyond loopback with passwords but no TLS, as --allow-unencrypted-network."},
 		{Name: "authorizer.class.name", Type: String,
 			check: oneOf("", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"),
-			Doc:   "Kafka's own authorizer needs seglog.users.file, which turns on ACLs in any case."},
+			Doc:   "Except with --env or --test, Kafka's own authorizer needs seglog.users.file, which turns on ACLs in any case."},
 		{Name: "principal.builder.class", Type: Class, Default: principalBuilder, check: oneOf(principalBuilder), Dynamic: true,
 			Doc: "Another class would produce principal names that do not match the ACLs."},
 		{Name: "super.users", Type: String, Default: Null, Origin: Internal,

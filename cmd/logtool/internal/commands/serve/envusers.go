@@ -60,6 +60,9 @@ func (s *serve) usersFromJAAS(props map[string]string) (*access.Store, error) {
 		l.take(key)
 	}
 	open := props["authorizer.class.name"] == ""
+	if err := s.test.checkACLs(props, !open); err != nil {
+		return nil, err
+	}
 	if open && len(l.mechanisms) == 0 && !s.env {
 		return nil, nil
 	}

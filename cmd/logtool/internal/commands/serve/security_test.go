@@ -82,6 +82,8 @@ func TestATestBrokerIgnoresNoSecuritySetting(t *testing.T) {
 		"handler.class is not supported":                      {saslSetting, usersSetting, "listener.name.sasl_plaintext.plain.sasl.server.callback.handler.class=a"},
 		"ssl.enabled.protocols is not supported":              {"ssl.enabled.protocols=TLSv1.3"},
 		"with semicolons":                                     {authorizerSetting, "super.users=User:a,User:b"},
+		"super.users has no effect without an authorizer":     {"super.users=User:a"},
+		"acl.found has no effect without an authorizer":       {saslSetting, usersSetting, "allow.everyone.if.no.acl.found=False"},
 		"want the spelling":                                   {saslSetting, usersSetting, "sasl.enabled.mechanisms=PLAIN,SCRAM_SHA_256"},
 	} {
 		w := forTest(settings...)
@@ -92,7 +94,14 @@ func TestATestBrokerIgnoresNoSecuritySetting(t *testing.T) {
 		}
 	}
 
-	w := forTest(saslSetting, usersSetting, "super.users=User:a", "security.inter.broker.protocol=SASL_PLAINTEXT", "ssl.key.password=hush")
+	w := forTest(saslSetting, usersSetting, "allow.everyone.if.no.acl.found=true", "security.inter.broker.protocol=SASL_PLAINTEXT", "ssl.key.password=hush")
 	require.True(t, w.accepted(t).Listeners[0].SASL)
-	require.Contains(t, strings.Join(w.test.warnings, "\n"), "super.users has no effect without authorizer.class.name")
+	require.Contains(t, strings.Join(w.test.warnings, "\n"), "acl.found has no effect without authorizer.class.name")
+}
+
+func TestAKilledTestBrokerDoesNotResumeWithoutItsACLs(t *testing.T) {
+	w := forTest(saslSetting, usersSetting, authorizerSetting)
+	w.test.resume = "token"
+	_, err := w.configure(nil)
+	require.ErrorContains(t, err, "its ACLs were in the memory of the killed process")
 }

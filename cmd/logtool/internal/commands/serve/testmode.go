@@ -94,6 +94,25 @@ func (t *testMode) checkAddress(address string, tcp *net.TCPAddr) error {
 	return nil
 }
 
+// checkACLs refuses a test broker without a users file if it would allow more than its settings or its clients have asked for.
+func (t *testMode) checkACLs(props map[string]string, hasAuthorizer bool) error {
+	const needsAuthorizer = "%s has no effect without an authorizer, so every user could do everything: " +
+		"set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, or remove it"
+	const allowEveryone = "allow.everyone.if.no.acl.found"
+	switch {
+	case !t.on:
+	case hasAuthorizer && t.resume != "":
+		return app.UsageErrorf("the broker cannot start again, because its ACLs were in the memory of the killed process: "+
+			"use the broker's own method kill, or set %s", usersKey)
+	case hasAuthorizer:
+	case strings.TrimSpace(props["super.users"]) != "":
+		return app.UsageErrorf(needsAuthorizer, "super.users")
+	case strings.EqualFold(strings.TrimSpace(props[allowEveryone]), "false"):
+		return app.UsageErrorf(needsAuthorizer, allowEveryone)
+	}
+	return nil
+}
+
 // checkFlags refuses the flags that need --test.
 func (t *testMode) checkFlags() error {
 	if !t.on && (t.port != 0 || t.resume != "") {
