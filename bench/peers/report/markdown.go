@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,8 +14,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	m := r.Machine
 	p("# Benchmark results\n")
-	p("Written by `bench/peers`; how to read and repeat it is in [README.md](README.md).")
-	p("The harness also writes `rows.md`, which has every store in every row, with spread and a picture.\n")
+	p("Written by `bench/peers`. [Benchmarks](README.md) has the method, and says what limits each row.\n")
 	p("| | |")
 	p("| --- | --- |")
 	p("| took | %v |", m.Took.Round(time.Second))
@@ -28,24 +28,19 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("| repetitions | up to %d, rates of %v, scale %g, %d MiB of memory touched before each process |", r.Settings.Reps, r.Settings.Box,
 		r.Settings.Scale, r.Settings.Warm>>20)
 	if r.Settings.Fewer {
-		p("| fewer repetitions | for peers far from the best, or when the time was over; `rows.md` says where |")
+		p("| fewer repetitions | for peers far from the best, and after the time limit; `rows.md` marks them |")
 	}
-	p("| quiet? | %s |\n", m.quiet())
+	p("| other load | %s |\n", m.quiet())
 
-	p("## Summary\n")
-	p("Medians. \"seglog / best peer\" is how many times better seglog is: above 1 it wins, **below 1 it loses**.")
-	p("In rows of appends without a sync, the last two columns leave out peers that lost acknowledged records when they were killed in this run%s.", r.lost())
-	p("A second setting of a store never counts as the best peer.\n")
-	p("| work | unit | seglog | best peer | | seglog / best peer | best that lost nothing | seglog / that |")
-	p("| --- | --- | ---: | --- | ---: | ---: | --- | ---: |")
-	group := ""
-	for _, l := range lines {
-		if l.Group != group {
-			group = l.Group
-			p("| **%s** | | | | | | | |", group)
+	p("Figures are medians. The ratio says how many times better seglog is than the best peer: **below 1 it loses**.")
+	p("A second setting of a store never counts as the best peer.")
+	for len(lines) > 0 {
+		n := 1
+		for n < len(lines) && lines[n].Group == lines[0].Group {
+			n++
 		}
-		p("| %s | %s | %s | %s | %s | %s | %s | %s |", l.Title, l.Unit, ours(l), name(l.Best), value(l.Best), lossMarked(l.Factor(l.Best)),
-			name(l.Safe), lossMarked(l.Factor(l.Safe)))
+		r.groupTable(w, lines[:n])
+		lines = lines[n:]
 	}
 
 	p("\n## Floors\n")
@@ -66,6 +61,39 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		}
 		p("| %s | %s | %s |", title, s.Version, escape(s.How))
 	}
+}
+
+// groupTable writes the rows of one group. It has a column for the best peer that lost nothing
+// only if that differs from the best peer in some row.
+func (r *Run) groupTable(w io.Writer, lines []Line) {
+	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	p("\n## %s\n", lines[0].Group)
+	head, rule := "| work | seglog | best peer | ratio |", "| --- | ---: | ---: | ---: |"
+	withSafe := slices.ContainsFunc(lines, func(l Line) bool { return l.Safe != l.Best })
+	if withSafe {
+		p("Without a sync, a peer may lose acknowledged records when it is killed%s.", r.lost())
+		p("Where that applies to the best peer, the last column has the ratio to the best peer that lost none.\n")
+		head, rule = head+" ratio without losses |", rule+" ---: |"
+	}
+	p("%s\n%s", head, rule)
+	for _, l := range lines {
+		row := fmt.Sprintf("| %s | %s | %s | %s |", l.Title, ours(l), withStore(value(l.Best), l.Best), lossMarked(l.Factor(l.Best)))
+		switch {
+		case l.Safe != l.Best:
+			row += " " + withStore(lossMarked(l.Factor(l.Safe)), l.Safe) + " |"
+		case withSafe:
+			row += " |"
+		}
+		p("%s", row)
+	}
+}
+
+// withStore adds the name of the cell's store to a figure. Without a cell, it returns a dash.
+func withStore(figure string, c *Cell) string {
+	if c == nil {
+		return "-"
+	}
+	return figure + " (" + c.Store.Name + ")"
 }
 
 // rowsPage shows every store in every row.
@@ -125,13 +153,6 @@ func bold(c Cell) string {
 	return c.Store.Name
 }
 
-func name(c *Cell) string {
-	if c == nil {
-		return "-"
-	}
-	return c.Store.Name
-}
-
 func value(c *Cell) string {
 	if c == nil {
 		return ""
@@ -139,17 +160,17 @@ func value(c *Cell) string {
 	return number(c.Summary.Median)
 }
 
-// ours is our own figure; a failure is not to be overlooked.
+// ours is our own figure, with the row's unit; a failure is not to be overlooked.
 func ours(l Line) string {
 	switch {
 	case l.Ours == nil:
-		return ""
+		return l.Unit
 	case l.Ours.Summary != nil:
-		return number(l.Ours.Summary.Median)
+		return number(l.Ours.Summary.Median) + " " + l.Unit
 	case l.Ours.Failed:
-		return "**failed**"
+		return "**failed** " + l.Unit
 	}
-	return "-"
+	return "- " + l.Unit
 }
 
 // lossMarked makes a factor below 1 as plain as one above.
@@ -169,18 +190,18 @@ func (r *Run) lost() string {
 		}
 	}
 	if len(most) == 0 {
-		return " (none was killed)"
+		return " (none was killed in this run)"
 	}
 	var list []string
 	for _, s := range r.Stores {
 		if most[s.Name] > 0 {
-			list = append(list, fmt.Sprintf("%s up to %s", s.Name, number(most[s.Name])))
+			list = append(list, fmt.Sprintf("%s lost up to %s", s.Name, number(most[s.Name])))
 		}
 	}
 	if len(list) == 0 {
-		return " (none did)"
+		return " (in this run, none did)"
 	}
-	return " (" + strings.Join(list, ", ") + ")"
+	return " (in this run, " + strings.Join(list, ", ") + ")"
 }
 
 var escapeReplacer = strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;")

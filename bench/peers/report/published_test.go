@@ -68,7 +68,7 @@ func headlineRows(t *testing.T, run *Run) (rows string) {
 			}
 			return number(v)
 		}
-		rows += fmt.Sprintf("| %s | %s %s | %s (%s) |\n", h[1], round(l.Ours), unit, round(l.Best), name(l.Best))
+		rows += fmt.Sprintf("| %s | %s %s | %s |\n", h[1], round(l.Ours), unit, withStore(round(l.Best), l.Best))
 	}
 	return rows
 }

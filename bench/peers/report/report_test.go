@@ -198,8 +198,10 @@ func TestTheReportShowsWhatIsLostAsPlainlyAsWhatIsWon(t *testing.T) {
 	require.NoError(t, err)
 	text := string(content) + string(rows)
 	for _, want := range []string{
-		"| append 1, no sync | krec/s | 310 | quick | 400 | **0.78** | safe | 3.10 |",
-		"killed in this run (quick up to 12,300)",
+		"| append 1, no sync | 310 krec/s | 400 (quick) | **0.78** | 3.10 (safe) |\n",
+		"(in this run, quick lost up to 12,300)",
+		"## Reading\n\n| work | seglog | best peer | ratio |\n",
+		"| 2 goroutines over 1, log of batches of 1 | 1.9 x | - |  |\n",
 		"| write(2) of 215 B, a batch of one record | ns | 1,000 | 900 | 1,100 |",
 		"| quick<br>`example.org/quick` | v1.2.3 | default |",
 		"a \\| in the text",
