@@ -1,7 +1,13 @@
 // Package adapters has the stores that are measured, a file for each.
 //
-// To add one: describe it in a Spec, in a file of its own, and add it to All. Every
-// adapter goes through the tests of this package, which read back what they append.
+// To add one, describe it in a work.Spec, in a file of its own, and add it to All. The interfaces
+// are in work/contract.go. Set the store up as its authors would, say how in How, and say in Lacks
+// what it cannot do. The tests of this package try every workload on every adapter, at a small
+// scale, and read back what they append.
+//
+// A second setting of a store names the first in Of. A store in another language has Run in place
+// of Open, as in kafka.go. A new workload is a line in work/works.go, and a new row is a line in
+// report/rows.go.
 package adapters
 
 import (
