@@ -25,8 +25,8 @@ const (
 	perBatch     = 16
 )
 
-// tieredBenchmarks asserts the numbers of requests and bytes, and no time. docs/reference/benchmarks/tiered.md has
-// the method.
+// tieredBenchmarks asserts the numbers of requests and bytes, and no time.
+// docs/reference/benchmarks/storage.md#tiered-storage has the method.
 func tieredBenchmarks(t *testing.T, server *interop.S3Server) {
 	large := newOffloaded(t, server, 8, size(200<<10, 128<<20))
 	many := newOffloaded(t, server, size(10, 5000), 130<<10)
