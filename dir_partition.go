@@ -175,7 +175,7 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 	return l, nil
 }
 
-// adopt makes a reopened log the partition's log. It is the one place where state passes from one Log to the next.
+// adopt makes a reopened log the partition's log. It and openLog pass state from one Log to the next.
 // What must also outlive the process, such as a producer's recent batches, is in the log's files.
 func (p *partition) adopt(l *Log) {
 	if before, known := highWatermark(p); known && l.opts.Replicated && !l.opts.ReadOnly {

@@ -23,7 +23,7 @@ type State struct {
 	// OffsetsPartitions cannot be told from the directory while some are unused.
 	OffsetsPartitions int32      `json:"offsets_partitions,omitempty"`
 	Unfinished        Unfinished `json:"unfinished,omitzero"`
-	// Defaults are for tools that read the directory. The server itself never uses them.
+	// Defaults are for tools that read the directory. They also stand in for remembered settings that are absent.
 	Defaults Defaults `json:"defaults,omitzero"`
 }
 

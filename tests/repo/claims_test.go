@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// docs/internals/testing.md names the tests behind each promise: every one there is exists.
+// The manual names tests and their files, mostly in docs/internals/conformance.md.
 func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 	t.Chdir(top)
 	defined := map[string]bool{}
