@@ -85,9 +85,13 @@ func TestNothingPartialIsShownAsComplete(t *testing.T) {
 	check(`broker 2 at \S+ is down: no answer within 2s`, false)
 	second.Kill()
 	check(`broker 2 at \S+ is down`, true)
-	require.Zero(t, ask[*kmsg.UnregisterBrokerResponse](c, &kmsg.UnregisterBrokerRequest{BrokerID: 2}).ErrorCode)
+	// Ask only the first broker: another test may have taken the port of the second.
+	seed := c.connect().SeedBrokers()[0]
 	interop.Await(t, "the metadata lacks the broker", func() bool {
-		metadata, err := c.admin.BrokerMetadata(limited(t))
+		if _, err := (&kmsg.UnregisterBrokerRequest{BrokerID: 2}).RequestWith(limited(t), seed); err != nil {
+			return false
+		}
+		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(limited(t), seed)
 		return err == nil && len(metadata.Brokers) == 1
 	})
 	check(`__consumer_offsets-\d has no leader`, true)
