@@ -182,7 +182,10 @@ async function checkSchemasAndExport(v, broker) {
   await v.press("button", "Show");
   await v.check("decoded-search");
   const [download] = await Promise.all([v.page.waitForEvent("download"), v.page.getByRole("button", { name: "Export JSON lines" }).click()]);
-  assert.deepEqual(JSON.parse(fs.readFileSync(await download.path())).decoded, { state: markup });
+  const lines = fs.readFileSync(await download.path(), "utf8").trimEnd().split("\n");
+  assert.equal(lines.length, 2, lines.join("\n"));
+  assert.deepEqual(JSON.parse(lines[0]).decoded, { state: markup });
+  assert.match(lines[1], /"type":"error".*could not be decoded/); // the record with the unknown id
 }
 
 async function checkChanges(v, broker) {
