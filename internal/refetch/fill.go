@@ -255,10 +255,19 @@ func (l *Log) prepare(s source, base, size int64, why cause) error {
 	if l.DryRun || why != repaired && base == s.First && (len(listed) == 0 || listed[0].Base == base && listed[0].Size == size) {
 		return nil
 	}
-	snapshots, err := producerstate.List(l.Files.FS, l.Files.Path)
-	if err == nil {
-		err = l.Files.Changing(manifest.Rewritten, r, true)
+	if err := l.Files.Changing(manifest.Rewritten, r, true); err != nil {
+		return err
 	}
+	return l.invalidateAfter(base, why)
+}
+
+// invalidateAfter discards what was derived from the absence of batches in the segment `base`. For example, a
+// compaction removes an aborted transaction from a later segment's index together with its records.
+func (l *Log) invalidateAfter(base int64, why cause) error {
+	if l.DryRun {
+		return nil
+	}
+	snapshots, err := producerstate.List(l.Files.FS, l.Files.Path)
 	if err == nil {
 		err = l.Files.ChangeState(func(st *checkpoint.State) {
 			st.FirstDirty, st.Packed, st.Producers = min(st.FirstDirty, base), min(st.Packed, base), st.Producers || len(snapshots) > 0

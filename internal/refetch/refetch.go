@@ -179,7 +179,12 @@ func (l *Log) fetchListed(sources []source, base int64) error {
 		for _, s := range sources {
 			if s.First != base || s.Size != listed.Size || s.valid < listed.End {
 				continue
-			} else if err := l.whole(s); !isBadCopy(err) {
+			}
+			// The manifest may be the older of the two, and the local segment the result of a compaction.
+			if err := l.invalidateAfter(base, absent); err != nil {
+				return err
+			}
+			if err := l.whole(s); !isBadCopy(err) {
 				return err
 			}
 		}

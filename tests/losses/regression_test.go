@@ -58,6 +58,17 @@ func (w *world) offsetsOf(segment int) []seglog.OffsetRange {
 	return []seglog.OffsetRange{{First: w.baseOf(logs[segment]), Next: w.baseOf(logs[segment+1])}}
 }
 
+func TestAFetchThatUndoesACompactionKeepsAbortedRecordsHidden(t *testing.T) {
+	for _, state := range []string{"state", "older-state"} {
+		t.Run(state, func(t *testing.T) {
+			setup{owner: aDir, shipping: ships, change: compaction}.run(t, func(w *world) {
+				w.lose(state, "older-manifest")
+				_ = w.look() // the gate may take the partition offline; look checks every record that it reads
+			})
+		})
+	}
+}
+
 func TestASegmentIsFetchedWithoutTheDeletedFiles(t *testing.T) {
 	for _, lost := range []string{"first-segment", "middle-segment", "last-segment"} {
 		t.Run(lost, func(t *testing.T) {
