@@ -58,19 +58,19 @@ func TestWhichSegmentsMayBePacked(t *testing.T) {
 func TestWhenARunMayChangeTheLog(t *testing.T) {
 	failed := errors.New("the log has failed")
 	for name, c := range map[string]struct {
-		log           fakeLog
+		log           *fakeLog
 		aborted, want error
 	}{
-		"nothing has changed": {},
-		"after a truncation":  {log: fakeLog{view: View{Generation: 1}}, want: ErrTruncated},
-		"after a removal":     {aborted: ErrRemoved, want: ErrRemoved},
-		"after a failure":     {log: fakeLog{readOnly: failed}, want: failed},
+		"nothing has changed": {log: &fakeLog{}},
+		"after a truncation":  {log: &fakeLog{view: View{Generation: 1}}, want: ErrTruncated},
+		"after a removal":     {log: &fakeLog{}, aborted: ErrRemoved, want: ErrRemoved},
+		"after a failure":     {log: &fakeLog{readOnly: failed}, want: failed},
 	} {
 		ctx, abort := context.WithCancelCause(t.Context())
 		if c.aborted != nil {
 			abort(c.aborted)
 		}
-		require.ErrorIs(t, New(&c.log, &logfiles.Dir{}).mayChange(ctx, 0), c.want, name)
+		require.ErrorIs(t, New(c.log, &logfiles.Dir{}).mayChange(ctx, 0), c.want, name)
 		abort(nil)
 	}
 }
