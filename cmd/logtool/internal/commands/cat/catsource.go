@@ -313,7 +313,7 @@ func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
 func (s *source) refresh() error {
 	err := s.log.Refresh()
 	if now := s.Incarnation(s.app); s.incarnation != "" && now != "" && now != s.incarnation {
-		return app.NotFoundf("%s was deleted and created again, so its offsets begin anew", s.Name())
+		return app.NotFoundf("%s was deleted and created again, so its offsets start from 0", s.Name())
 	} else if err != nil {
 		return err
 	}

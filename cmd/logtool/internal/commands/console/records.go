@@ -75,7 +75,7 @@ func (r *request) recordsPage() (*response, error) {
 	}
 	incarnation := t.Incarnation(r.run)
 	if of := r.query.Get("of"); of != "" && incarnation != "" && of != incarnation {
-		l.Restart("The topic was deleted and created again. Its offsets begin anew.")
+		l.Restart("The topic was deleted and created again. Its offsets start from 0.")
 	}
 	l.Fill(r.ctx, partitions, r.explain)
 	d := data{"List": l, "Newest": r.link("at", "", "began", "", "of", "", "go", "", "follow", ""), "Following": r.link("at", "", "began", "", "of", "", "go", "", "follow", "on")}
