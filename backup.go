@@ -477,7 +477,15 @@ func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
 	return &some, nil
 }
 
-func (r *restoring) begin(store remote.Store, target string) (err error) {
+func (r *restoring) begin(store remote.Store, target string) error {
+	if err := r.locate(store, target); err != nil {
+		return err
+	}
+	return r.Begin()
+}
+
+// locate sets the target, and checks that neither it nor the store contains the other.
+func (r *restoring) locate(store remote.Store, target string) (err error) {
 	r.FS, r.Progress, r.Finish = cmp.Or(r.opts.FS, FS(vfs.OS)), r.opts.Progress, r.finishLog
 	r.Target, err = vfs.Abs(r.FS, target)
 	if err != nil {
@@ -488,10 +496,7 @@ func (r *restoring) begin(store remote.Store, target string) (err error) {
 			return &OptionError{Field: "target", Value: target, Want: "a directory outside of the store"}
 		}
 	}
-	if err := refuseStoreInside(r.FS, r.Target, store, "store"); err != nil {
-		return err
-	}
-	return r.Begin()
+	return refuseStoreInside(r.FS, r.Target, store, "store")
 }
 
 func (r *restoring) result() RestorePoint {
@@ -516,13 +521,18 @@ func (r *restoring) result() RestorePoint {
 	return res
 }
 
-// finishLog builds the indexes of a restored log. It then checks that the log opens and has the
-// expected start and end offsets.
+// finishLog builds the indexes of a restored log, and calls checkLog.
 func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) error {
-	path := filepath.Join(r.Target, dir)
-	if _, err := Reindex(ctx, path, ReindexOptions{FS: r.FS}); err != nil {
+	if _, err := Reindex(ctx, filepath.Join(r.Target, dir), ReindexOptions{FS: r.FS}); err != nil {
 		return err
 	}
+	return r.checkLog(dir, want, r.point.Head)
+}
+
+// checkLog opens and closes a restored log, and checks that it has the expected start and end offsets. head is the
+// state after the newest entry, or nil.
+func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) error {
+	path := filepath.Join(r.Target, dir)
 	opts := Options{FS: r.FS, ProducerIDExpiration: noTimeLimit, Remote: RemoteOptions{Store: r.store, NoShipping: true}}
 	if offsets := want.End - want.RecoveryPoint; offsets >= 0 && offsets < 1<<16 {
 		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
@@ -535,7 +545,7 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 		return err
 	}
 	at := l.Offsets()
-	if head := r.point.Head; head != nil && head.Folders[dir] != nil && head.Folders[dir].Log != nil {
+	if head != nil && head.Folders[dir] != nil && head.Folders[dir].Log != nil {
 		err = l.passEpoch(head.Folders[dir].Log.LeaderEpoch)
 	}
 	if err := errors.Join(err, l.Close()); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/handles"
@@ -161,6 +162,8 @@ type DirOptions struct {
 	// named has the settings of Log that DirOptionsFromProperties was given, even as zeros.
 	named      map[string]bool
 	opensNoLog bool // so offloaded segments need no store
+	// heartbeat is nil unless OpenStandby opens the directory.
+	heartbeat *backup.Heartbeat
 }
 
 // DirEvents are callbacks for events that an operator may want to know about. Any callback may be

@@ -48,7 +48,8 @@ func (d *Dir) linkStore() error {
 		return nil
 	}
 	r.source = newDirSource(d, backup.Continuous)
-	err := r.claim(backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Sync: r.opts.Sync, Needs: r.needs, Tier: d.keepTiers}, r.source, func(cause error) {
+	c := backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Sync: r.opts.Sync, Needs: r.needs, Tier: d.keepTiers, Heartbeat: d.opts.heartbeat}
+	err := r.claim(c, r.source, func(cause error) {
 		for _, p := range d.all() {
 			if l := p.log.Load(); l != nil {
 				l.arrivals.announce() // wake the callers that wait for the store

@@ -26,7 +26,8 @@ type Options struct {
 	// operating system has them, as with Kafka: a power loss can take them.
 	//
 	// If the Dir has Remote.Sync, they are in the remote store too, as are the ends of
-	// transactions and changes of topics. New then refuses seglog.SyncNever.
+	// transactions and changes of topics. New then refuses seglog.SyncNever. If
+	// seglog.OpenStandby has opened the Dir, a produce with acks=1 waits as one with acks=all does.
 	Sync seglog.SyncPolicy
 	// Partitions is num.partitions: what a new topic gets unless the client says. Default: 1.
 	Partitions int32

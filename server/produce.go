@@ -125,7 +125,7 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 		result.LogAppendTime = at.Timestamp
 	}
 	// A duplicate waits, too: its first copy may not be on disk yet.
-	if a.req.Acks == acksAll && c.opts.Sync == seglog.SyncAlways {
+	if (a.req.Acks == acksAll || a.req.Acks == 1 && c.hasStandby) && c.opts.Sync == seglog.SyncAlways {
 		a.writes = append(a.writes, write{log, at.LastOffset + 1, result})
 	}
 	return nil

@@ -27,6 +27,7 @@ func (s *Server) openRemote() error {
 		return &seglog.OptionError{Field: "Sync", Value: "SyncNever", Want: "SyncAlways for a Dir with Remote.Sync"}
 	}
 	s.store = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
+	s.hasStandby = s.dir.Heartbeat().Interval > 0
 	return nil
 }
 

@@ -65,6 +65,7 @@ type Server struct {
 	sessionIDs   atomic.Int32
 	oneCopy      sync.Once      // for noteOneCopy
 	store        *waiting.Limit // nil unless the Dir has Remote.Sync
+	hasStandby   bool           // acks=1 then waits as acks=all does, or a takeover would lose acknowledged records
 
 	shareSessions shareSessions
 	inherited     map[string]map[string]string // the settings of groups in a Kafka broker's metadata

@@ -146,13 +146,19 @@ func (w *Writer) Claim(ctx context.Context) error {
 }
 
 func (w *Writer) claim(ctx context.Context) error {
-	var s *State
+	s, followed := w.Heartbeat.followed(), int64(-1)
+	if s != nil && w.state == nil {
+		followed, w.checked = s.Seq, true // the follower has checked the entries
+	}
 	var asked yieldRequest
 	lostRaces := 0
 	for probed := false; w.state == nil; probed = true {
 		var err error
 		if s, err = w.newestState(ctx, s); err != nil {
 			return err
+		}
+		if followed >= 0 && s.Seq != followed {
+			return fmt.Errorf("%w: it has written %s", ErrTakenOver, entryKey(s.Seq))
 		}
 		if w.Mode == takeOver && s.History != "" {
 			w.Directory = s.Claim.Directory
@@ -230,6 +236,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	copied := t.Histories[s.History].Restored
 	claim.Earlier = !w.restoring && (s.Claim.Earlier || copied != nil && copied.Earlier)
 	claim.Owner = s.Claim.Owner
+	if w.Heartbeat != nil {
+		claim.HeartbeatMillis, claim.Entry = w.Heartbeat.Interval.Milliseconds(), e.Seq
+	}
 	if tied {
 		claim.Owner = w.id
 		// Write seglog.remote before the entry, so that the directory recognizes its own claim after a
@@ -242,6 +251,7 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 			return err
 		}
 	}
+	began := time.Now()
 	stored, err := w.createEntry(ctx, e, nil)
 	if isDamage(err) {
 		// Another entry had the number, but cannot be read. If a snapshot includes that entry, the clean-up
@@ -259,6 +269,7 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	if err := s.apply(e); err != nil {
 		return err
 	}
+	w.Heartbeat.start(s, began) // at once, or another standby would take the rest of the start for silence
 	// Check that the claim is valid. This process may have been paused for a long time before it wrote the
 	// claim. Meanwhile another writer may have added an entry with the same number, and the clean-up may have
 	// removed that entry. The claim's write then succeeds, but no reader will apply the claim. In that case

@@ -260,7 +260,7 @@ func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFol
 		if _, there[name] = folder.Files[name]; there[name] {
 			continue
 		}
-		if dir == "." && (s.Folders[name] != nil || isIgnored(name) || name == layout.RestoringName || name == layout.RemoteStateName) {
+		if dir == "." && (s.Folders[name] != nil || IsLocal(name)) {
 			continue
 		}
 		if e.IsDir() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/waiting"
 )
 
@@ -277,6 +278,9 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 			return f, nil
 		}
 	}
+	if s.isAsFollowed(it, stamp, current) {
+		return current, nil
+	}
 	for _, f := range versions {
 		prefix := File{Stamp: f.Stamp}
 		for i, e := range f.Extents {
@@ -304,6 +308,19 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 		}
 	}
 	return best, nil
+}
+
+// isAsFollowed reports whether a segment is still the stored file f, of which a standby has made a checked copy.
+// It reads only the last extent, so that a takeover does not take longer with larger segments.
+func (s *shipment) isAsFollowed(it *item, stamp Stamp, f File) bool {
+	name, _ := layout.ParseFile(it.Name)
+	if s.Heartbeat.followed() == nil || s.shipped || name.Kind != layout.Log || f.Size != it.Size || f.Size == 0 || s.lacksAny(f) ||
+		it.Sealed && stamp.Modified != f.Modified {
+		return false
+	}
+	last := f.Extents[len(f.Extents)-1]
+	sum, err := it.checksum(s.buffer(), f.Size-last.Size, last.Size)
+	return err == nil && sum == last.CRC
 }
 
 // lacksAny reports whether the store has lost an object of f.
@@ -438,6 +455,7 @@ func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
 // finish updates the writer after a successful shipment. It records the local files that the state now
 // describes, queues the sealed segments for merging, and calls Capture.Shipped.
 func (s *shipment) finish(e *entry) {
+	s.shipped = true
 	if s.local == nil {
 		s.local = map[string]map[string]Source{}
 	}

@@ -74,6 +74,10 @@ func NewShipper(c Config, live Live, interval time.Duration) *Shipper {
 	s.mu.Current, s.mu.next = time.Now(), &round{done: make(chan struct{})}
 	s.failed = s.noteFailure
 	s.ctx, s.stop = waiting.WithStop(context.Background())
+	s.replaced = s.stop
+	if c.Heartbeat != nil {
+		c.Heartbeat.writer.Store(s.Writer)
+	}
 	return s
 }
 
@@ -291,6 +295,7 @@ func (s *Shipper) ShipNow(ctx context.Context) error { return s.ship(ctx, false)
 
 // Finish ships the last point, after Stop. It tries only briefly if shipping has been failing.
 func (s *Shipper) Finish() error {
+	defer s.Heartbeat.Stop()
 	ctx := context.Background()
 	if s.Status().Err != nil {
 		var cancel context.CancelFunc

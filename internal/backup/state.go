@@ -42,6 +42,7 @@
 //	writer.go          Writer, and adding one entry to the chain
 //	claim.go           which directory may continue a history; the file seglog.remote
 //	yield.go           making a busy writer pause, so that another process can claim the store
+//	heartbeat.go       telling standbys that the writer is alive
 //	lock.go            locking a backup that is in a local directory
 //	ship.go            one shipment: comparing the files with the State, and building the entry
 //	gate.go            refusing a point that loses records without a recorded removal
@@ -60,6 +61,7 @@
 // Reading:
 //
 //	restore.go         writing a point to a directory
+//	follow.go          reading the chain while it grows, for a standby
 //	lost.go            leader epochs and transactions of a restored directory
 //	copy.go            the store's copy of one folder, for checking or repairing the local folder
 //	reader.go          reading a store without a restore, for logtool
@@ -218,6 +220,10 @@ type Claim struct {
 	// describes the files from before the restore, and this flag stays set in State.Claim. That first point
 	// removes from the state everything that the restored directory lacks.
 	Earlier bool `json:"earlier,omitempty"`
+	// HeartbeatMillis is the time between two heartbeats of the writer, or 0 if it sends none. Entry is then the
+	// number of the claim, which the keys of the heartbeats contain.
+	HeartbeatMillis int64 `json:"heartbeat_ms,omitempty"`
+	Entry           int64 `json:"entry,omitempty"`
 }
 
 // Gap is a range of offsets that retention removed before it was shipped.
@@ -240,6 +246,7 @@ type State struct {
 	Claim     Claim     `json:"claim"`
 	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness that Claim.Owner has written
 	Closed    bool      `json:"closed,omitempty"` // the entry Seq is its writer's last entry
+	Held      bool      `json:"held,omitempty"`   // that entry also keeps standbys from taking over
 	// Fences has the entry numbers of the claims that displaced a writer which may still be running. The
 	// displaced writer will try to create its next entry under the number of such a claim. If the claim's
 	// entry were gone, that write would succeed. The clean-up therefore never removes these entries.
@@ -281,6 +288,7 @@ type entry struct {
 	// Point says that the state after this entry is the directory as it was at Time.
 	Point   bool            `json:"point,omitempty"`
 	Closes  bool            `json:"closes,omitempty"`
+	Holds   bool            `json:"holds,omitempty"` // see State.Held
 	Changes []change        `json:"changes,omitempty"`
 	Staged  map[string]File `json:"staged,omitempty"`
 	Gaps    []Gap           `json:"gaps,omitempty"`
@@ -337,7 +345,7 @@ func (s *State) apply(e *entry) error {
 		s.Async = s.Async || s.Claim.Async
 	}
 	s.Freshness = max(s.Freshness, e.Freshness)
-	s.History, s.Seq, s.Written, s.Closed = e.History, e.Seq, e.Time, e.Closes
+	s.History, s.Seq, s.Written, s.Closed, s.Held = e.History, e.Seq, e.Time, e.Closes, e.Holds
 	if e.Revives {
 		s.Revived = e.Seq
 	}

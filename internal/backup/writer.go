@@ -45,6 +45,8 @@ type Config struct {
 	// LostIndexes, if not nil, is called with the key of a tiered segment if the store has lost that
 	// segment's indexes object or manifest.
 	LostIndexes func(key string)
+	// Heartbeat is nil unless standbys may replace the writer. It needs a Shipper.
+	Heartbeat *Heartbeat
 }
 
 // Writer adds entries to the history in a store. One goroutine calls Ship, a second goroutine may call
@@ -57,6 +59,8 @@ type Writer struct {
 	*client
 	id        string
 	restoring bool // the directory is about to be restored, so it may take over any history
+	// replaced is called if a heartbeat finds that the writer is fenced.
+	replaced func(error)
 
 	uploaded      atomic.Int64 // bytes of files
 	claimedWindow atomic.Int64 // Claim.WindowMillis of the writer's claim
@@ -75,6 +79,8 @@ type Writer struct {
 	stateMu sync.Mutex
 	// checked is true once checkEntries has succeeded.
 	checked bool
+	// shipped is true once a shipment has succeeded.
+	shipped bool
 	// outcomeUnknown is true while it is unknown whether the last attempt to write an entry has succeeded.
 	outcomeUnknown bool
 	// attempts counts the requests that have tried to create the next entry, number w.state.Seq+1.
@@ -121,6 +127,14 @@ func (w *Writer) Fenced() error {
 func (w *Writer) fence(err error) error {
 	w.fenced.CompareAndSwap(nil, &err)
 	return w.Fenced()
+}
+
+// fenceBy fences the writer, because another one has written the entry e.
+func (w *Writer) fenceBy(e *entry) error {
+	if e.Claim != nil {
+		return w.fence(takenOverBy(*e.Claim))
+	}
+	return w.fence(fmt.Errorf("%w: it has written %s", ErrTakenOver, entryKey(e.Seq)))
 }
 
 // inTurn calls the function `do` while it holds the mutex w.turn. It returns an error without that call if
@@ -216,14 +230,14 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 		e.Time = time.Now().UTC()
 	}
 	e.Freshness, w.outcomeUnknown = w.advanceFreshness(e.History, e.Closes), true
+	e.Holds = e.Closes && w.Heartbeat != nil && w.Heartbeat.Hold.Load()
+	began := time.Now()
 	stored, err := w.createEntry(ctx, e, payload)
 	switch {
 	case err != nil:
 		return err
-	case stored.Writer != w.id && stored.Claim != nil:
-		return w.fence(takenOverBy(*stored.Claim))
 	case stored.Writer != w.id:
-		return w.fence(fmt.Errorf("%w: it has written %s", ErrTakenOver, entryKey(e.Seq)))
+		return w.fenceBy(stored)
 	}
 	if w.attempts > 1 {
 		if err := w.checkNotCleanedUp(ctx, e.Seq); err != nil {
@@ -237,6 +251,7 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 		return w.fence(&DamageError{entryKey(e.Seq), err})
 	}
 	w.outcomeUnknown, w.attempts = false, 0
+	w.Heartbeat.noteEntry(w.state, began)
 	if stored != e {
 		w.compareAgain()
 		return ErrChanged

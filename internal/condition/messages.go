@@ -77,6 +77,14 @@ var messages = map[string]treatment{
 	"the remote history has a gap: retention removed records before they were shipped":                                    recent(RemoteStore),
 	"the disk is full, so retention has removed records that the remote store does not have; its history will have a gap": recent(RemoteStore),
 
+	// A standby
+	"this standby would not take over":                                    checkedBy("standby"),
+	"this server may have been replaced, so it has closed its ports":      checkedBy("standby"),
+	"the standby's copy is damaged, and is fetched again":                 notice,
+	"set aside records that this directory had not shipped as the writer": notice, // none of them was acknowledged
+	"taking over, because the writer is silent":                           notice,
+	"another server has taken over, so this one returns as a standby":     notice,
+
 	// Forwarding
 	"forwarding":                      checkedBy("forwarding"),
 	"forwarding has stopped":          checkedBy("forwarding"),

@@ -420,6 +420,7 @@ const (
 	SpareTimeIndexName   = "seglog.spare.timeindex" + TempSuffix
 	RemoteStateName      = "seglog.remote"
 	RestoringName        = "seglog.restoring"
+	UnshippedPrefix      = "seglog.unshipped."
 	RewoundName          = "seglog.rewound"
 	SyncedName           = "seglog.synced"
 	EpochFloorName       = "seglog.epoch-floor"

@@ -1,0 +1,129 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/standby"
+)
+
+// This file has the calls for a warm standby.
+
+// StandbyOptions are the options of OpenStandby. The zero value is useful.
+type StandbyOptions struct {
+	// Timeout is how long the writer may be silent before a standby takes over. As the writer, the Dir sends
+	// three heartbeats in that time. If the writer has a longer Timeout, that one counts. Default: 6 seconds.
+	// Minimum: 300 milliseconds.
+	Timeout time.Duration
+	// Status, if not nil, is called after each poll of the store. Calls do not overlap.
+	Status func(StandbyStatus)
+	// BeforeOpen, if not nil, is called before each attempt to become the writer. It may read the directory, and
+	// change the options other than Remote and FS. An error ends OpenStandby.
+	BeforeOpen func(*DirOptions) error
+	// Logger gets the changes of the role. Default: DirOptions.Logger.
+	Logger *slog.Logger
+}
+
+// StandbyStatus describes a standby. Its fields are:
+//
+//   - Current, a time at which the store had nothing that the copy lacks. The standby's lag is the time since
+//     then. It is zero until the copy is complete.
+//   - Point, the time of the restore point that the copy has.
+//   - Silence, how long the writer has shown no sign of life while the store answered.
+//   - Err, the reason why the standby would not take over, or nil.
+//   - DownloadedBytes, the total that it has read from the store.
+type StandbyStatus = standby.Status
+
+// OpenStandby is OpenDir for one of several processes that share a store, each with a directory of its own.
+// It returns when this process has become the store's writer. Until then it keeps the directory a copy of the
+// store's newest point, which cannot be opened. opts.Remote must have a Store and Sync.
+//
+// It takes over when the writer has closed its Dir, or has been silent for StandbyOptions.Timeout. The Dir then
+// has every record that was durable. It opens the directory without that wait if the store is empty, or if the
+// directory is the last writer's. It does not take over from a writer that OpenDir has opened.
+//
+// If another process takes over in turn, DirEvents.ShippingEnded is called within a third of the timeout, and
+// nothing becomes durable any more. Close the Dir then, and call OpenStandby again.
+//
+// OpenStandby waits out outages. It fails if ctx ends, or if the store does not belong to the directory.
+func OpenStandby(ctx context.Context, path string, opts DirOptions, standbyOpts StandbyOptions) (*Dir, error) {
+	d, err := openStandby(ctx, path, opts, standbyOpts)
+	if err != nil {
+		return nil, fmt.Errorf("open log directory %s as a standby: %w", path, err)
+	}
+	return d, nil
+}
+
+func openStandby(ctx context.Context, path string, given DirOptions, o StandbyOptions) (d *Dir, err error) {
+	opts, err := given.resolve()
+	if err != nil {
+		return nil, err
+	}
+	if !opts.Remote.Sync {
+		return nil, &OptionError{Field: "Remote.Sync", Value: "false", Want: "true, or a takeover would lose acknowledged records"}
+	}
+	setDefault(&o.Timeout, 6*time.Second)
+	logger := cmp.Or(o.Logger, opts.Logger, slog.New(slog.DiscardHandler)).With("store", opts.Remote.Store.String())
+	r := &restoring{opts: RestoreFromOptions{FS: opts.FS, Logger: logger}, store: opts.Remote.Store}
+	if err := cmp.Or(inRange("Timeout", o.Timeout, 300*time.Millisecond, time.Hour), r.locate(r.store, path)); err != nil {
+		return nil, err
+	}
+	if o.Status == nil {
+		o.Status = func(StandbyStatus) {}
+	}
+	err = standby.Run(ctx, standby.Config{
+		Store: r.store, Restore: &r.Restore, Timeout: o.Timeout, StoreTimeout: opts.Remote.Timeout, Logger: logger, Report: o.Status, CheckLog: r.checkLog,
+		Open: func(h *backup.Heartbeat) (err error) {
+			opts := given
+			if o.BeforeOpen != nil {
+				if err := o.BeforeOpen(&opts); err != nil {
+					return err
+				}
+			}
+			opts.Remote, opts.FS, opts.heartbeat = given.Remote, given.FS, h
+			d, err = openDir(path, opts)
+			return err
+		},
+	})
+	return d, err
+}
+
+// HeartbeatStatus describes the heartbeats of a Dir that OpenStandby has returned. It is zero for any other Dir.
+type HeartbeatStatus struct {
+	// Interval is the time between two heartbeats.
+	Interval time.Duration
+	// Confirmed is true if the store has taken a write within StandbyOptions.Timeout, and has shown no other
+	// writer. Otherwise a standby may have taken over, and reads may miss its records.
+	Confirmed bool
+	// Err is nil, or the reason why Confirmed is false. ErrTakenOver is final.
+	Err error
+}
+
+// Heartbeat returns the state of the heartbeats. It sends no request to the store.
+func (d *Dir) Heartbeat() (status HeartbeatStatus) {
+	if h := d.opts.heartbeat; h != nil {
+		status.Interval = h.Interval
+		status.Confirmed, status.Err = h.Status()
+	}
+	return status
+}
+
+// CloseWithoutTakeover is like Close, but the standbys keep waiting until a directory claims the store in another
+// way, such as this one at its next OpenStandby. It returns an error if the store has not recorded that.
+func (d *Dir) CloseWithoutTakeover() error {
+	h := d.opts.heartbeat
+	if h == nil {
+		return d.Close() // no standby replaces such a writer
+	}
+	h.Hold.Store(true)
+	err := d.Close()
+	if !h.Held.Load() {
+		err = errors.Join(err, fmt.Errorf("close log directory %s: the remote store has not recorded the stop, so a standby may take over", d.path))
+	}
+	return err
+}

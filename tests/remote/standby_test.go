@@ -1,0 +1,750 @@
+package remote_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/remote"
+)
+
+// The default timeout of a standby, and what follows from it.
+const (
+	timeout   = 6 * time.Second
+	heartbeat = timeout / 3
+	poll      = 250 * time.Millisecond
+)
+
+// member is a machine that runs OpenStandby.
+type member struct {
+	*world
+	wrap   func(remote.Store) remote.Store // may be nil
+	status atomic.Pointer[seglog.StandbyStatus]
+	ended  atomic.Pointer[error] // from DirEvents.ShippingEnded
+	cancel context.CancelFunc
+	result chan opened // nil unless OpenStandby runs
+	err    error
+}
+
+type opened struct {
+	dir *seglog.Dir
+	err error
+}
+
+func syncsRemotely(o *seglog.DirOptions) { o.Remote.Sync = true }
+
+func newMember(w *world) *member {
+	m := &member{world: w}
+	w.Cleanup(m.kill)
+	return m
+}
+
+// firstWriter returns a member that has opened an empty store, and has shipped some records.
+func firstWriter(t *testing.T, seed uint64) *member {
+	m := newMember(newWorld(t, seed, syncsRemotely)).start()
+	require.True(t, m.writes(), "%v", m.err)
+	m.write(m.log("plain", 0), 40)
+	m.ship()
+	return m
+}
+
+// standby returns another machine that follows the store.
+func (m *member) standby() *member {
+	s := newMember(m.other()).start()
+	pass(time.Second)
+	require.False(m, s.writes())
+	require.NoError(m, s.err)
+	return s
+}
+
+func (m *member) start() *member {
+	var store remote.Store = link{m.client, &m.looking, m.store.Client()}
+	if m.wrap != nil {
+		store = m.wrap(store)
+	}
+	opts := dirOptions(m.disk, store)
+	m.change(&opts)
+	opts.Events.ShippingEnded = func(err error) { m.ended.Store(&err) }
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan opened, 1)
+	m.cancel, m.result, m.err = cancel, result, nil
+	m.ended.Store(nil)
+	go func() {
+		d, err := seglog.OpenStandby(ctx, "data", opts, seglog.StandbyOptions{Status: func(s seglog.StandbyStatus) { m.status.Store(&s) }})
+		result <- opened{d, err}
+	}()
+	return m
+}
+
+// writes reports whether OpenStandby has returned a Dir.
+func (m *member) writes() bool {
+	synctest.Wait()
+	if len(m.result) > 0 {
+		r := <-m.result
+		m.Dir, m.err, m.result = r.dir, r.err, nil
+		m.cancel()
+	}
+	return m.Dir != nil
+}
+
+// kill ends the process in either role.
+func (m *member) kill() {
+	m.client.Kill()
+	after := m.disk.Kill()
+	if m.result != nil {
+		m.cancel()
+		m.Dir, m.result = (<-m.result).dir, nil
+	}
+	if m.Dir != nil {
+		_ = m.Close() // it cannot reach the store
+	}
+	m.Dir, m.disk, m.client = nil, after, m.store.Client()
+}
+
+func (m *member) stop() {
+	require.NoError(m, m.Close())
+	m.Dir = nil
+}
+
+func (m *member) obstacle() error {
+	synctest.Wait()
+	return m.status.Load().Err
+}
+
+func (m *member) files(dir string) (names []string) {
+	entries, err := m.disk.FS().ReadDir(dir)
+	require.NoError(m, err)
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names
+}
+
+func (m *member) read(path string) []byte {
+	data, err := vfs.ReadFile(m.disk.FS(), path, 1<<30)
+	require.NoError(m, err)
+	return data
+}
+
+func (m *member) fails(match func(simstore.Request) bool, fault simstore.Fault) {
+	m.client.SetFaults(func(r simstore.Request) simstore.Fault {
+		if match(r) {
+			return fault
+		}
+		return simstore.None
+	})
+}
+
+func always(simstore.Request) bool { return true }
+
+func writers(members ...*member) []*member {
+	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return !m.writes() })
+}
+
+// Three machines take turns. Each new writer must show exactly what the last one had shipped.
+func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
+	for seed := range uint64(effort.Size(4, effort.Long(8, 200))) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := firstWriter(t, seed)
+				w.tiered = seed%2 == 1
+				all, random := []*member{w, w.standby(), w.standby()}, w.rand
+				for range 5 {
+					for range 12 {
+						w.step()
+						pass(time.Duration(random.IntN(8000)) * time.Millisecond)
+						if s := all[random.IntN(3)]; s != w && random.IntN(6) == 0 {
+							s.kill()
+							s.start()
+						}
+					}
+					pass(3 * time.Second)
+					w.ship()
+					want, old := w.look(), w
+					require.Equal(t, []*member{w}, writers(all...))
+					if random.IntN(2) == 0 {
+						w.stop()
+						pass(poll)
+					} else {
+						w.kill()
+						pass(timeout + 2*poll)
+					}
+					require.Len(t, writers(all...), 1, "%v %v %v", all[0].status.Load(), all[1].status.Load(), all[2].status.Load())
+					w = writers(all...)[0]
+					require.Equal(t, want, w.look())
+					require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+					old.start()
+				}
+				pass(time.Second)
+				for _, m := range all {
+					require.True(t, m == w || m.obstacle() == nil && m.err == nil, "%v %v", m.obstacle(), m.err)
+				}
+				requireSound(t, w.store)
+			})
+		})
+	}
+}
+
+// slowUploads takes a minute for each entry, and keeps the request alive meanwhile.
+type slowUploads struct {
+	remote.Store
+	on *atomic.Bool
+}
+
+func (s slowUploads) Create(ctx context.Context, key string, body io.Reader, size int64) error {
+	for i := 0; i < 60 && s.on.Load() && strings.HasPrefix(key, "entries/"); i++ {
+		time.Sleep(time.Second) // on the fake clock
+		_, _ = body.Read(nil)
+	}
+	return s.Store.Create(ctx, key, body, size)
+}
+
+func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
+	creates := func(r simstore.Request) bool { return r.Verb == "create" }
+	outage := func(match func(simstore.Request) bool, fault simstore.Fault) func(w, s *member, _ *atomic.Bool) {
+		return func(w, s *member, _ *atomic.Bool) {
+			for length := time.Second; length < 3*timeout; length += 370 * time.Millisecond {
+				w.fails(match, fault)
+				s.fails(match, fault)
+				pass(length)
+				w.client.SetFaults(nil)
+				s.client.SetFaults(nil)
+				pass(2 * timeout)
+			}
+		}
+	}
+	for name, trouble := range map[string]func(w, s *member, slow *atomic.Bool){
+		"idle":                    func(_, _ *member, _ *atomic.Bool) { pass(time.Hour) },
+		"the store fails":         outage(always, simstore.Fail),
+		"the store hangs":         outage(always, simstore.Hang),
+		"the store fails a write": outage(creates, simstore.Fail),
+		"the store hangs a write": outage(creates, simstore.Hang),
+		"the standby is cut off": func(_, s *member, _ *atomic.Bool) {
+			s.fails(always, simstore.Fail)
+			pass(10 * window)
+			require.ErrorIs(s, s.obstacle(), simstore.ErrInjected)
+			s.client.SetFaults(nil)
+		},
+		"a slow upload": func(w, _ *member, slow *atomic.Bool) {
+			slow.Store(true)
+			w.write(w.log("plain", 0), 1)
+			pass(50 * time.Second)
+			require.Positive(w, w.RemoteStats().Lag)
+			require.True(w, w.Heartbeat().Confirmed)
+			slow.Store(false)
+		},
+		"every other heartbeat fails": func(w, _ *member, _ *atomic.Bool) {
+			w.fails(func(r simstore.Request) bool {
+				return strings.HasPrefix(r.Key, "heartbeats/") && r.Key[len(r.Key)-1]%2 == 0
+			}, simstore.Fail)
+			pass(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var slow atomic.Bool
+				w := newMember(newWorld(t, 1, syncsRemotely))
+				w.wrap = func(s remote.Store) remote.Store { return slowUploads{s, &slow} }
+				require.True(t, w.start().writes())
+				s := w.standby()
+				trouble(w, s, &slow)
+				pass(2 * timeout)
+				require.False(t, s.writes())
+				require.NoError(t, s.obstacle())
+				require.True(t, w.Heartbeat().Confirmed)
+				w.write(w.log("plain", 0), 1)
+				w.ship()
+			})
+		})
+	}
+}
+
+func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		pass(2 * window)
+		snapshots, _ := storeBytes(w.store, "snapshots/")
+		before := len(w.client.Requests())
+		pass(time.Hour)
+		var creates int
+		for _, r := range w.client.Requests()[before:] {
+			if r.Verb == "create" {
+				require.Contains(t, r.Key, "heartbeats/")
+				creates++
+			}
+		}
+		require.EqualValues(t, time.Hour/heartbeat, creates)
+		beats, _ := storeBytes(w.store, "heartbeats/")
+		require.LessOrEqual(t, beats, 65)
+		require.Positive(t, snapshots)
+	})
+}
+
+func TestOpenDirSendsNoHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, syncsRemotely)
+		pass(time.Minute)
+		beats, _ := storeBytes(w.store, "heartbeats/")
+		require.Zero(t, beats)
+		require.Zero(t, w.Heartbeat())
+	})
+}
+
+func TestAReplacedWriterStopsAndReturnsAsAStandby(t *testing.T) {
+	for _, idle := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := firstWriter(t, 1)
+			s, want := w.standby(), w.look()
+			w.fails(always, simstore.Fail)
+			if !idle {
+				_, err := w.log("plain", 0).Append([]seglog.Record{{Value: []byte("never shipped")}}, nil)
+				require.NoError(t, err)
+			}
+			for !s.writes() {
+				pass(poll / 5)
+			}
+			require.False(t, w.Heartbeat().Confirmed, "the old writer must doubt itself before another one writes")
+			require.Equal(t, want, s.look())
+			s.write(s.log("plain", 0), 1)
+			s.ship()
+
+			w.client.SetFaults(nil)
+			pass(heartbeat)
+			require.ErrorIs(t, *w.ended.Load(), seglog.ErrTakenOver)
+			require.ErrorIs(t, w.Heartbeat().Err, seglog.ErrTakenOver)
+			_ = w.Close() // it reports the unshipped record
+			w.Dir = nil
+			w.start()
+			pass(time.Second)
+			require.NoError(t, w.obstacle())
+			var aside []byte
+			for _, name := range w.files("data") {
+				if strings.HasPrefix(name, "seglog.unshipped.") {
+					aside = append(aside, w.read("data/"+name)...)
+				}
+			}
+			require.Equal(t, !idle, strings.Contains(string(aside), "never shipped"))
+			require.Equal(t, idle, aside == nil)
+
+			want = s.look()
+			s.stop()
+			pass(poll)
+			require.True(t, w.writes())
+			require.Equal(t, want, w.look())
+		})
+	}
+}
+
+func TestAStandbySaysWhyItWouldNotTakeOver(t *testing.T) {
+	for want, prepare := range map[string]func(t *testing.T) *world{
+		"before the store has them": func(t *testing.T) *world {
+			w := started(t, nil)
+			w.ship()
+			w.change = syncsRemotely
+			return w
+		},
+		"sends no heartbeats": func(t *testing.T) *world {
+			w := started(t, syncsRemotely)
+			require.NoError(t, w.Close())
+			return w
+		},
+		"stopped without a takeover": func(t *testing.T) *world {
+			w := firstWriter(t, 1)
+			require.NoError(t, w.CloseWithoutTakeover())
+			return w.world
+		},
+		"first upload": func(t *testing.T) *world {
+			w := newMember(newWorld(t, 1, syncsRemotely))
+			w.fails(func(r simstore.Request) bool { return r.Verb == "create" && r.Key == fmt.Sprintf("entries/%020d", 2) }, simstore.Kill)
+			require.False(t, w.start().writes())
+			return w.world
+		},
+		"cannot ship some partitions": func(t *testing.T) *world {
+			w := firstWriter(t, 1)
+			l := w.log("plain", 0)
+			w.fails(always, simstore.Fail)
+			w.write(l, 40)
+			require.NoError(t, w.disk.FS().Rename("data/plain-0", "moved"))
+			w.client.SetFaults(nil)
+			pass(timeout)
+			w.kill()
+			return w.world
+		},
+		"no such object": func(t *testing.T) *world { // the last heartbeat names an entry that is lost
+			w := newMember(newWorld(t, 1, keepsEntries)).start()
+			require.True(t, w.writes())
+			w.write(w.log("plain", 0), 1)
+			w.ship()
+			pass(timeout)
+			w.kill()
+			w.loseEntry(0)
+			return w.world
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newMember(prepare(t).other()).start()
+				pass(10 * timeout)
+				require.False(t, s.writes())
+				require.ErrorContains(t, s.obstacle(), want)
+			})
+		})
+	}
+}
+
+// keepsEntries gives a window in which no snapshot follows the first.
+func keepsEntries(o *seglog.DirOptions) { o.Remote.Sync, o.Remote.Window = true, 24*time.Hour }
+
+// loseEntry removes the entry that has `later` entries after it.
+func (w *world) loseEntry(later int) {
+	entries, _ := storeBytes(w.store, "entries/")
+	w.store.Set(fmt.Sprintf("entries/%020d", entries-later), nil)
+}
+
+// The store loses entries that the standby has read. Only the writer's directory can continue that history.
+func TestAStandbyFollowsTheRepairOfADamagedHistory(t *testing.T) {
+	for back := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			w := newMember(newWorld(t, 1, keepsEntries)).start()
+			require.True(t, w.writes())
+			s := w.standby()
+			for range 4 {
+				w.write(w.log("plain", 0), 1)
+				w.ship()
+			}
+			pass(poll)
+			want := w.look()
+			w.kill()
+			w.loseEntry(back)
+			pass(10 * timeout)
+			require.False(t, s.writes())
+			require.ErrorIs(t, s.obstacle(), seglog.ErrInvalidBackup)
+
+			w.start()
+			pass(2 * timeout)
+			require.True(t, w.writes())
+			require.NoError(t, s.obstacle())
+			w.stop()
+			pass(poll)
+			require.True(t, s.writes())
+			require.Equal(t, want, s.look())
+		})
+	}
+}
+
+func TestAStopWithoutTakeoverLastsUntilTheWriterIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		s := w.standby()
+		require.NoError(t, w.CloseWithoutTakeover())
+		w.Dir = nil
+		pass(time.Hour)
+		require.False(t, s.writes())
+		require.True(t, w.start().writes())
+		pass(poll)
+		require.NoError(t, s.obstacle())
+
+		w.fails(always, simstore.Fail)
+		require.ErrorContains(t, w.CloseWithoutTakeover(), "a standby may take over")
+		pass(timeout + 2*poll)
+		require.True(t, s.writes())
+	})
+}
+
+func TestAStandbyFollowsARestoreToAnEarlierTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		s, want, at := w.standby(), w.look(), time.Now()
+		pass(time.Second)
+		w.write(w.log("plain", 0), 40)
+		w.write(w.log("later", 0), 1)
+		require.NoError(t, w.CloseWithoutTakeover())
+
+		r := newMember(w.other())
+		_, err := seglog.RestoreFrom(t.Context(), r.client, "data", seglog.RestoreFromOptions{At: at, FS: r.disk.FS()})
+		require.NoError(t, err)
+		require.True(t, r.start().writes(), "%v", r.err)
+		r.stop()
+		pass(poll)
+		require.True(t, s.writes())
+		require.Equal(t, want, s.look())
+	})
+}
+
+func TestAKilledWriterWithoutAStandbyStartsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		pass(timeout)
+		want := w.look()
+		w.kill()
+		w.start()
+		pass(timeout/2 + 2*poll)
+		require.True(t, w.writes())
+		require.Equal(t, want, w.look())
+	})
+}
+
+func TestACloneOfTheWritersDirectoryDoesNotDisplaceIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		pass(window)
+		clone := newMember(w.other())
+		clone.disk = w.disk.Kill()
+		clone.start()
+		pass(10 * timeout)
+		require.False(t, clone.writes())
+		w.write(w.log("plain", 0), 1)
+		w.ship()
+		pass(time.Second)
+		require.NoError(t, clone.obstacle())
+	})
+}
+
+func TestOfServersThatStartTogetherOneWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newMember(newWorld(t, 1, syncsRemotely))
+		a.store.Latency = 10 * time.Millisecond
+		all := []*member{a.start(), newMember(a.other()).start(), newMember(a.other()).start()}
+		pass(3 * timeout)
+		require.Len(t, writers(all...), 1)
+		for _, m := range all {
+			require.NoError(t, m.err)
+			require.Nil(t, m.ended.Load())
+			require.True(t, m.writes() || m.obstacle() == nil)
+		}
+	})
+}
+
+// The standby is killed, or its request fails, at each request of its takeover in turn.
+func TestATakeoverSurvivesAFaultAtAnyRequest(t *testing.T) {
+	for _, fault := range []simstore.Fault{simstore.Kill, simstore.KillAfter, simstore.Fail, simstore.FailAfter, simstore.Late} {
+		for n, reached := int64(0), true; reached; n++ {
+			synctest.Test(t, func(t *testing.T) {
+				w := firstWriter(t, 1)
+				s, want := w.standby(), w.look()
+				w.stop()
+				var count atomic.Int64
+				s.fails(func(simstore.Request) bool { return count.Add(1) == n+1 }, fault)
+				pass(poll)
+				reached = count.Load() > n
+				pass(3 * timeout)
+				if s.writes(); s.client.Killed() {
+					s.kill()
+					s.start()
+					pass(3 * timeout)
+				}
+				require.True(t, s.writes(), "fault %d at request %d: %v, %v", fault, n, s.err, s.obstacle())
+				require.Equal(t, want, s.look())
+				require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
+			})
+		}
+	}
+}
+
+func TestDamageInTheCopyIsFetchedAgain(t *testing.T) {
+	const first = "data/plain-0/00000000000000000000.log"
+	flip := func(path string) func(*member) {
+		return func(s *member) {
+			info, err := s.disk.FS().Stat(path)
+			require.NoError(s, err)
+			f, err := s.disk.FS().OpenFile(path, os.O_RDWR, 0)
+			require.NoError(s, err)
+			_, err = f.WriteAt([]byte{^s.read(path)[info.Size()-2]}, info.Size()-2)
+			require.NoError(s, err)
+			require.NoError(s, f.Close())
+			require.NoError(s, s.disk.FS().SetModTime(path, info.ModTime())) // as a failing disk leaves it
+		}
+	}
+	for name, damage := range map[string]func(*member){
+		"a segment":      flip(first),
+		"the settings":   flip("data/seglog.topics"),
+		"a lost segment": func(s *member) { require.NoError(s, s.disk.FS().Remove(first)) },
+		"a lost log":     func(s *member) { require.NoError(s, vfs.RemoveTree(s.disk.FS(), "data/plain-0")) },
+	} {
+		for _, when := range []string{"while it follows", "before a takeover"} {
+			t.Run(name+" "+when, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w := firstWriter(t, 1)
+					require.NoError(t, w.StoreTopicSettings("plain", map[string]string{"retention.ms": "-1"}))
+					w.ship()
+					s, want := w.standby(), w.look()
+					pass(window)
+					damage(s)
+					if when == "while it follows" {
+						pass(3 * timeout)
+						require.Equal(t, w.read(first), s.read(first))
+						require.Equal(t, w.read("data/seglog.topics"), s.read("data/seglog.topics"))
+					}
+					w.stop()
+					pass(time.Second)
+					require.True(t, s.writes(), "%v", s.obstacle())
+					require.Equal(t, want, s.look())
+					require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
+				})
+			})
+		}
+	}
+}
+
+func TestAStandbyRefusesWhatItWouldDestroy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refused := func(m *member, want error) {
+			t.Helper()
+			before := m.files("data/plain-0")
+			require.False(t, m.start().writes())
+			require.ErrorIs(t, m.err, want)
+			require.Equal(t, before, m.files("data/plain-0"))
+		}
+		w := firstWriter(t, 1)
+
+		foreign := newMember(started(t, syncsRemotely))
+		foreign.write(foreign.log("plain", 0), 1)
+		foreign.stop()
+		foreign.client = w.store.Client()
+		refused(foreign, seglog.ErrInvalidBackup)
+
+		s := w.standby()
+		s.kill()
+		_, err := seglog.OpenDir("data", dirOptions(s.disk, nil))
+		require.ErrorIs(t, err, seglog.ErrNotALog)
+		for _, other := range []*simstore.Store{simstore.New(), foreign.store} {
+			s.client = other.Client()
+			refused(s, seglog.ErrInvalidBackup)
+		}
+
+		async := newMember(started(t, nil))
+		async.write(async.log("plain", 0), 1)
+		async.kill()
+		require.NoError(t, async.other().takeOver())
+		async.change = syncsRemotely
+		refused(async, seglog.ErrTakenOver)
+
+		_, err = seglog.OpenStandby(t.Context(), "data", dirOptions(s.disk, w.client), seglog.StandbyOptions{})
+		require.ErrorIs(t, err, seglog.ErrOption)
+		second := &member{world: &world{T: t, store: w.store, client: w.store.Client(), disk: w.disk, change: syncsRemotely}}
+		refused(second, seglog.ErrLocked)
+	})
+}
+
+// segmentReads counts the bytes that are read from segments.
+type segmentReads struct {
+	vfs.FS
+	read *atomic.Int64
+}
+
+type segmentFile struct {
+	vfs.File
+	read *atomic.Int64
+}
+
+func (c segmentReads) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
+	f, err := c.FS.OpenFile(name, flag, perm)
+	if err != nil || !strings.HasSuffix(name, ".log") {
+		return f, err
+	}
+	return segmentFile{f, c.read}, nil
+}
+
+func (c segmentFile) ReadAt(p []byte, position int64) (int, error) {
+	c.read.Add(int64(len(p)))
+	return c.File.ReadAt(p, position)
+}
+
+func TestAStandbyDownloadsEachByteOnceAndTakesOverWithoutReadingThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var read atomic.Int64
+		w := newMember(newWorld(t, 1, func(o *seglog.DirOptions) {
+			o.Remote.Sync, o.Log.SegmentBytes, o.Log.SegmentIndexBytes, o.FS = true, 20<<20, 1<<20, segmentReads{o.FS, &read}
+		})).start()
+		require.True(t, w.writes())
+		s, l := w.standby(), w.log("plain", 0)
+		const batches, size = 76, 512 << 10 // one sealed segment, and most of a second
+		for range batches {
+			_, err := l.Append([]seglog.Record{{Value: make([]byte, size)}}, nil)
+			require.NoError(t, err)
+			w.ship()
+			pass(poll / 3)
+			require.Less(t, time.Since(s.status.Load().Current), 2*poll)
+		}
+		pass(window)
+		require.Less(t, s.status.Load().DownloadedBytes, int64(batches*size*101/100))
+
+		w.write(l, 1)
+		end := l.Offsets().End
+		w.stop()
+		read.Store(0)
+		pass(poll)
+		require.True(t, s.writes())
+		require.Equal(t, end, s.log("plain", 0).Offsets().End)
+		require.Less(t, read.Load(), int64(8<<20))
+		require.Less(t, s.RemoteStats().UploadedBytes, int64(1<<20))
+		require.Len(t, testkit.ReadAll(t, s.log("plain", 0), 0), int(end))
+	})
+}
+
+// The power fails at disk operations of a replaced writer that returns, follows and takes over again.
+func TestAStandbySurvivesAPowerLossAtAnyOperation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		s := w.standby()
+		w.fails(always, simstore.Fail)
+		w.write(w.log("plain", 0), 3)
+		w.kill()
+		pass(timeout + 2*poll)
+		require.True(t, s.writes())
+		s.write(s.log("plain", 0), 10)
+		s.transact(s.log("txn", 0))
+		want := s.look()
+		s.stop()
+
+		type crash struct {
+			disk  *logtest.Disk
+			store *simstore.Store
+		}
+		var mu sync.Mutex
+		var crashes []crash
+		var ops int
+		every := effort.Size(13, effort.Long(3, 1))
+		w.disk.OnOp(func(logtest.Op) {
+			mu.Lock()
+			defer mu.Unlock()
+			if ops++; ops%every == 0 {
+				store := w.store.Clone() // first, because a claim follows its record on the disk
+				for disk := range w.disk.States(2, uint64(ops)) {
+					crashes = append(crashes, crash{disk, store})
+				}
+			}
+		})
+		w.start()
+		pass(poll)
+		require.True(t, w.writes())
+		w.disk.OnOp(nil)
+		require.Greater(t, len(crashes), 10)
+		for _, c := range crashes {
+			m := newMember(w.other())
+			m.store = c.store.Clone()
+			m.disk, m.client = c.disk, m.store.Client()
+			m.start()
+			pass(2 * timeout)
+			require.True(t, m.writes(), "%v: %v, %v", c.disk, m.err, m.obstacle())
+			require.Equal(t, want, m.look(), c.disk)
+			m.kill()
+		}
+	})
+}
