@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/edit"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/handover"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/probe"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/repair"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/serve"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/stat"
@@ -42,6 +43,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 		offsets.Commands,
 		repair.Commands,
 		serve.Commands,
+		probe.Commands,
 		stat.Commands,
 		topics.Commands,
 		txn.Commands,

@@ -33,6 +33,8 @@ var (
 // notServing is the only cause while the server starts or stops.
 const notServing = "not_serving"
 
+const startsOrStops = "the server is starting or stopping"
+
 // causes are all other reasons for a 503. /healthz and seglog_unhealthy both come from this table, so
 // that no reason lacks its metric. The reasons of a cause are those that its check finds, and the
 // logged conditions of that name.
@@ -51,6 +53,7 @@ var causes = []struct {
 	{string(condition.RemoteStore), func(s *watched) []error {
 		return oneOrNone(remoteHealth(s.dir.RemoteStats(), s.dir.RemoteOptions().Interval))
 	}},
+	{standbyCause, (*watched).writerProblems},
 	{string(condition.Forwarding), (*watched).forwardingProblems},
 	{string(condition.Logged), nil},
 }
@@ -85,7 +88,7 @@ const maxReasons = 20
 
 // Reasons returns what /healthz reports for a running server. The forwarder may be nil.
 func Reasons(dir *seglog.Dir, srv *server.Server, forwarder *forward.Forwarder) (reasons []seglog.HealthProblem) {
-	byCause := (&watched{dir, srv, forwarder}).reasons()
+	byCause := (&watched{dir: dir, srv: srv, forwarder: forwarder}).reasons()
 	for _, c := range causes {
 		found := byCause[c.name]
 		if more := len(found) - maxReasons; more > 0 {
@@ -100,13 +103,20 @@ func Reasons(dir *seglog.Dir, srv *server.Server, forwarder *forward.Forwarder) 
 
 func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 	s := m.watched.Load()
-	if s == nil {
-		http.Error(w, "the server is starting or stopping", http.StatusServiceUnavailable)
-		return
+	role, problem := m.role(s)
+	if role != "" {
+		w.Header().Set(RoleHeader, role)
 	}
 	var lines []string
-	for _, r := range Reasons(s.dir, s.srv, s.forwarder) {
-		lines = append(lines, r.Text)
+	switch {
+	case s != nil:
+		for _, r := range Reasons(s.dir, s.srv, s.forwarder) {
+			lines = append(lines, r.Text)
+		}
+	case problem != nil:
+		lines = []string{properties.ForOperator(problem.Error())}
+	case role == "":
+		lines = []string{startsOrStops}
 	}
 	if len(lines) > 0 {
 		http.Error(w, strings.Join(lines, "\n"), http.StatusServiceUnavailable)
@@ -115,10 +125,11 @@ func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintln(w, "ok")
 }
 
-// collectHealth accepts a nil s, which is a server that starts or stops.
-func (s *watched) collectHealth(out scrape) {
-	out.gauge(unhealthy, oneIf(s == nil), notServing)
-	var byCause map[string][]error
+// collectHealth accepts a nil s, which is a standby, or a server that starts or stops.
+func (m *Monitor) collectHealth(out scrape, s *watched) {
+	role, problem := m.role(s)
+	out.gauge(unhealthy, oneIf(s == nil && role == ""), notServing)
+	byCause := map[string][]error{standbyCause: oneOrNone(problem)}
 	if s != nil {
 		byCause = s.reasons()
 	}

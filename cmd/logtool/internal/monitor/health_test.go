@@ -39,7 +39,7 @@ func TestEachCauseOfA503HasItsMetric(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	config := server.Config{Server: server.Options{Logger: slog.New(slog.DiscardHandler)}}
-	m := Start(l, &config)
+	m := Start(l, &config, nil)
 	defer m.Close()
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()

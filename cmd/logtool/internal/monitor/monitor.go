@@ -21,10 +21,11 @@ import (
 	"github.com/seglog/seglog/server"
 )
 
-// Monitor serves /metrics, /healthz and /livez. A nil Monitor does nothing.
+// Monitor serves /metrics, /healthz, /readyz and /livez. A nil Monitor does nothing.
 type Monitor struct {
 	http    http.Server
-	watched atomic.Pointer[watched] // nil while the server starts or stops
+	watched atomic.Pointer[watched] // nil while the server starts or stops, and while it is a standby
+	standby *Standby
 }
 
 type watched struct {
@@ -32,12 +33,13 @@ type watched struct {
 	srv *server.Server
 	// forwarder is nil unless the server forwards.
 	forwarder *forward.Forwarder
+	suspended bool // the clients' ports are closed
 }
 
 // Start serves on l until Close, and sets the hooks in config. Call it before the Dir is
-// opened, so that a probe gets an answer during a long recovery.
-func Start(l net.Listener, config *server.Config) *Monitor {
-	m, registry := &Monitor{}, prometheus.NewRegistry()
+// opened, so that a probe gets an answer during a long recovery. standby may be nil.
+func Start(l net.Listener, config *server.Config, standby *Standby) *Monitor {
+	m, registry := &Monitor{standby: standby}, prometheus.NewRegistry()
 	registry.MustRegister(m, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	traffic := newTraffic(registry)
 	config.Server.Observer, config.Dir.FS = traffic, vfs.TimedOS(traffic.synced)
@@ -48,9 +50,10 @@ func Start(l net.Listener, config *server.Config) *Monitor {
 		ErrorLog: logger, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 4,
 	}))
 	mux.HandleFunc("GET /healthz", m.health)
+	mux.HandleFunc("GET /readyz", m.ready)
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "not found: GET /metrics, /healthz or /livez", http.StatusNotFound)
+		http.Error(w, "not found: GET /metrics, /healthz, /readyz or /livez", http.StatusNotFound)
 	})
 	m.http = http.Server{
 		Handler: mux, ErrorLog: logger, ConnState: LimitConnections(),
@@ -82,7 +85,14 @@ func LimitConnections() func(net.Conn, http.ConnState) {
 // Serving marks the server as accepting requests. The forwarder may be nil.
 func (m *Monitor) Serving(dir *seglog.Dir, srv *server.Server, forwarder *forward.Forwarder) {
 	if m != nil {
-		m.watched.Store(&watched{dir, srv, forwarder})
+		m.watched.Store(&watched{dir: dir, srv: srv, forwarder: forwarder})
+	}
+}
+
+// Suspended marks the server as running with its ports closed, because a standby may have replaced it.
+func (m *Monitor) Suspended(dir *seglog.Dir, srv *server.Server) {
+	if m != nil {
+		m.watched.Store(&watched{dir: dir, srv: srv, suspended: true})
 	}
 }
 

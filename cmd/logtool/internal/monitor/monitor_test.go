@@ -51,7 +51,7 @@ func TestHealthAndMetricsFollowTheServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	config := server.Config{Server: server.Options{Logger: slog.New(slog.DiscardHandler)}}
-	m := Start(l, &config)
+	m := Start(l, &config, nil)
 	defer m.Close()
 	get := func(path string, status int) string {
 		resp, err := http.Get("http://" + l.Addr().String() + path)

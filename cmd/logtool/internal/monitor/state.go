@@ -65,7 +65,9 @@ func (m *Monitor) Describe(chan<- *prometheus.Desc) {}
 // Collect reads the server's state.
 func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
 	s, out := m.watched.Load(), scrape(metrics)
-	if s.collectHealth(out); s != nil {
+	m.collectHealth(out, s)
+	m.collectRole(out, s)
+	if s != nil {
 		out.gauge(connections, float64(s.srv.Connections()))
 		out.gauge(requestMemory, float64(s.srv.RequestMemory()))
 		collectRemote(out, s.dir.RemoteStats())

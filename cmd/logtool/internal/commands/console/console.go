@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/views"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/forward"
@@ -30,6 +31,8 @@ type Options struct {
 	Server server.Options
 	// Listener has the TLS files. Without SASL, the subject of a client's certificate is the user.
 	Listener server.ListenerOptions
+	// Standby describes the server while it is a standby. It may be nil.
+	Standby *monitor.Standby
 	Flags
 }
 

@@ -136,7 +136,7 @@ func (r *request) healthPage() (*response, error) {
 	}
 	d := data{"Problems": problems, "Running": r.live != nil || kafka.IsURL(r.path), "HasFiles": r.live != nil || !kafka.IsURL(r.path)}
 	if r.live != nil {
-		d["Scrub"] = r.live.Dir.ScrubStats()
+		d["Scrub"], d["Heartbeat"] = r.live.Dir.ScrubStats(), r.live.Dir.Heartbeat().Interval
 	}
 	if r.query.Has("check") && d["HasFiles"] == true {
 		if d["Checked"], err = r.check(nil); err != nil {

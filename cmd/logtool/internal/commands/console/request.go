@@ -156,15 +156,20 @@ func (r *request) answer(h handler) *response {
 	return resp
 }
 
-var errNotServing = errors.New("the server is starting or stopping")
+var errNotServing = errors.New("the server is not serving")
 
 // useServer lets the commands reach the server with the rights of the user.
 func (r *request) useServer() (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.live = r.Console.live
-	if r.live == nil {
-		return errNotServing
+	if role, problem := r.opts.Standby.Describe(); r.live == nil && role != "" {
+		if !r.may(describe, onCluster, access.Cluster) {
+			problem = nil
+		}
+		return errors.Join(fmt.Errorf("%w: it is a %s", errNotServing, role), problem)
+	} else if r.live == nil {
+		return fmt.Errorf("%w: it is starting or stopping, or may have been replaced", errNotServing)
 	}
 	r.using.Add(1)
 	ctx, cancel := context.WithCancel(r.ctx)

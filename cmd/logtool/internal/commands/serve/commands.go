@@ -1,4 +1,4 @@
-// Package serve has the commands serve, which runs the broker, and health, which checks one.
+// Package serve has the command serve, which runs the broker.
 package serve
 
 import (
@@ -9,5 +9,5 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{newServeCommand(a), newHealthCommand(a)}
+	return []*cobra.Command{newServeCommand(a)}
 }

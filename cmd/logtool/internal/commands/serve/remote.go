@@ -103,11 +103,11 @@ func (s *serve) configureRemote(config *server.Config) error {
 	return nil
 }
 
-// dirToRestoreFirst returns the directory if --restore is to fill it, and the configuration needs a
+// dirToRestoreFirst returns the directory if --restore or --standby is to fill it, and the configuration needs a
 // file in it. Otherwise the restore comes after all checks, so that a mistake in the command line
 // does not end the store's writer.
 func (s *serve) dirToRestoreFirst(args []string) string {
-	if !s.remote.restore {
+	if !s.remote.restore && !s.standby.on {
 		return ""
 	}
 	props, _ := s.properties() // configure reports the error
@@ -129,6 +129,9 @@ func (s *serve) dirToRestoreFirst(args []string) string {
 	}
 	top, _ := filepath.Abs(dir)
 	for _, file := range files {
+		if _, err := vfs.OS.Stat(file); err == nil && s.standby.on { // a standby's copy counts as vacant
+			continue
+		}
 		if abs, err := filepath.Abs(file); err == nil && file != "" && vfs.Resolve(vfs.OS, filepath.Dir(abs)) == vfs.Resolve(vfs.OS, top) {
 			return dir
 		}
@@ -179,7 +182,12 @@ func (s *serve) explainRefusal(err error, dir string) error {
 	case !errors.Is(err, seglog.ErrTakenOver) && !errors.Is(err, seglog.ErrInvalidBackup):
 		return err
 	case errors.Is(err, backup.ErrNeedsTakeOver):
+		if s.standby.on {
+			return app.Hint(app.UsageErrorf("%w", err), "one start with --restore in place of --standby, to go on from the earlier time; "+app.TakesOver)
+		}
 		return app.Hint(app.UsageErrorf("%w", err), "the same command with --restore, to go on from the earlier time; "+app.TakesOver)
+	case s.standby.on:
+		return app.Hint(app.UsageErrorf("%w", err), "an empty DIR to follow this store, or another --remote for this directory")
 	case vacant:
 		return app.Hint(app.UsageErrorf("%w", err), "--restore to continue the store's history ("+app.TakesOver+"), or another --remote")
 	}
@@ -193,7 +201,12 @@ func (s *serve) openDir(ctx context.Context, config server.Config) (*seglog.Dir,
 	}
 	var dir *seglog.Dir
 	err := unlessInterrupted(ctx, func() (err error) {
-		dir, err = seglog.OpenDir(config.Path, config.Dir)
+		if s.standby.on {
+			defer s.standby.shown.Set(nil)
+			dir, err = s.awaitTurn(ctx, config)
+		} else {
+			dir, err = seglog.OpenDir(config.Path, config.Dir)
+		}
 		return err
 	})
 	if err != nil {
@@ -205,10 +218,14 @@ func (s *serve) openDir(ctx context.Context, config server.Config) (*seglog.Dir,
 // closeDir closes the directory, which ships the rest. It does not wait for a first upload, which
 // may take hours.
 func (s *serve) closeDir(ctx context.Context, dir *seglog.Dir) error {
+	closeDir := dir.Close
+	if errors.Is(context.Cause(ctx), errHold) {
+		closeDir = dir.CloseWithoutTakeover
+	}
 	if stats := dir.RemoteStats(); stats.Store == "" || !stats.Point.IsZero() {
 		ctx = context.WithoutCancel(ctx)
 	}
-	err := unlessInterrupted(ctx, dir.Close)
+	err := unlessInterrupted(ctx, closeDir)
 	if err == errInterrupted || errors.Is(err, seglog.ErrNotShipped) && !errors.Is(err, seglog.ErrTakenOver) {
 		return app.Hint(err, "keep "+dir.Path()+", and start the server again: it then ships the rest")
 	}

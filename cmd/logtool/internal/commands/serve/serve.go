@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/console"
+	"github.com/seglog/seglog/cmd/logtool/internal/front"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
@@ -44,6 +45,7 @@ type serve struct {
 	metrics                string
 	openMetrics            bool
 	remote                 remoteFlags
+	standby                standbyFlags
 	forward                forwardFlags
 	console                consoleFlags
 	topicFlags             []string
@@ -85,6 +87,10 @@ remote it acknowledges a write only when the store has it. After the loss of DIR
 remote.storage.enable=true keeps its older segments only in the store. --restore leaves
 them there, and DIR then cannot be served without --remote.
 
+With --standby, several servers share one store. One serves. The others keep their DIR current
+with the clients' ports closed, and one of them takes over when the writer has stopped, or has
+been silent for --standby-timeout. SIGUSR1 stops the writer without a takeover.
+
 With --forward the server copies its topics and groups to a Kafka cluster, as "logtool copy
 --follow" does, and waits out outages. Retention keeps the records that are not forwarded
 yet, up to --forward-hold in each partition.
@@ -102,6 +108,7 @@ The server logs to stderr. -v logs every request.`,
 			"  logtool serve data --topic orders:3 --console 127.0.0.1:9480\n" +
 			"  logtool serve data --listen :9093 --users users.json --tls-cert cert.pem --tls-key key.pem\n" +
 			"  logtool serve data --remote s3://bucket/prefix --restore --sync remote\n" +
+			"  logtool serve data --remote s3://bucket/prefix --sync remote --standby\n" +
 			"  logtool serve --config server.properties",
 		GroupID:           app.GroupOther,
 		Args:              cobra.MaximumNArgs(1),
@@ -118,6 +125,7 @@ The server logs to stderr. -v logs every request.`,
 	flags.BoolVar(&s.ignoreUnknown, "ignore-unknown", false, "only warn about an unknown key in --set")
 	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
 	s.remote.add(cmd)
+	s.standby.add(cmd)
 	s.forward.add(cmd)
 	flags.BoolVar(&s.journal, "journal", false, "share fsyncs always, or with =false never (default: under load)")
 	flags.Var(&s.memory, "memory", "fit the server into this much memory (default: the container's limit)")
@@ -128,7 +136,7 @@ The server logs to stderr. -v logs every request.`,
 	flags.StringVar(&s.tls.Cert, "tls-cert", "", "the server's certificate and chain, a PEM `FILE`")
 	flags.StringVar(&s.tls.Key, "tls-key", "", "the server's private key, a PEM `FILE`")
 	flags.StringVar(&s.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in `FILE`")
-	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics and /healthz on `HOST:PORT`")
+	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics, /healthz and /readyz on `HOST:PORT`")
 	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics on a non-loopback address")
 	app.AddEnumFlag(cmd, flags, s.logFormat, "log-format", "", "format of the log on stderr")
 	flags.StringSliceVar(&s.topicFlags, "topic", nil, "create this topic at the start, unless it exists: `NAME[:PARTITIONS]`")
@@ -160,6 +168,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if err := s.openStore(cmd); err != nil {
 		return err
 	}
+	if err := s.checkStandby(cmd); err != nil {
+		return err
+	}
 	if err := s.checkForwarding(cmd); err != nil {
 		return err
 	}
@@ -169,10 +180,14 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	defer watcher.Close()
-	if dir := s.dirToRestoreFirst(args); dir != "" {
-		if err := s.takeOver(ctx, dir); err != nil {
-			return err
-		}
+	bindsLate := (s.remote.restore || s.standby.on) && !s.test.on
+	if dir := s.dirToRestoreFirst(args); dir != "" && s.standby.on {
+		err = s.fetchConfiguration(ctx, dir)
+	} else if dir != "" {
+		err = s.takeOver(ctx, dir)
+	}
+	if err != nil {
+		return err
 	}
 	s.journalGiven = cmd.Flags().Changed("journal")
 	config, err := s.configure(args)
@@ -186,19 +201,22 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	config.Server.Observer, config.Dir.FS = hooks.Server.Observer, hooks.Dir.FS
-	var sockets []net.Listener
-	for _, l := range config.Listeners {
-		socket, err := s.bind(l, config.Server)
-		if err != nil {
-			return err
-		}
-		defer socket.Close()
-		sockets = append(sockets, socket)
+	sockets, err := s.bindAll(config)
+	if err != nil {
+		return err
+	}
+	defer front.CloseAll(sockets)
+	if bindsLate { // the addresses are checked, and a client or a probe must not connect until the server serves
+		front.CloseAll(sockets)
+		sockets = nil
 	}
 	if err := s.startConsole(cmd, config); err != nil {
 		return err
 	}
 	defer s.console.running.Close()
+	if s.standby.on {
+		return s.serveInTurns(ctx, config, watcher)
+	}
 	if err := s.takeOver(ctx, config.Path); err != nil {
 		return err
 	}
@@ -227,16 +245,25 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 
 var errTakenOver = errors.New("stopped, because another server has taken the remote store over")
 
-// serve opens the directory and serves it until ctx ends.
+// serve opens the directory and serves it until ctx ends. If sockets is nil, it binds them when it can serve.
 func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.Listener, watcher *monitor.Monitor) (err error) {
-	ended := make(chan error, len(sockets)+1)
+	ended := make(chan error, 1)
+	end := func(reason error) {
+		select {
+		case ended <- reason:
+		default:
+		}
+	}
 	if config.Dir.Remote.Sync { // clients must not read from a server that can acknowledge nothing
-		config.Dir.Events.ShippingEnded = func(error) { ended <- errTakenOver }
+		config.Dir.Events.ShippingEnded = func(error) { end(errTakenOver) }
 	}
 	log, began := config.Server.Logger, time.Now()
 	dir, err := s.openDir(ctx, config)
 	if err != nil {
 		return s.blameLogDirs(err)
+	}
+	if s.standby.on {
+		began = time.Now()
 	}
 	found, afterClose := dir.Partitions(), func() {}
 	defer func() {
@@ -251,38 +278,73 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	if err != nil {
 		return err
 	}
-	var forwarder *forward.Forwarder
-	if err = s.createStartTopics(dir, srv, config); err == nil {
-		forwarder, err = s.startForwarding(dir, srv, log)
+	if s.standby.on {
+		_ = srv.Reload() // the users file may have come with the last point; the server logs an error
 	}
-	if err != nil {
+	if err := s.createStartTopics(dir, srv, config); err != nil {
+		return errors.Join(err, shutDown(log, srv, stopPatience))
+	}
+	stopCommands := s.takeCommands(dir, srv, config)
+	f := s.newFront(dir, srv, config, watcher)
+	f.Sockets, f.Failed = sockets, end
+	if err := f.Open(); err != nil {
+		stopCommands()
 		return errors.Join(err, shutDown(log, srv, stopPatience))
 	}
 	resumeRetention()
-	for i, socket := range sockets {
-		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
-	}
-	stopCommands := s.takeCommands(dir, srv, config)
-	watcher.Serving(dir, srv, forwarder)
-	s.console.running.Serving(console.Live{Dir: dir, Server: srv, Forwarder: forwarder})
-	recovered := logStart(log, dir, began, found)
-	s.announce(dir.Path(), sockets, config.Listeners)
-	if err := monitor.NotifyReady(); err != nil {
-		s.app.Warnf("cannot notify systemd that the server is ready: %v", err)
-	}
-	err = s.awaitEnd(ctx, log, dir, srv, ended)
+	recovered := monitor.LogStart(log, dir, began, found)
+	s.announce(dir.Path(), f.Sockets, config.Listeners)
+	s.notifyReady()
+	err = s.awaitEnd(ctx, f, ended)
 	stopping := time.Now()
 	afterClose = func() {
 		recovered()
 		logStop(log, stopping, err)
 	}
+	if s.standby.on && errors.Is(err, errTakenOver) { // the clients must go to the new writer at once
+		f.Close()
+	}
 	watcher.Stopping()
 	s.console.running.Stopping()
 	stopCommands()
-	if forwarder != nil {
-		forwarder.Stop()
+	if f.Forwarder != nil {
+		f.Forwarder.Stop()
 	}
 	return errors.Join(err, shutDown(log, srv, stopPatience))
+}
+
+func (s *serve) newFront(dir *seglog.Dir, srv *server.Server, config server.Config, watcher *monitor.Monitor) *front.Front {
+	f := &front.Front{Dir: dir, Server: srv, Listeners: config.Listeners, Logger: config.Server.Logger}
+	f.Bind = func() ([]net.Listener, error) { return s.bindAll(config) }
+	f.Forward = func() (*forward.Forwarder, error) { return s.startForwarding(dir, srv, f.Logger) }
+	f.Opened = func() {
+		watcher.Serving(dir, srv, f.Forwarder)
+		s.console.running.Serving(console.Live{Dir: dir, Server: srv, Forwarder: f.Forwarder})
+	}
+	f.Closing = func() {
+		watcher.Suspended(dir, srv)
+		s.console.running.Stopping()
+	}
+	return f
+}
+
+// bindAll binds all listeners or none.
+func (s *serve) bindAll(config server.Config) (sockets []net.Listener, err error) {
+	for _, l := range config.Listeners {
+		socket, err := s.bind(l, config.Server)
+		if err != nil {
+			front.CloseAll(sockets)
+			return nil, err
+		}
+		sockets = append(sockets, socket)
+	}
+	return sockets, nil
+}
+
+func (s *serve) notifyReady() {
+	if err := monitor.NotifyReady(); err != nil {
+		s.app.Warnf("cannot notify systemd that the server is ready: %v", err)
+	}
 }
 
 // bind checks a listener's security settings and then binds its address.
@@ -340,7 +402,7 @@ func (s *serve) startMonitor(config *server.Config) (*monitor.Monitor, error) {
 		return nil, app.Hint(err, "another address with --metrics; port 0 takes a free one")
 	}
 	s.metrics = socket.Addr().String()
-	return monitor.Start(socket, config), nil
+	return monitor.Start(socket, config, &s.standby.shown), nil
 }
 
 // announce prints a line for each listener. Clients can connect from then on.
@@ -381,11 +443,8 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 	if s.forward.url != "" && !out.JSON() {
 		fmt.Fprintf(out, "forwarding to %s\n", s.forward.url)
 	}
-	if s.metrics != "" && !out.JSON() {
-		fmt.Fprintf(out, "metrics on http://%s/metrics\n", s.metrics)
-	}
-	if url := s.console.url(); url != "" && !out.JSON() {
-		fmt.Fprintf(out, "console on %s\n", url)
+	if !out.JSON() {
+		s.announcePages()
 	}
 	out.Flush()
 	if listeners[0].Protocol() != "PLAINTEXT" {
@@ -396,4 +455,13 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 		first.IP = net.IPv4(127, 0, 0, 1)
 	}
 	s.app.Suggest(fmt.Sprintf("echo hello | logtool append kafka://%s/greetings --create && logtool cat kafka://%[1]s/greetings", &first))
+}
+
+func (s *serve) announcePages() {
+	if s.metrics != "" {
+		fmt.Fprintf(s.app.Out, "metrics on http://%s/metrics\n", s.metrics)
+	}
+	if url := s.console.url(); url != "" {
+		fmt.Fprintf(s.app.Out, "console on %s\n", url)
+	}
 }

@@ -1,4 +1,5 @@
-package serve
+// Package probe has the command health, which checks a running server.
+package probe
 
 import (
 	"cmp"
@@ -15,10 +16,14 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/kafka"
 )
 
 const healthTimeout = 5 * time.Second
+
+// Commands returns the commands of this package.
+func Commands(a *app.App) []*cobra.Command { return []*cobra.Command{newHealthCommand(a)} }
 
 func newHealthCommand(a *app.App) *cobra.Command {
 	return logdir.ReachesBrokers(&cobra.Command{
@@ -27,7 +32,7 @@ func newHealthCommand(a *app.App) *cobra.Command {
 		Long: `Ask a running server whether it is healthy. Print "ok", or each reason why it is not.
 
 http://HOST:PORT is the --metrics address of logtool serve. That server reports every cause,
-such as a full disk, a damaged segment or a failing backup.
+such as a full disk, a damaged segment or a failing backup. With --standby it also reports its role.
 
 kafka://HOST:PORT works with any broker, but checks only what a client can see: the login
 succeeds, each broker answers at its advertised address, and each partition has a leader.
@@ -44,11 +49,14 @@ A server that does not answer within --timeout, here 5s by default, is unhealthy
 
 func checkHealth(ctx context.Context, a *app.App, target string) error {
 	a.Timeout = cmp.Or(a.Timeout, healthTimeout)
-	ask := askMonitor
+	var role string
+	var reasons []string
+	var err error
 	if kafka.IsURL(target) {
-		ask = askBroker
+		reasons, err = askBroker(ctx, a, target)
+	} else {
+		reasons, err = askMonitor(ctx, a, target, &role)
 	}
-	reasons, err := ask(ctx, a, target)
 	switch {
 	case errors.Is(err, app.ErrUsage) || ctx.Err() != nil:
 		return cmp.Or(app.Interrupted(ctx), err)
@@ -56,9 +64,16 @@ func checkHealth(ctx context.Context, a *app.App, target string) error {
 		reasons = []string{err.Error()}
 	}
 	out := a.Out
+	if role != "" && !out.JSON() {
+		_ = out.Linef("role: %s", role) // the next line fails too
+	}
 	switch {
 	case out.JSON():
-		err = out.Emit(out.Object("health").Bool("healthy", len(reasons) == 0).Value("reasons", append([]string{}, reasons...)))
+		object := out.Object("health").Bool("healthy", len(reasons) == 0).Value("reasons", append([]string{}, reasons...))
+		if role != "" {
+			object = object.Value("role", role)
+		}
+		err = out.Emit(object)
 	case len(reasons) == 0:
 		err = out.Linef("%s", out.Paint(app.Good, "ok"))
 	default:
@@ -85,8 +100,8 @@ func askBroker(ctx context.Context, a *app.App, target string) (reasons []string
 }
 
 // askMonitor asks /healthz, unless the URL has another path. It uses no proxy and follows no redirect,
-// because the answer must be that of this server.
-func askMonitor(ctx context.Context, a *app.App, target string) (reasons []string, err error) {
+// because the answer must be that of this server. It sets role if the server has one.
+func askMonitor(ctx context.Context, a *app.App, target string, role *string) (reasons []string, err error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
 		return nil, app.UsageErrorf("want http://HOST:PORT of --metrics, or kafka://HOST:PORT")
@@ -104,6 +119,7 @@ func askMonitor(ctx context.Context, a *app.App, target string) (reasons []strin
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	if err == nil {
 		defer resp.Body.Close()
+		*role = resp.Header.Get(monitor.RoleHeader)
 		body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	}
 	text := strings.TrimSpace(string(body))
