@@ -193,6 +193,12 @@ func (s *store) request(method, key string, body []byte) []byte {
 	return answer.Body.Bytes()
 }
 
+func (s *store) has(key string) bool {
+	answer := httptest.NewRecorder()
+	s.mock.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/"+s3test.Bucket+"/"+key, nil))
+	return answer.Code == http.StatusOK
+}
+
 func (s *store) remove(key string) {
 	s.request(http.MethodPost, "", fmt.Appendf(nil, "<Delete><Object><Key>%s</Key></Object></Delete>", key))
 }

@@ -2,6 +2,7 @@ package checker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/seglog/seglog/internal/testkit/s3test"
 )
 
 // server is a directory, and the "logtool serve" that runs on it.
@@ -20,15 +23,17 @@ type server struct {
 	dir     string
 	log     string // the file that has the stderr of all its starts
 	proxy   *proxy
-	process *os.Process // nil while it is stopped
-	exited  chan int    // gets the exit status
+	process *os.Process   // nil while it is stopped
+	exited  chan int      // gets the exit status
+	gone    chan struct{} // closed when the process has ended
 	metrics string
+	store   s3test.Endpoint // its own way to the store, or ""
 }
 
 var startLines = regexp.MustCompile(`(?s)serving \S+ on ([0-9.:]+).*metrics on (http://[0-9.:]+)`)
 
-// tryStart returns false if the server exits before it serves.
-func (s *server) tryStart(flags ...string) bool {
+// launch starts the process.
+func (s *server) launch(flags ...string) {
 	w := s.w
 	log, err := os.OpenFile(s.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	w.must(err)
@@ -39,21 +44,32 @@ func (s *server) tryStart(flags ...string) bool {
 	cmd := exec.Command(w.logtool, "serve", s.dir, "--listen", "127.0.0.1:0", "--advertise", s.proxy.addr(), "--metrics", "127.0.0.1:0",
 		"--disk-reserve", "1MiB", "--stop-with-stdin")
 	cmd.Args = append(cmd.Args, flags...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = w.store.Environ(), out, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = cmp.Or(s.store, w.store.Endpoint).Environ(), out, log
 	_, err = cmd.StdinPipe() // it closes when this process ends
 	w.must(err)
 	w.must(cmd.Start())
-	exited := make(chan int, 1)
-	s.process, s.exited = cmd.Process, exited
+	exited, gone := make(chan int, 1), make(chan struct{})
+	s.process, s.exited, s.gone = cmd.Process, exited, gone
 	go func() {
 		_ = cmd.Wait()
+		close(gone)
 		exited <- cmd.ProcessState.ExitCode()
 	}()
+}
+
+// printed returns the standard output of the last start.
+func (s *server) printed() []byte {
+	printed, _ := os.ReadFile(s.log + ".out")
+	return printed
+}
+
+// tryStart returns false if the server exits before it serves.
+func (s *server) tryStart(flags ...string) bool {
+	s.launch(flags...)
 	var match [][]byte
-	w.await("the server starts", func() bool {
-		printed, _ := os.ReadFile(out.Name())
-		match = startLines.FindSubmatch(printed)
-		return match != nil || len(exited) > 0
+	s.w.await("the server starts", func() bool {
+		match = startLines.FindSubmatch(s.printed())
+		return match != nil || len(s.exited) > 0
 	})
 	if match == nil {
 		s.process = nil

@@ -44,7 +44,8 @@ type world struct {
 
 	store          *store
 	server, target *server
-	sync           string // the value of --sync
+	cluster        *cluster // nil unless the server has standbys
+	sync           string   // the value of --sync
 	// omitRetention leaves out the setting that keeps the old records of the topic plain.
 	omitRetention bool
 
@@ -127,9 +128,9 @@ var sharedFlags = strings.Fields(`--set log.initial.task.delay.ms=100 --set log.
 	--set auto.create.topics.enable=false --set group.min.session.timeout.ms=1000 --set group.share.heartbeat.interval.ms=300
 	--set group.share.session.timeout.ms=3000 --set group.share.record.lock.duration.ms=3000`)
 
-// tryStart starts the server with everything on. Whether it uses the journal varies.
-func (w *world) tryStart() bool {
-	flags := []string{"--remote", storeURL, "--restore", "--sync", w.sync, "--remote-interval", "200ms", "--remote-window", window.String(), "--forward", w.target.url()}
+// flags turns everything on. Whether the server uses the journal varies.
+func (w *world) flags() []string {
+	flags := []string{"--remote", storeURL, "--sync", w.sync, "--remote-interval", "200ms", "--remote-window", window.String(), "--forward", w.target.url()}
 	for _, topic := range topics {
 		flags = append(flags, "--forward-topic", topic)
 	}
@@ -142,9 +143,13 @@ func (w *world) tryStart() bool {
 	if !w.omitRetention {
 		flags = append(flags, "--set", "log.retention.ms=-1")
 	}
+	return append(flags, sharedFlags...)
+}
+
+func (w *world) tryStart() bool {
 	w.logf("  start with --sync %s", w.sync)
 	w.ran["serve"] = true
-	return w.server.tryStart(append(flags, sharedFlags...)...)
+	return w.server.tryStart(append(w.flags(), "--restore")...)
 }
 
 func (w *world) start() {
@@ -280,10 +285,20 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
+func (w *world) servers() (all []*server) {
+	if w.cluster == nil {
+		return []*server{w.server}
+	}
+	for _, m := range w.cluster.members {
+		all = append(all, m.server)
+	}
+	return all
+}
+
 // guard runs f, which may abandon its work, and then kills the servers.
 func (w *world) guard(f func()) {
 	defer func() {
-		for _, s := range []*server{w.server, w.target} {
+		for _, s := range append(w.servers(), w.target) {
 			if s.process != nil {
 				_ = s.process.Kill() // it fails if the process has ended
 				<-s.exited
@@ -314,6 +329,9 @@ func (w *world) drive(seed uint64, schedule []action) {
 	w.running = running
 
 	w.setUp()
+	if w.cluster != nil {
+		w.cluster.begin()
+	}
 	h := w.history
 	writers.Go(func() { w.produce(writing, producer, rand.New(rand.NewPCG(seed, 2)), writesTo[producer]...) })
 	writers.Go(func() { w.produce(writing, keyed, rand.New(rand.NewPCG(seed, 3)), writesTo[keyed]...) })
@@ -335,6 +353,9 @@ func (w *world) drive(seed uint64, schedule []action) {
 	}
 
 	w.logf("the final checks")
+	if w.cluster != nil {
+		w.cluster.finish()
+	}
 	stopWriting()
 	stopped := make(chan struct{}, 1)
 	go func() {
@@ -387,5 +408,9 @@ func (w *world) report() string {
 		lines := slices.Collect(strings.Lines(string(data)))
 		return strings.Join(lines[max(0, len(lines)-n):], "")
 	}
-	return fmt.Sprintf("%v\nschedule:\n%s\nserver:\n%s", w.found, tail(w.journal.Name(), 40), tail(w.server.log, 20))
+	text := fmt.Sprintf("%v\nschedule:\n%s", w.found, tail(w.journal.Name(), 40))
+	for _, s := range w.servers() {
+		text += fmt.Sprintf("\n%s:\n%s", filepath.Base(s.log), tail(s.log, 20))
+	}
+	return text
 }
