@@ -158,9 +158,9 @@ const (
 // Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
 // and unreadable leader epochs, and renames damaged snapshots and state files.
 //
-// With RepairOptions.Remote, Repair first fetches what the store has intact, and fails if the store does not
-// answer. If the log and its copy have different records, it takes the copy, and renames the differing
-// segments. Without the store, the next open with it puts back what it has.
+// With RepairOptions.Remote, Repair first fetches what the store has intact. It fails if records are lost and the
+// store does not answer. If the log and its copy have different records, it takes the copy, and renames
+// the differing segments. Without the store, the next open with it puts back what it has.
 //
 // Repair refuses a log that has disk read errors; copy such a log with Recover. RepairReport.Left
 // lists the other problems that Repair does not fix: batches with an unknown codec or over the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog/internal/backup"
@@ -22,25 +23,19 @@ import (
 // storeTimeout is how long a download may make no progress.
 const storeTimeout = 10 * time.Second
 
-// copies is the log in its store. The store is asked only when something is lost.
+// copies is the log in its store.
 type copies struct {
 	refetch.Log
-	found bool
+	find func() error // sets Copy
 }
 
 func newCopies(ctx context.Context, l *closedLog, opts RepairOptions) *copies {
 	if opts.Remote == nil {
 		return nil
 	}
-	return &copies{Log: refetch.Log{Ctx: ctx, Files: l.Dir, Store: backup.NewReader(opts.Remote, storeTimeout), DryRun: !opts.Apply}}
-}
-
-func (c *copies) find() error {
-	if c.found {
-		return nil
-	}
-	c.found = true
-	return c.FindCopy()
+	c := &copies{Log: refetch.Log{Ctx: ctx, Files: l.Dir, Store: backup.NewReader(opts.Remote, storeTimeout), DryRun: !opts.Apply}}
+	c.find = sync.OnceValue(c.FindCopy)
+	return c
 }
 
 // fetchWhole fetches a log that has lost all its segments, or its directory. It reports true if the repair
@@ -117,13 +112,17 @@ func (r *repairing) useCopies() (changed bool, err error) {
 	report, l := &r.report, r.log
 	unchecked := slices.ContainsFunc(l.Manifest().Changes, func(c manifest.Change) bool { return c.Kind == manifest.Lost || c.Kind == manifest.Resumed })
 	lostList := slices.ContainsFunc(report.Left, func(p verify.Problem) bool { return p.File == layout.TiersName || p.Kind == "store_conflict" })
-	switch {
-	case len(report.Removed)+len(report.Gaps) == 0 && report.Missing.First == report.Missing.Next && !lostList && !l.InDoubt() && !unchecked:
-		return false, nil
-	case r.store == nil:
+	intact := len(report.Removed)+len(report.Gaps) == 0 && report.Missing.First == report.Missing.Next && !lostList && !l.InDoubt() && !unchecked
+	if r.store == nil {
 		r.noteInStore()
 		return false, nil
 	}
+	// A log that seems intact may be an older copy, unless an open Dir ships it. Its indexes are repaired
+	// also while the store is away.
+	if intact && (!l.Ships || l.Host != nil || r.store.find() != nil) {
+		return false, nil
+	}
+	known := len(r.store.Names)
 	end, err := l.end(r.dir)
 	if err == nil {
 		err = r.store.find()
@@ -151,7 +150,7 @@ func (r *repairing) useCopies() (changed bool, err error) {
 	}
 	r.noteFetched()
 	r.dropFetched()
-	return r.opts.Apply && (len(report.Downloaded) > 0 || l.Findings.ManifestLost), err
+	return r.opts.Apply && (len(r.store.Names) > known || l.Findings.ManifestLost), err
 }
 
 // takeCopy replaces a log that conflicts with its copy.

@@ -188,7 +188,7 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	if err := r.examine(ctx, l, found); err != nil {
 		return err
 	}
-	for range 2 { // the segments that remain after a conflict may be damaged too
+	for range 3 { // a fetch may show a conflict, and the segments that remain after that may be damaged too
 		if changed, err := r.useCopies(); err != nil {
 			return err
 		} else if !changed {

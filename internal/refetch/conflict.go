@@ -48,14 +48,14 @@ func (l *Log) Compare(found logfiles.Segments, end int64) error {
 	switch {
 	case longer && (theirs.Start > max(end, ours.DurableEnd) || theirs.LocalStart > ours.LogStartOffset):
 	case longer && m.ID != theirs.Manifest && ours.Clean != nil && ours.Clean.EndOffset < theirs.End: // 0.3.0 counted no truncation
-	case follows && (m.ID == theirs.Manifest || !longer):
-		return nil
-	case follows: // a rebuilt manifest cannot tell, so the segment that the copy would continue is compared
-		last := logfiles.Segments{Bases: found.Bases[len(found.Bases)-1:]}
-		if differing, err := l.differing(last); len(differing) == 0 || err != nil {
+	case follows && !l.Files.Thorough && (m.ID == theirs.Manifest || !longer):
+		return nil // the store's gate compares the segments when they are shipped
+	case follows:
+		if !l.Files.Thorough { // a rebuilt manifest cannot tell, so the segment that the copy would continue is compared
+			found.Bases = found.Bases[len(found.Bases)-1:]
+		}
+		if unexplained, err := l.hasUnrecordedChange(found, end); !unexplained || err != nil {
 			return err
-		} else if _, changed := m.Explain(theirs.Point(), manifest.Range{First: last.Bases[0], Next: end}); changed {
-			return nil
 		}
 	case l.Files.HasOwnState() && (theirs.Truncations != m.Truncations || theirs.FirstDirty > ours.FirstDirty):
 	default:
@@ -67,6 +67,22 @@ func (l *Log) Compare(found logfiles.Segments, end int64) error {
 		return ErrConflict
 	}
 	return errors.Join(ErrConflict, l.Files.RecordChange(manifest.Conflict, min(from, end), theirs.End))
+}
+
+// hasUnrecordedChange reports whether a segment differs from the copy, although the log has recorded no change
+// of it. A segment that is not the listed version does not count, because Fetch replaces it.
+func (l *Log) hasUnrecordedChange(found logfiles.Segments, end int64) (bool, error) {
+	for i, base := range found.Bases {
+		r := manifest.Range{First: base, Next: min(baseAt(found, i+1), end)}
+		_, changed := l.Files.Manifest().Explain(l.Copy.Log.Point(), r)
+		if changed || base >= l.Copy.Log.End || r.Next <= l.Copy.Log.State().LogStartOffset || slices.Contains(l.Files.Findings.Replaced, base) {
+			continue
+		}
+		if differing, err := l.differing(logfiles.Segments{Bases: []int64{base}}); len(differing) > 0 || err != nil {
+			return true, err
+		}
+	}
+	return false, nil
 }
 
 func (l *Log) hasOtherTopic() bool {

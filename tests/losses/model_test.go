@@ -237,15 +237,16 @@ func (w *world) checkStore() {
 	}
 }
 
-// lacksStored returns a record that the store has had and the open partition lacks, or nil.
-func (w *world) lacksStored() *entry {
+// lacksStored returns a record that the store has had and the open partition lacks, or nil. The error is that
+// of the read.
+func (w *world) lacksStored() (*entry, error) {
 	v := w.readServed()
 	for i := range w.entries {
 		if r := &w.entries[i]; r.stored && !v.has(r) && w.required(i, v) {
-			return r
+			return r, v.err
 		}
 	}
-	return nil
+	return nil, v.err
 }
 
 // probe appends a record while the store answers, and checks the rules (c) and (d). It returns an error if the
@@ -289,8 +290,8 @@ func (w *world) checkWorks() {
 	if err := w.look(); err != nil {
 		w.violate(noFalseAlarm, "it cannot be read: %v", err)
 	}
-	if r := w.lacksStored(); r != nil {
-		w.violate(noFalseAlarm, "it lacks %v, which the store had", r)
+	if r, err := w.lacksStored(); r != nil || err != nil {
+		w.violate(noFalseAlarm, "it lacks %v, which the store had (error of the read: %v)", r, err)
 	}
 	if err := w.probe(); err != nil {
 		w.violate(noFalseAlarm, "it takes no appends: %v", err)

@@ -169,7 +169,8 @@ func (c scenario) run(w *world) {
 
 	w.step = "the next start"
 	if w.lookAfter(c) == nil {
-		if r := w.lacksStored(); r != nil {
+		// The first shipment may take the partition offline during this read.
+		if r, err := w.lacksStored(); r != nil && err == nil {
 			w.checkStore()
 			w.violate(noFalseAlarm, "it is served without %v, which the store had", r)
 		}

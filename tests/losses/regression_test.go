@@ -30,7 +30,9 @@ func (w *world) requireWhole() {
 	w.step = "with the store"
 	require.NoError(w.t, w.open())
 	require.NoError(w.t, w.probe())
-	require.Nil(w.t, w.lacksStored(), "the partition lacks a record")
+	lacking, err := w.lacksStored()
+	require.NoError(w.t, err)
+	require.Nil(w.t, lacking, "the partition lacks a record")
 	require.NoError(w.t, w.look())
 }
 
@@ -250,6 +252,23 @@ func TestATornTailIsFetchedWithRemoteSync(t *testing.T) {
 			setup{owner: o, shipping: syncs, change: nothing, killed: true}.run(t, func(w *world) {
 				w.lose("last-cut-in-batch")
 				w.requireWhole()
+			})
+		})
+	}
+}
+
+func TestOneRepairWithTheStoreEndsAConflictThatNoLocalFileShows(t *testing.T) {
+	for _, c := range []scenario{
+		{setup: setup{aDir, tiers, appends, true}, losses: []string{"older-partition"}},
+		{setup: setup{aLog, ships, deletion, true}, losses: []string{"last-cut-at-batch", "manifest"}},
+		{setup: setup{aLog, ships, truncation, true}, losses: []string{"state", "manifest"}},
+		{setup: setup{aDir, syncs, compaction, false}, losses: []string{"state", "older-manifest"}},
+	} {
+		t.Run(c.setup.String(), func(t *testing.T) {
+			c.setup.run(t, func(w *world) {
+				w.lose(c.losses...)
+				require.NoError(w.t, w.repair())
+				w.checkWorks()
 			})
 		})
 	}
