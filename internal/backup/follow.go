@@ -274,9 +274,9 @@ func (r *Restore) targetOf(dir, name string) *target {
 	return &target{fs: r.FS, path: filepath.Join(r.Target, dir, name), folder: &targetFolder{dir: dir}}
 }
 
-// IsLocal reports whether a name at the top of a restore's target is none of the point's business.
+// IsLocal reports whether a restore leaves a name at the top of its target alone.
 func IsLocal(name string) bool {
-	return isIgnored(name) || name == layout.RestoringName || name == layout.RemoteStateName
+	return isIgnored(name) || name == layout.RestoringName || name == layout.RemoteStateName || strings.HasPrefix(name, layout.UnshippedPrefix)
 }
 
 // prefixCache keeps what readHeader has read of each entry. That includes the first bytes of the payload, and

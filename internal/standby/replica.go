@@ -185,7 +185,7 @@ func (r *replica) removeStrays(dir string, want map[string]backup.File, isNew bo
 		case err != nil:
 			return err
 		case wanted && !e.IsDir(), strings.HasSuffix(name, layout.CutSuffix):
-		case dir == "." && (r.follower.Folders[name] != nil || backup.IsLocal(name) || strings.HasPrefix(name, layout.UnshippedPrefix)):
+		case dir == "." && (r.follower.Folders[name] != nil || backup.IsLocal(name)):
 		case !isNew && (slices.Contains(indexKinds, parsed.Kind) || resume.IsFile(name) || name == layout.UntouchedName):
 		case e.IsDir():
 			err = vfs.RemoveTree(r.fs, r.path(dir, name))
