@@ -27,6 +27,8 @@ type Follower struct {
 	*State
 	// Changed has the folders that entries have changed. The caller deletes those that it has handled.
 	Changed map[string]bool
+	// Moves has the files whose bytes the last Advance has seen move to other objects, in order.
+	Moves []Move
 
 	store     *prefixCache
 	polls     *client // makes one attempt, so that the caller sees each failure of the store
@@ -34,6 +36,12 @@ type Follower struct {
 	stale     bool  // State must be read again from the newest snapshot
 	known     int64 // the highest number that an entry is known to have had
 	beat      int64 // the number of the last heartbeat of State.Claim that was seen
+}
+
+// Move says that two lists of extents describe the same content of a file.
+type Move struct {
+	Dir, Name string
+	From, To  []Extent
 }
 
 // NewFollower returns a follower that has made no request yet. A poll may stall for pollTimeout.
@@ -50,6 +58,7 @@ func (f *Follower) Downloaded() int64 { return f.store.downloaded.Load() }
 // Advance applies the next entries. If `more` is true, it has stopped before the newest.
 func (f *Follower) Advance(ctx context.Context) (more bool, err error) {
 	f.store.prefixes.Clear()
+	f.Moves = nil
 	if !f.stale {
 		more, err = f.applyNext(ctx)
 		// An entry is also absent if the clean-up has removed it, or if the store has lost it.
@@ -80,16 +89,33 @@ func (f *Follower) applyNext(ctx context.Context) (more bool, err error) {
 				// This entry joins extents. The caller would download the old bytes of a joined extent with its new ones.
 				return true, nil
 			}
-			if err := f.apply(e); err != nil {
+			if err := f.take(e); err != nil {
 				return false, &DamageError{entryKey(e.Seq), err}
-			}
-			f.known = max(f.known, f.Seq)
-			for _, c := range e.Changes {
-				f.Changed[c.Path] = true
 			}
 		}
 	}
 	return true, nil
+}
+
+// take applies an entry, and notes what it changes.
+func (f *Follower) take(e *entry) error {
+	moved := map[fileKey]File{}
+	for _, c := range e.Changes {
+		f.Changed[c.Path] = true
+		for i := 0; i < len(c.Splices) && !e.Point; i++ {
+			moved[fileKey{c.Path, c.Splices[i].Name}], _ = f.file(c.Path, c.Splices[i].Name)
+		}
+	}
+	if err := f.apply(e); err != nil {
+		return err
+	}
+	f.known = max(f.known, f.Seq)
+	for key, before := range moved {
+		if after, _ := f.file(key.dir, key.name); after.Size == before.Size {
+			f.Moves = append(f.Moves, Move{key.dir, key.name, before.Extents, after.Extents})
+		}
+	}
+	return nil
 }
 
 func (f *Follower) reload(ctx context.Context) error {

@@ -39,6 +39,8 @@ type folder struct {
 	settled bool
 	changed time.Time
 	backlog int64 // about how many bytes settling the folder must read
+	// active is the name of the log's last segment when it was last settled, if all segments have only grown since.
+	active string
 }
 
 // file is a file that the store has.
@@ -90,6 +92,11 @@ func (r *replica) wanted(dir string) map[string]backup.File {
 
 // update makes the changed folders equal to the followed state.
 func (r *replica) update(ctx context.Context) error {
+	for _, m := range r.follower.Moves {
+		if d := r.folders[m.Dir]; d != nil && d.files[m.Name] != nil && slices.Equal(d.files[m.Name].have, m.From) {
+			d.files[m.Name].have = m.To
+		}
+	}
 	var dirs []string
 	var wants []map[string]backup.File
 	var isNew []bool
@@ -208,8 +215,8 @@ func (r *replica) removeIndexes(dir, name string) (err error) {
 	return err
 }
 
-// compare gives a file no more than its stored size, and returns the parts that it lacks. Bytes that have only
-// moved to another object still match their checksums, so they are not downloaded again.
+// compare gives a file no more than its stored size, and returns the parts that it lacks. Bytes that match
+// their checksums are not downloaded again.
 func (r *replica) compare(ctx context.Context, dir, name string, stored backup.File) (parts []backup.Part, err error) {
 	f := r.folders[dir].files[name]
 	same := commonPrefix(f.have, stored.Extents)
@@ -249,6 +256,7 @@ func (r *replica) compare(ctx context.Context, dir, name string, stored backup.F
 	}
 	// The file is not just extended. Resume points describe the segments before theirs too.
 	if parsed, _ := layout.ParseFile(name); parsed.Kind == layout.Log {
+		r.folders[dir].active = ""
 		points := resume.Files{FS: r.fs, Dir: r.path(dir), CheckPath: func() error { return nil }}
 		err = errors.Join(r.removeIndexes(dir, name), points.Forget())
 	}

@@ -71,10 +71,11 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 	}
 	var log *backup.Log
 	if stored, list := r.follower.Local(dir); stored != nil && stored.Log != nil {
-		log = stored.Log
-		if err := r.openLog(ctx, dir, stored, list); err != nil {
+		log = d.toRecover(*stored.Log)
+		if err := r.openLog(ctx, dir, stored, log, list); err != nil {
 			return err
 		}
+		d.active = layout.LogName(stored.Log.RecoveryPoint)
 	}
 	for name, f := range d.files {
 		if err := r.noteSettled(dir, name, f, log); err != nil {
@@ -85,10 +86,19 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 	return r.fs.SyncDir(r.path(dir))
 }
 
-// openLog writes the files that the store has only as values, indexes the sealed segments, and has the log
-// recover its last one.
-func (r *replica) openLog(ctx context.Context, dir string, stored *backup.Folder, list *tier.List) error {
-	state := checkpoint.AppendState(nil, stored.Log.State())
+// toRecover lowers the recovery point of a log that has only rolled since it was settled. Recovery then continues at
+// its resume point and seals that segment, which would otherwise be read whole. Recovery accepts no gap.
+func (d *folder) toRecover(log backup.Log) *backup.Log {
+	if active, _ := layout.ParseFile(d.active); d.files[d.active] != nil && max(log.FirstDirty, log.KnownGaps, log.Joined, log.Packed) <= active.Base {
+		log.RecoveryPoint = min(log.RecoveryPoint, active.Base)
+	}
+	return &log
+}
+
+// openLog writes the files that the store has only as values, indexes the segments below the recovery point of
+// `log`, and has the log recover the others.
+func (r *replica) openLog(ctx context.Context, dir string, stored *backup.Folder, log *backup.Log, list *tier.List) error {
+	state := checkpoint.AppendState(nil, log.State())
 	if err := vfs.WriteCopiesAtomic(r.fs, state, r.path(dir, layout.SeglogStateName), r.path(dir, layout.SeglogStateCopyName)); err != nil {
 		return err
 	}
@@ -99,18 +109,18 @@ func (r *replica) openLog(ctx context.Context, dir string, stored *backup.Folder
 	}
 	var bases []int64
 	for _, s := range stored.Segments() {
-		f, sealed := r.folders[dir].files[layout.LogName(s.First)], s.First < stored.Log.RecoveryPoint
-		if sealed && !f.indexed {
+		f := r.folders[dir].files[layout.LogName(s.First)]
+		if s.First < log.RecoveryPoint && !f.indexed {
 			bases = append(bases, s.First)
 		}
-		f.indexed = sealed // after an error the folder is distrusted
+		f.indexed = s.First < stored.Log.RecoveryPoint // after an error the folder is distrusted
 	}
 	if len(bases) > 0 {
 		if _, err := repair.Reindex(ctx, r.path(dir), repair.ReindexOptions{FS: r.fs, Only: bases}); err != nil {
 			return err
 		}
 	}
-	return r.CheckLog(dir, *stored.Log, r.follower.State)
+	return r.CheckLog(dir, *log, r.follower.State)
 }
 
 // noteSettled records a file as the open of its log has left it. log is nil if the folder is none.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
@@ -157,18 +159,48 @@ func writers(members ...*member) []*member {
 	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return !m.writes() })
 }
 
+// lockedLog collects the log lines of machines. It leaves out those about the requests of a killed one.
+type lockedLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !strings.Contains(string(line), "the process was killed") {
+		l.text.Write(line)
+	}
+	return len(line), nil
+}
+
+func (l *lockedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
 // Three machines take turns. Each new writer must show exactly what the last one had shipped.
 func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
-	for seed := range uint64(effort.Size(4, effort.Long(8, 200))) {
+	defer func(interval int64) { resume.Interval = interval }(resume.Interval)
+	resume.Interval = 500 // so that these small segments get resume points
+	for seed := range uint64(effort.Size(4, effort.Long(8, 60))) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := firstWriter(t, seed)
+				var logged lockedLog
+				w := newMember(newWorld(t, seed, func(o *seglog.DirOptions) {
+					o.Remote.Sync, o.Logger = true, slog.New(slog.NewTextHandler(&logged, nil))
+				})).start()
+				require.True(t, w.writes())
 				w.tiered = seed%2 == 1
 				all, random := []*member{w, w.standby(), w.standby()}, w.rand
 				for range 5 {
 					for range 12 {
 						w.step()
 						pass(time.Duration(random.IntN(8000)) * time.Millisecond)
+						if random.IntN(5) == 0 {
+							pass(6 * timeout) // the standbys index their idle logs
+						}
 						if s := all[random.IntN(3)]; s != w && random.IntN(6) == 0 {
 							s.kill()
 							s.start()
@@ -185,10 +217,18 @@ func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
 						w.kill()
 						pass(timeout + 2*poll)
 					}
+					require.NotContains(t, logged.String(), "would not take over")
+					require.NotContains(t, logged.String(), "is damaged")
 					require.Len(t, writers(all...), 1, "%v %v %v", all[0].status.Load(), all[1].status.Load(), all[2].status.Load())
 					w = writers(all...)[0]
 					require.Equal(t, want, w.look())
 					require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+					for name := range want {
+						_, err := seglog.Verify(t.Context(), "data/"+name, seglog.VerifyOptions{FS: w.disk.Kill().FS(), OnProblem: func(p seglog.Problem) {
+							require.Equal(t, seglog.Note, p.Severity, "%s: %+v", name, p)
+						}})
+						require.NoError(t, err)
+					}
 					old.start()
 				}
 				pass(time.Second)
