@@ -72,6 +72,7 @@
 //	BackupTo                a closed directory      a store                  do the same, also for a Kafka broker
 //	Dir.Backup, Log.Backup  an open Dir or Log      a local directory        keep one copy, and update it
 //	TakeOver                a store                 a directory, if empty    restore, and become the store's writer
+//	OpenStandby             a store                 a directory              follow, and replace a lost writer
 //	RestoreFrom             a store, at any point   an empty directory       get a copy; the writer goes on
 //	Restore                 the result of Backup    an empty directory       get that copy back
 //	VerifyBackup            a store                 a report                 check every restore point

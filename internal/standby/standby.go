@@ -234,6 +234,9 @@ func (s *standby) begin() (outcome, error) {
 		}
 		return pollAtOnce, r.End()
 	case f.History == "":
+		if empty { // as with a mistyped store
+			s.Logger.Warn("the store is empty, so there is nothing to restore")
+		}
 		return s.open(f.Copy())
 	case !f.Claim.Directory:
 		return pollLater, fatal{fmt.Errorf("%w: it holds one log, and not a log directory", backup.ErrInvalid)}

@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,12 +31,16 @@ func read(t *testing.T, name string) string {
 	return string(b)
 }
 
+var takenPorts sync.Map
+
 // freePort returns a port below those that the system gives to clients, because a standby leaves its port unbound.
-func freePort(taken map[int]bool) string {
+func freePort() string {
 	for {
 		port := 20000 + rand.IntN(12000)
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil && l.Close() == nil && !taken[port] {
-			taken[port] = true
+		if _, taken := takenPorts.LoadOrStore(port, true); taken {
+			continue
+		}
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil && l.Close() == nil {
 			return strconv.Itoa(port)
 		}
 	}
@@ -60,11 +65,10 @@ func startPair(t *testing.T, store *interop.S3Server, flags ...string) *pair {
 		Services map[string]struct{ Command string }
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(read(t, "deploy/standby/compose.yaml")), &compose))
-	taken := map[int]bool{}
-	p := &pair{t: t, addr: "127.0.0.1:" + freePort(taken)}
-	config := strings.NewReplacer("bind :9092", "bind "+p.addr, ":9091", ":"+freePort(taken)).Replace(read(t, "deploy/standby/haproxy.cfg"))
+	p := &pair{t: t, addr: "127.0.0.1:" + freePort()}
+	config := strings.NewReplacer("bind :9092", "bind "+p.addr, ":9091", ":"+freePort()).Replace(read(t, "deploy/standby/haproxy.cfg"))
 	for i, name := range []string{"a", "b"} {
-		n := &node{t: t, environ: store.Environ(), port: freePort(taken), statusPort: freePort(taken)}
+		n := &node{t: t, environ: store.Environ(), port: freePort(), statusPort: freePort()}
 		command := strings.NewReplacer("/data", t.TempDir(), "${SEGLOG_REMOTE:?}", store.URL(t.Name()), "localhost:9092", p.addr,
 			"0.0.0.0:9092", "127.0.0.1:"+n.port, "0.0.0.0:9404", "127.0.0.1:"+n.statusPort).Replace(compose.Services[name].Command)
 		config = strings.Replace(config, name+":9092 port 9404", "127.0.0.1:"+n.port+" port "+n.statusPort, 1)

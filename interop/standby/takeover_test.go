@@ -171,6 +171,7 @@ func topicFlags() (flags []string) {
 }
 
 func TestClientsGoOnThroughTheProxyAfterEachFault(t *testing.T) {
+	t.Parallel()
 	p := startPair(t, interop.StartMinIO(t), append(topicFlags(), "--standby-timeout", "3s")...)
 	clients := p.startClients()
 	for _, f := range faults {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -98,11 +99,11 @@ func TestTheDirectoriesAndStoresOfReleasesOpenWhole(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, names)
 	for _, name := range names {
-		for _, from := range []string{"directory", "store"} {
+		for _, from := range []string{"directory", "store", "standby"} {
 			t.Run(filepath.Base(name)+"/"+from, func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, 1)
-				w.guard(func() { w.upgrade(name, from == "store") })
+				w.guard(func() { w.upgrade(name, from) })
 				require.Empty(t, w.found, w.report())
 			})
 		}
@@ -110,7 +111,8 @@ func TestTheDirectoriesAndStoresOfReleasesOpenWhole(t *testing.T) {
 }
 
 // upgrade serves a fixture, appends to it, and then restores it from the store that both versions have written.
-func (w *world) upgrade(fixture string, diskIsLost bool) {
+// `from` says who serves it: its directory, a restore of its store, or a standby that has taken over.
+func (w *world) upgrade(fixture, from string) {
 	archive, err := zip.OpenReader(fixture)
 	w.must(err)
 	defer archive.Close()
@@ -127,12 +129,22 @@ func (w *world) upgrade(fixture string, diskIsLost bool) {
 		}
 	}
 	w.run("verify", storeURL)
-	if diskIsLost {
+	if from == "store" {
 		w.must(os.RemoveAll(w.server.dir))
 	}
 	w.omitRetention = true
 	w.startTarget()
-	w.start()
+	if from == "standby" {
+		dir := w.server.dir
+		w.sync, w.cluster = "remote", newCluster(w, time.Hour) // only a stop causes a takeover
+		w.server.dir = dir
+		writer, _ := w.cluster.roles()
+		w.cluster.stop(writer, "TERM")
+		w.cluster.writer(writer)
+		w.cluster.finish()
+	} else {
+		w.start()
+	}
 	require.Equal(w.t, want, w.served())
 
 	// The forwarder continues at the position that the release has stored in the target.

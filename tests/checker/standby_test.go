@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -210,38 +211,41 @@ func runCluster(t *testing.T, seed uint64, faults []clusterFault) *cluster {
 	return c
 }
 
-// Each round runs every fault once, in the order that its seed gives.
+// Each round runs every fault once, in the order that its seed gives, on two clusters that take half each.
 func TestStandbysKeepEveryRecordWithAllFeaturesOn(t *testing.T) {
+	t.Parallel()
 	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !regexp.MustCompile(*only).MatchString(f.name) })
 	require.NotEmpty(t, faults)
-	count := *takeoverCount
-	if count == 0 {
-		count = effort.Size(2, effort.Long(13, 500))
-	}
+	count := cmp.Or(*takeoverCount, effort.Long(1, 500))
 	for seed := *firstSeed; count > 0; seed++ {
 		round := slices.Clone(faults)
 		rand.New(rand.NewPCG(seed, 0)).Shuffle(len(round), func(i, j int) { round[i], round[j] = round[j], round[i] })
-		var want int
-		for i, f := range round {
-			if want += f.takeovers; want >= count && *takeoverCount == 0 && !effort.Size(false, true) {
-				round = round[:i+1]
-				break
-			}
+		if *takeoverCount == 0 {
+			round = round[:effort.Size(min(3, len(round)), len(round))]
 		}
-		count -= max(1, want)
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
-			c := runCluster(t, seed, round)
-			if len(c.w.found) > 0 {
-				t.Fatal(c.w.report())
+		for half, schedule := range slices.Collect(slices.Chunk(round, (len(clusterFaults)+1)/2)) {
+			var want int
+			for _, f := range schedule {
+				want += f.takeovers
 			}
-			require.GreaterOrEqual(t, c.count(), want)
-			t.Logf("%d takeovers; %v", c.count(), c.w.history)
-		})
+			count -= max(1, want)
+			t.Run(fmt.Sprintf("seed=%d.%d", seed, half), func(t *testing.T) {
+				t.Parallel()
+				c := runCluster(t, 2*seed+uint64(half), schedule)
+				if len(c.w.found) > 0 {
+					t.Fatal(c.w.report())
+				}
+				require.GreaterOrEqual(t, c.count(), want)
+				t.Logf("%d takeovers; %v", c.count(), c.w.history)
+			})
+		}
 	}
 }
 
 func TestTheCheckerNoticesAClaimWithoutItsCondition(t *testing.T) {
+	if !effort.Tries(1) {
+		t.Skip("needs -sample 1")
+	}
 	t.Parallel()
 	var planted bool
 	for attempt := uint64(1); !planted && attempt <= 3; attempt++ { // a takeover by chance can preempt the fault
@@ -250,7 +254,7 @@ func TestTheCheckerNoticesAClaimWithoutItsCondition(t *testing.T) {
 			panic(abandoned{}) // the clients may never recover
 		}}})
 		_, planted = c.w.found[lost]
-		t.Log(c.w.report())
+		t.Log(c.w.found)
 	}
 	require.True(t, planted)
 }

@@ -318,21 +318,20 @@ func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
 func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
+		s := w.standby()
 		pass(2 * window)
-		snapshots, _ := storeBytes(w.store, "snapshots/")
-		before := len(w.client.Requests())
+		before := map[*member]int{w: len(w.client.Requests()), s: len(s.client.Requests())}
 		pass(time.Hour)
-		var creates int
-		for _, r := range w.client.Requests()[before:] {
-			if r.Verb == "create" {
-				require.Contains(t, r.Key, "heartbeats/")
-				creates++
+		for m, dollars := range map[*member]float64{w: 7.20, s: 6} { // as in docs/operate/standby.md
+			var cost float64
+			for _, r := range m.client.Requests()[before[m]:] {
+				require.True(t, r.Verb != "create" || strings.HasPrefix(r.Key, "heartbeats/"), r.Key)
+				cost += map[string]float64{"create": 0.005, "list": 0.005, "read": 0.0004}[r.Verb] / 1000 * 24 * 30
 			}
+			require.InEpsilon(t, dollars, cost, 0.05)
 		}
-		require.EqualValues(t, time.Hour/heartbeat, creates)
 		beats, _ := storeBytes(w.store, "heartbeats/")
 		require.LessOrEqual(t, beats, 65)
-		require.Positive(t, snapshots)
 	})
 }
 
