@@ -21,6 +21,8 @@ type Set struct {
 	OffsetOfMaxTimestamp int64
 	// Aborted lists the transactions that are ended by ABORT markers in the set.
 	Aborted []AbortedTxn
+	// Journaled is a hint that another file makes the set durable, so the segment is synced only rarely.
+	Journaled bool
 }
 
 // Fits reports whether a set that ends at lastOffset can be addressed by this
@@ -63,7 +65,7 @@ func (s *Segment) Append(set Set) error {
 			return fmt.Errorf("append to segment %d: %w", s.base, err)
 		}
 	}
-	if err := s.open.writer.write(s.open.log, set.Bytes, pos, s.synced.Load(), s.opts.AheadBytes); err != nil {
+	if err := s.open.writer.write(s.open.log, set.Bytes, pos, s.synced.Load(), s.opts.AheadBytes, set.Journaled); err != nil {
 		return s.undoWrite(pos, s.logFault(err))
 	}
 	if len(set.Aborted) > 0 {

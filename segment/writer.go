@@ -73,7 +73,7 @@ const largeSet = 8 << 10
 
 // write writes b at pos, the end of the log. The argument `synced` is the log size at the last fsync,
 // and `ahead` is the preallocation limit. If write fails, no part of b belongs to the log; see undo.
-func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error {
+func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64, journaled bool) error {
 	if w.fault != nil {
 		return w.fault
 	}
@@ -90,7 +90,7 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 	}
 	w.written += int64(len(b))
 	if useMapping && end > w.warm {
-		w.warmUp(f, pos, end, end-synced, preallocThreshold(ahead))
+		w.warmUp(f, pos, end, end-synced, preallocThreshold(ahead), journaled)
 	}
 	if useMapping && w.storeIsFaster(pos, end, synced) {
 		err := w.store(f, b, int(pos-w.start))
@@ -182,17 +182,18 @@ const smallPage = 4 << 10
 // fraction of the argument `unsynced`, the number of bytes written since the last fsync. Even if every
 // set is fsynced, populating small pages helps: the first fsync makes the file system mark the blocks
 // of all these pages as in use. Otherwise each new page would require a journal write.
+// Neither applies to a Set that is Journaled.
 //
 // piece is the minimum number of bytes to populate at a time. warmUp is only an optimization, so it
 // ignores errors; the write of the set reports them.
-func (w *logWriter) warmUp(f vfs.File, pos, end, unsynced, piece int64) {
+func (w *logWriter) warmUp(f vfs.File, pos, end, unsynced, piece int64, journaled bool) {
 	size, unit := end-pos, piece
 	switch {
 	case unsynced > muchUnsynced && piece == warmPiece:
 		piece, unit = largePiece, largePiece
-	case unsynced <= piece && size > piece/4:
+	case unsynced <= piece && size > piece/4, journaled && size >= smallPage:
 		return // writing zeros first would write every byte twice
-	case unsynced <= piece:
+	case unsynced <= piece && !journaled:
 		unit = min(piece, smallPage)
 	}
 	if size >= piece {

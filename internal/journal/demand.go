@@ -55,7 +55,7 @@ type streamDemand struct {
 // returns true, the caller must call EndWait afterwards. s must not be nil.
 func (s *Stream) BeginWait(durable, bytes int64) bool {
 	j := s.journal
-	if !j.onDemand || bytes > onDemandBytes {
+	if !j.onDemand || bytes > onDemandBytes || j.wanted.Load() {
 		return false
 	}
 	j.mu.Lock()
@@ -119,6 +119,7 @@ func (j *Journal) countGroupLocked(g group) {
 	if n := len(g.streams); n >= several && len(g.bytes) <= n*onDemandBytes {
 		j.demand.shared += n
 	}
+	j.wanted.Store(j.phase == engaged && j.demand.shared >= retireBelow)
 }
 
 // watch retires the journal after a period with little demand. If a log cannot leave the journal,
@@ -134,6 +135,7 @@ func (j *Journal) watch() {
 		j.mu.Lock()
 		wanted := j.phase == engaged && j.demand.shared >= retireBelow && !j.stopped.Load()
 		j.demand.shared = 0
+		j.wanted.Store(false)
 		if !wanted {
 			j.phase = retiring
 		}
@@ -173,7 +175,7 @@ func (j *Journal) retire() bool {
 	if len(streams) == 0 {
 		clear(j.users)
 		j.earlier, j.position, j.half = nil, 0, 0
-		j.open.bytes, j.spare = nil, group{} // up to maxGroupBytes each
+		j.open.bytes, j.last.bytes = nil, nil // up to maxGroupBytes each
 	}
 	j.mu.Unlock()
 	if len(streams) > 0 {

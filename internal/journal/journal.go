@@ -30,6 +30,9 @@ import (
 const (
 	// maxGroupBytes bounds the entries that wait in memory.
 	maxGroupBytes = 4 << 20
+	// enoughCallers is how many callers make a group worth its fsync. Its writer then does not wait for the
+	// callers of the previous group, so they append while the disk is busy.
+	enoughCallers = 32
 	// syncRetry is the delay before retrying a log whose fsync failed.
 	syncRetry = time.Second
 )
@@ -45,19 +48,20 @@ type Journal struct {
 	report   func(error)
 	closing  chan struct{}
 
-	turn    waiting.SyncGroup // elects the goroutine that writes the file
-	written atomic.Int64      // the number of the last group that was synced or abandoned
-	entries atomic.Int64      // number of entries added so far
+	written atomic.Int64 // the number of the last group that was synced or abandoned
+	entries atomic.Int64 // number of entries added so far
 	stopped atomic.Bool
+	wanted  atomic.Bool // this period has had enough demand, so further waits are not counted
 
-	mu          sync.Mutex // never held during I/O
-	phase       phase
-	demand      demand
-	followers   map[*Stream]struct{} // on demand: the streams that may have tags
-	open, spare group
-	position    int64                // file position of the next group
-	half        int64                // the half that is being filled: 0 or 1
-	users       map[*Stream]struct{} // the streams with entries in the current half
+	mu         sync.Mutex // never held during I/O
+	phase      phase
+	demand     demand
+	followers  map[*Stream]struct{} // on demand: the streams that may have tags
+	open, last group                // the group that takes entries, and the one before it
+	turn       sync.Cond            // the writer of the open group waits here until the last group is written
+	position   int64                // file position of the next group
+	half       int64                // the half that is being filled: 0 or 1
+	users      map[*Stream]struct{} // the streams with entries in the current half
 	// earlier lists the streams that have entries in the other half and whose logs may not be synced
 	// yet.
 	earlier    []*Stream
@@ -72,6 +76,10 @@ type group struct {
 	bytes   []byte
 	streams []*Stream
 	full    bool // an entry did not fit
+
+	led      bool          // a caller is going to write the group
+	sleepers int           // the other callers that wait for it
+	done     chan struct{} // closed after the write; nil without sleepers
 }
 
 // New returns a journal for the log directory at root. The journal's file is created on first use and
@@ -82,6 +90,7 @@ func New(fsys vfs.FS, root string, size int64, onDemand bool, logger *slog.Logge
 		fsys: fsys, file: file{fsys: fsys, root: root, limit: size}, onDemand: onDemand, logger: logger, report: report, closing: make(chan struct{}),
 		open: group{number: 1}, users: map[*Stream]struct{}{}, followers: map[*Stream]struct{}{},
 	}
+	j.turn.L = &j.mu
 	if !onDemand {
 		j.phase = engaged
 	}
@@ -90,44 +99,65 @@ func New(fsys vfs.FS, root string, size int64, onDemand bool, logger *slog.Logge
 
 func (j *Journal) halfSize() int64 { return j.file.limit / 2 }
 
-// await blocks until the group with that number is synced or abandoned.
-func (j *Journal) await(number int64) {
-	if j.written.Load() >= number {
-		return
+// awaitAndUnlock releases j.mu, and blocks until the group with that number is synced or abandoned. The first
+// caller that waits for a group writes it. The others sleep once, and take no lock when they wake.
+func (j *Journal) awaitAndUnlock(number int64) {
+	g := &j.open
+	if number < g.number {
+		g = &j.last
 	}
-	waiters, lead := j.turn.Lead(&j.written, number)
-	if !lead {
-		return
-	}
-	defer j.turn.Done()
-	if j.written.Load() < number {
-		waiting.YieldTo(waiters, &j.entries)
-		j.writeGroup()
+	switch {
+	case number <= j.written.Load():
+		j.mu.Unlock()
+	case g.led:
+		if g.done == nil {
+			g.done = make(chan struct{})
+		}
+		g.sleepers++
+		done := g.done
+		j.mu.Unlock()
+		<-done
+	default:
+		g.led = true
+		for j.written.Load() < number-1 {
+			j.turn.Wait()
+		}
+		if woken := j.last.sleepers; woken > 0 && g.sleepers < enoughCallers {
+			j.mu.Unlock()
+			waiting.YieldTo(woken, &j.entries)
+			j.mu.Lock()
+		}
+		j.writeAndUnlock()
 	}
 }
 
-func (j *Journal) writeGroup() {
-	j.mu.Lock()
-	g := j.open
-	j.open = group{number: g.number + 1, bytes: j.spare.bytes[:0], streams: j.spare.streams[:0]}
-	at, ok := j.placeLocked(g)
+// writeAndUnlock writes the open group, and wakes its callers and the writer of the next group.
+func (j *Journal) writeAndUnlock() {
+	j.open, j.last = group{number: j.open.number + 1, bytes: j.last.bytes[:0], streams: j.last.streams[:0]}, j.open
+	g := &j.last
+	at, ok := j.placeLocked(*g)
+	b := g.bytes
 	j.mu.Unlock()
 
-	ok = ok && j.store(g.bytes, at)
+	ok = ok && j.store(b, at)
 
 	j.mu.Lock()
-	defer j.mu.Unlock()
 	if ok {
 		j.position = at + int64(len(g.bytes))
-		j.countGroupLocked(g)
+		j.countGroupLocked(*g)
 	} else {
 		for _, s := range g.streams {
 			s.voidLocked()
 		}
 	}
 	clear(g.streams)
-	j.spare = g
 	j.written.Store(g.number)
+	done := g.done
+	j.mu.Unlock()
+	if done != nil {
+		close(done)
+	}
+	j.turn.Signal() // the scheduler runs the goroutine first that was woken last
 }
 
 // store writes and fsyncs b, and reports whether that succeeded. ENOSPC on the write may be
@@ -192,9 +222,7 @@ func (j *Journal) syncEarlierLocked() {
 // stopped or retiring, so that nothing is written afterwards.
 func (j *Journal) drain() {
 	j.mu.Lock()
-	last := j.open.number
-	j.mu.Unlock()
-	j.await(last)
+	j.awaitAndUnlock(j.open.number)
 }
 
 // Close must be called after all logs are closed. It removes the journal file, unless a failed log

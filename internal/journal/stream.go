@@ -124,9 +124,10 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 			number = j.open.number
 		}
 	}
-	j.mu.Unlock()
-
-	j.await(number)
+	j.awaitAndUnlock(number)
+	if helps && s.safe.Load() >= offset { // another caller has done the rest
+		return true
+	}
 	if helps && s.checked.Load() < number { // one check serves all callers of the written groups
 		written := j.written.Load()
 		if exists() != nil {
@@ -173,17 +174,25 @@ func (s *Stream) voidLocked() {
 	s.voided++
 }
 
+// Follows reports whether Add copies the small writes to a segment.
+func (s *Stream) Follows(segment int64) bool {
+	if s == nil {
+		return false
+	}
+	t := s.current.Load()
+	return t != nil && t.segment == segment
+}
+
 // Follow creates a tag for a segment, so that Add copies its writes from now on. On failure, and while
 // the journal is not engaged, the log continues to fsync its own files. The function checkPath must
 // return an error if the log's directory was moved. s must not be nil.
 func (s *Stream) Follow(segment int64, checkPath func() error) {
-	follows := func() bool { t := s.current.Load(); return t != nil && t.segment == segment }
-	if follows() || s.journal.stopped.Load() || !s.files.TryLock() {
+	if s.Follows(segment) || s.journal.stopped.Load() || !s.files.TryLock() {
 		return
 	}
 	defer s.files.Unlock()
 	fsys := s.journal.fsys
-	if s.closed || follows() || !s.enlist() || checkPath() != nil || s.journal.file.create() != nil {
+	if s.closed || s.Follows(segment) || !s.enlist() || checkPath() != nil || s.journal.file.create() != nil {
 		return
 	}
 	if _, err := fsys.Stat(filepath.Join(s.dir, layout.UntouchedName)); err != nil {

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -59,9 +58,16 @@ func Rows() []Row {
 	for _, id := range []string{"append-1", "append-1-linger", "append-100", "append-1-1k", "append-100-1k"} {
 		add(appending, id, "rec/s", "krec/s", 1e3, true, "")
 	}
-	for _, id := range []string{"sync-1", "sync-16", "sync-partitions-16", "sync-partitions-256"} {
+	for _, id := range []string{"sync-1", "sync-16"} {
 		add(appending, id, "rec/s", "rec/s", 1, true, "")
 	}
+	addWriters := func(group, id, figure, unit string) {
+		add(group, id, figure, unit, 1, true, "")
+		add(group, id, "first", unit, 1, true, "first second")
+		add(group, id, "p99", "us", 1e3, false, "p99")
+	}
+	addWriters(appending, "sync-partitions-16", "rec/s", "rec/s")
+	addWriters(appending, "sync-partitions-256", "rec/s", "rec/s")
 	for _, id := range []string{"latency", "latency-cleaner", "follow"} {
 		for _, q := range []string{"p50", "p99", "p99.9"} {
 			if id != "follow" || q != "p99.9" {
@@ -117,9 +123,8 @@ func Rows() []Row {
 		add(cleaning, "compact-"+k, "bytes", "MB", 1e6, false, "disk afterwards")
 		add(cleaning, "compact-"+k, "stale", "records", 1, false, "superseded records left")
 	}
-	for _, n := range []int{1, 16} {
-		add(offsets, fmt.Sprintf("commit-%d", n), "ops/s", "commits/s", 1, true, "")
-	}
+	add(offsets, "commit-1", "ops/s", "commits/s", 1, true, "")
+	addWriters(offsets, "commit-16", "ops/s", "commits/s")
 	for _, id := range []string{"fill-100", "get-100-1", "scan-100"} {
 		add(resources, id, "anon", "MiB", mib, false, "peak anonymous memory")
 		add(resources, id, "rss", "MiB", mib, false, "peak RSS with mapped files")

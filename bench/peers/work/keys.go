@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"sync"
 	"time"
 )
 
@@ -133,35 +132,15 @@ func commits(t *task) error {
 	if err != nil {
 		return err
 	}
-	var (
-		wg     sync.WaitGroup
-		counts = make([]int64, t.Goroutines)
-		errs   = make([]error, t.Goroutines)
-	)
 	for g := range t.Goroutines { // the first commit of a group may make files
 		if err := s.Commit(groupName(g), 0); err != nil {
 			return errors.Join(err, s.Close())
 		}
 	}
-	start := time.Now()
-	for g := range t.Goroutines {
-		wg.Go(func() {
-			counts[g], _, errs[g] = repeat(t.box(), 1<<62, func(i int64) error {
-				return s.Commit(groupName(g), i+1)
-			})
-		})
-	}
-	wg.Wait()
-	elapsed := time.Since(start)
-	t.measured()
-	if err := errors.Join(append(errs, s.Close())...); err != nil {
+	counts, err := t.together("ops/s", func(g int, i int64) error { return s.Commit(groupName(g), i+1) })
+	if err := errors.Join(err, s.Close()); err != nil {
 		return err
 	}
-	sum := int64(0)
-	for _, c := range counts {
-		sum += c
-	}
-	t.figures["ops/s"] = float64(sum) / elapsed.Seconds()
 	if s, err = t.spec.OpenOffsets(t.Dir, 1); err != nil {
 		return err
 	}

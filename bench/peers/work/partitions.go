@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"sync"
-	"time"
 )
 
 // PartitionStore keeps many logs in one directory.
@@ -29,13 +27,13 @@ func partitioned(t *task) error {
 	if err != nil {
 		return err
 	}
-	// The first append to a partition may make files, so one round goes untimed.
-	counts := make([]int64, t.Goroutines)
-	_, err = t.appendRound(s, counts, time.Hour, int64(max(1, t.Partitions/t.Goroutines)))
-	if err == nil {
-		t.figures["rec/s"], err = t.appendRound(s, counts, t.box(), 1<<62)
+	sources := make([]*Source, t.Goroutines)
+	for w := range sources {
+		sources[w] = t.source.Sibling(1)
 	}
-	t.measured()
+	counts, err := t.together("rec/s", func(w int, i int64) error {
+		return s.Append(t.partitionOf(w, i), &sources[w].Batch(int64(w)<<writerShift+i, 1)[0])
+	})
 	if err := errors.Join(err, s.Close()); err != nil {
 		return err
 	}
@@ -48,28 +46,6 @@ func partitioned(t *task) error {
 // partitionOf spreads the writers evenly, and moves each on by one partition for each record.
 func (t *task) partitionOf(writer int, n int64) int {
 	return (writer*t.Partitions/t.Goroutines + int(n)) % t.Partitions
-}
-
-// appendRound lets all writers append, and adds to their counts.
-func (t *task) appendRound(s PartitionStore, counts []int64, box time.Duration, limit int64) (perSecond float64, err error) {
-	var wg sync.WaitGroup
-	done, errs := make([]int64, len(counts)), make([]error, len(counts))
-	start := time.Now()
-	for w, first := range counts {
-		source := t.source.Sibling(1)
-		wg.Go(func() {
-			done[w], _, errs[w] = repeat(box, limit, func(i int64) error {
-				return s.Append(t.partitionOf(w, first+i), &source.Batch(int64(w)<<writerShift+first+i, 1)[0])
-			})
-		})
-	}
-	wg.Wait()
-	elapsed, total := time.Since(start), int64(0)
-	for w, n := range done {
-		counts[w] += n
-		total += n
-	}
-	return float64(total) / elapsed.Seconds(), errors.Join(errs...)
 }
 
 // verifyPartitions checks that each record is in its partition, once, and in its writer's order.

@@ -73,3 +73,12 @@ func openCold(path string) (*os.File, error) {
 	}
 	return f, nil
 }
+
+// usage returns what the process has used so far: CPU time in nanoseconds, context switches and page faults.
+func usage() map[string]float64 {
+	var u syscall.Rusage
+	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
+		return nil
+	}
+	return map[string]float64{"cpu": float64(u.Utime.Nano() + u.Stime.Nano()), "switches": float64(u.Nvcsw + u.Nivcsw), "faults": float64(u.Minflt + u.Majflt)}
+}

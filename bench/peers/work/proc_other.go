@@ -12,3 +12,5 @@ func watchMemory() (stop func() (anon, all float64)) {
 func onDisk(info os.FileInfo) int64 { return info.Size() }
 
 func openCold(string) (*os.File, error) { return nil, lacking("measured on Linux only") }
+
+func usage() map[string]float64 { return nil }
