@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,9 @@ type Heartbeat struct {
 	}
 }
 
-// Status reports whether no standby can have replaced the writer. If one can, err is the cause, as far as it is known.
+var errOverdue = errors.New("its heartbeats are overdue")
+
+// Status reports whether no standby can have replaced the writer. If one can, err is the cause.
 func (h *Heartbeat) Status() (confirmed bool, err error) {
 	if h == nil || !h.Claimed.Load() {
 		return false, nil
@@ -70,7 +73,7 @@ func (h *Heartbeat) Status() (confirmed bool, err error) {
 	if time.Since(h.mu.confirmed) < MissedHeartbeats*h.Interval {
 		return true, nil
 	}
-	return false, h.mu.err
+	return false, cmp.Or(h.mu.err, errOverdue)
 }
 
 // StoreFailed reports whether a request of the writer has failed.

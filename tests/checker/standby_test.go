@@ -211,7 +211,7 @@ func runCluster(t *testing.T, seed uint64, faults []clusterFault) *cluster {
 	return c
 }
 
-// Each round runs every fault once, in the order that its seed gives, on two clusters that take half each.
+// Each round runs every fault once, in the order that its seed gives. In the short form two clusters take half each.
 func TestStandbysKeepEveryRecordWithAllFeaturesOn(t *testing.T) {
 	t.Parallel()
 	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !regexp.MustCompile(*only).MatchString(f.name) })
@@ -223,7 +223,7 @@ func TestStandbysKeepEveryRecordWithAllFeaturesOn(t *testing.T) {
 		if *takeoverCount == 0 {
 			round = round[:effort.Size(min(3, len(round)), len(round))]
 		}
-		for half, schedule := range slices.Collect(slices.Chunk(round, (len(clusterFaults)+1)/2)) {
+		for half, schedule := range slices.Collect(slices.Chunk(round, effort.Long((len(clusterFaults)+1)/2, len(clusterFaults)))) {
 			var want int
 			for _, f := range schedule {
 				want += f.takeovers

@@ -64,11 +64,8 @@ func (s *Standby) Describe() (role string, problem error) {
 // writerProblems has an error if a standby may have replaced the server.
 func (s *watched) writerProblems() []error {
 	h := s.dir.Heartbeat()
-	switch {
-	case h.Interval == 0 || h.Confirmed:
+	if h.Err == nil {
 		return nil
-	case h.Err == nil:
-		h.Err = errors.New("the store does not answer")
 	}
 	return []error{fmt.Errorf("this server may have been replaced, so it serves no client: %w", h.Err)}
 }
