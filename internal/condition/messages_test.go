@@ -24,7 +24,7 @@ func inspectSources(t *testing.T, visit func(path string, n ast.Node)) {
 	root := filepath.Join("..", "..")
 	require.NoError(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		name := filepath.ToSlash(strings.TrimPrefix(path, root+string(filepath.Separator)))
-		command := strings.HasPrefix(name, "cmd/") && !strings.Contains(name, "/serve/") && !strings.Contains(name, "/control/")
+		command := strings.HasPrefix(name, "cmd/") && !strings.Contains(name, "/serve/") && !strings.Contains(name, "/control/") && !strings.Contains(name, "/front/")
 		if err != nil || !strings.HasSuffix(name, ".go") || command || notTheServer.MatchString(name) {
 			return err
 		}
