@@ -90,8 +90,8 @@ func (s bboltPartitions) Append(p int, r *work.Record) error {
 func (s bboltPartitions) Scan(p int, f func(*work.Record) error) error {
 	return s.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(offsetKey(int64(p)))
-		if b == nil {
-			return errNotThere
+		if b == nil { // the partition has got no record
+			return nil
 		}
 		return b.ForEach(func(_, value []byte) error { return decoded(value, f) })
 	})
