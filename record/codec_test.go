@@ -16,6 +16,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 // kafkaRecords are the records that testdata/kafka/Vectors.java writes.
@@ -447,6 +449,9 @@ func TestZstdFramesOfOtherWritersAreRead(t *testing.T) {
 
 // K123: small data that unpacks to much, or says so, costs an error and not memory.
 func TestDecompressionBombsAreRefused(t *testing.T) {
+	if effort.Race {
+		t.Skip("too slow under the race detector")
+	}
 	zeros := make([]byte, 1<<20)
 	var gz bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&gz, 1)

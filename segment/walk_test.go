@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 )
 
@@ -68,6 +69,7 @@ func kinds(parts []Part) (kinds []PartKind) {
 }
 
 func TestWalkerFindsEveryBatchBehindAFlippedBit(t *testing.T) {
+	effort.Slow(t)
 	log, positions := batches(t, 100, 5)
 	bad := positions[2]
 	for at := bad; at < positions[3]; at++ {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
@@ -54,6 +55,7 @@ func TestABatchBehindOneThatMetAnOfflinePartitionIsRetriable(t *testing.T) {
 }
 
 func TestRetriesAreRecognizedAfterARepair(t *testing.T) {
+	effort.Slow(t)
 	s := startShipped(t, simstore.New(), seglog.RemoteOptions{Sync: true})
 	is(t, 0, s.produce("t", 0, batch("to be damaged")).ErrorCode)
 	log := logOf(t, s.dir)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -139,6 +140,7 @@ func TestWhatAProgramSetsIsDescribed(t *testing.T) {
 
 // Each number at each end of its range starts a server, which describes it as it was given.
 func TestEveryExtremeValueStartsTheServer(t *testing.T) {
+	effort.Slow(t)
 	partners := map[string]string{ // Kafka wants these too
 		"log.cleaner.max.compaction.lag.ms":    "log.cleaner.min.compaction.lag.ms=0",
 		"group.consumer.session.timeout.ms":    "group.consumer.heartbeat.interval.ms=1",

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -269,6 +270,7 @@ func (m *model) compare() {
 }
 
 func TestRecordStatesFollowTheModel(t *testing.T) {
+	effort.Slow(t)
 	seeds, seen := 30, map[string]int{}
 	if os.Getenv("SEGLOG_LONG") == "1" {
 		seeds = 1000

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -71,6 +72,7 @@ func TestAtTheLimitTheLongestIdleIDIsEvicted(t *testing.T) {
 }
 
 func TestAnEvictionSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	n := newNode(t, withMaxIDs(1))
 	n.producer("a")
 	n.producer("b")

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 func TestAFailedPartitionIsTriedAgainAfterGrowingPauses(t *testing.T) {
@@ -27,6 +28,7 @@ func TestAFailedPartitionIsTriedAgainAfterGrowingPauses(t *testing.T) {
 }
 
 func TestARepairOfTheSourceDoesNotStopAPartition(t *testing.T) {
+	effort.Slow(t)
 	c, p := New(nil, nil, Options{Follow: true, Persist: true}), &partition{active: true}
 	require.NoError(t, c.fail(t.Context(), fmt.Errorf("records: %w", seglog.ErrOffline), p))
 	require.Empty(t, c.failures)

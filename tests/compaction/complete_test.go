@@ -140,6 +140,7 @@ func (p plainFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(p.FS,
 
 // The directory has 360 or 900 files, and the 8 KiB buffer of os.ReadDir holds about 170.
 func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
+	effort.Slow(t)
 	c := testkit.NewChurn(t, testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), testkit.ChurnOptions()), effort.Size(120, 300))
 	var reads []func() error
 	for system, fsys := range map[string]vfs.FS{"one call": vfs.OS, "several calls": plainFS{vfs.OS}} {
@@ -156,6 +157,7 @@ func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
 }
 
 func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
+	effort.Slow(t)
 	for name := range readersOf(t, testkit.NewChurn(t, testkit.OpenLog(t, t.TempDir(), testkit.ChurnOptions()), 0), nil, "") {
 		seeds := effort.Size(2, 15)
 		if name == "figures" {

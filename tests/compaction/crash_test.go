@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/manifest"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -150,6 +151,7 @@ func (c *compactable) requireContent(t testing.TB, l *seglog.Log, what string) {
 // K111, row 337: the power goes out, or the process is killed, before every step of a
 // compaction.
 func TestACompactionSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	c := newCompactable(t)
 	l, err := seglog.Open("log", c.opts)
@@ -212,6 +214,7 @@ func TestACompactionSurvivesEveryFault(t *testing.T) {
 // Row 336: a segment of an old broker that becomes two is the old one or the two, at
 // whichever step the power goes out.
 func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	const far = int64(1) << 31
 	disk := logtest.NewDisk(logtest.DiskOptions{})

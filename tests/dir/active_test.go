@@ -55,6 +55,7 @@ func shareOfReopens(t *testing.T, n, limit int) float64 {
 }
 
 func TestAppendsDegradeGraduallyAboveTheLimitOfOpenSegments(t *testing.T) {
+	effort.Slow(t)
 	limit := effort.Size(120, 400) // each call of the simulated disk compares all mapped files
 	require.Zero(t, shareOfReopens(t, limit, limit))
 	require.Less(t, shareOfReopens(t, limit+limit/40, limit), 0.15)

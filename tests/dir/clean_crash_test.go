@@ -164,6 +164,7 @@ func contains(all []keptRecord, one keptRecord) bool {
 // The power goes out, or the process is killed, at every step of a Dir that compacts and
 // truncates in turns.
 func TestADirsCompactionSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	d := &cleanedDir{t: t, told: map[int64]keptRecord{}}

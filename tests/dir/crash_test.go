@@ -318,6 +318,7 @@ func requireHeld(t testing.TB, l *seglog.Log, c claim, what string) {
 
 // A crash at any operation of a Dir leaves what its user was told, of every partition.
 func TestADirSurvivesACrashAtEveryOperation(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	d := &dirDriver{t: t, claims: &claims{partitions: map[string]*claim{}}}
@@ -347,6 +348,7 @@ func TestADirSurvivesACrashAtEveryOperation(t *testing.T) {
 // K108, K110: every call fails once, in every way it can. What was promised holds, and
 // nothing stays open.
 func TestNoFailureCostsADirWhatItHolds(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	n := 0
 	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), func(disk *logtest.Disk) {

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -64,6 +65,7 @@ func requireReplayed(t testing.TB, disk *logtest.Disk, told map[string]claim, wh
 }
 
 func TestAJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	requireEveryPowerCutSurvived(t, (*dirDriver).runJournaled)
 }
@@ -121,6 +123,7 @@ func requireEveryFailureSurvived(t *testing.T, run func(*dirDriver, *logtest.Dis
 }
 
 func TestAReplaySurvivesAPowerCutAtEveryOperation(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	disk, d := journaled(t, "a", "b")
 	cut := powerCut(disk)

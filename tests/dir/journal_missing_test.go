@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -69,6 +70,7 @@ func TestTheJournalIsKeptForAMissingPartition(t *testing.T) {
 }
 
 func TestAKeptJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
+	effort.Slow(t)
 	disk := withoutB(t)
 	var cuts []*logtest.Disk
 	disk.OnOp(func(logtest.Op) { cuts = append(cuts, powerCut(disk)) })

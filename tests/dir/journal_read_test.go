@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/remote"
@@ -43,6 +44,7 @@ func TestAReaderLeavesTheJournalOfARunningWriterUnread(t *testing.T) {
 }
 
 func TestRecoverAndAPreviewOfARepairSeeTheJournalsRecords(t *testing.T) {
+	effort.Slow(t)
 	disk, _ := journaled(t, "a")
 	cut := powerCut(disk)
 	_, err := seglog.Recover(t.Context(), "logs/a-0", "copy", seglog.RecoverOptions{FS: cut.FS()})

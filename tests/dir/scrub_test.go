@@ -18,6 +18,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
@@ -58,6 +59,7 @@ func damagedBases(d *seglog.Dir) (bases []int64) {
 }
 
 func TestTheScrubFindsDamageThatARepairClears(t *testing.T) {
+	effort.Slow(t)
 	for _, c := range []struct {
 		name, suffix string
 		base         int64
@@ -113,6 +115,7 @@ func TestTheScrubSkipsAPartitionThatHasLostASegment(t *testing.T) {
 }
 
 func TestDamageIsListedUntilItIsRepairedOrGone(t *testing.T) {
+	effort.Slow(t)
 	meet := map[string]func(*testing.T, *seglog.Dir, *seglog.Log){
 		"read": func(t *testing.T, _ *seglog.Dir, l *seglog.Log) {
 			_, err := l.Get(14)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -205,6 +206,7 @@ func requireSurvived(t *testing.T, disk *logtest.Disk, want answers, what string
 }
 
 func TestPackingSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	h, want := crashable(t)
 	h.reopen()
@@ -219,6 +221,7 @@ func TestPackingSurvivesAPowerCut(t *testing.T) {
 }
 
 func TestACutInsideAPackedBatchSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	h, want := crashable(t)
 	h.reopen()

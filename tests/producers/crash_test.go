@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -337,6 +338,7 @@ func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
 
 // The same when any call of the file system fails, once.
 func TestNoFailureLosesAProducersBatch(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	opts := testkit.Small
 	opts.SegmentBytes = 700

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -245,6 +246,7 @@ func eachState(t *testing.T, test func(t *testing.T, f flippable)) {
 // contradicts are a lower epoch of the first batch of all and a higher one of the
 // last.
 func TestEveryFlippedBitOfALogIsFound(t *testing.T) {
+	effort.Slow(t)
 	eachState(t, func(t *testing.T, f flippable) {
 		names := f.files(t, ".log")
 		if f.killed {
@@ -328,6 +330,7 @@ func startsOf(t *testing.T, content []byte) (starts []int) {
 // batch, or a timestamp that is still not below any of the records up to its offset,
 // or an offset in the time index that still is of the same batch, or of an older one.
 func TestNoFlippedBitOfAnIndexChangesAnAnswer(t *testing.T) {
+	effort.Slow(t)
 	eachState(t, func(t *testing.T, f flippable) {
 		for _, name := range f.files(t, "index") {
 			flips, silent := 0, 0
@@ -348,6 +351,7 @@ func TestNoFlippedBitOfAnIndexChangesAnAnswer(t *testing.T) {
 // A flip of the timestamp that stands for a segment has nothing removed for its age,
 // and hides nothing.
 func TestAFlippedTimestampOfAnIndexRemovesNothing(t *testing.T) {
+	effort.Slow(t)
 	f := flippable{disk: logtest.NewDisk(logtest.DiskOptions{}), opts: seglog.Options{SegmentIndexBytes: 64}}
 	l := f.open(t, f.disk, false)
 	now := time.Now().UnixMilli()
@@ -401,6 +405,7 @@ func TestALogThatEndsElsewhereThanWhenItWasClosedIsRefused(t *testing.T) {
 
 // Every bit of the state file is under a checksum, and there is a second one.
 func TestAFlippedBitOfTheStateFileIsFoundAndCostsNothing(t *testing.T) {
+	effort.Slow(t)
 	eachState(t, func(t *testing.T, f flippable) {
 		for _, name := range []string{"seglog.state", "seglog.state.copy"} {
 			f.eachFlip(t, name, func(p flip) {
@@ -420,6 +425,7 @@ func TestAFlippedBitOfTheStateFileIsFoundAndCostsNothing(t *testing.T) {
 // the last stable offset (bytes 26 to 33), which tells a broker when to stop looking
 // for more entries. Within bounds neither is contradicted by anything in the log.
 func TestFlippedBitsOfTransactionFiles(t *testing.T) {
+	effort.Slow(t)
 	f := flippable{disk: logtest.NewDisk(logtest.DiskOptions{})}
 	dir := testkit.Kafka("4.3.1", "compacted-txn-0")
 	entries, err := os.ReadDir(dir)

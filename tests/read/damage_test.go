@@ -160,6 +160,7 @@ func TestABaseOffsetThatMovesWithinAGapCannotBeTold(t *testing.T) {
 // Whatever bits are flipped, no read hangs, and none gives a record that is not what
 // was appended under that offset.
 func TestNoReadOfADamagedLogGivesAWrongRecordOrNeverEnds(t *testing.T) {
+	effort.Slow(t)
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 2000, IndexIntervalBytes: 150})
 	const end = 150
 	value := func(offset int64) string { return fmt.Sprint("value of ", offset) }

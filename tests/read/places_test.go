@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -40,6 +41,7 @@ func requireSameAnswers(t testkit.TB, remembering, plain *seglog.Log, random *ra
 // Whatever a log is made of, a record is the same whether its place is remembered or
 // the batches before it are walked over.
 func TestARememberedPlaceHoldsTheRecordThatWalkingFinds(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -247,6 +249,7 @@ func TestRepeatedGetsKeepTheLimitOfDecompression(t *testing.T) {
 
 // With more batches than the cache has room for, it keeps the positions of groups of records.
 func TestLookUpsInGroupsFindTheSame(t *testing.T) {
+	effort.Slow(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 1, SegmentBytes: 200_000, LookupBytes: 9000})
 	for range 40 {

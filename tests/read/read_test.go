@@ -484,6 +484,9 @@ func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
 // Bad input: a decompression bomb. At full size, 260 MiB of zeros in one batch, which is more
 // than the codec's default limit.
 func TestADecompressionBombIsRefused(t *testing.T) {
+	if effort.Race {
+		t.Skip("too slow under the race detector")
+	}
 	t.Parallel()
 	b := record.NewBuilder(record.BuilderOptions{Codec: record.Zstd})
 	opts := testkit.Quick
@@ -526,6 +529,7 @@ func TestADecompressionBombIsRefused(t *testing.T) {
 
 // K059
 func TestReturnedRecordsStayAsTheyWere(t *testing.T) {
+	effort.Slow(t)
 	for _, codec := range []record.Codec{record.None, record.LZ4, record.Zstd} {
 		t.Run(codec.String(), func(t *testing.T) {
 			opts := testkit.Dense

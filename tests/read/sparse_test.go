@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
 )
@@ -17,6 +18,9 @@ import (
 // Only their headers take space: their checksum is that of zeros, and since it
 // does not cover the base offset it is the same for all.
 func TestASegmentOfTwoGiBIsReadRecoveredAndRolled(t *testing.T) {
+	if effort.Race {
+		t.Skip("too slow under the race detector")
+	}
 	t.Parallel()
 	const (
 		target = 2147483547

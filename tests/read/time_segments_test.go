@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 // The timestamps rise slowly, and some are far in the past or the future.
 func TestALookupByTimeAmongManySegmentsEqualsASearchOfAllRecords(t *testing.T) {
+	effort.Slow(t)
 	opts, random := testkit.Quick, rand.New(rand.NewPCG(1, 2))
 	l := testkit.OpenLog(t, t.TempDir(), opts)
 	var times []int64 // by offset

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -81,6 +82,7 @@ func TestCheckA_TheLastBytesAreCutOff(t *testing.T) {
 // named, and costs one record. Of an active segment whose process was killed it is
 // not known: the log ends at the damage, and all behind is set aside in a file.
 func TestCheckB_AByteIsFlippedInTheMiddle(t *testing.T) {
+	effort.Slow(t)
 	eachEnd(t, func(t *testing.T, dir string) {
 		bad := testkit.BatchesOf(t, dir, 0)[5]
 		testkit.Edit(t, testkit.SegmentFile(dir, 0, ".log"), func(b []byte) []byte {

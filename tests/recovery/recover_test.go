@@ -135,6 +135,7 @@ func TestZerosBehindTheLastBatchAreCut(t *testing.T) {
 
 // K041
 func TestOneFlippedBitCostsOneBatchOfASealedSegment(t *testing.T) {
+	effort.Slow(t)
 	dir := testkit.SealedAndActive(t, 1000)
 	path := testkit.SegmentFile(dir, 0, ".log")
 	batches := testkit.BatchesOf(t, dir, 0)
@@ -343,6 +344,7 @@ func TestHeadersThatLieAreErrorsAndCostNoMemory(t *testing.T) {
 // leader epoch is under the checksum; a base offset that does not fit the segment
 // is found all the same, a smaller change of it cannot be.
 func TestAFlippedBitAnywhereLeavesTheOtherBatchesReadable(t *testing.T) {
+	effort.Slow(t)
 	for byteAt := range record.HeaderSize {
 		if !effort.Tries(byteAt) {
 			continue
@@ -811,6 +813,7 @@ func TestOfTwoBatchesThatContradictEachOtherNoneIsKept(t *testing.T) {
 // A failed sync may have left what is seen here in memory only, and nobody would write it
 // again but Repair, which marks it as durable.
 func TestWhatAFailedSyncLeftInMemoryIsWrittenAgainByRepair(t *testing.T) {
+	effort.Slow(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS()}
 	l, err := seglog.Open("log", opts)

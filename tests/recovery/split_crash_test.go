@@ -9,12 +9,14 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
 // KIP-263: a segment with more offsets than its indexes can tell is split when it is
 // recovered. The power goes out before every step of it.
 func TestASplitSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	const far = math.MaxInt32
 	for _, row := range []struct {
 		name     string

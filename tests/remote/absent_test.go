@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -118,6 +119,7 @@ func TestTheJournalIsKeptForAnEmptyMountPoint(t *testing.T) {
 }
 
 func TestARepairFetchesAnAbsentPartition(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w, want := withCold(t)
 		w.remove("data/cold-0")

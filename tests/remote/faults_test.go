@@ -111,10 +111,12 @@ func requireOnlyNeeded(t *testing.T, store *simstore.Store) {
 }
 
 func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
+	effort.Slow(t)
 	failEachRequest(t, 14, false, effort.Size(211, 1))
 }
 
 func TestEveryPromisedPointOfTieredTopicsSurvivesAFaultAtAnyRequest(t *testing.T) {
+	effort.Slow(t)
 	failEachRequest(t, 8, true, effort.Size(601, 3)) // two or three kinds of faults at each request
 }
 
@@ -141,10 +143,12 @@ func failEachRequest(t *testing.T, steps int, tiered bool, every int) {
 // Here faults come in runs that outlast the retries, so that the writer gives an entry up while it
 // may still succeed.
 func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
+	effort.Slow(t)
 	failRandomly(t, false, effort.Size(2, 200))
 }
 
 func TestEveryPromisedPointOfTieredTopicsSurvivesRandomFaults(t *testing.T) {
+	effort.Slow(t)
 	failRandomly(t, true, effort.Size(1, 40))
 }
 
@@ -177,6 +181,7 @@ func failRandomly(t *testing.T, tiered bool, seeds int) {
 }
 
 func TestARestoreSurvivesAFaultAtAnyRequest(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		for range 25 {
@@ -213,6 +218,7 @@ func TestARestoreSurvivesAFaultAtAnyRequest(t *testing.T) {
 
 // A power loss leaves a directory that does not open, or the whole copy. A second restore completes it.
 func TestARestoreSurvivesAPowerLoss(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		for range 6 {

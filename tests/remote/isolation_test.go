@@ -18,6 +18,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
@@ -228,6 +229,7 @@ func TestCloseReportsRecordsThatCouldNotBeShipped(t *testing.T) {
 }
 
 func TestNoPointHasHalfATransactionOfAnUnreadablePartition(t *testing.T) {
+	effort.Slow(t)
 	open := func(w *world, policy seglog.SyncPolicy) *txn.Coordinator {
 		groups, err := offsetslog.Open(w.Dir, offsetslog.Options{Partitions: 1})
 		require.NoError(w, err)

@@ -36,6 +36,7 @@ func (s *switchable) Create(ctx context.Context, key string, body io.Reader, siz
 
 // The backlog is larger than an entry and than a pack, and lies in more files than a shipment keeps open.
 func TestALargeBacklogCatchesUpInLittleMemory(t *testing.T) {
+	effort.Slow(t)
 	root := t.TempDir()
 	directory, err := remote.NewDirectory(filepath.Join(root, "store"), nil)
 	require.NoError(t, err)
@@ -88,6 +89,7 @@ func TestALargeBacklogCatchesUpInLittleMemory(t *testing.T) {
 
 // With the default settings, a burst of entries, then one a second, and then a change every few minutes.
 func TestTheDefaultWindowKeepsADay(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) {
 			defaults(o)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/remote"
 )
@@ -62,6 +63,7 @@ func TestANewPartitionReplacesAOneTimeBackupOnlyAfterADeletion(t *testing.T) {
 }
 
 func TestARepairFetchesFromAOneTimeBackup(t *testing.T) {
+	effort.Slow(t)
 	dir, store := backedUpOnce(t)
 	partition := filepath.Join(dir, "orders-0")
 	require.NoError(t, os.Remove(testkit.SegmentFile(partition, 10, ".log")))

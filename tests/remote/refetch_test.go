@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -88,6 +89,7 @@ func (w *world) lose(loss string) {
 }
 
 func TestAnOpenFetchesLostFiles(t *testing.T) {
+	effort.Slow(t)
 	for name := range losses {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -194,6 +196,7 @@ func TestAShortSegmentIsNotCompletedFromBeforeATruncation(t *testing.T) {
 }
 
 func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
+	effort.Slow(t)
 	for name := range losses {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -218,6 +221,7 @@ func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
 }
 
 func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
+	effort.Slow(t)
 	for _, when := range []string{"active", "just rolled", "merged", "restarted"} {
 		t.Run(when, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -256,6 +260,7 @@ func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
 }
 
 func TestARepairWithoutTheStoreShipsNoLoss(t *testing.T) {
+	effort.Slow(t)
 	for _, segment := range []int{0, 1, -1} {
 		t.Run(fmt.Sprint(segment), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -276,6 +281,7 @@ func TestARepairWithoutTheStoreShipsNoLoss(t *testing.T) {
 
 // The history has compactions, truncations and deletions, whose results a fetch must not undo.
 func TestAnyLostSegmentOfARandomHistoryIsFetched(t *testing.T) {
+	effort.Slow(t)
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -386,6 +392,7 @@ func TestAStandaloneLogFetchesLostFiles(t *testing.T) {
 }
 
 func TestARepairFetchesWhatAnOpenLogHasLost(t *testing.T) {
+	effort.Slow(t)
 	for _, name := range []string{"first segment", "second segment", "last segment", "one .log file", "all segments"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

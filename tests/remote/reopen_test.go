@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
@@ -204,6 +205,7 @@ func TestAnAppendThatWaitsForTheStoreOutlastsAReindex(t *testing.T) {
 }
 
 func TestARepairWaitsForTheStoreWhileThePartitionIsOnline(t *testing.T) {
+	effort.Slow(t)
 	for _, sync := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := started(t, func(o *seglog.DirOptions) { o.Remote.Sync = sync })

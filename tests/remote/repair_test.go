@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
@@ -62,6 +63,7 @@ func damagedWorld(t *testing.T, change func(*seglog.DirOptions)) (w *world, reco
 }
 
 func TestARepairInAnOpenDirStopsNoOtherPartitionAndIsShipped(t *testing.T) {
+	effort.Slow(t)
 	for name, change := range map[string]func(*seglog.DirOptions){
 		"plain":   nil,
 		"journal": func(o *seglog.DirOptions) { o.Journal, o.Log.Sync = true, seglog.SyncAlways },
@@ -107,6 +109,7 @@ func TestARepairInAnOpenDirStopsNoOtherPartitionAndIsShipped(t *testing.T) {
 }
 
 func TestARepairOfASoundPartitionKeepsItOnline(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		l := w.log("orders", 0)
@@ -121,6 +124,7 @@ func TestARepairOfASoundPartitionKeepsItOnline(t *testing.T) {
 }
 
 func TestACancelledRepairBringsThePartitionBack(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w, records := damagedWorld(t, nil)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -134,6 +138,7 @@ func TestACancelledRepairBringsThePartitionBack(t *testing.T) {
 }
 
 func TestADeletionAndACloseWaitForARepair(t *testing.T) {
+	effort.Slow(t)
 	for name, do := range map[string]func(*world) error{
 		"delete": func(w *world) error { return w.DeletePartition("orders", 0) },
 		"close":  func(w *world) error { return w.Close() },

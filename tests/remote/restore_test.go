@@ -112,6 +112,7 @@ func TestADeletedTopicComesBackAlone(t *testing.T) {
 // Each object is removed, shortened and changed in turn. Verify must name it, and a restore must
 // fail or give the right result.
 func TestDamageToAnyObjectIsFoundAndNamed(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		for range 12 {

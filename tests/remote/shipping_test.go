@@ -67,6 +67,7 @@ func TestRequestsEndOnceTheCleanUpIsDone(t *testing.T) {
 
 // A slow partition gets a small extent each second. A restore must not need a request for each.
 func TestMergingKeepsTheRequestsOfARestoreFew(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) { defaults(o); o.Remote.Window = 10 * time.Minute })
 		for range effort.Size(1500, 5000) {

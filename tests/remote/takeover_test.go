@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/remote"
 )
@@ -191,6 +192,7 @@ func TestOfRacingWritersNoAcknowledgedRecordIsLost(t *testing.T) {
 }
 
 func TestGoingOnFromAnEarlierTimeKeepsTheLaterHistory(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		var promises []promise
@@ -299,6 +301,7 @@ func TestClientsOfAnEarlierPointSeeAHigherLeaderEpoch(t *testing.T) {
 
 // The old writer begins each entry as soon as the one before is stored.
 func TestATakeOverSucceedsAgainstAWriterThatNeverPauses(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		old := newWorld(t, 1, func(o *seglog.DirOptions) { syncRemote(o); defaults(o) })
 		old.store.Latency = 30 * time.Millisecond

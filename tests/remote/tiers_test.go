@@ -57,6 +57,7 @@ func (w *world) goOnFrom(p promise) *world {
 // Each writer takes the store over from one that stays idle, and keeps cleaning up. An earlier point uses
 // segments that retention or a deletion has dropped since.
 func TestEveryPromisedPointOfTieredTopicsSurvivesTakeOvers(t *testing.T) {
+	effort.Slow(t)
 	for seed := range uint64(effort.Size(1, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -136,6 +137,7 @@ func TestACopyWhoseSegmentsHaveExpiredDoesNotTakeTheStoreOver(t *testing.T) {
 
 // While a directory tiers, offloads and cleans up, it has no unsynced records. So a crash changes nothing.
 func TestTieredTopicsSurviveAPowerLossAtEveryOperation(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		type crash struct {
 			logtest.Crash
@@ -195,6 +197,7 @@ func requireWholeOrRefused(t *testing.T, disk *logtest.Disk, want picture) {
 
 // The disk becomes full at one operation of tiering, and stays full until the clean-up has passed.
 func TestTieredTopicsSurviveAFullDiskAtEveryOperation(t *testing.T) {
+	effort.Slow(t)
 	tried := 0
 	for at, reached := 1, true; reached; at += effort.Size(17, 1) {
 		synctest.Test(t, func(t *testing.T) {

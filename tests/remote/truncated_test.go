@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -116,6 +117,7 @@ func TestAFetchBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
 }
 
 func TestARepairBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
+	effort.Slow(t)
 	for _, c := range []struct {
 		truncations []int64
 		damaged     int64 // the offset

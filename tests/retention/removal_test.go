@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -367,6 +368,7 @@ func TestWhoDeletesFasterThanTheDiskWaitsForIt(t *testing.T) {
 // An append takes what retention is removing for synced. It is kept, whatever a power cut
 // brings back of that.
 func TestAnAppendBesideRetentionSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 	defer g.Open()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -123,6 +124,7 @@ func TestNothingDurableIsLostInAPowerCut(t *testing.T) {
 
 // Of what was stored in memory a disk may have any page, those of later appends too.
 func TestNothingDurableIsLostOfPagesInAnyMix(t *testing.T) {
+	effort.Slow(t)
 	opts := seglog.Options{SegmentBytes: 60_000, IndexIntervalBytes: 3000, SegmentIndexBytes: 1 << 10, AheadBytes: 8192}
 	crashAtEveryOperation(t, opts, 1, func(d *testkit.Driver) {
 		for i := range 11 {

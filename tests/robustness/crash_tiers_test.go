@@ -93,6 +93,7 @@ func offloadSegments(d *testkit.Driver, n int) {
 }
 
 func TestNoRecordIsInNeitherTierAfterAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	workloads := map[string]func(d *testkit.Driver){
 		"upload and local removal": func(d *testkit.Driver) {
 			offloadSegments(d, 4)
@@ -173,6 +174,7 @@ func TestNoRecordIsInNeitherTierAfterAPowerCut(t *testing.T) {
 // Each call fails once in every way, which includes a disk that is full from that call on. The process
 // keeps running until the clean-up has passed, and is then killed.
 func TestNoFailingCallLeavesARecordInNeitherTier(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d := tieredDriver(t, 1)

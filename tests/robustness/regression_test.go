@@ -18,6 +18,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
@@ -452,6 +453,7 @@ func TestGetBesideATruncationIsNotToldOfAGap(t *testing.T) {
 // An entry of an index that names another offset, in a neighbouring batch, says nothing of
 // what lies before it.
 func TestAFlippedOffsetOfAnIndexDoesNotChangeWhatATimeFinds(t *testing.T) {
+	effort.Slow(t)
 	flip := func(t *testing.T, path string, size, at int, from byte) {
 		testkit.Edit(t, path, func(b []byte) []byte {
 			for i := 0; i < len(b); i += size {
@@ -576,6 +578,7 @@ func TestALogThatWasCopiedHasItsNamesOnDiskOnceItIsOpen(t *testing.T) {
 }
 
 func TestALogWhoseDirectoryFailedToSyncOnceSurvivesAPowerCut(t *testing.T) {
+	effort.Slow(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 4096}
 	disk.Fail(logtest.Calls{Kind: logtest.SyncDir, Nth: 1}, io.ErrShortWrite)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
@@ -92,6 +93,7 @@ func TestABadObjectIsAnErrorThatNamesIt(t *testing.T) {
 }
 
 func TestNoFlippedBitGivesAWrongRecord(t *testing.T) {
+	effort.Slow(t)
 	w := newTwins(t, 2, 3_000)
 	w.write(60, 300)
 	w.offload()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 )
@@ -45,6 +46,7 @@ func inBackground(client *simstore.Client, disk *logtest.Disk) seglog.Options {
 }
 
 func TestAWriterThatNeverPausesDoesNotStopSnapshots(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := simstore.New()
 		store.Latency = 300 * time.Millisecond

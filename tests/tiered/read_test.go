@@ -8,9 +8,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 func TestReadsEqualThoseOfALocalLog(t *testing.T) {
+	effort.Slow(t)
 	for seed, maxBatch := range []int{300, 20_000, 90_000} {
 		w := newTwins(t, uint64(seed), int64(8*maxBatch))
 		w.write(300, maxBatch)
@@ -29,6 +31,7 @@ func TestReadsEqualThoseOfALocalLog(t *testing.T) {
 }
 
 func TestALookUpTakesOneRequestAfterTheIndex(t *testing.T) {
+	effort.Slow(t)
 	for seed, maxBatch := range []int{2_000, 40_000, 300_000} {
 		w := newTwins(t, uint64(2*seed), int64(30*maxBatch+200_000))
 		w.write(600, maxBatch)

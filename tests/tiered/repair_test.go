@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/remote"
@@ -34,6 +35,7 @@ func withDamagedCopy(t *testing.T, damage func([]byte) []byte) (*twins, seglog.S
 func flipOne(b []byte) []byte { return flipped(b, len(b)/2) }
 
 func TestARepairTakesADamagedSegmentFromTheStore(t *testing.T) {
+	effort.Slow(t)
 	for name, damage := range map[string]func([]byte) []byte{
 		"flipped": flipOne, "truncated": func(b []byte) []byte { return b[:len(b)/2] }, "empty": func(b []byte) []byte { return b[:0] },
 	} {
@@ -58,6 +60,7 @@ func TestARepairTakesADamagedSegmentFromTheStore(t *testing.T) {
 }
 
 func TestARepairRemovesRecordsOnlyIfItKnowsThatTheCopyIsBad(t *testing.T) {
+	effort.Slow(t)
 	for _, copyOf := range []func([]byte) []byte{flipOne, func([]byte) []byte { return nil }} {
 		w, bad := withDamagedCopy(t, flipOne)
 		opts := seglog.RepairOptions{Remote: refusing{w.client}, Apply: true}
@@ -82,6 +85,7 @@ func (refusing) Read(context.Context, string, int64, int64) (io.ReadCloser, erro
 }
 
 func TestARepairFromTheStoreCanBeRepeatedAfterACrash(t *testing.T) {
+	effort.Slow(t)
 	w, _ := withDamagedCopy(t, flipOne)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	files, err := os.ReadDir(w.tiered.Dir())
@@ -110,6 +114,7 @@ func TestARepairFromTheStoreCanBeRepeatedAfterACrash(t *testing.T) {
 }
 
 func TestARepairInAnOpenDirUsesItsStore(t *testing.T) {
+	effort.Slow(t)
 	opts := tieredOptions(simstore.New().Client(), 1<<20)
 	dirOpts := seglog.DirOptions{Remote: opts.Remote}
 	opts.Remote, opts.LocalRetentionBytes = seglog.RemoteOptions{}, -1

@@ -8,10 +8,12 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
 func TestATakeOverLeavesTieredSegmentsInTheStore(t *testing.T) {
+	effort.Slow(t)
 	w := newTwins(t, 1, 100_000)
 	w.opts.LocalRetentionBytes = 300_000
 	w.reopen()

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"os"
 	"runtime/debug"
+	"testing"
 
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
 )
@@ -60,4 +61,12 @@ func Long[T any](short, full T) T {
 		return full
 	}
 	return short
+}
+
+// Slow skips a test under the race detector, unless SEGLOG_RACE_SLOW is set. It is for tests that take long
+// there, and that do nearly all their work in one goroutine.
+func Slow(tb testing.TB) {
+	if Race && os.Getenv("SEGLOG_RACE_SLOW") == "" {
+		tb.Skip("slow under the race detector; set SEGLOG_RACE_SLOW to run it")
+	}
 }

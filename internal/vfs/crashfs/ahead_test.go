@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 )
@@ -49,6 +50,7 @@ func TestAWindowOfAFileIsTheFile(t *testing.T) {
 
 // A disk may have a page that was stored to later, and not one that was stored to before.
 func TestPagesOfAWindowAreLostInAnyMix(t *testing.T) {
+	effort.Slow(t)
 	fsys := crashfs.New(crashfs.Options{})
 	f, err := fsys.OpenFile("log", os.O_RDWR|os.O_CREATE, 0o644)
 	require.NoError(t, err)

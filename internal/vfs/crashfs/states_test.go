@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
 )
@@ -297,6 +298,7 @@ func TestTornWritesMissASectorOrAPage(t *testing.T) {
 }
 
 func TestMappedPagesAreKeptInAnyMix(t *testing.T) {
+	effort.Slow(t)
 	s := newScript(t, Options{})
 	f := s.file("f", 'D', 2*pageSize+100)
 	m, err := f.Map(10*pageSize, true)

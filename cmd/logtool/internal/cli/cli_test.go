@@ -22,6 +22,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 )
 
@@ -62,6 +63,9 @@ func useEmulator(t *testing.T, env *testscript.Env) error {
 // the tool. Besides testscript's commands they have those below. $KAFKA is the
 // folder of the directories that a real Kafka has written.
 func TestScript(t *testing.T) {
+	if effort.Race {
+		t.Skip("too slow under the race detector")
+	}
 	kafka, err := filepath.Abs("../../../../testdata/kafka")
 	require.NoError(t, err)
 	testscript.Run(t, testscript.Params{

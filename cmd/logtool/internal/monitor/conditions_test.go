@@ -18,6 +18,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server"
 )
@@ -67,6 +68,7 @@ func threeSegments(t *testing.T) string {
 }
 
 func TestAMissingSegmentIsReportedUntilItIsRepairedOrExpired(t *testing.T) {
+	effort.Slow(t)
 	for name, end := range map[string]func(*seglog.Dir) error{
 		"repair": func(d *seglog.Dir) error {
 			_, err := d.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
