@@ -43,7 +43,7 @@ type folder struct {
 	active string
 }
 
-// file is a file that the store has.
+// file is a file that the store has, or that the open of its log has written.
 type file struct {
 	// have describes the start of the local file. Its bytes have matched their checksums.
 	have []backup.Extent

@@ -11,7 +11,9 @@ import (
 
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/crc32c"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
@@ -59,6 +61,12 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 	}
 	d := r.folders[dir]
 	for name, f := range d.files {
+		// The open of a log may replace such a file, so afterwards a difference would not show damage.
+		if parsed, _ := layout.ParseFile(name); parsed.Kind != layout.Log {
+			if _, err := r.check(dir, name, 0, f.size); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		}
 		if f.modified.IsZero() {
 			local, err := r.Restore.OpenFile(dir, name)
 			if err != nil {
@@ -79,6 +87,11 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 	}
 	for name, f := range d.files {
 		if err := r.noteSettled(dir, name, f, log); err != nil {
+			return err
+		}
+	}
+	if log != nil {
+		if err := r.noteOwnFiles(dir); err != nil {
 			return err
 		}
 	}
@@ -126,7 +139,10 @@ func (r *replica) openLog(ctx context.Context, dir string, stored *backup.Folder
 // noteSettled records a file as the open of its log has left it. log is nil if the folder is none.
 func (r *replica) noteSettled(dir, name string, f *file, log *backup.Log) error {
 	if parsed, _ := layout.ParseFile(name); log != nil && parsed.Kind != layout.Log {
-		if _, err := r.check(dir, name, 0, f.size); err != nil { // the log has its own version, such as of its leader epochs
+		_, err := r.check(dir, name, 0, f.size)
+		if ignoreAbsent(err) != nil && parsed.Kind == layout.Snapshot && parsed.Base != log.End && parsed.Base <= log.RecoveryPoint {
+			return fmt.Errorf("%s: %w", name, err) // the log had no reason to write it
+		} else if err != nil { // the log has its own version, such as of its leader epochs
 			*f = file{size: unknown}
 			return nil
 		}
@@ -145,6 +161,27 @@ func (r *replica) noteSettled(dir, name string, f *file, log *backup.Log) error 
 	}
 	f.modified = info.ModTime()
 	return nil
+}
+
+// noteOwnFiles takes the checksums of the files that the open of a log has written, and that a writer would ship.
+func (r *replica) noteOwnFiles(dir string) error {
+	const maxBytes = 1 << 30
+	files := r.folders[dir].files
+	entries, err := r.fs.ReadDir(r.path(dir))
+	for _, e := range entries {
+		parsed, _ := layout.ParseFile(e.Name())
+		shipped := parsed.Kind == layout.Snapshot || parsed.Kind == layout.LeaderEpochCheckpoint || e.Name() == producerstate.RecentName
+		if f := files[e.Name()]; !shipped || parsed.State != layout.Live || f != nil && f.size != unknown {
+			continue
+		}
+		data, err := vfs.ReadFile(r.fs, r.path(dir, e.Name()), maxBytes)
+		if err != nil {
+			return err
+		}
+		size := int64(len(data))
+		files[e.Name()] = &file{size: size, have: []backup.Extent{{Size: size, CRC: crc32c.Sum(data)}}}
+	}
+	return err
 }
 
 // check compares a file with what is known of it, and the extents that overlap [from, to) with their checksums.

@@ -641,6 +641,41 @@ func TestDamageInTheCopyIsFetchedAgain(t *testing.T) {
 	}
 }
 
+// The open of a log writes some of its small files. Damage must not pass for that, and get shipped.
+func TestADamagedSnapshotInTheCopyIsNotTakenOver(t *testing.T) {
+	for _, idle := range []time.Duration{time.Second, window} { // before and after the standby has opened the log
+		for _, index := range []func(n int) int{func(int) int { return 0 }, func(n int) int { return n - 1 }} {
+			synctest.Test(t, func(t *testing.T) {
+				w := firstWriter(t, 1)
+				s, l := w.standby(), w.log("plain", 0)
+				for range 3 {
+					w.transact(l)
+					testkit.Roll(t, l)
+				}
+				w.write(l, 1)
+				w.ship()
+				want := w.look()
+				pass(idle)
+				names := slices.DeleteFunc(s.files("data/plain-0"), func(name string) bool { return !strings.HasSuffix(name, ".snapshot") })
+				path := "data/plain-0/" + names[index(len(names))]
+				info, err := s.disk.FS().Stat(path)
+				require.NoError(t, err)
+				data := s.read(path)
+				data[len(data)-1] ^= 0xff
+				require.NoError(t, s.disk.WriteFile(path, data))
+				require.NoError(t, s.disk.FS().SetModTime(path, info.ModTime()))
+				w.kill()
+				pass(3 * timeout)
+				require.True(t, s.writes(), "%v", s.obstacle())
+				require.Equal(t, want, s.look())
+				s.stop()
+				_, err = seglog.Verify(t.Context(), "data/plain-0", seglog.VerifyOptions{FS: s.disk.FS(), OnProblem: func(p seglog.Problem) { t.Error(p) }})
+				require.NoError(t, err)
+			})
+		}
+	}
+}
+
 func TestAStandbyRefusesWhatItWouldDestroy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refused := func(m *member, want error) {

@@ -76,7 +76,7 @@ var floors = map[string][]string{
 	"internal/properties":  {"fault", "record"},
 	"internal/topicconfig": {"fault", "internal/brokermeta", "internal/checkpoint", "internal/layout", "internal/properties", "internal/topicfile", "internal/vfs"},
 	"internal/scrub":       {"internal/layout", "internal/vfs", "internal/waiting", "verify"},
-	"internal/standby":     {"remote", "repair", "internal/backup", "internal/checkpoint", "internal/layout", "internal/resume", "internal/tier", "internal/vfs", "internal/waiting"},
+	"internal/standby":     {"remote", "repair", "internal/backup", "internal/crc32c", "internal/producerstate", "internal/checkpoint", "internal/layout", "internal/resume", "internal/tier", "internal/vfs", "internal/waiting"},
 	"internal/upkeep":      {"internal/layout", "internal/vfs"},
 	"": {"internal/standby", "internal/manifest", "internal/partitionlist", "internal/refetch", "internal/condition", "internal/scrub", "internal/tier", "internal/trace", "remote", "internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
 		"internal/handles", "internal/topicconfig", "internal/topicfile", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
