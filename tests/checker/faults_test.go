@@ -283,8 +283,18 @@ func (w *world) loseSegmentDuringOutage() {
 	p := oneOf(w.random, partition{plain, 0}, partition{ledger, 0})
 	segments := w.stopWithSegments(p, 3)
 	w.removeSegment(oneOf(w.random, segments[1:len(segments)-1]...))
+	// A start that leaves --sync remote during an outage must end every transaction, and fails if it cannot.
+	mayRefuse := w.sync == "remote" && p.topic == ledger
 	w.beginOutage()
-	w.start()
+	if !mayRefuse {
+		w.start()
+	} else if !w.tryStart() {
+		w.store.set(storeWorks)
+		w.start()
+		w.progress(producer, teller)
+		w.auditServer("the server after a refused start")
+		return
+	}
 	w.requireNotServed(p)
 	w.awaitOffline(p)
 	if oneOf(w.random, true, false) {
