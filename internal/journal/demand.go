@@ -38,7 +38,6 @@ const (
 
 // demand measures how much the logs would gain from a shared sync. Journal.mu guards it.
 type demand struct {
-	waiting  int       // the number of logs that wait for a sync now
 	since    time.Time // the start of the period
 	shared   int       // the shared waits of the period
 	watching bool      // the goroutine that retires the journal is running
@@ -46,7 +45,6 @@ type demand struct {
 
 // streamDemand is the share of one log in demand. Journal.mu guards it.
 type streamDemand struct {
-	waiters   int
 	countedIn time.Time // the period of the last shared wait
 	countedAt int64     // the durable offset at that wait
 }
@@ -55,20 +53,24 @@ type streamDemand struct {
 // returns true, the caller must call EndWait afterwards. s must not be nil.
 func (s *Stream) BeginWait(durable, bytes int64) bool {
 	j := s.journal
-	if !j.onDemand || bytes > onDemandBytes || j.wanted.Load() {
+	if !j.onDemand || bytes > onDemandBytes {
 		return false
 	}
-	j.mu.Lock()
-	s.demand.waiters++
-	if s.demand.waiters == 1 {
-		j.demand.waiting++
+	first := s.waiters.Add(1) == 1
+	if first {
+		j.waiting.Add(1)
 	}
+	if j.wanted.Load() {
+		return true
+	}
+	j.mu.Lock()
+	waiting := j.waiting.Load()
 	// Callers that share one sync of their log count once.
-	if j.demand.waiting >= several && s.demand.countedAt != durable {
+	if waiting >= several && s.demand.countedAt != durable {
 		s.demand.countedAt = durable
 		j.countLocked(s)
 	}
-	yield := j.phase == idle && j.demand.waiting == several-1 && s.demand.waiters == 1
+	yield := j.phase == idle && waiting == several-1 && first
 	j.mu.Unlock()
 	// A goroutine keeps its processor during a short fsync. With two processors, a third log would never
 	// begin to wait at the same time, however many are ready to.
@@ -80,11 +82,8 @@ func (s *Stream) BeginWait(durable, bytes int64) bool {
 
 // EndWait ends what BeginWait began.
 func (s *Stream) EndWait() {
-	s.journal.mu.Lock()
-	defer s.journal.mu.Unlock()
-	s.demand.waiters--
-	if s.demand.waiters == 0 {
-		s.journal.demand.waiting--
+	if s.waiters.Add(-1) == 0 {
+		s.journal.waiting.Add(-1)
 	}
 }
 

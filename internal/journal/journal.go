@@ -51,7 +51,8 @@ type Journal struct {
 	written atomic.Int64 // the number of the last group that was synced or abandoned
 	entries atomic.Int64 // number of entries added so far
 	stopped atomic.Bool
-	wanted  atomic.Bool // this period has had enough demand, so further waits are not counted
+	waiting atomic.Int64 // on demand: the number of logs that wait for a sync now
+	wanted  atomic.Bool  // this period has had enough demand, so further waits are not counted
 
 	mu         sync.Mutex // never held during I/O
 	phase      phase

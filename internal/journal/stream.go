@@ -28,6 +28,7 @@ type Stream struct {
 	syncLog func() error
 
 	safe    atomic.Int64
+	waiters atomic.Int64        // the callers between BeginWait and EndWait
 	checked atomic.Int64        // the segment existed after the group with this number was written
 	current atomic.Pointer[tag] // the tag of the segment whose writes are being copied
 
