@@ -157,7 +157,8 @@ func RefuseBackup(a *app.App, path string) error {
 func RefuseUnfinished(a *app.App, path string) error {
 	for _, dir := range []string{path, filepath.Join(path, "..")} {
 		if exists(a, filepath.Join(dir, layout.RestoringName)) {
-			return app.Hint(fmt.Errorf("the restore into %s has not finished", dir), "run the restore again; it continues where it stopped")
+			return app.Hint(fmt.Errorf("the restore into %s has not finished, or it is a standby's copy", dir),
+				"for a standby, use the writer's kafka:// address or the store's URL, or serve it with --standby; otherwise run the restore again, which continues where it stopped")
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ type standbyFlags struct {
 func (f *standbyFlags) add(cmd *cobra.Command) {
 	f.timeout = 6 * time.Second
 	cmd.Flags().BoolVar(&f.on, "standby", false, "follow --remote, and serve when its writer stops or is silent")
-	cmd.Flags().Var((*app.AgeFlag)(&f.timeout), "standby-timeout", "how long the writer may be silent")
+	cmd.Flags().Var((*app.AgeFlag)(&f.timeout), "standby-timeout", "how long the writer may be silent, from 300ms to 1h")
 }
 
 func (s *serve) checkStandby(cmd *cobra.Command) error {
