@@ -316,6 +316,7 @@ func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
 }
 
 func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		s := w.standby()
@@ -572,6 +573,7 @@ func TestOfServersThatStartTogetherOneWrites(t *testing.T) {
 
 // The standby is killed, or its request fails, at each request of its takeover in turn.
 func TestATakeoverSurvivesAFaultAtAnyRequest(t *testing.T) {
+	effort.Slow(t)
 	for _, fault := range []simstore.Fault{simstore.Kill, simstore.KillAfter, simstore.Fail, simstore.FailAfter, simstore.Late} {
 		for n, reached := int64(0), true; reached; n++ {
 			synctest.Test(t, func(t *testing.T) {
@@ -774,6 +776,7 @@ func TestAStandbyDownloadsEachByteOnceAndTakesOverWithoutReadingThem(t *testing.
 
 // The power fails at disk operations of a replaced writer that returns, follows and takes over again.
 func TestAStandbySurvivesAPowerLossAtAnyOperation(t *testing.T) {
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		s := w.standby()
