@@ -91,7 +91,7 @@ func RefuseBackup(entries []fs.DirEntry) error {
 		case layout.BackupManifestName, layout.BackupLockName, layout.StoreLockName:
 			return fmt.Errorf("%w: it is a backup; use Restore, and open the result", fault.ErrNotALog)
 		case layout.RestoringName:
-			return fmt.Errorf("%w: a restore into it has not finished; run the restore again", fault.ErrNotALog)
+			return fmt.Errorf("%w: a restore into it has not finished, or it is a standby's copy; run the restore again, or start the standby", fault.ErrNotALog)
 		}
 	}
 	return nil
