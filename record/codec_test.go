@@ -450,7 +450,7 @@ func TestZstdFramesOfOtherWritersAreRead(t *testing.T) {
 // K123: small data that unpacks to much, or says so, costs an error and not memory.
 func TestDecompressionBombsAreRefused(t *testing.T) {
 	if effort.Race {
-		t.Skip("too slow under the race detector")
+		t.Skip("too slow under the race detector; CI runs it with the plain tests")
 	}
 	zeros := make([]byte, 1<<20)
 	var gz bytes.Buffer

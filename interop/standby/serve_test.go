@@ -249,7 +249,7 @@ func TestWrongFlagsAndStoresAreRefused(t *testing.T) {
 // Release 0.4.0 is the last one without standbys.
 func TestTheLastReleaseSharesAStoreWithStandbys(t *testing.T) {
 	if interop.Size(0, 1) == 0 {
-		t.Skip("part of .ci/long")
+		t.Skip("part of .ci/long, because it compiles the release")
 	}
 	commit := regexp.MustCompile(`(?m)^(\w+) 0\.4\.0$`).FindStringSubmatch(read(t, ".ci/releases"))[1]
 	source, release := t.TempDir(), interop.Path("target", "logtool-0.4.0.exe")

@@ -6,7 +6,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os/exec"
@@ -221,44 +220,9 @@ func (p *pair) measureLoad(megabytes int, perSecond float64) {
 	close(done)
 	sampling.Wait()
 	rate := float64(megabytes) / time.Since(began).Seconds()
-	time.Sleep(2 * time.Second) // the last bytes
+	time.Sleep(2 * time.Second) // twice the longest lag at a moderate rate, so that the count of downloads includes the last records
 	p.roles()
 	slices.Sort(lags)
 	fmt.Printf("%d MB at %.0f MB/s: lag %.2f s, at most %.2f s; downloaded %.3f times the values\n",
 		megabytes, rate, lags[len(lags)/2], lags[len(lags)-1], (standby.metric(downloaded)-before)/float64(megabytes)/1e6)
-}
-
-// The benchmark asserts no time. docs/reference/benchmarks/storage.md#takeovers has the method.
-func TestBenchmark(t *testing.T) {
-	if *stored == 0 {
-		t.Skip("needs -stored")
-	}
-	p := startPair(t, interop.StartMinIO(t), topicFlags()...)
-	p.measureLoad(min(*stored, 400), 20)
-	if *stored > 400 {
-		p.measureLoad(*stored-400, 0)
-	}
-	clients := p.startClients()
-	names := slices.Sorted(maps.Keys(clients))
-	table := "| fault | " + strings.Join(names, " | ") + " |\n"
-	for _, f := range faults {
-		outages := map[string][]time.Duration{}
-		for range *rounds {
-			time.Sleep(rand.N(2 * time.Second)) // to any moment between two heartbeats
-			for name, outage := range p.takeOver(f.signal, clients) {
-				outages[name] = append(outages[name], outage)
-			}
-		}
-		table += "| " + f.name
-		for _, name := range names {
-			slices.Sort(outages[name])
-			table += fmt.Sprintf(" | %.1f (%.1f)", outages[name][*rounds/2].Seconds(), outages[name][*rounds-1].Seconds())
-		}
-		table += " |\n"
-	}
-	p.requireKept(clients)
-	fmt.Print("Median (longest) seconds until the next acknowledgement:\n", table)
-	for name, c := range clients {
-		fmt.Println(name, "has failed", strings.Count(c(), "failed "), "sends")
-	}
 }

@@ -485,7 +485,7 @@ func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
 // than the codec's default limit.
 func TestADecompressionBombIsRefused(t *testing.T) {
 	if effort.Race {
-		t.Skip("too slow under the race detector")
+		t.Skip("too slow under the race detector; CI runs it with the plain tests")
 	}
 	t.Parallel()
 	b := record.NewBuilder(record.BuilderOptions{Codec: record.Zstd})

@@ -19,7 +19,7 @@ import (
 // does not cover the base offset it is the same for all.
 func TestASegmentOfTwoGiBIsReadRecoveredAndRolled(t *testing.T) {
 	if effort.Race {
-		t.Skip("too slow under the race detector")
+		t.Skip("too slow under the race detector; CI runs it with the plain tests")
 	}
 	t.Parallel()
 	const (

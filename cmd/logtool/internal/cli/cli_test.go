@@ -64,7 +64,7 @@ func useEmulator(t *testing.T, env *testscript.Env) error {
 // folder of the directories that a real Kafka has written.
 func TestScript(t *testing.T) {
 	if effort.Race {
-		t.Skip("too slow under the race detector")
+		t.Skip("too slow under the race detector; CI runs it with the plain tests")
 	}
 	kafka, err := filepath.Abs("../../../../testdata/kafka")
 	require.NoError(t, err)
