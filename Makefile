@@ -1,4 +1,4 @@
-VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/version.go)
+VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/base/version/version.go)
 
 # The first run compiles GoReleaser. To use an installed one: make dist GORELEASER=goreleaser
 GORELEASER ?= go run github.com/goreleaser/goreleaser/v2@v2.11.2

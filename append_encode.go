@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seglog/seglog/internal/linger"
+	"github.com/seglog/seglog/internal/engine/linger"
 	"github.com/seglog/seglog/record"
 )
 

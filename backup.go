@@ -12,11 +12,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )

@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/standby"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/standby"
 )
 
 // This file has the calls for a warm standby.

@@ -12,12 +12,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/manifest"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/scrub"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/engine/scrub"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )

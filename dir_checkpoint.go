@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -17,7 +17,7 @@ import (
 // a log that a broker wrote has no other record of these offsets. The following rules keep the
 // checkpoints and the state files consistent:
 //
-//   - If no broker has loaded a log since its state file was written (see internal/logfiles), the log
+//   - If no broker has loaded a log since its state file was written (see internal/engine/logfiles), the log
 //     uses the state file. That file is written on every change, whereas the checkpoints may be a
 //     minute old.
 //   - Otherwise the log uses the more conservative value of the two sources: the lower recovery point

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/condition"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
 // This file lists, counts and loads the partitions of a Dir.

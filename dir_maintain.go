@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/upkeep"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/upkeep"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/internal/waiting"
 )
 
 // This file has the background work of a Dir: retention, compaction, syncs, and the reserve of disk space.

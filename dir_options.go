@@ -9,14 +9,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/handles"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/topicconfig"
-	"github.com/seglog/seglog/internal/topicfile"
+	"github.com/seglog/seglog/internal/engine/handles"
+	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/topicfile"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -376,7 +376,7 @@ func brokerNames(err error, names map[string]string) []error {
 }
 
 // The rest of this file applies the settings that a directory remembers to the options that a start omits.
-// internal/topicconfig/remembered.go decides which of them apply.
+// internal/engine/topicconfig/remembered.go decides which of them apply.
 
 // readRemembered returns the stored settings. It ignores a damaged file, which adoptSettings reports.
 func (d *Dir) readRemembered() topicfile.Content {

@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/deletions"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // This file deletes partitions, and tells a partition from an earlier one of the same name.

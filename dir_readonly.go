@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
 // This file opens and refreshes a read-only Dir.

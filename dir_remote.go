@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/internal/waiting"
 )
 
 // This file starts and stops the shipping of a Dir, and reports its state.

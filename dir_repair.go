@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/scrub"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 	"github.com/seglog/seglog/verify"
 )

@@ -3,7 +3,7 @@ package seglog
 import (
 	"fmt"
 
-	"github.com/seglog/seglog/internal/journal"
+	"github.com/seglog/seglog/internal/engine/journal"
 )
 
 // This file shares open files, free space and the journal among the partitions.

@@ -3,8 +3,8 @@ package seglog
 import (
 	"errors"
 
-	"github.com/seglog/seglog/internal/deletions"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/condition"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/scrub"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/segment"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 )
 
 // A reader tries again while another process changes the damaged file, but not for ever.

@@ -11,11 +11,11 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/compaction"
-	"github.com/seglog/seglog/internal/lookup"
-	"github.com/seglog/seglog/internal/replay"
-	"github.com/seglog/seglog/internal/segmentset"
-	"github.com/seglog/seglog/internal/tier"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/compaction"
-	"github.com/seglog/seglog/internal/handles"
-	"github.com/seglog/seglog/internal/leaderepoch"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/retention"
-	"github.com/seglog/seglog/internal/rewrite"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/handles"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/rewrite"
+	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/segment"
 )
 

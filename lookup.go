@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seglog/seglog/internal/keyindex"
-	"github.com/seglog/seglog/internal/lookup"
-	"github.com/seglog/seglog/internal/segmentset"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/keyindex"
+	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

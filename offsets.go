@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/manifest"
-	"github.com/seglog/seglog/internal/segmentset"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
 

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/manifest"
-	"github.com/seglog/seglog/internal/refetch"
-	"github.com/seglog/seglog/internal/scrub"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/scrub"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/refetch"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/files/producerstate"
 )
 
 // This file has the copy of the producers and the leader epochs that is read without the append lock.

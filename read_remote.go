@@ -8,9 +8,9 @@ import (
 	"io"
 	"slices"
 
-	"github.com/seglog/seglog/internal/lookup"
-	"github.com/seglog/seglog/internal/replay"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/retention"
-	"github.com/seglog/seglog/internal/rewrite"
-	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/rewrite"
+	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )

@@ -3,7 +3,7 @@ package seglog
 import (
 	"fmt"
 
-	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/engine/retention"
 )
 
 // This file has the holds that prevent the deletion of records.

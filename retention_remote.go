@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/manifest"
-	"github.com/seglog/seglog/internal/retention"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/manifest"
-	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/seglog/seglog/internal/keyindex"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/engine/keyindex"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
 

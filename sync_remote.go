@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/store/backup"
 )
 
 // This file tracks how much of a log the remote store has, and has the ways to wait for the store.

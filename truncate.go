@@ -6,11 +6,11 @@ import (
 	"io"
 	"slices"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/manifest"
-	"github.com/seglog/seglog/internal/rewrite"
-	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/engine/rewrite"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

@@ -8,7 +8,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

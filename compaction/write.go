@@ -7,7 +7,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

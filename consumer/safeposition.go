@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 )
 
 var (

@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/internal/mirror"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/cluster/mirror"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/internal/cluster/mirror"
 )
 
 func (s *source) Positions(context.Context) (mirror.Log, error) {

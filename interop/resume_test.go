@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog/internal/resume"
+	"github.com/seglog/seglog/internal/files/resume"
 )
 
 // startOverResumePoints starts the broker on a partition with files named as resume points. It must

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/record"
 )
 

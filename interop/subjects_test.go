@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog/internal/x500"
+	"github.com/seglog/seglog/internal/broker/x500"
 )
 
 func randomSubject(t *testing.T, random *rand.Rand) []byte {

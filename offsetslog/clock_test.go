@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/internal/files/deletions"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 )
 
 // Protocol is an assignment protocol that a member supports, with its metadata. For consumers, Name is

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/record"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/offsetslog/internal/rewinds"
 	"github.com/seglog/seglog/record"
 )

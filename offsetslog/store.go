@@ -11,8 +11,8 @@ import (
 	"weak"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/topicfile"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/offsetslog/internal/rewinds"
 )
 

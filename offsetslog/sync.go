@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 )
 
 // SyncRequest asks for a member's assignment.

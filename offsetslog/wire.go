@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
 // ErrUndecodable means that the key or value of a record is not in a format that this package knows.

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/base/crc32c"
 )
 
 // Byte positions of the header fields of a magic 2 batch. They are part of the on-disk format and

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/base/crc32c"
 )
 
 // Producer identifies the idempotent producer of a batch.

@@ -1,6 +1,6 @@
 package record
 
-import "github.com/seglog/seglog/internal/crc32c"
+import "github.com/seglog/seglog/internal/base/crc32c"
 
 // A producer that does not wait writes one record per batch. A scan of such a log spends most of its time
 // on the batches, not on the records. So it has its own path: CheckSingles verifies many batches in one

@@ -3,7 +3,7 @@ package record
 import (
 	"math"
 
-	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/base/crc32c"
 )
 
 // Summary holds the facts about a batch that a scan over a log needs. They all come from the batch's

@@ -6,8 +6,8 @@ import (
 	"math"
 	"os"
 
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

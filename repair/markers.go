@@ -6,10 +6,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/record"
 )
 

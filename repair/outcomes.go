@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

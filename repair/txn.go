@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/seglog/seglog/internal/indexfile"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/files/indexfile"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )

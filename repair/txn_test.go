@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/testkit"
-	"github.com/seglog/seglog/internal/txnindex"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
 )

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 
-	"github.com/seglog/seglog/internal/prefetch"
+	"github.com/seglog/seglog/internal/base/prefetch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )

@@ -7,8 +7,8 @@ import (
 	"unsafe"
 
 	"github.com/seglog/seglog/index"
-	"github.com/seglog/seglog/internal/crc32c"
-	"github.com/seglog/seglog/internal/prefetch"
+	"github.com/seglog/seglog/internal/base/crc32c"
+	"github.com/seglog/seglog/internal/base/prefetch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )

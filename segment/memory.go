@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/seglog/seglog/internal/mapped"
+	"github.com/seglog/seglog/internal/files/mapped"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/seglog/seglog/internal/prefetch"
+	"github.com/seglog/seglog/internal/base/prefetch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/seglog/seglog/index"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/index"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/timeindex"
 )

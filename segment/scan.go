@@ -7,7 +7,7 @@ import (
 	"io"
 	"iter"
 
-	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/record"
 )
 

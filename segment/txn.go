@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

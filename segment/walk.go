@@ -8,7 +8,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/record"
 )
 

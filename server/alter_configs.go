@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 )
 
 type configChange = kmsg.IncrementalAlterConfigsRequestResourceConfig

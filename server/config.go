@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server/access"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/auth"
 	"github.com/seglog/seglog/server/internal/catalog"

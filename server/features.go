@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/dynamic"
+	"github.com/seglog/seglog/internal/files/dynamic"
 )
 
 // feature is one of Kafka's features (KIP-584). It has its highest level until a client lowers it.

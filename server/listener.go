@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/internal/waiting"
 )
 
 type address struct {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/certs"
+	"github.com/seglog/seglog/internal/broker/certs"
 	"github.com/seglog/seglog/server/access"
 )
 

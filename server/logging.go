@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/server/internal/limit"

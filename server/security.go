@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/certs"
-	"github.com/seglog/seglog/internal/condition"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/broker/certs"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/admin"
 )

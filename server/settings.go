@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/handles"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/handles"
+	"github.com/seglog/seglog/internal/engine/properties"
 )
 
 // This file finds the value of each setting and where it comes from.

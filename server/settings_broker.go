@@ -8,10 +8,10 @@ import (
 	"strconv"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/condition"
-	"github.com/seglog/seglog/internal/dynamic"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/dynamic"
 )
 
 // This file changes the broker's settings while the server runs. The Dir stores them, and applies the

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/internal/base/wire"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/server/internal/catalog"
 )
 

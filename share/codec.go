@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/internal/base/wire"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/offsetslog"
 )
 

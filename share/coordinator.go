@@ -11,7 +11,7 @@ import (
 	"weak"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/offsetslog"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 )
 
 // Topic is the name of the topic that stores the states of records.

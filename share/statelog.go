@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/offsetslog"
 )
 

@@ -25,7 +25,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/seglog/seglog/internal/mapped"
+	"github.com/seglog/seglog/internal/files/mapped"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 var errElsewhere = errors.New("the partition is on another broker or disk")

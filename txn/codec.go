@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
 // The records are laid out in docs/reference/format/transaction-state.md.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 )
 
 // Read returns the transactional ids that a directory stores, sorted. It changes nothing,

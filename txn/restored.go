@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/deletions"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // rewinds is the coordinator's progress with the rewinds of its Dir.

@@ -3,7 +3,7 @@ package verify
 import (
 	"fmt"
 
-	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 )
 
 // brokerFacts holds what the broker's files in the log directory say about a log. It is filled in only

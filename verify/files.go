@@ -10,14 +10,14 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/fault"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/keyindex"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/leaderepoch"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/resume"
+	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/keyindex"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/files/resume"
 )
 
 // directory checks the log in v.dir.

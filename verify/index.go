@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/seglog/seglog/internal/indexfile"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/files/indexfile"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/record"
 )
 

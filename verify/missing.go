@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/manifest"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/segment"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 )
 
 // Part selects the part of a log to check. It exists for package repair; other callers use Verify.

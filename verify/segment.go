@@ -12,10 +12,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seglog/seglog/internal/indexfile"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/indexfile"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"math"
 
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
 

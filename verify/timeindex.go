@@ -1,8 +1,8 @@
 package verify
 
 import (
-	"github.com/seglog/seglog/internal/indexfile"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/indexfile"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/record"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
-	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/offsetslog"
 )
 

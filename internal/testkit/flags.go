@@ -4,7 +4,7 @@ import (
 	"flag"
 	"time"
 
-	"github.com/seglog/seglog/internal/resume"
+	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )

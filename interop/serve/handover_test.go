@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/testkit/pki"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/interop"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/seglog/seglog/internal/version"
+	"github.com/seglog/seglog/internal/base/version"
 )
 
 const (

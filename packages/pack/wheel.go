@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seglog/seglog/internal/version"
+	"github.com/seglog/seglog/internal/base/version"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/remote"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/internal/testkit/storetest"

@@ -27,7 +27,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"github.com/seglog/seglog/internal/pages"
+	"github.com/seglog/seglog/internal/store/pages"
 	"github.com/seglog/seglog/remote"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/testbroker"
+	"github.com/seglog/seglog/internal/broker/testbroker"
 	"github.com/seglog/seglog/server"
 )
 

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/testbroker"
+	"github.com/seglog/seglog/internal/broker/testbroker"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"

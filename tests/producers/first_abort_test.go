@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/testkit"
-	"github.com/seglog/seglog/internal/txnindex"
 	"github.com/seglog/seglog/record"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/internal/testkit"
-	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/segment"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
-	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/record"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/stretchr/testify/require"
 )
 

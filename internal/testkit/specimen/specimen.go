@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"

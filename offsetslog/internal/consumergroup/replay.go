@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
 // Replay applies a stored record. After compaction, records can come in any order. A member is added

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
 // The key types of the __consumer_offsets records that store a share group.

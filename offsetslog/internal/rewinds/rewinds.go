@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/deletions"
 )
 
 // List has the rewinds of a Dir. It is safe for concurrent use.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/x500"
+	"github.com/seglog/seglog/internal/broker/x500"
 	"github.com/seglog/seglog/server/access"
 )
 

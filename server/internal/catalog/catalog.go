@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/serverfile"
+	"github.com/seglog/seglog/internal/files/serverfile"
 )
 
 // Topic describes a topic at one moment. Its exported fields never change.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/serverfile"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

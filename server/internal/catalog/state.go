@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/serverfile"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
 // view indexes the topics. It only grows: any other change makes a new view.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/tuning"
+	"github.com/seglog/seglog/internal/broker/tuning"
 )
 
 var (

@@ -20,7 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
 // Clients is the state of a run for kafka:// arguments: the flags that say how to connect, and the open

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/remote"
 )
 

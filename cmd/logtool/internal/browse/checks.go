@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

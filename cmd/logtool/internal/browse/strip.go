@@ -7,7 +7,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/files/trace"
 )
 
 // maxBlocks is the number of blocks in a strip. Beyond it, a block stands for several segments.

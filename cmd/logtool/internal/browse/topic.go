@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
 // Topic has the partitions of a topic that are here.

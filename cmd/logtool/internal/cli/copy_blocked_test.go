@@ -13,8 +13,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/cluster/mirror"
 	"github.com/seglog/seglog/server/servertest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/internal/cluster/mirror"
 )
 
 // loseMarker removes the marker of the copy's last transaction from partition 0 of a topic.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/internal/cluster/mirror"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/base/version"
 	"github.com/seglog/seglog/internal/testkit"
-	"github.com/seglog/seglog/internal/version"
 )
 
 // loggingServer is logtool serve in this process, with its standard error.

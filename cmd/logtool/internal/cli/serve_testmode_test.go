@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // A piped server has pipes for its standard input and output, as under a parent process.

@@ -13,8 +13,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

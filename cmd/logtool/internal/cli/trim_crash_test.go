@@ -11,8 +11,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/manifest"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/logtest"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/version"
+	"github.com/seglog/seglog/internal/base/version"
 )
 
 func newVersionCommand(a *app.App) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/remote"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 )
 
 // Trim describes a deletion that the user has confirmed. Commands also apply it to a log that they have

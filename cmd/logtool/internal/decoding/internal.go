@@ -2,7 +2,7 @@ package decoding
 
 import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 	"github.com/seglog/seglog/txn"

@@ -27,7 +27,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

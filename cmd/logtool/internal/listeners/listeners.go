@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 )
 
 const protocolMapKey = "listener.security.protocol.map"

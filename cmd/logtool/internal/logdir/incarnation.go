@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/manifest"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 )
 
 // Incarnation returns a text that changes when the log is deleted and created again, or "" if that cannot be told.

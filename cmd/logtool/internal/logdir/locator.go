@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"

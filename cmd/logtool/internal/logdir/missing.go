@@ -10,11 +10,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/partitionlist"
+	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
 // maxMissing bounds the result of Missing, since a partition can have any number.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/engine/retention"
 )
 
 // RetentionFacts describes a log to the library's retention planner. segments is the result of

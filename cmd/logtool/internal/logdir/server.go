@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/serverfile"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/serverfile"
 )
 
 // serverDefaults are the settings with which logtool serve last ran on a directory.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/forward"
-	"github.com/seglog/seglog/internal/condition"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/engine/scrub"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/version"
+	"github.com/seglog/seglog/internal/base/version"
 )
 
 // LogStart logs the start. After a crash it also logs what the recovery did, when that has ended.

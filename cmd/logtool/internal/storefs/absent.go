@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/store/tier"
 )
 
 // ErrEncrypted means that Aiven's plugin has encrypted a segment.

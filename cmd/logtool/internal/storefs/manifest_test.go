@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/store/tier"
 )
 
 type golden struct {

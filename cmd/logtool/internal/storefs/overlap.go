@@ -9,10 +9,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/seglog/seglog/internal/indexfile"
-	"github.com/seglog/seglog/internal/leaderepoch"
-	"github.com/seglog/seglog/internal/tier"
-	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/files/indexfile"
+	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/files/txnindex"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )

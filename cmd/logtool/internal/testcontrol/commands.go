@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/testbroker"
+	"github.com/seglog/seglog/internal/broker/testbroker"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/server"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/internal/x500"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/broker/x500"
 	"github.com/seglog/seglog/server/access"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
-	"github.com/seglog/seglog/internal/certs"
+	"github.com/seglog/seglog/internal/broker/certs"
 	"github.com/seglog/seglog/server"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
 	"github.com/seglog/seglog/cmd/logtool/internal/views"
-	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/files/trace"
 )
 
 // This file draws the steps that the library's search has recorded.

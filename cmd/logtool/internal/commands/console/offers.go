@@ -3,7 +3,7 @@ package console
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/server/access"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
-	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/engine/scrub"
 )
 
 func (r *request) record(p *browse.Partition, text string) (*browse.Stored, error) {

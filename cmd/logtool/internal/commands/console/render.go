@@ -10,9 +10,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/views"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
-	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/version"
+	"github.com/seglog/seglog/internal/base/version"
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/offsetslog"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
 )
 

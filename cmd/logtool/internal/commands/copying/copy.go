@@ -17,9 +17,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
-	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/cluster/mirror"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // Commands returns the commands of this package.

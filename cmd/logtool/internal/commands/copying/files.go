@@ -14,12 +14,12 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/mirror"
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/internal/serverfile"
+	"github.com/seglog/seglog/internal/cluster/mirror"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/offsetslog"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/leaderepoch"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/record"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/record"
 )
 

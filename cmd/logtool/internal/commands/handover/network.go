@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"

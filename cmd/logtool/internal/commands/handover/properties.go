@@ -13,8 +13,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 )
 
 // replaced matches the server's settings that the directory's identity and the listeners replace.

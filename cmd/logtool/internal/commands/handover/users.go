@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/server/access"
 )
 

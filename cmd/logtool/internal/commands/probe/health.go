@@ -17,7 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
-	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
 const healthTimeout = 5 * time.Second

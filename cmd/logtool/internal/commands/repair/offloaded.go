@@ -8,7 +8,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // withOffloaded returns the file system in which the library sees the offloaded segments of a log, or of

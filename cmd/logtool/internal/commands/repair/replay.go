@@ -11,8 +11,8 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

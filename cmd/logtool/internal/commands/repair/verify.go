@@ -18,8 +18,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 func newVerifyCommand(a *app.App) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/jaas"
 	"github.com/seglog/seglog/cmd/logtool/internal/listeners"
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/tuning"
+	"github.com/seglog/seglog/internal/broker/tuning"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
 )

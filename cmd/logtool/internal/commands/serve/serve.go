@@ -20,7 +20,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/forward"
-	"github.com/seglog/seglog/internal/tuning"
+	"github.com/seglog/seglog/internal/broker/tuning"
 	"github.com/seglog/seglog/server"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/internal/testbroker"
+	"github.com/seglog/seglog/internal/broker/testbroker"
 	"github.com/seglog/seglog/server"
 )
 

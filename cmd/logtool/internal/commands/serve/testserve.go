@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/cmd/logtool/internal/testcontrol"
-	"github.com/seglog/seglog/internal/testbroker"
+	"github.com/seglog/seglog/internal/broker/testbroker"
 	"github.com/seglog/seglog/server"
 )
 

@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 )
 
 // brokerFigures holds what brokers tell of their partitions.

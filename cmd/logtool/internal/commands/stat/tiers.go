@@ -8,7 +8,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
-	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/record"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
 // topic is what a broker or a directory tells of a topic.

@@ -1,0 +1,60 @@
+package journal
+
+import (
+	"strings"
+
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file keeps a journal for partitions that were moved out of the log directory before the replay.
+
+// missingOf returns the path of the file that lists the partitions for which a journal file is kept. The
+// checkpoints cannot serve for long, because a writer drops the lines of missing partitions.
+func missingOf(path string) string { return strings.TrimSuffix(path, fileSuffix) + ".missing" }
+
+// KeptFor returns the missing partitions for which Replay keeps the journal of a log directory. The
+// result is valid only if no writer is using the journal.
+func KeptFor(fsys vfs.FS, root string) ([]checkpoint.OffsetEntry, error) {
+	if !Exists(fsys, root) {
+		return nil, nil
+	}
+	lists, err := listFiles(fsys, root)
+	if err != nil || len(lists) == 0 {
+		return nil, err
+	}
+	for i, path := range lists {
+		lists[i] = missingOf(path)
+	}
+	return checkpoint.MissingOrEmpty(fsys, root, lists...)
+}
+
+// unneeded returns the journal files from which no missing partition can need records. For each of the
+// others, it stores the list of those partitions.
+func unneeded(fsys vfs.FS, root string, files []string) (paths []string, err error) {
+	for _, path := range files {
+		missing, err := checkpoint.MissingOrEmpty(fsys, root, missingOf(path))
+		if err != nil {
+			return nil, err
+		}
+		if len(missing) == 0 {
+			paths = append(paths, path)
+		} else if err := checkpoint.WriteOffsets(fsys, missingOf(path), missing); err != nil && !vfs.IsNoSpace(err) {
+			return nil, err // a full disk must not prevent the open that can free space
+		}
+	}
+	return paths, nil
+}
+
+// Discard removes the journal that Replay has kept for missing partitions. The caller must have locked
+// the directory, and replayed all partitions that are there.
+func Discard(fsys vfs.FS, root string) error {
+	if !Exists(fsys, root) {
+		return nil
+	}
+	files, err := listFiles(fsys, root)
+	if err != nil {
+		return err
+	}
+	return removeFiles(fsys, root, files...)
+}

@@ -1,0 +1,202 @@
+package journal
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sort"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file serves readers, which must not replay the journal.
+
+// abandoned returns the journal files of a log directory that no running writer uses. The page cache
+// has every write of a running writer, so a reader needs nothing from its file.
+func abandoned(fsys vfs.FS, root string) ([]string, error) {
+	if !Exists(fsys, root) {
+		return nil, nil
+	}
+	files, err := listFiles(fsys, root)
+	return slices.DeleteFunc(files, func(path string) bool {
+		held, _ := vfs.LockHeld(fsys, lockOf(path)) // if that is unknown, reading the file is safe
+		return held
+	}), err
+}
+
+// Lacking returns how many appends of a log directory are in its journal, but not in the segment
+// files. That is 0 while the writer runs, and after it was killed. Lacking needs no lock.
+func Lacking(fsys vfs.FS, root string) (appends int64, err error) {
+	files, err := abandoned(fsys, root)
+	if err != nil || len(files) == 0 {
+		return 0, err
+	}
+	logs, err := taggedLogs(fsys, root)
+	if err == nil {
+		err = apply(fsys, files, logs, true)
+	}
+	for _, log := range logs {
+		appends, err = appends+log.Writes, errors.Join(err, log.Err)
+	}
+	return appends, err
+}
+
+// View returns a file system in which the log in dir reads as it will after a replay of the journals in
+// the log directories `roots`. It also returns the number of appends that only a journal has. If there
+// is none, the file system is fsys itself. View changes nothing and needs no lock.
+func View(fsys vfs.FS, roots []string, dir string) (vfs.FS, int64, error) {
+	var files []string
+	for _, root := range roots {
+		found, err := abandoned(fsys, root)
+		if err != nil {
+			return nil, 0, err
+		}
+		files = append(files, found...)
+	}
+	if len(files) == 0 {
+		return fsys, 0, nil
+	}
+	logs := []Replayed{findTags(fsys, dir)}
+	log := &logs[0]
+	if len(log.tags) == 0 { // the caller gets any error when it lists the directory itself
+		return fsys, 0, nil
+	}
+	if err := errors.Join(apply(fsys, files, logs, true), log.Err); err != nil {
+		return nil, 0, err
+	}
+	if log.Writes == 0 || log.Overtaken {
+		return fsys, log.Writes, nil
+	}
+	v := &view{FS: fsys, patches: map[string][]patch{}}
+	for _, p := range log.lost {
+		name := layout.LogName(p.tag.segment)
+		v.patches[name] = append(v.patches[name], p)
+	}
+	return v, log.Writes, nil
+}
+
+// A patch is the entries of one tag that the segment lacks, in ascending order. It has at least one.
+type patch struct {
+	tag     tag
+	entries []entry
+}
+
+func (e entry) end() int64 { return e.position + int64(len(e.data)) }
+
+// view lays patches over the segment files of one log.
+type view struct {
+	vfs.FS
+	patches map[string][]patch // by the base name of the segment file
+}
+
+// patchesOf returns the patches that a file needs now. A tag disappears only after a replay has written
+// its entries, and before the writer can change them. So the caller must read the file after this call.
+func (v *view) patchesOf(name string) []patch {
+	all := v.patches[filepath.Base(name)]
+	return slices.DeleteFunc(slices.Clone(all), func(p patch) bool {
+		// The tag's random name also identifies the directory, by whichever path it is reached.
+		_, err := v.FS.Stat(p.tag.path(filepath.Dir(name)))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+// OpenFile implements vfs.FS.
+func (v *view) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	patched := flag == os.O_RDONLY && len(v.patchesOf(name)) > 0
+	f, err := v.FS.OpenFile(name, flag, perm)
+	if err != nil || !patched {
+		return f, err
+	}
+	return patchedFile{f, v, name}, nil
+}
+
+// Stat implements vfs.FS.
+func (v *view) Stat(name string) (fs.FileInfo, error) {
+	return v.describe(name, func() (fs.FileInfo, error) { return v.FS.Stat(name) })
+}
+
+// ReadDir implements vfs.FS.
+func (v *view) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := v.FS.ReadDir(name)
+	for i, e := range entries {
+		if v.patches[e.Name()] != nil {
+			entries[i] = patchedEntry{e, v, filepath.Join(name, e.Name())}
+		}
+	}
+	return entries, err
+}
+
+// LockHeld implements vfs.LockHeld.
+func (v *view) LockHeld(name string) (bool, error) { return vfs.LockHeld(v.FS, name) }
+
+// Abs implements vfs.Abs.
+func (v *view) Abs(name string) (string, error) { return vfs.Abs(v.FS, name) }
+
+// Resolve implements vfs.Resolve.
+func (v *view) Resolve(name string) string { return vfs.Resolve(v.FS, name) }
+
+// describe returns the result of stat, with the size that the file has with its patches.
+func (v *view) describe(name string, stat func() (fs.FileInfo, error)) (fs.FileInfo, error) {
+	patches := v.patchesOf(name)
+	info, err := stat()
+	if err != nil || len(patches) == 0 {
+		return info, err
+	}
+	return vfs.Resized(info, max(info.Size(), endOf(patches))), nil
+}
+
+func endOf(patches []patch) (end int64) {
+	for _, p := range patches {
+		end = max(end, p.entries[len(p.entries)-1].end())
+	}
+	return end
+}
+
+type patchedEntry struct {
+	fs.DirEntry
+	view *view
+	path string
+}
+
+func (e patchedEntry) Info() (fs.FileInfo, error) { return e.view.Stat(e.path) }
+
+type patchedFile struct {
+	vfs.File
+	view *view
+	path string
+}
+
+func (f patchedFile) Stat() (fs.FileInfo, error) { return f.view.describe(f.path, f.File.Stat) }
+
+// Map fails, because a mapping would show the file without its patches.
+func (f patchedFile) Map(int, bool) (vfs.Mapping, error) {
+	return nil, &fs.PathError{Op: "map", Path: f.path, Err: errors.ErrUnsupported}
+}
+
+func (f patchedFile) ReadAt(b []byte, at int64) (int, error) {
+	patches := f.view.patchesOf(f.path)
+	n, err := f.File.ReadAt(b, at)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return n, err
+	}
+	if longer := int(max(0, min(int64(len(b)), endOf(patches)-at))); err != nil && longer > n {
+		clear(b[n:longer]) // a replay leaves a hole where no entry lies
+		if n = longer; n == len(b) {
+			err = nil
+		}
+	}
+	for _, p := range patches {
+		first := sort.Search(len(p.entries), func(i int) bool { return p.entries[i].end() > at })
+		for _, e := range p.entries[first:] {
+			if e.position >= at+int64(n) {
+				break
+			}
+			copy(b[max(0, e.position-at):n], e.data[max(0, at-e.position):])
+		}
+	}
+	return n, err
+}

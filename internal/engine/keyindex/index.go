@@ -1,0 +1,299 @@
+// Package keyindex maps each key of a log to the offsets of the records that may have that key.
+//
+// The index reads the log like any other reader, so appends do no work for it. It consists of runs,
+// one file each, that cover consecutive ranges of offsets. A run that is missing, damaged or does not
+// match the log is rebuilt.
+//
+// A lookup may return false positives but never misses a record, so the caller must compare the keys.
+package keyindex
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Log is the interface through which an Index reads the log. The Index never makes concurrent calls.
+type Log interface {
+	// Look returns the current state of the log.
+	Look() View
+	// Records yields all records in [from, to), committed or not.
+	Records(ctx context.Context, from, to int64) iter.Seq2[record.Record, error]
+	// BatchID identifies the first batch whose last offset is >= offset. It returns the zero BatchID if
+	// there is no such batch. It fails if the log was truncated since the last call of Look.
+	BatchID(offset int64) (BatchID, error)
+	// Writable reports whether files may be changed.
+	Writable() bool
+}
+
+// View describes the current state of a log, and the changes since the previous call of Log.Look.
+type View struct {
+	Start, End int64
+	// Cut is the lowest offset that was truncated, or math.MaxInt64 if there was no truncation.
+	Cut int64
+	// Rewritten is true if segments may have been replaced.
+	Rewritten bool
+}
+
+// BatchID identifies a stored batch. It changes when the batch is replaced, or moved by
+// compaction.
+type BatchID struct {
+	Segment, Position int64
+	CRC, Size         uint32
+}
+
+// Index is the key index of one log. It is safe for concurrent use.
+type Index struct {
+	fs  vfs.FS
+	dir string
+	log Log
+
+	turn    chan struct{} // a cancelable lock that guards the fields below
+	runs    []*run        // sorted by offset and disjoint; only the last run may be open
+	loaded  bool
+	checked bool // the LastBatch of each run was compared with the log
+	buf     [blockEntries * entrySize]byte
+}
+
+// New returns the index whose files are in dir. It reads nothing yet.
+func New(fsys vfs.FS, dir string, log Log) *Index {
+	return &Index{fs: fsys, dir: dir, log: log, turn: make(chan struct{}, 1)}
+}
+
+func (x *Index) lock(ctx context.Context) error {
+	select {
+	case x.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return waiting.Err(ctx)
+	}
+}
+
+func (x *Index) unlock() { <-x.turn }
+
+// Step indexes at most one run's worth of records, and reports whether the index now covers the whole
+// log.
+func (x *Index) Step(ctx context.Context) (done bool, err error) {
+	if err := x.lock(ctx); err != nil {
+		return false, err
+	}
+	defer x.unlock()
+	return x.update(ctx, 1)
+}
+
+// Flush writes the open run. It does not read the log, which may be closing.
+func (x *Index) Flush() {
+	x.turn <- struct{}{}
+	defer x.unlock()
+	if _, err := x.look(); err != nil {
+		return
+	}
+	for _, r := range x.runs {
+		if r.open != nil && r.LastBatch != (BatchID{}) {
+			r.seal()
+		}
+	}
+	x.save()
+}
+
+// look returns the current View of the log, and drops the runs that truncation or retention has made
+// obsolete.
+func (x *Index) look() (View, error) {
+	if !x.loaded {
+		if err := x.load(); err != nil {
+			return View{}, err
+		}
+	}
+	v := x.log.Look()
+	x.checked = x.checked && !v.Rewritten
+	x.drop(func(r *run) bool { return r.To <= max(v.Start, r.From) || r.To > min(v.End, v.Cut) })
+	return v, nil
+}
+
+func (x *Index) drop(outdated func(*run) bool) {
+	x.runs = slices.DeleteFunc(x.runs, func(r *run) bool {
+		if !outdated(r) {
+			return false
+		}
+		x.remove(r.name())
+		return true
+	})
+}
+
+// check drops each run whose last batch has been moved or replaced since the run was built.
+func (x *Index) check() (err error) {
+	x.drop(func(r *run) bool {
+		var id BatchID
+		if err == nil {
+			id, err = x.log.BatchID(r.To - 1)
+		}
+		return err == nil && (id != r.LastBatch || id == BatchID{})
+	})
+	x.checked = err == nil
+	return err
+}
+
+// update indexes the offsets that no run covers yet. It fills at most the given number of runs.
+func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
+	v, err := x.look()
+	if err == nil && !x.checked {
+		err = x.check()
+	}
+	for i, at := 0, v.Start; err == nil && at < v.End; i++ {
+		to := v.End
+		if i < len(x.runs) {
+			to = x.runs[i].From
+		}
+		if at < to {
+			if runs--; runs < 0 {
+				return false, nil
+			}
+			i, err = x.fill(ctx, i, at, to)
+		}
+		at = x.runs[i].To
+	}
+	return err == nil, err
+}
+
+// fill indexes the offsets [from, to), which are the gap before x.runs[i], and stops early if the run
+// becomes full. It returns the index in x.runs of the run that it filled.
+func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
+	if i > 0 && x.runs[i-1].takes(from) && x.reopen(x.runs[i-1]) {
+		i--
+	} else {
+		x.runs = slices.Insert(x.runs, i, newRun(from))
+	}
+	r := x.runs[i]
+	r.LastBatch = BatchID{}
+	for rec, err := range x.log.Records(ctx, from, to) {
+		if err != nil {
+			return i, err
+		}
+		if !r.takes(rec.Offset) {
+			to = rec.Offset
+			break
+		}
+		if rec.Key != nil {
+			r.add(rec.Key, rec.Offset)
+		}
+		r.To, r.Bytes = rec.Offset+1, r.Bytes+int64(len(rec.Key)+len(rec.Value))
+	}
+	r.To = to
+	var err error
+	r.LastBatch, err = x.log.BatchID(to - 1)
+	if err == nil && (!r.takes(to) || i < len(x.runs)-1) {
+		r.seal()
+		x.save()
+	}
+	return i, err
+}
+
+// Query asks for the offsets of a key in [From, To).
+type Query struct {
+	Key         []byte
+	From, To    int64
+	NewestFirst bool
+	// Enough, if > 0, allows a NewestFirst search to stop once it has found that many offsets.
+	Enough int
+}
+
+// Find brings the index up to date and returns the first few offsets that may match q, in the order
+// that q requests. To get more offsets, the caller repeats the query for the remaining range until
+// the result is empty.
+func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) {
+	if err := x.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer x.unlock()
+	for failed := map[int64]bool{}; ; {
+		if _, err := x.update(ctx, math.MaxInt); err != nil {
+			return nil, err
+		}
+		offsets, bad, err := x.search(q)
+		if err == nil || failed[bad.From] { // even the rebuilt file cannot be read
+			return offsets, err
+		}
+		failed[bad.From] = true
+		x.drop(func(r *run) bool { return r == bad })
+	}
+}
+
+// search returns the matching offsets from the first run that has a match. On an error it returns the
+// run that could not be read.
+func (x *Index) search(q Query) ([]int64, *run, error) {
+	runs := x.runs[sort.Search(len(x.runs), func(i int) bool { return x.runs[i].To > q.From }):]
+	runs = runs[:sort.Search(len(runs), func(i int) bool { return runs[i].From >= q.To })]
+	hash := checksum(q.Key)
+	for i, r := range runs {
+		if q.NewestFirst {
+			r = runs[len(runs)-1-i]
+		}
+		if r.open == nil && !r.filter.mayHave(hash) {
+			continue
+		}
+		if offsets, err := x.searchRun(r, hash, q); err != nil || len(offsets) > 0 {
+			return offsets, r, err
+		}
+	}
+	return nil, nil, nil
+}
+
+func (x *Index) searchRun(r *run, hash uint32, q Query) (offsets []int64, err error) {
+	more := func() bool { return !q.NewestFirst || q.Enough == 0 || len(offsets) < q.Enough }
+	take := func(e entry) {
+		if offset := r.Base + int64(uint32(e)); e.hash() == hash && q.From <= offset && offset < q.To {
+			offsets = append(offsets, offset)
+		}
+	}
+	if r.open != nil {
+		r.open.backwards(hash, func(e entry) bool {
+			take(e)
+			return more() && r.Base+int64(uint32(e)) > q.From
+		})
+	} else {
+		for from, to := r.blocksOf(hash); from < to && err == nil && more(); to-- {
+			n := len(offsets)
+			err = x.read(r, to-1, to, take)
+			slices.Reverse(offsets[n:])
+		}
+	}
+	if !q.NewestFirst {
+		slices.Reverse(offsets)
+	}
+	return offsets, err
+}
+
+// followInterval is how often the index catches up. Appends do not wake the indexer, because that
+// would slow them down.
+const followInterval = 250 * time.Millisecond
+
+// Follow keeps the index up to date until stop is closed. logEnd returns the log end offset.
+func (x *Index) Follow(stop <-chan struct{}, logEnd func() int64) {
+	defer x.Flush()
+	for {
+		wait, began, end := followInterval, time.Now(), logEnd()
+		switch done, err := x.Step(context.Background()); {
+		case errors.Is(err, segment.ErrCorrupt): // a look-up hits the error again, and returns it
+			wait = time.Hour
+		case done || err != nil:
+		case logEnd() == end:
+			wait = 0
+		default: // appends have priority: use at most a fifth of a core
+			wait = 4 * time.Since(began)
+		}
+		select {
+		case <-time.After(wait):
+		case <-stop:
+			return
+		}
+	}
+}

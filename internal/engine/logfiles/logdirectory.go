@@ -1,0 +1,124 @@
+package logfiles
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// IsLogDirectory reports whether path is a log directory, the parent of partition directories. Kafka
+// at startup and OpenDir both create the files that IsLogDirectory checks for. A journal counts too, so
+// that the loss of those files does not hide it.
+func IsLogDirectory(fsys vfs.FS, path string) bool {
+	for _, name := range []string{layout.MetaPropertiesName, layout.RecoveryPointName, layout.JournalDirName} {
+		if _, err := fsys.Stat(filepath.Join(path, name)); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Located returns the target of dir if dir is a symlink from outside into a log directory, and
+// otherwise dir. The broker's lock and checkpoints are next to the target, not the link.
+func Located(fsys vfs.FS, dir string) string {
+	target := vfs.Resolve(fsys, dir)
+	if target != dir && !IsLogDirectory(fsys, filepath.Dir(dir)) && IsLogDirectory(fsys, filepath.Dir(target)) {
+		return target
+	}
+	return dir
+}
+
+// Linked reports whether dir itself, not just an ancestor, is a symlink.
+func Linked(fsys vfs.FS, dir string) bool {
+	parent, name := filepath.Split(dir)
+	return vfs.Resolve(fsys, dir) != filepath.Join(vfs.Resolve(fsys, filepath.Clean(parent)), name)
+}
+
+// logDirectories returns the log directories that contain a log: the parent of its path and, for a
+// symlink, the parent of the target.
+func logDirectories(fsys vfs.FS, dir string) []string {
+	var around []string
+	parent, other := filepath.Dir(dir), filepath.Dir(vfs.Resolve(fsys, dir))
+	if IsLogDirectory(fsys, parent) {
+		around = append(around, parent)
+	}
+	if other != parent && other != vfs.Resolve(fsys, parent) && IsLogDirectory(fsys, other) {
+		around = append(around, other)
+	}
+	return around
+}
+
+// inLogDirectory reports whether the log is in a log directory, where a broker may load it too.
+func (d *Dir) inLogDirectory() bool {
+	return d.Host != nil || IsLogDirectory(d.FS, filepath.Dir(d.Path))
+}
+
+// markNoBrokerSince creates the marker that lets the next open trust the state files over the log
+// directory's checkpoints. The checkpoints lag the state files by up to a minute. But if a broker has
+// loaded the log meanwhile, it may have truncated and appended, so the checkpoints must take
+// precedence. No other file shows that a broker has loaded the log. The marker is therefore a file
+// that a broker always removes: when it loads a log, it deletes every file ending in ".deleted"
+// (LogLoader.removeTempFilesAndCollectSwapFiles).
+//
+// The marker is written after the state files have been merged with the broker's state. On a full
+// disk no marker is written, so the next open consults the checkpoints again.
+func (d *Dir) markNoBrokerSince() error {
+	if d.noBrokerSince || d.Foreign() && d.pending.Load() || !d.inLogDirectory() {
+		return nil
+	}
+	err := vfs.MakeEmpty(d.FS, filepath.Join(d.Path, layout.UntouchedName))
+	if err == nil {
+		err = d.FS.SyncDir(d.Path)
+	}
+	if vfs.IsNoSpace(err) {
+		return nil
+	}
+	d.noBrokerSince = err == nil
+	return err
+}
+
+// BrokerClosed reports whether this is a partition of a broker that was shut
+// down properly.
+func (d *Dir) BrokerClosed() bool {
+	if d.Host != nil && !d.readOnly {
+		return d.Host.BrokerClosed()
+	}
+	if d.markerRemoved {
+		return true
+	}
+	_, err := d.FS.Stat(filepath.Join(filepath.Dir(d.Path), layout.CleanShutdownName))
+	return err == nil
+}
+
+// RemoveCleanMarker removes the clean shutdown marker of the enclosing log directories. Call it
+// before the first change to the log, and only if there is a change. A broker that found the marker
+// after a seglog crash would skip recovery. Without the marker, a broker checks all its logs and
+// truncates the damaged ones. The call is idempotent.
+func (d *Dir) RemoveCleanMarker() error {
+	if len(d.logDirectories) == 0 {
+		return nil
+	}
+	d.markerRemoved = d.BrokerClosed()
+	for _, dir := range d.logDirectories {
+		if err := RemoveCleanMarker(d.FS, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RemoveCleanMarker removes the marker of a clean shutdown from a log directory,
+// durably.
+func RemoveCleanMarker(fsys vfs.FS, path string) error {
+	err := fsys.Remove(filepath.Join(path, layout.CleanShutdownName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return fsys.SyncDir(path)
+}

@@ -1,0 +1,198 @@
+package logfiles
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file writes the manifest.
+
+// Manifest returns what the log has recorded. It does not wait for a change that is being written.
+func (d *Dir) Manifest() *manifest.Manifest { return d.manifest.Manifest() }
+
+// Record durably records a change, before the caller makes it. The function `edits` gets the current manifest.
+// After an error the edits stay in memory, and are written with the next change of the manifest or the state.
+func (d *Dir) Record(edits func(*manifest.Manifest) []manifest.Edit) error {
+	if err := d.CheckPath(); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.manifest.Note(true, edits(d.Manifest())...)
+	return d.manifest.Flush()
+}
+
+// RecordChange is Record for one change.
+func (d *Dir) RecordChange(kind manifest.Op, from, to int64) error {
+	return d.Record(func(m *manifest.Manifest) []manifest.Edit { return []manifest.Edit{m.Change(kind, from, to)} })
+}
+
+// RecordEdits is Record for edits that do not depend on the manifest.
+func (d *Dir) RecordEdits(edits ...manifest.Edit) error {
+	return d.Record(func(*manifest.Manifest) []manifest.Edit { return edits })
+}
+
+// RecordStart raises the first local offset without a write of the state files.
+func (d *Dir) RecordStart(offset int64) error {
+	return d.Record(func(*manifest.Manifest) []manifest.Edit {
+		next := d.State
+		next.LogStartOffset = max(next.LogStartOffset, offset)
+		d.setState(next)
+		return []manifest.Edit{manifest.Start(next.LogStartOffset, next.Offloaded)}
+	})
+}
+
+// Note records edits that a crash may lose. It does nothing after Unlock.
+func (d *Dir) Note(edits ...manifest.Edit) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.unlocked {
+		d.manifest.Note(false, edits...)
+		_ = d.flushManifest() // the next write repeats it
+	}
+}
+
+// SaveManifest writes the edits that an error has left in memory.
+func (d *Dir) SaveManifest() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.flushManifest()
+}
+
+func (d *Dir) flushManifest() error {
+	if !d.recorded || !d.manifest.Unwritten() {
+		return nil
+	} else if err := d.CheckPath(); err != nil {
+		return err
+	}
+	return d.manifest.Flush()
+}
+
+// ListSealed lists the segments below the segment `next`, which has a durable name, and the gap that begins at
+// `end`. The function `from` yields the log's segments from an offset on. The segments must be trimmed and synced.
+// A crash may lose the edits, unless there is a gap: Check then reads where these segments end.
+func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next int64) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var edits []manifest.Edit
+	var last *segment.Segment
+	list := func(end, next int64) {
+		if last != nil && last.Base() >= d.Manifest().End() {
+			edits = append(edits, manifest.List(manifest.Segment{Base: last.Base(), End: end, Next: next, Size: last.End()}))
+		}
+	}
+	for s := range from(d.Manifest().End()) {
+		if s.Base() >= next {
+			break
+		}
+		list(s.Base(), s.Base())
+		last = s
+	}
+	list(end, next)
+	d.manifest.Note(end < next, edits...)
+	return d.flushManifest()
+}
+
+// Relist makes the manifest list the segments of s that end at or below the offset `upper`. The offsets between
+// them become recorded gaps, except those in `missing`. The segments below `unchanged` are as Check has found them.
+func (d *Dir) Relist(s Segments, unchanged, upper int64, missing []manifest.Range) error {
+	known := 0
+	for known < len(d.sealed) && known+1 < len(s.Bases) && d.sealed[known].Next <= unchanged && d.sealed[known].Next == s.Bases[known+1] {
+		known++
+	}
+	s.Bases = s.Bases[:max(known+1, countUpTo(s.Bases, upper))]
+	sealed, _, err := d.measure(s, d.sealed[:known:known], true)
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m := d.Manifest()
+	want, same, kept := listing(m.Start, s.Bases[0], sealed, missing), 0, int64(0)
+	for same < min(len(want), len(m.Segments)) && want[same] == m.Segments[same] {
+		same, kept = same+1, want[same].Next
+	}
+	var edits []manifest.Edit
+	durable := same < len(m.Segments)
+	if durable {
+		edits = append(edits, manifest.Unlist(kept))
+	}
+	for _, s := range want[same:] {
+		edits, durable = append(edits, manifest.List(s)), durable || s.End < s.Next
+	}
+	d.manifest.Note(durable, edits...)
+	return d.flushManifest()
+}
+
+func countUpTo(bases []int64, offset int64) int {
+	n, found := slices.BinarySearch(bases, offset)
+	if found {
+		n++
+	}
+	return n
+}
+
+// listing returns the entries for the sealed segments of a log whose first segment begins at `first`. Each
+// missing range gets an entry of its own.
+func listing(start, first int64, sealed []manifest.Segment, missing []manifest.Range) []manifest.Segment {
+	all := make([]manifest.Segment, 0, len(sealed)+1)
+	for _, s := range withHead(start, first, sealed) {
+		for _, r := range missing {
+			if r.First < s.End || r.Next > s.Next {
+				continue
+			}
+			if s.Base < r.First {
+				all = append(all, manifest.Segment{Base: s.Base, End: s.End, Next: r.First, Size: s.Size})
+			}
+			s = manifest.Segment{Base: r.First, End: r.Next, Next: s.Next, Size: manifest.AnySize}
+		}
+		all = append(all, s)
+	}
+	return slices.DeleteFunc(all, func(s manifest.Segment) bool { return s.Next <= start })
+}
+
+// withHead adds a segment without a file for the offsets from the start to the first segment.
+func withHead(start, first int64, sealed []manifest.Segment) []manifest.Segment {
+	if first <= start {
+		return sealed
+	}
+	return append([]manifest.Segment{{Base: start, End: start, Next: first, Size: manifest.AnySize}}, sealed...)
+}
+
+// Changing durably records that the files with the offsets r are about to change, so that any size is accepted.
+// Unless `keeps` is true, they may also lose batches.
+func (d *Dir) Changing(kind manifest.Op, r manifest.Range, keeps bool) error {
+	return d.Record(func(m *manifest.Manifest) []manifest.Edit {
+		edits := []manifest.Edit{m.Change(kind, r.First, r.Next)}
+		for _, s := range m.Within(r) {
+			s.Size = manifest.AnySize
+			if !keeps {
+				s.End = s.Base
+			}
+			edits = append(edits, manifest.List(s))
+		}
+		return edits
+	})
+}
+
+// RecordSwap announces that the .cleaned segments with the given base offsets replace the offsets from
+// bases[0] to `next`. After the swap, or after its failure, pass manifest.Swapped to Note.
+func (d *Dir) RecordSwap(bases []int64, next int64) error {
+	s := Segments{Bases: append(slices.Clone(bases), next), Suffix: map[int64]string{}}
+	var swap []manifest.Edit
+	for i, base := range bases {
+		s.Suffix[base] = layout.CleanedSuffix
+		found, _, err := d.measureOne(s, i, manifest.Segment{})
+		if err != nil {
+			return err
+		}
+		swap = append(swap, manifest.Swap(found))
+	}
+	return d.Record(func(m *manifest.Manifest) []manifest.Edit {
+		return append(swap, m.Change(manifest.Rewritten, bases[0], next))
+	})
+}

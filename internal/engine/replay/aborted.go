@@ -1,0 +1,82 @@
+package replay
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Aborted identifies the batches of aborted transactions in a range of offsets. The zero value has
+// an empty range.
+type Aborted struct {
+	from, to int64
+	found    []segment.AbortedTxn
+	spans    map[int64][]span // by producer id; each slice is sorted by offset
+}
+
+type span struct{ first, last int64 }
+
+// Knows reports whether b is within the offset range that was collected.
+func (a *Aborted) Knows(b record.Batch) bool {
+	return a.from <= b.BaseOffset() && b.LastOffset() < a.to
+}
+
+// Forget resets the range to empty, but keeps the allocated memory for reuse.
+func (a *Aborted) Forget() { a.to = a.from }
+
+// Holds reports whether a batch in the range belongs to an aborted transaction.
+func (a *Aborted) Holds(b record.Batch) bool {
+	spans := a.spans[b.ProducerID()]
+	i, _ := slices.BinarySearchFunc(spans, b.BaseOffset(), func(s span, offset int64) int { return cmp.Compare(s.last, offset) })
+	return i < len(spans) && spans[i].first <= b.BaseOffset() && b.LastOffset() <= spans[i].last
+}
+
+// Collect loads the aborted transactions for the offset range [from, to), which must be below the
+// last stable offset. The function `list` appends them to its argument, as Listed does.
+func (a *Aborted) Collect(from, to int64, list func([]segment.AbortedTxn) ([]segment.AbortedTxn, error)) (err error) {
+	a.Forget()
+	clear(a.spans)
+	a.found, err = list(a.found[:0])
+	if err != nil {
+		return err
+	}
+	if len(a.found) > 0 && a.spans == nil {
+		a.spans = map[int64][]span{}
+	}
+	for _, t := range a.found {
+		a.spans[t.ProducerID] = append(a.spans[t.ProducerID], span{t.FirstOffset, t.LastOffset})
+	}
+	a.from, a.to = from, to
+	return nil
+}
+
+// Listed appends to dst the aborted transactions that have records in [from, to), according to the
+// transaction indexes (UnifiedLog.collectAbortedTransactions). s must be the segment that contains
+// the offset `from`, and the caller must have acquired s. If a later segment has been removed from
+// the log, the error matches segment.ErrRetired.
+func Listed(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) ([]segment.AbortedTxn, error) {
+	dst, complete, err := s.Aborted(dst, from, to)
+	for err == nil && !complete {
+		if s = set.After(s.Base()); s == nil {
+			return dst, nil
+		}
+		if err = acquire(s); err == nil {
+			dst, complete, err = s.Aborted(dst, from, to)
+			s.Release()
+		}
+	}
+	if errors.Is(err, segment.ErrUnlisted) {
+		err = &UnlistedError{s}
+	}
+	return dst, err
+}
+
+// UnlistedError names a segment whose transaction index must be rebuilt. The reader rebuilds the
+// index after it has released all segments.
+type UnlistedError struct{ Segment *segment.Segment }
+
+func (e *UnlistedError) Error() string { return e.Segment.Name() + ": " + segment.ErrUnlisted.Error() }

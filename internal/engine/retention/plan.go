@@ -1,0 +1,229 @@
+// Package retention decides which of a log's oldest segments may be removed, and when. It only
+// examines descriptions of segments and removes nothing, so Log.ApplyRetention, logtool trim and
+// logtool top can all use it.
+package retention
+
+import (
+	"context"
+	"iter"
+	"math"
+	"time"
+
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/segment"
+)
+
+// Segment describes one segment.
+type Segment struct {
+	Base   int64
+	Next   int64 // the base offset of the next segment, or the log end offset
+	Size   int64
+	Active bool
+}
+
+// Log describes a log to the planner.
+type Log struct {
+	// Segments yields the segments from the oldest on. The planner may iterate more than once.
+	Segments iter.Seq2[Segment, error]
+	Start    int64 // the log start offset
+
+	// In a Replicated log, segments with records at or above HighWatermark are kept, because other
+	// replicas may still need them.
+	Replicated    bool
+	HighWatermark int64
+
+	Holds *Holds // may be nil
+	// Position returns how many bytes of a segment precede the batch with an offset, or the segment's size
+	// if that is not known. It may cost I/O, and is needed only with Holds.
+	Position func(s Segment, offset int64) int64
+
+	// Newest returns the largest timestamp of a segment, or -1. ModTime returns the modification
+	// time of its file. Both may cost I/O, so the planner calls them only if it needs the age.
+	Newest  func(Segment) (segment.TimestampOffset, error)
+	ModTime func(Segment) (int64, error)
+}
+
+// Policy holds the limits of a log. A negative limit means no limit.
+type Policy struct {
+	Bytes int64         // retention.bytes
+	Time  time.Duration // retention.ms
+	// CapsTime makes the planner use the file's modification time if a segment's largest timestamp is
+	// in the future.
+	CapsTime bool
+}
+
+// Unlimited is the policy without limits. It removes only the segments below the log start offset.
+var Unlimited = Policy{Bytes: -1, Time: -1}
+
+// Reason says which rule removes a segment.
+type Reason int
+
+// The rules, in the order in which Kafka applies them (UnifiedLog.deleteOldSegments).
+const (
+	NoRule Reason = iota
+	BelowStart
+	BySize
+	ByTime
+)
+
+// Plan lists the segments to remove.
+type Plan struct {
+	Segments []Segment // the oldest segments of the log
+	Reason   Reason    // the rule that removes the last of these segments
+	Start    int64     // the log start offset after their removal
+	// HeldBy is set if the first remaining segment is kept by a timestamp more than an hour in the
+	// future. It identifies the record with that timestamp.
+	HeldBy *segment.TimestampOffset
+}
+
+// Plan returns the segments that the policy removes at the time `now`, given in milliseconds since
+// the epoch. It stops at the first segment that must stay. If it cannot read a segment's size or age,
+// it returns the plan up to that segment together with the error.
+func (l Log) Plan(ctx context.Context, p Policy, now int64) (Plan, error) {
+	plan, r := Plan{Start: l.Start}, rules{log: l, policy: p, now: now}
+	var err error
+	plan.Segments, err = l.Choose(ctx, func(s Segment) (bool, error) {
+		v, err := r.apply(s)
+		if err != nil || now <= v.deadline {
+			plan.HeldBy = v.future
+			return false, err
+		}
+		if v.reason != BelowStart {
+			if _, kept, _ := l.keep(s, v.bytes); kept {
+				return false, nil
+			}
+		}
+		plan.Reason = v.reason
+		return true, nil
+	})
+	if n := len(plan.Segments); n > 0 {
+		plan.Start = max(plan.Start, plan.Segments[n-1].Next)
+	}
+	return plan, err
+}
+
+// Choose returns the oldest segments for which the function `remove` returns true. It stops at the
+// first segment for which `remove` returns false, and at any segment that must never be removed: an
+// empty active segment, or a segment that is not fully replicated. On an error it returns the
+// segments chosen so far, or no segments if ctx is done.
+func (l Log) Choose(ctx context.Context, remove func(Segment) (bool, error)) (chosen []Segment, _ error) {
+	for s, err := range l.Segments {
+		if err := waiting.Err(ctx); err != nil {
+			return nil, err
+		}
+		if err != nil || s.emptyActive() || l.unreplicated(s) {
+			return chosen, err
+		}
+		if ok, err := remove(s); err != nil || !ok {
+			return chosen, err
+		}
+		chosen = append(chosen, s)
+	}
+	return chosen, nil
+}
+
+func (s Segment) emptyActive() bool { return s.Active && s.Size == 0 }
+
+func (l Log) unreplicated(s Segment) bool { return l.Replicated && s.Next > l.HighWatermark }
+
+// Deadlines that are not a point in time.
+const (
+	Immediately int64 = math.MinInt64
+	Never       int64 = math.MaxInt64
+)
+
+// Outlook says when retention will remove a segment.
+type Outlook struct {
+	// Deadline is the last time, in milliseconds since the epoch, at which the segment is still
+	// retained. It may also be Immediately or Never.
+	Deadline int64
+	// Unreplicated means that the deadline has passed, but the high watermark keeps the segment.
+	Unreplicated bool
+}
+
+// Forecast returns the outlook of every segment, assuming that nothing more is appended. It ignores
+// Holds, because readers keep advancing them.
+func (l Log) Forecast(p Policy, now int64) (all []Outlook, _ error) {
+	r, deadline := rules{log: l, policy: p, now: now}, Immediately
+	for s, err := range l.Segments {
+		v := verdict{deadline: Never}
+		if err == nil && !s.emptyActive() {
+			v, err = r.apply(s)
+		}
+		if err != nil {
+			return nil, err
+		}
+		deadline = max(deadline, v.deadline) // no segment is removed before an older segment
+		all = append(all, Outlook{Deadline: deadline, Unreplicated: now > deadline && l.unreplicated(s)})
+	}
+	return all, nil
+}
+
+// rules applies a policy to the segments of a log, one at a time from the oldest on.
+type rules struct {
+	log    Log
+	policy Policy
+	now    int64
+
+	measured bool
+	bytes    int64 // total size of the segments not yet passed to apply; valid if `measured` is set
+}
+
+// verdict is the result of the rules for one segment, regardless of older segments.
+type verdict struct {
+	reason   Reason
+	deadline int64                    // as in Outlook
+	bytes    int64                    // the size of the log from this segment on
+	future   *segment.TimestampOffset // the largest timestamp, if over an hour in the future
+}
+
+func (r *rules) apply(s Segment) (verdict, error) {
+	v, p := verdict{deadline: Never}, r.policy
+	if !s.Active && s.Next <= r.log.Start {
+		return verdict{reason: BelowStart, deadline: Immediately}, nil
+	}
+	if p.Bytes < 0 && p.Time < 0 {
+		return v, nil
+	}
+	if err := r.measureFrom(s); err != nil {
+		return v, err
+	}
+	v.bytes, r.bytes = r.bytes, r.bytes-s.Size
+	if p.Bytes >= 0 && r.bytes >= p.Bytes {
+		v.reason, v.deadline = BySize, Immediately
+		return v, nil
+	}
+	if p.Time < 0 {
+		return v, nil
+	}
+	newest, err := r.log.Newest(s)
+	if err == nil && (newest.Timestamp < 0 || newest.Timestamp > r.now && p.CapsTime) {
+		newest.Timestamp, err = r.log.ModTime(s)
+	}
+	if err != nil {
+		return v, err
+	}
+	if newest.Timestamp > r.now+time.Hour.Milliseconds() {
+		v.future = &newest
+	}
+	v.reason, v.deadline = ByTime, min(newest.Timestamp, math.MaxInt64/2)+p.Time.Milliseconds()
+	return v, nil
+}
+
+// measureFrom sums the sizes of the given segment and all later segments. Only the first call has an
+// effect.
+func (r *rules) measureFrom(first Segment) error {
+	if r.measured {
+		return nil
+	}
+	r.measured, r.bytes = true, first.Size
+	for s, err := range r.log.Segments {
+		if err != nil {
+			return err
+		}
+		if s.Base > first.Base {
+			r.bytes += s.Size
+		}
+	}
+	return nil
+}

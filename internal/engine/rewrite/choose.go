@@ -1,0 +1,149 @@
+package rewrite
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// resetFirstDirty resets an out-of-range first dirty offset to the log start
+// (LogCleanerManager.cleanableOffsets). Either another writer or damage has shortened the log, or
+// the log start has advanced. It warns only if retention does not delete from this log. The caller
+// holds the log's lock.
+func (w *Rewriter) resetFirstDirty(start int64) error {
+	if err := w.log.Writable(); err != nil {
+		return err
+	}
+	if !w.log.Settings().Deletes {
+		w.log.Logger().Warn("resetting the first dirty offset, which is outside the log", "was", w.files.StateNow().FirstDirty, "start", start)
+	}
+	return w.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
+}
+
+// chooseLocked computes the cleanable range. If the argument `ready` is set, the range is also capped
+// at the recovery point; see Rewriter.prepare. The caller holds the log's lock.
+func (w *Rewriter) chooseLocked(policy compaction.Policy, now time.Time, ready bool) (compaction.Choice, error) {
+	stable, err := w.log.Stable()
+	if err != nil {
+		return compaction.Choice{}, err
+	}
+	state := w.files.StateNow()
+	firstDirty, point := state.FirstDirty, state.RecoveryPoint
+	v := w.log.Look()
+	set := v.Set
+	b := compaction.Bounds{
+		Start: v.Start, End: v.End, ActiveBase: set.Active.Base(),
+		LastStable: stable,
+	}
+	if ready {
+		b.LastStable = min(stable, point)
+	}
+	if firstDirty == 0 {
+		firstDirty = b.Start // the log was never compacted
+	}
+	for s := range set.Ascending() {
+		if s == set.Active {
+			break
+		}
+		e, err := w.extentOf(s, policy, set.After(s.Base()).Base() > firstDirty)
+		if err != nil {
+			return compaction.Choice{}, err
+		}
+		b.Sealed = append(b.Sealed, e)
+	}
+	return compaction.Choose(b, firstDirty, policy, now.UnixMilli()), nil
+}
+
+// extentOf describes a segment for compaction.Choose. It reads timestamps only for a dirty segment,
+// and only if the policy has a compaction lag.
+func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, dirty bool) (compaction.Extent, error) {
+	size, err := s.Size()
+	e := compaction.Extent{Base: s.Base(), Size: size, Largest: record.NoTimestamp, First: record.NoTimestamp}
+	if err != nil || !dirty || policy.MinLag <= 0 && policy.MaxLag <= 0 {
+		return e, err
+	}
+	if err := w.log.Acquire(s); err != nil {
+		return e, err
+	}
+	defer s.Release()
+	return withTimes(e, s)
+}
+
+// withTimes adds the first and largest timestamps of s to e. The caller has acquired s.
+func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, error) {
+	var c segment.Scanner
+	newest, err := s.LargestTimestamp(&c)
+	if err != nil {
+		return e, err
+	}
+	e.Largest = newest.Timestamp
+	if e.Largest < 0 { // as for retention (LogSegment.largestTimestamp)
+		e.Largest, err = s.ModTime()
+		if err != nil {
+			return e, err
+		}
+	}
+	c.Reset(s, 0, e.Size)
+	if h, err := c.Header(); err == nil {
+		e.First = h.MaxTimestamp
+	}
+	return e, nil
+}
+
+// choose computes the cleanable range under the log's lock. If the argument `reset` is set, it also
+// corrects an out-of-range first dirty offset.
+func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) {
+	w.log.Lock()
+	defer w.log.Unlock()
+	choice, err := w.chooseLocked(w.log.Settings().Policy, now, false)
+	if err == nil && reset && choice.Reset {
+		err = w.resetFirstDirty(choice.FirstDirty)
+	}
+	return choice, err
+}
+
+// Dirtiness reports what there is to compact at a given time. If the argument `reset` is set, it also
+// corrects an out-of-range first dirty offset on disk.
+func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
+	var choice compaction.Choice
+	err := w.log.Retrying(func() (err error) {
+		choice, err = w.choose(now, reset)
+		return err
+	})
+	if err != nil {
+		return Dirtiness{}, fmt.Errorf("dirtiness: %w", err)
+	}
+	if reset && choice.Reset {
+		w.log.Cleaned()
+	}
+	due := choice.Due(w.log.Settings().Policy) || w.expiredHorizon(ctx, now) > 0
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return Dirtiness{
+		FirstDirty: choice.FirstDirty, FirstUncleanable: choice.FirstUncleanable,
+		CleanBytes: choice.CleanBytes, DirtyBytes: choice.CleanableBytes,
+		Ratio: choice.Ratio(), Overdue: choice.Overdue, Due: due,
+		Uncleanable: w.uncleanable, Paused: w.paused > 0,
+	}, nil
+}
+
+// SealIfDue rolls the active segment if compaction is waiting for that segment to be sealed. It
+// ignores errors, because the cleaner or the next append will hit the same errors and report them.
+func (w *Rewriter) SealIfDue(now time.Time) {
+	choice, err := w.choose(now, false)
+	if err != nil {
+		return
+	}
+	active, err := w.extentOf(w.log.Look().Set.Active, w.log.Settings().Policy, true)
+	w.mu.Lock()
+	stuck := w.paused > 0 || w.uncleanable != nil
+	w.mu.Unlock()
+	if err == nil && !stuck && choice.WaitsFor(active, w.log.Settings().Policy, now.UnixMilli()) {
+		_, _ = w.log.Roll()
+	}
+}

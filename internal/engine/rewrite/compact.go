@@ -1,0 +1,196 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+)
+
+// compactRun is one compaction.
+type compactRun struct {
+	*Rewriter
+	opts    CompactOptions
+	cleaner *compaction.Cleaner
+	res     CompactResult
+
+	generation int64 // the log's generation when the current pass chose its segments
+}
+
+// Compact compacts the log with the given cleaner. If the cleaner is nil, Compact creates one.
+func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opts CompactOptions) (CompactResult, error) {
+	c, began := compactRun{Rewriter: w, opts: opts, cleaner: cleaner}, time.Now()
+	if opts.Now.IsZero() {
+		c.opts.Now = began
+	}
+	if cleaner == nil {
+		var err error
+		c.cleaner, err = compaction.New(compaction.Options{MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, DryRun: opts.DryRun, Progress: c.reportProgress})
+		if err != nil {
+			return c.res, fmt.Errorf("%w: %w", fault.ErrOption, err)
+		}
+	}
+	err := w.run(ctx, opts.DryRun, func(ctx context.Context) error {
+		err := w.onOneView(func() error {
+			c.res = CompactResult{}
+			return c.passes(ctx)
+		})
+		// A successful dry run or a canceled run does not change whether the log is uncleanable.
+		if err == nil && !opts.DryRun || err != nil && ctx.Err() == nil && !errors.Is(err, ErrAborted) {
+			w.remember(err)
+		}
+		return err
+	})
+	c.res.Elapsed = time.Since(began)
+	return c.res, err
+}
+
+func (w *Rewriter) remember(outcome error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.uncleanable = outcome
+	if outcome == nil {
+		w.succeeded++
+	}
+}
+
+// Compactions returns the number of successful compactions.
+func (w *Rewriter) Compactions() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.succeeded
+}
+
+// settings returns the log's settings, with those that the caller has replaced.
+func (c *compactRun) settings() Settings {
+	s := c.log.Settings()
+	s.MinLag = cmp.Or(max(0, c.opts.MinLag), s.MinLag)
+	s.DeleteRetention = cmp.Or(max(0, c.opts.DeleteRetention), s.DeleteRetention)
+	s.SegmentBytes = cmp.Or(min(max(0, c.opts.SegmentBytes), math.MaxInt32), s.SegmentBytes)
+	return s
+}
+
+func (c *compactRun) reportProgress(p compaction.Progress) {
+	if c.opts.Progress != nil {
+		c.opts.Progress(CompactProgress{Pass: c.res.Passes, Rewriting: p.Rewriting, Done: p.Done, Total: p.Total})
+	}
+}
+
+// passes runs cleaning passes until the log is clean up to the offset that was cleanable at the
+// start.
+func (c *compactRun) passes(ctx context.Context) error {
+	target, expired := int64(-1), int64(0)
+	for {
+		d, err := c.round(c.res.Passes == 0 && c.opts.Full)
+		if err == nil && c.res.Passes == 0 && d.FirstDirty >= d.FirstUncleanable {
+			if expired = c.expiredHorizon(ctx, c.opts.Now); expired > 0 {
+				d, err = c.round(true)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if d.Reset && !c.opts.DryRun {
+			c.log.Cleaned()
+		}
+		if target < 0 {
+			target = d.FirstUncleanable
+		}
+		d.FirstUncleanable = min(d.FirstUncleanable, target)
+		c.res.FirstDirty = d.FirstDirty
+		if d.FirstDirty >= d.FirstUncleanable {
+			if c.res.Passes > 0 {
+				c.noteCleaned(c.opts.Now.Add(c.settings().DeleteRetention), expired)
+			}
+			return nil
+		}
+		c.res.Passes++
+		if err := c.pass(ctx, d); err != nil || c.opts.DryRun {
+			return err
+		}
+	}
+}
+
+// round returns the range of the log that may be cleaned now. Unless this is a dry run, it also
+// updates the state file for that range.
+func (c *compactRun) round(full bool) (compaction.Choice, error) {
+	c.log.Lock()
+	defer c.log.Unlock()
+	c.generation = c.log.Look().Generation
+	d, err := c.chooseLocked(c.settings().Policy, c.opts.Now, !c.opts.DryRun)
+	if err != nil {
+		return d, err
+	}
+	if d.Reset && !c.opts.DryRun {
+		if err := c.resetFirstDirty(d.FirstDirty); err != nil {
+			return d, err
+		}
+	}
+	if full {
+		d.FirstDirty = c.log.Look().Start
+	}
+	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
+		// Record the gaps before replacing any segment, because a crash may happen before FirstDirty
+		// advances.
+		err = c.files.ChangeState(func(st *checkpoint.State) { st.KnownGaps = max(st.KnownGaps, d.FirstUncleanable) })
+	}
+	return d, err
+}
+
+// pass runs one cleaning pass and saves the new first dirty offset.
+func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
+	v := c.log.Look()
+	r, err := c.newRound(v, 0, min(d.FirstUncleanable, v.Set.Active.Base()))
+	if err != nil {
+		return err
+	}
+	r.FirstDirty, r.FirstUncleanable, r.Now = d.FirstDirty, d.FirstUncleanable, c.opts.Now
+	o := c.settings()
+	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
+	if c.holdsTombstones() { // no delete horizon has passed at time 0, and new horizons stay the same
+		r.Now, r.DeleteRetention = time.UnixMilli(0), r.Now.Add(r.DeleteRetention).Sub(time.UnixMilli(0))
+	}
+	res, err := c.cleaner.Clean(ctx, r, func(g compaction.Group) error { return c.replace(ctx, g) })
+	c.add(res)
+	if err != nil || c.opts.DryRun {
+		return err
+	}
+	// Compaction has made batches small again, so packing starts over.
+	if err := c.note(ctx, c.generation, func(st *checkpoint.State) { st.FirstDirty, st.Packed = res.End, 0 }); err != nil {
+		return err
+	}
+	c.log.Cleaned()
+	return nil
+}
+
+func (c *compactRun) replace(ctx context.Context, g compaction.Group) error {
+	if err := c.swap(ctx, c.generation, g, nil); err != nil {
+		return err
+	}
+	c.res.Segments = append(c.res.Segments, CompactedSegments{
+		BaseOffset: g.Sources[0].Base(), NextOffset: g.Next, Segments: len(g.Sources), Left: max(1, len(g.Bases)), Before: g.Before, After: g.After,
+	})
+	c.log.Logger().Debug("compacted segments", "base", g.Sources[0].Base(), "next", g.Next, "segments", len(g.Sources), "bytes", g.Before.Bytes, "left", g.After.Bytes)
+	return nil
+}
+
+func (c *compactRun) add(res compaction.Result) {
+	t := &c.res
+	t.FirstDirty = res.End
+	t.Read, t.Kept = t.Read.Plus(res.Read), t.Kept.Plus(res.Kept)
+	t.Superseded += res.Superseded
+	t.Expired += res.Expired
+	t.Aborted += res.Aborted
+	t.Keyless += res.Keyless
+	t.Markers += res.Markers
+	t.Keys = max(t.Keys, res.Keys)
+	if res.Slots > 0 {
+		t.MapFill = max(t.MapFill, float64(res.Keys)/float64(res.Slots))
+	}
+}

@@ -1,0 +1,144 @@
+package topicconfig
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/topicfile"
+)
+
+// Load applies the settings of a Kafka broker, and those in seglog.topics. After an error, the Set has the
+// settings that could be applied.
+func (s *Set[O]) Load() error {
+	s.compareIDs()
+	content, err := topicfile.Read(s.fs, s.dir, s.metadata)
+	s.saved = content.Remembered
+	b, invalid := s.newBaseline(content.Broker)
+	if invalid != nil {
+		err = fmt.Errorf("the broker settings in %s cannot be applied: %w", filepath.Join(s.dir, topicfile.Name), invalid)
+		b, _ = s.newBaseline(topicfile.Broker{})
+	}
+	s.base.Store(b)
+	for topic, kept := range b.kept {
+		s.config(topic).kept = kept
+	}
+	s.stored = content.Topics
+	for topic, t := range s.stored {
+		if _, fixed := s.fixed[topic]; !fixed {
+			c := s.config(topic)
+			o, kept := b.optionsWith(topic, t.Settings)
+			c.base, c.source, c.kept = o, stored, kept
+			c.live.Store(&o)
+		}
+	}
+	return err
+}
+
+// optionsWith applies a topic's own settings on top of the directory's defaults. It never rejects a
+// setting, because a newer seglog may have stored it. If it is unsure which records may be removed,
+// it returns options that keep all records.
+func (b *baseline[O]) optionsWith(topic string, own Settings) (o O, kept Settings) {
+	o, kept, safe := b.lenient(topic, merged(b.brokerDefaults(), brokermeta.InternalTopics()[topic], own))
+	if _, hasPolicy := own[policy]; !safe || !hasPolicy && b.owner.Format(b.initial(topic))[policy] == "" {
+		o = b.owner.KeepingAll(o)
+	}
+	return o, kept
+}
+
+// Own returns a copy of the settings that the directory stores for a topic.
+func (s *Set[O]) Own(topic string) Settings {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return merged(s.own(topic))
+}
+
+func (s *Set[O]) own(topic string) Settings {
+	if _, fixed := s.fixed[topic]; fixed {
+		return nil
+	}
+	if t, ok := s.stored[topic]; ok {
+		return t.Settings
+	}
+	if t := s.metadata.Topic(topic); t != nil {
+		return t.Settings
+	}
+	return nil
+}
+
+// Check returns the options that Store would give a topic, or the error that Store would return.
+func (s *Set[O]) Check(topic string, settings Settings) (O, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o, _, err := s.check(topic, settings)
+	return o, err
+}
+
+func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err error) {
+	if o, fixed := s.fixed[topic]; fixed {
+		if len(settings) > 0 {
+			err = &fault.OptionError{Field: "settings of " + topic, Value: "given", Want: "none: the program sets this topic in DirOptions.Topics"}
+		}
+		return o, nil, err
+	}
+	b := s.base.Load()
+	o, kept = b.optionsWith(topic, settings)
+	before, checked := s.own(topic), maps.Clone(settings)
+	for key, value := range kept { // accept unchanged settings that a newer Kafka has set
+		if old, ok := before[key]; ok && old == value {
+			delete(checked, key)
+		}
+	}
+	_, err = s.owner.With(b.defaultsOf(topic), checked)
+	if err == nil {
+		err = cmp.Or(s.checkTiers(topic, checked), s.owner.CheckChange(topic, s.Options(topic), o))
+	}
+	return o, kept, errors.Join(layout.CheckTopic(topic), err)
+}
+
+// Store replaces a topic's own settings, on disk and in memory.
+func (s *Set[O]) Store(topic string, settings Settings) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.forgetIfUnused(topic); err != nil {
+		return err
+	}
+	o, kept, err := s.check(topic, settings)
+	if err == nil {
+		err = s.write(topic, settings)
+	}
+	if err != nil {
+		return err
+	}
+	c := s.config(topic)
+	c.base, c.source, c.given, c.kept = o, stored, nil, kept
+	s.publish(topic, c, o)
+	if len(settings)+len(kept) == 0 && maps.Equal(s.owner.Format(o), s.owner.Format(s.base.Load().initial(topic))) {
+		s.owner.IfUnused(topic, func() { s.configs.Delete(topic) }) // a deleted topic leaves nothing in memory
+	}
+	return nil
+}
+
+func (s *Set[O]) write(topic string, settings Settings) error {
+	brokers := s.metadata.Topic(topic)
+	needed := len(settings) > 0 || brokers != nil
+	if _, listed := s.stored[topic]; !listed && !needed {
+		return nil
+	}
+	next := map[string]topicfile.Topic{}
+	maps.Copy(next, s.stored)
+	delete(next, topic)
+	if needed {
+		next[topic] = topicfile.Topic{Settings: maps.Clone(settings), Replaces: topicfile.Fingerprint(brokers)}
+	}
+	if err := s.writeFile(next, s.Broker()); err != nil {
+		return err
+	}
+	s.stored = next
+	return nil
+}

@@ -1,0 +1,234 @@
+package manifest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/base/crc32c"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+const (
+	header = "version 1\n"
+	// reserve is how many zero bytes follow the last line at least, so that a removal can be recorded on a
+	// full disk. The file grows in steps of `block`.
+	reserve, block = 1024, 4096
+	// slack is how many outdated edits the file may have, beyond one for each current one.
+	slack    = 256
+	maxBytes = 1 << 30
+	sumBytes = len(" 00000000\n")
+)
+
+// File keeps a Manifest in a file, to which it appends one line for each group of edits. Only the method
+// Manifest is safe for concurrent use.
+type File struct {
+	FS   vfs.FS
+	Path string
+	// Durable is the number of the last change that is on disk, or 0 if the file does not have this manifest.
+	Durable int64
+
+	now     atomic.Pointer[Manifest]
+	data    []byte // the valid lines
+	edits   int    // how many they have
+	written int    // the file has data[:written]
+	used    int    // the file has only zeros after this position; 0 if it must be created
+	owed    bool   // the next Flush must fsync
+}
+
+// Manifest returns the current manifest. Its ID is 0 if there is none.
+func (f *File) Manifest() *Manifest {
+	if m := f.now.Load(); m != nil {
+		return m
+	}
+	return new(Manifest)
+}
+
+// Adopt makes a reader's File have the manifest of one that was read later.
+func (f *File) Adopt(later *File) { f.now.Store(later.Manifest()) }
+
+// Read reads the lines before the first damaged one. A missing file has none. The argument `durable` is the
+// number of a change that is known to have reached the disk.
+func (f *File) Read(durable int64) error {
+	data, err := vfs.ReadFile(f.FS, f.Path, maxBytes)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	data = bytes.TrimRight(data, "\x00")
+	m, text, valid := new(Manifest), string(data), 0
+	var edits []Edit
+	f.edits = 0
+	if strings.HasPrefix(text, header) {
+		valid = len(header)
+		for line := range strings.Lines(text[valid:]) {
+			if edits = parseLine(edits[:0], line, data[valid:valid+len(line)]); edits == nil {
+				break
+			}
+			for _, e := range edits {
+				if !m.apply(e) {
+					m.ID = 0
+				}
+			}
+			valid, f.edits = valid+len(line), f.edits+len(edits)
+		}
+	}
+	f.now.Store(m)
+	f.data, f.written, f.used, f.Durable = data[:valid], valid, len(data), min(durable, m.Number)
+	f.owed = m.Number > durable
+	if f.owed { // the last writer's fsync may have failed, or not have begun
+		f.written = 0
+	}
+	return nil
+}
+
+// parseLine appends the edits of a line, which it gets as text and as bytes. It returns nil for a damaged line.
+func parseLine(edits []Edit, line string, data []byte) []Edit {
+	var buf [sumBytes]byte
+	body := len(line) - sumBytes
+	if body <= 0 || string(appendSum(buf[:0], data[:body])) != line[body:] {
+		return nil
+	}
+	for text := range strings.SplitSeq(line[:body], "; ") {
+		op, args, _ := strings.Cut(text, " ")
+		e := Edit{Op: Op(op)}
+		for i := 0; args != "" && i < len(e.Args); i++ {
+			var number string
+			var err error
+			number, args, _ = strings.Cut(args, " ")
+			e.Args[i], err = strconv.ParseInt(number, 10, 64)
+			if err != nil {
+				return nil
+			}
+		}
+		edits = append(edits, e)
+	}
+	return edits
+}
+
+func appendSum(dst, body []byte) []byte {
+	var sum [4]byte
+	binary.BigEndian.PutUint32(sum[:], crc32c.Sum(body))
+	return append(hex.AppendEncode(append(dst, ' '), sum[:]), '\n')
+}
+
+func appendLine(dst []byte, edits ...Edit) []byte {
+	start := len(dst)
+	for i, e := range edits {
+		if i > 0 {
+			dst = append(dst, "; "...)
+		}
+		args := e.Args[:]
+		for len(args) > 0 && args[len(args)-1] == 0 {
+			args = args[:len(args)-1]
+		}
+		dst = append(dst, e.Op...)
+		for _, n := range args {
+			dst = strconv.AppendInt(append(dst, ' '), n, 10)
+		}
+	}
+	return appendSum(dst, dst[start:])
+}
+
+// Note applies edits in memory. The next Flush writes them, so that a crash leaves all or none. If the
+// argument `durable` is true, that Flush also fsyncs the file.
+func (f *File) Note(durable bool, edits ...Edit) {
+	if len(edits) == 0 {
+		return
+	}
+	if edits[0].Op == opLog {
+		f.data, f.edits, f.written, f.used, f.owed, f.Durable = []byte(header), 0, 0, 0, false, 0
+	}
+	f.now.Store(f.Manifest().With(edits...))
+	f.data, f.edits, f.owed = appendLine(f.data, edits...), f.edits+len(edits), f.owed || durable
+}
+
+// Unwritten reports whether Flush has anything to do.
+func (f *File) Unwritten() bool { return f.written < len(f.data) || f.owed }
+
+// Flush writes the noted edits. After an error they stay in memory, and the next call writes them.
+func (f *File) Flush() error {
+	if !f.Unwritten() {
+		return nil
+	}
+	m := f.Manifest()
+	err := errReplace
+	if long := f.edits > 2*(len(m.Segments)+len(m.Changes))+slack; !long && (f.used > 0 || !f.owed) {
+		err = f.extend()
+	}
+	if err == errReplace {
+		if err = f.replace(m); vfs.IsNoSpace(err) && f.used > 0 && f.extend() == nil {
+			err = nil
+		}
+	}
+	if err != nil {
+		f.written = 0            // a failed fsync may have dropped any page
+		if !vfs.IsNoSpace(err) { // or the length, or the name may lead to either file
+			f.used, f.owed = 0, true
+		}
+		return err
+	}
+	f.written, f.used, f.owed, f.Durable = len(f.data), len(f.data), false, m.Number
+	return nil
+}
+
+var errReplace = errors.New("the file cannot be changed in place")
+
+// extend writes the new lines in place, which needs no free space.
+func (f *File) extend() (err error) {
+	flags := os.O_WRONLY
+	if f.used == 0 {
+		flags |= os.O_CREATE | os.O_EXCL
+	}
+	file, err := f.FS.OpenFile(f.Path, flags, 0o644)
+	if err != nil {
+		return errReplace
+	}
+	defer func() {
+		if failed := file.Close(); err == nil {
+			err = failed
+		}
+	}()
+	info, err := file.Stat()
+	if err != nil || info.Size() < int64(f.written) || vfs.Links(file, info) > 1 { // a copy of the directory may share the file
+		return errReplace
+	}
+	f.used = max(f.used, len(f.data))
+	if size := padded(f.used); info.Size() < int64(f.used+reserve) {
+		_, _ = vfs.WriteFull(file, make([]byte, int64(size)-info.Size()), info.Size()) // the lines may still fit
+	}
+	lines := append(bytes.Clone(f.data[f.written:]), make([]byte, f.used-len(f.data))...)
+	if _, err := vfs.WriteFull(file, lines, int64(f.written)); err != nil || !f.owed {
+		return err
+	}
+	return file.Sync()
+}
+
+func padded(size int) int { return (size + reserve + block) / block * block }
+
+// Encode returns the lines of a file without outdated edits.
+func (m *Manifest) Encode() []byte {
+	data := []byte(header)
+	for _, e := range m.edits() {
+		data = appendLine(data, e)
+	}
+	return data
+}
+
+// replace writes a new file without the outdated edits.
+func (f *File) replace(m *Manifest) error {
+	data := m.Encode()
+	err := vfs.WriteFileAtomic(f.FS, f.Path, append(data, make([]byte, padded(len(data))-len(data))...))
+	if err == nil {
+		f.data, f.edits = data, bytes.Count(data, []byte("\n"))-1
+	} else if failed := new(fs.PathError); errors.As(err, &failed) && failed.Path == filepath.Dir(f.Path) { // the name may lead to either file
+		f.used, f.owed = 0, true
+	}
+	return err
+}

@@ -1,0 +1,106 @@
+// Package serverfile reads and writes seglog.server, in which a server stores what it remembers beside
+// the logs. docs/reference/format/server-files.md describes the format.
+package serverfile
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Version is the version of the format.
+const Version = 1
+
+// State is the content of the file.
+type State struct {
+	Version   int    `json:"version"`
+	ClusterID string `json:"cluster_id"`
+	// OffsetsPartitions cannot be told from the directory while some are unused.
+	OffsetsPartitions int32      `json:"offsets_partitions,omitempty"`
+	Unfinished        Unfinished `json:"unfinished,omitzero"`
+	// Defaults are for tools that read the directory. They also stand in for remembered settings that are absent.
+	Defaults Defaults `json:"defaults,omitzero"`
+}
+
+// Unfinished is the topic that is being created or deleted.
+type Unfinished struct {
+	Topic string `json:"topic"`
+	// ID is the id of a topic that is being deleted.
+	ID string `json:"id,omitempty"`
+}
+
+// Defaults are the server's settings that decide which records it accepts, and how long records and
+// committed offsets stay.
+type Defaults struct {
+	Topics struct {
+		Policy     string `json:"cleanup.policy"`
+		Time       string `json:"retention.ms"`
+		Bytes      string `json:"retention.bytes"`
+		LocalTime  string `json:"local.retention.ms"`
+		LocalBytes string `json:"local.retention.bytes"`
+	} `json:"topics"`
+	// OffsetsMillis is offsetslog.Options.Retention, with -1 for any negative value.
+	OffsetsMillis int64 `json:"offsets_retention_ms"`
+	// MaxMessageBytes is message.max.bytes, which a copy of a topic needs.
+	MaxMessageBytes string `json:"message_max_bytes,omitempty"`
+}
+
+// Retention returns the cleanup policy and the retention of topics, or nil if they are unknown.
+func (d Defaults) Retention() map[string]string {
+	d.MaxMessageBytes = ""
+	return d.OfTopics()
+}
+
+// OfTopics returns all defaults that a topic inherits, or nil if they are unknown.
+func (d Defaults) OfTopics() map[string]string {
+	t := d.Topics
+	all := map[string]string{"cleanup.policy": t.Policy, "retention.ms": t.Time, "retention.bytes": t.Bytes,
+		"local.retention.ms": t.LocalTime, "local.retention.bytes": t.LocalBytes, "max.message.bytes": d.MaxMessageBytes}
+	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
+	if len(all) == 0 {
+		return nil
+	}
+	return all
+}
+
+// SyntaxError means that the file is not the JSON of a State.
+type SyntaxError struct {
+	Path string
+	Err  error
+}
+
+func (e *SyntaxError) Error() string { return fmt.Sprintf("%s: %v", e.Path, e.Err) }
+func (e *SyntaxError) Unwrap() error { return e.Err }
+
+// Read reads the file in dir. It does not check the version. After an error the State is zero.
+func Read(fsys vfs.FS, dir string) (s State, err error) {
+	path := filepath.Join(dir, layout.ServerStateName)
+	data, err := vfs.ReadFile(fsys, path, 1<<16)
+	if err != nil {
+		return State{}, err
+	}
+	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &s); err != nil {
+		return State{}, &SyntaxError{path, err}
+	}
+	return s, nil
+}
+
+// ReadDefaults returns zero Defaults for a file that cannot be read, which a server refuses.
+func ReadDefaults(fsys vfs.FS, dir string) Defaults {
+	s, _ := Read(fsys, dir)
+	return s.Defaults
+}
+
+// Write replaces the file in dir, atomically and durably.
+func Write(fsys vfs.FS, dir string, s State) error {
+	data, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.ServerStateName), append(data, '\n'))
+}

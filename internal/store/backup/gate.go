@@ -1,0 +1,213 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// RefusedError means that a point would drop or change stored records, although the log has recorded no removal
+// of them. It matches segment.ErrCorrupt.
+type RefusedError struct {
+	Log     string // the path of the folder
+	Offsets manifest.Range
+	Damage  *segment.CorruptionError // not nil if the cause is a damaged batch
+}
+
+func (e *RefusedError) Error() string {
+	if e.Damage != nil {
+		return "a damaged segment would replace its copy in the store: " + e.Damage.Error()
+	}
+	return fmt.Sprintf("it lacks %v as the store has them, and has recorded no removal, so it is damaged or an older copy", e.Offsets)
+}
+
+func (e *RefusedError) Unwrap() error { return segment.ErrCorrupt }
+
+// Overwritten is the warning for a log for which manifest.Manifest.Overwrites is true.
+const Overwritten = "a power loss took shipped records, and their offsets were used again while the store was away"
+
+// StoredSegment is a .log file of a folder, with the offsets from its base offset to the next one.
+type StoredSegment struct {
+	manifest.Range
+	File
+}
+
+// Segments returns the .log files of a log in order.
+func (f *Folder) Segments() (all []StoredSegment) {
+	for _, name := range slices.Sorted(maps.Keys(f.Files)) {
+		if file, _ := layout.ParseFile(name); file.Kind == layout.Log {
+			if n := len(all); n > 0 {
+				all[n-1].Next = file.Base
+			}
+			all = append(all, StoredSegment{manifest.Range{First: file.Base, Next: f.Log.End}, f.Files[name]})
+		}
+	}
+	return all
+}
+
+// gate is the check that every point passes before any of its bytes are uploaded.
+func (s *shipment) gate() (refusals error) {
+	for i := range s.Folders {
+		captured := &s.Folders[i]
+		stored := s.state.Folders[captured.Path]
+		if len(captured.Missing) > 0 && s.Refused == nil {
+			s.Incomplete = append(s.Incomplete, filepath.Base(s.nameOf(captured.Path)))
+		}
+		if captured.Grown || captured.Log == nil || stored == nil || stored.Log == nil || s.state.Claim.Earlier {
+			continue
+		}
+		if e, ok := captured.Manifest.Overwrites(stored.Log.Point(), captured.Log.End); ok {
+			captured.Manifest = captured.Manifest.With(e)
+			s.Logger.Warn(Overwritten, "log", s.nameOf(captured.Path), "from", captured.Manifest.TruncatedAt(stored.Log.Point()))
+		}
+		refusal := &RefusedError{Log: captured.Path}
+		var err error
+		refusal.Offsets, err = s.firstLoss(stored, captured, s.items[i])
+		if err == nil && refusal.Offsets == (manifest.Range{}) {
+			refusal.Damage, err = s.firstDamage(stored, s.items[i])
+		}
+		if err != nil {
+			return err
+		} else if refusal.Offsets == (manifest.Range{}) && refusal.Damage == nil {
+			continue
+		}
+		if s.Refused == nil {
+			return fmt.Errorf("%s is not backed up: %w; repair it with --remote URL, which fetches from this store, or restore this store and back up to an empty one", s.nameOf(captured.Path), refusal)
+		}
+		s.Refused(refusal)
+		refusals = fmt.Errorf("%w: %v", ErrChanged, refusal)
+	}
+	return refusals
+}
+
+func (s *shipment) nameOf(dir string) string {
+	if dir == "." {
+		return s.Source
+	}
+	return dir
+}
+
+// firstLoss returns the offsets of the first stored segment that the captured log may not drop or change, but does.
+func (s *shipment) firstLoss(stored *Folder, captured *FolderCapture, items []*item) (manifest.Range, error) {
+	permits := permission(stored.Log, captured, s.state.Claim.Owner != "")
+	byName := make(map[string]*item, len(items))
+	for _, it := range items {
+		byName[it.Name] = it
+	}
+	for _, old := range stored.Segments() {
+		name := layout.LogName(old.First)
+		it := byName[name]
+		switch {
+		case old.Size == 0, it == nil && old.Next <= captured.Log.LocalStart && captured.Remote.Covers(max(old.First, captured.Log.Start), old.Next):
+		case it != nil && it.ID != nil && it.ID == s.local[captured.Path][name].ID && old.Size <= it.Size:
+		case permits(old.Range), s.state.salvaged && follows(stored.Log, captured) && old.Next <= captured.Log.End: // see salvage
+		case it == nil:
+			return old.Range, nil
+		default:
+			if same, err := it.beginsWith(s.buffer(), old.File); err != nil {
+				return manifest.Range{}, inFolder(it, err)
+			} else if !same {
+				return old.Range, nil
+			}
+		}
+	}
+	for _, old := range stored.Remote {
+		r := manifest.Range{First: max(old.BaseOffset, captured.Log.Start), Next: old.Next}
+		local := byName[layout.LogName(old.BaseOffset)] != nil || stored.Files[layout.LogName(old.BaseOffset)].Size > 0
+		if lost := overlaps(captured.Missing, old.BaseOffset, old.Next); !local && (lost || !captured.Remote.Covers(r.First, r.Next) && !permits(r)) {
+			return manifest.Range{First: old.BaseOffset, Next: old.Next}, nil
+		}
+	}
+	return manifest.Range{}, nil
+}
+
+// firstDamage checks the batches that a writer finds at its start and is about to upload, if they replace stored
+// ones or belong to the last segment. A restore would end the log at damage in that segment.
+func (s *shipment) firstDamage(stored *Folder, items []*item) (found *segment.CorruptionError, err error) {
+	for _, it := range items {
+		name, _ := layout.ParseFile(it.Name)
+		if s.local[it.folder.Path] != nil || name.Kind != layout.Log || it.remaining() == 0 || it.Sealed && name.Base >= stored.Log.End {
+			continue
+		}
+		if err = it.open(); err == nil {
+			err = tier.EachBatch(it.file, name.Base, segment.Unbounded.Upper, it.Size, func(_ record.Batch, _ int64, damage *segment.CorruptionError) error {
+				if damage != nil && found == nil && damage.Position+damage.Length > it.stored.Size {
+					found = damage
+				}
+				return nil
+			})
+		}
+		it.release()
+		if err = cmp.Or(it.check(), it.failure(err)); err != nil {
+			return nil, inFolder(it, err)
+		} else if found != nil {
+			break
+		}
+	}
+	return found, nil
+}
+
+func follows(stored *Log, captured *FolderCapture) bool {
+	_, ok := captured.Manifest.Follows(stored.Point())
+	return ok
+}
+
+// permission returns a function that reports whether the captured log has recorded a removal that lets it drop or
+// change a stored segment. `fetchable` says that the log can take lost records back from this store.
+func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manifest.Range) bool {
+	m, point := captured.Manifest, stored.Point()
+	lost := captured.Missing
+	if fetchable {
+		lost = slices.Concat(lost, m.Ranges(manifest.Lost))
+	}
+	// A directory that makes only single backups cannot know when a store has learned of a deletion.
+	replaces := m.ID != point.ID && (captured.Replaces || !fetchable && !m.Rebuilt)
+	follows := follows(stored, captured)
+	return func(r manifest.Range) bool {
+		switch {
+		case replaces:
+			return true
+		case overlaps(lost, max(r.First, m.Start), min(r.Next, m.TruncatedAt(point))):
+			return false
+		case r.Next <= captured.Log.Start && (follows || r.Next <= m.Start && point.End <= captured.Log.End):
+			return true
+		case !follows || min(r.Next, m.TruncatedAt(point)) > captured.Log.End:
+			return false
+		}
+		_, changed := m.Explain(point, r)
+		return changed
+	}
+}
+
+func overlaps(ranges []manifest.Range, from, to int64) bool {
+	return slices.ContainsFunc(ranges, func(r manifest.Range) bool { return max(r.First, from) < min(r.Next, to) })
+}
+
+// beginsWith reports whether the point keeps the bytes of the stored file f.
+func (it *item) beginsWith(buf []byte, f File) (bool, error) {
+	defer it.release()
+	if n := len(f.Extents); n <= len(it.stored.Extents) && slices.Equal(f.Extents, it.stored.Extents[:n]) {
+		return true, nil
+	}
+	var position int64
+	for _, e := range f.Extents {
+		if position+e.Size > it.Size {
+			return false, it.check()
+		}
+		sum, err := it.checksum(buf, position, e.Size)
+		if err != nil || sum != e.CRC && e.sha256 == "" {
+			return false, errors.Join(err, it.check())
+		}
+		position += e.Size
+	}
+	return true, nil
+}

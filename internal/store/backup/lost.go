@@ -1,0 +1,149 @@
+package backup
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file decides what a restored directory must assume about the lost directory that it replaces. The lost
+// directory may have served clients after its last point, and the store has no record of that period.
+
+const (
+	// EpochsPerClaim is how many leader epochs a writer may use without recording them in the store. Each
+	// crash of the writer uses up one leader epoch.
+	EpochsPerClaim = 10_000
+	// unreadableEpochs is added to the epoch floor (see Claim.LeaderEpoch) if damage makes the newest entries
+	// unreadable. Those entries may have recorded higher epochs than the readable entries.
+	unreadableEpochs = 1 << 24
+	// maxElapsedEpochs limits the number of epochs that epochFloor adds for the time since the last point, in
+	// case the clock is wrong. With a correct clock, the limit is reached after eight years.
+	maxElapsedEpochs = 1 << 28
+	// maxEpochFloor is the highest epoch floor. It leaves room for later crashes and elections.
+	maxEpochFloor = math.MaxInt32 - 1<<20
+)
+
+// epochFloor returns a leader epoch that is higher than any epoch that a directory of this history may have
+// used. The result is the highest recorded epoch, plus EpochsPerClaim, plus a margin for elapsed time.
+//
+// The margin is one epoch for each second since the last point, plus one for each millisecond of the first
+// minute. It is needed if the history was restored before, and that restored copy has served clients without
+// claiming the store. The store has no record of the copy's epochs. But the copy started with a floor from
+// this same function, and has since used one epoch for each crash. The margin grows faster than that, so the
+// new floor is above all epochs of the copy.
+func (s *State) epochFloor(now time.Time) int64 {
+	highest := s.LeaderEpoch
+	for _, folder := range s.Folders { // a snapshot written by seglog 0.3.0 has no State.LeaderEpoch
+		if folder.Log != nil {
+			highest = max(highest, folder.Log.LeaderEpoch)
+		}
+	}
+	age := max(0, now.Sub(s.Time))
+	elapsed := min(age, time.Minute).Milliseconds() + int64(age/time.Second)
+	return int64(highest) + EpochsPerClaim + min(elapsed, maxElapsedEpochs)
+}
+
+func cappedEpoch(epoch int64) int32 { return int32(min(epoch, maxEpochFloor)) }
+
+// reserveEpochs returns the directory's epoch floor, for a claim that follows the state s. If the directory
+// takes the store over from another directory, reserveEpochs first raises the floor above all epochs that the
+// other directory may have used.
+func (w *Writer) reserveEpochs(s *State, takesOver bool) (int32, error) {
+	if !w.Directory {
+		return 0, nil
+	}
+	floor, _ := checkpoint.ReadEpochFloor(w.FS, w.Source) // opening a log reports the error
+	if !takesOver || s.Time.IsZero() {
+		return floor, nil
+	}
+	floor = cappedEpoch(max(s.epochFloor(time.Now()), int64(floor)+EpochsPerClaim))
+	if w.restoring { // Restore.Run writes the epoch floor file later
+		return floor, nil
+	}
+	return floor, checkpoint.WriteEpochFloor(w.FS, w.Source, floor)
+}
+
+// writeEpochFloor writes the target's epoch floor. The floor is above the epochs of all points, including the
+// points after p.
+func (r *Restore) writeEpochFloor(p *Point) error {
+	var floor int64
+	switch {
+	case p.Head == nil:
+		floor = p.epochFloor(time.Now()) + unreadableEpochs
+	case r.Claimed && !p.version1:
+		floor = int64(p.Head.Claim.LeaderEpoch)
+	default:
+		floor = p.Head.epochFloor(time.Now())
+	}
+	return checkpoint.WriteEpochFloor(r.FS, r.Target, cappedEpoch(floor))
+}
+
+// writeRewoundFile records a rewind of the whole target, if the target has a transaction log.
+// That tells the transaction coordinator that acknowledged writes may be missing.
+func (r *Restore) writeRewoundFile() error {
+	entries, err := r.FS.ReadDir(r.Target)
+	for _, e := range entries {
+		if d, err := layout.ParseDir(e.Name()); err == nil && d.Topic == "__transaction_state" {
+			_, err = deletions.ChangeRewinds(r.FS, r.Target, func(all []deletions.Rewind) []deletions.Rewind {
+				return append(slices.DeleteFunc(all, deletions.Rewind{}.Is), deletions.Rewind{})
+			})
+			return err
+		}
+	}
+	return err
+}
+
+// NoteSync records Config.Sync in the directory. If Config.Sync is true, NoteSync creates the file
+// layout.SyncedName. If Config.Sync is false, NoteSync removes the file, but only once the writer has claimed
+// the store. Before the claim, the store does not know that it may lack acknowledged writes (see
+// Claim.Async). Call NoteSync after the first attempt to claim the store, and before the first point.
+func (w *Writer) NoteSync() error {
+	path := filepath.Join(w.Source, layout.SyncedName)
+	_, err := w.FS.Stat(path)
+	missing := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case missing && w.Sync:
+		return vfs.WriteFileAtomic(w.FS, path, nil)
+	case missing:
+		return nil
+	case err == nil && !w.Sync && w.Origin().History != "":
+		return w.FS.Remove(path)
+	}
+	return err
+}
+
+// Rewind records that the closed log at logPath may have lost acknowledged records and markers, and that it
+// continues at the offset `end`. It is durable and idempotent. Call it under the log's lock, before the files stop
+// showing the loss, and before the log reads its epochs. It does nothing outside a directory that a Dir has used.
+func Rewind(fsys vfs.FS, logPath string, end int64) (err error) {
+	root, name := filepath.Dir(logPath), filepath.Base(logPath)
+	if _, err := fsys.Stat(filepath.Join(root, partitionlist.FileName)); errors.Is(err, fs.ErrNotExist) && len(ShippedTo(fsys, root)) == 0 {
+		return nil
+	}
+	epochs, _ := leaderepoch.ReadFile(fsys, filepath.Join(logPath, layout.LeaderEpochCheckpointName)) // it may be lost too
+	used := append([]leaderepoch.Entry{{}}, epochs...)[len(epochs)].Epoch
+	_, failed := deletions.ChangeRewinds(fsys, root, func(all []deletions.Rewind) []deletions.Rewind {
+		same := func(r deletions.Rewind) bool {
+			return r.Log == name && r.End == end && !r.Opened && r.Epoch-EpochsPerClaim >= used
+		}
+		var floor int32
+		if floor, err = checkpoint.ReadEpochFloor(fsys, root); err == nil && !slices.ContainsFunc(all, same) {
+			floor = cappedEpoch(int64(max(floor, used)) + EpochsPerClaim)
+			if err = checkpoint.WriteEpochFloor(fsys, root, floor); err == nil {
+				return append(all, deletions.Rewind{Log: name, End: end, Epoch: floor})
+			}
+		}
+		return all
+	})
+	return errors.Join(err, failed)
+}

@@ -1,0 +1,516 @@
+// Package backup keeps the history of a log directory, or of one log, in a remote store.
+//
+// # Model
+//
+// The store holds objects, which are named by keys. The history is a chain of numbered entries. Each entry is
+// one immutable object that holds the changes since the previous entry, and usually the new file bytes too
+// (its payload). An entry is created with a conditional write, which fails if an entry with that number
+// exists. The chain therefore has one writer at a time. A writer's first entry is called its claim. The claim
+// fences the previous writer: the claim takes the next entry number, so the previous writer's next write
+// fails.
+//
+// Applying the entries in order gives a State. A State lists folders and their files, and describes each file
+// as a list of extents, which are byte ranges in objects. Those objects are entries, packs (bytes of several
+// files), and segment objects (one sealed segment each).
+//
+// A shipment takes a Capture, which describes the local files at one moment. It uploads the bytes that the
+// store lacks, and adds an entry. The state after that entry is a restore point, or point for short: the
+// directory can be restored to that state. A point stays restorable for a configured time, which is called
+// the window.
+//
+// Three kinds of background work keep the history small. Merging uploads scattered extents again in fewer
+// objects. A snapshot stores a whole State, so that a reader can skip the earlier entries. The clean-up
+// removes the objects that no point in the window needs.
+//
+// A tiered segment, also called a remote segment, is a sealed segment that can be read directly from the
+// store. It is offloaded once its local file has been removed.
+//
+// # Files
+//
+// The stored history:
+//
+//	state.go           State, entries, and how an entry changes a State
+//	object.go          the keys of objects, and the header of entries and snapshots
+//	history.go         reading the chain, and finding the point for a time
+//	version1.go        reading a backup of version 1
+//
+// Writing:
+//
+//	source.go          Live and Capture, which the caller provides; reading the local files
+//	top_files.go       capturing the files at the top of a log directory
+//	shipper.go         Shipper, which runs a Writer in the background
+//	writer.go          Writer, and adding one entry to the chain
+//	claim.go           which directory may continue a history; the file seglog.remote
+//	yield.go           making a busy writer pause, so that another process can claim the store
+//	heartbeat.go       telling standbys that the writer is alive
+//	lock.go            locking a backup that is in a local directory
+//	ship.go            one shipment: comparing the files with the State, and building the entry
+//	gate.go            refusing a point that loses records without a recorded removal
+//	upload.go          uploading packs and segment objects
+//	merge.go           merging
+//	clean.go           snapshots and the clean-up
+//	tiers.go           tiered segments, whose format is in package tier
+//	listed.go          protecting the tiered segments of a directory restored to an earlier point
+//
+// Damage:
+//
+//	salvage.go         continuing after the store has lost objects
+//	local_damage.go    keeping a damaged local file from replacing its good copy
+//	unreadable.go      telling the caller about a local file that cannot be read
+//
+// Reading:
+//
+//	restore.go         writing a point to a directory
+//	follow.go          reading the chain while it grows, for a standby
+//	lost.go            leader epochs and transactions of a restored directory
+//	copy.go            the store's copy of one folder, for checking or repairing the local folder
+//	reader.go          reading a store without a restore, for logtool
+//	verify.go          checking a whole history
+//	verify_batches.go  checking the batches of stored segments
+//
+// Requests to the store:
+//
+//	client.go          creating, reading, listing and deleting objects
+//	retry.go           retries and timeouts
+//	fetch.go           downloading many extents with few requests
+//
+// docs/reference/format/remote-store.md describes the objects.
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/tier"
+)
+
+var (
+	// ErrInvalid means that a store holds no backup, a damaged backup, or the backup of another directory.
+	ErrInvalid = errors.New("not a usable backup")
+	// ErrTakenOver means that another writer has claimed the store.
+	ErrTakenOver = errors.New("another writer has taken the store over")
+	// ErrNoPoint means that a history has no point to restore at the given time.
+	ErrNoPoint = errors.New("nothing to restore")
+)
+
+// DamageError reports an object that is missing or has the wrong content. It matches ErrInvalid.
+type DamageError struct {
+	Object string // its key
+	Err    error
+}
+
+func (e *DamageError) Error() string   { return fmt.Sprintf("object %s: %v", e.Object, e.Err) }
+func (e *DamageError) Unwrap() []error { return []error{ErrInvalid, e.Err} }
+
+// Extent is a range of bytes in an object.
+type Extent struct {
+	Object string `json:"object,omitempty"` // the key; in a stored entry, "" means that entry's payload
+	At     int64  `json:"at"`
+	Size   int64  `json:"size"`
+	CRC    uint32 `json:"crc"`
+	Of     int64  `json:"of,omitempty"` // the object's total size, not counting a header
+
+	sha256 string // replaces CRC in a backup of version 1
+}
+
+// maxExtent bounds the bytes that one checksum covers.
+const maxExtent = 4 << 20
+
+func sizeOf(extents []Extent) (size int64) {
+	for _, e := range extents {
+		size += e.Size
+	}
+	return size
+}
+
+// Stamp is a file's modification time and a partial checksum. It lets a writer recognize an unchanged local
+// file without reading the whole file.
+type Stamp struct {
+	Modified int64 `json:"modified"` // nanoseconds since the epoch
+	// Edges has the checksums of the first and the last edgeBytes of the file. It is empty while the
+	// file is still being written.
+	Edges string `json:"edges,omitempty"`
+}
+
+// File describes a file, whose content is the concatenation of its extents. No element of Extents is
+// ever overwritten, so copies of a File can share the slice.
+type File struct {
+	Stamp
+	Size    int64    `json:"size"`
+	Extents []Extent `json:"extents,omitempty"`
+}
+
+// Log is what a restore needs to know of a log besides its files. Start and End are the log start offset and
+// the log end offset. Fields that also exist in checkpoint.State are documented there.
+type Log struct {
+	Start         int64 `json:"start"`
+	End           int64 `json:"end"`
+	HighWatermark int64 `json:"high_watermark"`
+	RecoveryPoint int64 `json:"recovery_point,omitempty"`
+	FirstDirty    int64 `json:"first_dirty,omitempty"`
+	KnownGaps     int64 `json:"known_gaps,omitempty"`
+	Joined        int64 `json:"joined,omitempty"`
+	Packed        int64 `json:"packed,omitempty"`
+	Producers     bool  `json:"producers,omitempty"`
+	LeaderEpoch   int32 `json:"leader_epoch,omitempty"`
+	// LocalStart is 0, or the offset below which the records are only in remote segments.
+	LocalStart int64 `json:"local_start,omitempty"`
+	// Truncations is checkpoint.State.Truncations.
+	Truncations int64 `json:"truncations,omitempty"`
+	// Manifest is the id of the log's manifest, and Change is the number of its last change that the files reflect.
+	Manifest int64 `json:"manifest,omitempty"`
+	Change   int64 `json:"change,omitempty"`
+	// Unsynced is how many of the last offsets were neither on the local disk nor acknowledged as durable.
+	Unsynced int64 `json:"unsynced,omitempty"`
+}
+
+// Point identifies this state in the log's manifest.
+func (l *Log) Point() manifest.Point {
+	return manifest.Point{ID: l.Manifest, Number: l.Change, Truncations: l.Truncations, End: l.End, Unsynced: l.Unsynced}
+}
+
+// State returns the content of seglog.state for a restored log.
+func (l *Log) State() checkpoint.State {
+	return checkpoint.State{
+		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
+		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
+	}
+}
+
+// Folder is one directory: either the top directory, whose path is ".", or a direct subdirectory.
+type Folder struct {
+	Log   *Log            `json:"log,omitempty"` // nil unless the folder is a log
+	Files map[string]File `json:"files"`
+	// Remote has the tiered segments in order. Those that are not offloaded are also in Files. The
+	// slice is never modified, so copies of a Folder can share it.
+	Remote []*tier.Segment `json:"remote,omitempty"`
+}
+
+// Claim describes a writer of the history. It is stored in the writer's first entry.
+type Claim struct {
+	// Owner is a random id. The directory that has this id in its file seglog.remote may continue the
+	// history.
+	//
+	// Owner is empty if the history has only one-time backups (see Mode). A directory may continue such a
+	// history if its path equals Claim.Source and its identity equals Claim.Identity.
+	Owner     string    `json:"owner,omitempty"`
+	Source    string    `json:"source"`             // the path of the directory
+	Identity  string    `json:"identity,omitempty"` // the directory's cluster and node, if known
+	Directory bool      `json:"directory"`          // true for a log directory, false for a single log
+	Time      time.Time `json:"time"`
+	// LeaderEpoch is the directory's epoch floor: the lowest leader epoch that it gives to new batches. It is
+	// 0 if the directory was never restored.
+	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+	// Async says that the directory acknowledges writes before the store has them.
+	Async bool `json:"async,omitempty"`
+	// WindowMillis is the most recent Config.Window that was set explicitly, for this writer or an earlier
+	// writer. It is 0 if no writer has had an explicit window.
+	WindowMillis int64 `json:"window_ms,omitempty"`
+	// Earlier is true if the user restored the directory to a chosen time, and the directory continues the
+	// history from that time. Until the writer ships its first point after the restore, the state still
+	// describes the files from before the restore, and this flag stays set in State.Claim. That first point
+	// removes from the state everything that the restored directory lacks.
+	Earlier bool `json:"earlier,omitempty"`
+	// HeartbeatMillis is the time between two heartbeats of the writer, or 0 if it sends none. Entry is then the
+	// number of the claim, which the keys of the heartbeats contain.
+	HeartbeatMillis int64 `json:"heartbeat_ms,omitempty"`
+	Entry           int64 `json:"entry,omitempty"`
+}
+
+// Gap is a range of offsets that retention removed before it was shipped.
+type Gap struct {
+	Log  string    `json:"log"`
+	From int64     `json:"from"`
+	To   int64     `json:"to"`
+	Time time.Time `json:"time"` // the time of the first point after the gap
+}
+
+// maxGaps is how many of the newest gaps a state lists.
+const maxGaps = 1000
+
+// State is the result of applying the entries up to Seq. A snapshot holds one State.
+type State struct {
+	History   string    `json:"history"` // a random id; empty if there is no entry
+	Seq       int64     `json:"seq"`
+	Written   time.Time `json:"written"`       // the time of the entry Seq
+	Time      time.Time `json:"time,omitzero"` // the time of the last point; zero if there is none
+	Claim     Claim     `json:"claim"`
+	Freshness int64     `json:"mark,omitempty"`   // the highest tie.Freshness that Claim.Owner has written
+	Closed    bool      `json:"closed,omitempty"` // the entry Seq is its writer's last entry
+	Held      bool      `json:"held,omitempty"`   // that entry also keeps standbys from taking over
+	// Fences has the entry numbers of the claims that displaced a writer which may still be running. The
+	// displaced writer will try to create its next entry under the number of such a claim. If the claim's
+	// entry were gone, that write would succeed. The clean-up therefore never removes these entries.
+	Fences  []int64            `json:"fences,omitempty"`
+	Folders map[string]*Folder `json:"folders"`
+	// Staged has, by path, the files that were uploaded for the next point. No point uses them yet.
+	Staged map[string]File `json:"staged,omitempty"`
+	Gaps   []Gap           `json:"gaps,omitempty"`
+	// LeftOut has the logs that the last point could not ship. The state keeps any older version of these
+	// logs.
+	LeftOut []string `json:"left_out,omitempty"`
+	// UploadsFrom matters only in a snapshot. It keeps the clean-up from removing an object that is uploaded
+	// but not yet used by any entry. When the upload of a pack or segment object starts, the writer puts the
+	// next entry's number into the object's key. If that number is >= UploadsFrom, a later entry may still use
+	// the object. If the number is lower, a later entry may use the object only if the snapshot also uses the
+	// object.
+	UploadsFrom int64 `json:"uploads_from,omitempty"`
+	// Revived is the number of the last entry that has Revives set; see entry.Revives.
+	Revived int64 `json:"revived,omitempty"`
+	// LeaderEpoch is the highest leader epoch that any claim or log of the history has had.
+	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+	// Async says that the last point may lack acknowledged writes. It is true if the writer of that point, or
+	// a later writer, has Claim.Async set.
+	Async bool `json:"async,omitempty"`
+
+	salvaged bool // an entry is lost or damaged, and no later snapshot exists yet; see salvage.go
+	version1 bool // read from the manifest of a backup of version 1
+}
+
+// entry is the header of one object in the chain.
+type entry struct {
+	History   string    `json:"history"`
+	Seq       int64     `json:"seq"`
+	Writer    string    `json:"writer"` // random for each claim
+	ID        string    `json:"id"`     // random; lets a writer recognize its own earlier attempt
+	Time      time.Time `json:"time"`
+	Claim     *Claim    `json:"claim,omitempty"`
+	Freshness int64     `json:"mark,omitempty"` // see tie.Freshness
+	// Point says that the state after this entry is the directory as it was at Time.
+	Point   bool            `json:"point,omitempty"`
+	Closes  bool            `json:"closes,omitempty"`
+	Holds   bool            `json:"holds,omitempty"` // see State.Held
+	Changes []change        `json:"changes,omitempty"`
+	Staged  map[string]File `json:"staged,omitempty"`
+	Gaps    []Gap           `json:"gaps,omitempty"`
+	LeftOut []string        `json:"left_out,omitempty"` // see State.LeftOut
+	// Revives is true if the entry adds remote segments that were uploaded in the past, but that the previous
+	// point does not use. That happens when a writer continues from a restore to an earlier point.
+	Revives bool `json:"revives,omitempty"`
+}
+
+// change is what an entry does to one folder.
+type change struct {
+	Path    string   `json:"path"`
+	Deleted bool     `json:"deleted,omitempty"`
+	Log     *Log     `json:"log,omitempty"`
+	Removed []string `json:"removed,omitempty"`
+	Splices []splice `json:"splices,omitempty"`
+	// Untiered has the base offsets of the remote segments to remove, in order. Tiered has the remote
+	// segments to add after that removal.
+	Untiered []int64         `json:"untiered,omitempty"`
+	Tiered   []*tier.Segment `json:"tiered,omitempty"`
+}
+
+// splice replaces the bytes [From, To) of a file, and creates the file if needed. From and To must be
+// boundaries of extents.
+type splice struct {
+	Name    string   `json:"name"`
+	From    int64    `json:"from"`
+	To      int64    `json:"to"`
+	Extents []Extent `json:"extents,omitempty"`
+	Stamp   Stamp    `json:"stamp"`
+}
+
+func newState() *State { return &State{Folders: map[string]*Folder{}} }
+
+// apply applies the next entry to the state. After an error the state is unusable.
+func (s *State) apply(e *entry) error {
+	switch {
+	case e.Seq != s.Seq+1:
+		return fmt.Errorf("it has the number %d", e.Seq)
+	case s.History != "" && e.History != s.History:
+		return errors.New("it belongs to another history")
+	case s.History == "" && (e.Claim == nil || !isHistory(e.History)):
+		return errors.New("it does not begin a history")
+	}
+	if e.Claim != nil {
+		if s.History != "" && !s.Closed {
+			s.Fences = append(s.Fences, e.Seq)
+		}
+		if e.Claim.Owner != s.Claim.Owner {
+			s.Freshness = 0
+		}
+		s.Claim = *e.Claim
+		s.LeaderEpoch = max(s.LeaderEpoch, s.Claim.LeaderEpoch)
+		s.Async = s.Async || s.Claim.Async
+	}
+	s.Freshness = max(s.Freshness, e.Freshness)
+	s.History, s.Seq, s.Written, s.Closed, s.Held = e.History, e.Seq, e.Time, e.Closes, e.Holds
+	if e.Revives {
+		s.Revived = e.Seq
+	}
+	if e.Point {
+		s.Time, s.Staged, s.Async = e.Time, nil, s.Claim.Async
+		s.Claim.Earlier, s.LeftOut = false, e.LeftOut
+	}
+	for name, f := range e.Staged {
+		if err := f.check(); err != nil {
+			return err
+		}
+		if s.Staged == nil {
+			s.Staged = map[string]File{}
+		}
+		s.Staged[name] = f
+	}
+	s.Gaps = append(s.Gaps, e.Gaps...)
+	s.Gaps = s.Gaps[max(0, len(s.Gaps)-maxGaps):]
+	for _, c := range e.Changes {
+		if err := s.change(c); err != nil {
+			return fmt.Errorf("%.300q: %w", c.Path, err)
+		}
+	}
+	return nil
+}
+
+func (s *State) change(c change) error {
+	if c.Path != "." && !isName(c.Path) {
+		return errors.New("invalid path")
+	}
+	if c.Deleted {
+		delete(s.Folders, c.Path)
+		return nil
+	}
+	folder := s.Folders[c.Path]
+	if folder == nil {
+		folder = &Folder{Files: map[string]File{}}
+		s.Folders[c.Path] = folder
+	}
+	if c.Log != nil {
+		folder.Log = c.Log
+		s.LeaderEpoch = max(s.LeaderEpoch, c.Log.LeaderEpoch)
+	}
+	for _, name := range c.Removed {
+		delete(folder.Files, name)
+	}
+	for _, sp := range c.Splices {
+		f, err := folder.Files[sp.Name].with(sp)
+		if err != nil {
+			return fmt.Errorf("%.300q: %w", sp.Name, err)
+		}
+		folder.Files[sp.Name] = f
+	}
+	return folder.changeRemote(c)
+}
+
+func (f File) with(sp splice) (File, error) {
+	added := File{Size: sizeOf(sp.Extents), Extents: sp.Extents}
+	if err := added.check(); err != nil || !isName(sp.Name) {
+		return f, errors.Join(errors.New("invalid file"), err)
+	}
+	if sp.From == f.Size && sp.To == f.Size {
+		return File{sp.Stamp, f.Size + added.Size, append(f.Extents, sp.Extents...)}, nil
+	}
+	from, to := f.boundary(sp.From), f.boundary(sp.To)
+	if from < 0 || to < from {
+		return f, fmt.Errorf("the bytes %d to %d are not whole extents", sp.From, sp.To)
+	}
+	return File{sp.Stamp, f.Size - (sp.To - sp.From) + added.Size, slices.Concat(f.Extents[:from], sp.Extents, f.Extents[to:])}, nil
+}
+
+// boundary returns the number of extents before a position, or -1 if the position is not a boundary of
+// extents.
+func (f File) boundary(position int64) int {
+	for i, e := range f.Extents {
+		if position == 0 {
+			return i
+		}
+		position -= e.Size
+	}
+	if position != 0 {
+		return -1
+	}
+	return len(f.Extents)
+}
+
+func (f File) check() error {
+	for _, e := range f.Extents {
+		if e.Size <= 0 || e.Size > maxExtent || e.At < 0 || e.At > 1<<40 || !fs.ValidPath(e.Object) {
+			return fmt.Errorf("invalid extent in %.300q", e.Object)
+		}
+	}
+	if sizeOf(f.Extents) != f.Size {
+		return errors.New("the extents of a file do not add up to its size")
+	}
+	return nil
+}
+
+// check validates a state that was read from a snapshot.
+func (s *State) check() error {
+	if !isHistory(s.History) || s.Folders == nil {
+		return errors.New("it holds no state")
+	}
+	for dir, folder := range s.Folders {
+		if dir != "." && !isName(dir) || folder == nil || folder.Files == nil {
+			return fmt.Errorf("invalid folder %.300q", dir)
+		}
+		if err := tier.CheckAll(folder.Remote); err != nil {
+			return err
+		}
+		for name := range folder.Files {
+			if !isName(name) {
+				return fmt.Errorf("invalid file %.300q", name)
+			}
+		}
+	}
+	for name, f := range s.files {
+		if err := f.check(); err != nil {
+			return fmt.Errorf("%.300q: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// isName reports whether name is a single path element, which cannot lead out of its directory.
+func isName(name string) bool {
+	return name != "." && filepath.IsLocal(name) && filepath.Base(name) == name && !strings.Contains(name, "/")
+}
+
+// files yields every file with its path, including the staged files.
+func (s *State) files(yield func(string, File) bool) {
+	for dir, folder := range s.Folders {
+		for name, f := range folder.Files {
+			if !yield(path.Join(dir, name), f) {
+				return
+			}
+		}
+	}
+	maps.All(s.Staged)(yield)
+}
+
+func (s *State) file(dir, name string) (File, bool) {
+	if folder := s.Folders[dir]; folder != nil {
+		f, ok := folder.Files[name]
+		return f, ok
+	}
+	return File{}, false
+}
+
+// Bytes is the size of all files.
+func (s *State) Bytes() (size int64) {
+	for _, folder := range s.Folders {
+		for _, f := range folder.Files {
+			size += f.Size
+		}
+	}
+	return size
+}
+
+// clone returns a copy of s. Applying further entries to s does not change the copy.
+func (s *State) clone() *State {
+	c := *s
+	c.Staged, c.Folders = maps.Clone(s.Staged), make(map[string]*Folder, len(s.Folders))
+	for dir, folder := range s.Folders {
+		c.Folders[dir] = &Folder{Log: folder.Log, Files: maps.Clone(folder.Files), Remote: folder.Remote}
+	}
+	return &c
+}

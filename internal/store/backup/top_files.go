@@ -1,0 +1,192 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// ownFiles are the files at the top of a log directory that must be consistent with the directory's
+// logs. Each file is replaced by a rename, so a reader never sees a partial file.
+var ownFiles = func() (names []string) {
+	for _, a := range layout.AddedFiles {
+		if a.Shipped && a.Where == layout.InDir {
+			names = append(names, a.Pattern)
+		}
+	}
+	return append(names, layout.MetaPropertiesName)
+}()
+
+const (
+	// maxOwnFile is the size limit for a file in ownFiles. maxOtherFile is the size limit for any other
+	// file that is kept in memory.
+	maxOwnFile, maxOtherFile = 256 << 20, 4 << 20
+	// otherFilesInterval is how often the directory is listed for other files.
+	otherFilesInterval = time.Second
+	// modTimeStep is the coarsest resolution of modification times. A file that was read within modTimeStep
+	// of its last change may change again without getting a new modification time. The next refresh therefore
+	// reads such a file again.
+	modTimeStep = 2 * time.Second
+)
+
+// TopFiles tracks the files at the top of a log directory. These are seglog's own files and any others, such
+// as a server's users file. TopFiles omits the offset checkpoints, because a restore generates them. It also
+// omits the files that layout.AddedFiles does not mark as shipped.
+type TopFiles struct {
+	fs         vfs.FS
+	dir        string
+	continuous bool // skip a file that is not in ownFiles if it is too large or unreadable
+	logger     *slog.Logger
+
+	files   map[string]*topFile
+	warned  map[string]bool
+	listed  time.Time
+	version int64
+}
+
+type topFile struct {
+	Source
+	info fs.FileInfo
+	read time.Time
+}
+
+// NewTopFiles returns a TopFiles that has read nothing yet.
+func NewTopFiles(fsys vfs.FS, dir string, continuous bool, logger *slog.Logger) *TopFiles {
+	return &TopFiles{fs: fsys, dir: dir, continuous: continuous, logger: logger, files: map[string]*topFile{}, warned: map[string]bool{}}
+}
+
+// Refresh reads the files that have changed. It returns a version that increases whenever a file has changed.
+// Every call checks the files in ownFiles. The other files are checked at most once per otherFilesInterval,
+// unless `all` is true.
+func (t *TopFiles) Refresh(all bool) (version int64, err error) {
+	if !all && time.Since(t.listed) < otherFilesInterval {
+		return t.RefreshOwn()
+	}
+	found, err := vfs.List(t.fs, t.dir)
+	if err != nil {
+		return 0, err
+	}
+	names := slices.Collect(maps.Keys(t.files))
+	for _, e := range found.Entries {
+		if isBackedUp(t.fs, t.dir, e) && t.files[e.Name()] == nil && !(t.continuous && isIgnored(e.Name())) {
+			names = append(names, e.Name())
+		}
+	}
+	for _, name := range names {
+		if slices.Contains(ownFiles, name) {
+			continue
+		}
+		if err := t.refresh(name, maxOtherFile); err != nil && !t.continuous {
+			return 0, err
+		} else if err != nil && !t.warned[name] {
+			t.warned[name] = true
+			t.logger.Warn("a file that is not seglog's own is not shipped", "cause", err)
+		}
+	}
+	t.listed = time.Now()
+	return t.RefreshOwn()
+}
+
+// RefreshOwn is like Refresh, but checks only seglog's own files.
+func (t *TopFiles) RefreshOwn() (version int64, err error) {
+	for _, name := range ownFiles {
+		if err := t.refresh(name, maxOwnFile); err != nil {
+			return 0, err
+		}
+	}
+	return t.version, nil
+}
+
+func (t *TopFiles) refresh(name string, limit int64) error {
+	path, old, now := filepath.Join(t.dir, name), t.files[name], time.Now()
+	info, err := t.fs.Stat(path)
+	if err == nil && old != nil && old.isCurrent(info) {
+		return nil
+	}
+	if err == nil && info.Size() > limit && !t.continuous {
+		t.files[name] = &topFile{Source: StaticSource(t.fs, path, info.Size()), info: info, read: now}
+		return nil
+	}
+	var data []byte
+	if err == nil {
+		data, err = vfs.ReadFile(t.fs, path, limit)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && old == nil:
+	case errors.Is(err, fs.ErrNotExist):
+		delete(t.files, name)
+		t.version++
+	case err != nil:
+		return err
+	case old != nil && old.Open == nil && bytes.Equal(old.Data, data):
+		old.info, old.read = info, now
+	default:
+		t.version++
+		t.files[name] = &topFile{Source{Name: name, Size: int64(len(data)), Data: data, ID: t.version}, info, now}
+	}
+	return nil
+}
+
+func (f *topFile) isCurrent(now fs.FileInfo) bool {
+	modified := f.info.ModTime()
+	return now.Size() == f.info.Size() && now.ModTime().Equal(modified) && f.read.Sub(modified) > modTimeStep && vfs.SameFile(now, f.info)
+}
+
+// Capture returns the files as Refresh has read them.
+func (t *TopFiles) Capture() FolderCapture {
+	captured := FolderCapture{Path: "."}
+	for _, name := range slices.Sorted(maps.Keys(t.files)) {
+		captured.Files = append(captured.Files, t.files[name].Source)
+	}
+	return captured
+}
+
+func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
+	name := e.Name()
+	f, _ := layout.ParseFile(name)
+	local := slices.Contains([]layout.Kind{layout.LogStart, layout.HighWatermark, layout.RecoveryPoint, layout.CleanerOffset, layout.CleanShutdown}, f.Kind) ||
+		slices.ContainsFunc(layout.AddedFiles, func(a layout.Added) bool { return !a.Shipped && a.Matches(name, layout.InDir) })
+	return !local && e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&
+		!strings.HasSuffix(name, layout.LockFileName) && !strings.HasSuffix(name, layout.TempSuffix)
+}
+
+// StaticSource describes a file that nothing writes to.
+func StaticSource(fsys vfs.FS, path string, size int64) Source {
+	open := func() (vfs.File, error) { return fsys.OpenFile(path, os.O_RDONLY, 0) }
+	return Source{Name: filepath.Base(path), Size: size, Closed: true, Open: open}
+}
+
+// StaticFolder describes a subdirectory that nothing writes to. It returns nil if the subdirectory does
+// not exist.
+func StaticFolder(fsys vfs.FS, parent, name string) (*FolderCapture, error) {
+	dir := filepath.Join(parent, name)
+	entries, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	captured := &FolderCapture{Path: name}
+	for _, e := range entries {
+		if !isBackedUp(fsys, dir, e) {
+			continue
+		}
+		path := filepath.Join(dir, e.Name())
+		info, err := fsys.Stat(path)
+		if err != nil {
+			return nil, err
+		}
+		captured.Files = append(captured.Files, StaticSource(fsys, path, info.Size()))
+	}
+	return captured, nil
+}

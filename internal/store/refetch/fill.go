@@ -1,0 +1,283 @@
+package refetch
+
+import (
+	"errors"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file puts stored batches into the log's segments.
+
+// cause is why the log lacks some batches.
+type cause int
+
+const (
+	absent   cause = iota
+	corrupt        // other bytes may be in their place
+	repaired       // a repair has removed them
+)
+
+// fill fetches the stored batches with the offsets r.
+func (l *Log) fill(sources []source, r manifest.Range, why cause) error {
+	todo := []manifest.Range{{First: max(r.First, l.Files.State.LogStartOffset), Next: r.Next}}
+	for _, s := range sources {
+		for _, r := range todo {
+			from, to, known := max(r.First, s.First), min(r.Next, s.Next, s.valid), len(l.Fetched)
+			if s.First == s.Next && from == to && r.Next == math.MaxInt64 && to > l.floor(to) { // the empty active segment
+				return l.whole(s)
+			}
+			for ; from < to; from = l.after(from) {
+				if err := l.fillSegment(s, manifest.Range{First: from, Next: min(to, l.after(from))}, why); err != nil && !isBadCopy(err) {
+					return err
+				}
+			}
+			for _, got := range l.Fetched[known:] {
+				todo = manifest.Without(todo, got)
+			}
+		}
+	}
+	return nil
+}
+
+// floor returns the base offset of the local segment that has an offset, or -1.
+func (l *Log) floor(offset int64) int64 {
+	if i, _ := slices.BinarySearch(l.bases, offset+1); i > 0 {
+		return l.bases[i-1]
+	}
+	return -1
+}
+
+// after returns the first base offset above an offset.
+func (l *Log) after(offset int64) int64 {
+	i, _ := slices.BinarySearch(l.bases, offset+1)
+	return baseAt(logfiles.Segments{Bases: l.bases}, i)
+}
+
+// fillSegment fetches the offsets r of s, which belong into one local segment.
+func (l *Log) fillSegment(s source, r manifest.Range, why cause) error {
+	base := l.floor(r.First)
+	if base < s.First && base >= 0 && !l.DryRun {
+		if end, err := l.Files.EndOf(logfiles.Segments{Bases: []int64{base}}, 0); err != nil {
+			return err
+		} else if end <= s.First {
+			base = -1
+		}
+	}
+	if base < 0 || base < s.First && l.DryRun {
+		base, r = s.First, manifest.Range{First: s.First, Next: min(s.Next, s.valid, l.after(r.First))}
+		if r.Next == s.Next && (s.Size > 0 || l.Copy != nil && s.Next <= l.Copy.Log.KnownGaps) {
+			if err := l.prepare(s, base, s.Size, why); err != nil {
+				return err
+			} else if err := l.whole(s); !isBadCopy(err) {
+				return err
+			}
+		}
+	}
+	if has, err := l.hasAll(s, base, why == corrupt); has || err != nil {
+		return err
+	}
+	runs, err := l.runsOf(s, base, r)
+	for _, run := range runs {
+		if err := l.splice(s, base, run, why); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// hasAll reports whether the local segment begins with all bytes of s. A sealed segment of the same size and
+// offsets is compared only if `suspect` is true.
+func (l *Log) hasAll(s source, base int64, suspect bool) (bool, error) {
+	local, info, err := l.openLocal(base)
+	if err != nil {
+		return false, err
+	}
+	defer local.Close()
+	if base != s.First || info.Size() < s.Size {
+		return false, nil
+	} else if !suspect && info.Size() == s.Size && l.after(base) == s.Next && s.Next <= l.Files.GapsBelow {
+		return true, nil
+	}
+	var position int64
+	for _, e := range s.Extents {
+		if !e.Matches(local, position) {
+			return false, nil
+		}
+		position += e.Size
+	}
+	return true, nil
+}
+
+// whole downloads a segment.
+func (l *Log) whole(s source) error {
+	err := l.removeDerived(func(f layout.File) bool { return isIndex(f) && f.Base == s.First })
+	if err == nil {
+		err = l.download(layout.LogName(s.First), s.File)
+	}
+	if err == nil {
+		l.noteFetched(s.First, s.Range)
+	}
+	return err
+}
+
+func (l *Log) noteFetched(base int64, r manifest.Range) {
+	if i, found := slices.BinarySearch(l.bases, base); !found {
+		l.bases = slices.Insert(l.bases, i, base)
+	}
+	l.Names, l.Fetched = append(l.Names, layout.LogName(base)), append(l.Fetched, r)
+}
+
+// run is intact batches that follow each other in a stored file, at the bytes [From, To).
+type run struct {
+	manifest.Range
+	Bytes
+}
+
+var errStop = errors.New("no more batches are needed")
+
+// runsOf finds the batches of s that lie within r. It returns those that it has found also after an error.
+func (l *Log) runsOf(s source, base int64, r manifest.Range) (runs []run, err error) {
+	at, err := l.locate(base, run{Range: r})
+	if err != nil {
+		return nil, err
+	}
+	// Usually the two files have the same bytes up to there, which then need no download.
+	for _, start := range slices.Compact([]int64{min(at.From, s.Size), 0}) {
+		rest := io.NewSectionReader(l.Store.Open(l.Ctx, layout.LogName(s.First), s.File), start, s.Size-start)
+		file := vfs.ReadOnlyFile(layout.LogName(s.First), rest.Size(), time.Time{}, rest)
+		err = tier.EachBatch(file, s.First, segment.Unbounded.Upper, rest.Size(), func(b record.Batch, position int64, damage *segment.CorruptionError) error {
+			switch n, from := len(runs), start+position; {
+			case n == 0 && start > 0 && (damage != nil || b.BaseOffset() != r.First), damage == nil && b.NextOffset() > r.Next:
+				return errStop
+			case damage != nil, b.BaseOffset() < r.First:
+			case n > 0 && runs[n-1].To == from:
+				runs[n-1].Next, runs[n-1].To = b.NextOffset(), from+int64(b.Size())
+			default:
+				runs = append(runs, run{manifest.Range{First: b.BaseOffset(), Next: b.NextOffset()}, Bytes{from, from + int64(b.Size())}})
+			}
+			return nil
+		})
+		if errors.Is(err, errStop) {
+			err = nil
+		}
+		if len(runs) > 0 || err != nil {
+			break
+		}
+	}
+	return runs, err
+}
+
+// locate returns the bytes of a local segment that a run replaces. From is -1 if a local batch has offsets on
+// both sides of the run's first or last offset.
+func (l *Log) locate(base int64, r run) (at Bytes, err error) {
+	local, info, err := l.openLocal(base)
+	if err != nil {
+		return at, err
+	}
+	defer local.Close()
+	at.To = info.Size()
+	torn, straddled := false, false
+	err = tier.EachBatch(local, base, segment.Unbounded.Upper, info.Size(), func(b record.Batch, position int64, damage *segment.CorruptionError) error {
+		switch {
+		case damage != nil:
+			torn = torn || position == at.From
+		case b.NextOffset() <= r.First:
+			at.From, torn = position+int64(b.Size()), false
+		case b.BaseOffset() >= r.Next:
+			at.To = position
+			return errStop
+		case b.Count() != 0 && (b.BaseOffset() < r.First || b.NextOffset() > r.Next): // a repair's empty batch is replaced
+			straddled = true
+		}
+		return nil
+	})
+	if torn { // keep the damage after the run, which may hide further records
+		at.To = min(at.To, at.From+r.To-r.From)
+	}
+	if straddled && r.To > 0 {
+		at.From = -1
+	}
+	if errors.Is(err, errStop) {
+		err = nil
+	}
+	return at, err
+}
+
+// splice puts a run of s into the local segment `base`, in place of what that has for the same offsets.
+func (l *Log) splice(s source, base int64, r run, why cause) error {
+	at, err := l.locate(base, r)
+	if err != nil || at.From < 0 {
+		return err
+	}
+	local, info, err := l.openLocal(base)
+	if err != nil {
+		return err
+	}
+	closeLocal := sync.OnceValue(local.Close)
+	defer closeLocal()
+	name, length, rest := layout.LogName(base), r.To-r.From, info.Size()-at.To
+	err = l.prepare(s, base, at.From+length+rest, why)
+	if err == nil {
+		err = l.removeDerived(func(f layout.File) bool { return isIndex(f) && f.Base == base })
+	}
+	if err == nil && !l.DryRun {
+		err = l.replace(name, info.ModTime().UnixNano(), func(to io.WriterAt) error {
+			defer closeLocal() // some file systems of Windows cannot replace an open file
+			return errors.Join(copyRange(to, 0, local, 0, at.From), copyRange(to, at.From+length, local, at.To, rest),
+				copyRange(to, at.From, l.Store.Open(l.Ctx, name, s.File), r.From, length))
+		})
+	}
+	if err == nil {
+		l.noteFetched(base, r.Range)
+	}
+	return err
+}
+
+// prepare is called before the segment `base` gets batches of s, and the given size. Unless that restores the
+// segment as it was, the batches may be ones that a compaction or a repair has removed. What was derived from
+// their absence is then void.
+func (l *Log) prepare(s source, base, size int64, why cause) error {
+	r := manifest.Range{First: max(base, s.First), Next: min(s.Next, l.after(base))}
+	listed := l.Files.Manifest().Within(r)
+	if l.DryRun || why != repaired && base == s.First && (len(listed) == 0 || listed[0].Base == base && listed[0].Size == size) {
+		return nil
+	}
+	if err := l.Files.Changing(manifest.Rewritten, r, true); err != nil {
+		return err
+	}
+	return l.invalidateAfter(base, why)
+}
+
+// invalidateAfter discards what was derived from the absence of batches in the segment `base`. For example, a
+// compaction removes an aborted transaction from a later segment's index together with its records.
+func (l *Log) invalidateAfter(base int64, why cause) error {
+	if l.DryRun {
+		return nil
+	}
+	snapshots, err := producerstate.List(l.Files.FS, l.Files.Path)
+	if err == nil {
+		err = l.Files.ChangeState(func(st *checkpoint.State) {
+			st.FirstDirty, st.Packed, st.Producers = min(st.FirstDirty, base), min(st.Packed, base), st.Producers || len(snapshots) > 0
+		})
+	}
+	if err != nil {
+		return err
+	}
+	first := l.after(-1)
+	return l.removeDerived(func(f layout.File) bool {
+		return f.Base > base && (f.Kind == layout.TxnIndex || f.Kind == layout.Snapshot && why == repaired && base >= first)
+	})
+}

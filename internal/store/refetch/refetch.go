@@ -1,0 +1,251 @@
+// Package refetch takes back from the remote store what a log has lost. The log's manifest says what that is.
+// Opening a log and repairing it both use the package before they accept a loss.
+package refetch
+
+import (
+	"context"
+	"errors"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/segment"
+)
+
+// Log is a log's directory and its copies in a store.
+type Log struct {
+	Ctx context.Context
+	// Files has the state and the manifest of the log, and the findings of its Check.
+	Files *logfiles.Dir
+	Store backup.Reader
+	// Copy is the log in the store's newest point, or nil.
+	Copy *backup.Copy
+	// DryRun makes the methods report what they would fetch, and change no file.
+	DryRun bool
+
+	// Names has the files that were fetched, wholly or in part, and Fetched has the offsets.
+	Names   []string
+	Fetched []manifest.Range
+	// Rewound says that the end of the log was fetched, and that it may have had more records.
+	Rewound bool
+	// Overwritten says that Compare has found the case of manifest.Manifest.Overwrites.
+	Overwritten bool
+
+	bases []int64 // of the local segments, including the fetched ones
+}
+
+// FindCopy sets l.Copy from the store, for a process that does not ship.
+func (l *Log) FindCopy() error {
+	list, err := partitionlist.Read(l.Files.FS, filepath.Dir(l.Files.Path))
+	if err != nil {
+		return err
+	}
+	stored, err := l.Store.FindCopy(l.Ctx, l.Files.FS, l.Files.Path)
+	l.UseCopy(stored, list.Get(filepath.Base(l.Files.Path)).Unshipped())
+	return err
+}
+
+// UseCopy sets l.Copy. `replaces` says that the store may still have a deleted partition of this name.
+func (l *Log) UseCopy(c *backup.Copy, replaces bool) {
+	l.Copy = c
+	if c == nil || c.Log == nil || replaces && (c.Log.Manifest == 0 || c.Log.Manifest != l.Files.Manifest().ID) {
+		l.Copy = nil
+	}
+}
+
+func (l *Log) path(name string) string { return filepath.Join(l.Files.Path, name) }
+
+// source is a segment in the store.
+type source struct {
+	backup.StoredSegment
+	valid  int64 // a truncation has replaced the records from this offset on
+	tiered bool
+}
+
+// sources returns the stored segments. Those that were checked when they were tiered come first.
+func (l *Log) sources() (all []source) {
+	addTiered := func(segments []*tier.Segment, valid int64) {
+		for _, s := range segments {
+			all = append(all, source{backup.StoredSegment{Range: manifest.Range{First: s.BaseOffset, Next: s.Next}, File: backup.TieredFile(s)}, valid, true})
+		}
+	}
+	list, _ := tier.ReadList(l.Files.FS, l.Files.Path) // opening and verifying report the error
+	addTiered(list.Slice(), math.MaxInt64)
+	if l.Copy != nil {
+		for _, s := range l.Copy.Segments() {
+			all = append(all, source{s, l.validBelow(), false})
+		}
+		addTiered(l.Copy.Remote, l.validBelow())
+	}
+	return all
+}
+
+// validBelow returns the offset from which a truncation may have replaced the copy's records.
+func (l *Log) validBelow() int64 {
+	at, st := l.Files.Manifest().TruncatedAt(l.Copy.Log.Point()), l.Files.State
+	if st.Offloaded { // offloaded segments cannot be truncated
+		at = max(at, st.LogStartOffset)
+	}
+	return at
+}
+
+// Fetch fetches what the log must have and lacks, and what a repair without the store has removed. The log has
+// the segments `found`, and would end at the offset `end`. The batches with the offsets `damaged` are fetched
+// too. Call Compare first. If a file has changed, call Resurvey and then Accept.
+func (l *Log) Fetch(found logfiles.Segments, end int64, damaged ...manifest.Range) error {
+	l.bases = slices.Clone(found.Bases)
+	if err := errors.Join(l.fetchList(), l.adoptStart(found)); err != nil {
+		return err
+	}
+	m, sources, cleaned := l.Files.Manifest(), l.sources(), l.Files.State.FirstDirty
+	for _, base := range l.Files.Findings.Replaced {
+		if err := l.fetchListed(sources, base); err != nil {
+			return err
+		}
+	}
+	for i, r := range slices.Concat(damaged, l.Files.Findings.Missing) {
+		why := absent
+		if i < len(damaged) {
+			why = corrupt
+		}
+		if err := l.fill(sources, r, why); err != nil {
+			return err
+		}
+	}
+	for _, r := range m.Ranges(manifest.Lost) {
+		if c := l.Copy; c != nil && r.First == manifest.Anywhere && c.Log.FirstDirty < cleaned {
+			r.First = cleaned // or the fetch would undo a compaction
+		}
+		if err := l.fill(sources, manifest.Range{First: r.First, Next: min(r.Next, end)}, repaired); err != nil {
+			return err
+		}
+	}
+	if err := l.rewind(found, end); err != nil {
+		return err
+	}
+	return l.fill(sources, manifest.Range{First: end, Next: math.MaxInt64}, corrupt)
+}
+
+// fetchList writes seglog.tiers from the copy, if the file is damaged, absent or older.
+func (l *Log) fetchList() error {
+	if l.Copy == nil {
+		return nil
+	}
+	fsys, dir, st := l.Files.FS, l.Files.Path, l.Files.State
+	list := tier.NewList(l.Copy.Origin, 0, l.Copy.Remote).From(max(l.Copy.Log.Start, l.Files.Manifest().Deleted)).Below(l.validBelow())
+	switch have, err := tier.ReadList(fsys, dir); {
+	case list == nil:
+		return nil
+	case errors.As(err, new(*segment.CorruptionError)):
+	case err != nil || !st.Offloaded:
+		return err
+	case have != nil && have.End() >= min(st.LogStartOffset, list.End()) && have.Start >= list.Start:
+		return nil
+	}
+	l.Names = append(l.Names, layout.TiersName)
+	if l.DryRun {
+		return nil
+	}
+	return tier.WriteList(fsys, dir, list)
+}
+
+// adoptStart hides the records whose deletion only the store has, as after the loss of the state.
+func (l *Log) adoptStart(found logfiles.Segments) error {
+	if l.Copy == nil || l.DryRun || l.validBelow() < math.MaxInt64 {
+		return nil
+	}
+	start := l.Copy.Log.Start
+	if l.Copy.Log.Manifest != l.Files.Manifest().ID && !l.Files.HasOwnState() {
+		start = l.Copy.Log.State().LogStartOffset
+	} else if start <= baseAt(found, 0) && len(found.Bases) > 0 && l.Copy.Log.Manifest == l.Files.Manifest().ID {
+		return nil // lost first segments stay reported
+	}
+	if start <= l.Files.State.LogStartOffset {
+		return nil
+	}
+	l.Names = append(l.Names, layout.ManifestName)
+	return l.Files.RecordStart(start)
+}
+
+// fetchListed replaces a segment by the stored version that the manifest lists, if there is one.
+func (l *Log) fetchListed(sources []source, base int64) error {
+	for _, listed := range l.Files.Manifest().Within(manifest.Range{First: base, Next: base + 1}) {
+		for _, s := range sources {
+			if s.First != base || s.Size != listed.Size || s.valid < listed.End {
+				continue
+			}
+			// The manifest may be the older of the two, and the local segment the result of a compaction.
+			if err := l.invalidateAfter(base, absent); err != nil {
+				return err
+			}
+			if err := l.whole(s); !isBadCopy(err) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// rewind prepares for a fetch of the log's end, if the lost end may have had more records than the copy.
+func (l *Log) rewind(found logfiles.Segments, end int64) error {
+	if l.Copy == nil || l.Rewound {
+		return nil
+	}
+	f, next := l.Files, max(end, min(l.Copy.Log.End, l.validBelow()))
+	_, follows := f.Manifest().Follows(l.Copy.Log.Point())
+	switch st := f.State; {
+	case len(found.Bases) > 0 && f.Findings.LostSegment == 0 && end >= st.DurableEnd && (end == next || follows && st.Clean == nil):
+		return nil // a crash has torn the tail, at most
+	case st.Clean != nil && st.Clean.EndOffset == next, f.BrokerClosed() && f.BrokerState().RecoveryPoint == next:
+		return nil
+	case next < st.DurableEnd, next < f.Findings.LostSegment: // the log needs a repair
+		return nil
+	}
+	l.Rewound = true
+	if l.DryRun {
+		return nil
+	}
+	return backup.Rewind(f.FS, f.Path, next)
+}
+
+// Accept records that the log has what the store can give it. The gaps that the copy has too are no loss, if
+// the log has no exact record of those segments. The argument `before` is the manifest from before Fetch.
+func (l *Log) Accept(found logfiles.Segments, before *manifest.Manifest) error {
+	f, m := l.Files, l.Files.Manifest()
+	var point manifest.Point
+	if l.Copy != nil {
+		point = l.Copy.Log.Point()
+		lost := slices.DeleteFunc(slices.Clone(f.Findings.Missing), func(r manifest.Range) bool {
+			_, changed := before.Explain(point, r)
+			return (changed || point.ID != m.ID) && r.Next <= min(l.Copy.Log.KnownGaps, l.validBelow()) && l.hasSameGap(found, r)
+		})
+		if len(lost) < len(f.Findings.Missing) && f.Findings.LostSegment == 0 && len(f.Findings.Replaced) == 0 {
+			if err := errors.Join(f.Relist(found, math.MaxInt64, max(f.GapsBelow, f.State.RecoveryPoint), lost), f.Check(found)); err != nil {
+				return err
+			}
+		}
+	}
+	if _, follows := m.Follows(point); len(m.Ranges(manifest.Lost)) == 0 && (follows || l.Copy == nil) {
+		return nil
+	} else if point.ID != m.ID {
+		point.Number = 0
+	}
+	return f.RecordEdits(manifest.Checked(point.Number))
+}
+
+// hasSameGap reports whether the segment before a hole is the stored one, and reaches as far in the store.
+func (l *Log) hasSameGap(found logfiles.Segments, hole manifest.Range) bool {
+	return slices.ContainsFunc(l.sources(), func(s source) bool {
+		if s.First > hole.First || s.Next < hole.Next {
+			return false
+		}
+		info, err := l.Files.FS.Stat(l.path(layout.LogName(s.First) + found.Suffix[s.First]))
+		return err == nil && info.Size() == s.Size
+	})
+}

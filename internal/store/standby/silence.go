@@ -1,0 +1,64 @@
+package standby
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/store/backup"
+)
+
+// maxHeartbeat bounds the interval that a claim can announce.
+const maxHeartbeat = 24 * time.Hour
+
+// heartbeatOf returns the time between two heartbeats of the newest writer, or 0 if it sends none.
+func heartbeatOf(s *backup.State) time.Duration {
+	return time.Duration(min(max(s.Claim.HeartbeatMillis, 0), maxHeartbeat.Milliseconds())) * time.Millisecond
+}
+
+// silence measures, on the local monotonic clock, how long the store has answered without a sign of the writer.
+type silence struct {
+	length time.Duration
+	last   time.Time // the end of the last poll that counts; zero after a reset
+	probed bool      // the store has taken a write in the second half of the timeout
+}
+
+func (s *silence) reset() { *s = silence{} }
+
+// observe records a successful poll. The time since the previous one counts only up to a sixth of the timeout,
+// because a stalled store or a paused standby says nothing about the writer.
+func (s *silence) observe(now time.Time, alive bool, timeout time.Duration) {
+	if alive {
+		s.reset()
+	} else if !s.last.IsZero() {
+		s.length += min(now.Sub(s.last), timeout/6)
+	}
+	s.last = now
+}
+
+// noteWrite records that the store has taken a write. The writer gets at least half of the timeout from now.
+func (s *silence) noteWrite(now time.Time, timeout time.Duration) {
+	if s.length >= timeout/2 {
+		*s = silence{length: timeout / 2, last: now, probed: true}
+	}
+}
+
+// obstacle returns the reason why no standby may continue a history from the state s, or nil.
+func obstacle(s *backup.State) error {
+	switch {
+	case s.Time.IsZero():
+		return errors.New("the writer has not finished its first upload")
+	case s.Async:
+		return errors.New("the writer acknowledges writes before the store has them, so a takeover could lose some")
+	case s.Claim.HeartbeatMillis <= 0:
+		return errors.New("the writer sends no heartbeats, because it was not started as a standby")
+	case s.Claim.Earlier:
+		return errors.New("the writer was restored to an earlier time, and has not shipped that state yet")
+	case len(s.LeftOut) > 0:
+		return fmt.Errorf("the writer cannot ship some partitions, so the store may lack their newest records: %.300s", strings.Join(s.LeftOut, ", "))
+	case s.Held:
+		return errors.New("the writer was stopped without a takeover; start it again")
+	}
+	return nil
+}

@@ -1,0 +1,375 @@
+// Package standby keeps a log directory in step with a remote store, and makes it the store's writer when the
+// present writer has stopped or is silent.
+//
+// Time decides only when a standby tries. A standby claims the entry after the last one in its copy, with the
+// store's conditional write. So either its copy has everything that any writer has acknowledged and the old writer
+// can add nothing more, or the claim fails and the standby goes on following.
+//
+//	standby.go  the loop: polling, deciding what the directory is, and taking over
+//	silence.go  measuring the writer's silence; the reasons not to take over
+//	replica.go  applying points to the directory
+//	settle.go   indexing the copy, and checking it
+//	aside.go    keeping the unshipped records of a replaced writer
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/remote"
+)
+
+const (
+	// A standby polls pollsPerTimeout times within its timeout, and at least once in maxPoll.
+	pollsPerTimeout = 24
+	maxPoll         = 250 * time.Millisecond
+	// surveyInterval is the longest time between two listings of the history.
+	surveyInterval = time.Minute
+	// warnInterval is the shortest time between two warnings about a lasting obstacle.
+	warnInterval = time.Minute
+)
+
+// Status describes a standby.
+type Status struct {
+	// Current is a time at which the store had nothing that the copy lacks. It is zero until the copy is complete.
+	Current time.Time
+	// Point is the time of the restore point that the copy has.
+	Point time.Time
+	// Silence is how long the writer has shown no sign of life while the store answered.
+	Silence time.Duration
+	// Err is the reason why the standby would not take over, or nil.
+	Err error
+	// DownloadedBytes counts what the standby has read from the store.
+	DownloadedBytes int64
+}
+
+// Config describes a standby.
+type Config struct {
+	Store remote.Store
+	// Restore has the directory. Run calls its Close.
+	Restore *backup.Restore
+	// Timeout is how long the writer may be silent. StoreTimeout is how long a download may stall.
+	Timeout, StoreTimeout time.Duration
+	Logger                *slog.Logger
+	// Report is called after each poll.
+	Report func(Status)
+	// CheckLog opens and closes a log of the copy, and checks its offsets.
+	CheckLog func(dir string, want backup.Log, head *backup.State) error
+	// Open opens the directory as the store's writer.
+	Open func(*backup.Heartbeat) error
+}
+
+var errCopying = errors.New("the copy is not complete yet")
+
+// fatal is an error that ends Run.
+type fatal struct{ error }
+
+type standby struct {
+	Config
+	follower *backup.Follower
+	replica  *replica // nil until the directory is a follower's copy
+	silence  silence
+	status   Status
+
+	answers  int       // how many polls have succeeded
+	contest  bool      // a writer has shown a sign of life since the standby began to watch
+	writable bool      // the store has taken a write since the last failure
+	surveyed time.Time // zero if the next poll must list the history
+	polled   time.Time
+	lastBeat time.Time // when a heartbeat was last seen
+	warned   time.Time // zero while there is no obstacle
+}
+
+// Run follows the store until Config.Open has succeeded. It waits out every trouble of the store and the disk.
+// It returns an error if ctx ends, if the directory or the store is the wrong one, or if Open fails for a
+// reason that is not the store's.
+func Run(ctx context.Context, c Config) error {
+	defer c.Restore.Close()
+	s := &standby{Config: c, follower: backup.NewFollower(c.Store, c.StoreTimeout, min(c.StoreTimeout, c.Timeout))}
+	lock := filepath.Join(c.Restore.Target, layout.LockFileName)
+	if held, _ := vfs.LockHeld(c.Restore.FS, lock); held { // the open reports other errors
+		return &vfs.LockError{Name: lock}
+	}
+	s.status.Err = errCopying
+	s.Report(s.status)
+	poll := min(s.Timeout/pollsPerTimeout, maxPoll)
+	backoff := waiting.Backoff{First: poll, Max: s.Timeout / backup.MissedHeartbeats}
+	for {
+		began := time.Now()
+		next, err := s.step(ctx)
+		var end fatal
+		switch {
+		case next == opened:
+			return nil
+		case ctx.Err() != nil:
+			return waiting.Err(ctx)
+		case errors.As(err, &end):
+			return end.error
+		}
+		pause := poll - time.Since(began)
+		if err != nil {
+			s.silence.reset()
+			s.surveyed, s.writable, pause = time.Time{}, false, backoff.Next()
+		} else {
+			backoff.Reset()
+		}
+		s.report(err)
+		if next == pollAtOnce && err == nil {
+			continue
+		}
+		if err := waiting.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// outcome is what follows a step.
+type outcome int
+
+const (
+	pollLater outcome = iota
+	pollAtOnce
+	opened
+)
+
+// step polls once, and acts on what it has found.
+func (s *standby) step(ctx context.Context) (outcome, error) {
+	began := time.Now()
+	alive, more, err := s.poll(ctx)
+	switch {
+	case s.answers == 0 && errors.Is(err, remote.ErrRefused):
+		return pollLater, fatal{err}
+	case s.replica == nil && errors.Is(err, backup.ErrInvalid) && backup.HasShipped(s.Restore.FS, s.Restore.Target) && !s.isMarked():
+		return s.open(nil) // only the directory that owns a damaged history can continue it
+	case err != nil:
+		return pollLater, err
+	}
+	s.answers++
+	s.contest = s.contest || alive && s.answers > 2 // the first poll finds the old entries, and the second the old heartbeats
+	if s.replica == nil {
+		if next, err := s.begin(); s.replica == nil {
+			return next, err
+		}
+	}
+	if s.follower.History != s.replica.history {
+		return pollLater, fmt.Errorf("%w: the store now holds another history than this copy", backup.ErrInvalid)
+	}
+	if err := s.replica.update(ctx); err != nil {
+		return pollLater, err
+	}
+	s.status.Point = s.follower.Time
+	if more {
+		return pollAtOnce, s.replica.settle(ctx, false)
+	}
+	s.status.Current = began
+	return s.watch(ctx)
+}
+
+// poll reads what the writer has added, and updates the silence. If `more` is true, further entries follow.
+func (s *standby) poll(ctx context.Context) (alive, more bool, err error) {
+	f, now := s.follower, time.Now()
+	seq, interval := f.Seq, heartbeatOf(f.State)
+	survey := now.Sub(s.surveyed) > surveyInterval || now.Sub(s.polled) > s.Timeout
+	s.polled = now
+	// Look for a heartbeat first, so that the entry which it names exists when the entries are read.
+	if since := now.Sub(s.lastBeat); interval > 0 && !f.Closed && (survey || since > interval*3/4) {
+		if alive, err = f.NextHeartbeat(ctx, survey || since > interval*3/2); err != nil {
+			return false, false, err
+		} else if alive {
+			s.lastBeat = now
+		}
+	}
+	if survey {
+		if err := f.Survey(ctx); err != nil {
+			return false, false, err
+		}
+		s.surveyed = now
+	}
+	if more, err = f.Advance(ctx); err != nil {
+		return false, false, err
+	}
+	alive = alive || f.Seq != seq
+	s.silence.observe(time.Now(), alive, s.timeout())
+	return alive, more, nil
+}
+
+// timeout is how long the present writer may be silent.
+func (s *standby) timeout() time.Duration {
+	return max(s.Timeout, backup.MissedHeartbeats*heartbeatOf(s.follower.State))
+}
+
+func (s *standby) isMarked() bool {
+	_, err := s.Restore.FS.Stat(filepath.Join(s.Restore.Target, layout.RestoringName))
+	return err == nil
+}
+
+// begin decides what the directory is. It opens the directory, or makes it a follower's copy, or waits.
+func (s *standby) begin() (outcome, error) {
+	f, r := s.follower, s.Restore
+	relation, err := f.RelationOf(r)
+	if err != nil {
+		return pollLater, fatal{err}
+	}
+	empty, err := r.IsEmpty()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return pollLater, fatal{err}
+	}
+	marked := s.isMarked()
+	_, unsynced := r.FS.Stat(filepath.Join(r.Target, layout.SyncedName))
+	switch {
+	case marked && !empty && (f.History == "" || relation.Others):
+		return pollLater, fatal{fmt.Errorf("%w: the directory is a copy of a history that this store does not hold", backup.ErrInvalid)}
+	case marked && f.History == "":
+		if err := r.Reopen(); err != nil {
+			return pollLater, fatal{err}
+		}
+		return pollAtOnce, r.End()
+	case f.History == "":
+		if empty { // as with a mistyped store
+			s.Logger.Warn("the store is empty, so there is nothing to restore")
+		}
+		return s.open(f.Copy())
+	case !f.Claim.Directory:
+		return pollLater, fatal{fmt.Errorf("%w: it holds one log, and not a log directory", backup.ErrInvalid)}
+	case marked:
+	case relation.Earlier:
+		next, err := s.open(nil)
+		if errors.Is(err, backup.ErrTakenOver) { // following would undo the operator's restore
+			err = fatal{err}
+		}
+		return next, err
+	case relation.Owns:
+		// The directory may be a clone of one whose writer runs, so wait until a heartbeat is overdue.
+		wait := heartbeatOf(f.State) * 3 / 2
+		if s.contest {
+			wait *= 2
+		}
+		if !f.Closed && s.silence.length < wait {
+			return pollLater, nil
+		}
+		return s.open(nil)
+	case empty:
+	case !relation.Tied:
+		return s.open(nil) // it says why the store is not this directory's
+	case unsynced != nil:
+		return pollLater, fatal{fmt.Errorf("%w: this directory has acknowledged writes without waiting for the store, so it may have the only copy of some; "+
+			"move it away, and start the standby on an empty directory", backup.ErrTakenOver)}
+	}
+	if err := r.Reopen(); err != nil {
+		return pollLater, fatal{err}
+	}
+	if !marked || relation.Wrote {
+		err = setAside(f, r, s.Logger)
+	}
+	if err == nil {
+		err = f.Tie(r)
+	}
+	if err != nil {
+		return pollLater, errors.Join(err, r.Close())
+	}
+	s.Logger.Info("following the store as a standby", "writer", f.Claim.Source, "timeout", s.timeout())
+	s.replica = newReplica(&s.Config, f)
+	return pollLater, nil
+}
+
+// watch maintains the complete copy, and takes over if that is due.
+func (s *standby) watch(ctx context.Context) (outcome, error) {
+	f, timeout := s.follower, s.timeout()
+	if obstacle(f.State) != nil {
+		s.silence.reset()
+	}
+	suspected := s.silence.length >= timeout/2
+	if !s.writable || suspected && !s.silence.probed {
+		// A store that answers reads and fails writes silences a healthy writer. So the second half of the timeout
+		// begins only after a write.
+		if err := f.Probe(ctx); err != nil {
+			return pollLater, err
+		}
+		s.writable = true
+		s.silence.noteWrite(time.Now(), timeout)
+	}
+	stopped := f.Closed && obstacle(f.State) == nil
+	if err := s.replica.settle(ctx, suspected || stopped); err != nil {
+		return pollLater, err
+	}
+	if !stopped && s.silence.length < timeout {
+		s.replica.scrub()
+		return pollLater, nil
+	}
+	if !s.replica.verify() {
+		return pollAtOnce, nil
+	}
+	s.surveyed = time.Time{}
+	if alive, _, err := s.poll(ctx); alive || err != nil || len(f.Changed) > 0 {
+		return pollAtOnce, err
+	}
+	if stopped {
+		s.Logger.Info("taking over, because the writer has stopped", "writer", f.Claim.Source)
+	} else {
+		s.Logger.Warn("taking over, because the writer is silent", "writer", f.Claim.Source, "for", s.silence.length.Round(time.Millisecond))
+	}
+	if err := f.Complete(s.Restore); err != nil {
+		s.replica = nil
+		return pollLater, errors.Join(err, s.Restore.Close())
+	}
+	return s.open(f.Copy())
+}
+
+// open tries to become the writer. followed is as in backup.Heartbeat.
+func (s *standby) open(followed *backup.State) (outcome, error) {
+	h := &backup.Heartbeat{Interval: (s.Timeout / backup.MissedHeartbeats).Truncate(time.Millisecond), Followed: followed}
+	err := s.Open(h)
+	if err == nil {
+		return opened, nil
+	}
+	h.Stop()
+	lost := errors.Is(err, backup.ErrTakenOver)
+	if !lost && (!h.StoreFailed() || errors.Is(err, remote.ErrRefused)) {
+		return pollLater, fatal{err}
+	}
+	if h.Claimed.Load() { // the directory has been open, and may have changed anywhere
+		s.replica = nil
+	} else if s.replica != nil {
+		s.replica.distrust(".")
+		if err := s.Restore.Reopen(); err != nil {
+			return pollLater, fatal{err}
+		}
+		if err := s.follower.Tie(s.Restore); err != nil {
+			return pollLater, fatal{err}
+		}
+	}
+	if lost && followed != nil {
+		s.Logger.Info("another server has claimed the store first")
+		s.silence.reset()
+		return pollLater, nil
+	}
+	return pollLater, err
+}
+
+// report publishes the status, and logs a change of the obstacle. err is the error of the last step.
+func (s *standby) report(err error) {
+	if err == nil && s.replica != nil {
+		err = obstacle(s.follower.State)
+	}
+	switch {
+	case err != nil && time.Since(s.warned) > warnInterval:
+		s.warned = time.Now()
+		s.Logger.Warn("this standby would not take over", "cause", err)
+	case err == nil && s.status.Current.IsZero():
+		err = errCopying
+	case err == nil && (!s.warned.IsZero() || s.status.Err == errCopying):
+		s.warned = time.Time{}
+		s.Logger.Info("this standby is ready to take over", "lag", time.Since(s.status.Current).Round(time.Millisecond))
+	}
+	s.status.Err, s.status.Silence, s.status.DownloadedBytes = err, s.silence.length, s.follower.Downloaded()
+	s.Report(s.status)
+}
