@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/store/pages"
 	"github.com/seglog/seglog/remote"
 )
@@ -95,8 +96,10 @@ type content func(sending bool) (r io.Reader, release func())
 type uploadBody struct {
 	body
 	open content
+	ctx  context.Context // of the attempt
 }
 
+// MD5 stops when the attempt is canceled, because the digest of a large segment takes seconds.
 func (b *uploadBody) MD5() ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -105,19 +108,26 @@ func (b *uploadBody) MD5() ([]byte, error) {
 	}
 	r, release := b.open(false)
 	defer release()
-	sum := md5.New()
-	_, b.err = io.Copy(sum, &body{from: r, alive: b.alive})
-	if b.err != nil {
-		return nil, b.err
+	sum, buf := md5.New(), make([]byte, 64<<10)
+	for b.ctx.Err() == nil {
+		b.alive()
+		n, err := r.Read(buf)
+		sum.Write(buf[:n])
+		if err == io.EOF {
+			return sum.Sum(nil), nil
+		} else if err != nil {
+			b.err = err
+			return nil, err
+		}
 	}
-	return sum.Sum(nil), nil
+	return nil, waiting.Err(b.ctx)
 }
 
 // send is one attempt to create an object.
 func (c *client) send(ctx context.Context, alive func(), key string, open content, size int64) error {
 	r, release := open(true)
 	defer release()
-	b := &uploadBody{body{from: r, alive: alive}, open}
+	b := &uploadBody{body{from: r, alive: alive}, open, ctx}
 	err := c.store.Create(ctx, key, b, size)
 	if local := b.end(); local != nil {
 		return localError{local}
