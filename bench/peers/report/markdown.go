@@ -33,7 +33,8 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("| other load | %s |\n", m.quiet())
 
 	p("Figures are medians. The ratio says how many times better seglog is than the best peer: **below 1 it loses**.")
-	p("A second setting of a store never counts as the best peer.")
+	p("A second setting of a store never counts as the best peer. `rows.md` has those settings, and the rows that are not comparable.")
+	lines = slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return l.NoBest })
 	for len(lines) > 0 {
 		n := 1
 		for n < len(lines) && lines[n].Group == lines[0].Group {
@@ -51,10 +52,16 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		p("| %s | %s | %s | %s | %s |", f.Title, f.Unit, number(f.Summary.Median), number(f.Summary.Min), number(f.Summary.Max))
 	}
 
+	storeTable(w, slices.DeleteFunc(slices.Clone(r.Stores), func(s Store) bool { return s.Of != "" }))
+}
+
+// storeTable says how each store is set up.
+func storeTable(w io.Writer, stores []Store) {
+	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	p("\n## Stores\n")
 	p("| store | version | set up |")
 	p("| --- | --- | --- |")
-	for _, s := range r.Stores {
+	for _, s := range stores {
 		title := s.Name
 		if s.Module != "" && s.Module != s.Name {
 			title += "<br>`" + s.Module + "`"
@@ -110,6 +117,7 @@ func (r *Run) rowsPage(w io.Writer, lines []Line) {
 		}
 		r.section(w, l)
 	}
+	storeTable(w, r.Stores)
 }
 
 func (r *Run) section(w io.Writer, l Line) {

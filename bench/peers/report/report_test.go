@@ -201,7 +201,7 @@ func TestTheReportShowsWhatIsLostAsPlainlyAsWhatIsWon(t *testing.T) {
 		"| append 1, no sync | 310 krec/s | 400 (quick) | **0.78** | 3.10 (safe) |\n",
 		"(in this run, quick lost up to 12,300)",
 		"## Reading\n\n| work | seglog | best peer | ratio |\n",
-		"| 2 goroutines over 1, log of batches of 1 | 1.9 x | - |  |\n",
+		"### 2 goroutines over 1, log of batches of 1\n",
 		"| write(2) of 215 B, a batch of one record | ns | 1,000 | 900 | 1,100 |",
 		"| quick<br>`example.org/quick` | v1.2.3 | default |",
 		"a \\| in the text",
