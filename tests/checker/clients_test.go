@@ -63,7 +63,7 @@ func (w *world) produce(ctx context.Context, name string, random *rand.Rand, par
 		op := w.history.send(newWrite(name, random, partitions))
 		client.Produce(w.running, recordOf(op), func(r *kgo.Record, err error) { w.history.answer(op, r.Offset, err) })
 		if sent > 600 { // the first records quickly fill some segments
-			time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond) // limits the rate
+			w.pace.pause(random)
 		}
 	}
 	_ = client.Flush(w.running) // unanswered writes stay unknown
@@ -106,7 +106,7 @@ func (w *world) transactOnce(client *kgo.Client, name string, random *rand.Rand,
 			w.history.end(t, failed)
 			return err
 		}
-		time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond) // keeps the transaction open for faults to hit it
+		w.pace.pause(random) // keeps the transaction open for faults to hit it
 	}
 	if random.IntN(4) == 0 {
 		w.history.end(t, failed)

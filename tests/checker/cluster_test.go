@@ -200,6 +200,9 @@ func (c *cluster) route(m *member, serving [][]byte, gone <-chan struct{}) {
 	switch {
 	case serving != nil && (c.routed == nil || c.routed == m):
 		addr := string(serving[1])
+		if c.routed == nil {
+			c.w.pace.raise()
+		}
 		c.routed = m
 		m.proxy.backend.Store(&addr)
 	case serving == nil && c.routed == m:
@@ -212,6 +215,7 @@ func (c *cluster) route(m *member, serving [][]byte, gone <-chan struct{}) {
 // signal sends a signal by its name, because not all systems have a constant for it.
 func (c *cluster) signal(m *member, name string) {
 	c.w.logf("  %s %s", name, m.name)
+	c.w.pace.raise()
 	c.w.must(exec.Command("sh", "-c", fmt.Sprint("kill -", name, " ", m.process.Pid)).Run())
 }
 

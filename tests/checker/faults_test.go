@@ -99,6 +99,7 @@ func (w *world) moment(ms int) time.Duration {
 
 // withoutAnswers runs f while the server has performed requests whose answers the clients never get.
 func (w *world) withoutAnswers(f func()) {
+	w.pace.raise()
 	w.server.proxy.dropping.Store(true)
 	time.Sleep(w.moment(300)) // lets unanswered requests gather
 	f()
@@ -226,7 +227,10 @@ func (w *world) loseDerivedFiles() {
 // stopWithSegments stops the server when the partition has at least n local segments, and returns their .log files.
 func (w *world) stopWithSegments(p partition, n int) []string {
 	for {
-		w.await("the partition has several segments", func() bool { return len(w.glob(p.String(), "*.log")) >= n })
+		w.await("the partition has several segments", func() bool {
+			w.pace.raise()
+			return len(w.glob(p.String(), "*.log")) >= n
+		})
 		w.stop()
 		if segments := w.glob(p.String(), "*.log"); len(segments) >= n {
 			return segments
@@ -289,6 +293,7 @@ func (w *world) loseSegmentDuringOutage() {
 	if !mayRefuse {
 		w.start()
 	} else if !w.tryStart() {
+		w.t.Logf("a start during an outage was refused, with %s offline", p)
 		w.store.set(storeWorks)
 		w.start()
 		w.progress(producer, teller)

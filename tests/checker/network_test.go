@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"fmt"
@@ -96,6 +97,7 @@ func (p *proxy) serve(client net.Conn) {
 
 // copyFrames copies the frames of Kafka's protocol for which pass returns true, until either side fails.
 func copyFrames(to io.Writer, from io.Reader, pass func(frame []byte) bool) {
+	from = bufio.NewReader(from)
 	for {
 		var frame bytes.Buffer
 		if _, err := io.CopyN(&frame, from, 4); err != nil {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -78,6 +79,7 @@ func (s *server) tryStart(flags ...string) bool {
 	addr := string(match[1])
 	s.metrics = string(match[2])
 	s.proxy.backend.Store(&addr)
+	s.w.pace.raise()
 	return true
 }
 
@@ -136,6 +138,9 @@ func (w *world) try(stdin, command string, args ...any) result {
 	}
 	var stdout, stderr bytes.Buffer
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = w.store.Environ(), strings.NewReader(stdin), &stdout, &stderr
+	if !slices.Contains(changesNothing, command) {
+		w.pace.raise()
+	}
 	err := cmd.Run()
 	if ctx.Err() != nil || cmd.ProcessState == nil {
 		w.abandon(stuck, "%v: %v\n%s", cmd.Args[1:], err, &stderr)

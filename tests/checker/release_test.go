@@ -18,6 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 var fixtureOut = flag.String("checker.fixture", "", "write a release fixture to this `file`, with the program of -checker.logtool")
@@ -98,8 +100,9 @@ func TestTheDirectoriesAndStoresOfReleasesOpenWhole(t *testing.T) {
 	names, err := filepath.Glob(fixtures)
 	require.NoError(t, err)
 	require.NotEmpty(t, names)
-	for _, name := range names {
-		for _, from := range []string{"directory", "store", "standby"} {
+	sources := []string{"directory", "store", "standby"}
+	for i, name := range names {
+		for _, from := range effort.Size([]string{sources[i%len(sources)]}, sources) {
 			t.Run(filepath.Base(name)+"/"+from, func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, 1)

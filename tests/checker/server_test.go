@@ -32,6 +32,7 @@ var (
 var buildDir string
 
 func TestMain(m *testing.M) {
+	os.Setenv("GOGC", "400") // for logtool, whose heap is small here
 	status := m.Run()
 	if buildDir != "" {
 		os.RemoveAll(buildDir)

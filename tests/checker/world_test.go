@@ -38,6 +38,7 @@ type world struct {
 	root    string
 	random  *rand.Rand
 	history *history
+	pace    *pace
 	found   violations
 	ran     map[string]bool // the commands of logtool that have succeeded
 	journal *os.File        // the schedule, and the clients' errors
@@ -104,6 +105,7 @@ func (w *world) settle(check func(violations)) {
 
 // progress waits until each of the writers has some more acknowledgements.
 func (w *world) progress(writers ...string) {
+	w.pace.raise()
 	goals := map[string]int{}
 	for _, name := range writers {
 		goals[name] = w.history.acknowledged(name) + map[string]int{producer: 10, keyed: 10, teller: 1, copier: 1}[name]
@@ -273,7 +275,7 @@ func worldDir(t *testing.T) string {
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, logtool: logtool(t), root: worldDir(t), random: rand.New(rand.NewPCG(seed, 1)), history: newHistory(),
+	w := &world{t: t, logtool: logtool(t), root: worldDir(t), random: rand.New(rand.NewPCG(seed, 1)), history: newHistory(), pace: newPace(),
 		found: violations{}, ran: map[string]bool{}, values: map[string]func() string{}, store: newStore(t), running: t.Context()}
 	var err error
 	w.sync = oneOf(w.random, "remote", "always")
@@ -345,6 +347,7 @@ func (w *world) drive(seed uint64, schedule []action) {
 	w.await("a segment is offloaded", func() bool { return len(w.glob("tiered-0", "00000000000000000000.log")) == 0 })
 	for _, a := range schedule {
 		w.logf("%s", a.name)
+		w.pace.raise()
 		a.run(w)
 		w.progress(producer, keyed, teller)
 		if len(w.found) > 0 {

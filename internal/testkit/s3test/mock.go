@@ -133,10 +133,12 @@ func (m *Mock) list(w http.ResponseWriter, r *http.Request) {
 	defer m.mu.Unlock()
 	page.IsTruncated = m.EmptyPages && !continued
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(m.objects)), maps.Keys(m.markers))
+	prefix := query.Get("prefix")
+	keys = slices.DeleteFunc(keys, func(key string) bool { return key <= after || !strings.HasPrefix(key, prefix) })
 	slices.Sort(keys)
 	for _, key := range keys {
-		if key <= after || !strings.HasPrefix(key, query.Get("prefix")) || page.IsTruncated {
-			continue
+		if page.IsTruncated {
+			break
 		}
 		if !m.markers[key] {
 			page.Contents = append(page.Contents, object{key, len(m.objects[key])})
