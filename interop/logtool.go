@@ -22,12 +22,7 @@ type Logtool struct {
 // BuildLogtool builds cmd/logtool of the tree this module stands in.
 func BuildLogtool(tb testing.TB) *Logtool {
 	tb.Helper()
-	path := filepath.Join(tb.TempDir(), "logtool.exe") // the ending does no harm elsewhere
-	cmd := exec.CommandContext(tb.Context(), "go", "build", "-o", path, "./cmd/logtool")
-	cmd.Dir = Path("..")
-	out, err := cmd.CombinedOutput()
-	require.NoError(tb, err, "%s", out)
-	return &Logtool{tb: tb, path: path}
+	return &Logtool{tb: tb, path: LogtoolPath(tb)}
 }
 
 // Run runs the tool in dir and returns its output and status.

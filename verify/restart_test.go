@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/specimen"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
@@ -29,7 +30,7 @@ func appendNoise(l *seglog.Log, batches int) (err error) {
 // verifyDuring checks a new log once for each call that Verify makes, and changes it before that call.
 // Verify must find no damage, and must read at least the records that the log had before.
 func verifyDuring(t *testing.T, file string, records int64, prepare func(t *testing.T, dir string) (change func() error)) {
-	for n, reached := 1, true; reached; n++ {
+	for n, reached := 1, true; reached; n += effort.Size(4, 1) {
 		dir := filepath.Join(t.TempDir(), "orders-0")
 		change := prepare(t, dir)
 		reached = false

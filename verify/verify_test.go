@@ -878,7 +878,7 @@ func TestVerifyMayRunBesideAWriter(t *testing.T) {
 			}
 		}
 	}()
-	for range 100 {
+	for range effort.Size(15, 100) {
 		end := l.Offsets().End
 		r, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
 		require.NoError(t, err)

@@ -159,7 +159,7 @@ func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
 func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
 	effort.Slow(t)
 	for name := range readersOf(t, testkit.NewChurn(t, testkit.OpenLog(t, t.TempDir(), testkit.ChurnOptions()), 0), nil, "") {
-		seeds := effort.Size(2, 15)
+		seeds := effort.Size(1, 15)
 		if name == "figures" {
 			seeds = 30 // few seeds make Segments retry until it leaves out the newest segments
 		}

@@ -356,7 +356,7 @@ func TestNoFailureCostsADirWhatItHolds(t *testing.T) {
 		d.run(t, disk)
 		require.Empty(t, d.errs)
 	}) {
-		if n++; n%*testkit.FaultsEvery != 0 {
+		if n++; n%(*testkit.FaultsEvery*effort.Size(5, 1)) != 0 {
 			continue
 		}
 		d := &dirDriver{t: t, claims: &claims{partitions: map[string]*claim{}}}

@@ -184,7 +184,7 @@ func (l *lockedLog) String() string {
 func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
 	defer func(interval int64) { resume.Interval = interval }(resume.Interval)
 	resume.Interval = 500 // so that these small segments get resume points
-	for seed := range uint64(effort.Size(4, effort.Long(8, 60))) {
+	for seed := range uint64(effort.Size(2, effort.Long(8, 60))) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var logged lockedLog

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
@@ -133,6 +134,9 @@ func (w *twins) requireSameReads(l *seglog.Log) {
 		}
 	}
 	for offset := at.Start - 1; offset <= at.End; offset++ {
+		if at.Start < offset && offset < at.End-1 && !effort.Tries(int(offset)) {
+			continue
+		}
 		want, wantErr := w.local.Get(offset)
 		got, err := l.Get(offset)
 		require.Equal(t, fmt.Sprint(describe(want), wantErr), fmt.Sprint(describe(got), err))

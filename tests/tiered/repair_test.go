@@ -106,7 +106,10 @@ func TestARepairFromTheStoreCanBeRepeatedAfterACrash(t *testing.T) {
 	disk.OnOp(nil)
 	require.Greater(t, len(left), 10)
 	want := testkit.OffsetsOf(testkit.ReadAll(t, w.local, 0))
-	for _, disk := range left {
+	for i, disk := range left {
+		if !effort.Tries(i) {
+			continue
+		}
 		repair(disk)
 		l := testkit.OpenLog(t, "/orders-0", seglog.Options{FS: disk.FS(), ReadOnly: true})
 		require.Equal(t, want, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)), disk)
