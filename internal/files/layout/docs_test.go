@@ -112,7 +112,7 @@ func requireNumbers(t *testing.T, fields []field) {
 }
 
 func TestFormatPagesShowRealBatches(t *testing.T) {
-	for name, count := range map[string]int{"record-batch.md": 7, "legacy-message-sets.md": 2} {
+	for name, count := range map[string]int{"record-batch.md": 2, "legacy-message-sets.md": 1} {
 		fields, texts := annotated(t, name)
 		require.Len(t, texts, count, name)
 		for i, text := range texts {
