@@ -28,13 +28,20 @@ func TestThePageOfSettingsIsComplete(t *testing.T) {
 	const path = "docs/reference/settings.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
-	const heading = "| setting | type and values | default | meaning |\n| --- | --- | --- | --- |\n"
-	tables := map[string]string{"topic": heading, "dir": heading, "server": heading,
-		"defaults": "| broker setting | default of | note |\n| --- | --- | --- |\n", "inert": "| reason | settings |\n| --- | --- |\n"}
+	tables := map[string]string{
+		"topic":  "| setting | broker setting | Go field | type and values | default | meaning |\n| --- | --- | --- | --- | --- | --- |\n",
+		"dir":    "| setting | Go field | type and values | default | meaning |\n| --- | --- | --- | --- | --- |\n",
+		"server": "| setting | type and values | default | meaning |\n| --- | --- | --- | --- |\n",
+		"inert":  "| reason | settings |\n| --- | --- |\n",
+	}
+	brokerNames := map[string][]string{}
+	for _, s := range properties.OfBrokers().Rows {
+		brokerNames[s.Topic] = append(brokerNames[s.Topic], "`"+s.Name+"`")
+	}
 	var reasons []string
 	inert := map[string][]string{}
 	for i, s := range slices.Concat(properties.OfTopics().Rows, properties.OfBrokers().Rows) {
-		row := fmt.Sprintf("| `%s` | %s | %s | %s |\n", s.Name, valuesOf(s), defaultOf(s), s.Doc)
+		rest := fmt.Sprintf("| %s | %s | %s |\n", valuesOf(s), defaultOf(s), s.Doc)
 		switch {
 		case s.Inert != "":
 			if inert[s.Inert] == nil {
@@ -44,13 +51,12 @@ func TestThePageOfSettingsIsComplete(t *testing.T) {
 				inert[s.Inert] = append(inert[s.Inert], s.Name)
 			}
 		case i < len(properties.OfTopics().Rows):
-			tables["topic"] += row
-		case s.Topic != "":
-			tables["defaults"] += fmt.Sprintf("| `%s` | `%s` | %s |\n", s.Name, s.Topic, s.Doc)
+			tables["topic"] += fmt.Sprintf("| `%s` | %s | %s %s", s.Name, strings.Join(brokerNames[s.Name], ", "), goFieldOf(s), rest)
+		case s.Topic != "": // it is in the row of its topic setting
 		case s.OfServer:
-			tables["server"] += row
+			tables["server"] += fmt.Sprintf("| `%s` %s", s.Name, rest)
 		default:
-			tables["dir"] += row
+			tables["dir"] += fmt.Sprintf("| `%s` | %s %s", s.Name, goFieldOf(s), rest)
 		}
 	}
 	for _, why := range reasons {
@@ -74,6 +80,18 @@ func between(t *testing.T, page, name, table string) string {
 	_, after, ok := strings.Cut(rest, end)
 	require.True(t, ok, name)
 	return before + begin + table + end + after
+}
+
+// goFieldOf names the field of Options or DirOptions that a setting fills, if there is one.
+func goFieldOf(s *properties.Setting) string {
+	field, negated := strings.CutPrefix(cmp.Or(s.Log, s.Dir), "!")
+	switch {
+	case field == "":
+		return ""
+	case negated:
+		return "`" + field + "`, negated"
+	}
+	return "`" + field + "`"
 }
 
 func valuesOf(s *properties.Setting) string {
@@ -132,12 +150,12 @@ func inUnits(n int64, plural string, units ...unit) string {
 }
 
 // Other pages have tables about their own subject. Each setting in them exists, and has the
-// default and the field that the table of settings has.
+// default that the table of settings has.
 func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 	t.Chdir(top)
 	quoted := regexp.MustCompile("`([a-z0-9]+(?:\\.[a-z0-9]+)+)`")
-	checked, pairs := 0, map[string]bool{}
-	for _, path := range []string{"docs/reference/options.md", "docs/reference/limits.md", "docs/reference/transactions.md", "docs/reference/groups.md"} {
+	checked := 0
+	for _, path := range []string{"docs/reference/limits.md", "docs/reference/transactions.md", "docs/reference/groups.md"} {
 		page, err := os.ReadFile(path)
 		require.NoError(t, err)
 		var heading []string
@@ -163,8 +181,7 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 					continue // its default is a setting of the broker
 				}
 				require.NotNil(t, s, "%s: %s", path, line)
-				field := strings.TrimPrefix(strings.TrimPrefix(cmp.Or(s.Log, s.Dir), "!"), "Log.")
-				if pairs[s.Name] = pairs[s.Name] || strings.Contains(cells[0], "`"+field+"`"); cmp.Or(s.Log, s.Dir, s.Server) == "" || s.Type == properties.Boolean {
+				if cmp.Or(s.Log, s.Dir, s.Server) == "" || s.Type == properties.Boolean {
 					continue
 				}
 				want := regexp.QuoteMeta(strings.Trim(defaultOf(s), "`"))
@@ -176,22 +193,16 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 			}
 		}
 	}
-	require.Greater(t, checked, 50)
-	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
-		if cmp.Or(s.Log, s.Dir) != "" && s.Name != "internal.segment.bytes" {
-			assert.True(t, pairs[s.Name], "docs/reference/options.md has no row with %s and its field", s.Name)
-		}
-	}
+	require.Greater(t, checked, 10)
 }
 
 func TestTheManualNamesEveryOption(t *testing.T) {
 	t.Chdir(top)
-	page, err := os.ReadFile("docs/reference/options.md")
-	require.NoError(t, err)
+	page := read(t, "docs/reference/options.md") + read(t, "docs/reference/settings.md")
 	for _, options := range []any{seglog.Options{}, seglog.DirOptions{}} {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
 			if field.IsExported() {
-				assert.True(t, regexp.MustCompile("`"+field.Name+"[`.]").Match(page), "no row for %s", field.Name)
+				assert.True(t, regexp.MustCompile("`"+field.Name+"[`.]").MatchString(page), "no row for %s", field.Name)
 			}
 		}
 	}
