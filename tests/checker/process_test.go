@@ -31,6 +31,9 @@ type server struct {
 	store   s3test.Endpoint // its own way to the store, or ""
 }
 
+// oneThread saves a third of the CPU time of a short process. It is for those that only serve the checks.
+const oneThread = "GOMAXPROCS=1"
+
 var startLines = regexp.MustCompile(`(?s)serving \S+ on ([0-9.:]+).*metrics on (http://[0-9.:]+)`)
 
 // launch starts the process.
@@ -46,6 +49,9 @@ func (s *server) launch(flags ...string) {
 		"--disk-reserve", "1MiB", "--stop-with-stdin")
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = cmp.Or(s.store, w.store.Endpoint).Environ(), out, log
+	if s == w.target {
+		cmd.Env = append(cmd.Env, oneThread)
+	}
 	_, err = cmd.StdinPipe() // it closes when this process ends
 	w.must(err)
 	w.must(cmd.Start())
@@ -138,7 +144,9 @@ func (w *world) try(stdin, command string, args ...any) result {
 	}
 	var stdout, stderr bytes.Buffer
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = w.store.Environ(), strings.NewReader(stdin), &stdout, &stderr
-	if !slices.Contains(changesNothing, command) {
+	if slices.Contains(changesNothing, command) {
+		cmd.Env = append(cmd.Env, oneThread)
+	} else {
 		w.pace.raise()
 	}
 	err := cmd.Run()
