@@ -71,6 +71,18 @@ func (t ties) write(fsys vfs.FS, dir, history string, with tie) error {
 	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.RemoteStateName), append(data, '\n'))
 }
 
+// owns reports whether the directory has made the newest claim of s, and is not an outdated copy.
+func (t ties) owns(s *State) bool {
+	tie := t.Histories[s.History]
+	return slices.Contains(tie.Owners, s.Claim.Owner) && tie.Freshness >= s.Freshness
+}
+
+// continues reports whether the directory owns s, or was restored from s.
+func (t ties) continues(s *State) bool {
+	r := t.Histories[s.History].Restored
+	return t.owns(s) || r != nil && !r.Earlier && r.Head == s.Seq
+}
+
 // HasShipped reports whether a directory has claimed any store before.
 func HasShipped(fsys vfs.FS, dir string) bool {
 	t, _ := readTies(fsys, dir) // Claim reports the error

@@ -62,9 +62,15 @@ func (w *Writer) Logs() (dirs []string) {
 	return dirs
 }
 
-// FindCopy is like Writer.Copy, for a process that does not ship. `path` is either the directory of one log
+// FindCopy is like Writer.Copy, for a process that has no claim. `path` is either the directory of one log
 // or a log directory. FindCopy returns nil unless the store's current writer is that directory or its parent.
 func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, error) {
+	// The directory may claim the store during this call, which replaces its tie. The state that is read then
+	// matches either the tie from before the call, or the one from after it.
+	folders, before := map[string]string{path: ".", filepath.Dir(path): filepath.Base(path)}, map[string]ties{}
+	for root := range folders {
+		before[root], _ = readTies(fsys, root) // a damaged seglog.remote counts as empty
+	}
 	h, err := r.c.listHistory(ctx)
 	if err != nil {
 		return nil, err
@@ -76,11 +82,9 @@ func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, 
 	if err != nil {
 		return nil, err
 	}
-	for root, dir := range map[string]string{path: ".", filepath.Dir(path): filepath.Base(path)} {
-		t, _ := readTies(fsys, root) // a damaged seglog.remote counts as empty
-		tie := t.Histories[s.History]
-		restored := tie.Restored != nil && !tie.Restored.Earlier && tie.Restored.Head == s.Seq
-		if restored || slices.Contains(tie.Owners, s.Claim.Owner) && tie.Freshness >= s.Freshness {
+	for root, dir := range folders {
+		after, _ := readTies(fsys, root)
+		if before[root].continues(s) || after.continues(s) {
 			return s.copyOf(dir, r.c.store), nil
 		}
 		if s.History == "" && slices.Contains(ShippedTo(fsys, root), r.c.store.String()) {

@@ -267,7 +267,7 @@ func (f *Follower) RelationOf(r *Restore) (Relation, error) {
 	tie, tied := t.Histories[f.History]
 	return Relation{
 		Tied: tied, Others: len(t.Histories) > 0 && !tied, Wrote: len(tie.Owners) > 0,
-		Owns:    slices.Contains(tie.Owners, f.Claim.Owner) && tie.Freshness >= f.Freshness,
+		Owns:    t.owns(f.State),
 		Earlier: tie.Restored != nil && tie.Restored.Earlier,
 	}, err
 }
