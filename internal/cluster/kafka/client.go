@@ -246,7 +246,7 @@ func (c *Client) explainGreeting(err error, s *Security, mechanism string, patie
 	if lacking == nil {
 		return errors.New("the broker closed the connection; its log may name the cause")
 	}
-	return fmt.Errorf("the broker closed the connection; it may require %s", strings.Join(lacking, " or "))
+	return fmt.Errorf("the broker closed the connection; it may require %s, or be stopping", strings.Join(lacking, " or "))
 }
 
 // Close closes the connections.

@@ -42,7 +42,7 @@ var unitWords = strings.NewReplacer(" ", "",
 func Age(s string) (time.Duration, error) {
 	d, err := Duration(s)
 	if err != nil || d < time.Millisecond {
-		return 0, errors.New("want an age, such as 90m, 36h, 7d or 2 weeks")
+		return 0, errors.New("want an age, such as 30s, 90m, 7d or 2 weeks")
 	}
 	return d, nil
 }

@@ -53,7 +53,8 @@ object per record, which append --input json accepts.
 Keys and values with a schema registry's header are printed and searched as JSON. The schemas
 come from --registry, or else from the topic _schemas of the same directory, store or cluster.
 Internal topics are decoded too. What cannot be decoded has the reason before it, in brackets.
--o raw and the forms in braces print the stored bytes, and --registry none turns this off.
+Without --schema, -o raw prints the stored bytes, as the forms in braces do.
+--registry none turns decoding off.
 
 Records in a damaged batch are skipped and reported on stderr, and the exit
 status is 3.
