@@ -348,6 +348,9 @@ func (w *world) serveOlderCopyDuringOutage() {
 		w.found.add(lost, "after its repair %s has %q, not the records of the store", p, got)
 	}
 	w.run("topics delete", w.server.url(), p.topic, "--yes")
+	// If an open has fetched the end of the log before the repair, health reports that for 15 minutes, or until a restart.
+	w.stop()
+	w.start()
 }
 
 // damageObject loses or damages an object whose content the stopped server's directory can replace.
