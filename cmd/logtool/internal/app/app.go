@@ -165,7 +165,7 @@ func (a *App) Verbosef(format string, args ...any) {
 // Suggest prints a suggested next step on stderr, unless -q is set.
 func (a *App) Suggest(try string) {
 	if !a.Quiet {
-		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", try)
+		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", a.WithRemote(try))
 	}
 }
 

@@ -145,8 +145,18 @@ func (a *App) Report(err error) {
 	}
 	a.Notef("%s", properties.ForOperator(err.Error()))
 	if try := a.Advice(err); try != "" {
-		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", try)
+		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", a.WithRemote(try))
 	}
+}
+
+// WithRemote adds this run's --remote to each repair and verify that the advice names. Without it, a repair
+// would give up records that the store has.
+func (a *App) WithRemote(advice string) string {
+	if a.remoteURL == "" || strings.Contains(advice, " --remote ") {
+		return advice
+	}
+	flag := "--remote " + Visible(typed.ShellWord(a.remoteURL)) + " "
+	return strings.NewReplacer("logtool repair ", "logtool repair "+flag, "logtool verify ", "logtool verify "+flag).Replace(advice)
 }
 
 // Advice returns the hint attached to err, or a default for its kind.

@@ -3,9 +3,12 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
 func TestRepairFetchesAnAbsentPartition(t *testing.T) {
@@ -47,4 +50,26 @@ func TestRepairSaysThatUnshippedRecordsMayBeLost(t *testing.T) {
 	out := run(t, "repair", partition, "--yes", "--remote", url).stdout
 	require.Contains(t, out, "records that were not shipped may be lost")
 	require.NotContains(t, out, "no record is lost")
+}
+
+func TestTheAdvisedRepairUsesTheStoreThatWasNamed(t *testing.T) {
+	for _, command := range []string{"repair", "verify"} {
+		url, data := urlOfStore(t, t.TempDir()), t.TempDir()
+		partition := filepath.Join(data, "t-0")
+		s := startServing(t, data)
+		require.Zero(t, s.produce("one"))
+		require.Zero(t, s.produce("two"))
+		require.Zero(t, s.stop())
+		succeeds(t, "backup", data, url)
+		name := filepath.Join(partition, "00000000000000000000.log")
+		stored, err := os.ReadFile(name)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(name, []byte(strings.Replace(string(stored), "one", "eno", 1)), 0o644))
+
+		path := map[string]string{"repair": partition, "verify": data}[command]
+		require.Contains(t, run(t, command, path, "--remote", url).stderr,
+			"logtool repair --remote "+typed.ShellWord(url)+" "+typed.ShellWord(partition)+" --yes\n")
+		succeeds(t, "repair", "--remote", url, partition, "--yes")
+		require.Equal(t, "one\ntwo\n", succeeds(t, "cat", partition))
+	}
 }
