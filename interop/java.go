@@ -217,8 +217,6 @@ func javaArgs(classpath, heap, mainClass string, args ...string) []string {
 		"-Xmx" + heap,
 		// Short runs: the cheap compiler and collector start fastest.
 		"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto",
-		// Verifying the bytecode of Kafka's classes is a large part of each start.
-		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
 		"-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", "-Dstderr.encoding=UTF-8", "-Duser.timezone=UTC",
 		"-Djava.awt.headless=true",
 		"-Dlog4j2.configurationFile=" + log4j,
