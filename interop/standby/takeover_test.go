@@ -223,6 +223,6 @@ func (p *pair) measureLoad(megabytes int, perSecond float64) {
 	time.Sleep(2 * time.Second) // twice the longest lag at a moderate rate, so that the count of downloads includes the last records
 	p.roles()
 	slices.Sort(lags)
-	fmt.Printf("%d MB at %.0f MB/s: lag %.2f s, at most %.2f s; downloaded %.3f times the values\n",
-		megabytes, rate, lags[len(lags)/2], lags[len(lags)-1], (standby.metric(downloaded)-before)/float64(megabytes)/1e6)
+	fmt.Printf("%d MB at %.0f MB/s: lag %.2f s, 99th percentile %.2f s, at most %.2f s; downloaded %.3f times the values\n",
+		megabytes, rate, lags[len(lags)/2], lags[len(lags)*99/100], lags[len(lags)-1], (standby.metric(downloaded)-before)/float64(megabytes)/1e6)
 }
