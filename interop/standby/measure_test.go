@@ -33,7 +33,7 @@ func TestBenchmark(t *testing.T) {
 	// The writer uploads each sealed segment again, as an object of its own.
 	const partitions, segmentMegabytes = 4, 1074
 	if sealed := *stored / partitions / segmentMegabytes * partitions; sealed > 0 {
-		table += p.measureFault("clean stop during uploads", syscall.SIGTERM, clients)
+		table += p.measureFault("clean stop right after the load", syscall.SIGTERM, clients)
 		objects := store.Store(t, t.Name())
 		interop.Await(t, "the sealed segments are uploaded", func() bool { return len(storetest.List(t, objects, "segments/", "")) >= sealed })
 	}
