@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,8 +28,9 @@ const (
 // A javaProject is a folder with a pom.xml that names jars, and the Java
 // sources, if any, that are compiled against them.
 type javaProject struct {
-	pom     string   // path of the pom, relative to this package
-	sources []string // patterns, relative to this package
+	pom      string   // path of the pom, relative to this package
+	sources  []string // patterns, relative to this package
+	archived bool     // see archiveClasses
 
 	once      sync.Once
 	classpath string
@@ -36,8 +38,9 @@ type javaProject struct {
 }
 
 var kafka = &javaProject{
-	pom:     "pom.xml",
-	sources: []string{"java/*.java"},
+	pom:      "pom.xml",
+	sources:  []string{"java/*.java"},
+	archived: true,
 }
 
 // legacy has the record classes of a Kafka that wrote message formats 0 and 1.
@@ -58,14 +61,14 @@ func Classpath(tb testing.TB) string {
 // ignores, if neither pom nor sources have changed.
 func (p *javaProject) build(tb testing.TB) string {
 	tb.Helper()
-	p.once.Do(func() { p.classpath, p.err = p.prepare() })
+	p.once.Do(func() { p.classpath, p.err = p.prepare(tb) })
 	if p.err != nil {
 		tb.Fatalf("prepare %s: %v", p.pom, p.err)
 	}
 	return p.classpath
 }
 
-func (p *javaProject) prepare() (string, error) {
+func (p *javaProject) prepare(tb testing.TB) (string, error) {
 	for _, tool := range []string{"java", "javac", "mvn"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return "", fmt.Errorf("the interop suite needs %s: %w", tool, err)
@@ -80,7 +83,7 @@ func (p *javaProject) prepare() (string, error) {
 	}
 	target := Path("target", sum)
 	jars, classes := filepath.Join(target, "jars"), filepath.Join(target, "classes")
-	classpath := strings.Join([]string{classes, filepath.Join(jars, "*")}, string(os.PathListSeparator))
+	classpath := strings.Join([]string{filepath.Join(jars, "*"), classes}, string(os.PathListSeparator))
 
 	// The marker is written last: without it the folder is half made.
 	marker := filepath.Join(target, "complete")
@@ -99,6 +102,11 @@ func (p *javaProject) prepare() (string, error) {
 	if len(p.sources) > 0 {
 		args := append([]string{"-encoding", "UTF-8", "-cp", classpath, "-d", classes}, p.sources...)
 		if err := run("javac", args...); err != nil {
+			return "", err
+		}
+	}
+	if p.archived {
+		if err := archiveClasses(tb, classpath); err != nil {
 			return "", err
 		}
 	}
@@ -213,13 +221,11 @@ func runEach(tb testing.TB, runs []toolRun) []RunResult {
 
 func javaArgs(classpath, heap, mainClass string, args ...string) []string {
 	log4j := Path("java", "log4j2.properties")
-	return append([]string{
+	return slices.Concat(FastStartFlags(classpath), []string{
 		"-Xmx" + heap,
-		// Short runs: the cheap compiler and collector start fastest.
-		"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto",
 		"-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", "-Dstderr.encoding=UTF-8", "-Duser.timezone=UTC",
 		"-Djava.awt.headless=true",
 		"-Dlog4j2.configurationFile=" + log4j,
 		"-cp", classpath, mainClass,
-	}, args...)
+	}, args)
 }

@@ -58,7 +58,7 @@ var copyKafka sync.Once
 func newNode(t *testing.T, config map[string]string) *node {
 	copyKafka.Do(func() {
 		paths := filepath.SplitList(interop.Classpath(t))
-		require.NoError(t, os.CopyFS(filepath.Join(scratch, "jars"), os.DirFS(filepath.Dir(paths[len(paths)-1]))))
+		require.NoError(t, os.CopyFS(filepath.Join(scratch, "jars"), os.DirFS(filepath.Dir(paths[0]))))
 		testkit.WriteFile(t, filepath.Join(scratch, "log4j2.properties"), testkit.ReadFile(t, interop.Path("java", "log4j2.properties")))
 	})
 	home, err := os.MkdirTemp(scratch, "node")
@@ -113,8 +113,8 @@ func (n *node) java(class string, args ...string) *interop.Process {
 		fmt.Fprintf(&text, "%s=%s\n", key, value)
 	}
 	require.NoError(n.t, os.WriteFile(filepath.Join(n.home, "server.properties"), []byte(text.String()), 0o644))
-	args = append([]string{"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-		"-cp", scratch + ":" + scratch + "/jars/*", class}, args...)
+	classpath := scratch + "/jars/*:" + scratch
+	args = slices.Concat([]string{"java", "-Xmx512m", "-XX:-UsePerfData"}, interop.FastStartFlags(classpath), []string{"-cp", classpath, class}, args)
 	if id := fmt.Sprint(brokerUser); os.Geteuid() == 0 {
 		args = append([]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "KILL"}, args...)
 	}

@@ -103,7 +103,7 @@ func (k kafkaTools) requireEveryToolRanOrIsListed() {
 // mainClasses lists the classes of kafka-tools that have a main method.
 func (k kafkaTools) mainClasses() (classes []string) {
 	folders := filepath.SplitList(interop.Classpath(k.t))
-	jars, err := filepath.Glob(filepath.Join(filepath.Dir(folders[len(folders)-1]), "kafka-tools-[0-9]*.jar"))
+	jars, err := filepath.Glob(filepath.Join(filepath.Dir(folders[0]), "kafka-tools-[0-9]*.jar"))
 	require.NoError(k.t, err)
 	require.Len(k.t, jars, 1)
 	jar, err := zip.OpenReader(jars[0])
