@@ -10,8 +10,8 @@ DIST ?= dist
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
 
-test: ## run the tests that need only Go
-	go test ./...
+test: ## run the tests that need only Go, with the slow ones
+	SEGLOG_EXTENDED=1 go test ./...
 
 lint: ## check formatting and module files, and run vet, staticcheck and actionlint
 	.ci/run lint

@@ -12,6 +12,7 @@ import (
 )
 
 func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
+	effort.Extended(t)
 	for seed := range uint64(effort.Size(5, 30)) {
 		t.Run("", func(t *testing.T) {
 			writer, fsys := testkit.Lockstep(t, "/dir/orders-0", 8, seed)

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"testing"
 
-	_ "github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/stretchr/testify/require"
 )
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 var kills = flag.Int("kills", 3, "how often each program is killed")
@@ -25,6 +27,7 @@ type program struct {
 }
 
 func build(t *testing.T, name string) program {
+	effort.Extended(t)
 	t.Parallel()
 	source, err := os.ReadFile(filepath.Join(name, "main.go"))
 	require.NoError(t, err)

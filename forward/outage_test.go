@@ -10,11 +10,13 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
 // With this interval, the longest pause of a partition would be 150 seconds.
 func TestAPartitionContinuesSoonAfterAnOutageOfTheStore(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	central, store := newLink(t), simstore.New().Client()
 	dir := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -81,6 +82,7 @@ func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
 }
 
 func TestOffsetsGoWithPartitionsThatAreDeletedTogetherInEveryCrash(t *testing.T) {
+	effort.Extended(t)
 	both := []TopicPartition{orders, {"orders", 1}}
 	for _, withStore := range []bool{true, false} {
 		h, disk := committedHouse(t)

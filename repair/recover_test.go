@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/specimen"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
@@ -347,6 +348,7 @@ func TestRecoverBesideAWriterTakesTheWholeBatches(t *testing.T) {
 // A new log is there when Recover has returned, and whole as soon as it is there
 // at all.
 func TestAPowerCutDuringRecoverLeavesNoHalfALog(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	disk := onDisk(t, 20, 600)
 	states := 0

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
@@ -46,6 +47,7 @@ func TestTheNetworkNeedsConsent(t *testing.T) {
 }
 
 func TestAClientThatNeverArrivesIsLogged(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	var log journal
 	b, _ := start(t, log.option())

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
@@ -277,6 +278,7 @@ func TestChangesOfTopicsAndGroupsWaitForTheStore(t *testing.T) {
 }
 
 func TestShutdownAndStatsDuringAnOutage(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	s := startShipped(t, simstore.New(), seglog.RemoteOptions{Sync: true, Timeout: time.Hour})
 	p := s.transactor()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
@@ -150,6 +151,7 @@ func TestAFetchThatDoesNotWaitWaitsForRemoteRecords(t *testing.T) {
 }
 
 func TestAnAbsentStoreGivesAnErrorThatClientsRetry(t *testing.T) {
+	effort.Extended(t)
 	s, since := startTiered(t, seglog.RemoteOptions{Timeout: 50 * time.Millisecond})
 	for _, fault := range []simstore.Fault{simstore.Fail, simstore.Hang} {
 		s.onReads(func(string) simstore.Fault { return fault })

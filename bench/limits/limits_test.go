@@ -5,10 +5,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	_ "github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 func TestNothingGrowsFasterThanItsInput(t *testing.T) {
+	effort.Extended(t)
 	for _, r := range rows() {
 		t.Run(r.name, func(t *testing.T) {
 			var one, ten cost

@@ -23,6 +23,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/internal/testkit/storetest"
 	"github.com/seglog/seglog/remote"
@@ -92,6 +93,7 @@ func slowProxy(t *testing.T, to http.Handler, bytesPerSecond int) s3test.Endpoin
 
 // As with 5 MB at 1 Mbit/s and a timeout of 10 seconds, the transfer takes four timeouts.
 func TestTransfersMakeProgressBehindASlowProxy(t *testing.T) {
+	effort.Extended(t)
 	const timeout, size = 100 * time.Millisecond, 1_000_000
 	store := func(prefix string) remote.Store {
 		slowProxy(t, s3test.NewMock(t), int(size*time.Second/(4*timeout))).Setenv(t)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/internal/testkit/storetest"
 	"github.com/seglog/seglog/remote"
@@ -227,6 +228,7 @@ func TestALockIsNotTakenForAnObjectThatIsAbsent(t *testing.T) {
 }
 
 func TestCredentialsThatMayNotDeleteWork(t *testing.T) {
+	effort.Extended(t)
 	mock := s3test.NewMock(t)
 	mock.Profile, mock.NoDeletes = s3test.AmazonLocked, true
 	var log pauseCounter

@@ -25,6 +25,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -342,11 +343,13 @@ func runOnDemand(t *testing.T) func(*dirDriver, *logtest.Disk) {
 }
 
 func TestEngagingAndRetiringSurviveAPowerCutAtEveryOperation(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	requireEveryPowerCutSurvived(t, runOnDemand(t))
 }
 
 func TestEngagingAndRetiringSurviveEveryFailure(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	requireEveryFailureSurvived(t, runOnDemand(t))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -19,6 +20,7 @@ import (
 // that knows nothing else, what is appended then is neither clean nor durable. That of its
 // start comes down behind the cut.
 func TestATruncationOfALoneLogLowersTheCheckpoints(t *testing.T) {
+	effort.Extended(t)
 	names := []string{"cleaner-offset-checkpoint", "recovery-point-offset-checkpoint", "log-start-offset-checkpoint"}
 	for _, row := range []struct {
 		name     string

@@ -187,6 +187,7 @@ func (c scenario) run(w *world) {
 }
 
 func TestLosses(t *testing.T) {
+	effort.Extended(t)
 	// A pattern that names subtests selects from all cases, so that any case can be run alone.
 	named := strings.Contains(flag.Lookup("test.run").Value.String(), "/")
 	var total, tried atomic.Int64

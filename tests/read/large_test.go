@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
@@ -146,6 +147,7 @@ func getAll(t *testing.T, l *seglog.Log) {
 }
 
 func TestGetsInMoreSegmentsThanStayOpen(t *testing.T) {
+	effort.Extended(t)
 	dir, disk := writeManySegments(t), faultfs.New(vfs.OS)
 	maps := segment.NewPlaces(1) != nil // not on Windows, nor with 32 bits
 

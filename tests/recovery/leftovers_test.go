@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -163,6 +164,7 @@ const (
 // Each directory is opened for reading, which changes nothing, and for writing with
 // the power lost before every step that takes.
 func TestLeftoversOfACrashAreJudgedAsASet(t *testing.T) {
+	effort.Extended(t)
 	files := newRewritten(t)
 	const (
 		old        = " all:old:0 all:old:10 all:old:20"

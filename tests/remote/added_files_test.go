@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
@@ -100,6 +101,7 @@ func TestTheTableHasEveryFileThatAWorkloadLeaves(t *testing.T) {
 }
 
 func TestTheRemovalOfEachAddedFile(t *testing.T) {
+	effort.Extended(t)
 	// seglog removes these itself when it has acted on them, so their absence says nothing.
 	markers := []string{layout.SyncedName, layout.RewoundName, layout.RestoringName, "seglog.deleted-partitions"}
 	var left map[layout.Added][]string // what the workload leaves after a clean stop and a repair

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
@@ -290,6 +291,7 @@ func TestNoGroupSkipsTheRecordsOfARewoundPartition(t *testing.T) {
 }
 
 func TestARewindSurvivesAPowerLossAtEachStep(t *testing.T) {
+	effort.Extended(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank(t, false)
 		s := b.session(false)

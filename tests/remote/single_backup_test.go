@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -91,6 +92,7 @@ func (b *singleBackups) restart() {
 }
 
 func TestABackupKeepsAndNamesAnAbsentPartition(t *testing.T) {
+	effort.Extended(t)
 	for _, alsoLost := range []string{"nothing", "seglog.partitions"} {
 		t.Run(fmt.Sprint("and ", alsoLost), func(t *testing.T) {
 			eachSingleBackup(t, func(b *singleBackups) {

@@ -182,6 +182,7 @@ func (l *lockedLog) String() string {
 
 // Three machines take turns. Each new writer must show exactly what the last one had shipped.
 func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
+	effort.Extended(t)
 	defer func(interval int64) { resume.Interval = interval }(resume.Interval)
 	resume.Interval = 500 // so that these small segments get resume points
 	for seed := range uint64(effort.Size(2, effort.Long(8, 60))) {
@@ -256,6 +257,7 @@ func (s slowUploads) Create(ctx context.Context, key string, body io.Reader, siz
 }
 
 func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
+	effort.Extended(t)
 	creates := func(r simstore.Request) bool { return r.Verb == "create" }
 	outage := func(match func(simstore.Request) bool, fault simstore.Fault) func(w, s *member, _ *atomic.Bool) {
 		return func(w, s *member, _ *atomic.Bool) {
@@ -743,6 +745,7 @@ func (c segmentFile) ReadAt(p []byte, position int64) (int, error) {
 }
 
 func TestAStandbyDownloadsEachByteOnceAndTakesOverWithoutReadingThem(t *testing.T) {
+	effort.Extended(t)
 	synctest.Test(t, func(t *testing.T) {
 		var read atomic.Int64
 		w := newMember(newWorld(t, 1, func(o *seglog.DirOptions) {

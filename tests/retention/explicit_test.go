@@ -10,9 +10,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 func TestEachExplicitLimitAppliesInEachKindOfDirectory(t *testing.T) {
+	effort.Extended(t)
 	broker := func(t *testing.T, path string) { require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path)) }
 	keepsAll := inCode(seglog.Options{RetentionTime: seglog.Forever, RetentionBytes: -1, DeleteRetention: month, MinCompactionLag: month})
 	kinds := map[string]struct {

@@ -7,7 +7,11 @@ import (
 	"flag"
 	"iter"
 	"os"
+	"runtime"
 	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
@@ -25,6 +29,13 @@ func init() {
 	}
 	debug.SetGCPercent(400) // test heaps are tiny, so the default would collect constantly
 	tempInMemory()
+	disableResultCache()
+}
+
+// disableResultCache stops the log of opened files, without which "go test" caches no result. Go would resolve
+// each path in that log, which takes a sixth of these tests' time.
+func disableResultCache() {
+	os.Args = slices.DeleteFunc(os.Args, func(arg string) bool { return strings.HasPrefix(arg, "-test.testlogfile=") })
 }
 
 // Tries reports whether this run tries case i of a long list.
@@ -63,10 +74,27 @@ func Long[T any](short, full T) T {
 	return short
 }
 
-// Slow skips a test under the race detector, unless SEGLOG_RACE_SLOW is set. It is for tests that take long
-// there, and that do nearly all their work in one goroutine.
+// Extended skips a test that takes seconds in a plain "go test". The test runs with any of SEGLOG_EXTENDED,
+// -sample 1, -run and -race. CI runs every such test.
+func Extended(tb testing.TB) {
+	if os.Getenv("SEGLOG_EXTENDED") == "" && *sample != 1 && flag.Lookup("test.run").Value.String() == "" && !Race {
+		tb.Skip("slow; set SEGLOG_EXTENDED to run it")
+	}
+}
+
+// Slow is like Extended, and also skips the test under the race detector, unless SEGLOG_RACE_SLOW is set. It is
+// for tests that do nearly all their work in one goroutine.
 func Slow(tb testing.TB) {
+	Extended(tb)
 	if Race && os.Getenv("SEGLOG_RACE_SLOW") == "" {
 		tb.Skip("slow under the race detector; set SEGLOG_RACE_SLOW to run it")
+	}
+}
+
+// Overlap makes n the default of -parallel, unless there are more cores. A package whose parallel tests mostly
+// wait for timers calls it in TestMain.
+func Overlap(n int) {
+	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err)
 	}
 }

@@ -33,6 +33,7 @@ var update = flag.Bool("update", false, "rewrite what scripts compare with cmp")
 const statusFile = "LOGTOOL_STATUS_FILE"
 
 func TestMain(m *testing.M) {
+	effort.Overlap(8)
 	testscript.Main(m, map[string]func(){
 		"logtool": func() {
 			ctx, stop := interrupt.WithSignals(context.Background())

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 func (b *browser) export(topic string, query ...string) string {
@@ -74,6 +75,7 @@ func TestAnExportHasNoMarkersAndShowsDamage(t *testing.T) {
 
 // The export is larger than a step and the buffers of a connection, so it waits for the browser.
 func TestAnExportIsStreamedAndNeverEndsEarlyInSilence(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	b := startConsole(t, "serve", t.TempDir())
 	fill := func(control string) { // each byte takes six in JSON

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/brokerscript"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/pki"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -103,6 +104,7 @@ func TestCopyReadsTheFilesOfARunningServer(t *testing.T) {
 }
 
 func TestServeForwardsWithALoginAndShowsItsLag(t *testing.T) {
+	effort.Extended(t)
 	ca := pki.New(t)
 	central := serveWithLogins(t, ca, []string{"SASL_SSL", "PLAINTEXT"})
 	plain := "kafka://" + central[1].Listen

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/cluster/mirror"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
@@ -187,6 +188,7 @@ func TestCopyFromAClusterLeavesAbortedRecordsOut(t *testing.T) {
 }
 
 func TestCopyConvertsLegacyMessages(t *testing.T) {
+	effort.Extended(t)
 	logs, err := filepath.Glob(filepath.FromSlash(kafkasFiles + "legacy/*-0"))
 	require.NoError(t, err)
 	require.NotEmpty(t, logs)

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/pki"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
@@ -57,6 +58,7 @@ func servedDirectory(t *testing.T, settings map[string]string, flags ...string) 
 }
 
 func TestHandOverWritesTheRetentionThatHeld(t *testing.T) {
+	effort.Extended(t)
 	type settings = map[string]string
 	for name, c := range map[string]struct {
 		own, stored   settings

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit/brokerscript"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/pki"
 )
 
@@ -51,6 +52,7 @@ func serveWithLogins(t *testing.T, ca *pki.Authority, protocols []string, flags 
 }
 
 func TestEverydayTasksNeedOnlyLogtool(t *testing.T) {
+	effort.Extended(t)
 	ca := pki.New(t)
 	said := serveWithLogins(t, ca, []string{"SASL_SSL", "PLAINTEXT"}, "--metrics", "127.0.0.1:0", "--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--set", "log.retention.ms=-1")
 	b := brokerscript.Broker{Secure: said[0].Listen, CA: ca.Path, Plain: said[1].Listen, Metrics: said[0].Metrics, Data: said[0].Dir}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/server/servertest"
 )
 
@@ -68,6 +69,7 @@ func TestAPauseForAFetchIsNoTimeout(t *testing.T) {
 }
 
 func TestABatchThatAQuotaNeverAdmitsIsAnError(t *testing.T) {
+	effort.Extended(t)
 	t.Parallel()
 	got := run(t, "cat", throttlingFetches(t, 1000, 500), shortTimeout)
 	require.Equal(t, app.StatusFailed, got.status)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 )
 
@@ -51,6 +52,7 @@ func TestATokenIsReusedUntilItsOwnExpiry(t *testing.T) {
 // The token is revoked just before a request, whose connection is closed. Kafka refuses a token with a message,
 // which is the case without an error code.
 func TestARefusedTokenIsReplaced(t *testing.T) {
+	effort.Extended(t)
 	for _, kind := range []kmsg.Key{kmsg.Metadata, kmsg.Produce, kmsg.ListOffsets} {
 		for _, code := range []int16{0, kerr.SaslAuthenticationFailed.Code, kerr.IllegalSaslState.Code} {
 			t.Run(fmt.Sprint(kind.Name(), code), func(t *testing.T) {

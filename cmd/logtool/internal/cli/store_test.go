@@ -16,6 +16,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/record"
 )
@@ -278,6 +279,7 @@ func TestDamageInAStoreNamesItsObject(t *testing.T) {
 
 // The expected records are those that a Kafka broker has served from the segments that the plugin got.
 func TestTheObjectsOfAivensPluginAreRead(t *testing.T) {
+	effort.Extended(t)
 	const testdata = "../../../../testdata/"
 	expected := func(name string, end int) (all []string) {
 		data, err := os.ReadFile(testdata + "kafka/4.3.1.expect/txn-0/" + name)

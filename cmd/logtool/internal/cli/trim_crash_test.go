@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -77,6 +78,7 @@ func reopened(t *testing.T, disk *logtest.Disk, model *logtest.Model) *seglog.Lo
 
 // The command itself runs on a simulated disk without a free byte, and loses power before each step.
 func TestTrimOnAFullDiskSurvivesAPowerCut(t *testing.T) {
+	effort.Extended(t)
 	starts := map[string]int64{"--before 12": 12, "--before 20": 20, "--keep-size 15000": 15, "--older-than 1h": 20, "--free 40000": 15, "--free 60000": 20}
 	for _, how := range []string{"closed", "killed", "by a broker", "without indexes", "in a swap"} {
 		for limit, start := range starts {
