@@ -296,7 +296,7 @@ func (n *naivePosition) position() int64 {
 // A million completions in random order, of random batches with gaps, against the
 // naive model.
 func TestSafePositionAgainstANaiveModel(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	const window = 64
 	random := rand.New(rand.NewPCG(3, 4))
 	s := NewSafePosition(0, 2*window)

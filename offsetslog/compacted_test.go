@@ -139,7 +139,7 @@ func TestCompactedLogComesToTheSame(t *testing.T) {
 // The same with the cleaner itself, round after round: what was superseded, aborted and
 // expired goes, tombstones after their time, and what the log comes to stays.
 func TestCleanerLeavesWhatCounts(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	opts := quiet
 	opts.Partitions, opts.Retention = 1, time.Hour
 	var sum seglog.CompactResult

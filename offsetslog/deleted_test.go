@@ -82,7 +82,7 @@ func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
 }
 
 func TestOffsetsGoWithPartitionsThatAreDeletedTogetherInEveryCrash(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	both := []TopicPartition{orders, {"orders", 1}}
 	for _, withStore := range []bool{true, false} {
 		h, disk := committedHouse(t)

@@ -20,7 +20,7 @@ import (
 // that knows nothing else, what is appended then is neither clean nor durable. That of its
 // start comes down behind the cut.
 func TestATruncationOfALoneLogLowersTheCheckpoints(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	names := []string{"cleaner-offset-checkpoint", "recovery-point-offset-checkpoint", "log-start-offset-checkpoint"}
 	for _, row := range []struct {
 		name     string

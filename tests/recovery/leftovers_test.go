@@ -164,7 +164,7 @@ const (
 // Each directory is opened for reading, which changes nothing, and for writing with
 // the power lost before every step that takes.
 func TestLeftoversOfACrashAreJudgedAsASet(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	files := newRewritten(t)
 	const (
 		old        = " all:old:0 all:old:10 all:old:20"

@@ -101,7 +101,7 @@ func TestTheTableHasEveryFileThatAWorkloadLeaves(t *testing.T) {
 }
 
 func TestTheRemovalOfEachAddedFile(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	// seglog removes these itself when it has acted on them, so their absence says nothing.
 	markers := []string{layout.SyncedName, layout.RewoundName, layout.RestoringName, "seglog.deleted-partitions"}
 	var left map[layout.Added][]string // what the workload leaves after a clean stop and a repair

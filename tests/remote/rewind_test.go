@@ -291,7 +291,7 @@ func TestNoGroupSkipsTheRecordsOfARewoundPartition(t *testing.T) {
 }
 
 func TestARewindSurvivesAPowerLossAtEachStep(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank(t, false)
 		s := b.session(false)

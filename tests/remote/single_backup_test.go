@@ -92,7 +92,7 @@ func (b *singleBackups) restart() {
 }
 
 func TestABackupKeepsAndNamesAnAbsentPartition(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for _, alsoLost := range []string{"nothing", "seglog.partitions"} {
 		t.Run(fmt.Sprint("and ", alsoLost), func(t *testing.T) {
 			eachSingleBackup(t, func(b *singleBackups) {

@@ -745,7 +745,7 @@ func (c segmentFile) ReadAt(p []byte, position int64) (int, error) {
 }
 
 func TestAStandbyDownloadsEachByteOnceAndTakesOverWithoutReadingThem(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		var read atomic.Int64
 		w := newMember(newWorld(t, 1, func(o *seglog.DirOptions) {

@@ -14,7 +14,7 @@ import (
 )
 
 func TestEachExplicitLimitAppliesInEachKindOfDirectory(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	broker := func(t *testing.T, path string) { require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path)) }
 	keepsAll := inCode(seglog.Options{RetentionTime: seglog.Forever, RetentionBytes: -1, DeleteRetention: month, MinCompactionLag: month})
 	kinds := map[string]struct {
