@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The tests start hundreds of JVMs. A class data sharing archive halves the CPU time of a broker's start.
+// The tests start many JVMs. A class data sharing archive halves the CPU time of a broker's start.
 
 // beside returns the path of a file beside the folder of jars, which is the first element of a class path.
 func beside(classpath, name string) string {
@@ -39,6 +39,6 @@ func FastStartFlags(classpath string) []string {
 	if _, err := os.Stat(archive); err != nil {
 		return flags
 	}
-	// Another JVM ignores the archive, and would say so in the output that tests compare.
+	// Another version of Java ignores the archive, and would say so in the output that tests compare.
 	return append(flags, "-XX:SharedArchiveFile="+archive, "-Xlog:cds=off")
 }

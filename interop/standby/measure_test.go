@@ -51,7 +51,7 @@ func TestBenchmark(t *testing.T) {
 func (p *pair) measureFault(title string, signal syscall.Signal, clients map[string]client) string {
 	outages := map[string][]time.Duration{}
 	for range *rounds {
-		time.Sleep(rand.N(2 * time.Second)) // to any moment between two heartbeats
+		time.Sleep(rand.N(2 * time.Second)) // so that the fault hits a random moment between two heartbeats
 		for name, outage := range p.takeOver(signal, clients) {
 			outages[name] = append(outages[name], outage)
 		}
