@@ -296,3 +296,9 @@ func (b *Broker) Kill() {
 	<-b.exited
 	b.process = nil
 }
+
+// IsControllerRegistration reports whether a line of Kafka's log is about the request with which a starting
+// controller registers. Under load the first attempt can fail with an ERROR, and Kafka repeats it.
+func IsControllerRegistration(line string) bool {
+	return strings.Contains(line, "apiKey=CONTROLLER_REGISTRATION")
+}

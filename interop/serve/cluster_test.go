@@ -155,9 +155,7 @@ func TestServeABrokersDirectory(t *testing.T) {
 	require.GreaterOrEqual(t, c.leaderEpoch("known"), epochs[len(epochs)-1])
 	m.run("offsets")
 	require.Equal(t, 60, c.committed("known"))
-	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
-		assert.NotRegexp(t, aboutData, line, "the broker complains")
-	}
+	assertNoComplaint(t, readFile(t, filepath.Join(home, "kafka.out"))[before:])
 }
 
 // leaderEpoch is that of partition 0.
@@ -171,6 +169,15 @@ func (c cluster) leaderEpoch(topic string) int32 {
 // aboutData matches the errors of a broker, and its warnings about logs, groups and
 // producers. Every restart also brings warnings of the controller and its connections.
 var aboutData = regexp.MustCompile(`(ERROR|FATAL) |WARN \S*(Log|Partition|Replica|Coordinator|Producer|Epoch|Index|Group|Offset|Checkpoint)|\bknown-\d|__consumer_offsets|__transaction_state|stray`)
+
+func assertNoComplaint(t *testing.T, brokerOutput string) {
+	t.Helper()
+	for line := range strings.Lines(brokerOutput) {
+		if !interop.IsControllerRegistration(line) {
+			assert.NotRegexp(t, aboutData, line, "the broker complains")
+		}
+	}
+}
 
 // halfRead makes a topic of 60 records, of which a group of the same name has read 30.
 func halfRead(c cluster, topic string) {

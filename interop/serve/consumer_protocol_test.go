@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -95,9 +93,7 @@ func TestConsumerGroupsAreHandedOver(t *testing.T) {
 	downgraded := ask[*kmsg.DescribeGroupsResponse](c, &kmsg.DescribeGroupsRequest{Groups: []string{"theirs"}}).Groups[0]
 	require.Equal(t, "range", downgraded.Protocol)
 	require.Len(t, downgraded.Members, 1)
-	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
-		assert.NotRegexp(t, aboutData, line, "the broker complains")
-	}
+	assertNoComplaint(t, readFile(t, filepath.Join(home, "kafka.out"))[before:])
 }
 
 // rebalance is a group in which giver must give up partitions for which taker waits. A

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -89,12 +88,6 @@ func (c cluster) awaitRetention() {
 			starts, _ := c.admin.ListStartOffsets(limited(c.t), "expiring")
 			return starts["expiring"][0].Offset > n
 		})
-	}
-}
-
-func requireNoComplaint(t *testing.T, kafka *interop.Process) {
-	for line := range strings.Lines(kafka.Output()) {
-		assert.NotRegexp(t, aboutData, line, "the broker complains")
 	}
 }
 
@@ -324,7 +317,7 @@ func TestHandOver(t *testing.T) {
 			if s.continueQueue(); !killed {
 				require.Equal(t, "4", header(s.consume("dlq.jobs", 1)[0], "offset"))
 			}
-			requireNoComplaint(t, kafka)
+			assertNoComplaint(t, kafka.Output())
 
 			kafka.Kill()
 			out, err := s.manual.command("preview", "").CombinedOutput()
@@ -385,7 +378,7 @@ func TestHandOverOfAProgramsDirectory(t *testing.T) {
 	c.expect("events", numbers(0, 26))
 	c.expect("events", numbers(7, 26), kgo.ConsumerGroup("program"))
 	c.expect("lines", numbers(0, 5))
-	requireNoComplaint(t, kafka)
+	assertNoComplaint(t, kafka.Output())
 }
 
 // Two more nodes join, all partitions get three replicas, and the first node is killed.
