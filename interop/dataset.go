@@ -22,7 +22,7 @@ type Scale struct {
 
 var (
 	goldenScale = Scale{Records: 60, Segments: 10}
-	liveScale   = Scale{Records: 600, Segments: 60}
+	liveScale   = Scale{Records: Size(300, 600), Segments: Size(20, 60)}
 )
 
 // A topicSpec is one topic of the data set: how it is set up and what happens

@@ -111,6 +111,7 @@ func (s *state) summary() map[string]string {
 // K079, K080 and K085: a log that was compacted comes to what it came to before, and so
 // it does with what is written afterwards.
 func TestCompactedLogComesToTheSame(t *testing.T) {
+	effort.Slow(t)
 	opts := quiet
 	opts.Partitions = 1
 	for seed := range uint64(100) {

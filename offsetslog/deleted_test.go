@@ -53,6 +53,7 @@ func TestDeletedPartitionLosesItsOffsets(t *testing.T) {
 }
 
 func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
+	effort.Slow(t)
 	for _, withStore := range []bool{true, false} {
 		h, disk := committedHouse(t)
 		if !withStore {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	_ "github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -140,6 +141,7 @@ func TestNothingIsCopiedWhereThatIsNotWanted(t *testing.T) {
 
 // Whatever byte is wrong of a batch that would be copied, a scan says what one by calls does.
 func TestDamageToWhatIsCopiedIsToldAsEver(t *testing.T) {
+	effort.Slow(t)
 	f := newCopied(t)
 	n := 0
 	for _, p := range f.positions { // one in the middle of a copy

@@ -170,6 +170,7 @@ func requireWholeAfterEveryCrash(t *testing.T, n *node, states int) {
 
 // The process is killed with its decision unsynced. Then the power fails during recovery.
 func TestTransactionsAreWholeAfterACrashInRecovery(t *testing.T) {
+	effort.Slow(t)
 	n := newNode(t, manual)
 	tx := n.begin(n.producer("p"), "x", outputs...)
 	require.NoError(t, tx.SendOffsets(ctx, "x", nil, at(7)))

@@ -33,13 +33,13 @@ import (
 
 // The sizes of the tiered topic. Retention and segments are per partition.
 var (
-	tieredBytes    = int64(interop.Size(2, 20)) << 30
+	tieredBytes    = int64(interop.Size(512, 20<<10)) << 20
 	localRetention = int64(interop.Size(24, 256)) << 20
 	segmentBytes   = int64(interop.Size(4, 32)) << 20
 	cacheBytes     = int64(interop.Size(128, 256)) << 20
 )
 
-// largerThanItsDisk puts a topic through "logtool serve" that is twenty times its local retention,
+// largerThanItsDisk puts a topic through "logtool serve" that is many times its local retention,
 // reads it back, and serves it again after the loss of the disk. It logs times, and asserts none.
 func largerThanItsDisk(t *testing.T, store *interop.S3Server) {
 	interop.Classpath(t) // so that a broken build fails before the long part
@@ -54,7 +54,7 @@ func largerThanItsDisk(t *testing.T, store *interop.S3Server) {
 	t.Logf("produced and tiered %d records of %d MiB in %.0f s, with %d MiB of uploads",
 		model.records, model.bytes>>20, time.Since(began).Seconds(), s.metric("seglog_remote_uploaded_bytes_total")>>20)
 	offloaded := s.metric("seglog_log_offloaded_size_bytes")
-	require.Greater(t, offloaded, tieredBytes*9/10)
+	require.Greater(t, offloaded, tieredBytes-tieredPartitions*(localRetention+segmentBytes))
 
 	// Each client reads every partition. The short form uses one isolation level for each.
 	var byFranz, byJava []query

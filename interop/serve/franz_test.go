@@ -24,7 +24,7 @@ const notHere = "-test.skip=^TestTxnEtl$|^" + hangsInGC + "$"
 // pass rather than skip. Only add to it.
 func TestFranzSuite(t *testing.T) {
 	s := interop.StartServer(t, "", quickHeartbeats, quickShareHeartbeats)
-	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), notHere)
+	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(20_000, 500_000), notHere)
 	requirePasses(t, suite, mustPass(t)...)
 	t.Setenv("GOGC", "off")
 	requirePasses(t, interop.StartFranzSuite(t, s.Addr, 1, "-test.run=^"+hangsInGC+"$"), hangsInGC)

@@ -7,10 +7,12 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 )
 
 func TestAppendBatchRecompressesOnlyOnRequest(t *testing.T) {
+	effort.Slow(t)
 	opts := testkit.Quick
 	opts.Compression = record.Zstd
 	l := testkit.OpenLog(t, t.TempDir(), opts)

@@ -193,6 +193,7 @@ func TestADirsCompactionSurvivesAPowerCut(t *testing.T) {
 
 // Every call of it fails once, in every way it can.
 func TestADirsCompactionSurvivesEveryFault(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	n := 0
 	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), func(disk *logtest.Disk) {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -132,6 +133,7 @@ func (c countingFile) ReadAt(b []byte, at int64) (int, error) {
 }
 
 func TestKeyIndexSavesReadingAndIsDisposable(t *testing.T) {
+	effort.Slow(t)
 	var read atomic.Int64
 	opts := seglog.Options{KeyIndex: true, Sync: seglog.SyncNever, LookupBytes: -1, FS: countingFS{seglog.OSFS(), &read}}
 	l := testkit.OpenLog(t, t.TempDir(), opts)

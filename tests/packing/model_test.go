@@ -56,6 +56,7 @@ func TestPackingChangesNoAnswerInAnyHistory(t *testing.T) {
 // The model is a log without tiers that gets the same history. Pack replaces local segments that have a
 // remote copy, and readers then move from the packed segments to that copy.
 func TestPackingATieredLogChangesNoAnswer(t *testing.T) {
+	effort.Slow(t)
 	t.Parallel()
 	for i := range uint64(max(1, *testkit.Histories/100)) {
 		seed := *testkit.HistorySeeds + i

@@ -57,6 +57,7 @@ func offsetLog(t *testing.T) (dir string, sealed []byte) {
 // The base offset is not under the checksum. Every way of reading tells of one that
 // its neighbours contradict, and loses no more than that batch.
 func TestAChangedBaseOffsetIsToldByEveryRead(t *testing.T) {
+	effort.Slow(t)
 	dir, content := offsetLog(t)
 	size := len(content) / 20
 	for _, victim := range []int{0, 5, 19} {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/record"
@@ -81,6 +82,7 @@ func TestAScanReportsDamageInAClosedSegment(t *testing.T) {
 
 // Records has a fast path for batches of one record, which Batches does not have.
 func TestRecordsAreThoseOfTheBatches(t *testing.T) {
+	effort.Slow(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	opts := seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 600_000}
 	l := testkit.OpenLog(t, t.TempDir(), opts)

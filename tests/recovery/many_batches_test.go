@@ -7,11 +7,13 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 )
 
 // A recovery keeps 2^18 batches of producers in memory, and reads a segment with more again.
 func TestRecoveryKnowsAProducerWithMoreBatchesThanItKeeps(t *testing.T) {
+	effort.Slow(t)
 	const batches = 1<<18 + 1
 	var data []byte
 	var b record.Builder

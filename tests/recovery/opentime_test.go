@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -51,6 +52,7 @@ func (f meteredFile) Map(length int, writable bool) (vfs.Mapping, error) {
 // K047, decision 7: what opening reads does not depend on how much there is, only
 // on what was written since the last roll.
 func TestOpeningReadsNoMoreOfALargeLogThanOfASmallOne(t *testing.T) {
+	effort.Slow(t)
 	opts := seglog.Options{SegmentIndexBytes: 1 << 10, MaxOpenSegments: 8, Sync: seglog.SyncNever}
 	reaches := func(disk *logtest.Disk, point int) {
 		testkit.Eventually(t, func() bool {

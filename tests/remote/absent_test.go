@@ -49,6 +49,7 @@ func (w *world) outliveWindow() {
 func (w *world) problems() string { return fmt.Sprint(w.HealthProblems()) }
 
 func TestAnAbsentPartitionKeepsItsCopy(t *testing.T) {
+	effort.Slow(t)
 	for name, change := range map[string]func(*world){
 		"moved away":        func(*world) {},
 		"empty mount point": func(w *world) { require.NoError(w, vfs.MakeDirectory(w.disk.FS(), "data/cold-0")) },

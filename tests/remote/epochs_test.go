@@ -9,12 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
 // Each record is read with its offset and leader epoch. Whatever happens, no other record may get the same
 // pair, and no epoch may fall.
 func TestNoLeaderEpochIsUsedTwice(t *testing.T) {
+	effort.Slow(t)
 	for seed := range uint64(12) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 4))

@@ -120,6 +120,7 @@ func TestTheLastFiveBatchesSurviveEveryReopen(t *testing.T) {
 }
 
 func TestARetryWithOldTimestampsIsRecognizedAfterEveryReopen(t *testing.T) {
+	effort.Slow(t)
 	for name, reopen := range reopens {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -195,7 +195,7 @@ func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
 				require.True(t, w.writes())
 				w.tiered = seed%2 == 1
 				all, random := []*member{w, w.standby(), w.standby()}, w.rand
-				for range 5 {
+				for range effort.Size(3, 5) {
 					for range 12 {
 						w.step()
 						pass(time.Duration(random.IntN(8000)) * time.Millisecond)
@@ -261,7 +261,7 @@ func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
 	creates := func(r simstore.Request) bool { return r.Verb == "create" }
 	outage := func(match func(simstore.Request) bool, fault simstore.Fault) func(w, s *member, _ *atomic.Bool) {
 		return func(w, s *member, _ *atomic.Bool) {
-			for length := time.Second; length < 3*timeout; length += 370 * time.Millisecond {
+			for length := time.Second; length < 3*timeout; length += effort.Size(1110*time.Millisecond, 370*time.Millisecond) {
 				w.fails(match, fault)
 				s.fails(match, fault)
 				pass(length)
@@ -272,7 +272,7 @@ func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
 		}
 	}
 	for name, trouble := range map[string]func(w, s *member, slow *atomic.Bool){
-		"idle":                    func(_, _ *member, _ *atomic.Bool) { pass(time.Hour) },
+		"idle":                    func(_, _ *member, _ *atomic.Bool) { pass(effort.Size(10*time.Minute, time.Hour)) },
 		"the store fails":         outage(always, simstore.Fail),
 		"the store hangs":         outage(always, simstore.Hang),
 		"the store fails a write": outage(creates, simstore.Fail),

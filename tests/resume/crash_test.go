@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
@@ -87,6 +88,7 @@ func step(t *testing.T, l *seglog.Log, random *rand.Rand) {
 
 // Before each operation on the disk, also those of a recovery, the process dies or the power fails.
 func TestPointsChangeNoAnswerAfterAKillOrPowerCut(t *testing.T) {
+	effort.Slow(t)
 	setInterval(t, 400)
 	for seed := range max(2, *testkit.CrashSeeds/2) {
 		h, random := homes[seed%2], rand.New(rand.NewPCG(seed, 1))

@@ -170,6 +170,7 @@ func TestRandomHistoriesSurviveAPowerCut(t *testing.T) {
 // A truncation below the log start has no crash bring back what was deleted: before the cut
 // the log starts where it did, and behind it has nothing.
 func TestATruncationBelowTheStartBringsNothingBack(t *testing.T) {
+	effort.Slow(t)
 	for name, truncate := range map[string]func(*seglog.Log, int64) error{
 		"TruncateTo": (*seglog.Log).TruncateTo, "TruncateFullyAndStartAt": (*seglog.Log).TruncateFullyAndStartAt,
 	} {

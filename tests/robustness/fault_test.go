@@ -910,6 +910,7 @@ func TestAFailedSyncOfASealedSegmentIsNotMadeGoodEither(t *testing.T) {
 // the names of all of them are on disk, and not before. A list of aborted transactions of
 // which that is not known is removed instead, and made again from the log.
 func TestTheRecoveryPointWaitsForAllThatItStandsFor(t *testing.T) {
+	effort.Slow(t)
 	opts := seglog.Options{IndexIntervalBytes: 1, SegmentIndexBytes: 1200, Sync: seglog.SyncNever, TimestampAfterMax: -1}
 	future := time.Now().Add(time.Hour).UnixMilli() // later than what the log gives out
 	point := func(t *testing.T, disk *logtest.Disk) int64 {

@@ -61,6 +61,7 @@ func TestRandomHistoriesOfFailuresAndCrashesWithTiers(t *testing.T) {
 
 // In these histories an open has fetched segments that a deletion on a full disk, or a truncation, had removed.
 func TestAnOpenFetchesNothingThatWasRemoved(t *testing.T) {
+	effort.Slow(t)
 	for _, seed := range []uint64{265, 397, 471} {
 		synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })
 	}

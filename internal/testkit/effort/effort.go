@@ -1,5 +1,5 @@
 // Package effort keeps a plain "go test ./..." short. In a test package that imports it, only a sample
-// of each long list of cases is run, and temporary files are kept in memory. CI runs all cases.
+// of each long list of cases is run, and temporary files are kept in memory. .ci/long runs all cases.
 // Package effort imports no other seglog package, so the tests of every package can use it.
 package effort
 
