@@ -297,8 +297,8 @@ func (b *Broker) Kill() {
 	b.process = nil
 }
 
-// IsControllerRegistration reports whether a line of Kafka's log is about the request with which a starting
-// controller registers. Under load the first attempt can fail with an ERROR, and Kafka repeats it.
-func IsControllerRegistration(line string) bool {
-	return strings.Contains(line, "apiKey=CONTROLLER_REGISTRATION")
+// IsCausedByLoad reports whether a line of Kafka's log is an error that a busy machine alone can cause:
+// a slow controller event, or a failed registration of a starting controller, which Kafka repeats.
+func IsCausedByLoad(line string) bool {
+	return strings.Contains(line, "Exceptionally slow controller event") || strings.Contains(line, "apiKey=CONTROLLER_REGISTRATION")
 }

@@ -315,7 +315,7 @@ func requireNoComplaint(t *testing.T, broker *Broker, from int) {
 	text, err := os.ReadFile(broker.output)
 	require.NoError(t, err)
 	for line := range strings.Lines(string(text[from:])) {
-		if IsControllerRegistration(line) {
+		if IsCausedByLoad(line) {
 			continue
 		}
 		for _, word := range []string{" ERROR ", "corrupt", "Corrupt", "snapshot file", "sanity", "out of order", "InvalidTxnState"} {

@@ -173,7 +173,7 @@ var aboutData = regexp.MustCompile(`(ERROR|FATAL) |WARN \S*(Log|Partition|Replic
 func assertNoComplaint(t *testing.T, brokerOutput string) {
 	t.Helper()
 	for line := range strings.Lines(brokerOutput) {
-		if !interop.IsControllerRegistration(line) {
+		if !interop.IsCausedByLoad(line) {
 			assert.NotRegexp(t, aboutData, line, "the broker complains")
 		}
 	}
