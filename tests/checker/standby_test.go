@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -161,7 +162,7 @@ func (c *cluster) damageCopy(writer *member, standbys []*member) {
 }
 
 // delayClaim holds a standby's claim back until the writer has recovered, and has acknowledged more. The
-// writer's disk is then lost. If `conditional` is false, the standby's entries lose their condition.
+// writer's disk is then lost. If `conditional` is false, the claim replaces the entries that the writer has added.
 func (c *cluster) delayClaim(writer *member, standbys []*member, conditional bool) {
 	c.stop(standbys[1], "TERM")
 	var claimed atomic.Bool
@@ -169,12 +170,19 @@ func (c *cluster) delayClaim(writer *member, standbys []*member, conditional boo
 	letThrough := sync.OnceFunc(func() { close(release) })
 	defer letThrough()
 	standbys[0].interceptWith(func(r *http.Request, e entryHeader) bool {
-		if e.Claim != nil {
-			claimed.Store(true)
-			<-release
+		if e.Claim == nil {
+			return true
 		}
-		if e.Seq > 0 && !conditional {
+		claimed.Store(true)
+		<-release
+		if !conditional {
 			r.Header.Del("If-None-Match")
+			// The standby would stop serving as soon as a heartbeat finds a later entry of the writer.
+			for _, key := range c.w.store.keys("/entries/") {
+				if path.Base(key) > path.Base(r.URL.Path) {
+					c.w.store.remove(key)
+				}
+			}
 		}
 		return true
 	})
