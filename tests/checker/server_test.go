@@ -72,6 +72,7 @@ func actionsMatching(pattern string) []action {
 
 // Each round runs every action once, in the order that its seed gives, on two servers that take half each.
 func TestTheServerKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
+	t.Parallel()
 	actions := actionsMatching(*only)
 	require.NotEmpty(t, actions)
 	count := *faultCount
@@ -142,6 +143,7 @@ func commandsBelow(t *testing.T, words ...string) (all []string) {
 
 // Each of these makes the store or the network break a promise, which looks to clients like a fault of the server.
 func TestTheCheckerNoticesPlantedFaults(t *testing.T) {
+	t.Parallel()
 	for i, planted := range []struct {
 		want string
 		action

@@ -344,7 +344,10 @@ func (w *world) drive(seed uint64, schedule []action) {
 	readers.Go(func() { w.work(running, h.newReader("workers", false, plain, tiered)) })
 
 	w.progress(producer, keyed, teller, copier)
-	w.await("a segment is offloaded", func() bool { return len(w.glob("tiered-0", "00000000000000000000.log")) == 0 })
+	w.await("a segment is offloaded", func() bool {
+		w.pace.raise()
+		return len(w.glob("tiered-0", "00000000000000000000.log")) == 0
+	})
 	for _, a := range schedule {
 		w.logf("%s", a.name)
 		w.pace.raise()
