@@ -276,7 +276,7 @@ func TestRestoreReadsTheBackupsOfTheLibrary(t *testing.T) {
 	t.Parallel()
 	data, ofDir, ofLog := filepath.Join(t.TempDir(), "data"), t.TempDir(), t.TempDir()
 	addRecords(t, filepath.Join(data, "orders-0"), 3)
-	d := testkit.OpenDir(t, data, seglog.DirOptions{})
+	d := testkit.OpenDir(t, data, seglog.DirOptions{ManualMaintenance: true})
 	_, err := d.Backup(t.Context(), ofDir)
 	require.NoError(t, err)
 	_, err = testkit.Partition(t, d, "orders", 0).Backup(t.Context(), ofLog)

@@ -360,6 +360,9 @@ func runIn(t *testing.T, env app.Env, args ...string) result {
 	}
 	if env.Now == nil {
 		env.Now = func() time.Time { return time.Date(2026, 9, 2, 0, 0, 0, 0, time.UTC) }
+		if len(args) > 0 && args[0] == "append" {
+			env.Now = time.Now // a server's retention would delete older records during a slow test
+		}
 	}
 	if env.FS == nil {
 		env.FS = sys.FS
