@@ -112,6 +112,7 @@ func (p *Partition) fetch(ctx context.Context, r Read, committed bool) (got fetc
 			if throttled++; throttled >= maxThrottledFetches && time.Since(began) > c.timeout {
 				return errAboveQuota
 			}
+			return again{errAboveQuota} // names the cause if the timeout comes first
 		}
 		return err
 	})

@@ -71,9 +71,11 @@ func TestAPauseForAFetchIsNoTimeout(t *testing.T) {
 func TestABatchThatAQuotaNeverAdmitsIsAnError(t *testing.T) {
 	effort.Extended(t)
 	t.Parallel()
-	got := run(t, "cat", throttlingFetches(t, 1000, 500), shortTimeout)
-	require.Equal(t, app.StatusFailed, got.status)
-	require.Contains(t, got.stderr, "consumer_byte_rate")
+	for _, pauseMillis := range []int32{1, 500} { // with short pauses, the timeout comes before the last attempt
+		got := run(t, "cat", throttlingFetches(t, 1000, pauseMillis), shortTimeout)
+		require.Equal(t, app.StatusFailed, got.status)
+		require.Contains(t, got.stderr, "consumer_byte_rate")
+	}
 }
 
 func TestAnInterruptDuringAPauseLeavesNoTransactionOpen(t *testing.T) {
