@@ -54,7 +54,7 @@ func startConsole(t *testing.T, args ...string) *browser {
 	}()
 	b := &browser{t: t, stop: sync.OnceFunc(func() {
 		cancel()
-		require.Zero(t, <-status)
+		assert.Zero(t, <-status)
 	})}
 	t.Cleanup(b.stop)
 	require.NoError(t, json.NewDecoder(output).Decode(b))

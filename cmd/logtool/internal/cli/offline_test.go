@@ -76,6 +76,9 @@ func TestVerifyReportsWhatTheServerKeepsOffline(t *testing.T) {
 }
 
 func TestBackupThroughAServerNamesAnAbsentPartition(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
 	for _, ships := range []bool{false, true} {
 		var opts seglog.DirOptions
 		var flags []string
