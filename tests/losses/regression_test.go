@@ -1,6 +1,7 @@
 package losses_test
 
 import (
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func (w *world) requireRefused(want error) {
 	err := w.look()
 	require.Nil(w.t, w.log, "the partition is served")
 	require.ErrorIs(w.t, err, want)
-	require.ErrorContains(w.t, err, repairCommand)
+	require.Contains(w.t, filepath.ToSlash(err.Error()), repairCommand)
 	if w.owner != aLog {
 		require.Equal(w.t, seglog.PartitionSetAside, w.dir.Partitions()[0].State)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -110,7 +111,7 @@ func (w *world) requireOffline(topic string, r seglog.OffsetRange) {
 	_, err := w.Partition(topic, 0)
 	require.ErrorIs(w, err, seglog.ErrCorrupt)
 	require.ErrorContains(w, err, r.String()+" are missing")
-	require.ErrorContains(w, err, "logtool repair data/"+topic+"-0 --yes")
+	require.ErrorContains(w, err, "logtool repair "+filepath.Join("data", topic+"-0")+" --yes")
 }
 
 func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
