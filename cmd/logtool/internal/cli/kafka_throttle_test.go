@@ -72,7 +72,7 @@ func TestABatchThatAQuotaNeverAdmitsIsAnError(t *testing.T) {
 	effort.Extended(t)
 	t.Parallel()
 	for _, pauseMillis := range []int32{1, 500} { // with short pauses, the timeout comes before the last attempt
-		got := run(t, "cat", throttlingFetches(t, 1000, pauseMillis), shortTimeout)
+		got := run(t, "cat", throttlingFetches(t, 35, pauseMillis), shortTimeout) // the client must stop after 30
 		require.Equal(t, app.StatusFailed, got.status)
 		require.Contains(t, got.stderr, "consumer_byte_rate")
 	}
