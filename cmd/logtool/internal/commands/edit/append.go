@@ -45,10 +45,10 @@ func newAppendCommand(a *app.App) *cobra.Command {
 With --input lines, each line is a value, or with --key-delim a key and a value. A line
 without the delimiter has no key. Records get the current time. Every byte except the
 newline is stored, including a carriage return. With --input json, each line is an object
-as printed by cat -o json: keys, values, headers and times are preserved, and blank lines
-are skipped. A key or value that is an object, a list or a number is stored as its JSON
-text. Without "time", a record gets the current time; "time": null stores none. A bad
-line ends the command; the records before it are appended.
+as printed by cat -o json or by kcat -J: keys, values, headers and times are preserved, and
+blank lines are skipped. A key or value that is an object, a list or a number is stored as
+its JSON text. Without "time", a record gets the current time; "time": null stores none.
+A bad line ends the command; the records before it are appended.
 
 With --subject, each value is JSON, and is encoded with that subject's newest Avro, Protobuf
 or JSON schema, from --registry or from the topic _schemas. --key-subject does so for keys.
@@ -62,6 +62,7 @@ with a key goes to the partition that Kafka's Java producer would choose. Other 
 to the partitions in turn, a batch to each. Every batch waits for acks=all, as with --sync.`,
 		Example: `  printf 'k1\tv1\nk2\tv2\n' | logtool append orders-0 --key-delim '\t'` + "\n" +
 			"  echo hello | logtool append kafka://localhost:9092/greetings --create\n" +
+			"  kcat -C -b localhost:9092 -t orders -e -J | logtool append orders-0 --input json --create\n" +
 			"  logtool cat orders-0 -o json | logtool append copy-0 --input json --codec zstd --create",
 		GroupID:           app.GroupChange,
 		Args:              app.OneArg("DIR"),

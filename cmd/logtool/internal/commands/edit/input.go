@@ -94,7 +94,10 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return record.Record{}, errBlankLine
 	}
-	if !utf8.Valid(text) { // the decoder would replace the bytes
+	if isKcat(text) {
+		return p.kcat(text)
+	}
+	if !utf8.Valid(text) {
 		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
 	}
 	if err := unmarshalObject(text, &in); err != nil {
@@ -112,13 +115,9 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	if in.Value != nil && in.ValueBase64 != nil {
 		return record.Record{}, errors.New("it has both value and value_base64")
 	}
-	timestamp, err := jsonTime(in.Time)
+	timestamp, err := p.timestamp(in.Time)
 	if err != nil {
 		return record.Record{}, err
-	}
-	p.checkUnit(in.Time)
-	if in.Time == nil { // a search by time would skip a record without one
-		timestamp = p.now().UnixMilli()
 	}
 	r := record.Record{Timestamp: timestamp, Key: jsonBytes(in.Key, in.KeyBase64), Value: jsonBytes(in.Value, in.ValueBase64)}
 	r.Headers = in.Headers
@@ -132,6 +131,15 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		r.Value = in.Decoded
 	}
 	return p.encode(r)
+}
+
+// timestamp parses the time of a JSON record.
+func (p *lineParser) timestamp(raw json.RawMessage) (int64, error) {
+	if raw == nil { // a search by time would skip a record without one
+		return p.now().UnixMilli(), nil
+	}
+	p.checkUnit(raw)
+	return jsonTime(raw)
 }
 
 // checkUnit warns of a number that would be a recent time in another unit than milliseconds.
@@ -227,6 +235,10 @@ func (t *jsonText) UnmarshalJSON(raw []byte) error {
 		*t = nil
 	case raw[0] != '"':
 		*t = bytes.Clone(raw)
+	case !utf8.Valid(raw):
+		decoded, err := unquoteBinary(raw)
+		*t = decoded
+		return err
 	default:
 		if err := json.Unmarshal(raw, &text); err != nil {
 			return err
