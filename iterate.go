@@ -20,7 +20,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// IterOptions are choices for Records and Batches. nil means none.
+// IterOptions are choices for Records, RecordsBackward and Batches. nil means none.
 type IterOptions struct {
 	// Follow makes the iteration wait at the log end for new records, until the context ends. Without
 	// Follow, the iteration stops at the offset that was the log end when the iteration began. The

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
+	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/record"
 )
 
@@ -248,16 +249,22 @@ func (s *source) printLast(ctx context.Context) error {
 	keys := s.filter.keys
 	defer func() { s.filter.keys = keys }()
 	s.filter.keys = slices.Clone(keys)
+	hits, err := s.backward(ctx, reverseBytes)
+	if err != nil {
+		return err
+	}
 	for {
-		h, err := s.newest(ctx, reverseBytes)
-		if h == nil {
+		h, ok, err := hits.Next()
+		if !ok {
 			return err
+		}
+		if !s.filter.wantsKey(&h) { // a later record of its key was printed
+			continue
 		}
 		s.filter.keys = slices.DeleteFunc(s.filter.keys, h.hasKey)
-		if err := s.print(h); err != nil || len(s.filter.keys) == 0 {
+		if err := s.print(&h); err != nil || len(s.filter.keys) == 0 {
 			return err
 		}
-		s.held = slices.DeleteFunc(s.held, func(h hit) bool { return !s.filter.wantsKey(&h) })
 	}
 }
 
@@ -265,19 +272,24 @@ func (s *source) printLast(ctx context.Context) error {
 func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 	type head struct {
 		*hit
-		of *source
+		of    *source
+		older *lookup.Backward[hit]
 	}
 	var heads []head // sorted by ascending time
-	advance := func(s *source) error {
-		h, err := s.newest(ctx, reverseBytes/len(sources))
-		if h != nil {
+	advance := func(s *source, hits *lookup.Backward[hit]) error {
+		h, ok, err := hits.Next()
+		if ok {
 			i, _ := slices.BinarySearchFunc(heads, h.Timestamp, func(other head, t int64) int { return cmp.Compare(other.Timestamp, t) })
-			heads = slices.Insert(heads, i, head{h, s})
+			heads = slices.Insert(heads, i, head{&h, s, hits})
 		}
-		return c.selection.HandleError(ctx, s.Target, err)
+		return err
 	}
 	for _, s := range sources {
-		if err := advance(s); err != nil {
+		hits, err := s.backward(ctx, reverseBytes/len(sources))
+		if err == nil {
+			err = advance(s, hits)
+		}
+		if err := c.selection.HandleError(ctx, s.Target, err); err != nil {
 			return err
 		}
 	}
@@ -286,8 +298,8 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 		if err := h.of.print(h.hit); err != nil {
 			return err
 		}
-		heads, h.of.held = heads[:len(heads)-1], h.of.held[:len(h.of.held)-1]
-		if err := advance(h.of); err != nil {
+		heads = heads[:len(heads)-1]
+		if err := c.selection.HandleError(ctx, h.of.Target, advance(h.of, h.older)); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -35,9 +36,6 @@ type source struct {
 	late         bool  // a record at or after until was seen
 	scanned      int   // bytes read by the last scan
 	consumed     int64 // for --group: all below this offset was printed or filtered out; -1 at first
-
-	stride int64 // number of offsets in the next backward step
-	held   []hit // matches of the last backward step, oldest first
 }
 
 // hit is a record that is to be printed.
@@ -65,7 +63,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, stride: 64, consumed: -1, decoder: c.decoderOf(t)}
+		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, consumed: -1, decoder: c.decoderOf(t)}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
@@ -279,34 +277,19 @@ func (s *source) forward(ctx context.Context) error {
 	return err
 }
 
-// newest returns the last matching record that has not been consumed, or nil. A log can only be read
-// forwards, so it steps back one range at a time and buffers about budget bytes of records.
-func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
-	weight := func(h *hit) int { return 200 + record.RecordSize(h.Record, 0, 0) + len(h.key.JSON) + len(h.value.JSON) }
-	for len(s.held) == 0 {
-		to, err := s.end()
-		if err != nil || to <= s.next {
-			return nil, err
-		}
-		s.to, s.held = max(s.next, to-s.stride), nil
-		size := 0
-		err = s.scan(ctx, s.to, to, func(h *hit) error {
-			s.held, size = append(s.held, hit{h.Clone(), h.aborted, h.key, h.value}), size+weight(h)
-			for size > budget && len(s.held) > 1 { // the next step reads it again
-				size -= weight(&s.held[0])
-				s.to, s.held[0], s.held = s.held[0].Offset+1, hit{}, s.held[1:]
-			}
+// backward returns a reader of the matching records, newest first, that holds about budget bytes of them.
+func (s *source) backward(ctx context.Context, budget int) (*lookup.Backward[hit], error) {
+	end, err := s.end()
+	hits := &lookup.Backward[hit]{From: s.next, To: end, Budget: budget}
+	hits.Scan = func(from, to int64) (int, error) {
+		err := s.scan(ctx, from, to, func(h *hit) error {
+			size := lookup.MemoryOf(&h.Record) + len(h.key.JSON) + len(h.value.JSON)
+			hits.Keep(hit{h.Clone(), h.aborted, h.key, h.value}, h.Offset, size)
 			return nil
 		})
-		if err != nil {
-			return nil, err
-		}
-		s.stride = to - s.to
-		if size < budget/2 && s.scanned < reverseBytes && s.stride < math.MaxInt64/2 {
-			s.stride *= 2
-		}
+		return s.scanned, err
 	}
-	return &s.held[len(s.held)-1], nil
+	return hits, err
 }
 
 // refresh picks up what another process has written.
