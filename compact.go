@@ -8,6 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"math"
 	"path/filepath"
 	"sync"
 	"time"
@@ -45,10 +46,16 @@ type CompactOptions struct {
 	// Now is the time against which tombstone expiry and compaction lags are measured. The zero value
 	// means the current time.
 	Now time.Time
-	// MinLag, DeleteRetention and SegmentBytes, if above 0, replace the log's MinCompactionLag,
-	// DeleteRetention and SegmentBytes in this call.
+	// MinLag, DeleteRetention and SegmentBytes, unless 0, replace the log's MinCompactionLag,
+	// DeleteRetention and SegmentBytes in this call. A negative MinLag means no lag.
+	//
+	// A negative DeleteRetention removes all tombstones from the compacted part in this call, so a reader
+	// that has not reached them yet misses the deletions. A log that ships to a remote store first waits
+	// for a shipment. If that fails, the log is compacted with its tombstones, and Compact returns an error.
 	MinLag, DeleteRetention time.Duration
 	SegmentBytes            int64
+	// Active seals the active segment first, so that it is compacted too.
+	Active bool
 }
 
 // CompactProgress says how far a compaction is.
@@ -86,8 +93,9 @@ type Dirtiness struct {
 // include compaction. A Dir compacts its logs automatically; call Compact for a standalone log.
 // Compact runs even if very little of the log is dirty, so check Dirtiness first.
 //
-// Compact skips the active segment, records at or above the last stable offset, and records younger
-// than Options.MinCompactionLag. Offsets do not change. A tombstone (a record with a nil value) stays
+// Compact skips the active segment (see CompactOptions.Active), records at or above the last stable
+// offset, and records younger than Options.MinCompactionLag.
+// Offsets do not change. A tombstone (a record with a nil value) stays
 // for Options.DeleteRetention after compaction first sees it. A later truncation does not bring
 // removed records back.
 //
@@ -110,8 +118,12 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 	if l.view.Load().remote != nil { // a removed tombstone would bring back the remote records of its key
 		return CompactResult{}, fmt.Errorf("compact: %w: the log has remote segments; see Options.RemoteDeleteOnDisable", ErrOffloaded)
 	}
+	if err := inRange("SegmentBytes", opts.SegmentBytes, 0, math.MaxInt64); err != nil {
+		return CompactResult{}, fmt.Errorf("compact: %w", err)
+	}
 	o := rewrite.CompactOptions{DryRun: opts.DryRun, Full: opts.Full, MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, Now: opts.Now}
 	o.MinLag, o.DeleteRetention, o.SegmentBytes = opts.MinLag, opts.DeleteRetention, opts.SegmentBytes
+	o.Active = opts.Active
 	if opts.Progress != nil {
 		o.Progress = func(p rewrite.CompactProgress) { opts.Progress(CompactProgress(p)) }
 	}
@@ -119,6 +131,7 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 	res := CompactResult{
 		Passes: r.Passes, FirstDirty: r.FirstDirty, Read: r.Read, Kept: r.Kept, Keys: r.Keys, MapFill: r.MapFill, Elapsed: r.Elapsed,
 		Superseded: r.Superseded, Expired: r.Expired, Aborted: r.Aborted, Keyless: r.Keyless, Markers: r.Markers,
+		Limit: CompactLimit(r.Limit),
 	}
 	for _, s := range r.Segments {
 		res.Segments = append(res.Segments, CompactedSegments(s))
@@ -329,6 +342,18 @@ func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
 		}
 	}
 	return l.shipping.to.Preload(ctx, folder)
+}
+
+func (l rewritten) AwaitStore(ctx context.Context) error {
+	if l.shipping.to == nil {
+		return fmt.Errorf("%w: compact again while the log ships to its store", ErrNotShipped)
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.shipping.timeout)
+	defer cancel()
+	if err := l.shipping.to.Wait(ctx); err != nil {
+		return fmt.Errorf("%w: %v", ErrNotShipped, err)
+	}
+	return nil
 }
 
 func (l rewritten) Publish(old, fresh []*segment.Segment) {

@@ -438,7 +438,26 @@ type CompactResult struct {
 	Segments []CompactedSegments
 	// Elapsed is the duration of the compaction.
 	Elapsed time.Duration
+	// Limit says why the records from FirstDirty on were not compacted.
+	Limit CompactLimit
 }
+
+// CompactLimit is the reason why a compaction went no further. Compaction works on whole segments.
+type CompactLimit string
+
+// The limits of a compaction.
+const (
+	// LimitLogEnd means that the whole log is clean.
+	LimitLogEnd CompactLimit = "log_end"
+	// LimitActiveSegment means that the next segment is the active one; see CompactOptions.Active.
+	LimitActiveSegment CompactLimit = "active_segment"
+	// LimitLastStable means that the next segment has an open transaction, or is not fully replicated.
+	LimitLastStable CompactLimit = "last_stable_offset"
+	// LimitRecoveryPoint means that the next segment is not fsynced yet.
+	LimitRecoveryPoint CompactLimit = "recovery_point"
+	// LimitMinLag means that the next segment has a record younger than Options.MinCompactionLag.
+	LimitMinLag CompactLimit = "min_lag"
+)
 
 // CompactedSegments are neighbouring segments that were cleaned together.
 type CompactedSegments struct {

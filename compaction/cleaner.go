@@ -52,6 +52,9 @@ type Round struct {
 	Sources []*segment.Segment
 	// Next is the base offset of the segment after the last source.
 	Next int64
+	// Unsealed means that the last source is the active segment, and Next is the log end. Later appends
+	// are not read. Only a dry run allows this.
+	Unsealed bool
 	// Start is the log start offset.
 	Start int64
 	// The dirty part is the offset range [FirstDirty, FirstUncleanable). FirstUncleanable is the base
@@ -67,6 +70,8 @@ type Round struct {
 	SegmentBytes, IndexBytes int64
 	// DeleteRetention is delete.retention.ms.
 	DeleteRetention time.Duration
+	// DropTombstones removes tombstones in this round, whether or not they have a delete horizon.
+	DropTombstones bool
 	// Now is the time against which delete horizons are compared.
 	Now time.Time
 	// Producers returns the last record of each active producer, by producer id. It is called once for
@@ -392,6 +397,9 @@ func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batc
 // next returns the scanner's current batch. The scanner owns the batch, which stays valid until the
 // next call. The segment is released between calls, so that truncation and removal need not wait.
 func (r *Round) next(scan *segment.Scanner, s source) (record.Batch, error) {
+	if r.Unsealed && scan.Before() >= r.Next-1 {
+		return record.Batch{}, io.EOF
+	}
 	if err := r.Acquire(s.seg); err != nil {
 		return record.Batch{}, err
 	}
@@ -435,6 +443,7 @@ func (c *Cleaner) prepare(r *Round, all []source) error {
 	w := &c.w
 	w.keys, w.roundEnd = c.keys, r.FirstUncleanable
 	w.now, w.retention = r.Now.UnixMilli(), r.DeleteRetention.Milliseconds()
+	w.dropTombstones = r.DropTombstones
 	w.counts = [fates]int64{}
 	w.txns = newTransactions(r.Aborted, 0, r.Start)
 	var err error

@@ -17,6 +17,7 @@ type rewriter struct {
 	retention int64 // delete.retention.ms
 
 	producers        map[int64]LastRecord
+	dropTombstones   bool // see Round.DropTombstones
 	legacyTombstones bool // keep the current segment's tombstones of magic 0 and 1
 
 	it      record.Iterator
@@ -105,7 +106,7 @@ func (r *rewriter) transaction(b record.Batch) (done bool, aborts *segment.Abort
 // whether the batch needs a delete horizon, and whether it may stay as it is.
 func (r *rewriter) judgeRecords(b record.Batch, v verdict) (kept int, stamp, same bool, err error) {
 	r.fates = r.fates[:0]
-	tombstones := keepsTombstones(b, r.legacyTombstones, r.now)
+	tombstones := !r.dropTombstones && keepsTombstones(b, r.legacyTombstones, r.now)
 	latest := r.keys.Latest()
 	stamp, same = v.horizon, true
 	for r.ask(b) {

@@ -22,6 +22,7 @@ var commands = []action{
 	{"reindex during an outage", nil, func(w *world) { w.withStore(storeAway, func() { w.run("reindex", w.anyPartition()) }) }},
 	{"damaged segment and repair", []string{"repair"}, (*world).repair},
 	{"compact", []string{"compact"}, func(w *world) { w.maintain("compact", w.path("compacted-0")) }},
+	{"compact --active", nil, func(w *world) { w.maintain("compact", w.path("compacted-0"), "--active") }},
 	{"pack", []string{"pack"}, func(w *world) {
 		w.maintain("pack", w.path(oneOf(w.random, "plain-0", "ledger-1", "compacted-0")), "--codec", oneOf(w.random, "lz4", "zstd"))
 	}},

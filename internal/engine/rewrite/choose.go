@@ -25,38 +25,68 @@ func (w *Rewriter) resetFirstDirty(start int64) error {
 	return w.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
 }
 
-// chooseLocked computes the cleanable range. If the argument `ready` is set, the range is also capped
-// at the recovery point; see Rewriter.prepare. The caller holds the log's lock.
-func (w *Rewriter) chooseLocked(policy compaction.Policy, now time.Time, ready bool) (compaction.Choice, error) {
+// scope says which segments chooseLocked considers.
+type scope int
+
+const (
+	sealedSegments  scope = iota
+	flushedSegments       // those below the recovery point; see Rewriter.prepare
+	allSegments           // for a dry run: as if the active segment were sealed
+)
+
+// chooseLocked computes the cleanable range, and what limits it. The caller holds the log's lock.
+func (w *Rewriter) chooseLocked(policy compaction.Policy, now time.Time, in scope) (compaction.Choice, CompactLimit, error) {
+	v := w.log.Look()
 	stable, err := w.log.Stable()
 	if err != nil {
-		return compaction.Choice{}, err
+		return compaction.Choice{}, "", err
 	}
 	state := w.files.StateNow()
 	firstDirty, point := state.FirstDirty, state.RecoveryPoint
-	v := w.log.Look()
 	set := v.Set
 	b := compaction.Bounds{
 		Start: v.Start, End: v.End, ActiveBase: set.Active.Base(),
 		LastStable: stable,
 	}
-	if ready {
+	switch in {
+	case flushedSegments:
 		b.LastStable = min(stable, point)
+	case allSegments:
+		b.ActiveBase = v.End
 	}
 	if firstDirty == 0 {
 		firstDirty = b.Start // the log was never compacted
 	}
 	for s := range set.Ascending() {
-		if s == set.Active {
+		if s.Base() >= b.ActiveBase {
 			break
 		}
-		e, err := w.extentOf(s, policy, set.After(s.Base()).Base() > firstDirty)
+		e, err := w.extentOf(s, policy, v.endOf(s) > firstDirty)
 		if err != nil {
-			return compaction.Choice{}, err
+			return compaction.Choice{}, "", err
 		}
 		b.Sealed = append(b.Sealed, e)
 	}
-	return compaction.Choose(b, firstDirty, policy, now.UnixMilli()), nil
+	choice := compaction.Choose(b, firstDirty, policy, now.UnixMilli())
+	switch next := v.endOf(set.Floor(choice.FirstUncleanable)); {
+	case choice.FirstUncleanable >= v.End:
+		return choice, LimitLogEnd, nil
+	case choice.FirstUncleanable >= b.ActiveBase:
+		return choice, LimitActiveSegment, nil
+	case next > stable:
+		return choice, LimitLastStable, nil
+	case next > b.LastStable:
+		return choice, LimitRecoveryPoint, nil
+	}
+	return choice, LimitMinLag, nil
+}
+
+// endOf returns the base offset of the segment after s, or the log end.
+func (v View) endOf(s *segment.Segment) int64 {
+	if next := v.Set.After(s.Base()); next != nil {
+		return next.Base()
+	}
+	return v.End
 }
 
 // extentOf describes a segment for compaction.Choose. It reads timestamps only for a dirty segment,
@@ -100,7 +130,7 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) {
 	w.log.Lock()
 	defer w.log.Unlock()
-	choice, err := w.chooseLocked(w.log.Settings().Policy, now, false)
+	choice, _, err := w.chooseLocked(w.log.Settings().Policy, now, sealedSegments)
 	if err == nil && reset && choice.Reset {
 		err = w.resetFirstDirty(choice.FirstDirty)
 	}

@@ -20,7 +20,8 @@ type compactRun struct {
 	cleaner *compaction.Cleaner
 	res     CompactResult
 
-	generation int64 // the log's generation when the current pass chose its segments
+	dropTombstones bool  // the passes remove every tombstone
+	generation     int64 // the log's generation when the current pass chose its segments
 }
 
 // Compact compacts the log with the given cleaner. If the cleaner is nil, Compact creates one.
@@ -37,18 +38,56 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 		}
 	}
 	err := w.run(ctx, opts.DryRun, func(ctx context.Context) error {
+		if opts.Active && !opts.DryRun {
+			if err := w.sealActive(); err != nil {
+				return err
+			}
+		}
+		// With a remote store, tombstones must outlive the store's copy of the records that they delete.
+		afterShipment := opts.DeleteRetention < 0 && w.files.Ships && !opts.DryRun
+		c.dropTombstones = opts.DeleteRetention < 0 && !afterShipment
 		err := w.onOneView(func() error {
 			c.res = CompactResult{}
-			return c.passes(ctx)
+			return c.passes(ctx, math.MaxInt64)
 		})
 		// A successful dry run or a canceled run does not change whether the log is uncleanable.
 		if err == nil && !opts.DryRun || err != nil && ctx.Err() == nil && !errors.Is(err, ErrAborted) {
 			w.remember(err)
 		}
+		if err == nil && afterShipment {
+			return c.dropShippedTombstones(ctx)
+		}
 		return err
 	})
 	c.res.Elapsed = time.Since(began)
 	return c.res, err
+}
+
+// dropShippedTombstones waits until the store has the clean part of the log, and then removes the
+// tombstones from that part. See holdsTombstones.
+func (c *compactRun) dropShippedTombstones(ctx context.Context) error {
+	if c.holdsTombstones() {
+		if err := c.log.AwaitStore(ctx); err != nil {
+			return fmt.Errorf("%w: %w", errTombstonesHeld, err)
+		}
+	}
+	if c.holdsTombstones() {
+		return errTombstonesHeld
+	}
+	c.dropTombstones = true
+	return c.passes(ctx, c.res.FirstDirty)
+}
+
+var errTombstonesHeld = errors.New("the log is compacted, but keeps its tombstones " +
+	"while the remote store may have the records that they delete")
+
+// sealActive rolls the active segment, so that it can be rewritten.
+func (w *Rewriter) sealActive() error {
+	if _, err := w.log.Roll(); err != nil {
+		return err
+	}
+	_ = w.log.FlushSealed() // see prepare
+	return nil
 }
 
 func (w *Rewriter) remember(outcome error) {
@@ -70,9 +109,9 @@ func (w *Rewriter) Compactions() int64 {
 // settings returns the log's settings, with those that the caller has replaced.
 func (c *compactRun) settings() Settings {
 	s := c.log.Settings()
-	s.MinLag = cmp.Or(max(0, c.opts.MinLag), s.MinLag)
-	s.DeleteRetention = cmp.Or(max(0, c.opts.DeleteRetention), s.DeleteRetention)
-	s.SegmentBytes = cmp.Or(min(max(0, c.opts.SegmentBytes), math.MaxInt32), s.SegmentBytes)
+	s.MinLag = max(0, cmp.Or(c.opts.MinLag, s.MinLag))
+	s.DeleteRetention = max(0, cmp.Or(c.opts.DeleteRetention, s.DeleteRetention))
+	s.SegmentBytes = cmp.Or(min(c.opts.SegmentBytes, math.MaxInt32), s.SegmentBytes)
 	return s
 }
 
@@ -83,13 +122,13 @@ func (c *compactRun) reportProgress(p compaction.Progress) {
 }
 
 // passes runs cleaning passes until the log is clean up to the offset that was cleanable at the
-// start.
-func (c *compactRun) passes(ctx context.Context) error {
-	target, expired := int64(-1), int64(0)
-	for {
-		d, err := c.round(c.res.Passes == 0 && c.opts.Full)
-		if err == nil && c.res.Passes == 0 && d.FirstDirty >= d.FirstUncleanable {
-			if expired = c.expiredHorizon(ctx, c.opts.Now); expired > 0 {
+// start, or up to target if that is lower.
+func (c *compactRun) passes(ctx context.Context, target int64) error {
+	expired := int64(0)
+	for first := true; ; first = false {
+		d, err := c.round(first && c.opts.Full)
+		if err == nil && first && d.FirstDirty >= min(d.FirstUncleanable, target) {
+			if expired = c.expiredHorizon(ctx, c.opts.Now); expired > 0 || c.dropTombstones {
 				d, err = c.round(true)
 			}
 		}
@@ -99,10 +138,8 @@ func (c *compactRun) passes(ctx context.Context) error {
 		if d.Reset && !c.opts.DryRun {
 			c.log.Cleaned()
 		}
-		if target < 0 {
-			target = d.FirstUncleanable
-		}
-		d.FirstUncleanable = min(d.FirstUncleanable, target)
+		target = min(target, d.FirstUncleanable)
+		d.FirstUncleanable = target
 		c.res.FirstDirty = d.FirstDirty
 		if d.FirstDirty >= d.FirstUncleanable {
 			if c.res.Passes > 0 {
@@ -123,10 +160,11 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 	c.log.Lock()
 	defer c.log.Unlock()
 	c.generation = c.log.Look().Generation
-	d, err := c.chooseLocked(c.settings().Policy, c.opts.Now, !c.opts.DryRun)
+	d, limit, err := c.chooseLocked(c.settings().Policy, c.opts.Now, c.scope())
 	if err != nil {
 		return d, err
 	}
+	c.res.Limit = cmp.Or(c.res.Limit, limit)
 	if d.Reset && !c.opts.DryRun {
 		if err := c.resetFirstDirty(d.FirstDirty); err != nil {
 			return d, err
@@ -143,16 +181,31 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 	return d, err
 }
 
+func (c *compactRun) scope() scope {
+	switch {
+	case !c.opts.DryRun:
+		return flushedSegments
+	case c.opts.Active:
+		return allSegments
+	}
+	return sealedSegments
+}
+
 // pass runs one cleaning pass and saves the new first dirty offset.
 func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 	v := c.log.Look()
-	r, err := c.newRound(v, 0, min(d.FirstUncleanable, v.Set.Active.Base()))
+	upper := d.FirstUncleanable
+	if c.scope() != allSegments {
+		upper = min(upper, v.Set.Active.Base())
+	}
+	r, err := c.newRound(v, 0, upper)
 	if err != nil {
 		return err
 	}
 	r.FirstDirty, r.FirstUncleanable, r.Now = d.FirstDirty, d.FirstUncleanable, c.opts.Now
 	o := c.settings()
 	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
+	r.DropTombstones = c.dropTombstones
 	if c.holdsTombstones() { // no delete horizon has passed at time 0, and new horizons stay the same
 		r.Now, r.DeleteRetention = time.UnixMilli(0), r.Now.Add(r.DeleteRetention).Sub(time.UnixMilli(0))
 	}

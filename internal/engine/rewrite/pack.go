@@ -47,10 +47,9 @@ func (p *packRun) do(ctx context.Context) (PackResult, error) {
 	began := time.Now()
 	err := p.run(ctx, p.opts.DryRun, func(ctx context.Context) error {
 		if p.opts.Active && !p.opts.DryRun {
-			if _, err := p.log.Roll(); err != nil {
+			if err := p.sealActive(); err != nil {
 				return err
 			}
-			_ = p.log.FlushSealed() // see prepare
 		}
 		return p.onOneView(func() error {
 			if err := p.plan(); err != nil {

@@ -13,6 +13,7 @@ type (
 	CompactOptions struct {
 		DryRun         bool
 		Full           bool
+		Active         bool
 		MapBytes       int64
 		BytesPerSecond int64
 		Progress       func(CompactProgress)
@@ -29,6 +30,7 @@ type (
 	CompactResult struct {
 		Passes                                         int
 		FirstDirty                                     int64
+		Limit                                          CompactLimit
 		Read, Kept                                     compaction.Volume
 		Superseded, Expired, Aborted, Keyless, Markers int64
 		Keys                                           int
@@ -69,4 +71,16 @@ type (
 		BaseOffset, NextOffset int64
 		Before, After          compaction.Volume
 	}
+)
+
+// CompactLimit mirrors seglog.CompactLimit.
+type CompactLimit string
+
+// The limits of a compaction.
+const (
+	LimitLogEnd        CompactLimit = "log_end"
+	LimitActiveSegment CompactLimit = "active_segment"
+	LimitLastStable    CompactLimit = "last_stable_offset"
+	LimitRecoveryPoint CompactLimit = "recovery_point"
+	LimitMinLag        CompactLimit = "min_lag"
 )

@@ -66,6 +66,8 @@ type Log interface {
 	// about to be swapped in. The returned function is called when the swap has finished or been
 	// abandoned.
 	Announce(ctx context.Context, bases []int64) (done func())
+	// AwaitStore waits until the remote store has the log as it is now.
+	AwaitStore(context.Context) error
 	// Publish replaces the segments in `old` with the segments in `fresh`, and makes the change
 	// visible to readers.
 	Publish(old, fresh []*segment.Segment)
@@ -226,6 +228,7 @@ func (w *Rewriter) newRound(v View, from, upper int64) (r compaction.Round, err 
 			break
 		}
 		r.Sources = append(r.Sources, s)
+		r.Unsealed = s == v.Set.Active
 	}
 	r.Producers, err = w.log.LastRecords()
 	if r.Producers != nil {

@@ -112,6 +112,27 @@ func (f *AgeFlag) Set(s string) error {
 	return err
 }
 
+// AgeOrZeroFlag is an AgeFlag that also accepts 0. It stores that as -1, because in the library's options
+// 0 selects the default.
+type AgeOrZeroFlag time.Duration
+
+func (f *AgeOrZeroFlag) String() string {
+	if *f < 0 {
+		return "0"
+	}
+	return (*AgeFlag)(f).String()
+}
+
+func (f *AgeOrZeroFlag) Type() string { return "AGE" }
+
+func (f *AgeOrZeroFlag) Set(s string) error {
+	if d, err := typed.Duration(s); err == nil && d == 0 {
+		*f = -1
+		return nil
+	}
+	return (*AgeFlag)(f).Set(s)
+}
+
 // SizeFlag is a number of bytes, with or without a unit.
 type SizeFlag int64
 

@@ -123,7 +123,13 @@ func (c *Client) Trim(ctx context.Context, p layout.Dir, t Trim) (Trimmed, error
 
 // Compact calls the function Compact in the server.
 func (c *Client) Compact(ctx context.Context, p layout.Dir, opts seglog.CompactOptions, progress func(done, total int64)) (seglog.CompactResult, error) {
-	res, err := c.call(ctx, request{Topic: p.Topic, Partition: p.Partition, Compact: &opts}, progress, nil)
+	r := request{Topic: p.Topic, Partition: p.Partition}
+	if opts.Active || opts.MinLag < 0 || opts.DeleteRetention < 0 {
+		r.CompactNow = &opts
+	} else {
+		r.Compact = &opts
+	}
+	res, err := c.call(ctx, r, progress, nil)
 	return res.Compact, err
 }
 

@@ -55,6 +55,10 @@ type request struct {
 	Compact *seglog.CompactOptions
 	Pack    *seglog.PackOptions
 	Backup  *backupRequest
+
+	// CompactNow takes the place of Compact for options that a server of version 0.5.0 would ignore.
+	// Such a server refuses this request.
+	CompactNow *seglog.CompactOptions
 }
 
 // update is a message from the server to the caller. It has either Progress, Store or Result.

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ func (r *request) command() string {
 		return "reindex"
 	case r.Trim != nil:
 		return "trim"
-	case r.Compact != nil:
+	case r.Compact != nil, r.CompactNow != nil:
 		return "compact"
 	case r.Pack != nil:
 		return "pack"
@@ -129,6 +130,7 @@ func (c *call) do(ctx context.Context, r *request) (res result, err error) {
 
 // changeLog carries out a request for which the partition stays online.
 func (c *call) changeLog(ctx context.Context, r *request) (res result, err error) {
+	r.Compact = cmp.Or(r.Compact, r.CompactNow)
 	if brokermeta.IsInternal(r.Topic) && (r.Compact == nil || !c.dir.TopicOptions(r.Topic).CleanupPolicy.Compacts()) {
 		return res, fmt.Errorf("refused: the running server keeps the content of %s in memory: stop the server first", r.Topic)
 	}

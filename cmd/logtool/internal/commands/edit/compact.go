@@ -22,12 +22,13 @@ func newCompactCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compact PATH...",
 		Short: "run compaction now",
-		Long: `Keep only the last record of each key, as Kafka's log cleaner does, in all segments except
-the active one. Offsets do not change. Records without a key are removed.
+		Long: `Keep only the last record of each key, as Kafka's log cleaner does. The active segment is left
+out, unless --active seals it. Offsets do not change. Records without a key are removed.
 
 A tombstone (a record with a null value) is kept for --delete-retention after the first
-compaction that sees it, and is removed by the next compaction after that. --full
-compacts the whole log even if nothing is dirty.
+compaction that sees it, and is removed by the next compaction after that.
+--delete-retention 0 removes tombstones at once, so a consumer that has not read them yet
+misses those deletions. --full compacts the whole log even if nothing is dirty.
 
 In a log directory, select topics with --topic. The cleaner checkpoint is updated, so a
 broker continues from there. A broker's topic whose policy is not compact is refused
@@ -36,6 +37,7 @@ without --force. The topic's own settings replace the defaults below.
 The command is safe to interrupt. It needs 24 bytes of memory per distinct key in the
 dirty part of the log; with less, it makes several passes.`,
 		Example: "  logtool compact orders-0 --dry-run\n  logtool compact orders-0 --delete-retention 36h\n" +
+			"  logtool compact orders-0 --active --delete-retention 0\n" +
 			"  logtool compact /var/lib/kafka/data --topic users",
 		GroupID:           app.GroupChange,
 		Args:              app.SomeArgs("DIR"),
@@ -45,11 +47,12 @@ dirty part of the log; with less, it makes several passes.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
-	flags.Var((*app.AgeFlag)(&opts.minLag), "min-lag", "do not compact records younger than this, such as 90m or 7d")
-	flags.Var((*app.AgeFlag)(&opts.deleteRetention), "delete-retention", "how long tombstones are kept, such as 36h or 7d (default 1d)")
+	flags.Var((*app.AgeOrZeroFlag)(&opts.minLag), "min-lag", "do not compact records younger than this, such as 90m or 7d")
+	flags.Var((*app.AgeOrZeroFlag)(&opts.deleteRetention), "delete-retention", "how long tombstones are kept, such as 0, 36h or 7d (default 1d)")
 	flags.Var((*app.SizeFlag)(&opts.mapBytes), "map-bytes", "memory for the key map (default 128MiB)")
 	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "maximum size of merged segments (default 1GiB)")
 	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "limit on bytes read plus written per second")
+	flags.BoolVar(&opts.active, "active", false, "seal the active segment, and compact it too")
 	flags.BoolVar(&opts.full, "full", false, "also compact the part of the log that is already clean")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
@@ -64,7 +67,7 @@ type compactOptions struct {
 	app                          *app.App
 	minLag, deleteRetention      time.Duration
 	mapBytes, segmentBytes, rate int64
-	full                         bool
+	full, active                 bool
 	topics                       []string
 	logdir.Guard
 
@@ -156,7 +159,7 @@ func (o *compactOptions) removeMarked(dir string) error {
 func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t logdir.Target) (res seglog.CompactResult, err error) {
 	opts := seglog.CompactOptions{
 		DryRun: o.DryRun, Full: o.full, MapBytes: o.mapBytes, BytesPerSecond: o.rate, Now: o.app.Now(),
-		MinLag: o.minLag, DeleteRetention: o.deleteRetention, SegmentBytes: o.segmentBytes,
+		MinLag: o.minLag, DeleteRetention: o.deleteRetention, SegmentBytes: o.segmentBytes, Active: o.active,
 	}
 	progress := o.app.Progress("compacting " + t.Path)
 	defer progress.Clear()
@@ -204,8 +207,8 @@ func (o *compactOptions) options(t logdir.Target) seglog.Options {
 	topic := t.Settings()
 	return seglog.Options{
 		ReadOnly: o.DryRun, RefuseCut: true, CleanupPolicy: seglog.CleanupCompact,
-		MinCompactionLag: cmp.Or(o.minLag, topic.MinCompactionLag),
-		DeleteRetention:  cmp.Or(o.deleteRetention, topic.DeleteRetention),
+		MinCompactionLag: topic.MinCompactionLag,
+		DeleteRetention:  topic.DeleteRetention,
 		SegmentBytes:     cmp.Or(o.segmentBytes, topic.SegmentBytes),
 	}
 }
@@ -223,10 +226,11 @@ func (o *compactOptions) print(r seglog.CompactResult, partition string) error {
 			Int("bytes_read", r.Read.Bytes).Int("bytes_kept", r.Kept.Bytes).
 			Int("superseded", r.Superseded).Int("tombstones", r.Expired).Int("aborted", r.Aborted).
 			Int("without_key", r.Keyless).Int("markers", r.Markers).Int("keys", int64(r.Keys)).
-			Int("first_dirty_offset", r.FirstDirty).Bool("dry_run", o.DryRun))
+			Int("first_dirty_offset", r.FirstDirty).String("limit", string(r.Limit)).Bool("dry_run", o.DryRun))
 	}
+	rest := uncompacted(r)
 	if r.Passes == 0 {
-		return out.Linef("nothing to compact")
+		return out.Linef("nothing to compact: %s", cmp.Or(rest, "no record was appended since the last compaction"))
 	}
 	for _, row := range []struct {
 		n    int64
@@ -241,12 +245,35 @@ func (o *compactOptions) print(r seglog.CompactResult, partition string) error {
 			}
 		}
 	}
+	if rest != "" {
+		if err := out.Linef("not compacted: %s", rest); err != nil {
+			return err
+		}
+	}
 	freed := out.Size(max(0, r.Read.Bytes-r.Kept.Bytes))
 	what := app.Plural(o.segments(r), "segment", "segments")
 	if o.DryRun {
 		return out.Linef("would rewrite %s, free %s (dry run)", what, freed)
 	}
 	return out.Linef("rewrote %s, freed %s", what, freed)
+}
+
+// uncompacted says which records a compaction has left out, and why. It returns "" if there are none.
+func uncompacted(r seglog.CompactResult) string {
+	var why string
+	switch r.Limit {
+	case seglog.LimitActiveSegment:
+		why = "are in the active segment; --active includes it"
+	case seglog.LimitLastStable:
+		why = "wait for an open transaction; see logtool transactions"
+	case seglog.LimitRecoveryPoint:
+		why = "are not fsynced yet"
+	case seglog.LimitMinLag:
+		why = "wait for the minimum compaction lag; --min-lag 0 includes them"
+	default:
+		return ""
+	}
+	return fmt.Sprintf("the offsets from %d on %s", r.FirstDirty, why)
 }
 
 func (o *compactOptions) segments(r seglog.CompactResult) (n int64) {
