@@ -300,10 +300,6 @@ func TestTheSocketWorksInADirectoryWithALongPath(t *testing.T) {
 	}
 	data := filepath.Join(t.TempDir(), strings.Repeat("long", 40))
 	s := servedOrders(t, data)
-	if runtime.GOOS != "linux" {
-		require.Contains(t, s.text(), "too long for a socket")
-		return
-	}
 	succeeds(t, "reindex", data)
 	require.Contains(t, s.text(), "command=reindex")
 }

@@ -19,25 +19,55 @@ import (
 // ownerOnly is the mode of the socket. The system checks it when a process connects.
 const ownerOnly = 0o600
 
+// maxAddress is the length of the longest path in a socket address: 107 bytes on Linux, and 103 elsewhere.
+const maxAddress = len(unix.RawSockaddrUnix{}.Path) - 1
+
+// hasProc says whether the system has /proc/self/fd.
+const hasProc = runtime.GOOS == "linux"
+
 // withAddress calls use with a path of the socket in dir that fits into a socket address.
 func withAddress(dir string, use func(path string) error) error {
 	path := filepath.Join(dir, layout.SocketName)
 	if path[0] == '@' { // this would name an abstract socket
 		path = "./" + path
 	}
-	limit := len(unix.RawSockaddrUnix{}.Path)
 	switch {
-	case len(path) < limit:
+	case len(path) <= maxAddress:
 		return use(path)
-	case runtime.GOOS != "linux":
-		return fmt.Errorf("the path %s is too long for a socket, whose limit is %d bytes", path, limit-1)
+	case hasProc:
+		return throughProc(dir, use)
+	default:
+		return throughSymlink(dir, use)
 	}
+}
+
+// throughProc calls use with a path that names dir by a file descriptor.
+func throughProc(dir string, use func(path string) error) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	return use(fmt.Sprintf("/proc/self/fd/%d/%s", f.Fd(), layout.SocketName))
+}
+
+// throughSymlink calls use with a path that reaches dir by a temporary symbolic link.
+func throughSymlink(dir string, use func(path string) error) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	private, err := os.MkdirTemp("/tmp", "seglog") // TMPDIR may be too long itself
+	if err != nil {
+		return fmt.Errorf("the path is too long for a socket, whose limit is %d bytes: %w", maxAddress, err)
+	}
+	defer os.Remove(private)
+	link := filepath.Join(private, "dir")
+	if err := os.Symlink(dir, link); err != nil {
+		return err
+	}
+	defer os.Remove(link)
+	return use(filepath.Join(link, layout.SocketName))
 }
 
 // listen creates the socket. It has its mode before it accepts connections.
