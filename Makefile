@@ -11,12 +11,12 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
 
 test: ## run the tests that need only Go, with the slow ones
-	SEGLOG_EXTENDED=1 go test ./...
+	SEGLOG_TESTS=slow go test ./...
 
 lint: ## check formatting and module files, and run vet, staticcheck and actionlint
 	.ci/run lint
 
-check: lint test ## the gate before a commit: lint and test
+check: lint test ## before a commit: lint and test
 
 bench: ## run the library's benchmarks; BENCH=Append selects some
 	go test ./bench -run '^$$' -bench '$(BENCH)' -benchmem -timeout 0

@@ -9,11 +9,12 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
 	effort.Extended(t)
-	for seed := range uint64(effort.Size(5, 30)) {
+	for seed := range level.Seeds(effort.Size(5, 30)) {
 		t.Run("", func(t *testing.T) {
 			writer, fsys := testkit.Lockstep(t, "/dir/orders-0", 8, seed)
 			source := testkit.OpenDir(t, "/dir", seglog.DirOptions{FS: fsys, ReadOnly: true})

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -174,7 +175,7 @@ func (m *groupModel) drain() {
 // Whatever members of a group do, and whenever they end: a record that is below the
 // committed offset was finished, and all are in the end.
 func TestGroupModel(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range level.Seeds(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			turned(t, func(t *testing.T, h *house) {
 				m := &groupModel{house: h, random: rand.New(rand.NewPCG(seed, 7)), finished: map[tp]map[int64]bool{}}

@@ -37,6 +37,7 @@ func build(t *testing.T, name string) program {
 		p.binary = filepath.Join(built, name+".exe")
 		return p
 	}
+	effort.DependOn(t, "..")
 	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", p.binary, "./"+name).CombinedOutput()
 	require.NoError(t, err, string(out))
 	return p

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 // A Server is a process of "logtool serve". It can be stopped or killed, and started
@@ -90,9 +92,9 @@ func StartSuite(tb testing.TB, pkg string, env []string, flags ...string) *Proce
 	return StartProcess(tb, cmd)
 }
 
-// Size is short in CI, and long with SEGLOG_LONG=1.
+// Size returns the argument `long` with SEGLOG_TESTS=long, and `short` otherwise.
 func Size(short, long int) int {
-	if os.Getenv("SEGLOG_LONG") == "1" {
+	if level.AtLeast(level.Long) {
 		return long
 	}
 	return short

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/record"
 )
 
@@ -114,7 +115,7 @@ func TestCompactedLogComesToTheSame(t *testing.T) {
 	effort.Slow(t)
 	opts := quiet
 	opts.Partitions = 1
-	for seed := range uint64(100) {
+	for seed := range level.Seeds(100) {
 		h := newHouse(t, opts)
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		for range 80 {
@@ -145,7 +146,7 @@ func TestCleanerLeavesWhatCounts(t *testing.T) {
 	opts.Partitions, opts.Retention = 1, time.Hour
 	var sum seglog.CompactResult
 	var expired Expired
-	for seed := range uint64(25) {
+	for seed := range level.Seeds(25) {
 		synctest.Test(t, func(t *testing.T) {
 			h := &house{t: t, path: "data", opts: opts, dirs: inMemory()}
 			h.dirs.Topics = map[string]seglog.Options{Topic: {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 // sizes are topics whose ids are their names.
@@ -278,7 +280,7 @@ func TestAnUpgradeAnswersAWaitingJoin(t *testing.T) {
 // Members come, go and change their subscriptions, topics grow, responses are lost, and the
 // Store restarts. No partition ever has two readers, and at the end each has one.
 func TestRandomHistoriesOfAConsumerGroup(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range level.Seeds(12) {
 		topics := sizes{"a": 1, "b": 4, "c": 7}
 		turned(t, assigning(topics), func(t *testing.T, h *house) { randomHistory(t, h, topics, seed) })
 	}

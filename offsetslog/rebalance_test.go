@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 // crowd is a group of members that come and go, fall silent and come back.
@@ -143,7 +145,7 @@ func (c *crowd) step(ctx context.Context, rnd *rand.Rand, m Member, tp TopicPart
 // However members come, go, sleep and come back: no two have a partition in the same
 // generation, nobody's work is done twice or overwritten, and in the end all have gone.
 func TestNoTwoMembersDoTheSameWork(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range level.Seeds(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				opts := Options{RetentionCheckInterval: -1}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/raftstore"
 )
@@ -83,7 +84,7 @@ func (c *crashes) require(t *testing.T, during string, allowed ...state) {
 }
 
 func TestEachCallIsDurableAndWholeAfterACrashAtAnyOperation(t *testing.T) {
-	for seed := range uint64(size(2, 40)) {
+	for seed := range level.Seeds(size(2, 40)) {
 		disk, random, model := logtest.NewDisk(logtest.DiskOptions{}), rand.New(rand.NewPCG(seed, 1)), state{}
 		crashes := watch(disk, seed)
 		store := open(t, "node/raft", on(disk))

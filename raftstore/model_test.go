@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -13,12 +12,13 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/raftstore"
 )
 
 // size returns the short or the long form of a proof's size.
 func size(short, long int) int {
-	if os.Getenv("SEGLOG_LONG") != "" {
+	if level.AtLeast(level.Long) {
 		return long
 	}
 	return short
@@ -164,7 +164,7 @@ func requireOneOf(t *testing.T, store *raftstore.Store, states []state, context 
 }
 
 func TestAStoreEqualsItsModel(t *testing.T) {
-	for seed := range uint64(size(4, 100)) {
+	for seed := range level.Seeds(size(4, 100)) {
 		dir, random, opts := t.TempDir(), rand.New(rand.NewPCG(seed, 0)), raftstore.Options{SegmentBytes: 2000}
 		store, model := open(t, dir, opts), state{}
 		for i := range 200 {

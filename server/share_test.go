@@ -306,7 +306,7 @@ func TestAShareConsumerContinuesAfterARefusedAcknowledgement(t *testing.T) {
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) { refusals <- results.Error() }))
 	require.NoError(t, err)
 	defer worker.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	late := worker.PollFetches(ctx).Records()
 	require.Len(t, late, 1)

@@ -3,7 +3,6 @@ package share
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -271,11 +271,10 @@ func (m *model) compare() {
 
 func TestRecordStatesFollowTheModel(t *testing.T) {
 	effort.Slow(t)
-	seeds, seen := 30, map[string]int{}
-	if os.Getenv("SEGLOG_LONG") == "1" {
-		seeds = 1000
-	}
-	for seed := range seeds {
+	seen := map[string]int{}
+	seeds := effort.Long(30, 1000)
+	for i := range seeds {
+		seed := int(level.Seed()) + i
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runModel(t, seed, seen) })
 		})

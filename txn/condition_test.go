@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 // The model is each partition's list of records. An abort removes those of its transaction.
@@ -23,7 +24,7 @@ func TestAppendIfAgreesWithAModel(t *testing.T) {
 		offset     int64
 		tx         *Tx
 	}
-	for seed := range uint64(8) {
+	for seed := range level.Seeds(8) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		n := newNode(t, manual)
 		producers := []*Producer{n.producer("p0"), n.producer("p1"), n.producer("p2")}

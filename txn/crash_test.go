@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -146,13 +147,13 @@ func TestTransactionsAreWholeAfterEveryCrash(t *testing.T) {
 }
 
 func requireWholeAfterEveryCrash(t *testing.T, n *node, states int) {
-	if long {
+	if level.AtLeast(level.Long) {
 		states = 40
 	}
 	p := threeProducers(n)
 	l := ledger{fates: map[string]fate{}}
 	var checks []func()
-	n.disk.OnCrash(states, 1, nil, func(c logtest.Crash) {
+	n.disk.OnCrash(states, 1+level.Seed(), nil, func(c logtest.Crash) {
 		fates := l.now()
 		checks = append(checks, func() { requireWhole(t, c.Disk, fates, c) })
 	})
@@ -194,7 +195,7 @@ func TestTransactionsAreWholeAfterACrashInRecovery(t *testing.T) {
 
 func TestTransactionsAreWholeWhateverCallFails(t *testing.T) {
 	step := effort.Size(17, 5)
-	if long {
+	if level.AtLeast(level.Long) {
 		step = 1
 	}
 	for name, fail := range map[string]func(*logtest.Disk, int){

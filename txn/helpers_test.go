@@ -2,7 +2,6 @@ package txn
 
 import (
 	"context"
-	"os"
 	"testing"
 	"time"
 
@@ -14,8 +13,7 @@ import (
 )
 
 var (
-	ctx  = context.Background()
-	long = os.Getenv("SEGLOG_LONG") != ""
+	ctx = context.Background()
 
 	a0, a1, b0 = TopicPartition{Topic: "a"}, TopicPartition{Topic: "a", Partition: 1}, TopicPartition{Topic: "b"}
 	outputs    = []TopicPartition{a0, a1, b0}

@@ -5,47 +5,29 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 0"
   workflow_dispatch:
 
 permissions:
   contents: read
 
 jobs:
-  check:
-    runs-on: ubuntu-latest
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with:
-          go-version: "1.26"
-      - run: make check
+  gate:
+    uses: ./.github/workflows/jobs.yml
+    with:
+      kinds: gate nice
 
-  full:
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    # The steps install Debian's Wine, QEMU and Chromium, as root.
-    container:
-      image: golang:1.26-bookworm
-      options: --init --shm-size 6g --ulimit nofile=65536:65536
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # the step "api" reads the releases from the history
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - name: Install Java, Maven and Python
-        run: |
-          apt-get update -qq
-          apt-get install -y -qq --no-install-recommends openjdk-17-jdk-headless maven python3-pip
-          git config --global --add safe.directory '*'
-      - uses: mamba-org/setup-micromamba@v2 # the step "remote" installs SeaweedFS with it
-      - run: .ci/run
+  long:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/jobs.yml
+    with:
+      kinds: long
+      new-seed: true
 
   dist:
     if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
-    needs: [check, full]
+    needs: gate
     runs-on: ubuntu-latest
     timeout-minutes: 40
     steps:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -24,7 +25,7 @@ var (
 
 var (
 	Histories    = flag.Int("histories", 40, "random histories of failures and crashes to try")
-	HistorySeeds = flag.Uint64("histories.from", 1, "seed of the first")
+	HistorySeeds = flag.Uint64("histories.from", 1+level.Seed(), "seed of the first")
 )
 
 var KillRounds = flag.Int("kill.rounds", 4, "how often to kill a writing process")

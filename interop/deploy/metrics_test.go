@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/interop"
 )
 
@@ -171,9 +172,7 @@ func TestDashboardFitsGrafanasSchema(t *testing.T) {
 
 // TestEveryPanelHasData runs the dashboard's queries in a Prometheus that scrapes the server.
 func TestEveryPanelHasData(t *testing.T) {
-	if interop.Size(0, 1) == 0 {
-		t.Skip("part of .ci/long")
-	}
+	level.Require(t, level.Long)
 	addr, work := busyServer(t, new(produces))
 	free, err := net.Listen("tcp", "127.0.0.1:0") // not every Prometheus logs the port that it took
 	require.NoError(t, err)

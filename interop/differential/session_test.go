@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 // patience bounds each wait. It matters only when the test fails.
@@ -48,7 +50,7 @@ func newSession(b broker, prefix string, seed int, served versions) *session {
 	h := fnv.New64()
 	io.WriteString(h, prefix)
 	return &session{
-		broker: b, Rand: rand.New(rand.NewPCG(h.Sum64(), 0)), prefix: prefix, seed: seed, served: served,
+		broker: b, Rand: rand.New(rand.NewPCG(h.Sum64(), level.Seed())), prefix: prefix, seed: seed, served: served,
 		pinned: map[kmsg.Key]int16{}, aliases: map[any]string{},
 	}
 }

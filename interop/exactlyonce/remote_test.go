@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/interop"
 	"github.com/seglog/seglog/remote"
 )
@@ -62,7 +63,7 @@ func loseDisks(t *testing.T, store remote.Store, policy string) {
 	createTopics(t, b.client, partitions, "transfers", "ledger")
 	b.hire("a")
 	b.hire("b")
-	random, rounds := rand.New(rand.NewPCG(1, 2)), interop.Size(3, 50)
+	random, rounds := rand.New(rand.NewPCG(1+level.Seed(), 2)), interop.Size(3, 50)
 	var lostOrders, lostBookings int
 	var longest time.Duration
 	for range rounds {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/storetest"
 	"github.com/seglog/seglog/interop"
 	"github.com/seglog/seglog/offsetslog"
@@ -75,7 +76,7 @@ func startWriter(t *testing.T, shipping seglog.RemoteOptions, from model) *write
 	path := filepath.Join(t.TempDir(), "data")
 	_, err := seglog.TakeOver(t.Context(), shipping.Store, path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
-	w := &writer{t: t, random: rand.New(rand.NewPCG(1, uint64(from.Position))), want: model{map[int64]string{}, map[string]string{}, 0}}
+	w := &writer{t: t, random: rand.New(rand.NewPCG(1+level.Seed(), uint64(from.Position))), want: model{map[int64]string{}, map[string]string{}, 0}}
 	w.Node, err = openNode(path, shipping)
 	require.NoError(t, err)
 	t.Cleanup(func() { w.Close() }) // a fenced writer cannot ship its last point

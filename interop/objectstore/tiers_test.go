@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/interop"
 )
@@ -47,7 +48,7 @@ func largerThanItsDisk(t *testing.T, store *interop.S3Server) {
 	s.start(store.Endpoint, "--sync", "never", "--remote-window", "10s", "--remote-interval", "500ms")
 	s.awaitAddresses()
 	peakDisk := watchDisk(t, s.dir)
-	model, rng := newLedger(), rand.New(rand.NewPCG(1, 2))
+	model, rng := newLedger(), rand.New(rand.NewPCG(1+level.Seed(), 2))
 
 	began := time.Now()
 	s.fill(model)

@@ -15,13 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/interop"
 )
 
 // This file has the checker's cluster and its rounds. copy_checker_copy_test.go has what each copy does in a round.
 
 var (
-	checkerSeed   = flag.Uint64("copy.seed", 0, "the seed of the checker; default: 1, or a random one in the long form")
+	checkerSeed   = flag.Uint64("copy.seed", 1+level.Seed(), "the seed of the checker")
 	checkerFaults = flag.Int("copy.faults", interop.Size(2, 8), "how many times the checker stops or kills a broker")
 	otherLogtool  = flag.String("copy.logtool", "", "another build of logtool, to check or to compare")
 )
@@ -43,7 +44,7 @@ type checker struct {
 //
 // The seed decides the faults and the requests at which they happen, but not the timing of the processes.
 func TestCopiesThroughFaultsOfThreeBrokers(t *testing.T) {
-	seed := cmp.Or(*checkerSeed, uint64(interop.Size(1, rand.IntN(1e9)+1)))
+	seed := *checkerSeed
 	t.Logf("-copy.seed %d", seed)
 	c := startChecker(t, seed)
 	for n := range *checkerFaults {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/interop"
 )
 
@@ -36,9 +37,7 @@ func TestFranzSuite(t *testing.T) {
 // the kill falls between rebalances: see TestAKillForgetsAnUnfinishedGeneration. TestKills
 // has clients that keep running.
 func TestFranzSuiteAcrossAKill(t *testing.T) {
-	if interop.Size(0, 1) == 0 {
-		t.Skip("part of .ci/long")
-	}
+	level.Require(t, level.Long)
 	const records = 500_000
 	s := interop.StartServer(t, "", quickHeartbeats, quickShareHeartbeats)
 	c := at(t, s.Addr)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/interop"
 )
 
@@ -29,9 +30,7 @@ var (
 // TestKafkaGoSuite runs those packages of kafka-go's own tests that use a broker. They have the addresses
 // localhost:9092 and localhost:9093 built in.
 func TestKafkaGoSuite(t *testing.T) {
-	if interop.Size(0, 1) == 0 {
-		t.Skip("part of .ci/long")
-	}
+	level.Require(t, level.Long)
 	s, skip := startForKafkaGo(t), "-test.skip="+exactly(kafkaGoExceptions(t))
 	// run returns the tests that skipped themselves. Like kafka-go's CI, it leaves out the tests of net.Conn.
 	run := func(pkg, version, selection string, mustPass ...string) (skipped []string) {

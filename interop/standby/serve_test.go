@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/interop"
 )
@@ -248,9 +249,7 @@ func TestWrongFlagsAndStoresAreRefused(t *testing.T) {
 
 // Release 0.4.0 is the last one without standbys.
 func TestTheLastReleaseSharesAStoreWithStandbys(t *testing.T) {
-	if interop.Size(0, 1) == 0 {
-		t.Skip("part of .ci/long, because it compiles the release")
-	}
+	level.Require(t, level.Long)
 	commit := regexp.MustCompile(`(?m)^(\w+) 0\.4\.0$`).FindStringSubmatch(read(t, ".ci/releases"))[1]
 	source, release := t.TempDir(), interop.Path("target", "logtool-0.4.0.exe")
 	out, err := exec.Command("sh", "-c", `git -C "$1" archive "$2" | tar -x -C "$3" && go -C "$3" build -o "$4" ./cmd/logtool`,

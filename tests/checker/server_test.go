@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	faultCount = flag.Int("checker.faults", 0, "run at least this many faults and commands on the server (default: by -sample and SEGLOG_LONG)")
+	faultCount = flag.Int("checker.faults", 0, "run at least this many faults and commands on the server (default: by SEGLOG_TESTS)")
 	only       = flag.String("checker.only", "", "schedule only the faults and commands whose names match this `regexp`")
 	program    = flag.String("checker.logtool", "", "check this `program`, not one built from this source")
 	keep       = flag.String("checker.keep", "", "keep the logs and data of each run in this `directory`")
@@ -60,6 +60,7 @@ func logtool(t *testing.T) string {
 	if *program != "" {
 		return *program
 	}
+	effort.DependOn(t, "../..")
 	path, err := build()
 	require.NoError(t, err)
 	return path

@@ -20,9 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
-var takeoverCount = flag.Int("checker.takeovers", 0, "run at least this many takeovers (default: by -sample and SEGLOG_LONG)")
+var takeoverCount = flag.Int("checker.takeovers", 0, "run at least this many takeovers (default: by SEGLOG_TESTS)")
 
 // clusterFault is one step of a schedule with standbys. It begins with a writer and two healthy standbys.
 type clusterFault struct {
@@ -251,9 +252,7 @@ func TestStandbysKeepEveryRecordWithAllFeaturesOn(t *testing.T) {
 }
 
 func TestTheCheckerNoticesAClaimWithoutItsCondition(t *testing.T) {
-	if !effort.Tries(1) {
-		t.Skip("needs -sample 1")
-	}
+	level.Require(t, level.Full)
 	t.Parallel()
 	var planted bool
 	for attempt := uint64(1); !planted && attempt <= 3; attempt++ { // a takeover by chance can preempt the fault

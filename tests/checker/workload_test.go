@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 var (
-	firstSeed = flag.Uint64("checker.seed", 1, "the seed of the first schedule")
+	firstSeed = flag.Uint64("checker.seed", 1+level.Seed(), "the seed of the first schedule")
 	patience  = flag.Duration("checker.patience", time.Minute, "how long anything may take before it counts as stuck")
 )
 

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -163,7 +164,7 @@ func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
 		if name == "figures" {
 			seeds = 30 // few seeds make Segments retry until it leaves out the newest segments
 		}
-		for seed := range uint64(seeds) {
+		for seed := range level.Seeds(seeds) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				c, fsys := testkit.Lockstep(t, "/topic-0", 8, seed)
 				read := readersOf(t, c, fsys, "")[name]

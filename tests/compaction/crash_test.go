@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/testkit"
-	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -151,13 +151,12 @@ func (c *compactable) requireContent(t testing.TB, l *seglog.Log, what string) {
 // K111, row 337: the power goes out, or the process is killed, before every step of a
 // compaction.
 func TestACompactionSurvivesAPowerCut(t *testing.T) {
-	effort.Slow(t)
 	t.Parallel()
 	c := newCompactable(t)
 	l, err := seglog.Open("log", c.opts)
 	require.NoError(t, err)
 	points, states := 0, 0
-	c.disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(crash logtest.Crash) {
+	c.disk.OnCrash(max(1, *testkit.CrashStates/20), 1+level.Seed(), nil, testkit.SampleCrashes(func(crash logtest.Crash) {
 		if crash.Killed {
 			points++
 		}
@@ -214,7 +213,6 @@ func TestACompactionSurvivesEveryFault(t *testing.T) {
 // Row 336: a segment of an old broker that becomes two is the old one or the two, at
 // whichever step the power goes out.
 func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
-	effort.Slow(t)
 	t.Parallel()
 	const far = int64(1) << 31
 	disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -255,7 +253,7 @@ func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []int64{0, far + 20}, testkit.Bases(t, l))
 	states := 0
-	disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+	disk.OnCrash(max(1, *testkit.CrashStates/20), 1+level.Seed(), nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states++
 		survived(c.Disk, c.String())
 	}))

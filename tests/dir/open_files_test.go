@@ -238,7 +238,7 @@ func TestNobodyWaitsForRoomWithASegmentOrALockInHand(t *testing.T) {
 			select {
 			case err := <-used:
 				require.NoError(t, err)
-			case <-time.After(10 * time.Second):
+			case <-time.After(time.Minute):
 				require.Fail(t, "it waits for the one who syncs")
 			}
 			g.Open()

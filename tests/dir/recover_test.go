@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -261,7 +262,7 @@ func TestTheCleanMarkerGoesBeforeAnyLogIsTouched(t *testing.T) {
 			}
 			closed := files(disk)
 			marked, unmarked := 0, 0
-			disk.OnCrash(max(1, *testkit.CrashStates/4), 1, nil, func(c logtest.Crash) {
+			disk.OnCrash(max(1, *testkit.CrashStates/4), 1+level.Seed(), nil, func(c logtest.Crash) {
 				if _, err := c.Disk.ReadFile(marker); err == nil {
 					marked++
 					require.Equal(t, closed, files(c.Disk), "%s", c)

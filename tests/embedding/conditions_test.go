@@ -13,12 +13,13 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 // Three transactional producers and a plain writer append with random conditions. The model is
 // the offsets of each key's records, from which an abort removes those of its transaction.
 func TestConditionsInTransactionsAgreeWithAModel(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range level.Seeds(12) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		opts := inMemory()
 		opts.SegmentBytes, opts.KeyIndex = 1024, seed%2 == 0

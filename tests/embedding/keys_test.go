@@ -22,6 +22,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -72,7 +73,7 @@ func requireKeyAsScanned(t *testing.T, l *seglog.Log, key string) {
 }
 
 func TestRecordsByKeyFollowsEveryChangeOfTheLog(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range level.Seeds(6) {
 		rng, opts := rand.New(rand.NewPCG(seed, 0)), inMemory()
 		opts.KeyIndex, opts.SegmentBytes, opts.CleanupPolicy = true, 2000, seglog.CleanupCompact
 		opts.Compression = []record.Codec{record.None, record.Snappy}[seed%2]

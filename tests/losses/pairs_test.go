@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 )
 
 var (
-	seed     = flag.Uint64("losses.seed", 1, "selects the sample of the cases")
-	allCases = flag.Bool("losses.all", false, "try every pair of losses with every sequel")
+	seed     = flag.Uint64("losses.seed", 1+level.Seed(), "selects the sample of the cases")
+	allCases = flag.Bool("losses.all", false, "try every pair of losses with every sequel, or the cases that -run names")
 )
 
 // sequel is what happens after the loss, before the store comes back.
@@ -108,7 +109,7 @@ func (s setup) scenarios() (all []scenario) {
 	h := fnv.New64a()
 	fmt.Fprint(h, s)
 	random := rand.New(rand.NewPCG(*seed, h.Sum64()))
-	oneIn := effort.Long(effort.Size(110, 11), 1)
+	oneIn := effort.Long(effort.Size(effort.Quick(1100, 110), 11), 1)
 	for _, set := range sets {
 		for _, away := range []bool{false, true} {
 			if away && s.shipping == noStore {
@@ -187,9 +188,6 @@ func (c scenario) run(w *world) {
 }
 
 func TestLosses(t *testing.T) {
-	effort.Extended(t)
-	// A pattern that names subtests selects from all cases, so that any case can be run alone.
-	named := strings.Contains(flag.Lookup("test.run").Value.String(), "/")
 	var total, tried atomic.Int64
 	t.Cleanup(func() {
 		t.Logf("tried %d of %d cases", tried.Load(), total.Load())
@@ -203,7 +201,7 @@ func TestLosses(t *testing.T) {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
 			for _, c := range s.scenarios() {
-				if total.Add(1); named || c.sampled {
+				if total.Add(1); c.sampled {
 					t.Run(c.name(), func(t *testing.T) {
 						tried.Add(1)
 						s.run(t, c.run)

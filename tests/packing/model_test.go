@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -212,7 +213,7 @@ func TestPackingSurvivesAPowerCut(t *testing.T) {
 	h, want := crashable(t)
 	h.reopen()
 	var states atomic.Int64
-	h.disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+	h.disk.OnCrash(max(1, *testkit.CrashStates/20), 1+level.Seed(), nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states.Add(1)
 		requireSurvived(t, c.Disk, want, c.String())
 	}))
@@ -228,7 +229,7 @@ func TestACutInsideAPackedBatchSurvivesAPowerCut(t *testing.T) {
 	h.reopen()
 	offset := insideBatch(h.Log)
 	var states atomic.Int64
-	h.disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+	h.disk.OnCrash(max(1, *testkit.CrashStates/20), 1+level.Seed(), nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states.Add(1)
 		l := must(seglog.Open("log", options(c.Disk)))
 		defer l.Close()

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -292,7 +293,7 @@ func (x *transactor) random(random *rand.Rand, steps int) {
 // stays so, and nothing uncommitted is shown, whenever the power goes or the process
 // is killed.
 func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
-	for seed := range *testkit.CrashSeeds {
+	for seed := range level.Seeds(*testkit.CrashSeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			opts := testkit.Small

@@ -246,7 +246,6 @@ func eachState(t *testing.T, test func(t *testing.T, f flippable)) {
 // contradicts are a lower epoch of the first batch of all and a higher one of the
 // last.
 func TestEveryFlippedBitOfALogIsFound(t *testing.T) {
-	effort.Slow(t)
 	eachState(t, func(t *testing.T, f flippable) {
 		names := f.files(t, ".log")
 		if f.killed {

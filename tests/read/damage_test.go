@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/record"
 )
 
@@ -179,7 +180,7 @@ func TestNoReadOfADamagedLogGivesAWrongRecordOrNeverEnds(t *testing.T) {
 	require.NoError(t, err)
 	require.Greater(t, len(logs), 3)
 	logs = logs[:len(logs)-1] // nothing is behind the last one
-	for seed := range uint64(effort.Size(40, 300)) {
+	for seed := range level.Seeds(effort.Size(40, 300)) {
 		rd := rand.New(rand.NewPCG(seed, 7))
 		name := logs[rd.IntN(len(logs))]
 		clean := testkit.ReadFile(t, name)

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -234,7 +235,7 @@ func TestLeftoversOfACrashAreJudgedAsASet(t *testing.T) {
 			// Opened for writing, cut short anywhere, and opened again.
 			broken := disk.Kill()
 			states := 0
-			broken.OnCrash(max(1, *testkit.CrashStates/8), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+			broken.OnCrash(max(1, *testkit.CrashStates/8), 1+level.Seed(), nil, testkit.SampleCrashes(func(c logtest.Crash) {
 				states++
 				requireSettled(t, c.Disk, row.want, c.String())
 			}))

@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -44,7 +45,7 @@ func TestASplitSurvivesAPowerCut(t *testing.T) {
 			}
 			disk.SyncAll()
 			states := 0
-			disk.OnCrash(max(1, *testkit.CrashStates/8), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+			disk.OnCrash(max(1, *testkit.CrashStates/8), 1+level.Seed(), nil, testkit.SampleCrashes(func(c logtest.Crash) {
 				states++
 				requireSplit(t, c.Disk, want, c.String())
 			}))

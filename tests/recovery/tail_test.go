@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
@@ -300,7 +301,7 @@ func afterAKill(t *testing.T, opts seglog.Options, workload func(d *testkit.Driv
 	require.NoError(t, d.Log.Close())
 
 	d.Disk, d.Opts.FS = killed, killed.FS()
-	d.Disk.OnCrash((*testkit.CrashStates+1)/2, 1, d.Model, testkit.SampleCrashes(func(c logtest.Crash) { testkit.RequireSurvived(t, c, opts, c.String()) }))
+	d.Disk.OnCrash((*testkit.CrashStates+1)/2, 1+level.Seed(), d.Model, testkit.SampleCrashes(func(c logtest.Crash) { testkit.RequireSurvived(t, c, opts, c.String()) }))
 	d.Log, err = seglog.Open("log", d.Opts)
 	require.NoError(t, err)
 	workload(d)

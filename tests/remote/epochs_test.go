@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
@@ -17,7 +18,7 @@ import (
 // pair, and no epoch may fall.
 func TestNoLeaderEpochIsUsedTwice(t *testing.T) {
 	effort.Slow(t)
-	for seed := range uint64(12) {
+	for seed := range level.Seeds(12) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 4))
 			away, withoutStore := false, false

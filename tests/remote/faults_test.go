@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 )
@@ -153,7 +154,7 @@ func TestEveryPromisedPointOfTieredTopicsSurvivesRandomFaults(t *testing.T) {
 }
 
 func failRandomly(t *testing.T, tiered bool, seeds int) {
-	for seed := range uint64(seeds) {
+	for seed := range level.Seeds(seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex

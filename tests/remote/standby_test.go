@@ -20,6 +20,7 @@ import (
 	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
@@ -185,7 +186,7 @@ func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
 	effort.Extended(t)
 	defer func(interval int64) { resume.Interval = interval }(resume.Interval)
 	resume.Interval = 500 // so that these small segments get resume points
-	for seed := range uint64(effort.Size(2, effort.Long(8, 60))) {
+	for seed := range level.Seeds(effort.Size(2, effort.Long(8, 60))) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var logged lockedLog

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 )
@@ -58,7 +59,7 @@ func (w *world) goOnFrom(p promise) *world {
 // segments that retention or a deletion has dropped since.
 func TestEveryPromisedPointOfTieredTopicsSurvivesTakeOvers(t *testing.T) {
 	effort.Slow(t)
-	for seed := range uint64(effort.Size(1, 40)) {
+	for seed := range level.Seeds(effort.Size(1, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startedWithTiers(t, seed)

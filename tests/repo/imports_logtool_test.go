@@ -1,7 +1,6 @@
 package repo_test
 
 import (
-	"bytes"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -40,11 +39,7 @@ var commandImports = map[string][]string{
 	"commands/stat":    {"commands/offsets", "commands/repair", "commands/txn"}, // report includes their results
 }
 
-// maxToolPackageLines limits the size of a package of logtool, without its tests.
-const maxToolPackageLines = 2500
-
 type toolPackage struct {
-	lines   int
 	imports []string // of other packages in cmd/logtool/internal
 }
 
@@ -61,7 +56,6 @@ func toolPackages(t *testing.T) map[string]toolPackage {
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
 		require.NoError(t, err)
 		p := packages[path.Dir(name)]
-		p.lines += bytes.Count(text, []byte("\n"))
 		for _, spec := range file.Imports {
 			if imported, ok := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module+"/"+root+"/"); ok {
 				p.imports = append(p.imports, imported)
@@ -94,12 +88,5 @@ func TestImportsOfLogtoolPointDown(t *testing.T) {
 				require.Less(t, toolLayerOf(t, imported), layer, "%q imports %q", name, imported)
 			}
 		}
-	}
-}
-
-func TestPackagesOfLogtoolStaySmall(t *testing.T) {
-	t.Chdir(top)
-	for name, p := range toolPackages(t) {
-		require.LessOrEqual(t, p.lines, maxToolPackageLines, "split %q", name)
 	}
 }

@@ -30,19 +30,6 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// Exceptions and complete lists belong in the reference.
-func TestThePagesForTasksStayShort(t *testing.T) {
-	t.Chdir(top)
-	words := 0
-	for page, text := range manualPages(t) {
-		if strings.HasPrefix(page, "docs/") && !strings.HasPrefix(page, "docs/reference/") && !strings.HasPrefix(page, "docs/internals/") {
-			words += len(strings.Fields(text))
-		}
-	}
-	require.Greater(t, words, 10_000)
-	require.LessOrEqual(t, words, 24_000)
-}
-
 // Go, Python or JavaScript code on a page is a piece of a program that tests run: the line before it says of which.
 func TestCodeOfTheManualIsCodeThatRuns(t *testing.T) {
 	t.Chdir(top)

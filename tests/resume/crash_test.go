@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
@@ -90,7 +91,7 @@ func step(t *testing.T, l *seglog.Log, random *rand.Rand) {
 func TestPointsChangeNoAnswerAfterAKillOrPowerCut(t *testing.T) {
 	effort.Slow(t)
 	setInterval(t, 400)
-	for seed := range max(2, *testkit.CrashSeeds/2) {
+	for seed := range level.Seeds(max(2, *testkit.CrashSeeds/2)) {
 		h, random := homes[seed%2], rand.New(rand.NewPCG(seed, 1))
 		var crashes []logtest.Crash
 		disk := logtest.NewDisk(logtest.DiskOptions{})

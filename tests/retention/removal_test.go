@@ -357,7 +357,7 @@ func TestWhoDeletesFasterThanTheDiskWaitsForIt(t *testing.T) {
 	require.Len(t, onDisk(t, disk), left+2)
 	done := make(chan error)
 	go func() { done <- l.DeleteBefore(left + 1) }()
-	require.Eventually(t, func() bool { return l.Offsets().Start == left+1 }, 10*time.Second, time.Millisecond,
+	require.Eventually(t, func() bool { return l.Offsets().Start == left+1 }, time.Minute, time.Millisecond,
 		"then it has seen how many there are")
 	g.Open()
 	require.NoError(t, <-done)

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -142,7 +143,7 @@ func TestNothingDurableIsLostOfPagesInAnyMix(t *testing.T) {
 }
 
 func TestRandomHistoriesSurviveAPowerCut(t *testing.T) {
-	for seed := range *testkit.CrashSeeds {
+	for seed := range level.Seeds(*testkit.CrashSeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 1))
@@ -183,7 +184,7 @@ func TestATruncationBelowTheStartBringsNothingBack(t *testing.T) {
 				testkit.Roll(t, l)
 				testkit.AppendEach(t, l, testkit.Many(int(10-second), 1)...)
 				testkit.DeleteBefore(t, l, 8)
-				disk.OnCrash(*testkit.CrashStates, 1, nil, func(c logtest.Crash) {
+				disk.OnCrash(*testkit.CrashStates, 1+level.Seed(), nil, func(c logtest.Crash) {
 					opts := testkit.Small
 					opts.FS = c.Disk.FS()
 					again, err := seglog.Open("log", opts)

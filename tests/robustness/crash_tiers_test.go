@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -139,7 +140,7 @@ func TestNoRecordIsInNeitherTierAfterAPowerCut(t *testing.T) {
 			testkit.Pass(2 * testkit.RemoteWindow)
 		},
 	}
-	for seed := range uint64(effort.Long(1, 4)) {
+	for seed := range level.Seeds(effort.Long(1, 4)) {
 		workloads[fmt.Sprint("seed ", seed)] = func(d *testkit.Driver) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			for range 20 {

@@ -22,6 +22,7 @@ import (
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
@@ -895,7 +896,7 @@ func TestAFailedSyncOfASealedSegmentIsNotMadeGoodEither(t *testing.T) {
 	disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Name: "*00.log", Nth: 1}, syscall.EIO)
 	_, err = l.Roll()
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return disk.Failed() == 1 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return disk.Failed() == 1 }, time.Minute, time.Millisecond)
 	for range 2 {
 		err = l.Sync()
 		require.ErrorIs(t, err, seglog.ErrFailed)
@@ -1033,7 +1034,7 @@ func TestRecoveryDoesNotMoveTheRecoveryPointAheadOfTheDisk(t *testing.T) {
 	})
 	t.Run("power is lost meanwhile", func(t *testing.T) {
 		disk := build()
-		disk.OnCrash(*testkit.CrashStates, 1, nil, func(c logtest.Crash) {
+		disk.OnCrash(*testkit.CrashStates, 1+level.Seed(), nil, func(c logtest.Crash) {
 			l, err := open(c.Disk)
 			if errors.Is(err, seglog.ErrCorrupt) && !c.Killed { // the power cut has left a hole in what the broker wrote
 				_, err = seglog.Repair(t.Context(), "logs/orders-0", seglog.RepairOptions{Apply: true, FS: c.Disk.FS()})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/record"
 )
 
@@ -79,7 +80,7 @@ func (s *soak) check(r seglog.Record, before int64) error {
 
 // append appends one batch after the other.
 func (s *soak) append(appender int64) func() error {
-	random := rand.New(rand.NewPCG(1, uint64(appender)))
+	random := rand.New(rand.NewPCG(1+level.Seed(), uint64(appender)))
 	number := int64(0)
 	return func() error {
 		number++
@@ -123,7 +124,7 @@ func (s *soak) acknowledge(at seglog.AppendResult, first soaked, before int64) e
 
 // look reads from anywhere in one of the ways there are.
 func (s *soak) look(reader int) func() error {
-	random := rand.New(rand.NewPCG(2, uint64(reader)))
+	random := rand.New(rand.NewPCG(2+level.Seed(), uint64(reader)))
 	var buf []byte
 	return func() error {
 		before := s.truncations.Load()
@@ -338,7 +339,7 @@ func TestSoak(t *testing.T) {
 			}
 		})
 	}
-	until(t, &all, &s.done, s.maintain(ctx, rand.New(rand.NewPCG(3, 3))))
+	until(t, &all, &s.done, s.maintain(ctx, rand.New(rand.NewPCG(3+level.Seed(), 3))))
 	timer := time.AfterFunc(*testkit.SoakTime, func() {
 		s.done.Store(true)
 		cancel()

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"math"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -31,14 +30,6 @@ const (
 )
 
 var sasl = server.ListenerOptions{SASL: true}
-
-// size is short in plain tests, and long with SEGLOG_LONG=1.
-func size(short, long int) int {
-	if os.Getenv("SEGLOG_LONG") == "1" {
-		return long
-	}
-	return short
-}
 
 func is(t testing.TB, want, got any) {
 	t.Helper()

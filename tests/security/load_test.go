@@ -20,6 +20,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
@@ -55,7 +56,7 @@ func settles(t *testing.T, base, slack footprint) {
 }
 
 func TestManyConnections(t *testing.T) {
-	idle, busy, rounds := size(50, 5000), size(10, 200), size(3, 50)
+	idle, busy, rounds := effort.Long(50, 5000), effort.Long(10, 200), effort.Long(3, 50)
 	b := start(t, server.Options{Limits: server.Limits{Connections: 10_000, LoginTimeout: time.Hour}})
 	b.trustAnonymous()
 	open, guarded := b.listen(server.ListenerOptions{}), b.listen(sasl)
@@ -178,7 +179,7 @@ func TestDamagedRequests(t *testing.T) {
 		pick := func(from [][]byte) []byte { return mutate(r, from[r.IntN(len(from))]) }
 		var base footprint
 		var before, after runtime.MemStats
-		for round := range size(3, 600) {
+		for round := range effort.Long(3, 600) {
 			runtime.ReadMemStats(&before)
 			b.change(func(p *access.Policy) {
 				p.ACLs, p.Quotas, p.Users["alice"] = nil, nil, access.User{Credentials: credentials()}
@@ -221,7 +222,7 @@ func (b *broker) hour(l *pipes, n int) {
 	l.peer = fmt.Sprintf("127.1.%d.%d", n/256, n%256)
 	l.dial()
 	c := l.dial().as(user)
-	for i := range size(1, 20) {
+	for i := range effort.Long(1, 20) {
 		name, req, read := fmt.Sprint(user, "-", i), produce(0), fetch(b.end())
 		id := ask(c, &kmsg.InitProducerIDRequest{}).ProducerID
 		req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id}}, make([]byte, 1000))
@@ -241,7 +242,7 @@ func (b *broker) hour(l *pipes, n int) {
 // Everything expires after some hours, so the server must be as large after a week as after two days.
 func TestAWeekOfWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		day := size(4, 24) // hours
+		day := effort.Long(4, 24) // hours
 		keep := time.Duration(day) * time.Hour / 4
 		opts := server.Options{Sync: seglog.SyncNever}
 		opts.Groups.Retention, opts.Transactions.IDExpiration, opts.Transactions.CheckInterval = keep, keep, time.Minute
@@ -259,6 +260,6 @@ func TestAWeekOfWork(t *testing.T) {
 				base = measure()
 			}
 		}
-		settles(t, base, footprint{heap: size(256, 512) << 10, files: 24}) // files come and go with each compaction
+		settles(t, base, footprint{heap: effort.Long(256, 512) << 10, files: 24}) // files come and go with each compaction
 	})
 }

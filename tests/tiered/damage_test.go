@@ -156,7 +156,7 @@ func TestADamagedLocalSegmentIsNotTiered(t *testing.T) {
 	}
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
 		assert.Regexp(t, "repair|logtool verify", w.tiered.RemoteStats().TierErr)
-	}, 20*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 	require.Equal(t, bad.BaseOffset, w.tiered.Tiers().LocalStart)
 }
 

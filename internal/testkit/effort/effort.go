@@ -1,52 +1,48 @@
-// Package effort keeps a plain "go test ./..." short. In a test package that imports it, only a sample
-// of each long list of cases is run, and temporary files are kept in memory. .ci/long runs all cases.
-// Package effort imports no other seglog package, so the tests of every package can use it.
+// Package effort sizes tests by their [level.Level], which keeps a plain "go test ./..." short. A test package
+// that imports it also keeps its temporary files in memory. It imports no part of the product, so the tests of
+// every package can use it.
 package effort
 
 import (
 	"flag"
+	"io/fs"
 	"iter"
-	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
-)
 
-var sample = flag.Int("sample", 11, "of long lists of cases, try every nth; 1 tries them all, at full size")
+	"github.com/seglog/seglog/internal/testkit/level"
+)
 
 func init() {
 	// These are only defaults. The command line is parsed later and overrides them.
-	// With the fixed seed, a commit has the same result in each run. -rapid.seed 0 draws a new one.
-	for name, value := range map[string]string{"rapid.checks": "15", "rapid.seed": "1"} {
+	seed := strconv.FormatUint(1+level.Seed(), 10) // for 0, rapid would draw a seed
+	for name, value := range map[string]string{"rapid.checks": "15", "rapid.seed": seed} {
 		if err := flag.Set(name, value); err != nil {
 			panic(err)
 		}
 	}
 	debug.SetGCPercent(400) // test heaps are tiny, so the default would collect constantly
 	tempInMemory()
-	disableResultCache()
 }
 
-// disableResultCache stops the log of opened files, without which "go test" caches no result. Go would resolve
-// each path in that log, which takes a sixth of these tests' time.
-func disableResultCache() {
-	os.Args = slices.DeleteFunc(os.Args, func(arg string) bool { return strings.HasPrefix(arg, "-test.testlogfile=") })
-}
+// stride is the distance between the cases that this run tries from a long list.
+func stride() int { return Size(11, 1) }
 
 // Tries reports whether this run tries case i of a long list.
-func Tries(i int) bool { return i%*sample == 0 }
+func Tries(i int) bool { return i%stride() == 0 }
 
 // Share returns the approximate number of cases that this run tries from a list of n.
-func Share(n int) int { return n / *sample }
+func Share(n int) int { return n / stride() }
 
-// Size returns the argument `full` if the tests run with -sample 1, and `small` otherwise.
+// Size returns the argument `full` from the level full on, and `small` below it.
 func Size[T any](small, full T) T {
-	if *sample == 1 {
+	if level.AtLeast(level.Full) {
 		return full
 	}
 	return small
@@ -65,29 +61,44 @@ func Some[T any](cases iter.Seq[T]) iter.Seq[T] {
 	}
 }
 
-// Long returns the argument `full` if the tests run with -sample 1 and SEGLOG_LONG, as in .ci/long, and
-// `short` otherwise.
-func Long[T any](short, full T) T {
-	if *sample == 1 && os.Getenv("SEGLOG_LONG") != "" {
-		return full
+// Long returns the argument `long` at the level long, and `short` below it.
+func Long[T any](short, long T) T {
+	if level.AtLeast(level.Long) {
+		return long
 	}
 	return short
 }
 
-// Extended skips a test that takes seconds in a plain "go test". The test runs with any of SEGLOG_EXTENDED,
-// -sample 1, -run and -race. CI runs every such test.
-func Extended(tb testing.TB) {
-	if os.Getenv("SEGLOG_EXTENDED") == "" && *sample != 1 && flag.Lookup("test.run").Value.String() == "" && !Race {
-		tb.Skip("slow; set SEGLOG_EXTENDED to run it")
+// Quick returns the argument `quick` at the default level, and `other` above it.
+func Quick[T any](quick, other T) T {
+	if level.AtLeast(level.Slow) {
+		return other
 	}
+	return quick
 }
 
-// Slow is like Extended, and also skips the test under the race detector, unless SEGLOG_RACE_SLOW is set. It is
-// for tests that do nearly all their work in one goroutine.
+// Slow skips a test that takes seconds at the default level.
 func Slow(tb testing.TB) {
-	Extended(tb)
-	if Race && os.Getenv("SEGLOG_RACE_SLOW") == "" {
-		tb.Skip("slow under the race detector; set SEGLOG_RACE_SLOW to run it")
+	tb.Helper()
+	level.Require(tb, level.Slow)
+}
+
+// Extended is another name for Slow.
+var Extended = Slow
+
+// DependOn makes "go test" discard the cached result when a file below dir changes. A test calls it if it runs
+// the go command on source that the test itself does not import.
+func DependOn(tb testing.TB, dir string) {
+	tb.Helper()
+	// For each directory that a test opens, Go records the sizes and times of its files.
+	err := filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && slices.Contains([]string{".git", "interop"}, entry.Name()) {
+			return fs.SkipDir
+		}
+		return err
+	})
+	if err != nil {
+		tb.Fatal(err)
 	}
 }
 

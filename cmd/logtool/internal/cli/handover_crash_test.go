@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/server"
 )
@@ -127,7 +128,7 @@ func TestHandOverCanBeFinishedAfterACrashAtAnyStep(t *testing.T) {
 			}
 			var crashes []logtest.Crash
 			disks, every := 0, effort.Long(23, 1) // a prime, so that the sample has kills and power losses
-			disk.OnCrash(min(*testkit.CrashStates, 2+*testkit.CrashStates/8), 1, nil, func(c logtest.Crash) {
+			disk.OnCrash(min(*testkit.CrashStates, 2+*testkit.CrashStates/8), 1+level.Seed(), nil, func(c logtest.Crash) {
 				if disks++; disks%every == 0 {
 					crashes = append(crashes, c)
 				}

@@ -20,7 +20,7 @@ import (
 )
 
 // scriptDir returns the folder of the scripts. Starting 800 processes takes longer than their work, so
-// a plain run on Linux uses copies of the scripts that call the tool in-process. With -sample 1, and on
+// a plain run on Linux uses copies of the scripts that call the tool in-process. With SEGLOG_TESTS=full, and on
 // other systems, each line starts a process.
 func scriptDir(t *testing.T) string {
 	const dir = "testdata/script"

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -96,7 +97,7 @@ func TestTrimOnAFullDiskSurvivesAPowerCut(t *testing.T) {
 						testkit.RequireSurvived(t, c, fullDiskOptions, c.String())
 					}
 					done := model.Deleting(start)
-					disk.OnCrash(*testkit.CrashStates, 1, model, testkit.SampleCrashes(survived))
+					disk.OnCrash(*testkit.CrashStates, 1+level.Seed(), model, testkit.SampleCrashes(survived))
 					r := runIn(t, app.Env{FS: disk.FS(), Now: time.Now}, append([]string{"trim", "log", "--yes"}, strings.Fields(limit)...)...)
 					disk.OnOp(nil)
 					if staysFull && (start == 12 || start == 20) { // that takes a new state file or segment

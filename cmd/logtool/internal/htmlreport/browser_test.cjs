@@ -1,4 +1,4 @@
-// Opens a report in headless Chromium; .ci/steps/66-report runs it.
+// Opens a report in headless Chromium; .ci/steps/report runs it.
 // Arguments: the report, and what stat --scan -o json says of all topics and of "compacted".
 // Screenshots go beside the report.
 const assert = require("node:assert/strict");

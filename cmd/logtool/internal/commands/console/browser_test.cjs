@@ -1,4 +1,4 @@
-// Drives the console in headless Chromium; .ci/steps/66-report runs it.
+// Drives the console in headless Chromium; .ci/steps/report runs it.
 // Arguments: logtool, a directory that Kafka wrote, and an empty directory for data and screenshots.
 const assert = require("node:assert/strict");
 const { execFileSync, spawn } = require("node:child_process");

@@ -1,0 +1,211 @@
+//go:build unix
+
+// Command rounds is the program behind .ci/long. It runs the jobs of .ci/jobs on a fixed commit, and saves the
+// result of each, so that the next call continues the round.
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"text/tabwriter"
+	"time"
+)
+
+const usage = `usage: .ci/long [flags] [NAME...]
+
+Continues the round, which needs one pass of every job. After a complete round
+it starts the next one, on HEAD and with a new seed. Failed jobs run first, and
+then those whose last pass is the oldest.
+
+A NAME selects the job NAME and the jobs NAME-*. These run again if they have
+passed only on an earlier commit of the round.
+
+`
+
+var (
+	budget   = flag.Duration("for", 0, "start only jobs that are expected to end within this `time`, such as 100m")
+	status   = flag.Bool("status", false, "show what is left, and run nothing")
+	revision = flag.String("commit", "", "move the round to this `revision`, and keep its passes and its seed")
+	newRound = flag.Bool("new", false, "start a new round now")
+	stateDir = flag.String("dir", "", "keep results, logs and the checkout in this `directory` (default: in the user's cache)")
+)
+
+func main() {
+	flag.Usage = func() {
+		fmt.Fprint(os.Stderr, usage)
+		flag.PrintDefaults()
+	}
+	var names []string
+	flag.Parse()
+	for flag.NArg() > 0 { // flags may follow names
+		names = append(names, flag.Arg(0))
+		_ = flag.CommandLine.Parse(flag.Args()[1:]) // exits on an error
+	}
+	if err := run(names); err != nil {
+		fmt.Fprintln(os.Stderr, ".ci/long:", err)
+		os.Exit(1)
+	}
+}
+
+func run(names []string) error {
+	if *budget < 0 {
+		return errors.New("--for must not be negative")
+	}
+	w, err := openWorkspace(*stateDir)
+	if err != nil {
+		return err
+	}
+	if *status {
+		return showStatus(w, names)
+	}
+	lock, err := w.lock()
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+
+	r, err := prepareRound(w, names)
+	if err != nil {
+		return err
+	}
+	jobs, err := r.selectJobs(names)
+	if err != nil {
+		return err
+	}
+	if err := w.save(r); err != nil {
+		return err
+	}
+	printHeading(w, r)
+	if err := runJobs(w, r, r.pending(jobs, len(names) > 0)); err != nil {
+		return err
+	}
+	printLeft(w, r)
+	for _, j := range jobs {
+		if outcome := r.outcome(j); outcome == failed || outcome == flaky {
+			return errors.New("a job has failed")
+		}
+	}
+	return nil
+}
+
+// prepareRound returns the round to continue, with the jobs of its commit.
+func prepareRound(w workspace, names []string) (*round, error) {
+	r, err := w.load()
+	if err != nil {
+		return nil, err
+	}
+	commit := r.Commit
+	complete := len(r.left()) == 0
+	if *newRound || r.Number == 0 || complete && len(names) == 0 {
+		r.startNext()
+		commit = "HEAD"
+	}
+	r.Commit, err = resolve(cmp.Or(*revision, commit))
+	if err != nil {
+		return nil, fmt.Errorf("%w; --commit chooses another commit", err)
+	}
+	if err := w.checkOut(r.Commit); err != nil {
+		return nil, err
+	}
+	r.Jobs, err = listJobs(w.checkout())
+	return r, err
+}
+
+func runJobs(w workspace, r *round, jobs []job) error {
+	start := time.Now()
+	var tooLong []string
+	for _, j := range jobs {
+		if *budget > 0 && time.Since(start)+r.estimate(j) > *budget {
+			tooLong = append(tooLong, j.Name)
+			continue
+		}
+		fmt.Printf("%s: started, about %s; output in %s\n", j.Name, minutes(r.estimate(j)), w.log(j))
+		jobStart := time.Now()
+		ok, err := w.runJob(r, j)
+		if err != nil {
+			return err
+		}
+		took := time.Since(jobStart)
+		r.record(j, ok, took)
+		if err := w.save(r); err != nil {
+			return err
+		}
+		fmt.Printf("%s: %s after %v\n", j.Name, r.outcome(j), took.Round(time.Second))
+		if !ok {
+			printFailure(w, r, j)
+		}
+	}
+	if len(tooLong) > 0 {
+		fmt.Printf("not started, because they would not end within %v: %v\n", *budget, tooLong)
+	}
+	return nil
+}
+
+func showStatus(w workspace, names []string) error {
+	r, err := w.load()
+	if err != nil {
+		return err
+	}
+	if r.Number == 0 {
+		fmt.Println("no round has started")
+		r.Jobs, err = listJobs(".")
+		if err != nil {
+			return err
+		}
+	} else {
+		printHeading(w, r)
+	}
+	jobs, err := r.selectJobs(names)
+	if err != nil {
+		return err
+	}
+	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "JOB\tRESULT\tTIME\tLAST PASS")
+	for _, j := range jobs {
+		last := "never"
+		if pass := r.Results[j.Name].Pass; pass.Round > 0 {
+			last = fmt.Sprintf("%s on %.8s", pass.End.Format(time.DateTime), pass.Commit)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", j.Name, r.outcome(j), minutes(r.estimate(j)), last)
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	printLeft(w, r)
+	return nil
+}
+
+func printHeading(w workspace, r *round) {
+	fmt.Printf("round %d, commit %.8s, seed %d, in %s\n", r.Number, r.Commit, r.Seed, w)
+	if head, err := resolve("HEAD"); err == nil && head != r.Commit {
+		fmt.Printf("HEAD is %.8s, which is not tested; --commit HEAD moves the round there\n", head)
+	}
+}
+
+func printLeft(w workspace, r *round) {
+	left := r.left()
+	if len(left) == 0 {
+		fmt.Printf("round %d is complete\n", r.Number)
+		return
+	}
+	var total time.Duration
+	for _, j := range left {
+		total += r.estimate(j)
+		if r.outcome(j) != notRun {
+			fmt.Printf("%s: %s\n", j.Name, r.outcome(j))
+			printFailure(w, r, j)
+		}
+	}
+	fmt.Printf("%d of %d jobs left, about %s\n", len(left), len(r.Jobs), minutes(total))
+}
+
+func printFailure(w workspace, r *round, j job) {
+	failure := r.Results[j.Name].Failure
+	fmt.Printf("  output: %s\n", w.failureLog(j))
+	fmt.Printf("  repeat: git checkout %.8s && SEGLOG_SEED=%d .ci/run %s\n", failure.Commit, failure.Seed, j.Name)
+}
+
+func minutes(d time.Duration) string { return fmt.Sprintf("%.0f min", max(1, d.Minutes())) }
