@@ -28,11 +28,11 @@ import (
 // expectations is a Dir's record of what it should contain.
 type expectations struct {
 	*partitionlist.List
-	// copied says that the directory ships, has shipped or was restored. Otherwise the list has only the
-	// partitions that have a topic id, and an absent partition leaves the Dir.
+	// copied says that the directory ships, has shipped or was restored. An absent partition then stays in the
+	// Dir, so that its copy can be fetched. Otherwise it is listed as lost, and its name may be used again.
 	copied bool
-	// brokers says that the directory is a Kafka broker's. Its metadata has the ids, so unless it is copied
-	// its list has only lost partitions, and is written only if seglog's server has run there.
+	// brokers says that the directory is a Kafka broker's. A broker creates and deletes partitions without
+	// updating the list, and its metadata has the ids.
 	brokers bool
 	// found says that the list had entries when the directory was opened.
 	found bool
@@ -69,14 +69,17 @@ func (d *Dir) dropOffline() (map[string]error, error) {
 func (d *Dir) loadExpected() (err error) {
 	x := &d.remote.expected
 	x.copied = d.remote.opts.ships() || d.exists(d.file(layout.RemoteStateName))
-	// A reader is not given the writer's Identity, so for it meta.properties beside a list does not show a broker.
-	x.brokers = d.isBrokers() && (!d.opts.ReadOnly || brokermeta.HadBroker(d.opts.FS, d.path) || !d.exists(d.file(partitionlist.FileName)))
 	x.List, err = partitionlist.Read(d.opts.FS, d.path)
 	if err != nil {
 		return err
 	}
 	x.found = len(x.Names()) > 0
-	x.ReadOnly = d.opts.ReadOnly || x.brokers && !x.copied && !x.found && !d.exists(d.file(layout.ServerStateName))
+	// A reader is not given the writer's Identity, so meta.properties does not tell it whose directory this is.
+	// The list of a broker's directory has no ids.
+	hasID := func(name string) bool { return x.Get(name).TopicID != [16]byte{} }
+	ours := d.opts.ReadOnly && (x.copied && x.found || slices.ContainsFunc(x.Names(), hasID))
+	x.brokers = d.isBrokers() && (!ours || brokermeta.HadBroker(d.opts.FS, d.path))
+	x.ReadOnly = d.opts.ReadOnly
 	for _, name := range settingsFiles {
 		if err := d.fetchSettings(name); err != nil {
 			return err
@@ -84,13 +87,22 @@ func (d *Dir) loadExpected() (err error) {
 	}
 	var candidates []string
 	if !x.copied || !x.found && backup.HasShipped(d.opts.FS, d.path) && d.remote.Shipper != nil && d.remote.Origin().History == "" {
-		// The list lacks the partitions without an id, or an earlier version wrote the directory and the store is away.
+		// The list lacks partitions if a broker or an earlier version wrote the directory.
 		missing, _ := checkpoint.MissingPartitions(d.opts.FS, d.path) // warnOfMissingPartitions returns the error
 		for _, p := range missing {
 			candidates = append(candidates, topicPartition{p.Topic, p.Partition}.String())
 		}
 	}
-	if err := d.expectAbsent(d.judgePresent(), append(candidates, x.Names()...)); err != nil {
+	next := d.judgePresent()
+	if x.brokers && !x.copied { // a broker records a deletion only by dropping the lines of its checkpoints
+		for _, name := range x.Names(partitionlist.Present) {
+			_, err := layout.ParseDir(name)
+			if _, found := next[name]; err == nil && !found && !slices.Contains(candidates, name) {
+				next[name] = partitionlist.Entry{}
+			}
+		}
+	}
+	if err := d.expectAbsent(next, append(candidates, x.Names()...)); err != nil {
 		return err
 	}
 	return d.noteSettings()
@@ -110,7 +122,8 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 		e, id := x.Get(p.String()), p.readTopicID()
 		switch ids := listedIDs[p.topic]; {
 		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
-		case x.found && !e.Exists() && !e.Unshipped() && id == [16]byte{} && p.isUnfinished(): // a later open lists it
+		case !e.Exists() && !e.Unshipped() && (!x.copied || x.found && id == [16]byte{}) && p.isUnfinished():
+			e.TopicID = id // it is listed when its log opens
 		case e.State == partitionlist.Discarded && id == e.TopicID:
 			p.discarded = true
 		case x.brokers && !d.exists(filepath.Join(p.path, layout.UntouchedName)): // a broker has loaded the partition, and has checked its id
@@ -193,7 +206,6 @@ func (d *Dir) expectAbsent(next map[string]partitionlist.Entry, names []string) 
 			continue
 		}
 		switch {
-		case !x.copied && x.brokers && e.Exists(): // the broker has not kept the list up to date
 		case e.State == partitionlist.Deleted, e.State == partitionlist.Discarded, e.State == partitionlist.Gone && !x.copied:
 		case leftovers[tp] != "" && d.isLeftoverOf(leftovers[tp], e): // another program has deleted it, or the disk was full
 			e.State = partitionlist.Deleted
@@ -230,7 +242,7 @@ func (d *Dir) addAbsent(tp topicPartition, id [16]byte) bool {
 	return true
 }
 
-// record changes the entries of names. It leaves out what a directory without a store does not need. A full
+// record changes the entries of names. Without a store, no deletion waits for a shipment. A full
 // disk is no error, because deleting must work then. The next change or Close writes the entries.
 func (d *Dir) record(names []string, to func(name string, e partitionlist.Entry) partitionlist.Entry) error {
 	x := &d.remote.expected
@@ -239,8 +251,10 @@ func (d *Dir) record(names []string, to func(name string, e partitionlist.Entry)
 		case x.copied, e.State == partitionlist.Lost, e.State == partitionlist.Gone:
 		case !x.brokers && !e.Exists() && e.Unshipped():
 			e.State = partitionlist.Gone
-		case x.brokers || !e.Exists() || e.TopicID == [16]byte{}:
+		case !e.Exists():
 			e.State = partitionlist.Unlisted
+		case x.brokers:
+			e = partitionlist.Entry{State: partitionlist.Present}
 		default:
 			e.State = partitionlist.Present
 		}

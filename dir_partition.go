@@ -170,6 +170,9 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 		return nil, err
 	}
 	p.adopt(l)
+	if !opts.ReadOnly && !p.dir.remote.expected.Get(p.String()).Exists() { // a crash has interrupted its creation
+		_ = p.dir.recordCreated([]*partition{p}, p.readTopicID()) // Close writes the entry too
+	}
 	p.dir.closeExcessFiles(true)
 	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
 	return l, nil

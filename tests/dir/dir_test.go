@@ -74,7 +74,10 @@ func TestADirectoryOfABrokerGoesBackAsItCame(t *testing.T) {
 					before[name] = strings.Replace(strings.Replace(before[name], line, "", 1), "0\n8\n", "0\n7\n", 1)
 				}
 			}
-			require.Equal(t, before, rootFiles(t, dir))
+			after := rootFiles(t, dir)
+			require.Contains(t, after, "seglog.partitions") // a broker ignores it
+			delete(after, "seglog.partitions")
+			require.Equal(t, before, after)
 			for _, p := range d.Partitions() {
 				testkit.RequireSound(t, filepath.Join(dir, p.Name))
 			}

@@ -24,7 +24,7 @@ func withTransactions(t *testing.T) (path string, decided int64) {
 	dir := testkit.OpenDir(t, path, seglog.DirOptions{ManualMaintenance: true})
 	store, err := offsetslog.Open(dir, offsetslog.Options{})
 	require.NoError(t, err)
-	c, err := txn.Open(dir, store, txn.Options{CheckInterval: -1})
+	c, err := txn.Open(dir, store, txn.Options{CheckInterval: -1, IDExpiration: -1})
 	require.NoError(t, err)
 	events, tp := testkit.Partition(t, dir, "events", 0), txn.TopicPartition{Topic: "events"}
 	write := func(id int64) {
