@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/refetch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -211,6 +212,9 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	}
 	if err := d.Refresh(); err != nil {
 		// List the directory again, because OpenDir listed it before the lock was taken.
+		return res, err
+	}
+	if err := refetch.CheckSettings(fsys, d.path); err != nil {
 		return res, err
 	}
 	if _, err := d.dropOffline(); err != nil {

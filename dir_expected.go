@@ -1,10 +1,8 @@
 package seglog
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -15,7 +13,6 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
-	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
 	"github.com/seglog/seglog/internal/vfs"
@@ -80,10 +77,8 @@ func (d *Dir) loadExpected() (err error) {
 	ours := d.opts.ReadOnly && (x.copied && x.found || slices.ContainsFunc(x.Names(), hasID))
 	x.brokers = d.isBrokers() && (!ours || brokermeta.HadBroker(d.opts.FS, d.path))
 	x.ReadOnly = d.opts.ReadOnly
-	for _, name := range settingsFiles {
-		if err := d.fetchSettings(name); err != nil {
-			return err
-		}
+	if err := d.requireSettings(); err != nil {
+		return err
 	}
 	var candidates []string
 	if !x.copied || !x.found && backup.HasShipped(d.opts.FS, d.path) && d.remote.Shipper != nil && d.remote.Origin().History == "" {
@@ -418,61 +413,4 @@ func (p *partition) mayHaveRecords(e partitionlist.Entry) bool {
 	}
 	stored, known := d.remote.Copy(p.String())
 	return !known || stored != nil && stored.Log != nil && stored.Log.End > 0
-}
-
-// settingsFiles are the files that seglog never deletes and cannot rebuild. Without them retention would apply
-// its defaults, the server would have another identity, and leader epochs could be used twice.
-var settingsFiles = []string{topicfile.Name, layout.ServerSettingsName, layout.ServerStateName, layout.EpochFloorName}
-
-// noteSettings lists the settings files that exist. It also writes the entries that a full disk has delayed.
-func (d *Dir) noteSettings() error {
-	names := slices.DeleteFunc(slices.Clone(settingsFiles), func(name string) bool { return !d.exists(d.file(name)) })
-	return d.recordAs(partitionlist.Present, names)
-}
-
-// fetchSettings fetches a settings file if it is absent and the store has it.
-func (d *Dir) fetchSettings(name string) error {
-	path := d.file(name)
-	if _, err := d.opts.FS.Stat(path); !errors.Is(err, fs.ErrNotExist) || !d.remote.expected.copied || d.opts.ReadOnly {
-		return nil
-	}
-	data, err := d.storedSettings(name)
-	if err == nil && len(data) == 0 {
-		return nil
-	}
-	if err == nil {
-		err = vfs.WriteFileAtomic(d.opts.FS, path, data)
-	}
-	if err != nil {
-		return fmt.Errorf("%s is absent, and cannot be fetched from the remote store: %w; without it, settings are lost, and retention could delete what they keep; to go on without it, remove %s",
-			path, err, d.file(partitionlist.FileName))
-	}
-	d.logger().Warn("fetched absent files from the remote store", "files", 1, "first", name)
-	return nil
-}
-
-// storedSettings returns the store's copy of a settings file, or nil. It waits for a store that is not claimed
-// only if the file is listed.
-func (d *Dir) storedSettings(name string) (_ []byte, err error) {
-	var top *backup.Copy
-	var known bool
-	if d.remote.Shipper != nil {
-		top, known = d.remote.Copy(".")
-	}
-	ctx, o := context.Background(), d.opts.Remote
-	switch {
-	case !known && !d.remote.expected.Get(name).Exists():
-		return nil, nil
-	case o.Store == nil:
-		return nil, errors.New("the directory was opened without its store")
-	}
-	store := backup.NewReader(o.Store, o.Timeout)
-	if !known {
-		top, err = store.FindCopy(ctx, d.opts.FS, d.path)
-	}
-	if top == nil {
-		return nil, err
-	}
-	f := top.Files[name]
-	return io.ReadAll(io.NewSectionReader(store.Open(ctx, name, f), 0, f.Size))
 }

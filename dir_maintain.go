@@ -42,6 +42,7 @@ func (d *Dir) startMaintenance() {
 		upkeep.Every("high watermark checkpoint", d.opts.HighWatermarkCheckpointInterval, func() error {
 			return d.write(&d.checkpoints.high, highWatermark)
 		}),
+		upkeep.Every("list of settings files", d.opts.HighWatermarkCheckpointInterval, d.noteSettings),
 		upkeep.Every("recovery point checkpoint", d.opts.RecoveryCheckpointInterval, func() error {
 			return d.write(&d.checkpoints.recovery, recoveryPoint)
 		}),

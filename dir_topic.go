@@ -64,7 +64,11 @@ func (d *Dir) change(do func() error) error {
 		return ErrReadOnly
 	}
 	d.reserve.Release()
-	return do()
+	if err := do(); err != nil {
+		return err
+	}
+	_ = d.noteSettings() // the change is made; maintenance and Close try again
+	return nil
 }
 
 // SetTopicOptions is like AlterTopic, but takes complete Options, which replace earlier changes.
@@ -158,6 +162,9 @@ func (d *Dir) adoptSettings(given DirOptions) error {
 	err := d.topics.Load()
 	if err == nil {
 		err = d.topics.Save()
+	}
+	if err == nil && !d.opts.ReadOnly {
+		err = d.noteSettings()
 	}
 	d.warnOfUnknownRetention()
 	if err != nil && d.opts.ReadOnly {

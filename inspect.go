@@ -324,6 +324,7 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 // Repair does not take a partition of __consumer_offsets, __transaction_state or __share_group_state
 // offline, because a coordinator keeps their content in memory. Close the Dir to repair those.
 func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOptions) (report RepairReport, err error) {
+	setDefault(&opts.IndexIntervalBytes, d.TopicOptions(topic).IndexIntervalBytes)
 	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
 		var sound, derived bool
 		if report, sound, derived = p.verifyInUse(ctx, opts); sound {
@@ -359,6 +360,7 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 // Reindex is like the function [Reindex] for a partition of an open Dir. It ignores opts.FS, and always
 // takes the partition offline, as [Dir.Repair] describes.
 func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOptions) (report ReindexReport, err error) {
+	setDefault(&opts.IndexIntervalBytes, d.TopicOptions(topic).IndexIntervalBytes)
 	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
 		what := changesIndexes
 		if opts.DryRun {

@@ -38,11 +38,18 @@ func withAllFeatures(t *testing.T) *world {
 	require.NoError(t, w.takeOver())
 	serve()
 
-	cold, plain := w.log("cold", 0), w.log("plain", 0)
+	cold := w.log("cold", 0)
 	require.NoError(t, w.StoreTopicSettings("cold", map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "5000"}))
 	w.write(cold, 50)
 	require.NoError(t, cold.Offload(t.Context()))
 	require.Positive(t, cold.Tiers().OffloadedSegments)
+	w.useLocalFeatures()
+	return w
+}
+
+func (w *world) useLocalFeatures() {
+	t := w.T
+	plain := w.log("plain", 0)
 	w.write(plain, 30)
 	producer := &testkit.Producer{T: t, Log: plain, ID: 7, Txn: true}
 	producer.Send(1)
@@ -56,6 +63,16 @@ func withAllFeatures(t *testing.T) *world {
 	w.write(w.log("deleted", 0), 1)
 	require.NoError(t, w.DeletePartition("deleted", 0))
 	require.NoError(t, w.Maintain(t.Context()))
+}
+
+// withoutAStore is like withAllFeatures, for a directory that has neither a store nor a server.
+func withoutAStore(t *testing.T) *world {
+	w := started(t, func(o *seglog.DirOptions) {
+		o.Remote = seglog.RemoteOptions{}
+		o.ReserveBytes = 1 << 16
+	})
+	require.NoError(t, w.StoreTopicSettings("plain", map[string]string{"retention.ms": "-1"}))
+	w.useLocalFeatures()
 	return w
 }
 
@@ -102,23 +119,29 @@ func TestTheTableHasEveryFileThatAWorkloadLeaves(t *testing.T) {
 
 func TestTheRemovalOfEachAddedFile(t *testing.T) {
 	effort.Slow(t)
+	t.Run("shipping", func(t *testing.T) { removeEachAddedFile(t, withAllFeatures, 15) })
+	t.Run("embedded", func(t *testing.T) { removeEachAddedFile(t, withoutAStore, 10) })
+}
+
+func removeEachAddedFile(t *testing.T, workload func(*testing.T) *world, kinds int) {
 	// seglog removes these itself when it has acted on them, so their absence says nothing.
 	markers := []string{layout.SyncedName, layout.RewoundName, layout.RestoringName, "seglog.deleted-partitions"}
 	var left map[layout.Added][]string // what the workload leaves after a clean stop and a repair
 	synctest.Test(t, func(t *testing.T) {
-		w := withAllFeatures(t)
+		w := workload(t)
 		w.look()
 		require.NoError(t, w.Close())
 		w.repairAlone("data/plain-0")
 		left = w.addedFiles("data", layout.InDir, map[layout.Added][]string{})
 	})
 	maps.DeleteFunc(left, func(kind layout.Added, _ []string) bool { return slices.Contains(markers, kind.Pattern) })
-	require.GreaterOrEqual(t, len(left), 15)
+	require.GreaterOrEqual(t, len(left), kinds)
 	for kind := range left {
 		t.Run(kind.Pattern, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := withAllFeatures(t)
+				w := workload(t)
 				want := w.look()
+				settings := w.TopicProperties("plain")
 				require.NoError(t, w.Close())
 				if kind.Pattern == layout.LockFileName || kind.Owner == "repair" {
 					w.repairAlone("data/plain-0")
@@ -135,9 +158,12 @@ func TestTheRemovalOfEachAddedFile(t *testing.T) {
 				}
 				require.NoError(t, err)
 				require.Equal(t, want, w.look())
+				require.Equal(t, settings, w.TopicProperties("plain"))
 				require.Empty(t, w.HealthProblems())
 				require.NoError(t, w.Close())
-				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+				if w.Options().Remote.Store != nil {
+					require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+				}
 				if !kind.Removable {
 					require.NotEmpty(t, w.addedFiles("data", layout.InDir, map[layout.Added][]string{})[kind], "neither fetched nor rebuilt")
 				}

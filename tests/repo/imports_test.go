@@ -24,7 +24,8 @@ var floors = map[string][]string{
 
 	"internal/files/manifest":      {"segment", "internal/base/crc32c", "internal/vfs"},
 	"internal/files/partitionlist": {"internal/base/crc32c", "internal/vfs"},
-	"internal/store/refetch": {"internal/files/producerstate", "internal/engine/keyindex", "internal/files/manifest", "record", "segment", "internal/store/backup", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/files/partitionlist",
+	"internal/store/refetch": {"internal/files/brokermeta", "internal/files/partitionlist", "internal/files/topicfile",
+		"internal/files/producerstate", "internal/engine/keyindex", "internal/files/manifest", "record", "segment", "internal/store/backup", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/files/partitionlist",
 		"internal/store/tier", "internal/vfs"},
 
 	"internal/vfs":                 {},

@@ -130,7 +130,9 @@ func Keep[O any](owner Owner[O], o O, kept Settings) O {
 // Remember sets what the directory remembers. Call it before Load, and Save after it. With transient, the
 // file keeps what it has.
 func (s *Set[O]) Remember(next topicfile.Remembered, transient bool) {
-	s.remembered, s.transient = next, transient
+	next.Used = s.used()
+	s.remembered = next
+	s.transient = transient
 }
 
 // inherit gives each topic that a program has configured earlier, but not now, the settings that keep its records.
@@ -185,11 +187,11 @@ func (s *Set[O]) Limit(name string, given int64) (int64, error) {
 // rememberChange notes a change that lasts only until Close, so that the next start deletes no more than this one.
 func (s *Set[O]) rememberChange(topic string, next O) error {
 	all := func(o O) Settings { return Explicit(s.owner.Format(o), func(string) bool { return true }) }
-	if maps.Equal(all(next), all(s.Options(topic))) {
-		return nil
-	}
 	earlier := s.remembered
-	s.remembered = earlier.WithTopic(topic, all(next))
+	if !maps.Equal(all(next), all(s.Options(topic))) {
+		s.remembered = earlier.WithTopic(topic, all(next))
+	}
+	s.remembered.Used = earlier.Used.WithTopic(topic, s.describe(next))
 	err := s.save()
 	if err != nil {
 		s.remembered = earlier

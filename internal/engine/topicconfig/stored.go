@@ -127,7 +127,9 @@ func (s *Set[O]) Store(topic string, settings Settings) error {
 func (s *Set[O]) write(topic string, settings Settings) error {
 	brokers := s.metadata.Topic(topic)
 	needed := len(settings) > 0 || brokers != nil
-	if _, listed := s.stored[topic]; !listed && !needed {
+	_, fixed := s.fixed[topic]
+	outdatesUsed := !fixed && s.saved.Used.Topics[topic] != nil
+	if _, listed := s.stored[topic]; !listed && !needed && !outdatesUsed {
 		return nil
 	}
 	next := map[string]topicfile.Topic{}
@@ -136,7 +138,13 @@ func (s *Set[O]) write(topic string, settings Settings) error {
 	if needed {
 		next[topic] = topicfile.Topic{Settings: maps.Clone(settings), Replaces: topicfile.Fingerprint(brokers)}
 	}
+	remembered, saved := s.remembered, s.saved
+	if outdatesUsed {
+		s.remembered.Used = remembered.Used.WithTopic(topic, nil)
+		s.saved.Used = saved.Used.WithTopic(topic, nil)
+	}
 	if err := s.writeFile(next, s.Broker()); err != nil {
+		s.remembered, s.saved = remembered, saved
 		return err
 	}
 	s.stored = next

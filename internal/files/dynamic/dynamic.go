@@ -59,7 +59,7 @@ func Open(fsys vfs.FS, dir string) (*Store, error) {
 		return nil, err
 	default:
 		if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &f); err != nil {
-			return nil, fmt.Errorf("%s is damaged: %w; correct the file, or remove it to reset the settings of groups and the features", s.path, err)
+			return nil, fmt.Errorf("%s is damaged: %w; correct the file, or remove it and run logtool repair --yes on the directory to reset the settings of groups and the features", s.path, err)
 		}
 		if f.Version != version {
 			return nil, fmt.Errorf("%s has version %d, and this seglog reads version %d", s.path, f.Version, version)

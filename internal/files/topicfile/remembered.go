@@ -18,14 +18,19 @@ type Remembered struct {
 	Topics   map[string]map[string]string `json:"topics,omitempty"`
 	// Limits are other times, in milliseconds. -1 means no limit.
 	Limits map[string]int64 `json:"limits,omitempty"`
+	// Used is for tools.
+	Used Used `json:"used,omitzero"`
 }
 
 // IsZero reports whether nothing is remembered.
-func (r Remembered) IsZero() bool { return len(r.Defaults)+len(r.Topics)+len(r.Limits) == 0 }
+func (r Remembered) IsZero() bool {
+	return len(r.Defaults)+len(r.Topics)+len(r.Limits) == 0 && r.Used.IsZero()
+}
 
 // Equal reports whether both have the same content.
 func (r Remembered) Equal(other Remembered) bool {
-	return maps.Equal(r.Defaults, other.Defaults) && maps.Equal(r.Limits, other.Limits) && maps.EqualFunc(r.Topics, other.Topics, maps.Equal)
+	return maps.Equal(r.Defaults, other.Defaults) && maps.Equal(r.Limits, other.Limits) &&
+		maps.EqualFunc(r.Topics, other.Topics, maps.Equal) && r.Used.Equal(other.Used)
 }
 
 // WithTopic returns r with the settings of a topic. A nil map removes them.

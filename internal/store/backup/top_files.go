@@ -2,7 +2,9 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -189,4 +192,35 @@ func StaticFolder(fsys vfs.FS, parent, name string) (*FolderCapture, error) {
 		captured.Files = append(captured.Files, StaticSource(fsys, path, info.Size()))
 	}
 	return captured, nil
+}
+
+// FindTop returns the store's copy of the top of the log directory at path. Unlike FindCopy it accepts a one-time
+// backup of the directory, which it knows by the manifest of any log. It refuses another directory's store.
+func (r Reader) FindTop(ctx context.Context, fsys vfs.FS, path string) (*Copy, error) {
+	if top, err := r.FindCopy(ctx, fsys, path); top != nil || err != nil {
+		return top, err
+	}
+	h, err := r.c.listHistory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s, err := h.state(ctx, time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	entries, err := fsys.ReadDir(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		c := s.copyOf(e.Name(), r.c.store)
+		if c == nil || c.Log == nil || c.Log.Manifest == 0 {
+			continue
+		}
+		f := manifest.File{FS: fsys, Path: filepath.Join(path, e.Name(), layout.ManifestName)}
+		if f.Read(0) == nil && f.Manifest().ID == c.Log.Manifest {
+			return s.copyOf(".", r.c.store), nil
+		}
+	}
+	return nil, fmt.Errorf("%s has no copy of this directory", r.c.store)
 }

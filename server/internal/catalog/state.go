@@ -38,7 +38,8 @@ func (c *Catalog) load() (err error) {
 		c.state = serverfile.State{Version: serverfile.Version, ClusterID: checkpoint.UUID(NewID()).String()}
 		return nil
 	case errors.As(err, &syntax):
-		return fmt.Errorf("%w: %w; remove the file to start with a new cluster id", seglog.ErrCorrupt, err)
+		return fmt.Errorf("%w: %w; to start with a new cluster id, remove the file and run logtool repair %s --yes",
+			seglog.ErrCorrupt, err, c.dir.Path())
 	case err == nil && c.state.Version != serverfile.Version:
 		path := filepath.Join(c.dir.Path(), layout.ServerStateName)
 		return fmt.Errorf("%s has version %d, and this seglog reads version %d", path, c.state.Version, serverfile.Version)

@@ -213,6 +213,7 @@ func TestEveryRecordThatTheSourceHasAcceptedArrives(t *testing.T) {
 
 	// As in the directory of a Kafka broker, the limit is recorded nowhere.
 	require.NoError(t, os.Remove(filepath.Join(store, "seglog.server")))
+	require.NoError(t, os.Remove(filepath.Join(store, "seglog.topics")))
 	to := newSide(t)
 	got := run(t, "copy", store, to.url)
 	require.Zero(t, got.status, got.stderr)

@@ -217,6 +217,7 @@ func TestToolsLeaveTheRememberedSettingsAlone(t *testing.T) {
 		return file.Remembered
 	}
 	want := topicfile.Remembered{Defaults: map[string]string{"retention.ms": "7200000000"}, Limits: map[string]int64{topicfile.OffsetsRetention: 5400000}}
+	want.Used.Defaults = map[string]string{"cleanup.policy": "delete", "retention.ms": "7200000000"}
 	require.Equal(t, want, remembered())
 	for _, args := range [][]string{
 		{"topics", "create", data, "new"},

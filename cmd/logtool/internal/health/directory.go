@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/topicfile"
+	"github.com/seglog/seglog/internal/store/refetch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -31,6 +32,14 @@ func (c *check) contents() error {
 	}
 	if _, err := topicfile.Read(c.fsys, c.Path, c.Cluster); err != nil {
 		c.add(seglog.Damage, "checkpoint_bad", topicfile.Name, "restore it from a backup", err.Error())
+	}
+	lost, err := refetch.LostSettings(c.fsys, c.Path)
+	if err != nil {
+		return err
+	}
+	for _, f := range lost {
+		fix := "logtool repair " + c.word("") + " --yes  # unless you can put the file back; --remote URL fetches it"
+		c.add(seglog.Damage, "settings_missing", f.Name, fix, "the file is absent, and with it "+f.Holds)
 	}
 	if c.Broker {
 		if err := c.identity(); err != nil {

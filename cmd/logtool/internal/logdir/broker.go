@@ -52,6 +52,9 @@ func readServerProperties(a *app.App, path string) ([]string, error) {
 // kafkaRetention is Kafka's default of retention.ms.
 const kafkaRetention = 7 * 24 * time.Hour
 
+// kafkaMaxMessageBytes is Kafka's default of max.message.bytes.
+const kafkaMaxMessageBytes = 1<<20 + 12
+
 // Has reports whether name exists in the directory.
 func (d *Dir) Has(name string) bool {
 	_, err := d.App.FS.Stat(filepath.Join(d.Path, name))
@@ -112,51 +115,6 @@ func (d *Dir) Checkpointed(file string, p layout.Dir) (int64, bool) {
 	}
 	offset, ok := lines[p]
 	return offset, ok
-}
-
-// TopicSettings are a topic's settings. PolicyKnown and TimeKnown are false if the cleanup policy or
-// the retention time is only assumed from Kafka's defaults.
-type TopicSettings struct {
-	seglog.Options
-	PolicyKnown, TimeKnown bool
-}
-
-// Settings returns the topic's settings as the log directory records them, with Kafka's defaults for
-// the rest.
-func (t Target) Settings() TopicSettings {
-	s := TopicSettings{Options: seglog.Options{RetentionTime: kafkaRetention, RetentionBytes: -1}}
-	d := t.Home
-	if d == nil || d.Open() != nil {
-		return s
-	}
-	s.Options = d.Logs.TopicOptions(t.Topic)
-	cluster, _ := d.Cluster()
-	own, broker := d.Logs.TopicSettings(t.Topic), map[string]string{}
-	stored := d.Logs.BrokerSettings()
-	says := func(key string) bool {
-		return own[key]+broker["log."+key]+stored.Cluster["log."+key]+stored.Node["log."+key] != ""
-	}
-	if cluster.Topic(t.Topic) != nil {
-		broker, s.PolicyKnown = cluster.BrokerSettings(), true
-	}
-	s.TimeKnown = says("retention.ms") || d.server != nil || s.PolicyKnown && d.App.Broker.Properties != nil
-	// A directory of logtool serve stores the settings of all topics.
-	s.PolicyKnown = s.PolicyKnown || s.CleanupPolicy.Compacts() || t.Internal() || len(own) > 0 || d.Has(layout.ServerStateName) && !d.BelongsToBroker()
-	s.TimeKnown = s.TimeKnown || s.RetentionTime != kafkaRetention
-	if !s.CleanupPolicy.Compacts() && !says("cleanup.policy") && (d.wasCompacted(t.Topic) || t.Topic == brokermeta.OffsetsTopic) {
-		s.CleanupPolicy, s.PolicyKnown = seglog.CleanupCompact, true
-	}
-	return s
-}
-
-func (d *Dir) wasCompacted(topic string) bool {
-	return slices.ContainsFunc(d.Partitions, func(p layout.Dir) bool {
-		if p.Topic != topic {
-			return false
-		}
-		cleanedTo, _ := d.Checkpointed(layout.CleanerOffsetName, p)
-		return cleanedTo > 0
-	})
 }
 
 // ParseServerProperties parses a server.properties file in UTF-8 or ISO-8859-1.

@@ -60,9 +60,12 @@ func (g *Guard) Refuse(a *app.App, reason, try string) error {
 	return app.Hint(errors.New("refused: "+reason), try)
 }
 
+// Forces reports whether --force names the topic of t.
+func (g *Guard) Forces(t Target) bool { return slices.Contains(g.force, t.Topic) }
+
 // UnlessForced refuses to change t for the given reason, unless --force names its topic.
 func (g *Guard) UnlessForced(t Target, reason string) error {
-	if slices.Contains(g.force, t.Topic) {
+	if g.Forces(t) {
 		return nil
 	}
 	return g.Refuse(t.Home.App, reason, "--force "+t.Topic+", if you are sure")
@@ -70,7 +73,7 @@ func (g *Guard) UnlessForced(t Target, reason string) error {
 
 // CheckRaft refuses to remove records from a log of a raft store, unless --force names it.
 func (g *Guard) CheckRaft(a *app.App, t Target, advice string) error {
-	if !layout.IsRaftLog(t.Name()) || slices.Contains(g.force, t.Topic) {
+	if !layout.IsRaftLog(t.Name()) || g.Forces(t) {
 		return nil
 	}
 	return g.Refuse(a, t.Name()+" belongs to a raft node, which must not forget entries or votes", advice+"; or --force "+t.Topic)
@@ -91,7 +94,8 @@ func (g *Guard) CheckInternal(t Target) error {
 	return g.UnlessForced(t, fmt.Sprintf("%s is an internal topic: it holds %s", t.Topic, holds[t.Topic]))
 }
 
-// CheckCompacted refuses to compact a topic whose cleanup policy does not include compact.
+// CheckCompacted refuses to compact a topic whose cleanup policy does not include compact. For the
+// topic of an embedding program it only warns.
 func (g *Guard) CheckCompacted(t Target) error {
 	const loses = "compaction would leave only the last record of each key"
 	switch s := t.Settings(); {
@@ -99,6 +103,8 @@ func (g *Guard) CheckCompacted(t Target) error {
 	case t.Topic == brokermeta.MetadataTopic:
 		return g.CheckInternal(t)
 	case s.CleanupPolicy.Compacts():
+	case s.ByProgram && !t.Home.BelongsToBroker():
+		t.Home.App.WarnOnce("the program that owns %s does not compact it: only the last record of each key will stay", t.Topic)
 	case s.PolicyKnown:
 		return g.UnlessForced(t, fmt.Sprintf("%s is not a compacted topic: %s", t.Topic, loses))
 	case t.Home.BelongsToBroker():

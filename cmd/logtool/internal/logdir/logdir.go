@@ -19,6 +19,8 @@ import (
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -27,7 +29,7 @@ import (
 type Dir struct {
 	App        *app.App
 	Path       string
-	Marked     bool         // it has meta.properties or a checkpoint, so it is certainly a log directory
+	Marked     bool         // it has a file that only log directories have, such as a checkpoint
 	Partitions []layout.Dir // live partitions, sorted by topic and number
 	metadata   []layout.Dir // the log of the KRaft controller, if it is here
 	Others     []otherDir
@@ -35,7 +37,7 @@ type Dir struct {
 
 	Cluster     func() (*brokermeta.Metadata, error) // read once
 	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
-	server      *serverDefaults                      // nil until Open, and unless they are known
+	used        func() topicfile.Used                // read once
 
 	offline map[string]error // see Offline
 }
@@ -52,6 +54,7 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 	}
 	d := &Dir{App: a, Path: path, checkpoints: map[string]map[layout.Dir]int64{}}
 	d.Cluster = sync.OnceValues(d.readCluster)
+	d.used = sync.OnceValue(d.readUsed)
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && !e.IsDir() {
 			if f.Kind == layout.Log {
@@ -59,6 +62,7 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 			}
 			d.Marked = d.Marked || f.Kind == layout.RecoveryPoint || f.Kind == layout.MetaProperties || f.Kind == layout.KRaftBootstrap
 		}
+		d.Marked = d.Marked || e.Name() == topicfile.Name || e.Name() == partitionlist.FileName
 		d.add(e)
 	}
 	slices.SortFunc(d.Partitions, compareDirs)
@@ -99,11 +103,7 @@ func (d *Dir) Target(p layout.Dir) Target {
 func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
 		d.warnOfMissing()
-		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults, Remote: d.App.ReadRemote(d.Path)}
-		d.server = d.readServerDefaults()
-		if d.server != nil {
-			opts.Log = d.server.topics
-		}
+		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.defaults(), Remote: d.App.ReadRemote(d.Path)}
 		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)
 		d.Logs, err = seglog.OpenDir(d.Path, opts)
 	}

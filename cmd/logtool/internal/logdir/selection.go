@@ -164,6 +164,23 @@ func (s *Selection) keep(topics []string) error {
 	return nil
 }
 
+// ByPattern reports whether only a glob has selected the topic of t. The glob 'data/orders-*' names orders.
+func (s *Selection) ByPattern(t Target, topics []string) bool {
+	if len(topics) > 0 {
+		return !slices.Contains(topics, t.Topic)
+	}
+	matched := false
+	for _, path := range splitList(strings.Join(s.Args, ",")) {
+		given, name := filepath.Base(path), filepath.Base(t.Path)
+		matches, _ := filepath.Match(given, name)
+		if given == name || given == t.Topic || matches && strings.HasPrefix(given, t.Topic+"-") {
+			return false
+		}
+		matched = matched || matches || matchesTopic(given, t.Topic, false)
+	}
+	return matched
+}
+
 // wholeLogs replaces each selected file with the log that it belongs to.
 func (s *Selection) wholeLogs() error {
 	for _, t := range s.Logs {

@@ -6,32 +6,8 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/serverfile"
 )
-
-// serverDefaults are the settings with which logtool serve last ran on a directory.
-type serverDefaults struct {
-	topics  seglog.Options
-	offsets time.Duration // as offsetslog.Options.Retention
-}
-
-// readServerDefaults returns nil if the directory does not record them, or if a broker's settings or the
-// user's server.properties apply instead.
-func (d *Dir) readServerDefaults() *serverDefaults {
-	if d.App.Broker.Properties != nil || !d.Has(layout.ServerStateName) || d.BelongsToBroker() {
-		return nil
-	}
-	defaults := serverfile.ReadDefaults(d.App.FS, d.Path)
-	if defaults.Retention() == nil {
-		return nil
-	}
-	topics, err := seglog.OptionsFromProperties(seglog.Options{}, defaults.OfTopics())
-	if err != nil {
-		return nil
-	}
-	return &serverDefaults{topics, times(defaults.OffsetsMillis, time.Millisecond)}
-}
 
 // OffsetsRetention returns the offsetslog.Options.Retention of the directory's broker or server. For a
 // Kafka broker it assumes the default, unless the user's server.properties has another value. The
@@ -40,11 +16,11 @@ func (d *Dir) OffsetsRetention() (retention time.Duration, known bool) {
 	if minutes, err := strconv.ParseInt(strings.TrimSpace(d.App.Broker.Properties["offsets.retention.minutes"]), 10, 32); err == nil {
 		return times(minutes, time.Minute), true
 	}
-	switch {
+	switch served := serverfile.ReadDefaults(d.App.FS, d.Path); {
 	case d.Open() != nil:
 		return 0, false
-	case d.server != nil:
-		return d.server.offsets, true
+	case d.App.Broker.Properties == nil && d.isServers() && served.Retention() != nil:
+		return times(served.OffsetsMillis, time.Millisecond), true
 	case d.BelongsToBroker():
 		return kafkaRetention, true
 	}

@@ -232,8 +232,8 @@ func (c *copyCommand) target() (mirror.Target, error) {
 		return nil, app.Hint(fmt.Errorf("%s belongs to a Kafka broker, whose metadata would not have the copied topics", c.to), "kafka://HOST:PORT of the running broker as TO")
 	}
 	logdir.WarnIfIncomplete(a, c.to)
-	log := seglog.Options{RefuseCut: true, AheadBytes: -1} // preallocation would map megabytes for each partition
-	opts := seglog.DirOptions{ManualMaintenance: true, TransientSettings: true, Log: log, Remote: a.WriteRemote(c.to)}
+	opts := logdir.WriteDirOptions(a, c.to)
+	opts.Log.AheadBytes = -1 // preallocation would map megabytes for each partition
 	return mirror.ToDir(func() (*seglog.Dir, error) { return seglog.OpenDir(c.to, opts) }), nil
 }
 

@@ -140,7 +140,10 @@ func (f *files) Settings(_ context.Context, topic string) (map[string]string, er
 		cluster, _ := properties.DefaultsIn(stored.Broker.Cluster)
 		node, _ := properties.DefaultsIn(stored.Broker.Node)
 		served := serverfile.ReadDefaults(f.store.SettingsFiles(), f.store.Root).OfTopics()
-		for _, defaults := range []map[string]string{served, stored.Remembered.Defaults, cluster, node, stored.Remembered.Topics[topic]} {
+		for _, defaults := range []map[string]string{
+			served, stored.Remembered.Defaults, stored.Remembered.Used.Defaults, cluster, node,
+			stored.Remembered.Topics[topic], stored.Remembered.Used.Topics[topic],
+		} {
 			for _, key := range mirror.Inherited {
 				if value, ok := defaults[key]; ok {
 					settings[key] = value

@@ -1,11 +1,13 @@
 package edit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"time"
@@ -53,6 +55,9 @@ A bad line ends the command; the records before it are appended.
 With --subject, each value is JSON, and is encoded with that subject's newest Avro, Protobuf
 or JSON schema, from --registry or from the topic _schemas. --key-subject does so for keys.
 With --input json, "decoded" and "decoded_key" then take the place of the stored bytes.
+
+In a log directory the topic's settings apply, as they do on a server. For example, a
+compacted topic refuses a batch that has a record without a key.
 
 An incomplete batch that a crash left at the end of the log is truncated first, with a
 warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.
@@ -126,16 +131,26 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 		err = o.connect(sending, a, dir)
 	} else {
 		a.lanes = []*lane{{}}
-		a.lanes[0].log, err = o.open(dir)
+		a.lanes[0].log, err = o.open(a, dir)
 	}
 	if err != nil {
 		return err
 	}
-	parse := in.line
+	var lines, withKey int
+	parse := func(text []byte) (record.Record, error) {
+		lines++
+		if bytes.Contains(text, []byte(delim)) {
+			withKey++
+		}
+		return in.line(text)
+	}
 	if o.input.Value == "json" {
 		parse = in.json
 	}
 	err = a.all(cmd.Context(), app.ReadLines(cmd.Context(), o.app.Stdin, o.maxLine), parse)
+	if lines > 0 && withKey == 0 {
+		o.app.Warnf("no line has the --key-delim %q, so no record has a key", delim)
+	}
 	for _, l := range a.lanes {
 		err = errors.Join(err, l.log.Close())
 	}
@@ -151,7 +166,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 }
 
 // open opens the log for writing. It creates a missing log only with --create.
-func (o *appendOptions) open(dir string) (batchSink, error) {
+func (o *appendOptions) open(a *appender, dir string) (batchSink, error) {
 	if !o.create {
 		var err error
 		if dir, err = logdir.OnePath(o.app, dir); err != nil {
@@ -161,8 +176,10 @@ func (o *appendOptions) open(dir string) (batchSink, error) {
 	if err := o.check(dir); err != nil {
 		return nil, err
 	}
+	opts := logdir.TargetAt(o.app, dir).WriteOptions()
+	a.fitBatches(min(opts.MaxMessageBytes, int(cmp.Or(opts.SegmentBytes, math.MaxInt32))))
 	// Opening for writing would create a missing log, so check read-only first.
-	var dry dryRunSink
+	dry := dryRunSink{needsKeys: opts.CleanupPolicy.Compacts()}
 	log, err := o.app.OpenLog(dir)
 	switch missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, seglog.ErrNotALog); {
 	case err == nil:
@@ -176,13 +193,12 @@ func (o *appendOptions) open(dir string) (batchSink, error) {
 	if o.DryRun {
 		return &dry, nil
 	}
-	policy := seglog.SyncNever // Close syncs
+	opts.RefuseCut = !o.setAside
+	opts.Sync = seglog.SyncNever // Close syncs
 	if o.sync {
-		policy = seglog.SyncAlways
+		opts.Sync = seglog.SyncAlways
 	}
-	return o.app.OpenToWrite(dir, seglog.Options{
-		Sync: policy, MaxMessageBytes: 1 << 30, TimestampAfterMax: -1, RefuseCut: !o.setAside, CleanupPolicy: seglog.CleanupNone,
-	})
+	return o.app.OpenToWrite(dir, opts)
 }
 
 // print reports the records that were appended, even if a later line failed. named adds the partition.
@@ -225,6 +241,13 @@ type appender struct {
 
 	added, addedBytes int   // since all lanes were flushed
 	failed            error // of an append; nothing is appended after it
+}
+
+// fitBatches keeps each batch within a topic's limit, with its header, the deltas of its records and a
+// codec's framing.
+func (a *appender) fitBatches(limit int) {
+	a.maxBytes = min(appendMaxBytes, limit/16*15-128)
+	a.overhead = 16
 }
 
 // lane is the batch that is being built for one log.
@@ -342,7 +365,10 @@ func (a *appender) flushLane(l *lane) {
 	b, err := l.builder.Build()
 	var at seglog.AppendResult
 	if err == nil {
-		at, err = l.log.AppendBatch(b, nil)
+		at, err = l.log.AppendBatch(b, &seglog.AppendOptions{Recompress: true})
+	}
+	if errors.As(err, new(*seglog.RecordsError)) {
+		err = fmt.Errorf("refused: %v", err) // not wrapped, because the exit status would call the log damaged
 	}
 	a.failed = err
 	if err != nil {
@@ -370,7 +396,7 @@ func (o *appendOptions) check(dir string) error {
 		return app.Hint(fmt.Errorf("%s is a log directory", dir), "pass the directory of one partition")
 	}
 	t := logdir.TargetAt(o.app, dir)
-	checks := []func(logdir.Target) error{o.CheckInternal, o.CheckReplicas}
+	checks := []func(logdir.Target) error{o.CheckSettings, o.CheckInternal, o.CheckReplicas}
 	if _, err := o.app.FS.Stat(dir); o.create && errors.Is(err, fs.ErrNotExist) {
 		checks = append(checks, o.checkNew)
 	}
@@ -404,12 +430,24 @@ type batchSink interface {
 }
 
 // dryRunSink assigns offsets and stores nothing.
-type dryRunSink struct{ end int64 }
+type dryRunSink struct {
+	end       int64
+	needsKeys bool
+}
 
 func (r *dryRunSink) AppendBatch(data []byte, _ *seglog.AppendOptions) (seglog.AppendResult, error) {
 	b, err := record.Parse(data)
 	if err != nil {
 		return seglog.AppendResult{}, err
+	}
+	var records record.Iterator
+	if err := records.Reset(b); err != nil {
+		return seglog.AppendResult{}, err
+	}
+	for r.needsKeys && records.Next() {
+		if records.Record().Key == nil {
+			return seglog.AppendResult{}, errors.New("a record of a compacted log needs a key")
+		}
 	}
 	base := r.end
 	r.end += int64(b.Count())

@@ -53,13 +53,12 @@ func (o *appendOptions) connect(sending context.Context, a *appender, url string
 	for _, p := range parts {
 		l := &lane{log: brokerSink{sending, p}, partition: p}
 		if o.DryRun {
-			l.log, err = &dryRunSink{p.Offsets().End}, errors.Join(err, p.Err)
+			l.log, err = &dryRunSink{end: p.Offsets().End}, errors.Join(err, p.Err)
 		}
 		a.lanes = append(a.lanes, l)
 	}
 	a.turn = rand.N(len(a.lanes))
-	// A batch must fit the topic's limit with its header, the deltas of its records and a codec's framing.
-	a.maxBytes, a.overhead = maxMessageBytes(ctx, c, parts[0].Topic)/16*15-128, 16
+	a.fitBatches(maxMessageBytes(ctx, c, parts[0].Topic))
 	return err
 }
 

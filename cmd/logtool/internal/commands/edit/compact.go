@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,8 +32,9 @@ compaction that sees it, and is removed by the next compaction after that.
 misses those deletions. --full compacts the whole log even if nothing is dirty.
 
 In a log directory, select topics with --topic. The cleaner checkpoint is updated, so a
-broker continues from there. A broker's topic whose policy is not compact is refused
-without --force. The topic's own settings replace the defaults below.
+broker continues from there. A glob selects only topics whose policy is compact. Another
+topic of a broker or server is refused without --force; one of an embedding program is
+compacted with a warning. The topic's own settings replace the defaults below.
 
 The command is safe to interrupt. It needs 24 bytes of memory per distinct key in the
 dirty part of the log; with less, it makes several passes.`,
@@ -79,6 +81,10 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := o.Allow(s.Logs, o.CheckSettings); err != nil {
+		return err
+	}
+	o.skipUncompacted(s)
 	if err := o.Allow(s.Logs, o.CheckCompacted); err != nil {
 		return err
 	}
@@ -88,6 +94,19 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 		err = errors.Join(err, d.Close())
 	}
 	return cmp.Or(err, s.Failure("could not be compacted"))
+}
+
+// skipUncompacted drops the logs that a glob has selected, unless their policy is known to be compact.
+func (o *compactOptions) skipUncompacted(s *logdir.Selection) {
+	var skipped app.OrderedSet
+	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool {
+		skip := s.ByPattern(t, o.topics) && !o.Forces(t) && !t.Settings().CleanupPolicy.Compacts()
+		skipped.AddIf(skip, cmp.Or(t.Topic, t.Path))
+		return skip
+	})
+	if len(skipped.List) > 0 {
+		o.app.Warnf("skipped %s: a glob selects only topics with cleanup.policy=compact", skipped.String())
+	}
 }
 
 // selectToRewrite selects the logs to compact or pack. A whole log directory requires --topic.
@@ -119,7 +138,8 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 // openInDir opens a log through its log directory, so that the cleaner checkpoint is updated.
 func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
 	if o.opened[t.Home] == nil {
-		opts := seglog.DirOptions{ManualMaintenance: true, TransientSettings: true, Topics: map[string]seglog.Options{}, Remote: o.app.WriteRemote(t.Home.Path)}
+		opts := logdir.WriteDirOptions(o.app, t.Home.Path)
+		opts.Topics = map[string]seglog.Options{}
 		for _, t := range s.Logs {
 			opts.Topics[t.Topic] = o.options(t)
 		}
@@ -204,13 +224,14 @@ func openExisting(a *app.App, path string, opts seglog.Options) (*seglog.Log, er
 }
 
 func (o *compactOptions) options(t logdir.Target) seglog.Options {
-	topic := t.Settings()
-	return seglog.Options{
-		ReadOnly: o.DryRun, RefuseCut: true, CleanupPolicy: seglog.CleanupCompact,
-		MinCompactionLag: topic.MinCompactionLag,
-		DeleteRetention:  topic.DeleteRetention,
-		SegmentBytes:     cmp.Or(o.segmentBytes, topic.SegmentBytes),
+	opts := t.WriteOptions()
+	opts.ReadOnly = o.DryRun
+	opts.SegmentBytes = cmp.Or(o.segmentBytes, opts.SegmentBytes)
+	if !opts.CleanupPolicy.Compacts() {
+		opts.CleanupPolicy = seglog.CleanupCompact
+		opts.Tiered = false
 	}
+	return opts
 }
 
 // print prints the result. partition labels the log, or is "" if there is only one.

@@ -68,7 +68,7 @@ func (o *packOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Allow(s.Logs, o.CheckInternal, o.CheckReplicas); err != nil {
+	if err := o.Allow(s.Logs, o.CheckSettings, o.CheckInternal, o.CheckReplicas); err != nil {
 		return err
 	}
 	err = s.Visit(ctx, func(t logdir.Target) error { return o.one(ctx, t, s.Label(t)) })
@@ -105,9 +105,9 @@ func (o *packOptions) pack(ctx context.Context, t logdir.Target) (res control.Pa
 	} else if server != nil {
 		return server.Pack(ctx, t.Dir, how)
 	}
-	opts := t.Settings().Options
-	opts.ReadOnly, opts.RefuseCut, opts.Pack = o.DryRun, true, false
-	opts.ProducerIDExpiration = math.MaxInt64 // the owner's expiration setting is unknown here
+	opts := t.WriteOptions()
+	opts.ReadOnly = o.DryRun
+	opts.MaxMessageBytes = t.Settings().MaxMessageBytes // if the limit is unknown, joined batches must fit the default
 	log, err := openExisting(o.app, t.Path, opts)
 	if err != nil {
 		return res, err

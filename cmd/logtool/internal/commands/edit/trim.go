@@ -301,7 +301,7 @@ func (o *trimOptions) delete(ctx context.Context, t logdir.Target, trim control.
 	} else if server != nil {
 		return server.Trim(ctx, t.Dir, trim)
 	}
-	log, err := o.app.OpenToWrite(t.Path, seglog.Options{RefuseCut: true})
+	log, err := o.app.OpenToWrite(t.Path, t.WriteOptions())
 	if err != nil {
 		return control.Trimmed{}, err
 	}
@@ -411,6 +411,10 @@ func (o *trimOptions) mayFree(t logdir.Target) bool {
 	}
 	if o.app.IsTiered(t.Path) { // deleting a local segment would delete all older remote segments too
 		o.app.WarnOnce("%s is skipped because it is tiered: lower its local.retention.bytes instead", cmp.Or(t.Topic, t.Path))
+		return false
+	}
+	if settings.ByProgram && t.Implicit && len(o.topics) == 0 {
+		o.app.WarnOnce("%s is skipped because it belongs to an embedding program: select it with --topic", t.Topic)
 		return false
 	}
 	if !settings.PolicyKnown && t.Implicit && len(o.topics) == 0 {

@@ -255,7 +255,7 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 	logdir.WarnIfIncomplete(f.app, path)
 	f.app.Verbosef("opening %s for writing", path)
 	d := &Dir{app: f.app, path: path, offsetsPlace: p}
-	opts := seglog.DirOptions{ManualMaintenance: true, TransientSettings: true, Log: seglog.Options{RefuseCut: true}, Remote: f.app.WriteRemote(path)}
+	opts := logdir.WriteDirOptions(f.app, path)
 	d.dir, err = seglog.OpenDir(path, offsetslog.Configure(opts))
 	if err != nil {
 		return nil, err

@@ -84,6 +84,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 	if server != nil {
 		report, err = server.Reindex(ctx, t.Dir, opts)
 	} else {
+		opts.IndexIntervalBytes = t.IndexInterval()
 		report, err = seglog.Reindex(ctx, dir, opts)
 	}
 	progress.Clear()

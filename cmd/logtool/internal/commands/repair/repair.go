@@ -74,6 +74,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	settingsErr := o.repairSettings(ctx, s)
 	sound := int64(0)
 	err = s.Visit(ctx, func(t logdir.Target) error {
 		r, err := o.repair(ctx, t, !s.Single)
@@ -93,7 +94,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if sound > 0 {
 		o.app.Out.Linef("nothing to repair in %s", app.Plural(sound, "partition", "partitions"))
 	}
-	return cmp.Or(err, s.Failure(o.word("not fully repaired", "in need of repair")))
+	return cmp.Or(err, settingsErr, s.Failure(o.word("not fully repaired", "in need of repair")))
 }
 
 // repair repairs a log, or only plans the repair in a dry run. With lookFirst it plans first, so that a
@@ -121,7 +122,9 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 			return plan, err
 		}
 	}
-	r, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Apply: true, Progress: progress.Update, Remote: o.app.Remote})
+	r, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{
+		Apply: true, IndexIntervalBytes: t.IndexInterval(), Progress: progress.Update, Remote: o.app.Remote,
+	})
 	if err == nil && o.app.Remote == nil && losesRecords(r) && backup.Ships(vfs.OS, t.Path) {
 		progress.Clear()
 		o.app.Warnf("%s: its store was not asked; the next start with the store, or a repair with --remote URL, puts back what that has", t.Name())

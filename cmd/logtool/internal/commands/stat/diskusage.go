@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -64,7 +65,7 @@ func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) 
 	err := s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
 		name := cmp.Or(t.Topic, t.Path)
 		if topics[name] == nil {
-			topics[name] = &topicUse{name: name, settings: t.Settings(), nextDue: never}
+			topics[name] = &topicUse{name: name, settings: retentionOf(s.App, t), nextDue: never}
 			use.topics = append(use.topics, topics[name])
 		}
 		l, err := forecastOf(s.App, t, log, topics[name].settings, now)
@@ -94,6 +95,18 @@ func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) 
 	}
 	slices.SortStableFunc(use.topics, func(a, b *topicUse) int { return cmp.Compare(b.size, a.size) })
 	return use, err
+}
+
+// retentionOf returns the settings for the forecast. A single log of a program has no background retention.
+func retentionOf(a *app.App, t logdir.Target) logdir.TopicSettings {
+	settings := t.Settings()
+	if t.Home != nil {
+		return settings
+	}
+	if _, err := a.FS.Stat(filepath.Join(t.Path, layout.SeglogStateName)); err == nil {
+		settings.CleanupPolicy = seglog.CleanupNone
+	}
+	return settings
 }
 
 func (u *topicUse) add(l logUse, now int64) {

@@ -41,7 +41,9 @@ For a tiered topic, SIZE and what is due count the local disk, and include what 
 retention offloads. OFFLOADED is the size that is only in the store, which top does not read.
 
 A broker's default retention is in its server.properties. Pass that file as PATH;
-otherwise top assumes Kafka's 7 days and marks the value with a question mark.`,
+otherwise top assumes Kafka's 7 days and marks the value with a question mark. A directory
+of logtool serve or of a program records its retention. Nothing is due in a program's single
+log, which deletes only when the program asks for that.`,
 		Example:           "  logtool top /var/lib/kafka/data\n  logtool top /etc/kafka/server.properties --topic orders --segments",
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
@@ -125,7 +127,7 @@ func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 	}
 	freeable := int64(0)
 	for _, u := range use.topics {
-		if u.settings.PolicyKnown && u.settings.CleanupPolicy == seglog.CleanupDelete && !brokermeta.IsInternal(u.name) {
+		if u.settings.PolicyKnown && !u.settings.ByProgram && u.settings.CleanupPolicy == seglog.CleanupDelete && !brokermeta.IsInternal(u.name) {
 			for _, l := range u.logs {
 				for _, s := range l.segments {
 					if s.Remote { // trim --free skips tiered logs

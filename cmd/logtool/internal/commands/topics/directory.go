@@ -56,14 +56,12 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 	if err := c.check(create); err != nil {
 		return err
 	}
-	opts := seglog.DirOptions{Served: true, ManualMaintenance: true, TransientSettings: true, Log: seglog.Options{RefuseCut: true}, Remote: c.app.WriteRemote(c.where)}
+	opts := logdir.WriteDirOptions(c.app, c.where)
+	opts.Served = true
 	if c.app.Remote != nil {
 		opts.Remote = c.app.ReadRemote(c.where)
 	}
 	if home := logdir.At(c.app, c.where); home != nil {
-		if home.BelongsToBroker() {
-			opts.MetadataDir = home.MetadataDir()
-		}
 		home.Close() // Windows cannot change the files while they are open for reading
 	}
 	logdir.WarnIfIncomplete(c.app, c.where)

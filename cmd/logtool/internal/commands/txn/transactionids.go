@@ -213,7 +213,7 @@ func abortTransactionalID(ctx context.Context, a *app.App, g *logdir.Guard, path
 // abortStored opens all logs before it writes to any.
 func abortStored(ctx context.Context, d *logdir.Dir, id string, touched []logdir.Target) (err error) {
 	d.Logs.Close() // Windows cannot change the files while they are open for reading
-	opts := seglog.DirOptions{ManualMaintenance: true, TransientSettings: true, MetadataDir: d.MetadataDir(), Log: seglog.Options{RefuseCut: true}, Remote: d.App.WriteRemote(d.Path)}
+	opts := logdir.WriteDirOptions(d.App, d.Path)
 	dir, err := seglog.OpenDir(d.Path, txn.Configure(opts))
 	if err != nil {
 		return err

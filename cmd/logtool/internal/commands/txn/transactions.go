@@ -256,7 +256,7 @@ func (o *transactionsOptions) end(ctx context.Context, dir string) error {
 	if err := o.confirm(ctx, dir); err != nil || o.DryRun {
 		return err
 	}
-	log, err := o.app.OpenToWrite(dir, seglog.Options{RefuseCut: true})
+	log, err := o.app.OpenToWrite(dir, logdir.TargetAt(o.app, dir).WriteOptions())
 	if err != nil {
 		return err
 	}
