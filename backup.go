@@ -39,8 +39,12 @@ type BackupResult struct {
 	// Absent names the partitions that were not deleted, but that the directory lacks or keeps offline. The
 	// backup keeps an earlier copy of such a partition, if it has one. A restore does not set Absent.
 	Absent []string
-	// Incomplete names the logs that have lost segments, and were backed up without them. A restore does not set it.
+	// Incomplete names the logs that have lost segments, and were backed up without them. The backup keeps
+	// its earlier copy of lost first segments. A restore does not set Incomplete.
 	Incomplete []string
+	// Recreated names the logs that were created again since the last backup. Only earlier restore points have the
+	// records of the old log. A restore does not set Recreated.
+	Recreated []string
 	// CleanupRefused, if not empty, is the store's reason for refusing to delete objects that no point
 	// needs. The backup is complete.
 	CleanupRefused string
@@ -139,7 +143,8 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 		return BackupResult{}, err
 	}
 	res := backupResult(s, w.Uploaded())
-	res.Incomplete = slices.Compact(slices.Sorted(slices.Values(w.Incomplete)))
+	res.Incomplete = slices.Sorted(slices.Values(w.Incomplete))
+	res.Recreated = slices.Sorted(slices.Values(w.Recreated))
 	if source, ok := live.(*dirSource); ok {
 		absent := maps.Clone(res.Logs)
 		for p := range source.fingerprints {
@@ -149,6 +154,9 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 	}
 	if err != nil {
 		res.CleanupRefused = err.Error()
+	}
+	if w.Refusal != nil {
+		return res, fmt.Errorf("%w; the other partitions are backed up", w.Refusal)
 	}
 	return res, nil
 }
@@ -174,6 +182,9 @@ type BackupOptions struct {
 //
 // BackupTo uploads only the data that the store lacks, so repeating an interrupted call resumes the
 // upload.
+//
+// If a partition has lost records that the store has, the store keeps its copy of that partition. BackupTo then
+// backs up the others, and returns their result with an error that matches ErrCorrupt.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
 	res, err := backupTo(ctx, dir, store, opts)
 	if err != nil {

@@ -165,7 +165,7 @@ func (c *capture) folder(path string, topicID [16]byte, grown bool) (backup.Fold
 	l := c.files.log
 	folder.Manifest, folder.Replaces = l.files.Manifest(), l.tiers.replaces
 	if !c.continuous || !l.tiers.compared { // otherwise the store has no intact copy of them
-		folder.Missing = l.files.Findings.Missing
+		folder.Missing = slices.Concat(l.files.Findings.Missing, l.files.ReplacedOffsets())
 	}
 	err := l.files.CheckPath()
 	from := int64(math.MinInt64)

@@ -48,6 +48,11 @@ func (d *Dir) readCheckpoints() error {
 		problems, err := f.Read()
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && d.opts.ReadOnly:
+		case errors.Is(err, fs.ErrNotExist) && f == &c.cleaned && len(c.recovery.AtZero()) > 0:
+			// An empty file would say that no log was ever compacted, so that each gap is a loss.
+			if err := f.Write(c.recovery.AtZero()); err != nil && !vfs.IsNoSpace(err) {
+				return err
+			}
 		case errors.Is(err, fs.ErrNotExist):
 			if err := vfs.MakeEmpty(f.FS, f.Path); err != nil {
 				return err

@@ -14,7 +14,6 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -318,7 +317,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.files.Ships, l.files.Thorough = p.dir.remote.ships, p.dir.remote.backsUp
 	listed := p.dir.remote.expected.Get(p.String())
 	l.tiers.replaces = listed.Unshipped()
-	l.files.Existed = !p.dir.remote.expected.copied && (listed.Exists() || listed.State == partitionlist.Lost)
+	l.files.Existed = !p.dir.remote.expected.copied && listed.Exists()
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {

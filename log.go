@@ -276,6 +276,7 @@ type dirServices interface {
 func newLog(dir string, opts Options) *Log {
 	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
+	l.files.Compacted = opts.CleanupPolicy == CleanupCompact || opts.CleanupPolicy == CleanupCompactDelete
 	l.view.Store(new(view))
 	l.holds = new(retention.Holds)
 	l.arrivals.ring = l.arrivals.Ring

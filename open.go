@@ -111,6 +111,9 @@ func (l *Log) open() (opened *Log, err error) {
 		}
 	}
 	if err != nil {
+		if l.owner == nil {
+			l.tiers.cache.Close() // recovery may have begun a download
+		}
 		return nil, errors.Join(err, l.retireAll(), l.files.Unlock())
 	}
 	l.notified.sealed.Store(l.set().Active.Base())
@@ -501,10 +504,11 @@ func (l *Log) keepProducersLocked() error {
 func (l *Log) markCleanLocked(active *segment.Segment) error {
 	end := l.end.Load()
 	_ = l.files.ListSealed(l.set().From, active.Base(), active.Base()) // the next open lists them too
+	clean := l.files.CleanClose(active.Base(), end, active.End())
 	err := l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = end, end
 		st.Producers = st.Producers || l.producers.any
-		st.Clean = &checkpoint.CleanClose{EndOffset: end, Segment: active.Base(), Size: active.End()}
+		st.Clean = clean
 	})
 	if err != nil {
 		return err

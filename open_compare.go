@@ -23,6 +23,12 @@ import (
 // plan reads the log and decides whether it needs recovery or must be refused. Apart from fetching
 // lost files, it changes nothing.
 func (o *opening) plan() (err error) {
+	if to := o.shipping.to; to != nil {
+		o.files.HasCopy = func() (has, known bool) {
+			stored, known := to.Copy(o.folder())
+			return stored.HasRecords() && !o.tiers.replaces, known
+		}
+	}
 	o.found, err = o.files.Survey()
 	if err != nil {
 		return err
@@ -68,7 +74,7 @@ func (o *opening) examine() (err error) {
 func (o *opening) refuseHoles() error {
 	f, st := &o.files.Findings, o.files.State
 	if len(f.Replaced) > 0 {
-		return o.lostFile(layout.LogName(f.Replaced[0]), OffsetRange{}, errors.New("it is not the version that the manifest records"))
+		return o.lostFile(layout.LogName(f.Replaced[0]), OffsetRange{}, logfiles.ErrReplaced)
 	} else if hole := tier.Hole(o.remote, st.LogStartOffset, st.KnownGaps); hole.First < hole.Next {
 		return o.lostFile(layout.TiersName, hole, fmt.Errorf("%v are in neither tier", hole))
 	}
@@ -124,6 +130,7 @@ func (o *opening) compare(refusal error) error {
 	}
 	if len(r.Names) > 0 {
 		o.logger().Warn("fetched absent files from the remote store", "files", len(r.Names), "first", r.Names[0])
+		f.Findings.SetAside = append(f.Findings.SetAside, r.Saved...)
 		o.fetched, o.recovery.Rewound = append(o.fetched, r.Fetched...), o.recovery.Rewound || r.Rewound
 	}
 	if errors.Is(err, refetch.ErrConflict) || errors.Is(err, refetch.ErrOtherTopic) {

@@ -128,6 +128,12 @@ func (l *Log) addFileFindings() {
 	r, f := &l.recovery, &l.files.Findings
 	r.StateLost, r.JournalMissing, r.Missing, r.Split = f.StateLost, f.JournalMissing, f.Missing, f.Split
 	r.Removed, r.Swapped, r.SetAside = f.Removed, f.Swapped, f.SetAside
+	for _, replaced := range l.files.ReplacedOffsets() { // only a read-only log opens with them
+		r.Damaged = append(r.Damaged, &CorruptionError{
+			File: layout.LogName(replaced.First), BaseOffset: replaced.First,
+			FirstOffset: replaced.First, LastOffset: replaced.Next - 1, Err: logfiles.ErrReplaced,
+		})
+	}
 }
 
 // knownGaps returns the value for State.KnownGaps in a log that another program wrote. Gaps below

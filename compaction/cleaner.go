@@ -79,6 +79,9 @@ type Round struct {
 	Producers func() map[int64]LastRecord
 	// Acquire, if not nil, replaces Segment.Acquire.
 	Acquire func(*segment.Segment) error
+	// SkipManifest leaves the log's own files as they are. By default the new segments are announced in the manifest
+	// of a closed log, so that the log opens whether or not you swap them in.
+	SkipManifest bool
 }
 
 // Group is a run of adjacent segments and the result of cleaning them.

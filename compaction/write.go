@@ -1,13 +1,16 @@
 package compaction
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -279,10 +282,23 @@ func (w *writer) finish() (bases []int64, err error) {
 		}
 		bases = append(bases, s.Base())
 	}
+	if err == nil && !w.round.SkipManifest {
+		err = w.announce(bases)
+	}
 	if err != nil {
 		return nil, errors.Join(err, w.discard())
 	}
 	return bases, nil
+}
+
+// announce records in the manifest of the sources' log that the new segments may replace them.
+func (w *writer) announce(bases []int64) error {
+	var sources []*segment.Segment
+	for _, s := range w.sources {
+		sources = append(sources, s.seg)
+	}
+	fsys := cmp.Or(w.round.Segment.FS, vfs.FS(vfs.OS))
+	return logfiles.AnnounceSwap(fsys, sources, w.sources[len(w.sources)-1].next, w.round.Dir, bases)
 }
 
 // discard removes what was written.

@@ -76,7 +76,7 @@ func (r *repairing) givesUpRecords() bool {
 		return d.mayHoldRecords() && (closed == nil || d.FirstOffset < closed.EndOffset)
 	}
 	return slices.ContainsFunc(p.Gaps, inside) || p.Missing.First < p.Missing.Next || r.log.Findings.LostSegment > 0 ||
-		p.Damage > 0 && slices.ContainsFunc(p.Removed, hadRecords)
+		len(p.Replaced) > 0 || p.Damage > 0 && slices.ContainsFunc(p.Removed, hadRecords)
 }
 
 // secure fsyncs the existing segments, and then advances the recovery point in the state file to the
@@ -119,6 +119,9 @@ func (r *repairing) secure() error {
 		// After the repair, the undecided producers might not appear in any snapshot. So set the flag
 		// in the state file that says that the log has producers.
 		st.Producers = st.Producers || len(r.report.Undecided) > 0
+		if len(r.report.Replaced) > 0 { // it may be a version from before a compaction
+			st.FirstDirty = min(st.FirstDirty, r.report.Replaced[0].First)
+		}
 		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
 		if l.Foreign() || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
 			st.KnownGaps = r.report.End
@@ -134,10 +137,7 @@ func (r *repairing) recordLosses() error {
 		kind = manifest.Lost
 	}
 	lost := append(slices.Concat(report.Gaps, l.Findings.Missing, r.removedOffsets()), report.Missing)
-	for _, base := range l.Findings.Replaced {
-		i, _ := slices.BinarySearch(r.dir.Bases, base)
-		lost = append(lost, manifest.Range{First: base, Next: r.baseAt(i + 1)})
-	}
+	lost = append(lost, report.Replaced...)
 	lost = slices.DeleteFunc(lost, func(r manifest.Range) bool { return r.First >= r.Next })
 	return l.Record(func(m *manifest.Manifest) (edits []manifest.Edit) {
 		for _, r := range lost {

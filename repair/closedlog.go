@@ -140,8 +140,9 @@ func (l *closedLog) markClosed(end int64) error {
 	if err != nil {
 		return err
 	}
+	clean := l.CleanClose(last, end, info.Size())
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = end, end
-		st.Clean = &checkpoint.CleanClose{EndOffset: end, Segment: last, Size: info.Size()}
+		st.Clean = clean
 	})
 }

@@ -35,6 +35,10 @@ func newCopies(ctx context.Context, l *closedLog, opts RepairOptions) *copies {
 	}
 	c := &copies{Log: refetch.Log{Ctx: ctx, Files: l.Dir, Store: backup.NewReader(opts.Remote, storeTimeout), DryRun: !opts.Apply}}
 	c.find = sync.OnceValue(c.FindCopy)
+	l.HasCopy = func() (has, known bool) {
+		stored, err := c.Store.FindCopy(ctx, l.FS, l.Path)
+		return stored.HasRecords(), err == nil
+	}
 	return c
 }
 
@@ -103,6 +107,7 @@ func (r *repairing) fetchMissing(l *closedLog, found logfiles.Segments, damaged 
 
 func (r *repairing) noteFetched() {
 	r.report.Downloaded = slices.Compact(slices.Sorted(slices.Values(r.store.Names)))
+	r.report.Saved = r.store.Saved
 	r.report.UnshippedLost = r.store.Rewound
 }
 
@@ -190,6 +195,7 @@ func (r *repairing) dropFetched() {
 		report.Removed = slices.DeleteFunc(report.Removed, func(d DamagedRange) bool {
 			return got.First <= d.FirstOffset && d.LastOffset < got.Next && d.FirstOffset < got.Next
 		})
+		report.Replaced = slices.DeleteFunc(report.Replaced, func(r segment.OffsetRange) bool { return r.First == got.First })
 		report.Gaps, missing = manifest.Without(report.Gaps, got), manifest.Without(missing, got)
 	}
 	if len(missing) == 0 {

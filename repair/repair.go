@@ -51,6 +51,11 @@ type RepairReport struct {
 	// tiered segments for which that needs RepairOptions.Remote. In a dry run, the other fields may
 	// still describe these files as damaged, except Removed, Gaps and Missing.
 	Downloaded, InStore []string
+	// Saved names the .cut files that keep the bytes which downloads have replaced. A dry run does not set it.
+	Saved []string
+	// Replaced lists the offsets of the segments that are another version than the log has recorded, and that the
+	// repair accepts as they are. They may lack records, or have records that were removed.
+	Replaced []segment.OffsetRange
 	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, and the leader
 	// epoch checkpoint.
 	Rebuilt []string
@@ -194,7 +199,10 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 		} else if !changed {
 			break
 		}
-		done := RepairReport{Applied: true, Downloaded: r.report.Downloaded, JournalMissing: r.report.JournalMissing, UnshippedLost: r.report.UnshippedLost}
+		done := RepairReport{
+			Applied: true, Downloaded: r.report.Downloaded, Saved: r.report.Saved,
+			JournalMissing: r.report.JournalMissing, UnshippedLost: r.report.UnshippedLost,
+		}
 		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: done, store: r.store, conflicts: r.conflicts}
 		if found, err = l.Resurvey(); err != nil {
 			return err
@@ -269,6 +277,7 @@ func (r *repairing) plan() (err error) {
 		r.announce(base, r.segments[i])
 	}
 	r.report.SetAside = slices.Concat(r.conflicts, r.aside)
+	r.report.Replaced = l.ReplacedOffsets()
 	if f := l.Findings; f.LostSegment > 0 || len(f.Replaced) > 0 {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.ManifestName)
 	}

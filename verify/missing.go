@@ -56,7 +56,7 @@ func (v *verification) start() error {
 			return v.fileProblem(Damage, "store_conflict", layout.ManifestName, "from offset %d on, the log is older than its copy in the remote store or has other records: repair it with the store", r.First)
 		}
 	}
-	if !v.log.InDoubt() || v.writer() && v.log.Changed() {
+	if !v.log.InDoubt() || !v.still && v.log.Changed() {
 		return nil
 	}
 	for _, r := range f.Missing {
@@ -69,7 +69,7 @@ func (v *verification) start() error {
 	}
 	for _, base := range f.Replaced {
 		p := Problem{Severity: Damage, Kind: "segment_replaced", File: layout.LogName(base), Position: -1, Offset: base, Entry: -1,
-			Detail: "it does not have the size that " + layout.ManifestName + " records, so it is another version of the segment"}
+			Detail: logfiles.ErrReplaced.Error()}
 		if err := v.found(base, p); err != nil {
 			return err
 		}

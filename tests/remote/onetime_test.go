@@ -31,7 +31,7 @@ func backedUpOnce(t *testing.T) (dir string, store remote.Store) {
 	return dir, store
 }
 
-func TestANewPartitionReplacesAOneTimeBackupOnlyAfterADeletion(t *testing.T) {
+func TestOnlyACreatedPartitionReplacesItsOneTimeBackup(t *testing.T) {
 	for _, how := range []string{"deleted", "removed", "emptied"} {
 		t.Run(how, func(t *testing.T) {
 			dir, store := backedUpOnce(t)
@@ -52,12 +52,19 @@ func TestANewPartitionReplacesAOneTimeBackupOnlyAfterADeletion(t *testing.T) {
 			}
 			testkit.AppendEach(t, testkit.Partition(t, d, "orders", 0), testkit.Many(5, 1)...)
 
-			_, err := d.BackupTo(t.Context(), store, seglog.BackupOptions{})
-			if how == "deleted" {
-				require.NoError(t, err)
+			res, err := d.BackupTo(t.Context(), store, seglog.BackupOptions{})
+			require.NoError(t, err)
+			want := 5
+			if how == "emptied" {
+				require.Equal(t, []string{"orders-0"}, res.Incomplete)
+				want += 30
 			} else {
-				require.ErrorContains(t, err, "lacks offsets 0 to 9")
+				require.Equal(t, []string{"orders-0"}, res.Recreated)
 			}
+			restored := t.TempDir()
+			_, err = seglog.RestoreFrom(t.Context(), store, restored, seglog.RestoreFromOptions{})
+			require.NoError(t, err)
+			require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, filepath.Join(restored, "orders-0"), testkit.Quick), 0), want)
 		})
 	}
 }

@@ -72,7 +72,7 @@ var floors = map[string][]string{
 		"internal/engine/logfiles", "internal/files/producerstate", "internal/files/txnindex", "internal/vfs"},
 	"repair": {"internal/files/manifest", "internal/store/backup", "internal/store/refetch", "remote", "internal/store/tier", "internal/base/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/files/checkpoint", "internal/files/indexfile", "internal/files/layout",
 		"internal/files/leaderepoch", "internal/engine/logfiles", "internal/files/producerstate", "internal/files/txnindex", "internal/vfs"},
-	"compaction":                  {"internal/base/waiting", "record", "segment", "internal/files/txnindex", "internal/files/layout", "internal/vfs"},
+	"compaction":                  {"internal/engine/logfiles", "internal/base/waiting", "record", "segment", "internal/files/txnindex", "internal/files/layout", "internal/vfs"},
 	"internal/files/topicfile":    {"internal/files/serverfile", "internal/base/crc32c", "internal/files/layout", "internal/files/brokermeta", "internal/vfs"},
 	"internal/engine/properties":  {"fault", "record"},
 	"internal/engine/topicconfig": {"fault", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/engine/properties", "internal/files/topicfile", "internal/vfs"},

@@ -3,10 +3,13 @@ package logfiles
 import (
 	"cmp"
 	"errors"
+	"io/fs"
 	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
 )
 
 // This file compares the files of a log with its manifest.
@@ -14,9 +17,11 @@ import (
 // Check compares the segments with the manifest, and sets Findings.Missing, Findings.Replaced and
 // Findings.LostSegment. It changes no file. If the log has no valid manifest, Check rebuilds one in memory.
 func (d *Dir) Check(s Segments) (err error) {
-	if swap := d.Manifest().Swap; len(swap) > 0 {
-		size, err := d.sizeOf(s, swap[0].Base)
-		d.manifest.Note(false, manifest.Swapped(err == nil && size == swap[0].Size))
+	if err := d.settleSwaps(s); err != nil {
+		return err
+	}
+	if err := d.noticeBroker(s); err != nil {
+		return err
 	}
 	f := &d.Findings
 	durable, every := s, d.Thorough || s.Ends != nil
@@ -43,7 +48,48 @@ func (d *Dir) Check(s Segments) (err error) {
 	if end > s.Bases[len(s.Bases)-1] && (clean == nil || clean.Segment != end || clean.Size > 0) {
 		f.LostSegment = end
 	}
+	replaced, err := d.isLastReplaced(s)
+	if replaced {
+		f.Replaced = append(f.Replaced, clean.Segment)
+	}
+	return err
+}
+
+// settleSwaps lists each announced segment that has taken its place, and forgets the others.
+func (d *Dir) settleSwaps(s Segments) error {
+	announced := d.Manifest().Swap
+	if len(announced) == 0 {
+		return nil
+	}
+	edits := []manifest.Edit{manifest.Swapped(false)}
+	for _, entry := range announced {
+		swapped, err := d.exists(s, entry)
+		if err == nil && swapped && entry.Next > d.Manifest().End() { // the last segment is never listed
+			swapped = len(s.Bases) > 0 && s.Bases[len(s.Bases)-1] >= entry.Next
+		}
+		if err != nil {
+			return err
+		} else if swapped {
+			edits = append(edits, manifest.List(entry))
+		}
+	}
+	d.manifest.Note(false, edits...)
+	if d.recorded {
+		d.GapsBelow = max(d.GapsBelow, d.Manifest().End())
+	}
 	return nil
+}
+
+// ReplacedOffsets returns the offsets of the segments in Findings.Replaced.
+func (d *Dir) ReplacedOffsets() (all []manifest.Range) {
+	for _, base := range d.Findings.Replaced {
+		next := d.State.DurableEnd // of the last segment
+		if listed, ok := d.Manifest().At(base); ok {
+			next = listed.Next
+		}
+		all = append(all, manifest.Range{First: base, Next: next})
+	}
+	return all
 }
 
 // Unexplained returns the lost parts of a hole between two segments. Unless d.Thorough is set, it ignores a
@@ -73,7 +119,8 @@ func (d *Dir) IsMissing(offset int64) bool {
 }
 
 // measure appends to `sealed` the further segments of s but the last. It also returns the base offsets of those
-// that are another version than the listed one. Unless `all` is true, it reads only segments that precede a lost one.
+// that are another version than the listed one. Unless `all` is true, it finds the end only of those, and of
+// segments that precede a lost one.
 func (d *Dir) measure(s Segments, sealed []manifest.Segment, all bool) (_ []manifest.Segment, replaced []int64, err error) {
 	m := d.Manifest()
 	listed := m.Segments
@@ -87,67 +134,133 @@ func (d *Dir) measure(s Segments, sealed []manifest.Segment, all bool) (_ []mani
 		if len(listed) > 0 && listed[0].Base == found.Base {
 			was = listed[0]
 		}
-		if found.Next > d.State.LogStartOffset && (all || was.Next > 0 && was.Next < found.Next || s.hasOrphan(found.Base, found.Next)) {
-			var other bool
+		var other bool
+		switch {
+		case found.Next <= d.State.LogStartOffset:
+		case all || was.Next > 0 && was.Next < found.Next || s.hasOrphan(found.Base, found.Next):
 			if found, other, err = d.measureOne(s, i, was); err != nil {
 				return nil, nil, err
-			} else if other {
-				replaced = append(replaced, found.Base)
 			}
+		case d.recorded && was.Next > 0:
+			// A writer may be removing the file. A read reports any other error.
+			if measured, differs, err := d.measureOne(s, i, was); err == nil && differs {
+				found = measured
+				other = true
+			}
+		}
+		if other {
+			replaced = append(replaced, found.Base)
 		}
 		sealed = append(sealed, found)
 	}
 	return sealed, replaced, nil
 }
 
-// measureOne finds where segment i ends. It reads the file only if its size differs from that of the entry `was`,
-// which is zero for a segment that is not listed. Damage at the end counts as batches, because readers report it.
+// measureOne describes segment i, and reports whether it is another version than its entry `was`, which is zero for
+// a segment that is not listed.
 func (d *Dir) measureOne(s Segments, i int, was manifest.Segment) (found manifest.Segment, replaced bool, err error) {
-	found = manifest.Segment{Base: s.Bases[i], End: min(was.End, s.Bases[i+1]), Next: s.Bases[i+1]}
-	found.Size, err = d.sizeOf(s, found.Base)
+	file, err := d.statOf(s, s.Bases[i])
+	if err != nil {
+		return found, false, err
+	}
+	found = manifest.Segment{Base: s.Bases[i], Next: s.Bases[i+1], Size: file.size, Changed: file.changed}
 	if end, known := s.Ends[found.Base]; known {
 		found.End = end
-		return found, false, err
-	} else if err != nil || was.Next > 0 && was.Size == found.Size {
+		if !d.readOnly {
+			found = d.identify(found)
+		}
 		return found, false, err
 	}
-	seg := d.look(s, i)
-	tail, err := seg.BoundTail(min(cmp.Or(was.Next, found.Next), found.Next))
-	found.End = min(seg.NextOffset(), found.Next)
-	replaced = was.Next > 0 && was.Size != manifest.AnySize && was.Size != tail.Bytes && found.End >= was.End && tail.Damage == nil
-	return found, replaced, errors.Join(err, seg.Retire())
-}
-
-func (d *Dir) sizeOf(s Segments, base int64) (_ int64, err error) {
-	if size, known := s.sizes[base]; known && s.Suffix[base] == "" {
-		return size, nil
+	if was.Next == 0 {
+		was = manifest.Segment{Next: found.Next, Size: manifest.AnySize}
 	}
-	info := s.Logs[base]
-	if info == nil {
-		if info, err = d.statLog(base, s.Suffix[base]); err != nil {
-			return 0, err
+	same, err := d.matches(s, was, file)
+	// A reader cannot complete an entry that has no content, so it would read the segment at every open.
+	bySize := d.readOnly && !d.Thorough && !was.Content.Known() && was.Next == found.Next
+	if err == nil && !same && !(bySize && was.Size == file.size) {
+		seg := d.look(s, i)
+		found, replaced, err = compareWith(was, found, seg)
+		if err = errors.Join(err, seg.Retire()); err == nil {
+			return found, replaced, nil
 		}
 	}
-	return info.Size(), nil
+	if was.Size != file.size || vfs.IsShortage(err) {
+		return found, false, err
+	} else if err != nil { // one unreadable file must not keep the others from being read
+		found.Changed = 0
+	}
+	found.End = min(was.End, found.Next)
+	found.Content = was.Content
+	return found, false, nil
+}
+
+// compareWith reads the End and the Content of `found`, and reports whether it is another version than `was`. A
+// segment that has only lost its end is not. Neither is a damaged one: its damage counts as batches, because
+// readers report it.
+func compareWith(was, found manifest.Segment, seg *segment.Segment) (_ manifest.Segment, replaced bool, err error) {
+	tail, err := seg.BoundTail(min(was.Next, found.Next))
+	if err != nil {
+		return found, false, err
+	}
+	found.End = min(seg.NextOffset(), found.Next)
+	if tail.Damage == nil {
+		found.Content, err = contentOf(seg, seg.NextOffset())
+	}
+	bothKnown := was.Content.Known() && found.Content.Known()
+	switch {
+	case was.Size == manifest.AnySize:
+	case was.Size == found.Size && !found.Content.Known():
+		found.End = min(was.End, found.Next)
+		found.Content = was.Content
+		found.Changed = 0
+	case tail.Damage != nil:
+	case tail.Bytes < was.Size && found.End < was.End:
+		replaced = bothKnown && found.First != was.First
+	default:
+		replaced = tail.Bytes != was.Size || seg.NextOffset() < was.End || bothKnown && found.Content != was.Content
+	}
+	return found, replaced, err
+}
+
+// fileStat has the size and the vfs.ChangeTime of a file.
+type fileStat struct{ size, changed int64 }
+
+func (d *Dir) statOf(s Segments, base int64) (fileStat, error) {
+	if file, known := s.stats[base]; known && s.Suffix[base] == "" {
+		return file, nil
+	}
+	info, err := d.infoOf(s, base)
+	if err != nil {
+		return fileStat{}, err
+	}
+	return fileStat{info.Size(), vfs.ChangeTime(info)}, nil
+}
+
+func (d *Dir) infoOf(s Segments, base int64) (fs.FileInfo, error) {
+	if info := s.Logs[base]; info != nil {
+		return info, nil
+	}
+	return d.statLog(base, s.Suffix[base])
 }
 
 // statListed starts to stat the listed segments of a large log, which takes as long as listing its directory. The
-// result waits for the sizes of those that exist.
-func (d *Dir) statListed() (wait func() map[int64]int64) {
+// result waits for that.
+func (d *Dir) statListed() (wait func() map[int64]fileStat) {
 	const large = 256
-	listed, sizes := d.Manifest().Segments, map[int64]int64{}
+	var stats map[int64]fileStat
 	var done sync.WaitGroup
-	if len(listed) >= large {
+	if listed := d.Manifest().Segments; len(listed) >= large {
 		done.Go(func() {
+			stats = make(map[int64]fileStat, len(listed))
 			for _, s := range listed {
-				if info, err := d.statLog(s.Base, ""); err == nil {
-					sizes[s.Base] = info.Size()
+				if file, err := d.statOf(Segments{}, s.Base); err == nil {
+					stats[s.Base] = file
 				}
 			}
 		})
 	}
-	return func() map[int64]int64 {
+	return func() map[int64]fileStat {
 		done.Wait()
-		return sizes
+		return stats
 	}
 }

@@ -148,7 +148,10 @@ func thenBroker(epochStart, cleanedTo int64) step {
 		f.write("../"+layout.CleanShutdownName, nil)
 		f.write(layout.LeaderEpochCheckpointName, fmt.Appendf(nil, "0\n1\n0 %d\n", epochStart))
 		f.write("../"+layout.RecoveryPointName, []byte("0\n1\na 0 40\n"))
-		f.write("../"+layout.CleanerOffsetName, fmt.Appendf(nil, "0\n1\na 0 %d\n", cleanedTo))
+		f.write("../"+layout.CleanerOffsetName, nil)
+		if cleanedTo > 0 { // a broker lists only the logs that it has compacted
+			f.write("../"+layout.CleanerOffsetName, fmt.Appendf(nil, "0\n1\na 0 %d\n", cleanedTo))
+		}
 	}
 }
 
@@ -201,7 +204,7 @@ func TestCheckWithAManifest(t *testing.T) {
 		"deleted, as the state says":    {steps{inState(func(s *checkpoint.State) { s.LogStartOffset = 10 }), lose(0)}, Findings{}},
 		"deleted, the state is lost":    {steps{recorded(manifest.Start(10, false)), lose(0), loseState}, Findings{}},
 		"deleted in part, then lost":    {steps{recorded(manifest.Start(14, false)), lose(0, 10)}, Findings{Missing: spans(14, 20)}},
-		"truncated":                     {steps{killed, recorded(manifest.Edit{Op: manifest.Truncated, Args: [4]int64{2, 25, 1}}, manifest.Unlist(25)), lose(30), endSegment(20, 25)}, Findings{}},
+		"truncated":                     {steps{killed, recorded(manifest.Edit{Op: manifest.Truncated, Args: manifest.Args{2, 25, 1}}, manifest.Unlist(25)), lose(30), endSegment(20, 25)}, Findings{}},
 		"a recorded gap":                {steps{compact(true, true)}, Findings{}},
 		"the segment after a gap":       {steps{compact(true, true), lose(20)}, Findings{Missing: spans(20, 30)}},
 		"the segment before a gap":      {steps{compact(true, true), lose(0)}, Findings{Missing: spans(0, 5)}},

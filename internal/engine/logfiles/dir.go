@@ -39,6 +39,10 @@ type Dir struct {
 	Existed bool
 	// Still says that no writer is running, even if the log is locked.
 	Still bool
+	// Compacted says that the log is opened with a cleanup policy that compacts.
+	Compacted bool
+	// HasCopy, if not nil, reports whether the remote store has records of the log, and whether that is known.
+	HasCopy func() (has, known bool)
 
 	// State is what the state files hold. Once the log is open, use StateNow and ChangeState.
 	State      checkpoint.State
@@ -53,8 +57,12 @@ type Dir struct {
 	brokerHadIt bool // a broker may have changed the log since the manifest was written
 	checked     bool // Findings has the results of Check
 	unlocked    bool
-	asRead      [4]int64           // see Changed
+	asRead      [5]int64           // see Changed
 	sealed      []manifest.Segment // as Check has found them
+	// manifestChanged caches manifestTime.
+	manifestChanged int64
+	// brokerCleaned says that a broker has compacted the log since seglog last wrote it.
+	brokerCleaned bool
 
 	hadLockFile   bool // seglog has opened the directory for writing before
 	lastWriter    writer

@@ -22,7 +22,7 @@ type Segments struct {
 	Orphans []layout.File         // index files whose log file is missing for no known reason
 	Begun   []int64               // the base offsets that withoutBegun removed from Bases
 
-	sizes map[int64]int64 // of some log files, for the Check in Resurvey
+	stats map[int64]fileStat // of some log files, for the Check in Resurvey
 }
 
 // WithoutBegun is like Dir.withoutBegun, but reads the state itself. On an error it keeps all

@@ -27,11 +27,11 @@ func (d *Dir) Resurvey(known ...int64) (found Segments, err error) {
 	if d.readOnly {
 		found, err = d.surveyReadOnly(known)
 	} else {
-		sizes := d.statListed()
+		stats := d.statListed()
 		if err = d.cacheListing(); err == nil {
 			found, err = d.ListSegments()
 		}
-		found.sizes = sizes()
+		found.stats = stats()
 	}
 	if err == nil {
 		found, err = d.withoutBegun(found)
@@ -39,7 +39,7 @@ func (d *Dir) Resurvey(known ...int64) (found Segments, err error) {
 	if err == nil {
 		err = d.Check(found)
 	}
-	found.sizes = nil // the caller may change files
+	found.stats = nil // the caller may change files
 	return found, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/segment"
 )
 
 // This file makes a manifest for a log that has none: a new log, one that a Kafka broker or a release before
@@ -41,7 +42,7 @@ func (d *Dir) rebuild(s Segments) error {
 	number, isNew := max(old.Number, st.Manifest)+1, len(s.Bases) == 0 && !d.HasOwnState() && !d.Existed
 	edits := []manifest.Edit{manifest.Begin(number, !isNew), manifest.Start(st.LogStartOffset, st.Offloaded)}
 	change := func(kind manifest.Op, from, to int64) {
-		edits = append(edits, manifest.Edit{Op: kind, Args: [4]int64{number, from, to}})
+		edits = append(edits, manifest.Edit{Op: kind, Args: manifest.Args{number, from, to}})
 	}
 	if st.Truncations > 1 { // the state has only the offset of the last one
 		change(manifest.Truncated, 0, st.Truncations-1)
@@ -54,7 +55,12 @@ func (d *Dir) rebuild(s Segments) error {
 	} else if below > 0 {
 		change(manifest.Rewritten, 0, below)
 	}
-	if from, changed := d.changedByBroker(s); changed && len(s.Bases) > 0 {
+	// A copied log that the store turns out to have must not replace that copy.
+	if d.brokerHadIt && len(s.Bases) > 0 && (!d.Ships || d.HasOwnState() || d.inBrokersDirectory()) {
+		from, err := d.changedByBroker(s, missing)
+		if err != nil {
+			return err
+		}
 		change(manifest.Adopted, from, 0)
 	}
 	for _, s := range listing(st.LogStartOffset, first, d.sealed, missing) {
@@ -71,21 +77,28 @@ func (d *Dir) rebuild(s Segments) error {
 func (d *Dir) lostAfter(s Segments, i int) (bool, error) {
 	found, st := d.sealed[i], d.State
 	hole := manifest.Range{First: found.End, Next: found.Next}
-	switch listed := d.Manifest().Within(manifest.Range{First: found.Base, Next: found.Base + 1}); {
-	case hole.First >= hole.Next || hole.Next <= st.LogStartOffset:
+	if hole.First >= hole.Next || hole.Next <= st.LogStartOffset {
 		return false, nil
-	case d.Findings.ManifestLost:
+	} else if d.Findings.ManifestLost {
 		return true, nil
-	case d.brokerHadIt && len(listed) > 0 && listed[0].Size == found.Size && listed[0].Next < found.Next:
-		// A compaction that removes a segment rewrites the one before it.
-		lost, _ := d.Manifest().Explain(d.Manifest().Now(), hole)
-		return len(lost) > 0, nil
+	}
+	// A compaction that removes a segment rewrites the one before it, although perhaps with the same bytes.
+	rewritten := d.isRewritten(s, i)
+	m := d.Manifest()
+	if listed, ok := m.At(found.Base); ok && d.brokerHadIt && listed.Next < found.Next && !(rewritten && d.brokerCleaned) {
+		if same, err := d.exists(s, listed); same || err != nil {
+			lost, _ := m.Explain(m.Now(), hole)
+			return len(lost) > 0, err
+		}
+	}
+	switch {
 	case hole.Next <= st.KnownGaps:
 		return false, nil
 	case s.hasOrphan(hole.First, hole.Next):
 		return true, nil
 	case hole.Next <= st.FirstDirty, d.brokerHadIt && hole.Next <= d.CleanedTo():
 		return false, nil
+	case rewritten && found.Base >= max(st.KnownGaps, st.Packed, st.Joined, d.CleanedTo()): // no checkpoint has that cleaning
 	case hole.Next <= d.GapsBelow && (!d.brokerHadIt || d.isDense()):
 		return true, nil
 	}
@@ -107,18 +120,71 @@ func (d *Dir) startIsRecorded(first int64) bool {
 	return true
 }
 
-// changedByBroker returns the base offset of the first segment that is not as the earlier manifest lists it.
-func (d *Dir) changedByBroker(s Segments) (from int64, changed bool) {
-	if !d.brokerHadIt || d.Manifest().ID == 0 {
-		return 0, d.brokerHadIt
+// isRewritten reports whether the modification time of segment i shows that a cleaner has written it. The other
+// segments show whether the file system, or the tool that has copied the log, rounds all times.
+func (d *Dir) isRewritten(s Segments, i int) bool {
+	if info, err := d.infoOf(s, s.Bases[i]); err != nil || !segment.Rewritten(info) {
+		return false
 	}
-	for _, base := range s.Bases {
-		listed := d.Manifest().Within(manifest.Range{First: base, Next: base + 1})
-		if size, _ := d.sizeOf(s, base); len(listed) == 0 || listed[0].Base != base || listed[0].Size != size {
-			return base, true
+	for _, info := range s.Logs {
+		if !segment.Rewritten(info) {
+			return true
 		}
 	}
-	return 0, false
+	last, err := d.infoOf(s, s.Bases[len(s.Bases)-1])
+	return err == nil && !segment.Rewritten(last)
+}
+
+// changedByBroker returns the first offset at which the log is not as the earlier manifest lists it, apart from
+// the `missing` offsets.
+func (d *Dir) changedByBroker(s Segments, missing []manifest.Range) (from int64, err error) {
+	if d.Manifest().ID == 0 {
+		return 0, nil
+	}
+	for _, found := range d.sealed {
+		listed, ok := d.Manifest().At(found.Base)
+		if !ok {
+			return found.Base, nil
+		}
+		if same, err := d.exists(s, listed); !same || err != nil {
+			return found.Base, err
+		}
+		if listed.Next < found.Next && !slices.Contains(missing, manifest.Range{First: found.End, Next: found.Next}) {
+			return listed.Next, nil
+		}
+	}
+	return s.Bases[len(d.sealed)], nil
+}
+
+// noticeBroker reads the state again if a broker has compacted the log in another directory. There the absent marker
+// proves nothing, so the segments must show what no loss can cause: one has taken in the next, or the log has rolled
+// since it was closed.
+func (d *Dir) noticeBroker(s Segments) error {
+	if !d.recorded || d.noBrokerSince || d.checked || s.Ends != nil || len(s.Bases) < 2 {
+		return nil
+	}
+	m, clean := d.Manifest(), d.State.Clean
+	rolled := clean != nil && m.End() <= clean.Segment && clean.Segment < s.Bases[len(s.Bases)-1]
+	lacksNext := func(listed manifest.Segment) bool {
+		_, found := slices.BinarySearch(s.Bases, listed.Next)
+		return !found
+	}
+	if !rolled && !slices.ContainsFunc(m.Segments, lacksNext) {
+		return nil
+	}
+	sealed, replaced, err := d.measure(s, nil, rolled)
+	cleaned := slices.ContainsFunc(sealed, func(found manifest.Segment) bool {
+		if listed, ok := m.At(found.Base); ok && listed.Size >= 0 && found.Content.Known() && found.End > listed.Next {
+			// A version from before a truncation may be longer too.
+			return rolled || m.TruncatedAt(manifest.Point{ID: m.ID, Number: m.Number}) >= found.End
+		}
+		lost, _ := m.Explain(m.Now(), manifest.Range{First: found.End, Next: found.Next})
+		return rolled && (len(lost) > 0 || slices.Contains(replaced, found.Base))
+	})
+	if !cleaned || d.readOnly && !d.Still && (d.LockedElsewhere() || d.Changed()) {
+		return err
+	}
+	return d.readState(true)
 }
 
 // CleanedTo returns the offset up to which seglog or a broker has compacted the log.
@@ -130,14 +196,17 @@ func (d *Dir) CleanedTo() int64 { return max(d.State.FirstDirty, d.BrokerState()
 func (d *Dir) isDense() bool {
 	root := filepath.Dir(d.Path)
 	name, _ := layout.ParseDir(filepath.Base(d.Path))
-	_, bad, err := checkpoint.ReadOffsets(d.FS, filepath.Join(root, layout.CleanerOffsetName))
+	cleaned, bad, err := checkpoint.ReadOffsets(d.FS, filepath.Join(root, layout.CleanerOffsetName))
 	if err != nil || len(bad) > 0 || d.CleanedTo() > 0 || brokermeta.IsInternal(name.Topic) || d.readOnly && !d.Still && d.LockedElsewhere() {
 		return false
 	}
 	metadata, _ := brokermeta.Read(d.FS, root)
 	topic := metadata.Topic(name.Topic)
 	if topic == nil {
-		return d.BrokerClosed()
+		listed := slices.ContainsFunc(cleaned, func(e checkpoint.OffsetEntry) bool {
+			return e.Topic == name.Topic && e.Partition == name.Partition
+		})
+		return d.BrokerClosed() && !listed && !d.Compacted && !d.brokerCleaned
 	}
 	policy := cmp.Or(topic.Settings["cleanup.policy"], metadata.BrokerSettings()["log.cleanup.policy"])
 	return !strings.Contains(policy, "compact") && !strings.EqualFold(topic.Settings["remote.storage.enable"], "true")

@@ -82,7 +82,8 @@ func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next 
 	var last *segment.Segment
 	list := func(end, next int64) {
 		if last != nil && last.Base() >= d.Manifest().End() {
-			edits = append(edits, manifest.List(manifest.Segment{Base: last.Base(), End: end, Next: next, Size: last.End()}))
+			entry := manifest.Segment{Base: last.Base(), End: end, Next: next, Size: last.End()}
+			edits = append(edits, manifest.List(d.identify(entry)))
 		}
 	}
 	for s := range from(d.Manifest().End()) {
@@ -113,10 +114,20 @@ func (d *Dir) Relist(s Segments, unchanged, upper int64, missing []manifest.Rang
 	defer d.mu.Unlock()
 	m := d.Manifest()
 	want, same, kept := listing(m.Start, s.Bases[0], sealed, missing), 0, int64(0)
-	for same < min(len(want), len(m.Segments)) && want[same] == m.Segments[same] {
-		same, kept = same+1, want[same].Next
-	}
 	var edits []manifest.Edit
+	for ; same < min(len(want), len(m.Segments)); same++ {
+		listed := m.Segments[same]
+		listed.Changed = want[same].Changed
+		if listed != want[same] {
+			break
+		} else if listed != m.Segments[same] && listed.Changed != 0 {
+			edits = append(edits, manifest.List(listed))
+		}
+		kept = listed.Next
+	}
+	if len(edits) < manyTouched {
+		edits = nil
+	}
 	durable := same < len(m.Segments)
 	if durable {
 		edits = append(edits, manifest.Unlist(kept))
@@ -127,6 +138,10 @@ func (d *Dir) Relist(s Segments, unchanged, upper int64, missing []manifest.Rang
 	d.manifest.Note(durable, edits...)
 	return d.flushManifest()
 }
+
+// manyTouched is how many segments must have another change time, as after a copy, before an open records the new
+// times. Reading the headers of fewer costs less than the write.
+const manyTouched = 16
 
 func countUpTo(bases []int64, offset int64) int {
 	n, found := slices.BinarySearch(bases, offset)
@@ -146,7 +161,9 @@ func listing(start, first int64, sealed []manifest.Segment, missing []manifest.R
 				continue
 			}
 			if s.Base < r.First {
-				all = append(all, manifest.Segment{Base: s.Base, End: s.End, Next: r.First, Size: s.Size})
+				before := s
+				before.Next = r.First
+				all = append(all, before)
 			}
 			s = manifest.Segment{Base: r.First, End: r.Next, Next: s.Next, Size: manifest.AnySize}
 		}
@@ -163,13 +180,13 @@ func withHead(start, first int64, sealed []manifest.Segment) []manifest.Segment 
 	return append([]manifest.Segment{{Base: start, End: start, Next: first, Size: manifest.AnySize}}, sealed...)
 }
 
-// Changing durably records that the files with the offsets r are about to change, so that any size is accepted.
+// Changing durably records that the files with the offsets r are about to change, so that any version is accepted.
 // Unless `keeps` is true, they may also lose batches.
 func (d *Dir) Changing(kind manifest.Op, r manifest.Range, keeps bool) error {
 	return d.Record(func(m *manifest.Manifest) []manifest.Edit {
 		edits := []manifest.Edit{m.Change(kind, r.First, r.Next)}
 		for _, s := range m.Within(r) {
-			s.Size = manifest.AnySize
+			s = manifest.Segment{Base: s.Base, End: s.End, Next: s.Next, Size: manifest.AnySize}
 			if !keeps {
 				s.End = s.Base
 			}
@@ -181,12 +198,14 @@ func (d *Dir) Changing(kind manifest.Op, r manifest.Range, keeps bool) error {
 
 // RecordSwap announces that the .cleaned segments with the given base offsets replace the offsets from
 // bases[0] to `next`. After the swap, or after its failure, pass manifest.Swapped to Note.
-func (d *Dir) RecordSwap(bases []int64, next int64) error {
+func (d *Dir) RecordSwap(bases []int64, next int64) error { return d.recordSwapFrom(d, bases, next) }
+
+func (d *Dir) recordSwapFrom(cleaned *Dir, bases []int64, next int64) error {
 	s := Segments{Bases: append(slices.Clone(bases), next), Suffix: map[int64]string{}}
 	var swap []manifest.Edit
 	for i, base := range bases {
 		s.Suffix[base] = layout.CleanedSuffix
-		found, _, err := d.measureOne(s, i, manifest.Segment{})
+		found, _, err := cleaned.measureOne(s, i, manifest.Segment{})
 		if err != nil {
 			return err
 		}
@@ -195,4 +214,15 @@ func (d *Dir) RecordSwap(bases []int64, next int64) error {
 	return d.Record(func(m *manifest.Manifest) []manifest.Edit {
 		return append(swap, m.Change(manifest.Rewritten, bases[0], next))
 	})
+}
+
+// NoteRenamed records the change times of segments that a swap has put in place.
+func (d *Dir) NoteRenamed(bases []int64) {
+	for _, base := range bases {
+		listed, ok := d.Manifest().At(base)
+		if file, err := d.statOf(Segments{}, base); ok && err == nil && file.changed != listed.Changed {
+			listed.Changed = file.changed
+			d.Note(manifest.List(listed))
+		}
+	}
 }

@@ -23,7 +23,10 @@ const UnknownOffset = math.MaxInt64
 // unknown if there are no checkpoints. If no broker has loaded the log since seglog last wrote it,
 // the state files take precedence, because the checkpoints were then written by a Dir and may be
 // stale.
-func (d *Dir) ReadState() (err error) {
+func (d *Dir) ReadState() error { return d.readState(false) }
+
+// readState implements ReadState. `cleanedElsewhere` says that a broker has compacted the log in another directory.
+func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 	d.noBrokerSince, err = d.has(layout.UntouchedName)
 	if err != nil {
 		return err
@@ -34,7 +37,9 @@ func (d *Dir) ReadState() (err error) {
 	}
 	m, broker := d.Manifest(), d.BrokerState()
 	kept := m.ID != 0 && err != nil || state.Manifest != 0 // the last seglog to write the log kept a manifest
-	d.brokerHadIt = !d.noBrokerSince && (err != nil && !kept && !d.Ships || d.inBrokersDirectory())
+	d.brokerHadIt = !d.noBrokerSince &&
+		(cleanedElsewhere || d.inBrokersDirectory() || err != nil && !kept && !d.wasShipped(broker))
+	d.brokerCleaned = cleanedElsewhere || d.brokerHadIt && broker.FirstDirty > state.FirstDirty
 	d.recorded = kept && !d.brokerHadIt && m.ID != 0 && m.Number >= state.Manifest
 	// The checkpoints lag the state, unless that is lost, or the log has been replaced by an older copy of itself.
 	var checkpointed int64
@@ -85,7 +90,7 @@ func (d *Dir) ReadState() (err error) {
 			d.manifest.Note(false, manifest.Start(st.LogStartOffset, st.Offloaded))
 		}
 	}
-	d.asRead = [...]int64{m.Number, st.LogStartOffset, st.KnownGaps, st.Truncations}
+	d.asRead = [...]int64{m.Number, st.LogStartOffset, st.KnownGaps, st.Truncations, int64(len(m.Swap))}
 	st.DurableEnd = max(st.DurableEnd, checkpointed)
 	if st.Clean != nil && st.Clean.EndOffset < checkpointed {
 		st.Clean = nil
@@ -101,6 +106,21 @@ func (d *Dir) isUndoneRoll(m *manifest.Manifest) bool {
 	}
 	exists, err := d.has(layout.LogName(m.End()))
 	return err == nil && !exists
+}
+
+// wasShipped reports whether a log without a state and a manifest has lost these files after a shipment. If not, it
+// was copied from a broker.
+func (d *Dir) wasShipped(checkpointed checkpoint.State) bool {
+	if !d.Ships {
+		return false
+	}
+	if d.HasCopy != nil {
+		if has, known := d.HasCopy(); known {
+			return has
+		}
+	}
+	claimed, err := d.has(layout.RemoteStateName)
+	return claimed || err != nil || checkpointed.RecoveryPoint > 0 && checkpointed.RecoveryPoint < UnknownOffset
 }
 
 // inBrokersDirectory reports whether a broker can have loaded the log.

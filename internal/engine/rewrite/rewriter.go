@@ -220,6 +220,7 @@ func (w *Rewriter) newRound(v View, from, upper int64) (r compaction.Round, err 
 	r = compaction.Round{
 		Start: v.Start, Dir: w.files.Path, Segment: w.files.SegmentOptions(), Next: v.End, FirstUncleanable: upper,
 		SegmentBytes: o.SegmentBytes, IndexBytes: o.IndexBytes, DeleteRetention: o.DeleteRetention, Acquire: w.log.Acquire,
+		SkipManifest: true, // swap records it
 	}
 	first := cmp.Or(v.Set.Floor(from), v.Set.First())
 	for s := first; s != nil; s = v.Set.After(s.Base()) {

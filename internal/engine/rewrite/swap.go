@@ -192,6 +192,7 @@ func (w *Rewriter) finishSwap(g compaction.Group) error {
 	if err := w.files.FS.SyncDir(w.files.Path); err != nil {
 		return err
 	}
+	w.files.NoteRenamed(g.Bases)
 	return w.log.Dispose(marked, merged(g))
 }
 

@@ -73,6 +73,15 @@ func (f *OffsetsFile) Find(topic string, n int32) (offset int64, listed bool) {
 	return offset, listed
 }
 
+// AtZero returns an entry with the offset 0 for each partition of the file.
+func (f *OffsetsFile) AtZero() []OffsetEntry {
+	entries := slices.Clone(f.lines)
+	for i := range entries {
+		entries[i].Offset = 0
+	}
+	return entries
+}
+
 // Known returns false if the file's contents may differ from the results of Find, because the file is
 // damaged or a Write failed.
 func (f *OffsetsFile) Known() bool { return f.known }

@@ -24,6 +24,7 @@ const (
 	keyOffloaded      = "offloaded"
 	keyTruncations    = "truncations"
 	keyTruncatedTo    = "truncated-to"
+	keyCleanCRC       = "clean-crc"
 	keyManifest       = "manifest"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
@@ -115,6 +116,8 @@ type CleanClose struct {
 	EndOffset int64 // log end offset
 	Segment   int64 // base offset of the active segment
 	Size      int64 // size of the active segment's log file, in bytes
+	// LastCRC is 0, or the checksum of the last batch.
+	LastCRC uint32
 }
 
 type stateLine struct {
@@ -164,7 +167,9 @@ func ParseState(data []byte) (State, error) {
 
 func knownStateKey(key string) bool {
 	switch key {
-	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
+	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked,
+		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyDurableEnd,
+		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
 	return false
@@ -203,7 +208,7 @@ func stateOf(values map[string]int64) (State, error) {
 		return State{}, &CorruptError{Expected: "all of clean-end-offset, clean-segment and clean-size, or none"}
 	}
 	if hasEnd {
-		s.Clean = &CleanClose{EndOffset: end, Segment: segment, Size: size}
+		s.Clean = &CleanClose{EndOffset: end, Segment: segment, Size: size, LastCRC: uint32(values[keyCleanCRC])}
 	}
 	return s, nil
 }
@@ -258,11 +263,16 @@ func AppendState(dst []byte, s State) []byte {
 			stateLine{keyCleanEndOffset, number(s.Clean.EndOffset)},
 			stateLine{keyCleanSegment, number(s.Clean.Segment)},
 			stateLine{keyCleanSize, number(s.Clean.Size)})
+		addUnlessZero(keyCleanCRC, int64(s.Clean.LastCRC))
 	}
 	lines = append(lines, stateLine{keySequence, number(s.Sequence)}, stateLine{key: keyPadding})
 	padding := stateFileSize - len(stateLines().Encode(nil, lines)) - crcLineLen
 	if padding < 0 && s.TruncatedTo != 0 { // only with offsets near the maximum; 0 is the safe value
 		s.TruncatedTo = 0
+		return AppendState(dst, s)
+	}
+	if padding < 0 && s.Clean != nil && s.Clean.LastCRC != 0 {
+		s.Clean = &CleanClose{EndOffset: s.Clean.EndOffset, Segment: s.Clean.Segment, Size: s.Clean.Size}
 		return AppendState(dst, s)
 	}
 	lines[len(lines)-1].value = strings.Repeat(".", padding)

@@ -21,7 +21,7 @@ const (
 	// reserve is how many zero bytes follow the last line at least, so that a removal can be recorded on a
 	// full disk. The file grows in steps of `block`.
 	reserve, block = 1024, 4096
-	// slack is how many outdated edits the file may have, beyond one for each current one.
+	// slack is how many outdated edits the file may have, beyond one for every two current ones.
 	slack    = 256
 	maxBytes = 1 << 30
 	sumBytes = len(" 00000000\n")
@@ -159,7 +159,7 @@ func (f *File) Flush() error {
 	}
 	m := f.Manifest()
 	err := errReplace
-	if long := f.edits > 2*(len(m.Segments)+len(m.Changes))+slack; !long && (f.used > 0 || !f.owed) {
+	if long := f.edits > (len(m.Segments)+len(m.Changes))*3/2+slack; !long && (f.used > 0 || !f.owed) {
 		err = f.extend()
 	}
 	if err == errReplace {

@@ -88,14 +88,14 @@ func TestTheFormatPageHasAValidExample(t *testing.T) {
 	require.NoError(t, err)
 	_, example, _ := strings.Cut(string(page), "```text\n")
 	example, _, _ = strings.Cut(example, "```")
-	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{{0, 2391, 2400, 20114}}, Changes: []Change{{Rewritten, 2, 0, 2400, false}}}
+	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{sealed(0, 2391, 2400, 20114)}, Changes: []Change{{Rewritten, 2, 0, 2400, false}}}
 	require.Equal(t, want, copyOf(read(t, diskWith(t, example)).Manifest()))
 
 	f := read(t, crashfs.New(crashfs.Options{}))
 	f.Note(false, edit(opLog, want.ID, 1), Start(0, false))
 	require.NoError(t, f.Flush())
-	record(t, f, List(Segment{0, 1200, 1200, 1048511}))
-	record(t, f, List(Segment{1200, 2400, 2400, 1048490}))
+	record(t, f, List(sealed(0, 1200, 1200, 1048511)))
+	record(t, f, List(sealed(1200, 2400, 2400, 1048490)))
 	record(t, f, Swap(want.Segments[0]), f.Manifest().Change(Rewritten, 0, 2400))
 	record(t, f, Swapped(true))
 	lines, _ := content(t, f)
@@ -110,7 +110,7 @@ func TestFlushAppendsInPlace(t *testing.T) {
 	require.NoError(t, f.Flush())
 	require.Empty(t, ops)
 
-	f.Note(false, List(Segment{0, 10, 10, AnySize}))
+	f.Note(false, List(sealed(0, 10, 10, AnySize)))
 	require.NoError(t, f.Flush())
 	require.Equal(t, []crashfs.Kind{crashfs.Write}, ops, "a roll costs no fsync")
 
@@ -124,7 +124,7 @@ func TestFlushAppendsInPlace(t *testing.T) {
 	require.Equal(t, text("log 7 1; start", "segment 0 10 10 -1", "rewritten 2 0 10"), lines)
 
 	for base := int64(10); base < 3000; base += 10 {
-		record(t, f, List(Segment{base, base + 10, base + 10, 1 << 20}))
+		record(t, f, List(sealed(base, base+10, base+10, 1<<20)))
 		_, zeros := content(t, f)
 		require.GreaterOrEqual(t, zeros, 1024)
 	}
@@ -198,7 +198,7 @@ var flushes = map[string]func(*testing.T, vfs.FS) (*File, []Edit){
 	"grow": func(t *testing.T, disk vfs.FS) (*File, []Edit) {
 		edits := []Edit{edit(Rewritten, 2, 0, 9)}
 		for base := int64(1e15); len(edits) < 70; base++ {
-			edits = append(edits, List(Segment{base, base + 1, base + 1, 1 << 30}))
+			edits = append(edits, List(sealed(base, base+1, base+1, 1<<30)))
 		}
 		return begun(t, disk), edits
 	},

@@ -18,7 +18,31 @@ type Range = segment.OffsetRange
 
 // Segment is a sealed segment. Its batches end at End, and the next segment begins at Next. The offsets
 // [End, Next) are a recorded gap.
-type Segment struct{ Base, End, Next, Size int64 }
+type Segment struct {
+	Base, End, Next, Size int64
+	Content
+	// Changed is 0, or the vfs.ChangeTime at which the file had this content. It saves reading the file.
+	Changed int64
+}
+
+// Content tells the versions of a segment apart, together with its Size and End. It has the checksums of the first
+// and the last batch, and the position of the last. A compaction that keeps the last batch changes the size, and
+// a merge or a truncation changes the last batch.
+type Content struct {
+	First, Last uint32
+	Position    int64
+}
+
+// Known is false for an empty segment, a damaged one, and one that version 0.5.0 has listed.
+func (c Content) Known() bool { return c != Content{} }
+
+func (s Segment) args() Args {
+	return Args{s.Base, s.End, s.Next, s.Size, int64(s.First), int64(s.Last), s.Position, s.Changed}
+}
+
+func (a Args) segment() Segment {
+	return Segment{a[0], a[1], a[2], a[3], Content{uint32(a[4]), uint32(a[5]), a[6]}, a[7]}
+}
 
 // AnySize is the Size of a segment whose file is being fetched or repaired, or is lost.
 const AnySize = -1
@@ -88,6 +112,14 @@ func (m *Manifest) overlapping(r Range) (i, j int) {
 func (m *Manifest) Within(r Range) []Segment {
 	i, j := m.overlapping(r)
 	return m.Segments[i:j]
+}
+
+// At returns the segment with a base offset.
+func (m *Manifest) At(base int64) (_ Segment, listed bool) {
+	if found := m.Within(Range{First: base, Next: base + 1}); len(found) > 0 && found[0].Base == base {
+		return found[0], true
+	}
+	return Segment{}, false
 }
 
 // Explain returns the parts of r that the log had at the point `since` and must still have. The result
@@ -217,7 +249,7 @@ const (
 	opLog     Op = "log"     // id, number, rebuilt, shipped
 	opStart   Op = "start"   // offset, offloaded
 	opDeleted Op = "deleted" // offset
-	opSegment Op = "segment" // base, end, next, size
+	opSegment Op = "segment" // the fields of Segment
 	opUnlist  Op = "unlist"  // offset
 	opSwap    Op = "swap"    // as opSegment
 	opSwapped Op = "swapped" // 1 if the swap has happened
@@ -228,8 +260,11 @@ const (
 // Edit is one step from a manifest to the next.
 type Edit struct {
 	Op   Op
-	Args [4]int64
+	Args Args
 }
+
+// Args are the numbers of an Edit. Version 0.5.0 reads only the first four.
+type Args [8]int64
 
 func edit(op Op, args ...int64) Edit {
 	e := Edit{Op: op}
@@ -256,13 +291,13 @@ func Start(offset int64, offloaded bool) Edit { return edit(opStart, offset, fla
 func Delete(offset int64) Edit { return edit(opDeleted, offset) }
 
 // List records a segment, in place of those that have any of its offsets.
-func List(s Segment) Edit { return edit(opSegment, s.Base, s.End, s.Next, s.Size) }
+func List(s Segment) Edit { return Edit{opSegment, s.args()} }
 
 // Unlist forgets the segments that reach beyond an offset.
 func Unlist(offset int64) Edit { return edit(opUnlist, offset) }
 
 // Swap announces a segment that is about to replace others. Swapped follows.
-func Swap(s Segment) Edit { return edit(opSwap, s.Base, s.End, s.Next, s.Size) }
+func Swap(s Segment) Edit { return Edit{opSwap, s.args()} }
 
 // Swapped lists the announced segments, or discards them.
 func Swapped(happened bool) Edit { return edit(opSwapped, flag(happened)) }
@@ -306,11 +341,11 @@ func (m *Manifest) apply(e Edit) bool {
 	case opDeleted:
 		m.Deleted = a[0]
 	case opSegment:
-		m.list(Segment{a[0], a[1], a[2], a[3]})
+		m.list(a.segment())
 	case opUnlist:
 		m.unlist(a[0])
 	case opSwap:
-		m.Swap = append(m.Swap, Segment{a[0], a[1], a[2], a[3]})
+		m.Swap = append(m.Swap, a.segment())
 	case opSwapped:
 		for _, s := range m.Swap[:len(m.Swap)*int(a[0]&1)] {
 			m.list(s)

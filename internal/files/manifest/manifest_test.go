@@ -68,18 +68,18 @@ func TestExplain(t *testing.T) {
 		changed bool
 	}{
 		"nothing is recorded":      {nil, first, spans(10, 20), false},
-		"a listed segment":         {[]Edit{List(Segment{10, 20, 20, 500})}, first, spans(10, 20), false},
-		"a segment of any size":    {[]Edit{List(Segment{10, 20, 20, AnySize})}, first, spans(10, 20), false},
+		"a listed segment":         {[]Edit{List(sealed(10, 20, 20, 500))}, first, spans(10, 20), false},
+		"a segment of any size":    {[]Edit{List(sealed(10, 20, 20, AnySize))}, first, spans(10, 20), false},
 		"just above the start":     {[]Edit{Start(10, false)}, first, spans(10, 20), false},
 		"partly below the start":   {[]Edit{Start(14, false)}, first, spans(14, 20), false},
 		"below the start":          {[]Edit{Start(20, false)}, first, nil, false},
 		"offloaded":                {[]Edit{Start(30, true)}, first, nil, false},
-		"a gap":                    {[]Edit{List(Segment{0, 10, 20, 500})}, first, nil, false},
-		"a segment between gaps":   {[]Edit{List(Segment{0, 8, 12, 500}), List(Segment{12, 17, 25, 500})}, first, spans(12, 17), false},
-		"a gap that was filled":    {[]Edit{List(Segment{0, 10, 20, 500}), List(Segment{0, 20, 20, 900})}, first, spans(10, 20), false},
-		"a gap of a pending swap":  {[]Edit{Swap(Segment{0, 10, 20, 500})}, first, spans(10, 20), false},
-		"a gap of an undone swap":  {[]Edit{Swap(Segment{0, 10, 20, 500}), Swapped(false)}, first, spans(10, 20), false},
-		"a gap of a finished swap": {[]Edit{Swap(Segment{0, 10, 20, 500}), Swapped(true)}, first, nil, false},
+		"a gap":                    {[]Edit{List(sealed(0, 10, 20, 500))}, first, nil, false},
+		"a segment between gaps":   {[]Edit{List(sealed(0, 8, 12, 500)), List(sealed(12, 17, 25, 500))}, first, spans(12, 17), false},
+		"a gap that was filled":    {[]Edit{List(sealed(0, 10, 20, 500)), List(sealed(0, 20, 20, 900))}, first, spans(10, 20), false},
+		"a gap of a pending swap":  {[]Edit{Swap(sealed(0, 10, 20, 500))}, first, spans(10, 20), false},
+		"a gap of an undone swap":  {[]Edit{Swap(sealed(0, 10, 20, 500)), Swapped(false)}, first, spans(10, 20), false},
+		"a gap of a finished swap": {[]Edit{Swap(sealed(0, 10, 20, 500)), Swapped(true)}, first, nil, false},
 
 		"a later rewrite":           {[]Edit{edit(Rewritten, 2, 12, 15)}, first, spans(10, 12, 15, 20), true},
 		"an earlier rewrite":        {[]Edit{edit(Rewritten, 2, 12, 15)}, second, spans(10, 20), false},
@@ -98,7 +98,7 @@ func TestExplain(t *testing.T) {
 		"a broker":                 {[]Edit{edit(Adopted, 2, 15)}, first, spans(10, 15), true},
 		"an open without a store":  {[]Edit{edit(Resumed, 900, 10, 1)}, first, spans(10, 20), false},
 		"a conflict":               {[]Edit{edit(Conflict, 2, 10, 20)}, first, spans(10, 20), false},
-		"each kind removes a part": {[]Edit{Start(11, false), List(Segment{0, 12, 13, 9}), edit(Rewritten, 2, 14, 16), edit(Truncated, 3, 18, 1)}, first, spans(11, 12, 13, 14, 16, 18), true},
+		"each kind removes a part": {[]Edit{Start(11, false), List(sealed(0, 12, 13, 9)), edit(Rewritten, 2, 14, 16), edit(Truncated, 3, 18, 1)}, first, spans(11, 12, 13, 14, 16, 18), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			lost, changed := built(c.edits...).Explain(c.since, span(10, 20))
@@ -206,8 +206,8 @@ func TestFollows(t *testing.T) {
 }
 
 func TestWhatAnEditDoes(t *testing.T) {
-	a, b, c := Segment{0, 10, 10, 100}, Segment{10, 18, 20, 200}, Segment{20, 30, 30, 300}
-	joined := Segment{0, 17, 20, 150}
+	a, b, c := sealed(0, 10, 10, 100), sealed(10, 18, 20, 200), sealed(20, 30, 30, 300)
+	joined := sealed(0, 17, 20, 150)
 	for name, x := range map[string]struct {
 		edits    []Edit
 		segments []Segment
@@ -238,7 +238,7 @@ func TestWhatAnEditDoes(t *testing.T) {
 // randomEdit returns any edit but Begin, whether or not a log would make it.
 func randomEdit(r *rand.Rand, m *Manifest) Edit {
 	offset := m.Start + r.Int64N(max(0, m.End()-m.Start)+20)
-	s := Segment{offset, offset + r.Int64N(10), offset + 9, r.Int64N(50) - 1}
+	s := sealed(offset, offset+r.Int64N(10), offset+9, r.Int64N(50)-1)
 	switch r.IntN(16) {
 	case 0:
 		return Start(max(0, m.Start+r.Int64N(12)-3), r.IntN(2) == 0)
@@ -261,7 +261,7 @@ func randomEdit(r *rand.Rand, m *Manifest) Edit {
 	case 9, 10, 11, 12:
 		return m.Change([]Op{Rewritten, Rewritten, Lost, Adopted, Conflict}[r.IntN(5)], s.Base, s.Next)
 	}
-	return List(Segment{m.End(), m.End() + 9 + r.Int64N(2), m.End() + 10, s.Size})
+	return List(sealed(m.End(), m.End()+9+r.Int64N(2), m.End()+10, s.Size))
 }
 
 func TestEditsBuildTheSameManifest(t *testing.T) {
@@ -287,4 +287,9 @@ func TestAnEditChangesNoSharedManifest(t *testing.T) {
 	for m, want := range shared {
 		require.Equal(t, want, copyOf(m))
 	}
+}
+
+// sealed returns a segment as version 0.5.0 lists it.
+func sealed(base, end, next, size int64) Segment {
+	return Segment{Base: base, End: end, Next: next, Size: size}
 }

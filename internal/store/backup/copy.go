@@ -25,6 +25,9 @@ type Copy struct {
 	Folder
 }
 
+// HasRecords reports whether c, which may be nil, is a log that was appended to.
+func (c *Copy) HasRecords() bool { return c != nil && c.Log != nil && c.Log.End > 0 }
+
 // copyOf returns the copy of the folder dir, or nil if s has no such folder. It also returns nil if the
 // directory was restored to an earlier point and has not shipped since. In that case, s describes files that
 // the directory has abandoned.

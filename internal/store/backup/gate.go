@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog/internal/files/layout"
@@ -55,12 +54,14 @@ func (f *Folder) Segments() (all []StoredSegment) {
 }
 
 // gate is the check that every point passes before any of its bytes are uploaded.
-func (s *shipment) gate() (refusals error) {
+func (s *shipment) gate() error {
+	var refused []*RefusedError
+	s.Exceptions = Exceptions{}
 	for i := range s.Folders {
 		captured := &s.Folders[i]
 		stored := s.state.Folders[captured.Path]
-		if len(captured.Missing) > 0 && s.Refused == nil {
-			s.Incomplete = append(s.Incomplete, filepath.Base(s.nameOf(captured.Path)))
+		if s.Refused == nil {
+			s.noteExceptions(stored, captured)
 		}
 		if captured.Grown || captured.Log == nil || stored == nil || stored.Log == nil || s.state.Claim.Earlier {
 			continue
@@ -77,16 +78,19 @@ func (s *shipment) gate() (refusals error) {
 		}
 		if err != nil {
 			return err
-		} else if refusal.Offsets == (manifest.Range{}) && refusal.Damage == nil {
-			continue
+		} else if refusal.Offsets != (manifest.Range{}) || refusal.Damage != nil {
+			refused = append(refused, refusal)
 		}
-		if s.Refused == nil {
-			return fmt.Errorf("%s is not backed up: %w; repair it with --remote URL, which fetches from this store, or restore this store and back up to an empty one", s.nameOf(captured.Path), refusal)
-		}
-		s.Refused(refusal)
-		refusals = fmt.Errorf("%w: %v", ErrChanged, refusal)
 	}
-	return refusals
+	if len(refused) == 0 {
+		return nil
+	} else if s.Refused == nil {
+		return s.leaveOut(refused)
+	}
+	for _, refusal := range refused {
+		s.Refused(refusal)
+	}
+	return fmt.Errorf("%w: %v", ErrChanged, refused[0])
 }
 
 func (s *shipment) nameOf(dir string) string {
@@ -108,6 +112,7 @@ func (s *shipment) firstLoss(stored *Folder, captured *FolderCapture, items []*i
 		it := byName[name]
 		switch {
 		case old.Size == 0, it == nil && old.Next <= captured.Log.LocalStart && captured.Remote.Covers(max(old.First, captured.Log.Start), old.Next):
+		case slices.Contains(captured.kept, name):
 		case it != nil && it.ID != nil && it.ID == s.local[captured.Path][name].ID && old.Size <= it.Size:
 		case permits(old.Range), s.state.salvaged && follows(stored.Log, captured) && old.Next <= captured.Log.End: // see salvage
 		case it == nil:
@@ -161,6 +166,12 @@ func follows(stored *Log, captured *FolderCapture) bool {
 	return ok
 }
 
+// replaces reports whether the captured log is a new one that may take the place of the stored log. A directory that
+// makes only single backups cannot know when a store has learned of a deletion.
+func replaces(stored *Log, captured *FolderCapture, fetchable bool) bool {
+	return captured.Manifest.ID != stored.Manifest && (captured.Replaces || !fetchable && !captured.Manifest.Rebuilt)
+}
+
 // permission returns a function that reports whether the captured log has recorded a removal that lets it drop or
 // change a stored segment. `fetchable` says that the log can take lost records back from this store.
 func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manifest.Range) bool {
@@ -169,8 +180,7 @@ func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manif
 	if fetchable {
 		lost = slices.Concat(lost, m.Ranges(manifest.Lost))
 	}
-	// A directory that makes only single backups cannot know when a store has learned of a deletion.
-	replaces := m.ID != point.ID && (captured.Replaces || !fetchable && !m.Rebuilt)
+	replaces := replaces(stored, captured, fetchable)
 	follows := follows(stored, captured)
 	return func(r manifest.Range) bool {
 		switch {

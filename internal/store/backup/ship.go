@@ -374,6 +374,7 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 		}
 		if folder != nil && !captured.Grown {
 			c.Removed = absent(folder.Files, captured.Files, func(s Source) string { return s.Name })
+			c.Removed = slices.DeleteFunc(c.Removed, func(name string) bool { return slices.Contains(captured.kept, name) })
 		}
 		if !captured.Grown {
 			revives, err := s.diffRemote(&c, captured)

@@ -67,6 +67,8 @@ type FolderCapture struct {
 	Missing  []manifest.Range
 	// Replaces is true if the directory has recorded the deletion of an earlier log of this name.
 	Replaces bool
+
+	kept []string // the stored segments that the point keeps, although Files lacks them
 }
 
 // Source is the first Size bytes of a local file.

@@ -52,8 +52,8 @@ type Config struct {
 // Writer adds entries to the history in a store. One goroutine calls Ship, a second goroutine may call
 // Tidy, and any goroutine may call Preload.
 type Writer struct {
-	// Incomplete names the logs that Once has found to have lost records.
-	Incomplete []string
+	// Exceptions is set by Once.
+	Exceptions
 
 	Config
 	*client

@@ -23,7 +23,7 @@ func (l *Log) Damaged(base, next int64, damaged []Bytes) (covered int64, err err
 		switch {
 		case s.First != base, s.tiered && (s.Next != next || s.valid < next):
 		case s.tiered:
-			if err := l.whole(s); !isBadCopy(err) {
+			if err := l.whole(s, corrupt); !isBadCopy(err) {
 				return s.Size, err
 			}
 		default:
@@ -62,7 +62,7 @@ func (l *Log) patch(s source, damaged []Bytes) (covered int64, err error) {
 	return covered, l.replace(p.name, info.ModTime().UnixNano(), func(to io.WriterAt) error {
 		defer closeLocal() // as in splice
 		return p.write(to)
-	})
+	}, func(next vfs.File) error { return l.keep(s.First, next, damaged) })
 }
 
 // patching compares a damaged file with its last shipped version, which may be shorter, or may be older than

@@ -27,13 +27,14 @@ func baseAt(found logfiles.Segments, i int) int64 {
 
 func isBadCopy(err error) bool { return errors.As(err, new(*backup.DamageError)) }
 
-func (l *Log) download(name string, f backup.File) error {
-	if f.Size == 0 {
-		return l.replace(name, f.Modified, func(io.WriterAt) error { return nil })
-	}
+// download is replace with the content of a stored file.
+func (l *Log) download(name string, f backup.File, ready func(vfs.File) error) error {
 	return l.replace(name, f.Modified, func(to io.WriterAt) error {
+		if f.Size == 0 {
+			return nil
+		}
 		return copyRange(to, 0, l.Store.Open(l.Ctx, name, f), 0, f.Size)
-	})
+	}, ready)
 }
 
 // copyRange copies `size` bytes from the position `at` of `from` to the position `position` of `to`.
@@ -55,18 +56,22 @@ type discard struct{}
 
 func (discard) WriteAt(b []byte, _ int64) (int, error) { return len(b), nil }
 
-// replace durably gives a file the content that the function `fill` writes. modified is in nanoseconds.
-func (l *Log) replace(name string, modified int64, fill func(io.WriterAt) error) error {
+// replace durably gives a file the content that the function `fill` writes. modified is in nanoseconds. The
+// function `ready`, if not nil, gets the new file while the old one is still in place.
+func (l *Log) replace(name string, modified int64, fill func(io.WriterAt) error, ready func(vfs.File) error) error {
 	if l.DryRun {
 		return fill(discard{})
 	}
 	fsys, temporary := l.Files.FS, l.path(layout.SpareLogName) // the next open removes such a file
-	f, err := fsys.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := fsys.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}
 	if err = fill(f); err == nil {
 		err = f.Sync()
+	}
+	if err == nil && ready != nil {
+		err = ready(f)
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		_ = fsys.SetModTime(temporary, time.Unix(0, modified)) // it matters only for records without timestamps

@@ -25,9 +25,10 @@ import (
 type cause int
 
 const (
-	absent   cause = iota
-	corrupt        // other bytes may be in their place
-	repaired       // a repair has removed them
+	absent     cause = iota
+	corrupt          // other bytes may be in their place
+	repaired         // a repair has removed them
+	unrecorded       // a repair may have removed them before the manifest was rebuilt
 )
 
 // fill fetches the stored batches with the offsets r.
@@ -37,7 +38,7 @@ func (l *Log) fill(sources []source, r manifest.Range, why cause) error {
 		for _, r := range todo {
 			from, to, known := max(r.First, s.First), min(r.Next, s.Next, s.valid), len(l.Fetched)
 			if s.First == s.Next && from == to && r.Next == math.MaxInt64 && to > l.floor(to) { // the empty active segment
-				return l.whole(s)
+				return l.whole(s, absent)
 			}
 			for ; from < to; from = l.after(from) {
 				if err := l.fillSegment(s, manifest.Range{First: from, Next: min(to, l.after(from))}, why); err != nil && !isBadCopy(err) {
@@ -79,14 +80,12 @@ func (l *Log) fillSegment(s source, r manifest.Range, why cause) error {
 	if base < 0 || base < s.First && l.DryRun {
 		base, r = s.First, manifest.Range{First: s.First, Next: min(s.Next, s.valid, l.after(r.First))}
 		if r.Next == s.Next && (s.Size > 0 || l.Copy != nil && s.Next <= l.Copy.Log.KnownGaps) {
-			if err := l.prepare(s, base, s.Size, why); err != nil {
-				return err
-			} else if err := l.whole(s); !isBadCopy(err) {
+			if err := l.whole(s, why); !isBadCopy(err) {
 				return err
 			}
 		}
 	}
-	if has, err := l.hasAll(s, base, why == corrupt); has || err != nil {
+	if has, err := l.hasAll(s, base, why != unrecorded); has || err != nil {
 		return err
 	}
 	runs, err := l.runsOf(s, base, r)
@@ -122,11 +121,10 @@ func (l *Log) hasAll(s source, base int64, suspect bool) (bool, error) {
 }
 
 // whole downloads a segment.
-func (l *Log) whole(s source) error {
-	err := l.removeDerived(func(f layout.File) bool { return isIndex(f) && f.Base == s.First })
-	if err == nil {
-		err = l.download(layout.LogName(s.First), s.File)
-	}
+func (l *Log) whole(s source, why cause) error {
+	err := l.download(layout.LogName(s.First), s.File, func(next vfs.File) error {
+		return l.prepare(s, s.First, next, Bytes{To: math.MaxInt64}, why)
+	})
 	if err == nil {
 		l.noteFetched(s.First, s.Range)
 	}
@@ -229,16 +227,12 @@ func (l *Log) splice(s source, base int64, r run, why cause) error {
 	closeLocal := sync.OnceValue(local.Close)
 	defer closeLocal()
 	name, length, rest := layout.LogName(base), r.To-r.From, info.Size()-at.To
-	err = l.prepare(s, base, at.From+length+rest, why)
-	if err == nil {
-		err = l.removeDerived(func(f layout.File) bool { return isIndex(f) && f.Base == base })
-	}
-	if err == nil && !l.DryRun {
+	if !l.DryRun {
 		err = l.replace(name, info.ModTime().UnixNano(), func(to io.WriterAt) error {
 			defer closeLocal() // some file systems of Windows cannot replace an open file
 			return errors.Join(copyRange(to, 0, local, 0, at.From), copyRange(to, at.From+length, local, at.To, rest),
 				copyRange(to, at.From, l.Store.Open(l.Ctx, name, s.File), r.From, length))
-		})
+		}, func(next vfs.File) error { return l.prepare(s, base, next, at, why) })
 	}
 	if err == nil {
 		l.noteFetched(base, r.Range)
@@ -246,19 +240,41 @@ func (l *Log) splice(s source, base int64, r run, why cause) error {
 	return err
 }
 
-// prepare is called before the segment `base` gets batches of s, and the given size. Unless that restores the
-// segment as it was, the batches may be ones that a compaction or a repair has removed. What was derived from
-// their absence is then void.
-func (l *Log) prepare(s source, base, size int64, why cause) error {
+// prepare is called before the file `next`, which has batches of s in place of the bytes `replaced`, becomes the
+// segment `base`. Unless that restores the segment as it was, the batches may be ones that a compaction or a repair
+// has removed. What was derived from their absence is then void.
+func (l *Log) prepare(s source, base int64, next vfs.File, replaced Bytes, why cause) error {
+	if err := l.keep(base, next, []Bytes{replaced}); err != nil {
+		return err
+	}
+	if err := l.removeDerived(func(f layout.File) bool { return isIndex(f) && f.Base == base }); err != nil {
+		return err
+	}
 	r := manifest.Range{First: max(base, s.First), Next: min(s.Next, l.after(base))}
-	listed := l.Files.Manifest().Within(r)
-	if l.DryRun || why != repaired && base == s.First && (len(listed) == 0 || listed[0].Base == base && listed[0].Size == size) {
-		return nil
+	if why < repaired && base == s.First {
+		if restores, err := l.isListed(next, r); restores || err != nil {
+			return err
+		}
 	}
 	if err := l.Files.Changing(manifest.Rewritten, r, true); err != nil {
 		return err
 	}
 	return l.invalidateAfter(base, why)
+}
+
+// isListed reports whether the manifest lists the file for the offsets r, or nothing.
+func (l *Log) isListed(file vfs.File, r manifest.Range) (bool, error) {
+	listed := l.Files.Manifest().Within(r)
+	if len(listed) == 0 {
+		return true, nil
+	}
+	info, err := file.Stat()
+	if err != nil || listed[0].Base != r.First || listed[0].Size != info.Size() {
+		return false, err
+	} else if !listed[0].Content.Known() {
+		return listed[0].End <= r.Next, nil
+	}
+	return logfiles.HasContent(file, listed[0])
 }
 
 // invalidateAfter discards what was derived from the absence of batches in the segment `base`. For example, a
@@ -270,7 +286,12 @@ func (l *Log) invalidateAfter(base int64, why cause) error {
 	snapshots, err := producerstate.List(l.Files.FS, l.Files.Path)
 	if err == nil {
 		err = l.Files.ChangeState(func(st *checkpoint.State) {
-			st.FirstDirty, st.Packed, st.Producers = min(st.FirstDirty, base), min(st.Packed, base), st.Producers || len(snapshots) > 0
+			st.FirstDirty = min(st.FirstDirty, base)
+			st.Packed = min(st.Packed, base)
+			st.Producers = st.Producers || len(snapshots) > 0
+			if st.Clean != nil && st.Clean.Segment == base && why >= repaired { // the last batch may become another one
+				st.Clean = &checkpoint.CleanClose{EndOffset: st.Clean.EndOffset, Segment: base, Size: st.Clean.Size}
+			}
 		})
 	}
 	if err != nil {
@@ -278,6 +299,6 @@ func (l *Log) invalidateAfter(base int64, why cause) error {
 	}
 	first := l.after(-1)
 	return l.removeDerived(func(f layout.File) bool {
-		return f.Base > base && (f.Kind == layout.TxnIndex || f.Kind == layout.Snapshot && why == repaired && base >= first)
+		return f.Base > base && (f.Kind == layout.TxnIndex || f.Kind == layout.Snapshot && why >= repaired && base >= first)
 	})
 }

@@ -32,6 +32,8 @@ type Log struct {
 	// Names has the files that were fetched, wholly or in part, and Fetched has the offsets.
 	Names   []string
 	Fetched []manifest.Range
+	// Saved has the .cut files with the local bytes that were replaced.
+	Saved []string
 	// Rewound says that the end of the log was fetched, and that it may have had more records.
 	Rewound bool
 	// Overwritten says that Compare has found the case of manifest.Manifest.Overwrites.
@@ -104,12 +106,11 @@ func (l *Log) Fetch(found logfiles.Segments, end int64, damaged ...manifest.Rang
 		return err
 	}
 	m, sources, cleaned := l.Files.Manifest(), l.sources(), l.Files.State.FirstDirty
-	for _, base := range l.Files.Findings.Replaced {
-		if err := l.fetchListed(sources, base); err != nil {
-			return err
-		}
+	missing, err := l.replaceVersions(sources)
+	if err != nil {
+		return err
 	}
-	for i, r := range slices.Concat(damaged, l.Files.Findings.Missing) {
+	for i, r := range slices.Concat(damaged, missing) {
 		why := absent
 		if i < len(damaged) {
 			why = corrupt
@@ -119,10 +120,14 @@ func (l *Log) Fetch(found logfiles.Segments, end int64, damaged ...manifest.Rang
 		}
 	}
 	for _, r := range m.Ranges(manifest.Lost) {
+		why := repaired
+		if r.First == manifest.Anywhere {
+			why = unrecorded
+		}
 		if c := l.Copy; c != nil && r.First == manifest.Anywhere && c.Log.FirstDirty < cleaned {
 			r.First = cleaned // or the fetch would undo a compaction
 		}
-		if err := l.fill(sources, manifest.Range{First: r.First, Next: min(r.Next, end)}, repaired); err != nil {
+		if err := l.fill(sources, manifest.Range{First: r.First, Next: min(r.Next, end)}, why); err != nil {
 			return err
 		}
 	}
@@ -173,23 +178,58 @@ func (l *Log) adoptStart(found logfiles.Segments) error {
 	return l.Files.RecordStart(start)
 }
 
-// fetchListed replaces a segment by the stored version that the manifest lists, if there is one.
-func (l *Log) fetchListed(sources []source, base int64) error {
-	for _, listed := range l.Files.Manifest().Within(manifest.Range{First: base, Next: base + 1}) {
-		for _, s := range sources {
-			if s.First != base || s.Size != listed.Size || s.valid < listed.End {
-				continue
-			}
-			// The manifest may be the older of the two, and the local segment the result of a compaction.
-			if err := l.invalidateAfter(base, absent); err != nil {
-				return err
-			}
-			if err := l.whole(s); !isBadCopy(err) {
-				return err
-			}
+// replaceVersions replaces each segment that is another version than the recorded one, if the store has all its
+// offsets. It returns the offsets that may be missing afterwards.
+func (l *Log) replaceVersions(sources []source) (missing []manifest.Range, err error) {
+	f := l.Files
+	missing = slices.Clone(f.Findings.Missing)
+	others := f.ReplacedOffsets()
+	for _, r := range missing { // only the copy tells a shorter version from a segment that has lost its end
+		listed, _ := f.Manifest().At(l.floor(r.First))
+		i := slices.IndexFunc(sources, func(s source) bool { return s.First == listed.Base && s.Size == listed.Size })
+		if i < 0 || r.First >= listed.End || slices.Contains(f.Findings.Replaced, listed.Base) {
+			continue
+		}
+		if differs, err := l.differs(sources[i].StoredSegment, false); err != nil {
+			return nil, err
+		} else if differs {
+			others = append(others, manifest.Range{First: listed.Base, Next: listed.Next})
 		}
 	}
-	return nil
+	for _, r := range others {
+		stored, err := l.replaceVersion(sources, r)
+		if err != nil {
+			return nil, err
+		}
+		// Stored batches must not complete a version that stays.
+		missing = manifest.Without(missing, r)
+		if stored.Next > 0 {
+			missing = append(missing, manifest.Without([]manifest.Range{r}, stored)...)
+		}
+	}
+	return missing, nil
+}
+
+// replaceVersion replaces the segment with the offsets r. It returns the offsets of the stored segment that it has
+// used, if any.
+func (l *Log) replaceVersion(sources []source, r manifest.Range) (manifest.Range, error) {
+	for _, s := range sources {
+		reach := s.Next
+		if !s.tiered {
+			reach = l.Copy.Log.End
+		}
+		if s.First != r.First || min(reach, s.valid) < max(r.Next, s.Next) {
+			continue
+		}
+		// The manifest may be the older of the two, and the local segment the result of a compaction.
+		if err := l.invalidateAfter(r.First, absent); err != nil {
+			return manifest.Range{}, err
+		}
+		if err := l.whole(s, absent); !isBadCopy(err) {
+			return s.Range, err
+		}
+	}
+	return manifest.Range{}, nil
 }
 
 // rewind prepares for a fetch of the log's end, if the lost end may have had more records than the copy.

@@ -42,7 +42,7 @@ func (l *Log) seed(start int64, state checkpoint.State) error {
 		if f, _ := layout.ParseFile(name); f.Kind == layout.Log {
 			continue
 		}
-		if err := l.download(name, l.Copy.Files[name]); err != nil {
+		if err := l.download(name, l.Copy.Files[name], nil); err != nil {
 			return err
 		}
 	}

@@ -231,7 +231,7 @@ func (n *node) copyInto(copies map[*node]*node) *node {
 	if c := copies[n]; c != nil {
 		return c
 	}
-	c := &node{mode: n.mode, modified: n.modified, linked: n.linked,
+	c := &node{mode: n.mode, modified: n.modified, changed: n.changed, linked: n.linked,
 		content: n.content, stored: n.stored, forgot: n.forgot, peak: n.peak}
 	copies[n] = c
 	if n.mode.IsDir() {

@@ -142,6 +142,7 @@ func (f *FS) editLocked(n *node, edit func()) {
 	f.mu.used += (n.content.blocks - blocks) * pageSize
 	n.peak = max(n.peak, n.content.size)
 	n.modified = f.options.Now()
+	n.touch()
 }
 
 // Truncate implements vfs.File. It needs no space.

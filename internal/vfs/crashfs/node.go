@@ -5,7 +5,10 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // nodeBytes is the disk space that a file or directory uses in addition to its content.
@@ -15,6 +18,7 @@ const nodeBytes = pageSize
 type node struct {
 	mode     fs.FileMode
 	modified time.Time
+	changed  vfs.Changed
 	linked   bool // whether the node has a name in the running system
 	users    int  // the number of open files, mappings and locks
 
@@ -42,7 +46,7 @@ func dirMode(perm fs.FileMode) fs.FileMode { return fs.ModeDir | perm.Perm() }
 func (n *node) bytes() int64 { return nodeBytes + n.content.blocks*pageSize }
 
 func (n *node) info(name string) fs.FileInfo {
-	return fileInfo{name: name, size: n.content.size, mode: n.mode, modified: n.modified}
+	return fileInfo{name: name, size: n.content.size, mode: n.mode, modified: n.modified, changed: n.changed}
 }
 
 // fileInfo implements fs.FileInfo. fs.FileInfoToDirEntry provides the fs.DirEntry.
@@ -51,6 +55,7 @@ type fileInfo struct {
 	size     int64
 	mode     fs.FileMode
 	modified time.Time
+	changed  vfs.Changed
 }
 
 func (i fileInfo) Name() string       { return i.name }
@@ -58,7 +63,7 @@ func (i fileInfo) Size() int64        { return i.size }
 func (i fileInfo) Mode() fs.FileMode  { return i.mode }
 func (i fileInfo) ModTime() time.Time { return i.modified }
 func (i fileInfo) IsDir() bool        { return i.mode.IsDir() }
-func (i fileInfo) Sys() any           { return nil }
+func (i fileInfo) Sys() any           { return i.changed }
 
 // entry is a name in a directory.
 type entry struct {
@@ -276,3 +281,9 @@ type bootInfo struct {
 }
 
 func (i bootInfo) CacheID() string { return fmt.Sprintf("%016x", i.boot) }
+
+var changes atomic.Int64
+
+// touch gives the node a later change time than any other has. All times have the same number of digits, so that
+// a file that stores them has the same size in each run.
+func (n *node) touch() { n.changed = vfs.Changed(1e18 + changes.Add(1)) }

@@ -83,7 +83,7 @@ func (s State) FS() *FS {
 
 // build returns a copy of the durable state of n and of all nodes below n.
 func (v view) build(n *node, built map[*node]*node) *node {
-	c := &node{mode: n.mode, modified: n.modified, linked: true, content: n.stored}
+	c := &node{mode: n.mode, modified: n.modified, changed: n.changed, linked: true, content: n.stored}
 	built[n] = c
 	if n.mode.IsDir() {
 		c.names = make(map[string]*node, len(v.names(n)))

@@ -133,7 +133,7 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 }
 
 func losesRecords(r seglog.RepairReport) bool {
-	return len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next || r.Filled.First < r.Filled.Next ||
+	return len(r.Gaps)+len(r.Replaced) > 0 || r.Missing.First < r.Missing.Next || r.Filled.First < r.Filled.Next ||
 		slices.ContainsFunc(r.Removed, func(d seglog.DamagedRange) bool { return d.Kind != "zero_tail" || r.Damage > 0 })
 }
 
@@ -176,6 +176,13 @@ func (o *repairOptions) print(r seglog.RepairReport) error {
 	o.app.LogHeading(o.partition)
 	for _, name := range r.Downloaded {
 		out.Linef("%s %s by its copy in the remote store", name, o.word("was replaced", "would be replaced"))
+	}
+	for _, name := range r.Saved {
+		out.Linef("the replaced bytes are saved as %s", name)
+	}
+	for _, m := range r.Replaced {
+		out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("%s is another version of the segment, and %s: %v may be lost or outdated",
+			layout.LogName(m.First), o.word("is accepted", "would be accepted"), m)))
 	}
 	for _, m := range r.Mended {
 		out.Linef("%s: position %d: only the length is wrong; the batch %s", m.File, m.Position, o.word("is kept", "would be kept"))
@@ -277,6 +284,9 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 			return err
 		}
 	}
+	for _, m := range r.Replaced {
+		out.Emit(o.app.LogObject("replaced", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1))
+	}
 	if r.UnshippedLost {
 		out.Emit(o.app.LogObject("unshipped_lost", o.partition).Int("end_offset", r.End))
 	}
@@ -289,7 +299,7 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 	for _, group := range []struct {
 		kind  string
 		names []string
-	}{{"downloaded", r.Downloaded}, {"rebuilt", r.Rebuilt}, {"set_aside", r.SetAside}} {
+	}{{"downloaded", r.Downloaded}, {"saved", r.Saved}, {"rebuilt", r.Rebuilt}, {"set_aside", r.SetAside}} {
 		for _, name := range group.names {
 			if err := out.Emit(o.app.LogObject(group.kind, o.partition).Text("file", name)); err != nil {
 				return err

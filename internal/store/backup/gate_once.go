@@ -1,0 +1,89 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
+)
+
+// This file has what the gate does only for a one-time backup, which cannot fetch or take a partition offline.
+
+// Exceptions names the logs that a one-time backup has not simply continued.
+type Exceptions struct {
+	// Incomplete logs have lost records. Recreated logs have taken the place of another log of their name.
+	Incomplete, Recreated []string
+	// Refusal says why logs were left out, or is nil.
+	Refusal error
+}
+
+// noteExceptions looks at a log before the gate does. `stored` may be nil.
+func (s *shipment) noteExceptions(stored *Folder, captured *FolderCapture) {
+	name := filepath.Base(s.nameOf(captured.Path))
+	if len(captured.Missing) > 0 {
+		s.Incomplete = append(s.Incomplete, name)
+	}
+	if captured.Manifest == nil || stored == nil || stored.Log == nil || s.state.Claim.Owner != "" {
+		return
+	}
+	if replaces(stored.Log, captured, false) {
+		s.Recreated = append(s.Recreated, name)
+	} else {
+		keepFirstSegments(stored, captured)
+	}
+}
+
+// keepFirstSegments makes the point keep the stored segments that the log lacks at its start, as after they were
+// archived by hand. They must reach up to the local ones.
+func keepFirstSegments(stored *Folder, captured *FolderCapture) {
+	m, point := captured.Manifest, stored.Log.Point()
+	head := manifest.Range{First: max(m.Start, stored.Log.Start), Next: captured.Log.Start}
+	unchanged := head
+	if captured.Log.FirstDirty > 0 { // a later compaction may have removed the tombstones for their keys
+		unchanged.Next = math.MaxInt64
+	}
+	_, changed := m.Explain(point, unchanged)
+	if changed || !overlaps(captured.Missing, head.First, head.Next) || !follows(stored.Log, captured) {
+		return
+	}
+	var names []string
+	for _, old := range stored.Segments() {
+		if old.Next > head.First {
+			names = append(names, layout.LogName(old.First))
+		}
+		if old.Next == head.Next {
+			captured.kept = names
+			captured.Log.Start = head.First
+			return
+		}
+	}
+}
+
+// leaveOut takes the refused logs out of the shipment, so that the store keeps their copies. It returns the
+// refusal if no other log remains.
+func (s *shipment) leaveOut(refused []*RefusedError) error {
+	// The items point to the elements of s.Folders, which therefore must not move.
+	s.Folders = slices.Clone(s.Folders)
+	for _, r := range refused {
+		i := slices.IndexFunc(s.Folders, func(f FolderCapture) bool { return f.Path == r.Log })
+		for _, it := range s.items[i] {
+			it.close()
+		}
+		s.Folders = slices.Delete(s.Folders, i, i+1)
+		s.items = slices.Delete(s.items, i, i+1)
+		s.LeftOut = append(s.LeftOut, r.Log)
+		s.Incomplete = slices.DeleteFunc(s.Incomplete, func(name string) bool { return name == r.Log })
+		s.Refusal = errors.Join(s.Refusal, fmt.Errorf("%s is not backed up: %w; "+
+			"repair it with --remote URL, which fetches from this store, or restore this store and back up to an empty one",
+			s.nameOf(r.Log), r))
+	}
+	slices.Sort(s.LeftOut)
+	if !slices.ContainsFunc(s.Folders, func(f FolderCapture) bool { return f.Log != nil }) {
+		return s.Refusal
+	}
+	return nil
+}
