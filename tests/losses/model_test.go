@@ -20,6 +20,8 @@ const (
 	storeKeeps     rule = "(c) the newest point keeps its records"
 	servedShips    rule = "(d) a served partition is shipped"
 	noFalseAlarm   rule = "(e) an intact or repaired partition works"
+	verifyAgrees   rule = "(f) verify passes only a log that opens"
+	bytesKept      rule = "(g) a repair keeps the bytes that it removes or replaces"
 )
 
 // broken counts the failed cases by rule.

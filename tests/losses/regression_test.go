@@ -45,7 +45,8 @@ func (w *world) requireRefused(want error) {
 	require.ErrorIs(w.t, err, want)
 	require.Contains(w.t, filepath.ToSlash(err.Error()), repairCommand)
 	if w.owner != aLog {
-		require.Equal(w.t, seglog.PartitionSetAside, w.dir.Partitions()[0].State)
+		all := w.dir.Partitions() // the internal topics come first
+		require.Equal(w.t, seglog.PartitionSetAside, all[len(all)-1].State)
 	}
 }
 
@@ -64,7 +65,7 @@ func (w *world) offsetsOf(segment int) []seglog.OffsetRange {
 func TestAFetchThatUndoesACompactionKeepsAbortedRecordsHidden(t *testing.T) {
 	for _, state := range []string{"state", "older-state"} {
 		t.Run(state, func(t *testing.T) {
-			setup{owner: aDir, shipping: ships, change: compaction}.run(t, func(w *world) {
+			setup{owner: aDir, shipping: ships, change: compacting}.run(t, func(w *world) {
 				w.lose(state, "older-manifest")
 				_ = w.look() // the gate may take the partition offline; look checks every record that it reads
 			})
@@ -263,7 +264,7 @@ func TestOneRepairWithTheStoreEndsAConflictThatNoLocalFileShows(t *testing.T) {
 		{setup: setup{aDir, tiers, appends, true}, losses: []string{"older-partition"}},
 		{setup: setup{aLog, ships, deletion, true}, losses: []string{"last-cut-at-batch", "manifest"}},
 		{setup: setup{aLog, ships, truncation, true}, losses: []string{"state", "manifest"}},
-		{setup: setup{aDir, syncs, compaction, false}, losses: []string{"state", "older-manifest"}},
+		{setup: setup{aDir, syncs, compacting, false}, losses: []string{"state", "older-manifest"}},
 	} {
 		t.Run(c.setup.String(), func(t *testing.T) {
 			c.setup.run(t, func(w *world) {

@@ -20,7 +20,7 @@ const (
 	nothing    change = "unchanged"
 	appends    change = "appended"
 	truncation change = "truncated"
-	compaction change = "compacted"
+	compacting change = "compacted"
 	deletion   change = "trimmed"
 )
 
@@ -37,12 +37,13 @@ func (s setup) String() string {
 }
 
 func setups() (all []setup) {
-	for _, o := range []owner{aLog, aDir} {
+	for _, o := range []owner{aLog, aDir, anEmbedded, aServer, aBrokersDir} {
 		for _, s := range []shipping{noStore, ships, syncs, tiers} {
-			for _, c := range []change{nothing, appends, truncation, compaction, deletion} {
+			for _, c := range []change{nothing, appends, truncation, compacting, deletion} {
 				switch {
-				case s == syncs && c != nothing && c != compaction: // the other changes wait for the store
-				case s == tiers && c == compaction: // a tiered log is not compacted
+				case s != noStore && o != aLog && o != aDir: // they ship as a Dir does
+				case s == syncs && c != nothing && c != compacting: // the other changes wait for the store
+				case s == tiers && c == compacting: // a tiered log is not compacted
 				case s == noStore && c == appends: // the same as nothing
 				default:
 					all = append(all, setup{o, s, c, false}, setup{o, s, c, true})
@@ -91,13 +92,14 @@ func (s setup) run(t *testing.T, f func(*world)) {
 	})
 }
 
-func (s setup) build(t *testing.T) *world {
+// create returns a world with an empty, open partition.
+func (s setup) create(t *testing.T) *world {
 	w := &world{t: t, setup: s, disk: logtest.NewDisk(logtest.DiskOptions{}), step: "the workload"}
 	if s.shipping != noStore {
 		w.store = simstore.New()
 	}
 	w.connect()
-	defer w.kill()
+	t.Cleanup(w.kill)
 	if s.shipping == syncs {
 		w.shipping = ships // with an entry in the store for each append, every case would be slow
 	}
@@ -106,7 +108,16 @@ func (s setup) build(t *testing.T) *world {
 		_, err := w.dir.CreatePartition(topic, 0, &seglog.CreateOptions{TopicID: [16]byte{1, 2, 3}})
 		w.must(err)
 	}
+	if s.owner == aBrokersDir {
+		w.must(w.stop())
+		w.must(w.disk.WriteFile(root+"/bootstrap.checkpoint", nil))
+	}
 	w.must(w.open())
+	return w
+}
+
+func (s setup) build(t *testing.T) *world {
+	w := s.create(t)
 	inSecondSegment, afterTransactions := w.writeSegments()
 	if s.shipping == syncs {
 		w.must(w.stop())
@@ -139,7 +150,7 @@ func (s setup) build(t *testing.T) *world {
 		w.writePlain(int(last - afterTransactions))
 		w.beginSegment()
 		w.writePlain(2)
-	case compaction:
+	case compacting:
 		w.must(w.compact())
 	case deletion:
 		w.must(w.log.DeleteBefore(inSecondSegment))

@@ -4,6 +4,7 @@
 package losses_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,8 +13,12 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server"
+	"github.com/seglog/seglog/txn"
 )
 
 const (
@@ -30,6 +35,10 @@ const (
 	aDir owner = "dir"
 	// aFormattedDir has a meta.properties, so a Kafka broker could start on it.
 	aFormattedDir owner = "formatted-dir"
+	anEmbedded    owner = "embedded"
+	aServer       owner = "served"
+	// aBrokersDir is a Dir on a directory in which a Kafka broker has run.
+	aBrokersDir owner = "brokers-dir"
 )
 
 // shipping says how the owner uses a store.
@@ -58,6 +67,10 @@ type world struct {
 
 	dir *seglog.Dir
 	log *seglog.Log
+	// groups is nil unless the owner has coordinators. closeDir closes them and the Dir.
+	groups   *offsetslog.Store
+	closeDir func() error
+	padding  int // is added to each value
 	// step names what the test is doing, for the message of a failure.
 	step string
 }
@@ -114,7 +127,16 @@ func (w *world) logOptions() seglog.Options {
 }
 
 // open starts the owner if it is not running, and returns the error that an application gets for the partition.
-func (w *world) open() (err error) {
+func (w *world) open() error {
+	passed := w.dir == nil && w.log == nil && w.passesVerify()
+	err := w.openPartition()
+	if passed && err != nil && !w.onlyTheStoreKnows(err) {
+		w.violate(verifyAgrees, "verify finds no damage, but the open fails: %v", err)
+	}
+	return err
+}
+
+func (w *world) openPartition() (err error) {
 	if w.owner == aLog {
 		if w.log == nil {
 			opts := w.logOptions()
@@ -139,14 +161,39 @@ func (w *world) openDir() (err error) {
 	if w.owner == aFormattedDir {
 		opts.Identity = &seglog.Identity{ClusterID: "MkU3OEVBNTcwNTJENDM2Qg", NodeID: 1}
 	}
-	w.dir, err = seglog.OpenDir(root, opts)
-	return err
+	groups, transactions := offsetslog.Options{Partitions: 1}, txn.Options{Partitions: 1}
+	if w.owner == anEmbedded {
+		node, err := embedded.Open(root, func(o *embedded.Options) {
+			*o = embedded.Options{Dir: opts, Groups: groups, Transactions: transactions}
+		})
+		if err == nil {
+			w.dir = node.Dir()
+			w.groups = node.Groups()
+			w.closeDir = node.Close
+		}
+		return err
+	}
+	dir, err := seglog.OpenDir(root, opts)
+	if err != nil {
+		return err
+	}
+	w.closeDir = dir.Close
+	if w.owner == aServer {
+		s, err := server.New(dir, server.Options{Groups: groups, Transactions: transactions})
+		if err != nil {
+			return errors.Join(err, dir.Close())
+		}
+		w.groups = s.Groups()
+		w.closeDir = func() error { return errors.Join(s.Shutdown(context.Background()), dir.Close()) }
+	}
+	w.dir = dir
+	return nil
 }
 
 // stop closes the owner. The error says, for example, that the store lacks records.
 func (w *world) stop() (err error) {
 	if w.dir != nil {
-		err = w.dir.Close()
+		err = w.closeDir()
 	} else if w.log != nil {
 		err = w.log.Close()
 	}
@@ -178,7 +225,7 @@ func (w *world) write(r entry, p *seglog.Producer) error {
 	}
 	record := seglog.Record{Key: []byte(r.key), Headers: []seglog.Header{{Key: r.id}}}
 	if !r.tombstone {
-		record.Value = []byte("value")
+		record.Value = append([]byte("value"), make([]byte, w.padding)...)
 	}
 	result, err := w.log.Append([]seglog.Record{record}, &seglog.AppendOptions{Producer: p})
 	if err == nil {
@@ -214,6 +261,7 @@ func (w *world) backUp() error {
 
 // repairAlone repairs the stopped partition without its store.
 func (w *world) repairAlone() error {
+	defer w.checkBytesKept(w.disk.Kill())
 	report, err := seglog.Repair(w.t.Context(), partition, seglog.RepairOptions{Apply: true, Jobs: 1, FS: w.disk.FS()})
 	w.noteRepair(report, err)
 	return err
@@ -223,6 +271,7 @@ func (w *world) repairAlone() error {
 func (w *world) repair() error {
 	ctx, opts := w.t.Context(), seglog.RepairOptions{Apply: true, Jobs: 1, FS: w.disk.FS()}
 	if w.dir != nil {
+		defer w.checkBytesKept(w.disk.Kill())
 		report, err := w.dir.Repair(ctx, topic, 0, opts)
 		w.noteRepair(report, err)
 		return err
@@ -234,6 +283,7 @@ func (w *world) repair() error {
 	if w.owner == aLog && w.lost.directory {
 		return w.replaceLog()
 	}
+	defer w.checkBytesKept(w.disk.Kill())
 	report, err := seglog.Repair(ctx, partition, opts)
 	w.noteRepair(report, err)
 	return err

@@ -1,0 +1,270 @@
+package losses_test
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+)
+
+// This file compares what one loss does to each kind of directory.
+
+// outcome is what an operator sees who runs verify, starts, and follows the advice of an error.
+type outcome struct {
+	PassesVerify, Opens bool
+	Records             []string // the ids that are read in the end
+}
+
+func (w *world) outcome() outcome {
+	w.t.Helper()
+	o := outcome{PassesVerify: w.passesVerify()}
+	err := w.open()
+	o.Opens = err == nil
+	if err != nil {
+		require.Contains(w.t, filepath.ToSlash(err.Error()), repairCommand)
+	}
+	if err != nil || w.readServed().err != nil {
+		require.NoError(w.t, w.repair())
+		require.NoError(w.t, w.open(), "after the advised repair")
+	}
+	v := w.readServed()
+	require.NoError(w.t, v.err)
+	o.Records = slices.Sorted(maps.Keys(v.all))
+	return o
+}
+
+// requireSameOutcome requires of each kind the outcome of the first. A store may only add to that.
+func requireSameOutcome(t *testing.T, run func(setup, *testing.T, func(*world)), lose func(*world)) {
+	var want *outcome
+	for _, s := range kinds {
+		t.Run(s.kind(), func(t *testing.T) {
+			run(s, t, func(w *world) {
+				lose(w)
+				switch got := w.outcome(); {
+				case want == nil:
+					want = &got
+				case w.store == nil:
+					require.Equal(w.t, *want, got)
+				default:
+					require.Equal(w.t, want.PassesVerify, got.PassesVerify, "verify")
+					for _, r := range w.entries {
+						if !r.compactable && !r.removed && slices.Contains(want.Records, r.id) {
+							require.Contains(w.t, got.Records, r.id)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestALossHasTheSameOutcomeInEachKind(t *testing.T) {
+	cases := 0
+	for _, last := range []change{nothing, truncation, compacting, deletion} {
+		for stop, killed := range []bool{false, true} {
+			for _, l := range losses {
+				cases++
+				// A single Log has no file outside its directory that could show the loss of that directory.
+				if l.applies != nil || l.touches == everything || !effort.Tries(cases) {
+					continue
+				}
+				t.Run(string(last)+[]string{",closed,", ",killed,"}[stop]+l.name, func(t *testing.T) {
+					t.Parallel()
+					requireSameOutcome(t, func(s setup, t *testing.T, f func(*world)) {
+						setup{s.owner, s.shipping, last, killed}.run(t, f)
+					}, func(w *world) { w.lose(l.name) })
+				})
+			}
+		}
+	}
+}
+
+// putBackAfter runs f, and then puts back the version that the segment at an index had before, which has the same size.
+func (w *world) putBackAfter(index int, f func()) {
+	older := w.disk.Kill()
+	name := logsOn(older)[index]
+	w.session(f)
+	require.Len(w.t, w.readFile(w.disk, name), len(w.readFile(older, name)))
+	w.putBack(older, stem(name))
+}
+
+// replaceLastRecord truncates the last record, and writes another one of the same size.
+func (w *world) replaceLastRecord() {
+	last := w.end() - 1
+	w.must(w.log.TruncateTo(last))
+	w.remove(func(r *entry) bool { return r.offset == last })
+	w.must(w.write(entry{key: "e"}, nil))
+}
+
+var olderVersions = map[string]func(*world){
+	"before-a-compaction": func(w *world) { w.putBackAfter(0, w.updateAndCompact) },
+	"before-a-compaction-by-0.5.0": func(w *world) {
+		w.putBackAfter(0, w.updateAndCompact)
+		w.asRelease5()
+	},
+	"before-a-truncation": func(w *world) {
+		w.session(func() { w.update("c", "d") })
+		w.putBackAfter(1, func() {
+			w.replaceLastRecord()
+			w.update()
+		})
+	},
+	"active-before-a-truncation": func(w *world) {
+		w.session(func() {
+			w.must(w.write(entry{key: "c"}, nil))
+			w.must(w.write(entry{key: "d"}, nil))
+		})
+		w.putBackAfter(1, w.replaceLastRecord)
+	},
+}
+
+func TestAnOlderSegmentOfTheSameSizeIsNotServed(t *testing.T) {
+	for name, putBack := range olderVersions {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			requireSameOutcome(t, setup.runCompacted, func(w *world) {
+				putBack(w)
+				require.False(w.t, w.passesVerify())
+				if w.store == nil {
+					w.requireRefused(seglog.ErrCorrupt)
+					w.must(w.stop())
+				}
+			})
+		})
+	}
+}
+
+func TestAnOlderSegmentIsReplacedByItsCopyAndKept(t *testing.T) {
+	for name, putBack := range olderVersions {
+		for how, fetch := range map[string]func(*world) error{
+			"open":         func(*world) error { return nil },
+			"repair":       (*world).repair,
+			"repair-alone": (*world).repairAlone,
+		} {
+			t.Run(name+","+how, func(t *testing.T) {
+				setup{owner: aDir, shipping: ships}.runCompacted(t, func(w *world) {
+					putBack(w)
+					before := w.disk.Kill()
+					check := func(w *world) {
+						w.session(func() { w.requireRecords(w.readServed()) })
+						w.checkBytesKept(before)
+						require.True(w.t, w.passesVerify(), w.step)
+					}
+					w.killAtEachStep(func() {
+						require.NoError(w.t, fetch(w))
+						w.session(func() {})
+					}, check)
+					check(w)
+				})
+			})
+		}
+	}
+}
+
+func TestTheCleanerDoesNotHideALostSegment(t *testing.T) {
+	kinds[0].runCompacted(t, func(w *world) {
+		w.addUpdates()
+		w.removeSegment(logsOn(w.disk)[1])
+		require.ErrorIs(w.t, w.clean(1<<20, w.swap), seglog.ErrCorrupt)
+		require.Empty(w.t, w.files(".cleaned"))
+		w.requireRefused(seglog.ErrCorrupt)
+	})
+}
+
+// afterABackup calls f on each kind of Dir without a store. Another partition has got a record since the backup,
+// which f must back up.
+func afterABackup(t *testing.T, f func(*world, *simstore.Store)) {
+	for _, o := range []owner{aDir, anEmbedded, aServer, aBrokersDir} {
+		t.Run(string(o), func(t *testing.T) {
+			setup{owner: o, shipping: noStore}.runCompacted(t, func(w *world) {
+				backups := simstore.New()
+				w.addUpdates()
+				w.requireBackup(backups)
+				w.session(func() {
+					other, err := w.dir.EnsurePartition("other", 0)
+					w.must(err)
+					_, err = other.Append([]seglog.Record{{Key: []byte("key")}}, nil)
+					w.must(err)
+				})
+				f(w, backups)
+				point, err := seglog.RestoreFrom(w.t.Context(), backups.Client(), "", seglog.RestoreFromOptions{DryRun: true})
+				require.NoError(w.t, err)
+				require.EqualValues(w.t, 1, point.Logs["other-0"].End)
+			})
+		})
+	}
+}
+
+func TestABackupKeepsArchivedSegmentsAndAddsNewRecords(t *testing.T) {
+	afterABackup(t, func(w *world, backups *simstore.Store) {
+		for range 2 {
+			w.removeSegment(logsOn(w.disk)[0])
+			w.session(func() { w.update("d") })
+			res, err := w.backUpOnce(backups)
+			require.NoError(w.t, err)
+			require.Equal(w.t, []string{topic + "-0"}, res.Incomplete)
+			w.requireRecords(w.readBackup(backups))
+			w.session(func() {
+				w.update("e")
+				_, err = w.dir.BackupTo(w.t.Context(), backups.Client(), seglog.BackupOptions{})
+				require.NoError(w.t, err)
+			})
+			w.requireRecords(w.readBackup(backups))
+		}
+		w.must(w.repair())
+		start := w.baseOf(logsOn(w.disk)[0])
+		w.remove(func(r *entry) bool { return r.offset < start })
+		w.requireBackup(backups)
+	})
+}
+
+func TestABackupTakesAPartitionThatWasCreatedAgain(t *testing.T) {
+	for name, remove := range map[string]func(*world){
+		"removed": (*world).removePartition,
+		"deleted": func(w *world) { w.session(func() { w.must(w.dir.DeletePartition(topic, 0)) }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterABackup(t, func(w *world, backups *simstore.Store) {
+				remove(w)
+				w.remove(func(*entry) bool { return true })
+				w.session(func() { w.writePlain(2) })
+				w.requireBackup(backups)
+			})
+		})
+	}
+}
+
+func TestABackupLeavesOutOnlyTheDamagedPartition(t *testing.T) {
+	for name, lose := range map[string]func(*world){
+		"middle-segment": func(w *world) { w.lose("middle-segment") },
+		"older-segment": func(w *world) {
+			w.session(w.updateAndCompact)
+			w.putBackAfter(0, w.updateAndCompact)
+		},
+		"first-segment-after-a-compaction": func(w *world) {
+			w.session(w.updateAndCompact)
+			w.removeSegment(logsOn(w.disk)[0])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterABackup(t, func(w *world, backups *simstore.Store) {
+				stored := w.readBackup(backups)
+				lose(w)
+				_, err := w.backUpOnce(backups)
+				require.ErrorIs(w.t, err, seglog.ErrCorrupt)
+				require.ErrorContains(w.t, err, topic+"-0 is not backed up")
+				require.Equal(w.t, stored, w.readBackup(backups))
+
+				w.must(w.repair())
+				_, err = w.backUpOnce(backups.Clone())
+				require.NoError(w.t, err, "after the advised repair")
+			})
+		})
+	}
+}
