@@ -49,9 +49,10 @@ const (
 // timestamp. The other special timestamps give an offset of [Log.Tiers], and the Timestamp -1.
 //
 // The search picks the segment by its largest timestamp, and uses the time index to find a position
-// in the segment. It then reads one index interval and one batch. If timestamps are in increasing
-// order and the position cache covers the segment (see Options.LookupBytes), it does a binary search
-// instead.
+// in the segment. If timestamps never decrease, it then scans one or two index intervals, or three after
+// a run of equal timestamps of any length. Where the position cache covers the segment (see
+// Options.LookupBytes), it does a binary search instead. The time index has no entries for records that
+// are older than an earlier one, so the search may scan all of those.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
 	return l.searchTime(context.Background(), timestamp, true)
 }

@@ -202,7 +202,7 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 		s.Release()
 		switch {
 		case err == nil && own.Offset == offset:
-			return own, buf, nil
+			return own, buf, l.overtaken(offset)
 		case err == nil:
 			return Record{}, buf, l.gap(offset, min(own.Offset, at.End))
 		case !errors.Is(err, io.EOF):
@@ -227,6 +227,9 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 // getCached is the fast path of get. It uses the position cache, and fills it on a miss. On any
 // problem it reports not found, and get's slow path determines the error.
 func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
+	if l.places == nil && r.Scan.Trace == nil {
+		return rec, buf, false
+	}
 	v := l.view.Load()
 	set := v.set
 	s := set.Floor(offset)

@@ -42,19 +42,18 @@ type Progress struct {
 	Done, Total int64 // bytes of log processed and to process in the current pass
 }
 
-// Round is a part of a log that is to be cleaned.
+// Round is a part of a log that is to be cleaned. It needs Sources, Next and FirstUncleanable, and
+// for a log with transactions Aborted and Transactions.
 type Round struct {
+	// Dir is the directory for the new segments. Default: that of the sources.
 	Dir string
-	// Segment holds the options for new segments. Suffix is ignored.
+	// Segment holds the options for new segments. They are always writable, and have the Suffix .cleaned.
 	Segment segment.Options
 	// Sources are the sealed segments of the log, in order, starting with the first segment. Segments
 	// at or above FirstUncleanable may be omitted.
 	Sources []*segment.Segment
 	// Next is the base offset of the segment after the last source.
 	Next int64
-	// Unsealed means that the last source is the active segment, and Next is the log end. Later appends
-	// are not read. Only a dry run allows this.
-	Unsealed bool
 	// Start is the log start offset.
 	Start int64
 	// The dirty part is the offset range [FirstDirty, FirstUncleanable). FirstUncleanable is the base
@@ -66,13 +65,13 @@ type Round struct {
 	// Transactions means that the log has or had transactions. Each new segment then gets a list of
 	// aborted transactions, even an empty one. See segment.Segment.KeepAborted.
 	Transactions bool
-	// SegmentBytes and IndexBytes are segment.bytes and segment.index.bytes.
+	// SegmentBytes and IndexBytes are segment.bytes and segment.index.bytes. Sources are merged up to
+	// these sizes. Defaults: no merging, and 10 MiB.
 	SegmentBytes, IndexBytes int64
-	// DeleteRetention is delete.retention.ms.
+	// DeleteRetention is delete.retention.ms: how long a tombstone stays after a round first sees it. With 0
+	// the next round removes it. If DeleteRetention is negative, this round removes all tombstones.
 	DeleteRetention time.Duration
-	// DropTombstones removes tombstones in this round, whether or not they have a delete horizon.
-	DropTombstones bool
-	// Now is the time against which delete horizons are compared.
+	// Now is the time against which delete horizons are compared. Default: the current time.
 	Now time.Time
 	// Producers returns the last record of each active producer, by producer id. It is called once for
 	// each group. If Producers is nil, no producer is active.
@@ -82,6 +81,8 @@ type Round struct {
 	// SkipManifest leaves the log's own files as they are. By default the new segments are announced in the manifest
 	// of a closed log, so that the log opens whether or not you swap them in.
 	SkipManifest bool
+
+	dryRun bool
 }
 
 // Group is a run of adjacent segments and the result of cleaning them.
@@ -180,12 +181,18 @@ func (c *Cleaner) limit() int {
 //
 // Damage is returned as a *segment.CorruptionError. ctx is checked for each batch.
 func (c *Cleaner) Clean(ctx context.Context, r Round, swap func(Group) error) (Result, error) {
-	if r.Acquire == nil {
-		r.Acquire = (*segment.Segment).Acquire
-	}
 	res := Result{End: r.FirstDirty}
-	if r.FirstDirty >= r.FirstUncleanable {
-		return res, nil
+	r.dryRun = c.opts.DryRun
+	if err := r.resolve(); err != nil {
+		return res, err
+	}
+	switch err := r.checkRange(); {
+	case err != nil || r.FirstDirty >= r.FirstUncleanable:
+		return res, err
+	case c.limit() < 1:
+		return res, errors.New("the Cleaner was not made by compaction.New")
+	case swap == nil:
+		return res, invalid("swap", "nil", "a function")
 	}
 	all, err := r.sources()
 	if err != nil {
@@ -223,9 +230,9 @@ func (r *Round) sources() ([]source, error) {
 		if s.Base() >= r.FirstUncleanable {
 			break
 		}
-		next := r.Next
-		if i+1 < len(r.Sources) {
-			next = r.Sources[i+1].Base()
+		next, err := r.nextBase(i)
+		if err != nil {
+			return nil, err
 		}
 		if err := r.Acquire(s); err != nil {
 			return nil, err
@@ -400,7 +407,7 @@ func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batc
 // next returns the scanner's current batch. The scanner owns the batch, which stays valid until the
 // next call. The segment is released between calls, so that truncation and removal need not wait.
 func (r *Round) next(scan *segment.Scanner, s source) (record.Batch, error) {
-	if r.Unsealed && scan.Before() >= r.Next-1 {
+	if r.dryRun && scan.Before() >= r.Next-1 { // a dry run may read the active segment, which grows meanwhile
 		return record.Batch{}, io.EOF
 	}
 	if err := r.Acquire(s.seg); err != nil {
@@ -445,8 +452,8 @@ func damaged(s *segment.Segment, scan *segment.Scanner, b record.Batch, err erro
 func (c *Cleaner) prepare(r *Round, all []source) error {
 	w := &c.w
 	w.keys, w.roundEnd = c.keys, r.FirstUncleanable
-	w.now, w.retention = r.Now.UnixMilli(), r.DeleteRetention.Milliseconds()
-	w.dropTombstones = r.DropTombstones
+	w.now, w.retention = r.Now.UnixMilli(), max(0, r.DeleteRetention.Milliseconds())
+	w.dropTombstones = r.DeleteRetention < 0
 	w.counts = [fates]int64{}
 	w.txns = newTransactions(r.Aborted, 0, r.Start)
 	var err error

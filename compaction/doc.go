@@ -1,5 +1,14 @@
 // Package compaction is Kafka's log cleaner: it keeps the last record of each key.
 //
+// One call compacts a closed log. It locks the log, and a crash at any moment loses nothing:
+//
+//	result, err := seglog.Compact(ctx, "users-0", nil)
+//
+// For an open log call its method Compact; a seglog.Dir compacts by itself. All three run the [Cleaner] of
+// this package. Use it directly only for segments that you manage yourself.
+//
+// # How it works
+//
 // A compacted log has a clean part, in which each key occurs once, then a dirty part, which has not
 // been cleaned yet, and then a part that must not be touched:
 //
@@ -26,6 +35,4 @@
 // files with such names. The caller swaps the new segments in.
 //
 // A [Packer] writes segments in the same way, but keeps every record and joins small batches.
-//
-// This is a supporting package: most programs need only package seglog.
 package compaction

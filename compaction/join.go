@@ -14,7 +14,7 @@ type Packing struct {
 	Codec record.Codec
 	Level int
 	// BatchBytes is the target size of the records in a new batch, before compression. MaxBytes is the
-	// hard limit.
+	// hard limit. Defaults: 16 KiB and 1 MiB.
 	BatchBytes, MaxBytes int
 	// Resendable maps a producer id to the last offset of the oldest batch that the producer may
 	// resend. That batch and the producer's later batches are left unchanged.

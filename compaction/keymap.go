@@ -72,7 +72,9 @@ func (m *KeyMap) Clear() {
 
 // Put sets the offset of key, and Latest, to offset. It returns false and changes nothing if the key
 // is new and the map is full. It does not retain key.
-func (m *KeyMap) Put(key []byte, offset int64) bool { return m.put(m.hash(key), offset) }
+func (m *KeyMap) Put(key []byte, offset int64) bool {
+	return len(m.slots) > 0 && m.put(m.hash(key), offset)
+}
 
 func (m *KeyMap) put(h keyHash, offset int64) bool {
 	i := m.find(h)
@@ -100,7 +102,12 @@ func (m *KeyMap) put(h keyHash, offset int64) bool {
 
 // Get returns the offset of key, or -1 if the key is not in the map. It probes each slot at most once,
 // and about five slots on average when the map is 90% full.
-func (m *KeyMap) Get(key []byte) int64 { return m.get(m.hash(key)) }
+func (m *KeyMap) Get(key []byte) int64 {
+	if len(m.slots) == 0 {
+		return -1
+	}
+	return m.get(m.hash(key))
+}
 
 func (m *KeyMap) get(h keyHash) int64 {
 	i := m.find(h)

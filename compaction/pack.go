@@ -37,6 +37,9 @@ var errWorthIt = errors.New("the segment is worth packing")
 // the size of the small batches that are left alone because their producers may resend them. Damage is
 // returned as a *segment.CorruptionError.
 func (p *Packer) Pack(ctx context.Context, i int, least int64) (g Group, waiting int64, err error) {
+	if err := p.resolve(i); err != nil {
+		return g, 0, err
+	}
 	// The first pass writes nothing. It stops as soon as it finds that the segment is worth packing.
 	changing := int64(0)
 	err = p.eachRun(ctx, i, func(r *run) error {
@@ -93,10 +96,14 @@ func (p *Packer) Split(ctx context.Context, i int, offset int64) (Group, error) 
 }
 
 func (p *Packer) source(i int) (s source, err error) {
-	r := &p.Round
-	s = source{seg: r.Sources[i], base: r.Sources[i].Base(), next: r.Next}
-	if i+1 < len(r.Sources) {
-		s.next = r.Sources[i+1].Base()
+	if err := p.resolve(i); err != nil {
+		return s, err
+	}
+	s.seg = p.Round.Sources[i]
+	s.base = s.seg.Base()
+	s.next, err = p.Round.nextBase(i)
+	if err != nil {
+		return s, err
 	}
 	s.size, err = s.seg.Size()
 	return s, err
@@ -129,9 +136,6 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 		return err
 	}
 	p.pace.BytesPerSecond = p.BytesPerSecond
-	if p.Round.Acquire == nil {
-		p.Round.Acquire = (*segment.Segment).Acquire
-	}
 	var scan segment.Scanner
 	b, err := p.Round.seek(&scan, s, s.base)
 	for ; err == nil; b, err = p.Round.next(&scan, s) {
@@ -139,8 +143,7 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 		if bad, ok := err.(unreadable); ok {
 			return damaged(s.seg, &scan, b, bad.error)
 		}
-		// A dry run may read the active segment, which grows meanwhile.
-		if err = cmp.Or(err, p.pace.Take(ctx, b.Size())); err != nil || p.DryRun && b.NextOffset() == p.Round.Next {
+		if err = cmp.Or(err, p.pace.Take(ctx, b.Size())); err != nil {
 			return err
 		}
 		scan.Advance()

@@ -17,6 +17,9 @@ const (
 )
 
 func (f Fate) String() string {
+	if f >= fates {
+		return "unknown"
+	}
 	return [...]string{"kept", "superseded", "expired", "aborted", "keyless", "done"}[f]
 }
 

@@ -17,7 +17,7 @@ type rewriter struct {
 	retention int64 // delete.retention.ms
 
 	producers        map[int64]LastRecord
-	dropTombstones   bool // see Round.DropTombstones
+	dropTombstones   bool // see Round.DeleteRetention
 	legacyTombstones bool // keep the current segment's tombstones of magic 0 and 1
 
 	it      record.Iterator

@@ -1,6 +1,7 @@
 package compaction
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/seglog/seglog/record"
@@ -9,6 +10,9 @@ import (
 // Slice returns a new batch that holds the records of b in the offset range [from, to). b must have
 // magic 2 and cover that range. The records keep their timestamps and sequence numbers.
 func Slice(b record.Batch, from, to int64) (record.Batch, error) {
+	if b.Size() == 0 || b.Magic() != record.MagicV2 || from < b.BaseOffset() || from >= to || to > b.NextOffset() {
+		return record.Batch{}, fmt.Errorf("slice [%d, %d): want a range of offsets within a batch of magic 2", from, to)
+	}
 	o := optionsOf(b, new(record.Producer))
 	o.BaseOffset = from
 	if b.BaseSequence() >= 0 {

@@ -16,7 +16,8 @@ import (
 )
 
 // setBytes is the target size of one write (a segment.Set). Each write adds at most one index entry,
-// so setBytes is also the distance that a look-up may have to scan.
+// so setBytes is also the distance that a look-up may have to scan. An index interval below the default
+// asks for short scans, and gets smaller writes.
 const setBytes = 16 << 10
 
 // cleanGroup is the second pass over a group.
@@ -181,6 +182,7 @@ func (w *writer) begin(base int64) error {
 	// how the sources were indexed.
 	entries := max(1, w.round.IndexBytes/timeIndexEntrySize-2)
 	o.IndexIntervalBytes = max(o.IndexIntervalBytes, 2*w.bytes()/entries)
+	w.indexBatches = w.indexBatches || o.IndexIntervalBytes < segment.DefaultIndexIntervalBytes
 	w.interval, w.sinceEntry = o.IndexIntervalBytes, 0
 	var err error
 	w.out, err = segment.Create(w.round.Dir, base, o)

@@ -1,14 +1,22 @@
-// Package index maps record offsets to positions in one segment's .log file. It
-// is a supporting package: most programs need only package seglog.
+// Package index maps record offsets to positions in one segment's .log file.
+//
+//	x, err := index.Create("00000000000000000251.index", 251, index.Options{})
+//	err = x.Append(266, 4120) // the batch that ends with offset 266 starts at byte 4120
+//	e := x.Lookup(268)        // {266, 4120}: scan the .log from there
+//	err = x.Close()
+//
+// [OpenReadOnly] opens a file of seglog or Kafka. A segment.File keeps its index for you.
 //
 // An index is sparse: it holds one entry for every few kilobytes of log. An
 // entry pairs the last offset of what was appended at once, usually a batch,
-// with the position where that starts. docs/reference/format/offset-index.md has the bytes.
+// with the position where that starts. It takes 8 bytes, because the file has offsets
+// relative to the base offset; the methods take and return absolute ones.
+// docs/reference/format/offset-index.md has the bytes.
 //
 // The file is <base offset, 20 digits>.index and holds nothing but entries,
 // offsets strictly increasing. It has no checksum; it can always be rebuilt
-// from the log. Package mapped tells how it grows, ends in zeros while it is
-// written, and is trimmed.
+// from the log. It is memory-mapped, and ends in preallocated zeros until it
+// is closed.
 //
 // The format and the rules are those of Apache Kafka (OffsetIndex.java,
 // AbstractIndex.java). The differences, none of which another reader of the
@@ -295,6 +303,9 @@ func entry(v mapped.View, slot int, base int64) Entry {
 // is refused, as Append would, or if writing fails. MaxBytes does not apply: a
 // rebuilt index may be larger, and is then full.
 func Rebuild(path string, base int64, entries iter.Seq[Entry], o Options) error {
+	if base < 0 || entries == nil {
+		return fmt.Errorf("rebuild %s: want entries, and a base offset of 0 or above", path)
+	}
 	var data []byte
 	var last Entry
 	for e := range entries {

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -13,10 +14,12 @@ import (
 
 // Set is one or more whole batches that are written together.
 type Set struct {
-	Bytes      []byte
+	// Bytes are the batches, with their final offsets; see record.BuilderOptions.BaseOffset.
+	Bytes []byte
+	// LastOffset is the last offset of the last batch. It may be left 0.
 	LastOffset int64
 	// MaxTimestamp is the largest timestamp of the set, and
-	// OffsetOfMaxTimestamp the last offset of the earliest batch that has it.
+	// OffsetOfMaxTimestamp the last offset of the earliest batch that has it. Append reads both from the batches.
 	MaxTimestamp         int64
 	OffsetOfMaxTimestamp int64
 	// Aborted lists the transactions that are ended by ABORT markers in the set.
@@ -37,14 +40,22 @@ func (s *Segment) Fits(lastOffset int64) bool {
 // (LogSegment.append): the check runs before the set's own bytes are counted, so the first set of a
 // segment never gets an entry. An entry holds the set's last offset and its start position.
 //
+// The segment must be active, and the offsets must rise from NextOffset on, or the error matches ErrOrder.
+// Gaps are allowed. Checksums are not verified.
+//
 // Append is atomic: after a failed or short write it truncates the file to its previous length, and
 // the caller may retry. The error matches ErrAppendNotUndone if that truncation fails too, or if
 // the files were damaged externally and cannot be repaired.
 func (s *Segment) Append(set Set) error {
-	pos := s.size.Load()
-	if !s.Fits(set.LastOffset) {
-		return fmt.Errorf("append to segment %d up to offset %d: %w", s.base, set.LastOffset, ErrOffsetOverflow)
+	if err := cmp.Or(s.checkActive(), s.describe(&set)); err != nil {
+		return fmt.Errorf("append to segment %d: %w", s.base, err)
 	}
+	return s.write(&set)
+}
+
+// write appends a set that Append has checked.
+func (s *Segment) write(set *Set) error {
+	pos := s.size.Load()
 	if int64(len(set.Bytes)) > MaxBytes-pos {
 		return fmt.Errorf("append %d bytes to segment %d of %d bytes: %w", len(set.Bytes), s.base, pos, ErrFull)
 	}
@@ -163,7 +174,7 @@ func (s *Segment) Seal() error {
 
 func (s *Segment) closingEntry() error {
 	n := s.Newest()
-	if n.Timestamp < 0 {
+	if n.Timestamp < 0 || s.open.time == nil {
 		return nil
 	}
 	err := s.open.time.MaybeAppend(n.Timestamp, n.Offset, true)
@@ -245,10 +256,16 @@ func (s *Segment) trimLog() error {
 func (s *Segment) Activate() error {
 	s.open.Lock()
 	defer s.open.Unlock()
+	if s.is(retired) {
+		return ErrRetired
+	}
 	return s.activateLocked()
 }
 
 func (s *Segment) activateLocked() error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	if err := s.openForWritingLocked(); err != nil {
 		return fmt.Errorf("open segment %d: %w", s.base, err)
 	}
@@ -315,6 +332,9 @@ func (s *Segment) TruncateTo(offset int64) error {
 func (s *Segment) truncateLocked(offset int64) error {
 	if err := s.wakeLocked(); err != nil {
 		return err
+	}
+	if !s.filesWritable() {
+		return s.checkActive()
 	}
 	end := s.size.Load()
 	pos, err := s.positionLocked(offset)

@@ -9,13 +9,23 @@ import (
 )
 
 var (
+	// ErrNotFound means that a File has no record at an offset, or none at or after a time.
+	ErrNotFound = errors.New("no such record in the segment")
+	// ErrReadOnly means that the segment was opened for reading.
+	ErrReadOnly = errors.New("segment is read-only")
+	// ErrNotActive means that a Segment is sealed, or was opened without Activate or Recover.
+	ErrNotActive = errors.New("segment is not active: call Activate before writing")
+	// ErrNotAcquired means that a Segment was read while its files were closed.
+	ErrNotAcquired = errors.New("segment is not acquired: call Acquire before reading")
+	// ErrOrder means that the offsets of a Set do not continue those of the segment.
+	ErrOrder = errors.New("offsets are out of order")
 	// ErrRetired is returned by Acquire if the segment was closed, removed or replaced. The caller
 	// should look the segment up again in the log's current segment list.
 	ErrRetired = errors.New("segment is retired")
 	// ErrOffsetOverflow means that the last offset of a batch does not fit the 32-bit relative offsets
 	// of the indexes.
 	ErrOffsetOverflow = errors.New("offset does not fit the segment")
-	// ErrFull means that an append would grow the file past MaxBytes.
+	// ErrFull means that an append would grow the file past MaxBytes, or that an index of a File is full.
 	ErrFull = errors.New("segment is full")
 	// ErrCorrupt is matched by every CorruptionError.
 	ErrCorrupt = errors.New("log is corrupt")
@@ -81,7 +91,7 @@ func (s *Segment) corrupt(pos, length int64, first, last int64, err error) error
 // CutShort converts an unexpected end of file, which means that the file was truncated externally,
 // into a *CorruptionError. It returns other errors unchanged. The segment must be acquired.
 func (s *Segment) CutShort(err error) error {
-	if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
+	if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) || s.open.log == nil {
 		return err
 	}
 	fi, serr := s.open.log.Stat()

@@ -24,6 +24,7 @@ func (s *Segment) Acquire() error {
 	for {
 		s.open.RLock()
 		if s.open.isOpen {
+			s.open.readers.Add(1)
 			s.touch()
 			return nil
 		}
@@ -44,8 +45,14 @@ func (s *Segment) touch() {
 	}
 }
 
-// Release undoes one successful call of Acquire.
-func (s *Segment) Release() { s.open.RUnlock() }
+// Release undoes one successful call of Acquire. It does nothing if the segment is not acquired.
+func (s *Segment) Release() {
+	if s.open.readers.Add(-1) < 0 {
+		s.open.readers.Add(1)
+		return
+	}
+	s.open.RUnlock()
+}
 
 func (s *Segment) openForReading() error {
 	s.open.Lock()
@@ -60,6 +67,9 @@ func (s *Segment) openForReading() error {
 // indexes can be opened or rebuilt. The segment's size is determined here, so later appends by a writer
 // in another process are not visible until the segment is refreshed.
 func (s *Segment) openFilesLocked(toWrite bool) error {
+	if err := s.checkOptions(); err != nil {
+		return err
+	}
 	if s.absent {
 		s.setOpen(true)
 		return nil
@@ -202,6 +212,9 @@ func (s *Segment) Changed() (bool, error) {
 // The next Acquire rebuilds them, or works without them while the disk is full. The caller must
 // have exclusive use of the segment.
 func (s *Segment) Unindex() error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	s.open.Lock()
 	defer s.open.Unlock()
 	s.become(trimmed)
@@ -282,6 +295,9 @@ func (s *Segment) RenameIndexes(suffix string) error {
 
 // rename closes the files first, because some systems cannot rename an open file.
 func (s *Segment) rename(held *atomic.Pointer[string], suffix string, paths ...func() string) error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	s.open.Lock()
 	defer s.open.Unlock()
 	if s.is(retired) {
@@ -339,6 +355,9 @@ func (s *Segment) MarkDeleted() (marked []string, err error) {
 // RenameDeleted is like MarkDeleted, but does not fsync the directory. It is for a caller that removes
 // several segments and fsyncs the directory once at the end.
 func (s *Segment) RenameDeleted() (marked []string, err error) {
+	if err := s.checkChangeable(); err != nil {
+		return nil, err
+	}
 	if err := s.Retire(); err != nil {
 		return nil, err
 	}
@@ -446,6 +465,9 @@ func (s *Segment) ModTime() (int64, error) {
 
 // SetModTime sets the log file's modification time, in milliseconds since 1970.
 func (s *Segment) SetModTime(milliseconds int64) error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	return s.opts.FS.SetModTime(s.LogPath(), time.UnixMilli(milliseconds))
 }
 
@@ -467,6 +489,9 @@ func (s *Segment) View() View {
 // error matches ErrAppendNotUndone, because the leftover file would hide records that are later
 // appended to the previous segment.
 func (s *Segment) removeFiles() error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	var errs []error
 	for _, path := range s.Paths() {
 		errs = append(errs, removeIfThere(s.opts.FS, path))

@@ -23,13 +23,14 @@ func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 }
 
 // SeekBelow is like SeekOffset, but also takes an upper bound b on the segment's offsets.
-func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error { return s.seek(c, offset, b, 0) }
+func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error {
+	return s.seek(c, offset, s.floor(offset), b, 0)
+}
 
-// seek implements SeekBelow. If the argument `until` is not 0, the first read extends to that
-// position.
-func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
+// seek implements SeekBelow, from the given index entry. If the argument `until` is not 0, the first read
+// extends to that position.
+func (s *Segment) seek(c *Scanner, offset int64, entry index.Entry, b Bound, until int64) error {
 	end := s.size.Load()
-	entry := s.floor(offset)
 	c.Reset(s, entry.Position, end)
 	c.Bound(b)
 	c.readUpTo(until)
@@ -76,7 +77,7 @@ func (c *Scanner) holds(offset int64) bool {
 // acquired. The cost is at most that of reading the segment up to the target, however much damage
 // there is.
 func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
-	pos, at := c.pos, c.neighbours
+	start := c.place()
 	for {
 		err := c.SkipDamage()
 		if err == nil {
@@ -91,8 +92,7 @@ func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
 		if err == nil {
 			return nil
 		}
-		c.moveTo(pos)
-		c.neighbours = at
+		c.returnTo(start)
 		if errors.Is(err, io.EOF) || errors.Is(err, ErrCorrupt) {
 			return damage
 		}
@@ -123,6 +123,7 @@ func (c *Scanner) beginsAbove(offset int64) error {
 // skipBelow advances to the first batch whose last offset is >= offset.
 func (c *Scanner) skipBelow(offset int64) error {
 	for {
+		c.skipHeld(offset, math.MaxInt64)
 		h, err := c.Header()
 		if err != nil {
 			return err
@@ -159,6 +160,7 @@ func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 //
 // The time index gives an offset below which all records are older than timestamp, and the scan begins
 // there. If the index entry does not match its batch, the scan begins at the offset `start` instead.
+// The middle of a run of equal timestamps is skipped; see skipRun.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 	e := timeindex.Entry{Timestamp: record.NoTimestamp, Offset: s.base}
 	if s.open.time != nil {
@@ -167,17 +169,20 @@ func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 	if c.Trace != nil {
 		c.Trace.TimeIndex(s.open.time, timestamp, e.Offset)
 	}
-	if e.Offset > start && e.Timestamp >= 0 {
-		if h, err := s.seekHeader(c, e.Offset, b); err == nil && h.MaxTimestamp == e.Timestamp {
-			return c.SkipOlder(timestamp)
+	if e.Offset <= start || e.Timestamp < 0 {
+		if err := s.SeekBelow(c, start, b); err != nil {
+			return err
 		}
+	} else if s.seekTimeEntry(c, e.Offset, b) != nil || c.head.MaxTimestamp != e.Timestamp {
 		if c.Trace != nil {
 			c.Trace.RejectTimeEntry()
 		}
+		if err := s.SeekBelow(c, start, b); err != nil {
+			return err
+		}
+		return c.SkipOlder(timestamp)
 	}
-	if err := s.SeekBelow(c, start, b); err != nil {
-		return err
-	}
+	s.skipRun(c, e.Timestamp, timestamp)
 	return c.SkipOlder(timestamp)
 }
 
@@ -210,6 +215,7 @@ func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 // timestamp is at or above timestamp.
 func (c *Scanner) SkipOlder(timestamp int64) error {
 	for {
+		c.skipHeld(math.MaxInt64, timestamp)
 		h, err := c.Header()
 		if err != nil {
 			return err

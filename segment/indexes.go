@@ -13,8 +13,8 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// openIndexesLocked opens both indexes for reading. It rebuilds an index that is missing or damaged. On
-// the first open, it also rebuilds an index whose last entries are missing. If the segment is read-only
+// openIndexesLocked opens both indexes for reading. It rebuilds them if one is missing or damaged. On
+// the first open, it also does so if the last entries of one are missing. If the segment is read-only
 // or the disk is full, a bad index is left unused, and look-ups scan the log.
 func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if err := s.loadIndexes(); err != nil {
@@ -31,17 +31,17 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if s.opts.ReadOnly || s.open.lostOffset > 0 { // a rebuild would erase the only proof of lost records
 		return nil
 	}
-	offsets, times := s.open.index == nil, s.open.time == nil
-	if first && !offsets && s.opts.Suffix == "" {
+	complete := s.open.index != nil && s.open.time != nil
+	if complete && first && s.opts.Suffix == "" {
 		fewOffsets, fewTimes := s.indexesShort(toWrite)
-		offsets, times = fewOffsets, times || fewTimes || fewOffsets
+		complete = !fewOffsets && !fewTimes
 	}
-	if !offsets && !times {
+	if complete {
 		return nil
 	}
 	s.closeIndexes()
 	p := replay{s: s}
-	failed := p.rebuild(offsets, times)
+	failed := p.rebuild()
 	if failed != nil && (toWrite || !vfs.IsNoSpace(failed)) {
 		return fmt.Errorf("rebuild indexes of segment %d: %w", s.base, failed)
 	}
@@ -134,6 +134,9 @@ var (
 // a sealed segment was truncated at a batch boundary. A gap left by compaction is not mistaken for a
 // truncation, because no index entry points into such a gap.
 func (c *Scanner) atEnd() error {
+	if err := c.seg.checkOpen(); err != nil {
+		return err
+	}
 	if lost := c.seg.open.lostOffset; lost > 0 && c.bound.Sealed && lost < c.bound.Upper && !c.Behind() {
 		return c.damage(0, c.last+1, c.bound.Upper-1, errCutShort)
 	}

@@ -145,6 +145,9 @@ func (s *Segment) Remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 
 func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Bound) *interval {
 	p := s.opts.Places
+	if p == nil || s.open.index == nil {
+		return nil
+	}
 	owner, size := s.memory.ownerOf(p), s.size.Load()
 	slot, _ := s.open.index.SlotAbove(offset)
 	again := p.missedAgain(owner, slot)

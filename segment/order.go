@@ -177,6 +177,9 @@ func width(s record.Summary) int64 { return s.LastOffset - s.BaseOffset + 1 }
 // if there is none. The total cost of all calls for one segment is at most that of reading the segment
 // a few times.
 func (c *Scanner) SkipDamage() error {
+	if err := c.seg.checkOpen(); err != nil {
+		return err
+	}
 	w := c.walker()
 	w.Next() // the damage
 	for w.Next() {
@@ -222,14 +225,13 @@ func (c *Scanner) CheckPassed() error {
 	if c.passed < 0 || c.last < c.seg.base {
 		return nil
 	}
-	here, at := c.pos, c.neighbours
+	here := c.place()
 	c.moveTo(c.passed)
 	c.last = c.before
 	_, err := c.Checked()
 	if errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	c.moveTo(here)
-	c.neighbours = at
+	c.returnTo(here)
 	return err
 }

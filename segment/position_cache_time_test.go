@@ -25,7 +25,7 @@ func timed(t *testing.T, batches int64, time func(offset int64) int64, marker, l
 		if batch.MaxTimestamp() > newest.Timestamp {
 			newest = TimestampOffset{batch.MaxTimestamp(), batch.LastOffset()}
 		}
-		require.NoError(t, s.Append(Set{Bytes: b, LastOffset: batch.LastOffset(), MaxTimestamp: newest.Timestamp - lie, OffsetOfMaxTimestamp: newest.Offset}))
+		require.NoError(t, s.write(&Set{Bytes: b, LastOffset: batch.LastOffset(), MaxTimestamp: newest.Timestamp - lie, OffsetOfMaxTimestamp: newest.Offset}))
 	}
 	offset := int64(0)
 	for range batches {

@@ -29,6 +29,9 @@ type ReindexOptions struct {
 // sealed and closed. Damage in the log is skipped, not truncated. The result's Reason describes the
 // first damage.
 func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
+	if err := s.checkChangeable(); err != nil && !o.DryRun {
+		return Recovery{}, err
+	}
 	s.open.Lock()
 	defer s.open.Unlock()
 	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
@@ -48,7 +51,7 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 			// existing time index.
 			s.forgetNewest()
 		} else {
-			err = p.rebuild(true, true)
+			err = p.rebuild()
 		}
 		r = p.out
 		r.Emptied = emptied
@@ -62,6 +65,9 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 // CutZeros truncates the log file to `end` bytes and fsyncs it. The segment must not be open. Reindex
 // must have found only zeros after the position `end`.
 func (s *Segment) CutZeros(end int64) error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	s.open.Lock()
 	defer s.open.Unlock()
 	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0)
@@ -88,14 +94,14 @@ func (s *Segment) hasEntries() bool {
 // rebuild writes the indexes to temporary files, fsyncs them and renames them into place. It does not
 // write in place, because a partial index left by a crash would look complete. Damage in the log is
 // skipped, so the indexes also cover the batches after the damage.
-func (p *replay) rebuild(offsets, times bool) error {
+//
+// It always rebuilds both, because skipRun needs their entries at the same batches.
+func (p *replay) rebuild() error {
 	s := p.s
 	var err error
-	if offsets {
-		s.open.index, err = index.Create(s.indexPath()+layout.TempSuffix, s.base, s.indexOptions())
-		p.offsets = s.open.index
-	}
-	if err == nil && times {
+	s.open.index, err = index.Create(s.indexPath()+layout.TempSuffix, s.base, s.indexOptions())
+	p.offsets = s.open.index
+	if err == nil {
 		s.open.time, err = timeindex.Create(s.timeIndexPath()+layout.TempSuffix, s.base, s.timeIndexOptions())
 		p.times = s.open.time
 	}
@@ -109,10 +115,10 @@ func (p *replay) rebuild(offsets, times bool) error {
 		err = errors.Join(err, s.open.time.Trim(), s.open.time.Sync(), s.open.time.Close())
 	}
 	s.open.index, s.open.time = nil, nil
-	if err == nil && offsets {
+	if err == nil {
 		err = s.opts.FS.Rename(s.indexPath()+layout.TempSuffix, s.indexPath())
 	}
-	if err == nil && times {
+	if err == nil {
 		err = s.opts.FS.Rename(s.timeIndexPath()+layout.TempSuffix, s.timeIndexPath())
 	}
 	if err == nil {

@@ -133,6 +133,9 @@ func (s *Segment) planLocked(o RecoverOptions, until int64) (*Plan, error) {
 // Apply is the phase of Recover that truncates the file and writes the indexes. The plan must be
 // for the same file, which may have been renamed. If plan is nil, Apply makes one.
 func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
+	if err := s.checkChangeable(); err != nil {
+		return r, err
+	}
 	s.open.Lock()
 	defer s.open.Unlock()
 	if err = s.openForRecoveryLocked(o.From); err == nil && plan == nil {
@@ -225,6 +228,9 @@ func resize(f vfs.File, size int64) error {
 // Reads and appends may run concurrently; truncation waits. The cost is that of reading, checking
 // and copying the bytes once.
 func (s *Segment) Rewrite(from, end int64) error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	if from >= end {
 		return nil
 	}
@@ -270,6 +276,9 @@ func (s *Segment) rewrite(f vfs.File, from, end int64) error {
 // the resize (RecoverOptions.Resize) that Recover skips on a full disk. The caller must prevent
 // concurrent appends.
 func (s *Segment) WriteAgain(from int64) error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
 	if err := s.Acquire(); err != nil {
 		return err
 	}
@@ -292,6 +301,9 @@ func (s *Segment) WriteAgain(from int64) error {
 
 // openLogLocked opens only the log file and records its size.
 func (s *Segment) openLogLocked(flag int) error {
+	if err := s.checkOptions(); err != nil {
+		return err
+	}
 	if err := s.closeFilesLocked(); err != nil { // a reader may have opened the files
 		return err
 	}

@@ -296,6 +296,19 @@ func (c *Scanner) Advance() {
 
 func (c *Scanner) moveTo(pos int64) { c.pos, c.size, c.seen = pos, 0, false }
 
+// scanPlace is a position that a scan can return to.
+type scanPlace struct {
+	pos int64
+	neighbours
+}
+
+func (c *Scanner) place() scanPlace { return scanPlace{c.pos, c.neighbours} }
+
+func (c *Scanner) returnTo(p scanPlace) {
+	c.moveTo(p.pos)
+	c.neighbours = p.neighbours
+}
+
 func (c *Scanner) damage(length, first, last int64, err error) error {
 	return c.seg.corrupt(c.pos, length, first, last, err)
 }
@@ -307,6 +320,9 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	off := c.pos - c.start
 	if off >= 0 && off+n <= int64(len(c.buf)) && c.source != fromAhead {
 		return c.buf[off : off+n], nil
+	}
+	if err := c.seg.checkOpen(); err != nil {
+		return nil, err
 	}
 	if c.copyWindow(n) {
 		return c.buf[:n], nil

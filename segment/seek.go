@@ -108,5 +108,57 @@ func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
 	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, offset, p, b, size) {
 		return nil
 	}
-	return s.seek(c, offset, b, p.next)
+	estimate, ok := p.estimate(offset)
+	if !ok {
+		return s.seek(c, offset, s.floorIn(p, offset, size), b, p.next)
+	}
+	// Copying is most of a warm look-up, so the read ends soon after the batch is expected. readSlack is
+	// the largest error of that estimate so far. It only grows, so a second read is rare.
+	until := p.next
+	slack := int64(s.readSlack.Load())
+	if slack > 0 {
+		until = min(until, estimate+slack)
+	}
+	err := s.seek(c, offset, s.floorIn(p, offset, size), b, until)
+	if needed := max(c.pos-estimate, 0) + c.size; err == nil && needed > slack {
+		s.readSlack.Store(int32(min(needed+c.size, maxFirstRead)))
+	}
+	return err
+}
+
+// estimate returns the position that offset would have if all records of the interval had the same size.
+func (p span) estimate(offset int64) (position int64, ok bool) {
+	if offset <= p.from.Offset || offset > p.to.Offset {
+		return 0, false
+	}
+	return p.from.Position + (p.to.Position-p.from.Position)*(offset-p.from.Offset)/(p.to.Offset-p.from.Offset), true
+}
+
+// floorIn is like floor, but takes the entry from p if it can.
+func (s *Segment) floorIn(p span, offset, size int64) index.Entry {
+	e := p.from
+	if offset == p.to.Offset {
+		e = p.to
+	}
+	if e.Offset < s.base || e.Offset > offset || e.Position < 0 || e.Position >= size {
+		return s.floor(offset)
+	}
+	return e
+}
+
+// seekTimeEntry is like SeekBelow, for the offset of a time index entry. The search will end before the next
+// entry, so with small intervals the first read ends there too.
+func (s *Segment) seekTimeEntry(c *Scanner, offset int64, b Bound) error {
+	if s.open.index == nil {
+		return s.SeekBelow(c, offset, b)
+	}
+	size := s.size.Load()
+	slot, _ := s.open.index.SlotAbove(offset)
+	p := s.spanOf(slot, size)
+	entry := s.floorIn(p, offset, size)
+	const lastBatch = 512 // room for a small batch at the next entry
+	if until := p.next + lastBatch; until-entry.Position < seekChunk {
+		return s.seek(c, offset, entry, b, until)
+	}
+	return s.seek(c, offset, entry, b, 0)
 }

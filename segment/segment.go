@@ -1,21 +1,3 @@
-// Package segment is one segment of a log: a .log file of record batches and
-// its two sparse indexes.
-//
-//	00000000000000041022.log        batches, one after another
-//	00000000000000041022.index      offset -> position, one entry per 4 KiB of log
-//	00000000000000041022.timeindex  timestamp -> offset, one entry per 4 KiB of log
-//
-// The number in the names is the base offset: no batch in the segment holds a smaller offset. The
-// .log is the source of truth; both indexes are derived from it and are rebuilt when they are
-// missing or wrong.
-//
-// A segment has one writer and any number of readers. The writer is the goroutine that holds the
-// append lock of the log that owns the segment; only it may call Append, Seal, TruncateTo, Recover
-// and Sync. A reader calls Acquire before and Release after each use. Acquire opens the files on
-// first use. It fails with ErrRetired once the segment is closed or removed; the reader then looks
-// the segment up again in the log's current segment list.
-//
-// This is a supporting package: most programs need only package seglog.
 package segment
 
 import (
@@ -40,18 +22,18 @@ import (
 // (Kafka: FileRecords.java).
 const MaxBytes = math.MaxInt32
 
-// Options are the settings a segment shares with its log.
+// Options are the settings a segment shares with its log. The zero value is valid.
 type Options struct {
-	// FS is where the files live.
+	// FS is where the files live, a seglog.FS. nil means the operating system's.
 	FS vfs.FS
 	// IndexIntervalBytes is index.interval.bytes: the minimum number of log bytes between two index
-	// entries. Kafka's default is 4096.
+	// entries. 0 means 4096. 1 gives an entry to every set but the first.
 	IndexIntervalBytes int64
 	// IndexMaxBytes is segment.index.bytes, the size at which an index is
 	// full. 0 means 10485760.
 	IndexMaxBytes int
 	// ReadOnly opens everything for reading: no file is created, grown,
-	// rebuilt or touched.
+	// rebuilt or touched. The methods that would do so return ErrReadOnly.
 	ReadOnly bool
 	// AheadBytes is the maximum space to preallocate and mmap after the end of the active segment;
 	// see logWriter. 0 disables preallocation: each record set is written with pwrite.
@@ -86,9 +68,15 @@ type TimestampOffset struct {
 	Offset    int64
 }
 
-// Segment is one segment of a log. The package comment says which goroutine may call which method.
+// Segment is one segment of a log, as the engine uses it. Most programs want the simpler [File].
 //
-// Programs use a Segment to read a single segment, outside any log. The following methods manage a
+// A segment has one writer and any number of readers. The writer is the goroutine that holds the
+// append lock of the log that owns the segment; only it may call Append, Seal, TruncateTo, Recover
+// and Sync. A reader calls Acquire before and Release after each use. Acquire opens the files on
+// first use. It fails with ErrRetired once the segment is closed or removed; the reader then looks
+// the segment up again in the log's current segment list.
+//
+// The following methods manage a
 // segment as part of a log, and are meant only for package seglog: recovery (Plan, Apply, Mark,
 // Rewrite), idle files (Park, Wake, CloseIdle), the position cache (Remember, RecordAt, TimeAt), the
 // table of times (WatchNewest), the transaction index (DistrustAborted, ListAborted) and renaming. For
@@ -113,6 +101,7 @@ type Segment struct {
 	// in progress during those operations.
 	open struct {
 		sync.RWMutex
+		readers atomic.Int32 // calls of Acquire without a Release yet
 		files
 		isOpen  bool
 		resting bool      // idle, with its files closed and its mappings kept; see idle_mappings.go
@@ -149,7 +138,8 @@ type Segment struct {
 
 	memory logMemory // changed by readers; released with s.open held exclusively
 
-	noGuess atomic.Int32 // see seekIndexedBatch
+	noGuess   atomic.Int32 // see seekIndexedBatch
+	readSlack atomic.Int32 // see SeekBatch
 
 	mode     atomic.Int32 // a mode; see is and become
 	trimming sync.Mutex   // held while files are trimmed
@@ -213,7 +203,7 @@ func Open(dir string, base int64, opts Options) *Segment {
 	if opts.Suffix != "" { // such a segment is written once, in large pieces
 		opts.AheadBytes = 0
 	}
-	s := &Segment{base: base, dir: dir, opts: opts, anchor: -1, created: time.Now()}
+	s := &Segment{base: base, dir: dir, opts: opts.withDefaults(), anchor: -1, created: time.Now()}
 	s.logSuffix.Store(&s.opts.Suffix)
 	s.indexSuffix.Store(&s.opts.Suffix)
 	s.size.Store(-1)
@@ -239,11 +229,14 @@ func OpenAbsent(dir string, base int64, opts Options) *Segment {
 // leftovers and are replaced. If opts.Suffix is set, an existing log file is replaced too.
 func Create(dir string, base int64, opts Options) (*Segment, error) {
 	s := Open(dir, base, opts)
+	if err := s.checkChangeable(); err != nil {
+		return nil, fmt.Errorf("create segment %d: %w", base, err)
+	}
 	flag := os.O_EXCL
 	if opts.Suffix != "" {
 		flag = os.O_TRUNC
 	}
-	f, err := opts.FS.OpenFile(s.LogPath(), os.O_RDWR|os.O_CREATE|flag, 0o644)
+	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR|os.O_CREATE|flag, 0o644)
 	if errors.Is(err, fs.ErrExist) {
 		err = &ExistsError{Path: s.LogPath()}
 	}
@@ -252,7 +245,7 @@ func Create(dir string, base int64, opts Options) (*Segment, error) {
 	}
 	s.open.log = f
 	for _, path := range []string{s.indexPath(), s.timeIndexPath(), s.txnIndexPath()} {
-		err = errors.Join(err, removeIfThere(opts.FS, path))
+		err = errors.Join(err, removeIfThere(s.opts.FS, path))
 	}
 	if err == nil {
 		err = s.createIndexes()
@@ -361,9 +354,9 @@ func (s *Segment) Created() time.Time { return s.created }
 func (s *Segment) RollAnchor() int64 { return s.anchor }
 
 // IndexesFull reports whether one more index entry might not fit, which is a
-// reason to roll (Kafka: LogSegment.shouldRoll). The segment must not be parked.
+// reason to roll (Kafka: LogSegment.shouldRoll). Closed indexes count as full, so call Wake first.
 func (s *Segment) IndexesFull() bool {
-	return s.open.index.Full() || s.open.time.Full()
+	return s.open.index == nil || s.open.time == nil || s.open.index.Full() || s.open.time.Full()
 }
 
 // Spare is a segment whose base offset is not known yet. It has no files, because creating them in

@@ -177,6 +177,7 @@ func TestOffsetsThatDoNotFitAreRefused(t *testing.T) {
 			require.Equal(t, tt.fits, s.Fits(tt.last))
 			next := s.NextOffset()
 			one := set(t, 1, 5)
+			binary.BigEndian.PutUint64(one.Bytes, uint64(tt.last))
 			one.LastOffset = tt.last
 			err := s.Append(one)
 			if tt.fits {

@@ -45,7 +45,7 @@ func (s *Segment) DistrustAborted() { s.distrusted = true }
 
 // NoneAborted declares that the missing list of a writable segment is empty, not lost.
 func (s *Segment) NoneAborted() {
-	if !s.open.txn.Exists() {
+	if s.open.txn != nil && !s.open.txn.Exists() {
 		s.open.aborted = listOnDisk
 	}
 }
@@ -90,6 +90,9 @@ func (s *Segment) NoteAborted(t AbortedTxn) error {
 	if !s.open.aborted.usesFile() {
 		return nil
 	}
+	if s.open.txn == nil {
+		return ErrNotActive
+	}
 	err := s.open.txn.Append(t)
 	if !vfs.IsNoSpace(err) {
 		return err
@@ -104,6 +107,9 @@ func (s *Segment) NoteAborted(t AbortedTxn) error {
 // false, later segments may list more. Aborted returns ErrUnlisted if the list is lost. The segment
 // must be acquired.
 func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTxn, complete bool, err error) {
+	if err := s.checkOpen(); err != nil {
+		return dst, false, err
+	}
 	if s.open.aborted == listInMemory {
 		for _, t := range s.open.list {
 			if t.LastOffset >= from && t.FirstOffset < upper {
@@ -128,7 +134,7 @@ func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTx
 // Unlisted reports whether the list is lost. The segment must be acquired.
 func (s *Segment) Unlisted() bool {
 	_, _, err := s.Aborted(nil, 0, 0)
-	return s.open.aborted != listInMemory && (errors.Is(err, ErrUnlisted) || s.open.txn.Check() != nil)
+	return s.open.aborted != listInMemory && (errors.Is(err, ErrUnlisted) || s.open.txn == nil || s.open.txn.Check() != nil)
 }
 
 // ListAborted replaces the segment's list with txns. It writes the list to disk, or keeps it in
@@ -172,7 +178,12 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 }
 
 // ForgetAborted removes the untrusted list of a segment that is not open.
-func (s *Segment) ForgetAborted() error { return removeIfThere(s.opts.FS, s.txnIndexPath()) }
+func (s *Segment) ForgetAborted() error {
+	if err := s.checkChangeable(); err != nil {
+		return err
+	}
+	return removeIfThere(s.opts.FS, s.txnIndexPath())
+}
 
 // syncAborted fsyncs the list. After a failed fsync the contents on disk are unknown, even if a
 // later fsync succeeds. So the next call removes the file, and the list is rebuilt from the log.
@@ -199,6 +210,9 @@ func (s *Segment) syncParkedList() error {
 }
 
 func (s *Segment) syncList() error {
+	if s.open.txn == nil {
+		return ErrNotActive
+	}
 	if s.keepAborted.Load() {
 		if err := s.open.txn.Create(); err != nil {
 			return err

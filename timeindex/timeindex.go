@@ -1,5 +1,12 @@
-// Package timeindex maps timestamps to record offsets in one segment. It is a
-// supporting package: most programs need only package seglog.
+// Package timeindex maps timestamps to record offsets in one segment.
+//
+//	x, err := timeindex.Create("00000000000000000251.timeindex", 251, timeindex.Options{})
+//	err = x.MaybeAppend(noon, 266, false) // no record up to offset 266 is later than noon
+//	e := x.Lookup(noon + 1)               // the scan for that time starts at e.Offset
+//	err = x.Close()
+//
+// Package index then gives the position of that offset. [OpenReadOnly] opens a file of seglog or Kafka.
+// A segment.File keeps both indexes for you.
 //
 // A time index is sparse. An entry (T, O) says that in this segment every record
 // up to offset O has a timestamp of at most T. T is the largest timestamp seen
@@ -8,8 +15,8 @@
 //
 // The file is <base offset, 20 digits>.timeindex and holds nothing but entries,
 // timestamps strictly increasing and offsets with them. It has no checksum; it
-// can always be rebuilt from the log. Package mapped tells how it grows, ends in
-// zeros while it is written, and is trimmed.
+// can always be rebuilt from the log. It is memory-mapped, and ends in
+// preallocated zeros until it is closed.
 //
 // The format and the rules are those of Apache Kafka (TimeIndex.java,
 // AbstractIndex.java). The differences, none of which another reader of the
@@ -207,6 +214,20 @@ func (e Entry) words(base int64) (high, low, offset uint32) {
 // there. It does not allocate and takes no lock.
 func (x *Index) Lookup(timestamp int64) Entry { return x.floor(timestampField, timestamp) }
 
+// After returns the first entry that is later than timestamp, or {-1, base} and false.
+func (x *Index) After(timestamp int64) (e Entry, found bool) {
+	err := x.table().Read(func(v mapped.View) {
+		slot := v.Floor(timestampField, timestamp) + 1
+		if found = slot < v.Len; found {
+			e = entry(v, slot, x.Base())
+		}
+	})
+	if err != nil || !found {
+		return none(x.Base()), false
+	}
+	return e, true
+}
+
 // LookupOffset returns the last entry whose offset is at or below offset, or
 // {-1, base}.
 func (x *Index) LookupOffset(offset int64) Entry {
@@ -270,6 +291,9 @@ func entry(v mapped.View, slot int, base int64) Entry {
 // fails. MaxBytes does not apply: a rebuilt index may be larger, and is then
 // full.
 func Rebuild(path string, base int64, entries iter.Seq[Entry], o Options) error {
+	if base < 0 || entries == nil {
+		return fmt.Errorf("rebuild %s: want entries, and a base offset of 0 or above", path)
+	}
 	var data []byte
 	last := Entry{Timestamp: noTimestamp, Offset: base}
 	for e := range entries {

@@ -187,12 +187,13 @@ func (r TimeSearch) LargestFrom(err error, start int64) (int64, error) {
 	return largest, err
 }
 
-// skips reports whether the batch at offset is a transaction marker that the search must ignore. It
-// ignores damage, because the subsequent search reports it.
+// skips reports whether the search must ignore the batch at offset: a transaction marker, or a batch that
+// compaction has emptied, whose header still has the timestamp of a deleted record.
+// It ignores damage, because the subsequent search reports it.
 func (r TimeSearch) skips(s *segment.Segment, offset int64, bound segment.Bound) bool {
-	if r.Markers || s.SeekBelow(&r.Scan, offset, bound) != nil {
+	if s.SeekBelow(&r.Scan, offset, bound) != nil {
 		return false
 	}
 	b, err := r.Scan.Checked()
-	return err == nil && b.IsControl()
+	return err == nil && (b.IsControl() && !r.Markers || b.Count() == 0)
 }

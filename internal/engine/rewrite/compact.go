@@ -205,8 +205,9 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 	r.FirstDirty, r.FirstUncleanable, r.Now = d.FirstDirty, d.FirstUncleanable, c.opts.Now
 	o := c.settings()
 	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
-	r.DropTombstones = c.dropTombstones
-	if c.holdsTombstones() { // no delete horizon has passed at time 0, and new horizons stay the same
+	if c.dropTombstones {
+		r.DeleteRetention = -1
+	} else if c.holdsTombstones() { // no delete horizon has passed at time 0, and new horizons stay the same
 		r.Now, r.DeleteRetention = time.UnixMilli(0), r.Now.Add(r.DeleteRetention).Sub(time.UnixMilli(0))
 	}
 	res, err := c.cleaner.Clean(ctx, r, func(g compaction.Group) error { return c.replace(ctx, g) })

@@ -97,6 +97,7 @@ func (p *packRun) plan() error {
 		return err
 	}
 	k.Round.FirstDirty, k.DryRun, k.BytesPerSecond = p.files.StateNow().FirstDirty, p.opts.DryRun, p.opts.BytesPerSecond
+	k.MaxBytes = max(1, k.MaxBytes) // 0 would select the default
 	k.BatchBytes = min(cmp.Or(p.opts.BatchBytes, defaultBatchBytes), k.MaxBytes)
 	return nil
 }

@@ -229,7 +229,6 @@ func (w *Rewriter) newRound(v View, from, upper int64) (r compaction.Round, err 
 			break
 		}
 		r.Sources = append(r.Sources, s)
-		r.Unsealed = s == v.Set.Active
 	}
 	r.Producers, err = w.log.LastRecords()
 	if r.Producers != nil {

@@ -55,6 +55,9 @@ const (
 	// Request means that the search asked the remote store for Count bytes at Position of the object
 	// File.
 	Request
+	// Run means that the search by time skips batches that all have the time Timestamp. Offset is that of
+	// the next time index entry.
+	Run
 )
 
 // None marks a Step field without a value. Entry is None if no index entry applies, Entries is None if
@@ -75,6 +78,7 @@ type Step struct {
 	Probes []mapped.Probe // the offsets or timestamps that the search of a local index has compared
 
 	Count   int64
+	Bytes   int64   // the size of the batches of a Scan
 	Batches []Batch // the first maxBatches batches and the last batch
 
 	Control *record.ControlType // nil for a data record
@@ -172,6 +176,11 @@ func (t *Trace) RejectTimeEntry() {
 	t.steps = append(t.steps, Step{Kind: BadTimeEntry, Entry: t.last(TimeIndex).Entry})
 }
 
+// Run adds a Run step.
+func (t *Trace) Run(timestamp int64, next timeindex.Entry) {
+	t.Add(Step{Kind: Run, Timestamp: timestamp, Offset: next.Offset})
+}
+
 // Add adds a step.
 func (t *Trace) Add(s Step) { t.steps = append(t.steps, s) }
 
@@ -197,6 +206,7 @@ func (t *Trace) Batch(position int64, h record.Summary) {
 		return
 	}
 	s.Count++
+	s.Bytes += int64(h.Size)
 	s.Batches = append(s.Batches[:min(len(s.Batches), maxBatches)], Batch{position, h.BaseOffset, h.LastOffset})
 }
 

@@ -1,0 +1,98 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Compact compacts the closed log in dir, so that only the last record of each key is left. It opens the log,
+// calls [Log.Compact] with CompactOptions.Active, and closes it. Tombstones stay for a day; a negative
+// CompactOptions.DeleteRetention removes them now. After an error or a crash, every key still has its last record.
+//
+// Compact removes nothing from a log that is open for writing (ErrLocked), or that is evidently not meant
+// for compaction (ErrOption): one that has a record without a key, or a partition of a log directory whose
+// topic is not compacted. The settings of a compacted topic replace the defaults.
+func Compact(ctx context.Context, dir string, opts *CompactOptions) (CompactResult, error) {
+	o := *cmp.Or(opts, &CompactOptions{})
+	o.Active = true
+	l, err := openToCompact(dir, o.DryRun)
+	if err != nil {
+		return CompactResult{}, fmt.Errorf("compact: %w", err)
+	}
+	if err := l.requireKeys(ctx); err != nil {
+		return CompactResult{}, errors.Join(fmt.Errorf("compact %s: %w", dir, err), l.Close())
+	}
+	res, err := l.Compact(ctx, &o)
+	return res, errors.Join(err, l.Close())
+}
+
+// openToCompact opens an existing log. The first open is read-only, because any other would create the log.
+func openToCompact(dir string, readOnly bool) (*Log, error) {
+	topic, err := compactedTopicOf(dir)
+	if err != nil {
+		return nil, err
+	}
+	opts := Options{
+		ReadOnly: true, RefuseCut: true, CleanupPolicy: CleanupCompact,
+		MinCompactionLag: topic.MinCompactionLag, DeleteRetention: topic.DeleteRetention,
+		SegmentBytes: topic.SegmentBytes, SegmentIndexBytes: topic.SegmentIndexBytes,
+		IndexIntervalBytes: topic.IndexIntervalBytes, ProducerIDExpiration: topic.ProducerIDExpiration,
+	}
+	l, err := Open(dir, opts)
+	if err != nil || readOnly {
+		return l, err
+	}
+	if err := l.Close(); err != nil {
+		return nil, err
+	}
+	opts.ReadOnly = false
+	return Open(dir, opts)
+}
+
+// compactedTopicOf returns the settings of the topic that dir is a partition of, or none for a standalone log.
+func compactedTopicOf(dir string) (Options, error) {
+	dir, err := vfs.Abs(vfs.OS, dir)
+	if err != nil {
+		return Options{}, err
+	}
+	parent, name := filepath.Split(logfiles.Located(vfs.OS, dir))
+	partition, notPartition := layout.ParseDir(name)
+	_, err = vfs.OS.Stat(filepath.Join(parent, layout.RecoveryPointName))
+	if notPartition != nil || errors.Is(err, fs.ErrNotExist) {
+		return Options{}, nil
+	}
+	d, err := OpenDir(parent, DirOptions{ReadOnly: true})
+	if err != nil {
+		return Options{}, err
+	}
+	topic := d.TopicOptions(partition.Topic)
+	if policy := topic.CleanupPolicy; !policy.Compacts() {
+		err = &OptionError{Field: "cleanup.policy of " + partition.Topic, Value: policy.String(), Want: "compact"}
+	}
+	return topic, errors.Join(err, d.Close())
+}
+
+// requireKeys returns an error if the dirty part of the log has a record without a key.
+func (l *Log) requireKeys(ctx context.Context) error {
+	dirty, err := l.Dirtiness()
+	if err != nil {
+		return err
+	}
+	for r, err := range l.Records(ctx, dirty.FirstDirty, nil) {
+		if err != nil {
+			return err
+		}
+		if r.Key == nil {
+			return fmt.Errorf("%w: the record at offset %d has no key, so compaction would delete it", ErrOption, r.Offset)
+		}
+	}
+	return nil
+}

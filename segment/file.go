@@ -1,0 +1,245 @@
+package segment
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// File is an open segment: a .log file and its indexes. It is safe for concurrent use. It takes no file
+// lock, so open a segment for writing only once at a time. After Close, its methods return fs.ErrClosed.
+type File struct {
+	seg   *Segment
+	bound Bound
+	next  atomic.Int64
+
+	writing sync.Mutex // guards the fields below, and makes its holder the segment's writer
+	codec   record.Codec
+	builder record.Builder
+	failed  error // the error that ended all writing
+}
+
+// FileOptions are choices for writing a File. nil means none.
+type FileOptions struct {
+	// IndexIntervalBytes is the amount of log between two index entries, which a look-up may have to
+	// scan. Default: 4096. 1 gives an entry to every batch but the first.
+	IndexIntervalBytes int64
+	// Compression is the codec of the batches. Default: record.None.
+	Compression record.Codec
+	// FS is the file system, a seglog.FS. Default: the operating system's.
+	FS vfs.FS
+}
+
+// CreateFile creates an empty segment whose first record gets the offset base. The directory must exist.
+// If the segment exists too, the error matches fs.ErrExist.
+func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
+	opts = cmp.Or(opts, &FileOptions{})
+	o, err := opts.forWritingIn(dir)
+	if err != nil {
+		return nil, fmt.Errorf("create segment %d: %w", base, err)
+	}
+	s, err := Create(dir, base, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.FS.SyncDir(dir); err != nil {
+		return nil, errors.Join(err, s.Discard())
+	}
+	return newFile(s, base, opts.Compression), nil
+}
+
+// ResumeFile opens the .log file at path for appending. It checks every batch and rebuilds the indexes. An
+// incomplete last batch, as a crash leaves it, is removed. Other damage gives a *CorruptionError, and
+// nothing is changed.
+func ResumeFile(path string, opts *FileOptions) (*File, error) {
+	opts = cmp.Or(opts, &FileOptions{})
+	o, err := opts.forWritingIn(filepath.Dir(path))
+	if err != nil {
+		return nil, fmt.Errorf("resume %s: %w", path, err)
+	}
+	s, err := openPath(path, o)
+	if err != nil {
+		return nil, err
+	}
+	recovery := RecoverOptions{Durable: math.MaxInt64, Visit: refuseTransactions}
+	plan, err := s.Plan(recovery)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.Apply(plan, recovery); err != nil {
+		return nil, err
+	}
+	return newFile(s, plan.NextOffset, opts.Compression), nil
+}
+
+// refuseTransactions protects the transaction index, which cannot be rebuilt from one segment.
+func refuseTransactions(h record.Summary, _ func() (record.Batch, error)) error {
+	if h.Transactional {
+		return errors.New("the segment has transactions: append to it with seglog.Open")
+	}
+	return nil
+}
+
+// OpenFile opens the .log file at path for reading, and changes no file. The File has the records that the
+// segment has now. If an index is missing or damaged, look-ups scan the log.
+func OpenFile(path string) (*File, error) {
+	s, err := openPath(path, Options{ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Acquire(); err != nil {
+		return nil, err
+	}
+	last, err := s.LastOffset(new(Scanner))
+	lost := s.open.lostOffset
+	s.Release()
+	if err != nil {
+		return nil, errors.Join(err, s.Retire())
+	}
+	f := newFile(s, last+1, record.None)
+	// An index entry past the end shows that the file was truncated, unless a writer has just added it.
+	if changed, _ := s.Changed(); lost > 0 && !changed {
+		f.bound = Bound{Upper: lost + 1, Sealed: true}
+	}
+	return f, nil
+}
+
+func newFile(s *Segment, next int64, codec record.Codec) *File {
+	f := &File{seg: s, bound: Unbounded, codec: codec}
+	f.next.Store(next)
+	return f
+}
+
+// openPath is Open for the path of a .log file.
+func openPath(path string, o Options) (*Segment, error) {
+	name, _ := layout.ParseFile(filepath.Base(path))
+	if name.Kind != layout.Log || name.State != layout.Live {
+		return nil, fmt.Errorf("open %s: want a file that is named after its base offset, such as %s", path, layout.LogName(0))
+	}
+	return Open(filepath.Dir(path), name.Base, o), nil
+}
+
+// forWritingIn returns the options of a segment in dir. It refuses the directory of a seglog.Log or of a
+// broker's partition, whose other files would no longer match the segments.
+func (o *FileOptions) forWritingIn(dir string) (Options, error) {
+	opts := Options{FS: o.FS, IndexIntervalBytes: o.IndexIntervalBytes}.withDefaults()
+	if !o.Compression.Valid() {
+		return opts, &fault.OptionError{Field: "Compression", Value: o.Compression.String(), Want: "none to zstd"}
+	}
+	for _, name := range []string{layout.SeglogStateName, layout.ManifestName, layout.LeaderEpochCheckpointName} {
+		if _, err := opts.FS.Stat(filepath.Join(dir, name)); err == nil {
+			return opts, fmt.Errorf("%s has %s, so it belongs to a log: write to it with seglog.Open", dir, name)
+		}
+	}
+	return opts, nil
+}
+
+// Path returns the path of the .log file.
+func (f *File) Path() string { return f.seg.LogPath() }
+
+// Base returns the base offset.
+func (f *File) Base() int64 { return f.seg.Base() }
+
+// NextOffset returns the offset after the last record, or Base if the segment is empty.
+func (f *File) NextOffset() int64 { return f.next.Load() }
+
+// Size returns the size of the .log file in bytes.
+func (f *File) Size() int64 { return f.seg.End() }
+
+// Append writes records as one batch, all of them or none, and returns the offset of the first. They get
+// consecutive offsets, whatever their Offset is. A Timestamp of 0 becomes the current time. The records
+// can be read at once, and are durable after Sync or Close.
+//
+// ErrFull means that the .log file (2 GiB) or an index (10 MiB) has reached its limit: create the next segment.
+func (f *File) Append(records ...record.Record) (offset int64, err error) {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if err := f.checkAppend(len(records)); err != nil {
+		return 0, fmt.Errorf("append to segment %d: %w", f.Base(), err)
+	}
+	offset = f.NextOffset()
+	batch, err := f.encode(offset, records)
+	if err != nil {
+		return 0, fmt.Errorf("append to segment %d: %w", f.Base(), err)
+	}
+	if err := f.seg.Append(Set{Bytes: batch}); err != nil {
+		if errors.Is(err, ErrAppendNotUndone) {
+			f.failed = err
+		}
+		return 0, err
+	}
+	f.next.Store(f.seg.NextOffset())
+	return offset, nil
+}
+
+func (f *File) checkWritable() error {
+	if f.seg.is(retired) {
+		return fs.ErrClosed
+	}
+	return cmp.Or(f.failed, f.seg.checkActive())
+}
+
+func (f *File) checkAppend(records int) error {
+	switch err := f.checkWritable(); {
+	case err != nil:
+		return err
+	case records == 0:
+		return errors.New("no records")
+	case f.seg.IndexesFull(), !f.seg.Fits(f.NextOffset() + int64(records) - 1):
+		return ErrFull
+	}
+	info, err := f.seg.open.log.Stat()
+	if err == nil && info.Size() != f.Size() {
+		return fmt.Errorf("another writer has changed the file from %d to %d bytes", f.Size(), info.Size())
+	}
+	return err
+}
+
+func (f *File) encode(offset int64, records []record.Record) ([]byte, error) {
+	f.builder.Reset(record.BuilderOptions{BaseOffset: offset, Codec: f.codec})
+	now := time.Now().UnixMilli()
+	for _, r := range records {
+		r.Timestamp = cmp.Or(r.Timestamp, now)
+		if err := f.builder.Append(r); err != nil {
+			return nil, err
+		}
+	}
+	if size := f.builder.RecordsSize(); f.codec != record.None && size > record.DefaultMaxDecompressed {
+		return nil, fmt.Errorf("readers would not decompress %d bytes: %w", size, record.ErrTooLarge)
+	}
+	return f.builder.Build()
+}
+
+// Sync makes the appended records durable. After it has failed, the File accepts no more appends.
+func (f *File) Sync() error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if err := f.checkWritable(); err != nil {
+		return fmt.Errorf("sync segment %d: %w", f.Base(), err)
+	}
+	f.failed = f.seg.Sync()
+	return f.failed
+}
+
+// Close closes the files. If the File is writable, Close first makes its records and indexes durable.
+// Closing it again does nothing.
+func (f *File) Close() error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	var err error
+	if f.seg.is(active) {
+		err = errors.Join(f.seg.Sync(), f.seg.Seal(), f.seg.Trim())
+	}
+	return errors.Join(err, f.seg.Retire())
+}
