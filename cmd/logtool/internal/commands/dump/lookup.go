@@ -13,7 +13,6 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/files/trace"
-	"github.com/seglog/seglog/record"
 )
 
 func newLookupCommand(a *app.App) *cobra.Command {
@@ -120,7 +119,7 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 	var steps []trace.Step
 	search := func() {
 		if byTime {
-			steps, err = findTime(log, segments, timestamp)
+			steps, err = findTime(log, timestamp)
 		} else {
 			steps, err = o.findOffset(log)
 		}
@@ -168,7 +167,7 @@ func (o *lookupOptions) findOffset(log *seglog.Log) ([]trace.Step, error) {
 	}
 }
 
-func findTime(log *seglog.Log, segments []seglog.SegmentInfo, timestamp int64) (steps []trace.Step, err error) {
+func findTime(log *seglog.Log, timestamp int64) (steps []trace.Step, err error) {
 	if timestamp >= 0 {
 		steps, err = trace.OffsetForTime(log, timestamp)
 	} else if at, found, failed := log.OffsetAtOrAfter(time.UnixMilli(timestamp)); found {
@@ -180,14 +179,12 @@ func findTime(log *seglog.Log, segments []seglog.SegmentInfo, timestamp int64) (
 	if _, ok := answerOf(steps); ok || err != nil {
 		return steps, err
 	}
-	if len(steps) > 0 {
+	// The largest timestamp of a segment may be that of a deleted record, so this needs a search too.
+	latest, found, err := log.OffsetForTime(seglog.MaxTimestamp)
+	if err != nil || !found {
 		return steps, app.NotFoundf("no record at or after %s", app.TimeText(timestamp))
 	}
-	newest := int64(record.NoTimestamp)
-	for _, s := range segments {
-		newest = max(newest, s.MaxTimestamp)
-	}
-	return nil, app.NotFoundf("no record at or after %s: the latest timestamp is %s", app.TimeText(timestamp), app.TimeText(newest))
+	return steps, app.NotFoundf("no record at or after %s: the latest timestamp is %s", app.TimeText(timestamp), app.TimeText(latest.Timestamp))
 }
 
 func answerOf(steps []trace.Step) (trace.Step, bool) {

@@ -94,6 +94,9 @@ func (p *stepPrinter) describe(s trace.Step) {
 		p.warnOfIndex(layout.TimeIndexName(p.segment.Base), fmt.Sprintf(": entry %d does not lead to a batch of that time", s.Entry))
 	case trace.Scan:
 		p.scan(s)
+	case trace.Run:
+		p.add("skip", func(o *app.Object) { o.Time("time", s.Timestamp).Int("entry_offset", s.Offset) },
+			"a run of batches with the same time: the next later time is at offset %d, or shortly before", s.Offset)
 	case trace.Request:
 		p.requests, p.bytes = p.requests+1, p.bytes+s.Count
 		p.add("request", func(o *app.Object) { o.Text("object", s.File).Int("position", s.Position).Int("bytes", s.Count) },
