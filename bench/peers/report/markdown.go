@@ -44,6 +44,8 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		lines = lines[n:]
 	}
 
+	r.uncachedTable(w)
+
 	p("\n## Floors\n")
 	p("What the machine does without any store, in the same run.\n")
 	p("| floor | unit | median | min | max |")

@@ -1,8 +1,10 @@
 package report
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,6 +28,10 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	const docs, readme = "../../../docs/reference/benchmarks", "../../../README.md"
 	run, err := Read("../results.json")
 	require.NoError(t, err)
+	if lookups, err := Read("../lookups.json"); !errors.Is(err, fs.ErrNotExist) {
+		require.NoError(t, err)
+		run.Lookups = lookups
+	}
 	read := func(path ...string) string {
 		text, err := os.ReadFile(filepath.Join(path...))
 		require.NoError(t, err)

@@ -74,6 +74,11 @@ type Result struct {
 	Codec record.Codec
 	// Latency is the time per operation in nanoseconds, including one clock read. It is nil for a scan.
 	Latency *hdrhistogram.Histogram
+	// Search is the work of a lookup without the position cache. It is nil for other workloads.
+	Search *Search
+	// Interval is the index interval in a comparison, and IndexBytes the size of the indexes. Both are 0
+	// for a workload without an index.
+	Interval, IndexBytes int64
 	// NotPossible says why the workload was skipped for this log, which is not an error. The
 	// measurements are then zero.
 	NotPossible string
@@ -102,13 +107,18 @@ type workload struct {
 
 var workloads = slices.Concat([]workload{
 	{Workload{"get-hot", fmt.Sprintf("by offset, the same %d records repeatedly", hotRecords)}, get(hot)},
-	{Workload{"get-random", "by offset, uniform over the sample"}, get(random)},
+	{Workload{"get-random", "by offset, uniform over the sample, with the position cache"}, get(random)},
 	{Workload{"get-zipf", "by offset, skewed: Zipf, s = 1.1"}, get(zipf)},
 	{Workload{"get-next", "by offset, each after the previous one"}, getAll(true)},
 	{Workload{"get-anywhere", "by offset, uniform over the whole log, from an empty cache"}, getAll(false)},
+	{Workload{"get-sparse", "by offset, with the sparse index alone"}, uncached(offsetLookup, sparseIndex)},
+	{Workload{"get-disk", "by offset, with the sparse index, reading the log from the disk"}, uncached(offsetLookup, fromDisk)},
+	{Workload{"get-no-index", "by offset, scanning the segment from its start"}, uncached(offsetLookup, noIndex)},
 	{Workload{"time-hot", fmt.Sprintf("by time, the same %d timestamps repeatedly", hotRecords)}, byTime(hot)},
-	{Workload{"time-random", "by time, uniform over the sample"}, byTime(random)},
+	{Workload{"time-random", "by time, uniform over the sample, with the position cache"}, byTime(random)},
 	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},
+	{Workload{"time-sparse", "by time, with the sparse indexes alone"}, uncached(timeLookup, sparseIndex)},
+	{Workload{"time-no-index", "by time, scanning the segment from its start"}, uncached(timeLookup, noIndex)},
 	{Workload{"scan", "all records in order, verifying checksums"}, scan},
 	{Workload{"open", "open the log read-only, and get one record"}, open},
 }, appends, remotes)
@@ -120,13 +130,19 @@ type bench struct {
 	targets []target        // local records
 	remote  []target        // offloaded records
 	records []seglog.Record // to append
+
+	inPageCache bool // the log was just written, so it needs no warm-up
 }
 
 // Run measures l without writing to it. Records must not be deleted from l during the run. It checks
 // every result and returns ErrWrong for a wrong one. On an error it also returns the completed
 // workloads.
 func Run(ctx context.Context, l *seglog.Log, o Options) ([]Result, error) {
-	b := &bench{opts: o, log: l}
+	return (&bench{opts: o, log: l}).run(ctx)
+}
+
+func (b *bench) run(ctx context.Context) ([]Result, error) {
+	o := b.opts
 	var results []Result
 	for _, w := range workloads {
 		if o.Only != nil && !o.Only(w.Name) {
@@ -205,7 +221,7 @@ func (b *bench) measure(ctx context.Context, r *Result, most int64, begin func(w
 // one call is the start of the next.
 func (r *Result) repeat(ctx context.Context, do op, deadline time.Time, most int64) error {
 	for last := time.Now(); r.Ops == 0 || last.Before(deadline) && (most == 0 || r.Bytes < most); {
-		if r.Ops%1024 == 0 && ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		records, bytes, err := do()

@@ -34,11 +34,13 @@ func opened(t *testing.T, dir string) *seglog.Log {
 	return l
 }
 
-// localNames omits the remote workloads, which the tests of package cli run on a store.
-func localNames() []string { return slices.DeleteFunc(Names(), IsRemote) }
+// localNames omits the workloads that need a store or a disk, which have their own tests.
+func localNames() []string {
+	return slices.DeleteFunc(Names(), func(name string) bool { return IsRemote(name) || name == "get-disk" })
+}
 
 func quick(t *testing.T) Options {
-	local := func(name string) bool { return !IsRemote(name) }
+	local := func(name string) bool { return slices.Contains(localNames(), name) }
 	return Options{Time: 2 * time.Millisecond, Goroutines: 2, Sample: 50, Seed: 1, Scratch: t.TempDir(), Only: local}
 }
 

@@ -197,11 +197,9 @@ func open(ctx context.Context, b *bench, r *Result) error {
 // byTime looks up the first record that is not older than a target.
 func byTime(c choice) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
-		b = b.timed()
-		if len(b.targets) == 0 && b.log.Tiers().OffloadedSegments > 0 {
-			return notPossible("no sampled record is newer than the offloaded segments")
-		} else if len(b.targets) == 0 {
-			return notPossible("no sampled record has a timestamp")
+		b, err := b.timed()
+		if err != nil {
+			return err
 		}
 		lookUp := func(t *target) error { return t.find(b.log) }
 		if err := b.each(ctx, lookUp); err != nil {
@@ -216,7 +214,7 @@ func byTime(c choice) func(context.Context, *bench, *Result) error {
 
 // timed returns a copy of b without the targets that have no timestamp (magic 0), which a lookup by
 // time cannot find, and without those whose lookup would end in an offloaded segment.
-func (b *bench) timed() *bench {
+func (b *bench) timed() (*bench, error) {
 	timed, newest := *b, int64(-1)
 	if b.log.Tiers().OffloadedSegments > 0 {
 		segments, _ := b.log.Segments() // the lookups report a log that cannot be read
@@ -227,7 +225,13 @@ func (b *bench) timed() *bench {
 		}
 	}
 	timed.targets = slices.DeleteFunc(slices.Clone(b.targets), func(t target) bool { return t.timestamp <= newest })
-	return &timed
+	switch {
+	case len(timed.targets) > 0:
+		return &timed, nil
+	case b.log.Tiers().OffloadedSegments > 0:
+		return nil, notPossible("no sampled record is newer than the offloaded segments")
+	}
+	return nil, notPossible("no sampled record has a timestamp")
 }
 
 func (b *bench) each(ctx context.Context, do func(*target) error) error {

@@ -20,6 +20,7 @@ type Page struct {
 	Command string
 	Clock   time.Duration
 	Scratch Scratch // the zero value if no log was made
+	Copy    *Copy   // what a comparison of intervals has measured; nil for other runs
 	Results []Result
 	Failed  string // the error that ended the run early, or ""
 }
@@ -37,7 +38,7 @@ func (p *Page) Compression() string {
 //go:embed page.html
 var pageText string
 
-// WriteHTML writes a self-contained page with a table, and a latency chart for each kind of workload.
+// WriteHTML writes a self-contained page with a table, and a chart for each kind of workload.
 func (p *Page) WriteHTML(w io.Writer) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"rate":    func(r *Result) string { return Short(r.PerSecond(r.Ops)) },
@@ -48,6 +49,7 @@ func (p *Page) WriteHTML(w io.Writer) error {
 		"at":      func(q float64, r *Result) string { return Duration(float64(r.Latency.ValueAtQuantile(q))) },
 		"clock":   func(d time.Duration) string { return Duration(float64(d)) },
 		"plots":   plots,
+		"space":   spacePlots,
 	}).Parse(pageText)
 	if err != nil {
 		return err
@@ -100,12 +102,12 @@ func digits(n float64) string {
 	return fmt.Sprintf("%.2f", n)
 }
 
-// A plot is a latency chart with percentiles on the x axis and time on the y axis, both logarithmic.
+// A plot is a latency chart with percentiles or bytes on the x axis and time on the y axis, both logarithmic.
 type plot struct {
-	Title         string
-	Width, Height float64
-	Across, Up    []tick
-	Lines         []line
+	Title           string
+	Width, Height   float64
+	Across, Up, Top []tick
+	Lines           []line
 }
 
 type tick struct {
@@ -116,6 +118,7 @@ type tick struct {
 type line struct {
 	Name, Color, Points string
 	Y                   float64 // of its name in the legend
+	Marks               []mark
 }
 
 // kinds lists the charts, each with the name prefix of its workloads.
@@ -124,7 +127,7 @@ var kinds = []struct{ prefix, title string }{
 	{"remote-get-", "Remote lookup by offset"}, {"remote-time-", "Remote lookup by time"},
 }
 
-var colors = []string{"#d9822b", "#2b6cb0", "#2f855a", "#9b2c2c", "#6b46c1"}
+var colors = []string{"#d9822b", "#2b6cb0", "#2f855a", "#9b2c2c", "#6b46c1", "#0987a0", "#b83280", "#777"}
 
 func plots(results []Result) []plot {
 	var all []plot

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -21,9 +23,11 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
+const defaultCopyBytes = 256 << 20
+
 func newBenchCommand(a *app.App) *cobra.Command {
 	opts := benchOptions{app: a, time: time.Second, goroutines: 1, sample: 16384, seed: 1,
-		records: 1_000_000, batch: 100, keyBytes: 16, valueBytes: 128, segmentBytes: 64 << 20}
+		records: 1_000_000, batch: 100, keyBytes: 16, valueBytes: 128, segmentBytes: 64 << 20, copyBytes: defaultCopyBytes}
 	cmd := &cobra.Command{
 		Use:   "bench DIR | bench --synthetic",
 		Short: "measure lookups, reads and appends with your own records",
@@ -41,21 +45,35 @@ whole log instead. They show what its compression and its size cost. Each opens 
 again and starts with an empty lookup cache, so its rate may rise with --time. Every result
 is checked.
 
+The sparse workloads turn the position cache off, as on Windows or in a log that is too large
+for it. The no-index workloads are their baseline. get-disk needs Linux. It reads with
+O_DIRECT, so it evicts nothing from the page cache; the index stays in memory.
+
+--index-interval compares values of index.interval.bytes instead. It copies the newest local
+segments to --scratch, up to --copy-bytes, and indexes the copy with each interval. It prints
+the size of the indexes, and the probes, bytes scanned and latency of a lookup. --html draws
+space against time. A synthetic log then has one record per batch, unless --batch is given.
+
 The remote workloads run if the log has offloaded segments, and need --remote. They make one
 lookup at a time, and also count its requests and bytes. The other workloads use the local
 segments. DIR may be the URL of a partition in a store; then only the remote workloads run.
 
 ` + benchWork(),
-		Example:     "  logtool bench orders-0\n  logtool bench --synthetic --scratch /var/tmp --html bench.html\n  logtool bench orders-0 --only 'get-*,scan' --goroutines 2",
+		Example: "  logtool bench orders-0\n" +
+			"  logtool bench orders-0 --index-interval 256,4KiB,64KiB\n" +
+			"  logtool bench --synthetic --scratch /var/tmp --html bench.html\n" +
+			"  logtool bench orders-0 --only 'get-*,scan' --goroutines 2",
 		GroupID:     app.GroupOther,
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: app.ExitStatus("0 done, 1 could not read or write, 2 usage, 3 damage found or a wrong result, 4 the log\nis empty."),
 
 		ValidArgsFunction: app.CompleteDirs,
-		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
+		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), cmd.Flags(), args) },
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&opts.synthetic, "synthetic", false, "generate a log and measure that")
+	flags.Var(&opts.intervals, "index-interval", "compare these index intervals, such as 256,4KiB,64KiB")
+	flags.Var((*app.SizeFlag)(&opts.copyBytes), "copy-bytes", "how much of DIR to copy for --index-interval")
 	flags.StringVar(&opts.only, "only", "", "run only these workloads: comma-separated `NAMES`, which may contain *")
 	flags.DurationVar(&opts.time, "time", opts.time, "duration of each workload")
 	app.AddCountFlag(cmd, &opts.goroutines, "goroutines", "", "number of concurrent lookups or appends")
@@ -69,7 +87,7 @@ segments. DIR may be the URL of a partition in a store; then only the remote wor
 	app.AddCountFlag(cmd, &opts.valueBytes, "value-bytes", "", "value size in the synthetic log")
 	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "segment size of the synthetic log")
 	app.CompleteFlag(cmd, "only", bench.Names()...)
-	for _, name := range []string{"time", "seed", "segment-bytes"} {
+	for _, name := range []string{"time", "seed", "segment-bytes", "index-interval", "copy-bytes"} {
 		app.CompleteFlag(cmd, name)
 	}
 	return logdir.ReadsStores(cmd)
@@ -93,14 +111,23 @@ type benchOptions struct {
 	goroutines, sample                   int64
 	seed                                 uint64
 	records, batch, keyBytes, valueBytes int64
-	segmentBytes                         int64
+	segmentBytes, copyBytes              int64
+	intervals                            intervalsFlag
 
 	inStore, offloaded bool // the log is in a store; it has offloaded segments
 }
 
-func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
+func (o *benchOptions) run(ctx context.Context, flags *pflag.FlagSet, args []string) (err error) {
+	if err := o.prepareComparison(flags); err != nil {
+		return err
+	}
 	if err := o.check(args); err != nil {
 		return err
+	}
+	for _, name := range []string{"records", "batch", "key-bytes", "value-bytes", "segment-bytes"} {
+		if flags.Changed(name) && !o.synthetic {
+			o.app.Warnf("--%s has no effect without --synthetic", name)
+		}
 	}
 	var page *os.File
 	shown := false    // keep a page that has results, even if the run fails later
@@ -138,6 +165,9 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 	} else {
 		size += log.Tiers().OffloadedBytes
 	}
+	if o.inStore && o.intervals != nil {
+		return app.UsageErrorf("--index-interval needs a log on a local disk")
+	}
 	o.offloaded = log.Tiers().OffloadedSegments > 0
 	bounds := log.Offsets()
 	p := bench.Page{
@@ -164,7 +194,8 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 
 // makesLogs reports whether anything is written to the scratch directory.
 func (o *benchOptions) makesLogs() bool {
-	return o.synthetic || slices.ContainsFunc(bench.Names(), func(name string) bool { return bench.Appends(name) && o.chosen(name) })
+	return o.synthetic || o.intervals != nil ||
+		slices.ContainsFunc(bench.Names(), func(name string) bool { return bench.Appends(name) && o.chosen(name) })
 }
 
 func (o *benchOptions) check(args []string) error {
@@ -184,9 +215,13 @@ func (o *benchOptions) check(args []string) error {
 	if o.time < time.Millisecond {
 		return app.UsageErrorf("--time %v: want a millisecond or more", o.time)
 	}
+	names := bench.Names()
+	if o.intervals != nil {
+		names = bench.Compared
+	}
 	for _, pattern := range o.patterns() {
-		if _, err := path.Match(pattern, ""); err != nil || !matchesAny(pattern) {
-			return app.UsageErrorf("--only %s: no such workload; the workloads are %s", pattern, strings.Join(bench.Names(), ", "))
+		if _, err := path.Match(pattern, ""); err != nil || !matchesAny(pattern, names) {
+			return app.UsageErrorf("--only %s: no such workload; the workloads are %s", pattern, strings.Join(names, ", "))
 		}
 	}
 	return nil
@@ -199,8 +234,8 @@ func (o *benchOptions) patterns() []string {
 	return strings.Split(o.only, ",")
 }
 
-func matchesAny(pattern string) bool {
-	for _, name := range bench.Names() {
+func matchesAny(pattern string, names []string) bool {
+	for _, name := range names {
 		if ok, _ := path.Match(pattern, name); ok {
 			return true
 		}
@@ -259,11 +294,18 @@ func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Pa
 	if opts := o.app.ReadOptions(log.Dir()); o.app.HasStore(log.Dir()) {
 		reopen = &opts
 	}
-	var err error
-	p.Results, err = bench.Run(ctx, log, bench.Options{
+	opts := bench.Options{
 		Time: o.time, Goroutines: int(o.goroutines), Sample: int(o.sample), Seed: o.seed, Scratch: o.scratch,
 		Open: o.app.ReadOptions(log.Dir()), Reopen: reopen, Only: o.chosen, Started: func(name string) { say("measuring " + name) },
-	})
+	}
+	var err error
+	if o.intervals == nil {
+		p.Results, err = bench.Run(ctx, log, opts)
+	} else {
+		say("copying the log")
+		p.Copy = new(bench.Copy)
+		*p.Copy, p.Results, err = bench.CompareIntervals(ctx, log, o.intervals, o.copyBytes, opts)
+	}
 	if note != "" {
 		say("")
 	}
@@ -288,6 +330,12 @@ func (o *benchOptions) command(what string) string {
 		c += " " + filepath.ToSlash(what)
 	}
 	c += fmt.Sprintf(" --time %v --goroutines %d --sample %d --seed %d", o.time, o.goroutines, o.sample, o.seed)
+	if o.intervals != nil {
+		c += " --index-interval " + o.intervals.String()
+	}
+	if o.copyBytes != defaultCopyBytes && o.copyBytes != math.MaxInt64 {
+		c += fmt.Sprintf(" --copy-bytes %d", o.copyBytes)
+	}
 	if o.only != "" {
 		c += " --only '" + o.only + "'"
 	}
@@ -298,101 +346,4 @@ func (o *benchOptions) command(what string) string {
 		c += " --scratch " + shellWord(filepath.ToSlash(o.scratch))
 	}
 	return c
-}
-
-// show prints the results, and writes the HTML page if one was requested.
-func (o *benchOptions) show(p *bench.Page, page *os.File) error {
-	show := o.showText
-	if o.app.Out.JSON() {
-		show = o.showJSON
-	}
-	if err := show(p); err != nil || page == nil {
-		return err
-	}
-	return p.WriteHTML(page)
-}
-
-func (o *benchOptions) showText(p *bench.Page) error {
-	out := o.app.Out
-	out.Linef("%s", p.Log)
-	out.Linef("%s", p.Machine)
-	if p.Scratch.Dir != "" {
-		out.Linef("%s", p.Scratch)
-	}
-	if codec := p.Compression(); codec != "" {
-		out.Linef("compression of appends: %s, as in the log", codec)
-	}
-	if err := out.Linef(""); err != nil { // also returns the errors of earlier writes
-		return err
-	}
-	t := out.Table(app.Left("work"), app.Right("per second"), app.Right("records/s"), app.Right("MB/s"), app.Right("mean"), app.Right("p50"), app.Right("p90"),
-		app.Right("p99"), app.Right("p99.9"), app.Right("max"))
-	for i := range p.Results {
-		r := &p.Results[i]
-		if r.NotPossible != "" {
-			continue
-		}
-		row := []any{r.Name, bench.Short(r.PerSecond(r.Ops)), bench.Short(r.PerSecond(r.Records)), r.Megabytes()}
-		if h := r.Latency; h != nil {
-			row = append(row, bench.Duration(h.Mean()))
-			for _, q := range []float64{50, 90, 99, 99.9} {
-				row = append(row, bench.Duration(float64(h.ValueAtQuantile(q))))
-			}
-			row = append(row, bench.Duration(float64(h.Max())))
-		}
-		if err := t.Row(row...); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(t.Flush(), out.Linef("")); err != nil {
-		return err
-	}
-	for _, r := range p.Results {
-		if r.NotPossible != "" {
-			out.Linef("%s was skipped: %s", r.Name, r.NotPossible)
-		} else if bench.IsRemote(r.Name) {
-			out.Linef("%s: %s", r.Name, r.Traffic())
-		}
-	}
-	if p.Failed != "" {
-		out.Linef("incomplete: %s", p.Failed)
-	}
-	return out.Linef("every result was checked; each latency includes %s for reading the clock", bench.Duration(float64(p.Clock)))
-}
-
-func (o *benchOptions) showJSON(p *bench.Page) error {
-	out := o.app.Out
-	obj := out.Object("bench").Text("log", p.Log).String("machine", p.Machine).Time("time", p.Date.UnixMilli()).
-		Text("command", p.Command).Int("clock_ns", p.Clock.Nanoseconds())
-	if s := p.Scratch; s.Dir != "" {
-		obj.Text("scratch", s.Dir)
-		if s.FileSystem != "" {
-			obj.String("file_system", s.FileSystem).Bool("in_memory", s.InMemory)
-		}
-	}
-	if codec := p.Compression(); codec != "" {
-		obj.String("compression", codec)
-	}
-	obj.Bool("complete", p.Failed == "")
-	obj.Array("results", func() {
-		for i := range p.Results {
-			r := &p.Results[i]
-			obj.Element(func() {
-				obj.String("work", r.Name)
-				if r.NotPossible != "" {
-					obj.String("not_possible", r.NotPossible)
-					return
-				}
-				obj.Int("operations", r.Ops).Int("records", r.Records).Int("bytes", r.Bytes).Int("elapsed_ns", r.Elapsed.Nanoseconds())
-				if bench.IsRemote(r.Name) {
-					obj.Int("requests", r.Requests).Int("request_bytes", r.Downloaded)
-				}
-				if h := r.Latency; h != nil {
-					obj.Int("min_ns", h.Min()).Int("mean_ns", int64(h.Mean())).Int("p50_ns", h.ValueAtQuantile(50)).Int("p90_ns", h.ValueAtQuantile(90)).
-						Int("p99_ns", h.ValueAtQuantile(99)).Int("p999_ns", h.ValueAtQuantile(99.9)).Int("max_ns", h.Max())
-				}
-			})
-		}
-	})
-	return out.Emit(obj)
 }

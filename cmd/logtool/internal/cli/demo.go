@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,8 @@ func newDemoCommand(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "demo [DIR]",
 		Short: "create a small log and inspect it",
-		Long: `Create a small log and inspect it with the other commands.
+		Long: `Create a small log and inspect it with the other commands. Then commit the offsets of two
+consumer groups, delete one of them, and compact the offsets topic.
 
 The log is created in DIR, which must be empty or not exist, and is kept. Without DIR it
 is created in a new temporary directory.`,
@@ -69,21 +71,35 @@ func (d *demo) run(ctx context.Context, args []string) error {
 	if err := d.write(ctx); err != nil {
 		return err
 	}
-	for _, show := range []struct {
-		what string
-		args []string
-	}{
+	err = d.showAll(ctx, []demoStep{
 		{"Its segments. Each is a file of record batches with an index by offset and one by time:", []string{"ls", d.dir}},
 		{"Two records:", []string{"cat", d.dir, "--from", "4321", "-n", "2", "--format", `%o  %T  %k  %v\n`}},
 		{"How record 4321 is found, without reading what comes before it:", []string{"lookup", d.dir, "--offset", "4321"}},
 		{"How the first order after noon is found:", []string{"lookup", d.dir, "--time", demoDay.Add(12 * time.Hour).Format(time.RFC3339)}},
 		{"A check of every checksum, record and index entry:", []string{"verify", d.dir}},
-	} {
-		if err := d.show(ctx, show.what, show.args); err != nil {
+	})
+	if err != nil {
+		return err
+	}
+	if err := d.showCompaction(ctx, root); err != nil {
+		return err
+	}
+	d.next()
+	return nil
+}
+
+// demoStep is a command, and the words that introduce it.
+type demoStep struct {
+	what string
+	args []string
+}
+
+func (d *demo) showAll(ctx context.Context, steps []demoStep) error {
+	for _, step := range steps {
+		if err := d.show(ctx, step.what, step.args); err != nil {
 			return err
 		}
 	}
-	d.next()
 	return nil
 }
 
@@ -163,7 +179,9 @@ func (d *demo) sayf(format string, args ...any) {
 // show runs a command and shows what it prints.
 func (d *demo) show(ctx context.Context, what string, args []string) error {
 	d.sayf("")
-	d.sayf("%s", what)
+	for line := range strings.SplitSeq(what, "\n") {
+		d.sayf("%s", line)
+	}
 	d.sayf("")
 	d.sayf("%s", d.app.Out.Paint(app.Head, "$ logtool"+commandLine(args)))
 	if d.app.Out.JSON() {
@@ -219,6 +237,7 @@ func (d *demo) next() {
 		{"logtool dump " + dir + " -n 3 --records", "batches as they are stored"},
 		{"logtool dump " + dir + " --kafka", "the same lines as Kafka's own dump tool"},
 		{"logtool cat " + dir + " --from @2026-09-01T18:00:00Z -n 5 -o json", "records as JSON"},
+		{"logtool bench " + dir + " --index-interval 256,4KiB,64KiB", "what a denser or sparser index would cost and gain"},
 		{"echo hello | logtool append " + dir, "one more record"},
 		{"logtool cat " + dir + " --from -1 --follow", "follow new records"},
 	} {

@@ -1,0 +1,42 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// uncachedStore is the setting of seglog that has no position cache.
+const uncachedStore = "seglog, calls"
+
+var lookupRows = []string{"get-1-1", "time-1", "get-100-1", "time-100"}
+
+// uncachedTable shows the look-ups with the sparse index alone, beside the cached ones of the same run.
+func (r *Run) uncachedTable(w io.Writer) {
+	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	run := cmp.Or(r.Lookups, r)
+	var rows []string
+	for _, l := range run.Lines() {
+		i := slices.IndexFunc(l.Cells, func(c Cell) bool { return c.Store.Name == uncachedStore && c.Summary != nil })
+		if i < 0 || !slices.Contains(lookupRows, l.ID) {
+			continue
+		}
+		cached := ours(l)
+		l.Ours = &l.Cells[i]
+		rows = append(rows, fmt.Sprintf("| %s | %s | %s | %s | %s |",
+			l.Title, cached, ours(l), withStore(value(l.Best), l.Best), lossMarked(l.Factor(l.Best))))
+	}
+	if rows == nil {
+		return
+	}
+	p("\n## Without the position cache\n")
+	p("Windows, 32-bit systems and logs that outgrow `LookupBytes` use the sparse index alone. The ratio is for that column.")
+	if r.Lookups != nil {
+		p("These rows are a separate run of %s on %s: `%s`", run.Machine.Commit, run.Machine.line(), run.Settings.Command)
+	}
+	p("\n| work | cached | sparse index alone | best peer | ratio |\n| --- | ---: | ---: | ---: | ---: |")
+	for _, row := range rows {
+		p("%s", row)
+	}
+}
