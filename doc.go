@@ -26,6 +26,7 @@
 //   - [github.com/seglog/seglog/txn] runs transactions across partitions and committed offsets.
 //   - [github.com/seglog/seglog/server] serves a Dir to Kafka clients.
 //   - [github.com/seglog/seglog/server/servertest] starts a broker for a test.
+//   - [github.com/seglog/seglog/segment] writes and reads a single segment, without a Log.
 //
 // # Ways to append
 //

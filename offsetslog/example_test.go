@@ -57,6 +57,51 @@ func Example() {
 	// orders-0: next 4 (invoice 17), 6 of 10 left
 }
 
+// The store is a compacted log. Of many commits, compaction leaves the latest, and nothing of a deleted group.
+func Example_compaction() {
+	path, err := os.MkdirTemp("", "offsets")
+	check(err)
+	defer os.RemoveAll(path)
+	dir, err := seglog.OpenDir(path, seglog.DirOptions{})
+	check(err)
+	defer dir.Close()
+	store, err := offsetslog.Open(dir, offsetslog.Options{Partitions: 1})
+	check(err)
+	defer store.Close()
+
+	ctx := context.Background()
+	for i, group := range []string{"billing", "audit", "billing"} {
+		commit := offsetslog.Commit{TopicPartition: offsetslog.TopicPartition{Topic: "orders"}, Offset: int64(100 * i)}
+		check(store.Commit(ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{commit}}))
+	}
+	check(store.DeleteGroup(ctx, "audit"))
+
+	commits, err := dir.Partition(offsetslog.Topic, 0)
+	check(err)
+	res, err := commits.Compact(ctx, &seglog.CompactOptions{Active: true, DeleteRetention: -1})
+	check(err)
+	fmt.Printf("%d of %d records are left\n", res.Kept.Records, res.Read.Records)
+	// Output: 1 of 5 records are left
+}
+
+// A consumer fetches its group's offset to continue where it has stopped.
+func ExampleStore_Fetch() {
+	_, store, done := open()
+	defer done()
+	ctx := context.Background()
+	orders := offsetslog.TopicPartition{Topic: "orders", Partition: 0}
+
+	for _, next := range []int64{3, 7} {
+		commit := offsetslog.Commit{TopicPartition: orders, Offset: next, LeaderEpoch: -1}
+		check(store.Commit(ctx, offsetslog.CommitRequest{Group: "billing", Offsets: []offsetslog.Commit{commit}}))
+	}
+
+	fetched, err := store.Fetch(ctx, offsetslog.FetchRequest{Group: "billing"})
+	check(err)
+	fmt.Println("continue", fetched[0].TopicPartition, "at", fetched[0].Offset)
+	// Output: continue orders-0 at 7
+}
+
 func ExampleStore_Reset() {
 	_, store, done := open()
 	defer done()
