@@ -15,7 +15,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -30,6 +29,7 @@ type Directory struct {
 	path string
 
 	publishing sync.Mutex  // keeps the goroutines of this process from competing for the lock file
+	lacksLinks atomic.Bool // the file system has no hard links
 	used       atomic.Bool // this Directory has created or written to the directory
 	made       sync.Map    // the subdirectories that are known to be durable
 }
@@ -69,7 +69,7 @@ func (d *Directory) file(key string) (string, error) {
 	return filepath.Join(d.path, filepath.FromSlash(key)), nil
 }
 
-// Create writes and fsyncs a temporary file, and renames it under the directory's lock.
+// Create writes and fsyncs a temporary file, and gives it the key's name unless that is taken.
 func (d *Directory) Create(ctx context.Context, key string, body io.Reader, size int64) error {
 	name, err := d.file(key)
 	if err != nil {
@@ -152,7 +152,7 @@ func (d *Directory) makeDirectory(dir string) error {
 			for above := dir; !d.used.Load() && above != filepath.Dir(above); above = filepath.Dir(above) {
 				_ = d.fs.SyncDir(filepath.Dir(above)) // fails for one that is unreadable or read-only, which is not ours
 			}
-			err = d.locked(context.Background(), func() error { return d.fs.SyncDir(dir) })
+			err = d.createLockFile()
 		}
 	} else if err = d.makeDirectory(filepath.Dir(dir)); err == nil {
 		err = errors.Join(d.fs.MkdirAll(dir, 0o755), d.fs.SyncDir(filepath.Dir(dir)))
@@ -164,36 +164,12 @@ func (d *Directory) makeDirectory(dir string) error {
 	return err
 }
 
-func (d *Directory) publish(ctx context.Context, temp, name string) error {
-	return d.locked(ctx, func() error {
-		switch _, err := d.fs.Stat(name); {
-		case err == nil:
-			return ErrExists
-		case !errors.Is(err, fs.ErrNotExist):
-			return err
-		}
-		return d.fs.Rename(temp, name)
-	})
-}
-
-// lockAttempts bounds the wait for another process, which holds the lock only for a rename.
-const lockAttempts = 100
-
-func (d *Directory) locked(ctx context.Context, do func() error) error {
-	d.publishing.Lock()
-	defer d.publishing.Unlock()
-	for attempt := 1; ; attempt++ {
-		lock, err := d.fs.Lock(filepath.Join(d.path, layout.StoreLockName), vfs.Exclusive)
-		if err == nil {
-			return errors.Join(do(), lock.Close())
-		}
-		if !errors.Is(err, vfs.ErrLocked) || attempt == lockAttempts {
-			return err
-		}
-		if err := waiting.Sleep(ctx, time.Millisecond); err != nil {
-			return err
-		}
+func (d *Directory) createLockFile() error {
+	f, err := d.fs.OpenFile(filepath.Join(d.path, layout.StoreLockName), os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
 	}
+	return errors.Join(f.Close(), d.fs.SyncDir(d.path))
 }
 
 // Read opens the object's file.
@@ -203,6 +179,9 @@ func (d *Directory) Read(_ context.Context, key string, position, length int64) 
 		return nil, err
 	}
 	f, err := d.fs.OpenFile(name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) && d.revalidate(filepath.Dir(name)) {
+		f, err = d.fs.OpenFile(name, os.O_RDONLY, 0)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(d.checkPresent(), ErrNotFound)
 	} else if err != nil {
@@ -230,6 +209,7 @@ func (d *Directory) List(ctx context.Context, prefix, after string) (page []Obje
 
 func (d *Directory) walk(ctx context.Context, prefix, after string, page *[]Object) error {
 	dir := filepath.Join(d.path, filepath.FromSlash(prefix))
+	d.revalidate(dir)
 	entries, err := d.fs.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return waiting.Err(ctx)
