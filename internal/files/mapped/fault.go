@@ -1,11 +1,14 @@
 package mapped
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 	"unsafe"
+
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // ErrFault means that the memory of a mapped file could not be read or written.
@@ -57,7 +60,7 @@ func (t *Table) firstFault() error {
 
 // guarded calls the function `access`, which may touch mapped memory, and converts a memory fault into
 // an error. Other panics propagate. If the table is already faulted, guarded returns that fault
-// without making the call. Every access to the mapping must go through guarded or Read.
+// without making the call. Every access to the mapping must go through guarded, store or Read.
 func (t *Table) guarded(access func()) (err error) {
 	if err := t.firstFault(); err != nil {
 		return err
@@ -65,6 +68,50 @@ func (t *Table) guarded(access func()) (err error) {
 	defer t.catch(debug.SetPanicOnFault(true), &err)
 	access()
 	return nil
+}
+
+// store calls the function `access`, which stores `words` and then zeros in the slots [from, to). A fault has
+// no cause, so if the file is intact, store writes the same bytes with pwrite, which returns one. ENOSPC does
+// not mark the table as faulted: after a snapshot, btrfs needs new blocks even for preallocated pages.
+func (t *Table) store(from, to int, words []uint32, access func()) error {
+	if err := t.firstFault(); err != nil {
+		return err
+	}
+	address, faulted := attempt(access)
+	if !faulted {
+		return nil
+	}
+	start, end := from*t.layout.EntrySize, to*t.layout.EntrySize
+	_, unreadable := attempt(func() {
+		loadWord(t.bytes[start:])
+		loadWord(t.bytes[end-wordSize:])
+	})
+	if info, err := t.file.Stat(); err == nil && info.Size() == t.length && !unreadable {
+		slots := make([]byte, end-start)
+		for i, word := range words {
+			binary.BigEndian.PutUint32(slots[i*wordSize:], word)
+		}
+		if _, err := vfs.WriteFull(t.file, slots, int64(start)); err == nil || vfs.IsNoSpace(err) {
+			return err
+		}
+	}
+	return t.fail(t.position(address), faultReason)
+}
+
+// attempt calls the function `access`, and returns the address of its memory fault, if it has one.
+func attempt(access func()) (address uintptr, faulted bool) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case memoryFault:
+			address, faulted = p.Addr(), true
+		default:
+			panic(p)
+		}
+	}()
+	access()
+	return 0, false
 }
 
 // catch is the deferred part of guarded. panicOnFault is the SetPanicOnFault setting to restore.

@@ -49,6 +49,9 @@
 // it does not touch the memory or truncate the file, and every call except Close and Drop returns the
 // first fault. The table does not retry, because a truncated index can give wrong answers without
 // raising a signal: the bytes between the end of the file and the end of its last page read as zero.
+//
+// A store that faults in an intact file is repeated with pwrite, because a copy-on-write file system also
+// raises the signal when it is full. The table then stays usable.
 package mapped
 
 import (
@@ -170,7 +173,7 @@ func (t *Table) Append(words ...uint32) error {
 		return err
 	}
 	count := int(t.count.Load())
-	err := t.guarded(func() {
+	err := t.store(count, count+1, words, func() {
 		slot := t.memory()[count*t.layout.EntrySize:]
 		// Write the key first, because a reader in another process finds the end of the table by
 		// looking for a zero key. If that reader sees a half-written entry, the rest of the entry is
@@ -229,14 +232,18 @@ func (t *Table) probe() error {
 		// and writes are lost. So detect a truncation by checking whether the last key reads as zero.
 		// Only the first entry may have a zero key.
 		gone = v.Len > 1 && v.Int(v.Len-1, t.layout.Key) == 0
-		for at := range v.size / wordSize {
-			storeWord(v.bytes[v.Len*v.size+at*wordSize:], 0) // already zero; this only tests for a fault
-		}
 	})
 	if gone {
 		return t.fail(int64((v.Len-1)*v.size), "the last entry is gone: the file was truncated or is damaged")
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return t.store(v.Len, v.Len+1, nil, func() {
+		for at := range v.size / wordSize {
+			storeWord(v.bytes[v.Len*v.size+at*wordSize:], 0) // already zero; this only tests for a fault
+		}
+	})
 }
 
 // nextLength returns the length to which a file grows next. The length doubles, but grows by at least
@@ -261,7 +268,7 @@ func (t *Table) TruncateTo(count int) error {
 	t.count.Store(int64(count))
 	t.cuts.Add(1)
 	size, memory := t.layout.EntrySize, t.memory()
-	err := t.guarded(func() {
+	err := t.store(count, old, nil, func() {
 		for at := count * size; at < old*size; at += wordSize {
 			// Skip words that are already zero. In a damaged file they may lie in a hole, and a store
 			// there would need a new disk block.
@@ -270,6 +277,9 @@ func (t *Table) TruncateTo(count int) error {
 			}
 		}
 	})
+	if vfs.IsNoSpace(err) {
+		return fmt.Errorf("%w: %w", t.fail(int64(count*size), "removed entries could not be zeroed"), err)
+	}
 	if err == nil {
 		err = t.writeThrough(count, old)
 	}
