@@ -104,6 +104,12 @@ func Marker(b record.Batch) record.ControlType {
 	return record.UnknownControl
 }
 
+// EndsTransaction reports whether b is a commit or abort marker. Redpanda also begins a transaction with a
+// control batch.
+func EndsTransaction(b record.Batch) bool {
+	return b.IsControl() && (Marker(b) == record.Commit || Marker(b) == record.Abort)
+}
+
 // FirstTime returns the timestamp of the first record at or after an offset that is no control record, or
 // record.NoTimestamp if it cannot be read.
 func (p *Partition) FirstTime(ctx context.Context, offset int64) int64 {

@@ -213,7 +213,7 @@ func outcomeAt(ctx context.Context, d *kafka.Partition, offset int64) (record.Co
 		case err != nil:
 			return record.UnknownControl, err
 		case producerID >= 0:
-			if b.IsControl() && b.ProducerID() == producerID {
+			if kafka.EndsTransaction(b) && b.ProducerID() == producerID {
 				return kafka.Marker(b), nil
 			}
 		case b.BaseOffset() > offset || !b.IsTransactional() || b.IsControl() || b.Count() == 0:

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
@@ -337,27 +339,49 @@ func (s *clusterSink) pair(ctx context.Context, sh *shipment, i int, base int64)
 }
 
 // hasRecords reports whether a partition of the target may contain committed records in [from, to). The aborted
-// records of a killed run do not count.
+// records of a killed run do not count. Nor do control records and unused offsets, however many a target has.
 func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, to int64) (bool, error) {
 	if err := s.client.Refresh(ctx, []*kafka.Partition{d}); err != nil || d.Err != nil {
 		return false, cmp.Or(err, d.Err)
 	}
-	if stable, _ := d.LastStableOffset(); stable < to {
+	if d.Offsets().End < to { // a new leader does not show all of the range yet
 		return true, nil
 	}
-	for b, err := range d.CommittedBatches(ctx, max(from, d.Offsets().Start), to) {
-		if kafka.IsDenied(err) {
-			return true, nil
-		} else if err != nil {
-			return false, err
-		} else if b.IsControl() || b.Count() == 0 {
-			continue
+	stable, _ := d.LastStableOffset()
+	stable = min(stable, to)
+	b, found, err := firstData(d.Batches(ctx, max(from, d.Offsets().Start), &seglog.IterOptions{To: to}))
+	if found && b.BaseOffset() < stable {
+		b, found, err = firstData(d.CommittedBatches(ctx, max(b.BaseOffset(), d.Offsets().Start), stable))
+		if found {
+			return true, s.checkForeign(ctx, d, b)
 		}
-		id, err := s.idOfProducer(ctx, b.ProducerID())
-		if id != "" && !s.c.opts.Force.Match(d.Topic) {
-			err = &kafka.PartitionError{Partition: d, Err: fmt.Errorf("%w: the target has copied records at offset %d, but has lost their position", ErrDiverged, b.BaseOffset())}
+		if err == nil {
+			_, found, err = firstData(d.Batches(ctx, stable, &seglog.IterOptions{To: to}))
 		}
-		return true, err
 	}
-	return false, nil
+	if kafka.IsDenied(err) {
+		return true, nil
+	}
+	return found, err
+}
+
+// checkForeign returns ErrDiverged if a committed batch that has no position is the copy's own.
+func (s *clusterSink) checkForeign(ctx context.Context, d *kafka.Partition, b record.Batch) error {
+	offset := b.BaseOffset()
+	id, err := s.idOfProducer(ctx, b.ProducerID())
+	if id == "" || s.c.opts.Force.Match(d.Topic) {
+		return err
+	}
+	err = fmt.Errorf("%w: the target has copied records at offset %d, but has lost their position", ErrDiverged, offset)
+	return &kafka.PartitionError{Partition: d, Err: err}
+}
+
+// firstData returns the first batch that has records other than control records.
+func firstData(batches iter.Seq2[record.Batch, error]) (_ record.Batch, found bool, _ error) {
+	for b, err := range batches {
+		if err != nil || !b.IsControl() && b.Count() > 0 {
+			return b, err == nil, err
+		}
+	}
+	return record.Batch{}, false, nil
 }

@@ -118,6 +118,9 @@ func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.I
 		}
 		s.next = b.NextOffset()
 		producer := b.ProducerID()
+		if b.IsControl() && !kafka.EndsTransaction(b) {
+			continue
+		}
 		if b.IsControl() {
 			if kafka.Marker(b) == record.Commit {
 				s.apply(s.open[producer]...)
