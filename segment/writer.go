@@ -105,13 +105,18 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64, journa
 		}
 	}
 	w.last = -1
-	// If the file was truncated externally, a write past its end would silently leave a hole.
-	if size, known := quickSize(f); known && size < pos {
+	switch size, known := quickSize(f); {
+	case !known, size == pos, size == w.length && size > pos:
+	case size < pos: // a write past the end of the truncated file would silently leave a hole
 		return w.checkLength(f, pos)
+	case !unused(f, pos):
+		return w.fail(f, pos, writtenByAnother)
 	}
 	_, err := vfs.WriteFull(f, b, pos)
 	return err
 }
+
+const writtenByAnother = "another process has written past the end of the log"
 
 // storeIsFaster reports whether writing [pos, end) through the mapping is cheaper than pwrite.
 func (w *logWriter) storeIsFaster(pos, end, synced int64) bool {
@@ -246,7 +251,7 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 		return w.fail(f, w.start+int64(w.last), "the last batch is gone: the file was truncated or is damaged")
 	}
 	if binary.BigEndian.Uint64(to) != 0 || binary.BigEndian.Uint32(to[lengthAt:]) != 0 {
-		return w.fail(f, w.start+int64(at), "another process has written past the end of the log")
+		return w.fail(f, w.start+int64(at), writtenByAnother)
 	}
 	for i := 0; i < len(b); {
 		next := batchEnd(b, i)

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -45,6 +46,9 @@ func LockNamed(lock io.Closer) (bool, error) {
 }
 
 func (l heldLock) Named() (bool, error) {
+	if l.record.lost() {
+		return false, fmt.Errorf("%w on the other side of a shared folder, while this process was paused", &LockError{Name: l.Name()})
+	}
 	locked, err := l.Stat()
 	if err != nil {
 		return false, err

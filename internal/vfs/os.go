@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"sync"
 	"time"
 )
 
@@ -78,7 +79,12 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 		// A Kafka broker removes its lock file when it stops. If it did so between our open and our
 		// lock, then we have locked an unlinked file, which excludes no other process.
 		if sameFile(f, name) {
-			return heldLock{f}, nil
+			record, err := recordHolder(f, mode)
+			lock := heldLock{f, record}
+			if err != nil {
+				return nil, errors.Join(err, lock.Close())
+			}
+			return lock, nil
 		}
 		if err := f.Close(); err != nil {
 			return nil, err
@@ -90,9 +96,15 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 // heldLock is a locked file. Close unlocks the file explicitly, because closing alone releases the
 // lock only when the last copy of the descriptor is closed, and a child process briefly holds a copy
 // between fork and exec.
-type heldLock struct{ *os.File }
+type heldLock struct {
+	*os.File
+	record *holderRecord
+}
 
-func (l heldLock) Close() error { return errors.Join(unlockFile(l.File), l.File.Close()) }
+func (l heldLock) Close() error {
+	l.record.release()
+	return errors.Join(unlockFile(l.File), l.File.Close())
+}
 
 // openLock opens the lock file, creating it if needed. For a shared lock it opens an existing file
 // read-only, so that the lock works without write permission.
@@ -121,6 +133,11 @@ func sameFile(f *os.File, name string) bool {
 type osFile struct {
 	*os.File
 	timed *timedOS // nil unless the file was opened through TimedOS
+	// shared says whether the file is in a shared folder. Only Linux sets it.
+	shared struct {
+		sync.Once
+		is bool
+	}
 }
 
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {

@@ -1,6 +1,7 @@
 package logfiles
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -244,7 +245,7 @@ func (d *Dir) checkAlone() error {
 	if held {
 		return &vfs.LockError{Name: name}
 	}
-	return err
+	return cmp.Or(err, vfs.CheckHolder(d.FS, name))
 }
 
 // Unlock releases the locks.

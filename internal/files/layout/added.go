@@ -25,7 +25,7 @@ var AddedFiles = []Added{
 	{"seglog.producers", InLog, "log", true, true, "Each producer's [last batches](producer-snapshot.md), to recognize retries."},
 	{"seglog.spare.*.tmp", InLog, "log", false, true, "The files of the next segment."},
 	{"*.keyindex", InLog, "log", false, true, "The [key index](key-index.md)."},
-	{".lock", InLog, "log", false, true, "Empty. A `Log` that is opened alone locks it."},
+	{".lock", InLog, "log", false, true, "A `Log` that is opened alone [locks it](lock-file.md)."},
 	{"*.cut", InLog, "repair", false, true, "What recovery or a repair took out of the log."},
 	{"seglog.tiers", InLog, "tiers", true, false, "The [remote segments](remote-segments.md)."},
 	{"seglog.tiers.spare", InLog, "tiers", false, true, "Disk space for the next `seglog.tiers`."},
