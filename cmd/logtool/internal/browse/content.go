@@ -27,8 +27,12 @@ type Content struct {
 	Shortened, Decoded   bool
 	// Undecoded is why bytes that should have a schema are shown as they are stored.
 	Undecoded string
-	// Registered means that it was decoded with a registry's schema.
-	Registered bool
+	// Caveat is why the JSON may be wrong or incomplete.
+	Caveat string
+	// Schema describes the registry's schema. Only the page of a record sets it.
+	Schema string
+	// Editable means that the JSON has a registry's schema, and holds the whole value.
+	Editable bool
 }
 
 // Header is the header of a record.
@@ -117,7 +121,9 @@ func isShallowJSON(b []byte) bool {
 
 // Of returns c as the content of a key or a value, of which it shows part.Or(stored).
 func (c Content) Of(stored []byte, part decoding.Part) Content {
-	c.Size, c.Decoded, c.Registered = len(stored), part.JSON != nil, part.Registered
+	c.Size = len(stored)
+	c.Decoded = part.JSON != nil
+	c.Caveat = app.Visible(part.Caveat())
 	if part.Err != nil {
 		c.Undecoded = app.Visible(fmt.Sprintf("%.400s", part.Err))
 	}
@@ -129,6 +135,19 @@ func (s *Stored) Decoded(d *decoding.Decoder) (key, value Content) {
 	if s.Batch.Marker != "" {
 		d = nil
 	}
-	k, v := d.Key(&s.Record), d.Value(&s.Record)
-	return Whole(k.Or(s.Key), ShownBytes).Of(s.Key, k), Whole(v.Or(s.Value), ShownBytes).Of(s.Value, v)
+	d.SetLog(s.P.Reader)
+	return wholePart(s.Key, d.Key(&s.Record)), wholePart(s.Value, d.Value(&s.Record))
+}
+
+func wholePart(stored []byte, part decoding.Part) Content {
+	c := Whole(part.Or(stored), ShownBytes).Of(stored, part)
+	if part.Schema == nil {
+		return c
+	}
+	c.Editable = c.Decoded && part.Loss == ""
+	c.Schema = app.Visible(part.Schema.String())
+	if part.Name != "" {
+		c.Schema += app.Visible(fmt.Sprintf(", type %.200s", part.Name))
+	}
+	return c
 }

@@ -23,7 +23,7 @@ type Export struct {
 	// last is the last batch that was read, and lastIn its partition.
 	last      logdir.Bookmark
 	lastIn    int32
-	undecoded bool // the search may have missed records
+	undecoded bool // a line has said that the search may have missed records
 }
 
 type exportRange struct {
@@ -107,9 +107,10 @@ func (e *Export) Step(ctx context.Context, s *Search, partitions []*Partition, o
 			return lines, err
 		}
 	}
-	e.undecoded = e.undecoded || s.Pattern != nil && s.Undecoded > 0
-	if e.Done() && e.undecoded {
-		lines = AppendError(lines, "some records could not be decoded, so the search has seen only their stored bytes")
+	if s.Undecoded != "" && !e.undecoded {
+		e.undecoded = true
+		const what = "some records could not be decoded, so the search has seen only their stored bytes"
+		lines = AppendError(lines, what+"; the first is at "+s.Undecoded)
 	}
 	return lines, nil
 }

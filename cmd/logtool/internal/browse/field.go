@@ -15,9 +15,11 @@ type Field struct {
 	Name string // of a header
 	Text string
 	// Encoding is "text", "hex", "base64" or "null". A key or a value may also have "schema": Text is then JSON,
-	// for the newest schema of Subject.
+	// for the schema of Subject.
 	Encoding string
 	Subject  string
+	// Stored is the value that is being edited as JSON, with its registry's header, in Base64.
+	Stored string
 }
 
 // FieldOf returns the field that gives exactly the bytes b. A browser would change a carriage return, a

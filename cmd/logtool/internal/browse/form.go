@@ -17,6 +17,8 @@ type Form struct {
 	Headers    []Field
 	// Original identifies the partition and the key of a record that is sent again. It may be empty.
 	Original string
+	// Note says why the value may be wrong or incomplete as JSON.
+	Note string
 }
 
 // headerName is how a form has the name of a header. A name that would not survive there is quoted as in Go.

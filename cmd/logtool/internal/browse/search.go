@@ -48,8 +48,8 @@ type Search struct {
 	// Committed leaves out aborted and open transactions. Markers includes the markers.
 	Committed, Markers bool
 	Decode             *decoding.Decoder // may be nil
-	// Undecoded counts the records that did not match, but might have if they could be decoded.
-	Undecoded int
+	// Undecoded names the first record that did not match, but might have if it could be decoded, and the cause.
+	Undecoded string
 
 	pattern  *match.Pattern // of Pattern
 	bytes    int            // read so far
@@ -68,6 +68,8 @@ type partitionReader struct {
 	it       record.Iterator
 	open     []seglog.Transaction
 	missing  []seglog.OffsetRange
+	// unsearched is why the last record that did not match could not be searched, or nil.
+	unsearched error
 
 	// An export needs no previews. It needs the last batch, and the record that was last passed to take.
 	noPreviews bool
@@ -80,6 +82,7 @@ func (s *Search) reader(ctx context.Context, p *Partition) *partitionReader {
 	if s.pattern == nil {
 		s.pattern = match.New(s.Pattern)
 	}
+	s.Decode.SetLog(p.Reader)
 	r := &partitionReader{Search: s, ctx: ctx, p: p, outcomes: logdir.NewOutcomes(p.Reader)}
 	if p.Stable < p.End {
 		r.open, _ = p.Reader.Transactions() // without them, the records of open transactions have no label
@@ -196,14 +199,16 @@ func (r *partitionReader) scanBatch(b record.Batch, from, to int64, take func(Ro
 			continue
 		}
 		found, matches := r.match(rec, b.IsControl())
-		if !matches {
+		if !matches && (r.unsearched == nil || r.Undecoded != "") {
 			continue
 		}
 		found.State, err = r.state(b, rec)
 		if err != nil || r.Committed && found.State == "aborted" {
 			return -1, err
 		}
-		if !take(found) {
+		if !matches {
+			r.Undecoded = fmt.Sprintf("offset %d of %s: %.400s", rec.Offset, r.p.Name(), r.unsearched)
+		} else if !take(found) {
 			return rec.Offset, nil
 		}
 	}
@@ -241,12 +246,10 @@ func (r *partitionReader) match(rec *record.Record, control bool) (found Row, ma
 	if r.searches("value") {
 		value = decoder.Value(rec)
 	}
-	keyText, inKey := r.find("key", key.Or(rec.Key))
-	valueText, inValue := r.find("value", value.Or(rec.Value))
+	keyText, inKey := r.findPart("key", rec.Key, key)
+	valueText, inValue := r.findPart("value", rec.Value, value)
 	if r.Pattern != nil && inKey == nil && inValue == nil {
-		if key.Err != nil || value.Err != nil {
-			r.Undecoded++
-		}
+		r.unsearched = cmp.Or(value.Unsearched(r.pattern.Matches), key.Unsearched(r.pattern.Matches))
 		found.Matched = r.findHeader(rec.Headers)
 		if found.Matched == nil {
 			return found, false
@@ -284,6 +287,15 @@ func (s *Search) findHeader(headers []record.Header) *Header {
 }
 
 func (s *Search) searches(part string) bool { return s.Pattern != nil && cmp.Or(s.In, part) == part }
+
+// findPart returns an empty range if only another meaning of a part in doubt matches.
+func (s *Search) findPart(name string, stored []byte, part decoding.Part) (text []byte, at []int) {
+	text, at = s.find(name, part.Or(stored))
+	if at == nil && slices.ContainsFunc(part.Others, s.pattern.Matches) {
+		at = []int{0, 0}
+	}
+	return text, at
+}
 
 // find is Pattern.Find for a part of a record.
 func (s *Search) find(part string, b []byte) (text []byte, at []int) {

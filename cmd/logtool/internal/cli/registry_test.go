@@ -326,6 +326,7 @@ func TestASearchSaysThatItLacksTheRightToReadSchemas(t *testing.T) {
 
 	got := run(t, "cat", b.broker()+"/orders", "--value-match", "paid", "--user", "reader", "--password-file", password)
 	require.Contains(t, got.stderr, "may not read the topic _schemas")
+	require.Contains(t, got.stderr, "the search may have missed 3 records")
 	_, lines := b.request("/topics/orders?export=on&search=paid", nil)
 	require.Contains(t, lines, `{"type":"error","error":"some records could not be decoded`)
 	b.page(http.StatusBadRequest, "/topics/orders?export=on&go=2&until=1", nil)

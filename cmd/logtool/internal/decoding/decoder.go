@@ -1,27 +1,44 @@
 package decoding
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/record"
 )
 
-// KeyHeader and ValueHeader are the headers of a record into which newer clients can put a registry's header.
-const KeyHeader, ValueHeader = "__key_schema_id", "__value_schema_id"
-
 // Part is a decoded key or value. The zero Part stands for bytes that need no decoding.
 type Part struct {
-	JSON []byte
-	// Registered means that the schema of JSON is a registry's.
-	Registered bool
+	schema.Value
+	// Schema is set if a registry has the schema, even if the bytes do not match it.
+	Schema *schema.Schema
 	// Err is why bytes that should have a schema are shown as they are stored.
 	Err error
+
+	// These are set for bytes that may have a header, and are shown without a mark.
+	denied error  // why the schemas cannot be read
+	guess  []byte // the JSON that they would have
+}
+
+// Unsearched returns why a part that a search has not found might match all the same, or nil.
+func (p *Part) Unsearched(matches func(text []byte) bool) error {
+	if p.guess != nil && matches(p.guess) {
+		return errors.New("it matches if it has a registry's header, but it may also be a plain number")
+	}
+	return cmp.Or(p.Err, p.denied)
+}
+
+// Caveat returns why the JSON may be wrong or incomplete, or "".
+func (p Part) Caveat() string {
+	if p.Doubt != "" && p.Loss != "" {
+		return p.Doubt + "; " + p.Loss
+	}
+	return p.Doubt + p.Loss
 }
 
 // Or returns the JSON, or else the stored bytes.
@@ -34,16 +51,36 @@ func (p Part) Or(stored []byte) []byte {
 
 // AddParts adds the decoded key and value to the object of a record.
 func AddParts(obj *app.Object, key, value Part) *app.Object {
-	add := func(p Part, name, errorName string) {
-		if p.JSON != nil {
-			obj.Value(name, json.RawMessage(p.JSON))
-		} else if p.Err != nil {
-			obj.Text(errorName, p.Err.Error())
+	key.add(obj, "decoded_key", "key_")
+	value.add(obj, "decoded", "")
+	return obj
+}
+
+func (p *Part) add(obj *app.Object, name, prefix string) {
+	text := func(name, text string) {
+		if text != "" {
+			obj.Text(prefix+name, text)
 		}
 	}
-	add(key, "decoded_key", "key_decode_error")
-	add(value, "decoded", "decode_error")
-	return obj
+	number := func(name string, n int) {
+		if n > 0 {
+			obj.Int(prefix+name, int64(n))
+		}
+	}
+	if p.JSON != nil {
+		obj.Value(name, json.RawMessage(p.JSON))
+	} else if p.Err != nil {
+		text("decode_error", p.Err.Error())
+	}
+	text("decode_doubt", p.Doubt)
+	text("decode_loss", p.Loss)
+	if p.Schema != nil {
+		number("schema_id", p.Schema.ID)
+		text("schema_guid", p.Schema.GUID)
+		text("schema_subject", p.Schema.Subject)
+		number("schema_version", p.Schema.Version)
+	}
+	text("schema_name", p.Name)
 }
 
 // Decoder decodes the records of one topic, but not its markers. Only one goroutine uses it. A nil Decoder
@@ -57,8 +94,10 @@ type Decoder struct {
 // Decoder returns the decoder for a topic. It reads nothing until a record has a registry's header.
 func (s *Source) Decoder(topic string) *Decoder {
 	d := &Decoder{
-		file: s.schemas.files[topic], internal: internalFormats[topic],
-		keys: framed{source: s, header: KeyHeader}, values: framed{source: s, header: ValueHeader},
+		file:     s.schemas.files[topic],
+		internal: internalFormats[topic],
+		keys:     framed{source: s, side: Key, subject: schema.InContext(s.schemas.context, topic+"-key")},
+		values:   framed{source: s, side: Value, subject: schema.InContext(s.schemas.context, topic+"-value")},
 	}
 	if d.file == nil {
 		d.file = s.schemas.files[""]
@@ -69,6 +108,22 @@ func (s *Source) Decoder(topic string) *Decoder {
 	return d
 }
 
+// SetLog names the log of the next records. It is read if a record alone does not show whether it has a header.
+func (d *Decoder) SetLog(log logdir.Reader) {
+	if d != nil {
+		d.keys.unsampled = log
+		d.values.unsampled = log
+	}
+}
+
+// Framed decodes the result of Side.Framed for a record that is known to have a registry's header.
+func (d *Decoder) Framed(side Side, b []byte) Part {
+	if side == Key {
+		return d.keys.read(b)
+	}
+	return d.values.read(b)
+}
+
 // Key decodes the key of a record.
 func (d *Decoder) Key(r *record.Record) Part {
 	switch {
@@ -77,7 +132,7 @@ func (d *Decoder) Key(r *record.Record) Part {
 	case d.internal != nil:
 		return d.internal.decode(r.Key, nil)
 	}
-	return d.keys.decode(r.Key, r.Headers)
+	return d.keys.decode(r)
 }
 
 // ErrMisfit means that a value does not match the schema in a file.
@@ -91,84 +146,11 @@ func (d *Decoder) Value(r *record.Record) Part {
 	case d.internal != nil:
 		return d.internal.decode(r.Key, r.Value)
 	case d.file == nil:
-		return d.values.decode(r.Value, r.Headers)
+		return d.values.decode(r)
 	}
-	text, err := d.file(r.Value)
+	v, err := d.file(Value.Framed(r))
 	if err != nil {
 		return Part{Err: fmt.Errorf("%w: %w", ErrMisfit, err)}
 	}
-	return Part{JSON: text}
-}
-
-// maxUnknown is how many ids in schema.RetryAfter may fail. Binary data such as a big-endian number can
-// look like a header, and must not cause a request for each record.
-const maxUnknown = 50
-
-// framed decodes the keys or the values that have a registry's header.
-type framed struct {
-	source *Source
-	header string // KeyHeader or ValueHeader
-
-	found   map[schema.ID]lookup // since `began`
-	unknown int
-	began   time.Time
-}
-
-// lookup is empty if there is no registry.
-type lookup struct {
-	decode schema.Decoder
-	err    error
-}
-
-func (f *framed) decode(b []byte, headers []record.Header) Part {
-	certain := len(b) > 0 && b[0] == 0 // many other formats begin with the byte 1
-	for i := range headers {
-		if headers[i].Key == f.header {
-			b, certain = slices.Concat(headers[i].Value, b), true
-			break
-		}
-	}
-	id, rest, ok := schema.CutHeader(b)
-	if !ok {
-		return Part{}
-	}
-	l := f.lookUp(id)
-	if l.decode == nil {
-		if !certain {
-			return Part{}
-		}
-		return Part{Err: l.err}
-	}
-	text, err := l.decode(rest)
-	if err != nil {
-		return Part{Err: fmt.Errorf("does not match schema %v: %w", id, err)}
-	}
-	return Part{JSON: text, Registered: true}
-}
-
-func (f *framed) lookUp(id schema.ID) lookup {
-	if time.Since(f.began) > schema.RetryAfter {
-		f.found, f.unknown, f.began = map[schema.ID]lookup{}, 0, time.Now()
-	}
-	l, known := f.found[id]
-	switch {
-	case known:
-		return l
-	case f.unknown < maxUnknown:
-		l.decode, l.err = f.source.decoder(id)
-		if l.decode == nil {
-			f.unknown++
-		}
-	case f.source.registry != nil:
-		l.decode, l.err = f.source.registry.Known(f.source.ctx, id)
-	default:
-		l.err = f.source.err
-	}
-	if l.err != nil {
-		l.err = fmt.Errorf("schema %v: %w", id, l.err)
-	}
-	if l.decode != nil || f.unknown < maxUnknown {
-		f.found[id] = l
-	}
-	return l
+	return Part{Value: v}
 }

@@ -25,6 +25,7 @@ const PasswordVariable = "LOGTOOL_REGISTRY_PASSWORD"
 type Flags struct {
 	files                   []string
 	registry, ca, cert, key string
+	context                 string
 	prefix                  string
 	set                     *pflag.FlagSet
 }
@@ -33,6 +34,8 @@ type Flags struct {
 func (f *Flags) Add(flags *pflag.FlagSet, prefix string) {
 	f.prefix, f.set = prefix, flags
 	flags.StringVar(&f.registry, prefix+"registry", "", "take schemas from the registry at this `URL`, from the log at this path, or none (default: the topic "+schema.Topic+")")
+	flags.StringVar(&f.context, prefix+"registry-context", "",
+		"for the registry: the `CONTEXT` of ids and subjects, such as .eu, or . for the default one")
 	flags.StringVar(&f.ca, prefix+"registry-ca", "", "for the registry: trust the authorities in this PEM `FILE`, not those of the system")
 	flags.StringVar(&f.cert, prefix+"registry-cert", "", "for the registry: the client's certificate, a PEM `FILE`")
 	flags.StringVar(&f.key, prefix+"registry-key", "", "for the registry: its private key, a PEM `FILE` (default: the certificate's)")
@@ -55,14 +58,19 @@ func (f *Flags) Open(a *app.App) (s *Schemas, err error) {
 			topic, file = "", arg
 		}
 		file, message, _ := strings.Cut(file, "#")
-		s.files[topic], err = schema.Load(a.Context(), file, message)
+		s.files[topic], err = schema.Load(file, message)
 		if err != nil {
 			return nil, app.UsageErrorf("--%sschema: %w", f.prefix, err)
 		}
 	}
+	if f.context != "" {
+		s.context = "." + strings.TrimPrefix(strings.Trim(f.context, ":"), ".")
+	}
 	switch name := "--" + f.prefix + "registry"; {
 	case f.ca+f.cert+f.key != "" && !strings.HasPrefix(f.registry, "https://"):
 		return nil, app.UsageErrorf("%s-ca, -cert and -key need %[1]s https://HOST:PORT", name)
+	case strings.ContainsAny(s.context, ":/#@ "):
+		return nil, app.UsageErrorf("%s-context %.100q: want the name of a context, such as .eu", name, f.context)
 	case f.registry == "" && f.set != nil && f.set.Changed(f.prefix+"registry"):
 		return nil, app.UsageErrorf("%s is empty", name)
 	case !f.Named():

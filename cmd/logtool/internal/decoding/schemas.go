@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync"
-	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -30,9 +27,14 @@ type Schemas struct {
 	path   string
 	none   bool
 
+	context string // such as ".eu"; may be empty
+
 	mu     sync.Mutex
 	topics map[string]*replayed // by Place.Name
 }
+
+// named reports whether the user has said where the registry is.
+func (s *Schemas) named() bool { return s.remote != nil || s.path != "" }
 
 // UseFile makes all values decode with one schema.
 func (s *Schemas) UseFile(decode schema.Decoder) { s.files[""] = decode }
@@ -101,6 +103,8 @@ func at(a *app.App, path string) Place {
 	}}
 }
 
+var errDenied = errors.New("the cluster denies it")
+
 // OnBroker returns the place in a cluster.
 func OnBroker(a *app.App, c *kafka.Client) Place {
 	return Place{c.URL, func(ctx context.Context) (logdir.Reader, func(), error) {
@@ -110,80 +114,13 @@ func OnBroker(a *app.App, c *kafka.Client) Place {
 			return nil, nil, nil
 		case kafka.IsDenied(err): // a broker denies a topic that it lacks, too
 			a.WarnOnce("this user may not read the topic %s, so records with a schema are shown and searched as they are stored", schema.Topic)
-			return nil, nil, nil
+			return nil, nil, errDenied
 		case err != nil || len(t.Partitions) == 0:
 			return nil, nil, err
 		}
 		err = c.Refresh(ctx, t.Partitions[:1])
 		return logdir.BrokerReader(a, t.Partitions[0]), func() {}, cmp.Or(err, t.Partitions[0].Err)
 	}}
-}
-
-// Source is the Schemas for one place. Only one goroutine uses it.
-type Source struct {
-	ctx     context.Context
-	schemas *Schemas
-	place   Place
-
-	// The result of the last refresh. The registry is nil if there is none.
-	registry *schema.Registry
-	err      error
-	asked    time.Time
-}
-
-// Source returns the schemas for the records beside a place, unless the flags name another registry.
-func (s *Schemas) Source(ctx context.Context, a *app.App, place Place) *Source {
-	if s.path != "" {
-		place = at(a, s.path)
-	}
-	return &Source{ctx: ctx, schemas: s, place: place}
-}
-
-func (s *Source) refresh() {
-	s.registry, s.err = s.schemas.remote, nil
-	if s.registry == nil && !s.schemas.none {
-		s.registry, s.err = s.schemas.replay(s.ctx, s.place)
-	}
-	if s.err != nil {
-		s.err = fmt.Errorf("cannot read %s: %w", schema.Topic, s.err)
-	}
-	s.asked = time.Now()
-}
-
-// decoder returns nil without an error if there is no registry.
-func (s *Source) decoder(id schema.ID) (decode schema.Decoder, err error) {
-	if time.Since(s.asked) < schema.RetryAfter {
-		if s.err != nil {
-			return nil, s.err
-		}
-		if s.registry != nil {
-			if decode, err = s.registry.Decoder(s.ctx, id); !errors.Is(err, schema.ErrUnknown) {
-				return decode, err
-			}
-		}
-	}
-	s.refresh() // the schema may be newer than what was read of the topic
-	if s.registry == nil {
-		return nil, s.err
-	}
-	return s.registry.Decoder(s.ctx, id)
-}
-
-// Encoder encodes with the newest schema of SUBJECT or SUBJECT#MESSAGE.
-func (s *Source) Encoder(subject string) (schema.Encoder, error) {
-	s.refresh()
-	if s.registry == nil {
-		return nil, cmp.Or(s.err, app.Hint(app.NotFoundf("subject %.200q: there is no registry, and no topic %s", subject, schema.Topic), "--registry URL"))
-	}
-	subject, message, _ := strings.Cut(subject, "#")
-	encode, err := s.registry.Encoder(s.ctx, subject, message)
-	switch {
-	case errors.Is(err, schema.ErrUnknown):
-		return nil, app.NotFoundf("%w", err)
-	case err != nil && !errors.Is(err, schema.ErrUnavailable) && !app.IsDamage(err):
-		return nil, app.UsageErrorf("%w", err)
-	}
-	return encode, err
 }
 
 // replayed is a registry's topic, read up to an offset.

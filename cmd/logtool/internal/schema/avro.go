@@ -3,11 +3,14 @@ package schema
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -82,17 +85,71 @@ func loadAvro(text []byte) (Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(value []byte) ([]byte, error) {
-		body, framed := unframed(value)
+	return func(value []byte) (Value, error) {
 		if len(value) >= 10 && value[0] == 0xc3 && value[1] == 1 { // Avro's single-object encoding
-			body, framed = value[10:], true
+			if v, err := t.decode(value[10:]); err == nil {
+				return v, nil
+			}
 		}
-		decoded, err := t.decode(body)
-		if err != nil && framed { // a bare value may begin like a frame
-			return t.decode(value)
+		bare, bareErr := t.decode(value) // a bare value may begin like a header
+		payload, framed := unframed(value)
+		if !framed || bareErr == nil && value[0] != 0 {
+			return bare, bareErr
 		}
-		return decoded, err
+		v, err := t.decodePayload(payload)
+		if err != nil {
+			return bare, bareErr
+		}
+		if bareErr == nil {
+			v.addDoubt(bare, "it also fits the schema if its first five bytes are not a registry's header")
+		}
+		return v, nil
 	}, nil
+}
+
+func avroCodec(text string, refs []reference) (c codec, err error) {
+	names := avroNames{}
+	var t *avroType
+	for _, ref := range append(refs, reference{text: text}) {
+		if t, err = names.parse([]byte(ref.text)); err != nil {
+			return c, err
+		}
+	}
+	f := format{name: t.recordName(), decode: t.decodePayload, encode: t.encodePayload}
+	return codec{
+		decode:   t.decodePayload,
+		format:   func(string) (format, error) { return f, nil },
+		anyBytes: t.kind == avroBytes || t.kind == avroFixed,
+	}, nil
+}
+
+func (t *avroType) recordName() string {
+	if t.kind != avroRecord {
+		return ""
+	}
+	return t.name
+}
+
+// decodePayload decodes what follows a registry's header. Confluent's serializers write "bytes" without its length.
+func (t *avroType) decodePayload(payload []byte) (Value, error) {
+	if t.kind != avroBytes {
+		return t.decode(payload)
+	}
+	v, err := t.decode(appendSized(nil, payload))
+	if sized, sizedErr := t.decode(payload); err == nil && sizedErr == nil && len(payload) > 1 {
+		v.addDoubt(sized, "its first bytes may be a length, which some libraries write")
+	}
+	return v, err
+}
+
+// encodePayload is the inverse of decodePayload.
+func (t *avroType) encodePayload(in Input) (payload []byte, warning string, err error) {
+	payload, warning, err = t.encode(in)
+	if err == nil && t.kind == avroBytes {
+		_, size := binary.Varint(payload)
+		payload = payload[size:]
+	}
+	return payload, warning, err
 }
 
 // parseJSON keeps the digits of numbers.
@@ -171,22 +228,27 @@ func (names avroNames) typeOfObject(object map[string]any, namespace string) (t 
 // setLogicalType ignores one that is unknown or invalid, as the specification demands.
 func (t *avroType) setLogicalType(object map[string]any) {
 	logical, _ := object["logicalType"].(string)
-	precision, scale := integerOf(object["precision"]), max(0, integerOf(object["scale"]))
+	precision := integerOf(object["precision"])
+	scale := 0
+	if given := object["scale"]; given != nil {
+		scale = integerOf(given)
+	}
 	switch label := t.name + "." + logical; {
 	case slices.Contains(labelledTypes, label):
 		t.name = label
-	case logical != "decimal" || precision < max(1, scale) || scale > maxAvroDigits:
+	case logical != "decimal" || scale < 0 || precision < max(1, scale) || scale > maxAvroDigits:
 	case t.kind == avroBytes:
 		t.name, t.precision, t.scale = label, precision, scale
-	case t.kind == avroFixed:
+	case t.kind == avroFixed && float64(precision) <= math.Log10(2)*(8*float64(t.size)-1):
 		t.precision, t.scale = precision, scale
 	}
 }
 
 // integerOf returns -1 unless an attribute is a natural number.
 func integerOf(attribute any) int {
-	var n int32
-	if _, err := fmt.Sscan(fmt.Sprint(attribute), &n); err != nil || n < 0 {
+	number, _ := attribute.(json.Number)
+	n, err := strconv.ParseInt(string(number), 10, 32)
+	if err != nil || n < 0 {
 		return -1
 	}
 	return int(n)
@@ -209,7 +271,8 @@ func (names avroNames) define(kind string, object map[string]any, namespace stri
 	names[t.name] = t
 	switch kind {
 	case "fixed":
-		t.kind, t.size = avroFixed, integerOf(object["size"])
+		t.kind = avroFixed
+		t.size = integerOf(json.Number(fmt.Sprint(object["size"]))) // it may be in quotes
 		if t.size < 0 {
 			return nil, fmt.Errorf("fixed %.100q has no size", t.name)
 		}

@@ -27,20 +27,21 @@ type avroDecoder struct {
 	err          error
 	limit, moved int   // of len(out); and the bytes that sorting has moved
 	starts       []int // of the members of the open objects, in out
+	loss         string
 }
 
-func (t *avroType) decode(value []byte) ([]byte, error) {
+func (t *avroType) decode(value []byte) (Value, error) {
 	n := int64(len(value))
 	d := avroDecoder{in: value, out: make([]byte, 0, 128+2*n), starts: make([]int, 0, 16)}
 	d.limit = int(min(64<<10+256*n, 64<<20+8*n, 1<<30)) // a null takes no byte, so an array can claim any number of them
 	d.value(t, 0)
 	switch {
 	case d.err != nil:
-		return nil, d.err
+		return Value{}, d.err
 	case len(d.in) > 0:
-		return nil, fmt.Errorf("%d bytes follow the last field", len(d.in))
+		return Value{}, fmt.Errorf("%d bytes follow the last field", len(d.in))
 	}
-	return d.out, nil
+	return Value{JSON: d.out, Name: t.recordName(), Loss: d.loss}, nil
 }
 
 func (d *avroDecoder) fail(err error) {
@@ -71,6 +72,14 @@ func (d *avroDecoder) take(n int64) []byte {
 	}
 	b := d.in[:n]
 	d.in = d.in[n:]
+	return b
+}
+
+func (d *avroDecoder) text() []byte {
+	b := d.take(d.long())
+	if !utf8.Valid(b) {
+		d.loss = "the JSON replaces the bytes of a string that are not UTF-8"
+	}
 	return b
 }
 
@@ -147,7 +156,7 @@ func (d *avroDecoder) scalar(t *avroType) {
 			d.out = appendJSONString(d.out, t.symbols[i])
 		}
 	case avroString:
-		d.out = appendJSONString(d.out, d.take(d.long()))
+		d.out = appendJSONString(d.out, d.text())
 	case avroBytes:
 		d.bytes(t, d.take(d.long()))
 	case avroFixed:
@@ -238,7 +247,7 @@ func (d *avroDecoder) entries(t *avroType, depth int) {
 	var keys [][]byte
 	var order []int
 	for range d.items {
-		key := d.take(d.long())
+		key := d.text()
 		keys, order, d.starts = append(keys, key), append(order, len(order)), append(d.starts, len(d.out))
 		d.out = append(appendJSONString(d.out, key), ':')
 		d.value(t.items, depth+1)

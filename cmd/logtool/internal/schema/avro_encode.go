@@ -15,24 +15,37 @@ import (
 	"strings"
 )
 
-// This file turns JSON into binary Avro. It takes what the decoder writes, and also a union's value without
-// the name of its branch. It drops no field, and rounds no integer or decimal.
+// This file turns JSON into binary Avro. It takes what the decoder writes, Avro's own names for the branches of a
+// union, and a union's value without a name. It drops no field, and rounds no integer or decimal.
 
 type avroEncoder struct {
 	steps     int  // that are left; the attempts of nested unions multiply
 	inDefault bool // a schema gives the default of a decimal as bytes
+	nullIsNaN bool
 }
 
-func (t *avroType) encode(dst, text []byte) ([]byte, error) {
-	tree, err := parseJSON(text)
-	if _, quoted := tree.(string); t.kind == avroString && !quoted { // such as a key
-		tree, err = string(text), nil
+func (t *avroType) encode(in Input) (b []byte, warning string, err error) {
+	tree, err := parseJSON(in.JSON)
+	if _, quoted := tree.(string); t.kind == avroString && !quoted && !in.Decoded { // such as a key
+		tree, err = string(in.JSON), nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	e := avroEncoder{steps: 1<<20 + 16*min(len(text), 1<<26)}
-	return e.value(dst, t, tree, 0)
+	if t.kind == avroUnion && in.Name != "" { // another branch may have the same fields
+		if !slices.ContainsFunc(t.branches, func(branch *avroType) bool { return branch.name == in.Name }) {
+			return nil, "", fmt.Errorf("the union has no branch %.200s", in.Name)
+		}
+		tree = map[string]any{in.Name: tree}
+	}
+	e := avroEncoder{steps: 1<<20 + 16*min(len(in.JSON), 1<<26)}
+	b, err = e.value(nil, t, tree, 0)
+	if err == nil {
+		return b, "", nil
+	}
+	e.nullIsNaN = true // the decoder writes NaN so
+	b, err = e.value(nil, t, tree, 0)
+	return b, `has null for a float or a double, which stands for "NaN"`, err
 }
 
 func (e *avroEncoder) value(dst []byte, t *avroType, v any, depth int) (_ []byte, err error) {
@@ -63,6 +76,8 @@ func (e *avroEncoder) value(dst []byte, t *avroType, v any, depth int) (_ []byte
 			}
 		}
 		return append(dst, 0), nil
+	case v == nil && e.nullIsNaN && !e.inDefault && t.isFloat():
+		v = "NaN"
 	case t.precision > 0 && !e.inDefault && !isList && !isObject:
 		return t.appendDecimal(dst, v)
 	}
@@ -123,10 +138,10 @@ func (t *avroType) appendScalar(dst []byte, v any) (_ []byte, ok bool) {
 		n, err := number.Int64()
 		return binary.AppendVarint(dst, n), err == nil && (t.kind == avroLong || n == int64(int32(n)))
 	case avroFloat:
-		x, ok := parseFloat(number, 32)
+		x, ok := parseFloat(v, 32)
 		return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(x))), ok
 	case avroDouble:
-		x, ok := parseFloat(number, 64)
+		x, ok := parseFloat(v, 64)
 		return binary.LittleEndian.AppendUint64(dst, math.Float64bits(x)), ok
 	case avroEnum:
 		i := slices.Index(t.symbols, text)
@@ -146,7 +161,21 @@ func (t *avroType) appendScalar(dst []byte, v any) (_ []byte, ok bool) {
 	return nil, false
 }
 
-func parseFloat(number json.Number, bits int) (x float64, ok bool) {
+func (t *avroType) isFloat() bool { return t.kind == avroFloat || t.kind == avroDouble }
+
+// namedFloats are the strings of Avro's JSON encoding in Java. The NaN has Java's bits.
+var namedFloats = map[string]float64{
+	"NaN":       math.Float64frombits(0x7ff8 << 48),
+	"Infinity":  math.Inf(1),
+	"-Infinity": math.Inf(-1),
+}
+
+func parseFloat(v any, bits int) (x float64, ok bool) {
+	if name, isText := v.(string); isText {
+		x, ok = namedFloats[name]
+		return x, ok
+	}
+	number, _ := v.(json.Number)
 	x, err := strconv.ParseFloat(string(number), bits)
 	return x, err == nil || strings.TrimPrefix(string(number), "-") == infinity
 }
@@ -204,6 +233,29 @@ func (e *avroEncoder) record(dst []byte, t *avroType, object map[string]any, dep
 	return dst, nil
 }
 
+// valueIn returns what an object has under the name of this branch. Avro's own JSON ignores logical types: the name is
+// that of the base type, and a decimal is bytes.
+func (t *avroType) valueIn(object map[string]any) (v any, named bool) {
+	v, named = object[t.name]
+	text, _ := v.(string)
+	if named && (t.kind != avroFixed || decimalText.MatchString(text)) {
+		return v, true
+	}
+	if t.kind == avroInt || t.kind == avroLong || t.kind == avroBytes {
+		base, _, _ := strings.Cut(t.name, ".")
+		v, named = object[base]
+	}
+	if t.precision == 0 {
+		return v, named
+	}
+	if b, isBytes := t.appendScalar(nil, v); isBytes {
+		if digits, err := t.decode(b); err == nil {
+			return strings.Trim(string(digits.JSON), `"`), true
+		}
+	}
+	return v, named
+}
+
 // union takes {"BRANCH": value}, or else the first branch that fits.
 func (e *avroEncoder) union(dst []byte, t *avroType, v any, depth int) ([]byte, error) {
 	var failures []error
@@ -218,7 +270,7 @@ func (e *avroEncoder) union(dst []byte, t *avroType, v any, depth int) ([]byte, 
 	order := make([]int, len(t.branches))
 	for i, branch := range t.branches {
 		order[i] = i
-		if inner, named := object[branch.name]; named && len(object) == 1 && !e.inDefault {
+		if inner, named := branch.valueIn(object); named && len(object) == 1 && !e.inDefault {
 			if out := try(i, inner); out != nil {
 				return out, nil
 			}
@@ -228,7 +280,12 @@ func (e *avroEncoder) union(dst []byte, t *avroType, v any, depth int) ([]byte, 
 	if !e.inDefault {
 		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(t.branches[a].kind, t.branches[b].kind) })
 	}
+	_, isNumber := v.(json.Number)
 	for _, i := range order {
+		if t.branches[i].isFloat() && !isNumber && !e.inDefault { // NaN needs the name of its branch
+			failures = append(failures, t.branches[i].misfit(v))
+			continue
+		}
 		if out := try(i, v); out != nil {
 			return out, nil
 		}

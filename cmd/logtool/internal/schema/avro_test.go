@@ -136,10 +136,10 @@ func TestAvroAgreesWithGoavro(t *testing.T) {
 
 		got, err := ours.decode(value)
 		require.NoError(t, err)
-		require.Equal(t, viaGoavro(t, codec, value), string(got), "%s", text)
-		encoded, err := ours.encode(nil, got)
-		require.NoError(t, err, "%s", got)
-		require.Equal(t, string(got), viaGoavro(t, codec, encoded), "%s", text)
+		require.Equal(t, viaGoavro(t, codec, value), string(got.JSON), "%s", text)
+		encoded, _, err := ours.encode(Input{JSON: got.JSON})
+		require.NoError(t, err, "%s", got.JSON)
+		require.Equal(t, string(got.JSON), viaGoavro(t, codec, encoded), "%s", text)
 	})
 }
 
@@ -172,12 +172,26 @@ func TestAvroIsEncodedExactlyOrRefused(t *testing.T) {
 		{`["bytes","string"]`, `{"bytes":"a"}`, `{"bytes":"a"}`, ""},
 		{`["int","string"]`, `true`, "", "want int or string, got true"},
 		{`"bytes"`, `"€"`, "", "want bytes"},
+		{`"double"`, `null`, `null`, ""},
+		{`"float"`, `"-Infinity"`, `-1e999`, ""},
+		{`["null","double"]`, `{"double":null}`, `{"double":null}`, ""},
+		{`["double","string"]`, `"NaN"`, `{"string":"NaN"}`, ""},
+		{`["double","string"]`, `null`, "", "want double or string, got null"},
+		{`["null",{"type":"long","logicalType":"timestamp-millis"}]`, `{"long":5}`, `{"long.timestamp-millis":5}`, ""},
+		{`["null",{"type":"int","logicalType":"date"}]`, `{"int":5}`, `{"int.date":5}`, ""},
+		{`["null",` + price + `]`, `{"bytes":"\u0004â"}`, `{"bytes.decimal":"12.50"}`, ""},
+		{`["null",` + price + `]`, `{"bytes":"12.50"}`, "", "at most 4 digits"},
+		{`[{"type":"fixed","name":"F","size":2,"logicalType":"decimal","precision":4}]`, `{"F":"\u0004â"}`, `{"F":"1250"}`, ""},
+		{`{"type":"bytes","logicalType":"decimal","precision":4,"scale":-1}`, `"a"`, `"a"`, ""},
+		{`{"type":"bytes","logicalType":"decimal","precision":4,"scale":1.5}`, `"a"`, `"a"`, ""},
+		{`{"type":"bytes","logicalType":"decimal","precision":"4"}`, `"a"`, `"a"`, ""},
+		{`{"type":"fixed","name":"F","size":1,"logicalType":"decimal","precision":3}`, `"a"`, `"a"`, ""},
 		{`"float"`, `1e39`, "", "want float"},
 		{`"string"`, `42`, `"42"`, ""},
 		{`{"type":"record","name":"R","fields":[{"name":"r","type":"R","default":{}}]}`, `{}`, "", "nested too deeply"},
 	} {
 		typ := parsed(t, c.schema)
-		value, err := typ.encode(nil, []byte(c.in))
+		value, _, err := typ.encode(Input{JSON: []byte(c.in)})
 		if c.refusal != "" {
 			assert.ErrorContains(t, err, c.refusal, c.in)
 			continue
@@ -185,14 +199,14 @@ func TestAvroIsEncodedExactlyOrRefused(t *testing.T) {
 		require.NoError(t, err, c.in)
 		got, err := typ.decode(value)
 		require.NoError(t, err)
-		assert.Equal(t, c.want, string(got))
+		assert.Equal(t, c.want, string(got.JSON))
 	}
 }
 
 func TestAvroInBlocksWithSizesIsDecoded(t *testing.T) {
 	got, err := parsed(t, `{"type":"array","items":"int"}`).decode([]byte{3, 4, 2, 4, 2, 6, 0})
 	require.NoError(t, err)
-	require.Equal(t, "[1,2,3]", string(got))
+	require.Equal(t, "[1,2,3]", string(got.JSON))
 }
 
 func TestNoSchemaMakesDecodingEndless(t *testing.T) {
@@ -219,10 +233,10 @@ func FuzzAvro(f *testing.F) {
 			return
 		}
 		if text, err := typ.decode(value); err == nil {
-			require.True(t, json.Valid(text), "%s", text)
-			value = text
+			require.True(t, json.Valid(text.JSON), "%s", text.JSON)
+			value = text.JSON
 		}
-		if encoded, err := typ.encode(nil, value); err == nil {
+		if encoded, _, err := typ.encode(Input{JSON: value}); err == nil {
 			_, err = typ.decode(encoded)
 			require.True(t, err == nil || strings.Contains(err.Error(), errExpands.Error()), "%v", err)
 		}

@@ -13,15 +13,15 @@ import (
 )
 
 // decodeJSON does not validate: a reader wants to see what was written.
-func decodeJSON(rest []byte) ([]byte, error) {
+func decodeJSON(rest []byte) (Value, error) {
 	if !utf8.Valid(rest) {
-		return nil, errors.New("not UTF-8")
+		return Value{}, errors.New("not UTF-8")
 	}
 	compact := bytes.NewBuffer(make([]byte, 0, len(rest)))
 	if err := json.Compact(compact, rest); err != nil {
-		return nil, fmt.Errorf("not JSON: %w", err)
+		return Value{}, fmt.Errorf("not JSON: %w", err)
 	}
-	return compact.Bytes(), nil
+	return Value{JSON: compact.Bytes()}, nil
 }
 
 // referenceLoader replaces the library's loader, which reads local files.
@@ -44,35 +44,42 @@ func (refs referenceLoader) Load(location string) (any, error) {
 	return parseJSON([]byte(best.text))
 }
 
-// jsonEncoder validates. Like a registry, it assumes draft 7 unless the schema names another.
-func jsonEncoder(text string, refs []reference) (appender, error) {
+func jsonCodec(text string, refs []reference) codec {
+	return codec{decode: decodeJSON, format: func(string) (format, error) { return jsonFormat(text, refs) }}
+}
+
+// jsonFormat validates. Like a registry, it assumes draft 7 unless the schema names another.
+func jsonFormat(text string, refs []reference) (f format, err error) {
 	const root = "registry:///schema"
 	tree, err := parseJSON([]byte(text))
 	if err != nil {
-		return nil, err
+		return f, err
 	}
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft7)
 	compiler.UseLoader(referenceLoader(refs))
 	if err := compiler.AddResource(root, tree); err != nil {
-		return nil, err
+		return f, err
 	}
 	compiled, err := compiler.Compile(root)
 	if err != nil {
-		return nil, oneLine(err)
+		return f, oneLine(err)
 	}
-	return func(dst, text []byte) ([]byte, error) {
+	f.decode = func(text []byte) (Value, error) {
 		tree, err := parseJSON(text)
 		if err != nil {
-			return nil, err
+			return Value{}, err
 		}
 		if err := compiled.Validate(tree); err != nil {
-			return nil, oneLine(err)
+			return Value{}, oneLine(err)
 		}
-		out := bytes.NewBuffer(dst)
-		err = json.Compact(out, text)
-		return out.Bytes(), err
-	}, nil
+		return decodeJSON(text)
+	}
+	f.encode = func(in Input) ([]byte, string, error) {
+		v, err := f.decode(in.JSON)
+		return v.JSON, "", err
+	}
+	return f, nil
 }
 
 // oneLine joins the causes that the library lists under a heading.

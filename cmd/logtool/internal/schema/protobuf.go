@@ -1,41 +1,91 @@
 package schema
 
 import (
-	"bytes"
-	"context"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
-	"github.com/bufbuild/protocompile"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/seglog/seglog/internal/vfs"
 )
 
+// protoSchema is a compiled Protobuf file.
+type protoSchema struct {
+	file   protoreflect.FileDescriptor
+	types  protoTypes
+	hidden map[protoreflect.FullName]bool // the entry types of maps that are not written in the schema's text
+}
+
+func newProtoSchema(file protoreflect.FileDescriptor, all *protoregistry.Files, hidden map[protoreflect.FullName]bool) *protoSchema {
+	// As in Confluent's ProtobufSchema, a file that only has a public import stands for the imported file.
+	if imports := file.Imports(); file.Messages().Len() == 0 && imports.Len() == 1 && imports.Get(0).IsPublic {
+		file = imports.Get(0).FileDescriptor
+	}
+	return &protoSchema{file, protoTypes{dynamicpb.NewTypes(all)}, hidden}
+}
+
+// protobufCodec reads no file: a registry's schema is not the user's.
+func protobufCodec(text string, refs []reference) (codec, error) {
+	const root = "(schema).proto"
+	texts := map[string]string{root: text}
+	for _, ref := range refs {
+		texts[ref.name] = ref.text
+	}
+	p, err := compileProto(root, func(path string) (string, error) {
+		if text, ok := texts[path]; ok {
+			return text, nil
+		}
+		return "", errors.New("the schema has no reference for the import " + path)
+	})
+	if err != nil {
+		return codec{}, err
+	}
+	return codec{decode: p.decodeIndexed, format: p.format}, nil
+}
+
+func (p *protoSchema) format(name string) (format, error) {
+	message, err := findMessage(p.file, name, "SUBJECT#MESSAGE")
+	if err != nil {
+		return format{}, err
+	}
+	return format{
+		name:    string(message.FullName()),
+		indexes: p.indexesOf(message),
+		decode:  func(payload []byte) (Value, error) { return p.decode(message, payload) },
+		encode: func(in Input) ([]byte, string, error) {
+			payload, err := p.encode(message, in.JSON)
+			return payload, "", err
+		},
+	}, nil
+}
+
 // loadProto compiles a .proto file. It looks for imports in the file's directory and its ancestors.
-func loadProto(ctx context.Context, path, message string) (Decoder, error) {
+func loadProto(path, message string) (Decoder, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
-	var sources protocompile.SourceResolver
-	for dir := path; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		sources.ImportPaths = append(sources.ImportPaths, filepath.Dir(dir))
-	}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.CompositeResolver{&sources, protocompile.ResolverFunc(builtinProto)})}
-	files, err := compiler.Compile(ctx, filepath.Base(path))
+	p, err := compileProto(filepath.Base(path), func(name string) (string, error) {
+		for dir := path; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			text, err := vfs.ReadFile(vfs.OS, filepath.Join(filepath.Dir(dir), name), maxSchemaBytes)
+			if !errors.Is(err, fs.ErrNotExist) {
+				return string(text), err
+			}
+		}
+		return "", fmt.Errorf("import %q: %w", name, fs.ErrNotExist)
+	})
 	if err != nil {
 		return nil, err
 	}
-	return protobufDecoder(files[0], message, files.AsResolver())
+	return p.fileDecoder(message)
 }
 
 func loadDescriptors(data []byte, message string) (Decoder, error) {
@@ -54,51 +104,31 @@ func loadDescriptors(data []byte, message string) (Decoder, error) {
 	if named, err := files.FindDescriptorByName(protoreflect.FullName(message)); err == nil {
 		file = named.ParentFile()
 	}
-	return protobufDecoder(file, message, dynamicpb.NewTypes(files))
+	return newProtoSchema(file, files, nil).fileDecoder(message)
 }
 
-// types resolves the contents of Any fields.
-type types interface {
-	protoregistry.MessageTypeResolver
-	protoregistry.ExtensionTypeResolver
-}
-
-func protobufDecoder(file protoreflect.FileDescriptor, name string, known types) (Decoder, error) {
-	chosen, unchosen := findMessage(file, name, "--message")
+// fileDecoder decodes values with or without a registry's header.
+func (p *protoSchema) fileDecoder(name string) (Decoder, error) {
+	chosen, unchosen := findMessage(p.file, name, "--message")
 	if name != "" && unchosen != nil {
 		return nil, unchosen
 	}
-	return func(value []byte) ([]byte, error) {
-		message := chosen
-		value, framed := unframed(value) // no bare message begins with a zero
-		if framed {
-			var indexed protoreflect.MessageDescriptor
-			if indexed, value = messageByIndexes(file, value); message == nil {
-				message = indexed
+	return func(value []byte) (Value, error) {
+		value, framed := unframed(value) // no bare message begins with 0 or 1
+		if framed && name == "" {
+			// The file may hold only a part of the registry's schema, and then has other indexes.
+			if v, err := p.decodeIndexed(value); err != errNoMessage {
+				return v, err
 			}
 		}
-		if message == nil {
-			return nil, unchosen
+		if framed {
+			_, value = cutIndexes(value)
 		}
-		return decodeProtobuf(message, value, known)
+		if chosen == nil {
+			return Value{}, unchosen
+		}
+		return p.decode(chosen, value)
 	}, nil
-}
-
-func decodeProtobuf(message protoreflect.MessageDescriptor, value []byte, known types) ([]byte, error) {
-	m := dynamicpb.NewMessage(message)
-	if err := proto.Unmarshal(value, m); err != nil {
-		return nil, err
-	}
-	if len(value) > 0 && len(m.GetUnknown()) == len(value) {
-		return nil, fmt.Errorf("it has no field of %s", message.FullName())
-	}
-	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: known}.Marshal(m)
-	if err != nil {
-		return nil, err
-	}
-	var compact bytes.Buffer // protojson varies its spaces on purpose
-	err = json.Compact(&compact, text)
-	return compact.Bytes(), err
 }
 
 // findMessage finds a message by its full or short name. Without a name the file must
@@ -108,38 +138,24 @@ func findMessage(file protoreflect.FileDescriptor, name, how string) (protorefle
 		return file.Messages().Get(0), nil
 	}
 	var names []string
+	var matches []protoreflect.MessageDescriptor
 	for queue := []protoreflect.MessageDescriptors{file.Messages()}; len(queue) > 0; queue = queue[1:] {
 		for i := range queue[0].Len() {
 			m := queue[0].Get(i)
-			if strings.HasSuffix("."+string(m.FullName()), "."+name) {
+			switch full := string(m.FullName()); {
+			case m.IsMapEntry():
+				continue
+			case full == name || full == string(file.Package())+"."+name:
 				return m, nil
+			case strings.HasSuffix(full, "."+name):
+				matches = append(matches, m)
 			}
-			if !m.IsMapEntry() {
-				names, queue = append(names, string(m.FullName())), append(queue, m.Messages())
-			}
+			names = append(names, string(m.FullName()))
+			queue = append(queue, m.Messages())
 		}
+	}
+	if len(matches) == 1 {
+		return matches[0], nil
 	}
 	return nil, fmt.Errorf("pass one of these as %s: %s", how, strings.Join(names, ", "))
-}
-
-// messageByIndexes reads the path to a message that follows a registry's frame. An empty
-// path means the first message. It returns nil if the file has no such message.
-func messageByIndexes(file protoreflect.FileDescriptor, value []byte) (m protoreflect.MessageDescriptor, rest []byte) {
-	in := bytes.NewBuffer(value)
-	count, err := binary.ReadVarint(in)
-	messages, found := file.Messages(), err == nil
-	for step := int64(0); step < max(count, 1) && err == nil; step++ {
-		index := int64(0)
-		if count > 0 {
-			index, err = binary.ReadVarint(in)
-		}
-		if found = found && err == nil && index >= 0 && index < int64(messages.Len()); found {
-			m = messages.Get(int(index))
-			messages = m.Messages()
-		}
-	}
-	if !found {
-		m = nil
-	}
-	return m, in.Bytes()
 }

@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/sr"
 )
@@ -46,6 +44,10 @@ var (
 	ErrUnknown = errors.New("not found")
 	// ErrUnavailable means that a registry has not answered, or has refused to.
 	ErrUnavailable = errors.New("the registry is unavailable")
+	// ErrTemporary is the ErrUnavailable for which another attempt may succeed.
+	ErrTemporary = fmt.Errorf("%w", ErrUnavailable)
+	// ErrNotAsked means that Known has not asked for a schema.
+	ErrNotAsked = errors.New("not looked up, because too many other ids have just failed")
 )
 
 // newest stands for the highest version of a subject that is not deleted.
@@ -53,7 +55,9 @@ const newest = -1
 
 // source is a registry's HTTP API, or its topic.
 type source interface {
-	byID(ctx context.Context, id ID) (sr.Schema, error)
+	// byID returns the schema that an id means under a subject, and then those that it may mean instead.
+	byID(ctx context.Context, id ID, subject string) ([]sr.SubjectSchema, error)
+	hasSubject(ctx context.Context, subject string) (bool, error)
 	byVersion(ctx context.Context, subject string, version int) (sr.SubjectSchema, error)
 }
 
@@ -67,117 +71,180 @@ const (
 	maxReferences = 1000
 )
 
+// Schema is a registry's schema, ready for use.
+type Schema struct {
+	// These are zero if the registry does not tell them. GUID is set if the schema was found by it.
+	ID      int
+	GUID    string
+	Subject string
+	Version int
+
+	codec
+	kind   sr.SchemaType
+	rivals []*Schema // other schemas that the id may mean
+}
+
+// codec works on what follows the header.
+type codec struct {
+	decode Decoder
+	// format returns a Protobuf message; see findMessage for the name. Other schemas have only one format.
+	format   func(message string) (format, error)
+	anyBytes bool
+}
+
+func (s *Schema) String() string {
+	text := "schema " + s.GUID
+	if s.ID > 0 {
+		text = fmt.Sprint("schema ", s.ID)
+	}
+	if s.Subject != "" {
+		text += fmt.Sprintf(", subject %.200s, version %d", s.Subject, s.Version)
+	}
+	return text
+}
+
+// Spec names the schema and the type of a value as Registry.Encoder takes them. It is only a description if the
+// subject is unknown.
+func (s *Schema) Spec(v Value) string {
+	switch {
+	case s.Subject == "":
+		return s.String()
+	case s.kind == sr.TypeProtobuf:
+		return fmt.Sprintf("%s@%d#%s", s.Subject, s.Version, v.Name)
+	}
+	return fmt.Sprintf("%s@%d", s.Subject, s.Version)
+}
+
+// Under reports whether the schema is registered under a subject, in any context.
+func (s *Schema) Under(subject string) bool { return relationOf(s.Subject, subject) == sameSubject }
+
+// FitsAnyBytes reports whether arbitrary data decodes with the schema.
+func (s *Schema) FitsAnyBytes() bool { return s.anyBytes }
+
+// Decode decodes what follows the header.
+func (s *Schema) Decode(rest []byte) (Value, error) {
+	v, err := s.decode(rest)
+	if err != nil {
+		return Value{}, err
+	}
+	for _, rival := range s.rivals {
+		if other, err := rival.decode(rest); err == nil {
+			v.addDoubt(other, fmt.Sprintf("it is shown with %v, but its id can also mean version %d of %.200s",
+				s, rival.Version, rival.Subject))
+		}
+	}
+	return v, nil
+}
+
 // Registry finds schemas, and remembers them. It is safe for concurrent use.
 type Registry struct {
 	source source
 
 	mu     sync.Mutex
-	cached map[ID]cachedSchema
+	cached map[cacheKey]cachedSchema
+}
+
+type cacheKey struct {
+	id      ID
+	subject string
 }
 
 type cachedSchema struct {
-	decode  Decoder
+	schema  *Schema
 	err     error
 	expires time.Time
 }
 
-// Decoder returns the decoder for what follows a header with this id.
-func (r *Registry) Decoder(ctx context.Context, id ID) (Decoder, error) {
+// Schema returns the schema that an id means in the keys or values of a topic. subject is TOPIC-key or TOPIC-value.
+func (r *Registry) Schema(ctx context.Context, id ID, subject string) (*Schema, error) {
+	key := cacheKey{id, subject}
 	r.mu.Lock()
-	c := r.cached[id]
+	c := r.cached[key]
 	r.mu.Unlock()
 	if time.Now().Before(c.expires) {
-		return c.decode, c.err
+		return c.schema, c.err
 	}
-	found, err := r.source.byID(ctx, id)
-	var compiled codec
-	if err == nil {
-		compiled, err = r.compile(ctx, found)
-	}
+	s, err := r.load(ctx, id, subject)
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case err == nil:
-		c = cachedSchema{compiled.decode, nil, time.Now().Add(schemaAge)}
-	case c.decode != nil && errors.Is(err, ErrUnavailable): // an outage takes no schema away
+		c = cachedSchema{s, nil, time.Now().Add(schemaAge)}
+	case c.schema != nil && errors.Is(err, ErrUnavailable): // an outage takes no schema away
 		c.expires = time.Now().Add(RetryAfter)
+	case errors.Is(err, ErrTemporary): // the caller decides when to try again
+		return nil, err
 	default:
 		c = cachedSchema{nil, err, time.Now().Add(RetryAfter)}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.cached) >= maxCached {
-		maps.DeleteFunc(r.cached, func(_ ID, c cachedSchema) bool { return c.err != nil })
+		maps.DeleteFunc(r.cached, func(_ cacheKey, c cachedSchema) bool { return c.err != nil })
 	}
 	if r.cached == nil || len(r.cached) >= maxCached {
-		r.cached = map[ID]cachedSchema{}
+		r.cached = map[cacheKey]cachedSchema{}
 	}
-	r.cached[id] = c
-	return c.decode, c.err
+	r.cached[key] = c
+	return c.schema, c.err
 }
 
-// Known is like Decoder, but fails where that would ask for an id that it has not found before.
-func (r *Registry) Known(ctx context.Context, id ID) (Decoder, error) {
-	if table, ok := r.source.(*Table); ok {
-		if _, err := table.byID(ctx, id); err != nil {
-			return nil, err
+func (r *Registry) load(ctx context.Context, id ID, subject string) (*Schema, error) {
+	found, err := r.source.byID(ctx, id, subject)
+	if err != nil {
+		return nil, err
+	}
+	s, err := r.compile(ctx, found[0])
+	if err != nil {
+		return nil, err
+	}
+	if id.Number == 0 {
+		s.GUID = id.String()
+	}
+	for _, other := range found[1:] {
+		if rival, err := r.compile(ctx, other); err == nil {
+			s.rivals = append(s.rivals, rival)
 		}
-		return r.Decoder(ctx, id)
+	}
+	return s, nil
+}
+
+// Known is like Schema, but fails where that would ask for an id that it has not found before.
+func (r *Registry) Known(ctx context.Context, id ID, subject string) (*Schema, error) {
+	if table, ok := r.source.(*Table); ok {
+		if len(table.ids[id]) == 0 {
+			return nil, table.unknown()
+		}
+		return r.Schema(ctx, id, subject)
 	}
 	r.mu.Lock()
-	c := r.cached[id]
+	c := r.cached[cacheKey{id, subject}]
 	r.mu.Unlock()
-	if c.decode == nil {
-		return nil, cmp.Or(c.err, errNotAsked)
+	if c.schema == nil {
+		return nil, cmp.Or(c.err, ErrNotAsked)
 	}
-	return r.Decoder(ctx, id)
+	return r.Schema(ctx, id, subject)
 }
 
-var errNotAsked = errors.New("not looked up, because too many other ids have just failed")
+// HasSubject reports whether a subject exists. A registry's topic also knows deleted ones, and all contexts.
+func (r *Registry) HasSubject(ctx context.Context, subject string) (bool, error) {
+	return r.source.hasSubject(ctx, subject)
+}
 
-// An Encoder turns JSON into a key or a value with a registry's header.
-type Encoder func(text []byte) ([]byte, error)
-
-// Encoder encodes with the newest schema of a subject. message names the Protobuf message; see findMessage
-// for its default.
-func (r *Registry) Encoder(ctx context.Context, subject, message string) (Encoder, error) {
-	found, err := r.source.byVersion(ctx, subject, newest)
-	if err == nil && (found.ID < 1 || found.ID > math.MaxInt32) {
-		err = fmt.Errorf("its schema has the id %d", found.ID)
+// Reconnect lets the next request go to a registry that could not be reached, unless that was a timeout.
+func (r *Registry) Reconnect() {
+	if c, ok := r.source.(*client); ok {
+		c.reconnect()
 	}
-	var s codec
-	if err == nil {
-		s, err = r.compile(ctx, found.Schema)
-	}
-	if err == nil && message != "" && found.Type != sr.TypeProtobuf {
-		err = errors.New("only a Protobuf schema has messages")
-	}
-	var encode appender
-	if err == nil {
-		encode, err = s.encoder(message)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("subject %.200q: %w", subject, err)
-	}
-	return func(text []byte) (b []byte, err error) {
-		if !utf8.Valid(text) {
-			err = errors.New("not UTF-8")
-		} else {
-			b, err = encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(found.ID)), text)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("does not fit version %d of subject %.200q: %w", found.Version, subject, err)
-		}
-		return b, nil
-	}, nil
 }
 
 // reference is a schema under the name by which another one refers to it.
 type reference struct{ name, text string }
 
 // references returns all schemas that s needs, each after those that it needs itself.
-func (r *Registry) references(ctx context.Context, s sr.Schema, seen map[sr.SchemaReference]bool) (all []reference, err error) {
+func (r *Registry) references(ctx context.Context, s sr.SubjectSchema, seen map[sr.SchemaReference]bool) (all []reference, err error) {
 	for _, ref := range s.References {
+		ref.Subject = canonical(InContext(contextOf(s.Subject), ref.Subject))
 		if seen[ref] {
 			continue
 		}
@@ -191,7 +258,7 @@ func (r *Registry) references(ctx context.Context, s sr.Schema, seen map[sr.Sche
 		} else if err != nil {
 			return nil, err
 		}
-		needed, err := r.references(ctx, found.Schema, seen)
+		needed, err := r.references(ctx, found, seen)
 		if err != nil {
 			return nil, err
 		}
@@ -200,30 +267,23 @@ func (r *Registry) references(ctx context.Context, s sr.Schema, seen map[sr.Sche
 	return all, nil
 }
 
-// codec is a schema that is ready for use. Both functions work on what follows the header.
-type codec struct {
-	decode  Decoder
-	encoder func(message string) (appender, error)
-}
-
-type appender func(dst, text []byte) ([]byte, error)
-
-func (r *Registry) compile(ctx context.Context, s sr.Schema) (c codec, err error) {
-	refs, err := r.references(ctx, s, map[sr.SchemaReference]bool{})
-	switch {
-	case err != nil:
-		return c, err
-	case s.Type == sr.TypeProtobuf:
-		return compileProtobuf(ctx, s.Schema, refs)
-	case s.Type == sr.TypeJSON:
-		return codec{decodeJSON, func(string) (appender, error) { return jsonEncoder(s.Schema, refs) }}, nil
+func (r *Registry) compile(ctx context.Context, found sr.SubjectSchema) (*Schema, error) {
+	refs, err := r.references(ctx, found, map[sr.SchemaReference]bool{})
+	if err != nil {
+		return nil, err
 	}
-	names := avroNames{}
-	var t *avroType
-	for _, ref := range append(refs, reference{text: s.Schema}) {
-		if t, err = names.parse([]byte(ref.text)); err != nil {
-			return c, err
-		}
+	s := &Schema{ID: found.ID, kind: found.Type}
+	if found.Version > 0 { // otherwise the subject only gives the context
+		s.Subject = found.Subject
+		s.Version = found.Version
 	}
-	return codec{t.decode, func(string) (appender, error) { return t.encode, nil }}, nil
+	switch found.Type {
+	case sr.TypeProtobuf:
+		s.codec, err = protobufCodec(found.Schema.Schema, refs)
+	case sr.TypeJSON:
+		s.codec = jsonCodec(found.Schema.Schema, refs)
+	default:
+		s.codec, err = avroCodec(found.Schema.Schema, refs)
+	}
+	return s, err
 }

@@ -29,20 +29,20 @@ func connected(t *testing.T, address string) *Registry {
 
 // roundTrip encodes with a subject, and decodes by the id in the header.
 func roundTrip(t *testing.T, r *Registry, subject, message, text string) (string, error) {
-	encode, err := r.Encoder(t.Context(), subject, message)
+	e, err := r.Encoder(t.Context(), subject+"#"+message)
 	if err != nil {
 		return "", err
 	}
-	value, err := encode([]byte(text))
+	value, _, err := e.Encode(t.Context(), Input{JSON: []byte(text)})
 	if err != nil {
 		return "", err
 	}
 	id, rest, ok := CutHeader(value)
 	require.True(t, ok)
-	decode, err := r.Decoder(t.Context(), id)
+	s, err := r.Schema(t.Context(), id, "t-value")
 	require.NoError(t, err)
-	got, err := decode(rest)
-	return string(got), err
+	got, err := s.Decode(rest)
+	return string(got.JSON), err
 }
 
 func TestReferencesAreResolvedInTheRegistryAlone(t *testing.T) {
@@ -106,7 +106,7 @@ func TestARegistryThatDoesNotAnswerIsAskedOnce(t *testing.T) {
 	defer server.Close()
 	r := connected(t, server.URL)
 	for id := 1; id < 10; id++ {
-		_, err := r.Decoder(t.Context(), ID{Number: id})
+		_, err := r.Schema(t.Context(), ID{Number: id}, "t-value")
 		require.ErrorIs(t, err, ErrUnavailable)
 	}
 	require.EqualValues(t, 1, requests.Load())
@@ -148,10 +148,10 @@ func TestTheTopicOfARegistryIsReplayed(t *testing.T) {
 	require.ErrorContains(t, err, "version 5 is unreadable")
 
 	for _, id := range []ID{{Number: 11}, {Number: 12}, {GUID: [16]byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}}} {
-		decode, err := table.Registry().Decoder(t.Context(), id)
+		s, err := table.Registry().Schema(t.Context(), id, "t-value")
 		require.NoError(t, err)
-		got, err := decode([]byte{4})
+		got, err := s.Decode([]byte{4})
 		require.NoError(t, err)
-		require.Equal(t, "2", string(got))
+		require.Equal(t, "2", string(got.JSON))
 	}
 }

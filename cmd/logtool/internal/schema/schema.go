@@ -4,7 +4,7 @@ package schema
 
 import (
 	"bytes"
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,14 +13,34 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// A Decoder returns a value as JSON on one line.
-type Decoder func(value []byte) ([]byte, error)
+// Value is a decoded key or value.
+type Value struct {
+	JSON []byte // on one line
+	// Name is the full name of the Avro record or the Protobuf message. It is empty for other types.
+	Name string
+	// Loss says what the bytes hold and the JSON does not.
+	Loss string
+	// Doubt says why the bytes may mean something else, and Others has the JSON of those meanings.
+	Doubt  string
+	Others [][]byte
+}
+
+// addDoubt notes another meaning of the same bytes, if it differs.
+func (v *Value) addDoubt(other Value, why string) {
+	if other.Name != v.Name || !bytes.Equal(other.JSON, v.JSON) {
+		v.Doubt = cmp.Or(v.Doubt, why)
+		v.Others = append(v.Others, other.JSON)
+	}
+}
+
+// A Decoder decodes with one schema.
+type Decoder func(value []byte) (Value, error)
 
 const maxSchemaBytes = 16 << 20
 
 // Load reads an Avro schema, a .proto file, or a descriptor set made by protoc -o.
 // message names the Protobuf message; see findMessage for its default.
-func Load(ctx context.Context, path, message string) (Decoder, error) {
+func Load(path, message string) (Decoder, error) {
 	data, err := vfs.ReadFile(vfs.OS, path, maxSchemaBytes)
 	if err != nil {
 		return nil, err
@@ -30,7 +50,7 @@ func Load(ctx context.Context, path, message string) (Decoder, error) {
 	case ".avsc", ".json", ".avro":
 		decode, err = loadAvro(bytes.TrimPrefix(data, []byte("\ufeff")))
 	case ".proto":
-		decode, err = loadProto(ctx, path, message)
+		decode, err = loadProto(path, message)
 	case ".desc", ".pb", ".binpb", ".protoset":
 		decode, err = loadDescriptors(data, message)
 	default:
@@ -42,10 +62,10 @@ func Load(ctx context.Context, path, message string) (Decoder, error) {
 	return decode, nil
 }
 
-// unframed strips the schema registry header: a zero byte and the schema id.
+// unframed strips a registry's header, whatever its id.
 func unframed(value []byte) ([]byte, bool) {
-	if len(value) < 5 || value[0] != 0 {
-		return value, false
+	if _, rest, _ := CutHeader(value); rest != nil {
+		return rest, true
 	}
-	return value[5:], true
+	return value, false
 }

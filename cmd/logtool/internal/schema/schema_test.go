@@ -23,25 +23,25 @@ func TestValuesOfOtherEncodersAreDecoded(t *testing.T) {
 		{"order.proto", "", registry + "\x02\x02", "order.proto.bin", protobuf},
 		{"order.desc", "shop.Order", registry + "\x00", "order.proto.bin", protobuf},
 	} {
-		decode, err := Load(t.Context(), filepath.Join("testdata", c.schema), c.message)
+		decode, err := Load(filepath.Join("testdata", c.schema), c.message)
 		require.NoError(t, err)
 		value, err := os.ReadFile(filepath.Join("testdata", c.value))
 		require.NoError(t, err)
 		value = append([]byte(c.frame), value...)
 		got, err := decode(value)
 		require.NoError(t, err, "%+v", c)
-		require.Equal(t, c.want, string(got))
+		require.Equal(t, c.want, string(got.JSON))
 		_, err = decode(value[:len(value)-1])
 		require.Error(t, err)
 	}
-	_, err := Load(t.Context(), "testdata/order.proto", "Nothing")
+	_, err := Load("testdata/order.proto", "Nothing")
 	require.ErrorContains(t, err, "shop.Item, shop.Order")
 }
 
 func FuzzDecode(f *testing.F) {
 	var decoders []Decoder
 	for _, name := range []string{"testdata/order.avsc", "testdata/order.proto"} {
-		decode, err := Load(f.Context(), name, "")
+		decode, err := Load(name, "")
 		require.NoError(f, err)
 		decoders = append(decoders, decode)
 	}
@@ -50,7 +50,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte) {
 		for _, decode := range decoders {
 			if text, err := decode(value); err == nil {
-				require.True(t, json.Valid(text))
+				require.True(t, json.Valid(text.JSON))
 			}
 		}
 	})

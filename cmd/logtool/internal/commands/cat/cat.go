@@ -55,7 +55,9 @@ Keys and values with a schema registry's header are printed and searched as JSON
 come from --registry, or else from the topic _schemas of the same directory, store or cluster.
 Internal topics are decoded too. What cannot be decoded has the reason before it, in brackets.
 Without --schema, -o raw prints the stored bytes, as the forms in braces do.
---registry none turns decoding off.
+--registry none turns decoding off. A search reports each cause for which it cannot decode
+a record, and the exit status is 1; --group stops at that record. With --follow, a search
+or a group waits for a registry that is down.
 
 Records in a damaged batch are skipped and reported on stderr, and the exit
 status is 3.
@@ -203,10 +205,7 @@ func (c *catter) result() error {
 	if c.unmarked > 0 {
 		c.app.Warnf("%s from aborted transactions: %%a marks them, --committed skips them", app.Plural(c.unmarked, "record is", "records are"))
 	}
-	if c.undecoded != nil && c.undecoded != c.misfit {
-		c.app.Warnf("%v", c.undecoded)
-	}
-	switch err := cmp.Or(c.selection.Unread(), c.misfit); {
+	switch err := cmp.Or(c.selection.Unread(), c.decodeError()); {
 	case err != nil:
 		return err
 	case c.damage != nil:
@@ -257,6 +256,12 @@ func (s *source) printLast(ctx context.Context) error {
 		h, ok, err := hits.Next()
 		if !ok {
 			return err
+		}
+		if h.unsearched != nil && (s.filter.unsearchedKey(&h) != nil || s.filter.wantsKey(&h)) {
+			if err := s.print(&h); err != nil {
+				return err
+			}
+			continue
 		}
 		if !s.filter.wantsKey(&h) { // a later record of its key was printed
 			continue

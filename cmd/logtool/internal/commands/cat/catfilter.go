@@ -26,6 +26,8 @@ type recordFilter struct {
 	key, value  *match.Pattern
 	headerTests []headerTest
 	schemas     *decoding.Schemas
+	// searchesKeyJSON is false for --key-hex alone, which needs only the stored bytes.
+	searchesKeyJSON bool
 }
 
 type headerTest struct {
@@ -61,6 +63,7 @@ func (f *recordFilter) prepare(a *app.App) (err error) {
 		name, pattern, _ := strings.Cut(h, "=")
 		f.headerTests = append(f.headerTests, headerTest{name, compile("header", pattern)})
 	}
+	f.searchesKeyJSON = len(f.keys) > 0 || f.key != nil
 	for _, text := range f.hexKeys {
 		key, err := hex.DecodeString(strings.TrimPrefix(text, "0x"))
 		if err != nil {
@@ -75,7 +78,7 @@ func (f *recordFilter) prepare(a *app.App) (err error) {
 	case err != nil:
 	case f.schemaFile != "":
 		var decode schema.Decoder
-		decode, err = schema.Load(a.Context(), f.schemaFile, f.message)
+		decode, err = schema.Load(f.schemaFile, f.message)
 		f.schemas.UseFile(decode)
 	case f.message != "":
 		err = app.UsageErrorf("--message needs --schema")
@@ -101,22 +104,35 @@ func (f *recordFilter) wantsKey(h *hit) bool {
 	if len(f.keys) > 0 && !slices.ContainsFunc(f.keys, h.hasKey) {
 		return false
 	}
-	return f.key.Matches(h.Key) || h.key.JSON != nil && f.key.Matches(h.key.JSON)
+	return f.key.Matches(h.Key) || anyJSON(&h.key, f.key.Matches)
 }
 
-// wantsValue also matches the stored bytes, unless the user has given the schema.
+// unsearchedKey returns why a key might match although wantsKey refuses it, or nil.
+func (f *recordFilter) unsearchedKey(h *hit) error {
+	if !f.searchesKeyJSON {
+		return nil
+	}
+	return h.key.Unsearched(func(text []byte) bool {
+		decoded := *h
+		decoded.key.JSON = text
+		return f.wantsKey(&decoded)
+	})
+}
+
+// wantsValue also matches the stored bytes, unless they fit a schema that the user has given.
 func (f *recordFilter) wantsValue(h *hit) bool {
-	return f.value.Matches(h.value.Or(h.Value)) || h.value.JSON != nil && f.schemaFile == "" && f.value.Matches(h.Value)
+	return anyJSON(&h.value, f.value.Matches) || (h.value.JSON == nil || f.schemaFile == "") && f.value.Matches(h.Value)
+}
+
+// anyJSON tests the JSON of a part, and its other meanings if it is in doubt.
+func anyJSON(p *decoding.Part, test func([]byte) bool) bool {
+	return p.JSON != nil && test(p.JSON) || slices.ContainsFunc(p.Others, test)
 }
 
 // hasKey compares with the stored key and with its JSON. A decoded string needs no quotes.
 func (h *hit) hasKey(key string) bool {
-	switch {
-	case h.Key != nil && string(h.Key) == key:
-		return true
-	case h.key.JSON == nil:
-		return false
-	}
-	var text string
-	return string(h.key.JSON) == key || h.key.JSON[0] == '"' && json.Unmarshal(h.key.JSON, &text) == nil && text == key
+	return h.Key != nil && string(h.Key) == key || anyJSON(&h.key, func(decoded []byte) bool {
+		var text string
+		return string(decoded) == key || decoded[0] == '"' && json.Unmarshal(decoded, &text) == nil && text == key
+	})
 }

@@ -38,12 +38,16 @@ type source struct {
 	consumed     int64 // for --group: all below this offset was printed or filtered out; -1 at first
 }
 
-// hit is a record that is to be printed.
+// hit is a record that is to be printed, or one that could not be searched.
 type hit struct {
 	record.Record
 	aborted    bool
 	key, value decoding.Part
+	unsearched error // why it is unknown whether the record matches
 }
+
+// partsBytes is about the size of a hit without its record and its JSON.
+const partsBytes = 400
 
 // errEnough ends a scan at --limit.
 var errEnough = errors.New("enough records")
@@ -63,7 +67,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, consumed: -1, decoder: c.decoderOf(t)}
+		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, consumed: -1, decoder: c.decoderOf(t, log)}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
@@ -238,8 +242,7 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			continue
 		}
 		h.Record = *r
-		s.decodeKey(h, b.IsControl())
-		if !s.filter.wantsKey(h) {
+		if !s.matchKey(h, b.IsControl()) {
 			continue
 		}
 		if !asked {
@@ -250,8 +253,7 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			}
 			asked = true
 		}
-		s.decodeValue(h, b.IsControl())
-		if s.filter.wantsValue(h) {
+		if s.matchValue(h, b.IsControl()) {
 			if err := take(h); err != nil {
 				return err
 			}
@@ -283,8 +285,8 @@ func (s *source) backward(ctx context.Context, budget int) (*lookup.Backward[hit
 	hits := &lookup.Backward[hit]{From: s.next, To: end, Budget: budget}
 	hits.Scan = func(from, to int64) (int, error) {
 		err := s.scan(ctx, from, to, func(h *hit) error {
-			size := lookup.MemoryOf(&h.Record) + len(h.key.JSON) + len(h.value.JSON)
-			hits.Keep(hit{h.Clone(), h.aborted, h.key, h.value}, h.Offset, size)
+			size := lookup.MemoryOf(&h.Record) + partsBytes + len(h.key.JSON) + len(h.value.JSON)
+			hits.Keep(hit{h.Clone(), h.aborted, h.key, h.value, h.unsearched}, h.Offset, size)
 			return nil
 		})
 		return s.scanned, err
@@ -312,6 +314,14 @@ func (s *source) refresh() error {
 }
 
 func (s *source) print(h *hit) (err error) {
+	if ctx := s.app.Context(); (h.key.Err != nil || h.value.Err != nil) && ctx.Err() != nil { // it was waiting for a schema
+		return app.Interrupted(ctx)
+	}
+	if h.unsearched != nil {
+		return s.skipUnsearched(h)
+	}
+	s.warnOfPart(h, decoding.Key, &h.key)
+	s.warnOfPart(h, decoding.Value, &h.value)
 	if out := s.app.Out; out.JSON() {
 		obj := out.Object("record")
 		if !s.selection.Single {
@@ -335,7 +345,8 @@ func (s *source) printText(h *hit) (err error) {
 	out := s.app.Out
 	value := h.value
 	if s.filter.schemaFile != "" { // in every form, also raw
-		h.Value, value = value.Or(h.Value), decoding.Part{}
+		h.Value = value.Or(h.Value)
+		value.Err = nil
 	}
 	if h.aborted && (out.Raw() || !s.text.aborted) {
 		s.unmarked++

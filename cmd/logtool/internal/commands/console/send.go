@@ -71,6 +71,7 @@ func (r *request) send() (*response, error) {
 		Key:       browse.Field{Text: posted.Get("key"), Encoding: posted.Get("key-encoding"), Subject: posted.Get("key-subject")},
 		Value:     browse.Field{Text: posted.Get("value"), Encoding: posted.Get("value-encoding"), Subject: posted.Get("value-subject")},
 	}
+	form.Value.Stored = posted.Get("value-stored")
 	names, texts, encodings := posted["header-name"], posted["header-value"], posted["header-encoding"]
 	if len(texts) != len(names) || len(encodings) != len(names) {
 		return nil, app.UsageErrorf("each header needs a name, a value and an encoding")
@@ -84,7 +85,7 @@ func (r *request) send() (*response, error) {
 	if to == "" {
 		to = t.Name
 	}
-	url, err := r.produce(to, form)
+	url, err := r.produce(t.Name, to, form)
 	if err != nil {
 		return r.refusedForm(err, "send", t.Name, r.sendData(t, form))
 	}
@@ -92,13 +93,14 @@ func (r *request) send() (*response, error) {
 }
 
 // produce sends one record, and returns the page that confirms it. It never creates the topic.
-func (r *request) produce(topic string, form browse.Form) (url string, err error) {
+// `from` is the topic whose page has the form.
+func (r *request) produce(from, topic string, form browse.Form) (url string, err error) {
 	c, err := r.connect()
 	if err == nil {
 		err = r.require(write, onTopic, topic) // the server's refusal would name the right to get a producer id
 	}
 	if err == nil {
-		form, err = form.Encoded(topic, r.schemasFor(logdir.Target{}))
+		form, err = form.Encoded(from, topic, r.schemasFor(logdir.Target{}))
 	}
 	if err != nil {
 		return "", err

@@ -17,6 +17,7 @@ import (
 const (
 	defaultMaxLine = 128 << 20
 	byteOrderMark  = "\ufeff"
+	printedNull    = "<null>" // by cat
 )
 
 var (
@@ -51,8 +52,13 @@ func (p *lineParser) checkBytes(text []byte) {
 
 // line parses a value, or a key and a value.
 func (p *lineParser) line(text []byte) (record.Record, error) {
+	if p.encodes() {
+		text = bytes.TrimPrefix(text, []byte(byteOrderMark))
+	}
 	if p.value == nil {
 		p.checkBytes(text)
+	} else {
+		text = bytes.TrimSuffix(text, []byte("\r"))
 	}
 	r := record.Record{Timestamp: p.now().UnixMilli(), Value: text}
 	if p.delim != "" {
@@ -62,6 +68,12 @@ func (p *lineParser) line(text []byte) (record.Record, error) {
 	}
 	if r.Value == nil {
 		r.Value = []byte{}
+	}
+	if p.key != nil && string(r.Key) == printedNull {
+		r.Key = nil
+	}
+	if p.value != nil && string(r.Value) == printedNull {
+		r.Value = nil
 	}
 	return p.encode(r)
 }
@@ -79,11 +91,8 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		ValueBase64 []byte          `json:"value_base64"`
 		Headers     jsonHeaders     `json:"headers"`
 
-		// These matter only with a subject.
-		Decoded        json.RawMessage
-		DecodeError    json.RawMessage `json:"decode_error"`
-		KeyDecodeError json.RawMessage `json:"key_decode_error"`
-		DecodedKey     json.RawMessage `json:"decoded_key"`
+		decodedKey
+		decodedValue
 
 		// Ignored fields that cat adds to a record.
 		Topic, Partition, Aborted json.RawMessage
@@ -121,16 +130,7 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	}
 	r := record.Record{Timestamp: timestamp, Key: jsonBytes(in.Key, in.KeyBase64), Value: jsonBytes(in.Value, in.ValueBase64)}
 	r.Headers = in.Headers
-	if p.key != nil && in.KeyDecodeError != nil || p.value != nil && in.DecodeError != nil {
-		return r, errors.New("the record was not decoded, so it cannot be encoded")
-	}
-	if p.key != nil && in.DecodedKey != nil {
-		r.Key = in.DecodedKey
-	}
-	if p.value != nil && in.Decoded != nil {
-		r.Value = in.Decoded
-	}
-	return p.encode(r)
+	return p.encodeDecoded(r, in.decodedKey, in.decodedValue)
 }
 
 // timestamp parses the time of a JSON record.

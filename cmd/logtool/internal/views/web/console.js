@@ -41,6 +41,8 @@ async function finishCounts() {
 }
 
 function addRows(page, atTop) {
+  const undecoded = page.querySelector('#undecoded:not([hidden])')
+  if (undecoded) document.querySelector('#undecoded[hidden]')?.replaceWith(undecoded)
   const body = document.getElementById('records')
   // A partition that cannot be read has one row, however often it is asked for.
   const failed = [...body.querySelectorAll('[data-failed]')].map(row => row.textContent)
@@ -69,7 +71,6 @@ async function continueSearch() {
       const page = await load(progress.dataset.continue, true)
       const next = page.getElementById('progress')
       addRows(page, false)
-      document.getElementById('undecoded').hidden &&= page.getElementById('undecoded').hidden
       document.querySelector('#records > .empty')?.replaceWith(page.querySelector('#records > .empty'))
       progress.dataset.continue = next.dataset.continue ?? ''
       progress.replaceChildren(...next.childNodes)
