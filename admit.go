@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
@@ -51,8 +52,14 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 	if err := l.writableLocked(); err != nil {
 		return AppendResult{}, err
 	}
-	if err := l.fenceLocked(opts.leaderEpoch(), false); err != nil {
-		return AppendResult{}, err
+	if epoch := opts.leaderEpoch(); epoch != nil {
+		if err := l.claimEpochLocked(epoch, false); err != nil {
+			return AppendResult{}, err
+		}
+	} else if l.epochs.Owner == checkpoint.EpochsBySource {
+		if err := l.setEpochOwnerLocked(checkpoint.EpochsByLog); err != nil {
+			return AppendResult{}, err
+		}
 	}
 	base := l.end.Load()
 	b.SetBaseOffset(base)
@@ -101,6 +108,9 @@ func (l *Log) admitProducerLocked(w *write, b record.Batch, opts *AppendOptions)
 		origin = producerstate.Coordinator
 	}
 	d, verdict, err := l.checkProducerLocked(b, origin, opts.firstSequence())
+	if err == nil && !verdict.Duplicate {
+		err = l.checkDoubtLocked(b)
+	}
 	if err == nil && opts != nil {
 		err = l.producers.MakeRoom(d, opts.MaxProducers)
 	}

@@ -470,6 +470,9 @@ func (l *Log) writeReplicatedLocked(w write) error {
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
+	if err := l.followSourceLocked(w.epochs); err != nil {
+		return err
+	}
 	err := l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
 	if r := &l.append.replicated; err == nil {
 		if r.Next <= r.First {

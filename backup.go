@@ -572,16 +572,19 @@ func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) er
 	return nil
 }
 
-// passEpoch raises the log's leader epoch above the argument `seen`, which is the log's epoch in the
-// newest restore point. It matters in a broker's directory, whose metadata does not allow the epoch
-// floor: clients may have seen that epoch, and they ignore a leader with a lower one. passEpoch does
-// nothing if no server has ever run on the log's directory, or if the metadata forbids this epoch too.
+// passEpoch raises the log's leader epoch above the argument `seen`, which is the log's epoch in the newest restore
+// point. It matters where no epoch floor applies: for a single log, and in a broker's directory.
 func (l *Log) passEpoch(seen int32) error {
-	root, err := l.files.ServedDirectory()
-	if err != nil || root == "" || l.LeaderEpoch() > seen || seen >= brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path)) {
-		return err
+	l.append.Lock()
+	defer l.append.Unlock()
+	least := int64(seen) + 1
+	if l.files.Root() == "" { // the lost log may have begun more epochs
+		least = int64(seen) + backup.EpochsPerClaim
 	}
-	return l.SetLeaderEpoch(seen + 1)
+	if least <= int64(l.epochs.Current()) || least > int64(l.epochLimit()) {
+		return nil
+	}
+	return l.beginEpoch(int32(least))
 }
 
 // VerifyBackupOptions are the options of VerifyBackup. The zero value is useful.

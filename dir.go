@@ -50,7 +50,7 @@ import (
 //
 // These methods are hooks for the coordinators of groups and transactions, and for the server. An
 // application does not need them: [Dir.KeepOffsets], [Dir.KeepOffsetsInBulk], [Dir.Incarnation],
-// [Dir.OnRewind], [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger].
+// [Dir.OnRewind], [Dir.Rewinds], [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
@@ -221,13 +221,13 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.loadExpected(); err != nil {
 		return err
 	}
-	if err := d.warnOfMissingPartitions(); err != nil {
-		return err
-	}
 	if err := d.loadDeletions(); err != nil {
 		return err
 	}
 	if err := d.adoptSettings(given); err != nil {
+		return err
+	}
+	if err := d.warnOfMissingPartitions(); err != nil {
 		return err
 	}
 	d.startMaintenance()

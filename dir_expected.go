@@ -90,7 +90,7 @@ func (d *Dir) loadExpected() (err error) {
 	}
 	next := d.judgePresent()
 	if x.brokers && !x.copied { // a broker records a deletion only by dropping the lines of its checkpoints
-		for _, name := range x.Names(partitionlist.Present) {
+		for _, name := range x.Names(partitionlist.Present, partitionlist.Recreated) {
 			_, err := layout.ParseDir(name)
 			if _, found := next[name]; err == nil && !found && !slices.Contains(candidates, name) {
 				next[name] = partitionlist.Entry{}
@@ -121,7 +121,7 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 			e.TopicID = id // it is listed when its log opens
 		case e.State == partitionlist.Discarded && id == e.TopicID:
 			p.discarded = true
-		case x.brokers && !d.exists(filepath.Join(p.path, layout.UntouchedName)): // a broker has loaded the partition, and has checked its id
+		case x.brokers && !p.isUntouched(): // a broker has loaded the partition, and has checked its id
 			e = created(e, id, e.Exists())
 		case e.Exists() && e.TopicID != [16]byte{}: // another id, which checkExpected refuses
 		case e.Exists():
@@ -217,7 +217,7 @@ func (d *Dir) expectAbsent(next map[string]partitionlist.Entry, names []string) 
 // isLeftoverOf reports whether the directory of a deleted partition is the one that the entry describes.
 func (d *Dir) isLeftoverOf(name string, e partitionlist.Entry) bool {
 	m, _ := checkpoint.ReadPartitionMetadata(d.opts.FS, filepath.Join(d.file(name), layout.PartitionMetadataName)) // no file means no id
-	return !e.Exists() || m.TopicID == e.TopicID && (e.State == partitionlist.Present || e.TopicID != [16]byte{})
+	return !e.Exists() || m.TopicID == e.TopicID && (e.State != partitionlist.Replaced || e.TopicID != [16]byte{})
 }
 
 // addAbsent registers a partition that has no directory, unless the Dir has one of that name.
@@ -244,14 +244,15 @@ func (d *Dir) record(names []string, to func(name string, e partitionlist.Entry)
 	err := x.Change(names, func(name string, e partitionlist.Entry) partitionlist.Entry {
 		switch e = to(name, e); {
 		case x.copied, e.State == partitionlist.Lost, e.State == partitionlist.Gone:
-		case !x.brokers && !e.Exists() && e.Unshipped():
+		case e.WasDeleted():
 			e.State = partitionlist.Gone
 		case !e.Exists():
 			e.State = partitionlist.Unlisted
-		case x.brokers:
-			e = partitionlist.Entry{State: partitionlist.Present}
-		default:
+		case e.State == partitionlist.Replaced:
 			e.State = partitionlist.Present
+		}
+		if x.brokers && !x.copied {
+			e.TopicID = [16]byte{}
 		}
 		return e
 	})
@@ -270,24 +271,20 @@ func (d *Dir) recordCreated(parts []*partition, id [16]byte) error {
 	opened := slices.DeleteFunc(slices.Clone(parts), func(p *partition) bool { return p.phase.Load() != phaseLive || p.log.Load() == nil })
 	return d.record(namesOf(opened), func(name string, e partitionlist.Entry) partitionlist.Entry {
 		dir, _ := layout.ParseDir(name)
-		if p, err := d.partition(topicPartition{dir.Topic, dir.Partition}); err != nil || p.phase.Load() != phaseLive { // deleted meanwhile
+		p, err := d.partition(topicPartition{dir.Topic, dir.Partition})
+		switch {
+		case err != nil || p.phase.Load() != phaseLive: // deleted meanwhile
 			return e
+		case !d.remote.expected.copied && p.isRecreated():
+			return partitionlist.Entry{State: partitionlist.Recreated, TopicID: id}
 		}
 		return created(e, id, false)
 	})
 }
 
 // recordDeleted records a deletion before its first rename. Call undo for the partitions that are not renamed.
-// The deletion of a whole topic includes its lost partitions.
 func (d *Dir) recordDeleted(parts []*partition) (undo func(kept []*partition), err error) {
 	before, names := map[string]partitionlist.Entry{}, namesOf(parts)
-	d.mu.RLock()
-	for _, name := range d.remote.expected.Names(partitionlist.Lost) {
-		if dir, _ := layout.ParseDir(name); len(parts) > 0 && dir.Topic == parts[0].topic && d.mu.perTopic[dir.Topic] == len(parts) {
-			names = append(names, name)
-		}
-	}
-	d.mu.RUnlock()
 	undo = func(kept []*partition) {
 		_ = d.record(namesOf(kept), func(name string, _ partitionlist.Entry) partitionlist.Entry { return before[name] }) // the next open lists them too
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
 // This file lists, counts and loads the partitions of a Dir.
@@ -98,13 +99,13 @@ func (d *Dir) Leftovers() []PartitionInfo {
 // next checkpoints drop their lines, so that warning appears at one start only. It also logs a journal
 // that is kept for such partitions, at every start.
 func (d *Dir) warnOfMissingPartitions() error {
-	missing, err := checkpoint.MissingPartitions(d.opts.FS, d.path)
+	missing, err := d.absentPartitions()
 	if err != nil {
 		return err
 	}
 	for _, p := range missing {
 		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
-			"advice", "put it back; without a remote store, also restart", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
+			"advice", "put it back and restart, or delete the topic", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
 	}
 	missing, err = journal.KeptFor(d.opts.FS, d.path)
 	for _, p := range missing {
@@ -114,12 +115,17 @@ func (d *Dir) warnOfMissingPartitions() error {
 	return err
 }
 
-// missingPartition lasts until Close, or until the rest of the topic is deleted. A new partition of the same
+// missingPartition lasts until Close, or until it or its topic is deleted. A new partition of the same
 // name does not end it, because any client may create one. If the Dir still expects the partition, the
 // condition ends when that partition opens or is deleted.
 func (d *Dir) missingPartition(p checkpoint.OffsetEntry, what string) condition.Condition {
 	tp, hadOthers := topicPartition{p.Topic, p.Partition}, d.hasTopic(p.Topic)
-	lasts := func() bool { return !hadOthers || d.hasTopic(p.Topic) }
+	wasLost := d.isLost(tp)
+	lasts := func() bool {
+		listed := d.remote.expected.Get(tp.String())
+		deleted := wasLost && !listed.Exists() && listed.State != partitionlist.Lost
+		return !deleted && (!hadOthers || d.hasTopic(p.Topic))
+	}
 	if expected, err := d.partition(tp); err == nil { // see addAbsent
 		lasts = func() bool { return expected.log.Load() == nil && expected.phase.Load() != phaseAbsent }
 	}

@@ -136,9 +136,9 @@ type DirOptions struct {
 	// the last Refresh. Its logs are read-only, and each shows its state at its first use.
 	ReadOnly bool
 
-	// Served says that Kafka clients read the directory. The recovery of a log after a crash
-	// then raises its leader epoch, by which clients detect lost records (KIP-320). A directory
-	// that a server has used before counts as served without this option.
+	// Served says that Kafka clients read the directory. They detect lost records only by leader epochs
+	// (KIP-320), so a log then begins an epoch after a crash or a truncation even if the program has chosen
+	// epochs too. A directory that a server has used before counts as served without this option.
 	Served bool
 
 	// Identity, if not nil, must match the directory's meta.properties. If the file is missing,

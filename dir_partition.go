@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -57,6 +58,8 @@ type partition struct {
 	given         checkpoint.State
 	highWatermark int64 // -1 if there is none
 	brokerClosed  bool  // the last writer shut down cleanly; guarded by mu
+
+	rewinds rewound.Tracker
 
 	discarded bool // the partition was deleted while its directory was absent; set when the Dir is opened
 
@@ -112,6 +115,8 @@ func (d *Dir) Partition(topic string, n int32) (*Log, error) {
 		if l, err = p.open(); err == nil {
 			return l, nil
 		}
+	} else if errors.Is(err, ErrNoPartition) {
+		err = d.noPartition(topicPartition{topic, n})
 	}
 	return nil, fmt.Errorf("partition %.300s-%d: %w", topic, n, err)
 }
@@ -169,9 +174,7 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 		return nil, err
 	}
 	p.adopt(l)
-	if !opts.ReadOnly && !p.dir.remote.expected.Get(p.String()).Exists() { // a crash has interrupted its creation
-		_ = p.dir.recordCreated([]*partition{p}, p.readTopicID()) // Close writes the entry too
-	}
+	p.recordOpened()
 	p.dir.closeExcessFiles(true)
 	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
 	return l, nil
@@ -192,6 +195,7 @@ func (p *partition) adopt(l *Log) {
 		l.append.Unlock()
 		if l.end.Load() < earlier.end.Load() { // other records may get the offsets that callers wait for
 			earlier.life.resumes.Store(false)
+			p.rewinds.Note(l.end.Load())
 		}
 		earlier.settled.Lock()
 		l.settled.Lock()
@@ -309,6 +313,9 @@ func (d *Dir) Revision() int64 {
 
 // openLog opens the partition's log, with the partition as its dirServices.
 func (p *partition) openLog(opts Options) (*Log, error) {
+	if err := p.rewindIfReturned(); err != nil {
+		return nil, err
+	}
 	l := newLog(p.path, opts)
 	l.owner, l.files.Host = p, p
 	l.places = p.dir.places

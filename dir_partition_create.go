@@ -26,6 +26,9 @@ type CreateOptions struct {
 
 // CreatePartition creates an empty partition and opens it. It returns ErrPartitionExists if the
 // partition already exists. On success the new partition is durable.
+//
+// If the directory of a partition of this name was removed without DeletePartition, groups and transactions are
+// reset as after a loss of all its records.
 func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
 	parts, err := d.create(topic, []int32{n}, opts)
 	if err != nil {
@@ -85,6 +88,9 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 		return nil
 	}, d.path)
 	recordErr := d.recordCreated(parts, cmp.Or(opts, &CreateOptions{}).TopicID)
+	if recordErr == nil && d.remote.expected.brokers { // there the checkpoints tell a lost partition from a deleted one
+		recordErr = d.write(&d.checkpoints.high, highWatermark)
+	}
 	if err := failed.Load(); err != nil {
 		return nil, *err
 	}
@@ -141,6 +147,9 @@ func (d *Dir) clearNames(topic string, parts []*partition) error {
 	}
 	// Old checkpoint lines would be applied to the new partitions after a crash.
 	if err := d.forget(parts); err != nil {
+		return err
+	}
+	if err := d.rewindShareGroups(parts); err != nil {
 		return err
 	}
 	return d.deletions.Creating(topic, numbersOf(parts))

@@ -20,8 +20,8 @@ import (
 
 // DeletePartition deletes a partition as Kafka does: it closes the log and renames the partition's
 // directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
-// (file.delete.delay.ms). A partition that was set aside can be deleted too. The offsets that
-// consumer groups have committed for the partition in this Dir are removed.
+// (file.delete.delay.ms). A partition that was set aside, or whose directory is absent, can be
+// deleted too. The offsets that consumer groups have committed for the partition in this Dir are removed.
 func (d *Dir) DeletePartition(topic string, n int32) error {
 	if err := d.delete(topic, []int32{n}); err != nil {
 		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
@@ -42,7 +42,12 @@ func (d *Dir) DeletePartitions(topic string, partitions []int32) error {
 
 func (d *Dir) delete(topic string, numbers []int32) error {
 	var parts []*partition
-	for _, n := range slices.Compact(slices.Sorted(slices.Values(numbers))) { // sorted for the lock order
+	numbers = slices.Compact(slices.Sorted(slices.Values(numbers))) // sorted for the lock order
+	lost := d.lostAmong(topic, numbers)
+	for _, n := range numbers {
+		if slices.Contains(lost, n) {
+			continue
+		}
 		p, err := d.partition(topicPartition{topic, n})
 		if err != nil {
 			return err
@@ -71,8 +76,8 @@ func (d *Dir) delete(topic string, numbers []int32) error {
 			}
 		}()
 	}
-	if len(parts) == 0 {
-		return nil
+	if err := d.deleteLost(topic, lost); err != nil || len(parts) == 0 {
+		return err
 	}
 	return d.deleteLocked(topic, parts)
 }

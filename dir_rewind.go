@@ -2,33 +2,86 @@ package seglog
 
 import (
 	"errors"
+	"slices"
 
+	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
+// This file passes the rewinds of partitions to the consumers and coordinators of a Dir.
+
 // OnRewind registers the function that the Dir calls when a partition may have lost acknowledged records. Unless
-// `wait` is true, the partition is being opened, and f must not wait for a coordinator. offsetslog.Open calls it.
+// `wait` is true, the partition is being opened or truncated, and f must not wait for a coordinator.
+// offsetslog.Open calls it.
 func (d *Dir) OnRewind(f func(wait bool) error) { d.onRewind.Store(&f) }
 
-// announceRewinds reports the new rewinds of a partition that is being opened, and tells the coordinators.
+// Rewinds is a hook for consumers and coordinators: it has the truncations and losses of a partition since
+// OpenDir. An application does not need it. It returns nil if there is no such partition.
+func (d *Dir) Rewinds(topic string, n int32) *rewound.Tracker {
+	p, err := d.partition(topicPartition{topic, n})
+	if err != nil {
+		return nil
+	}
+	return p.tracker()
+}
+
+func (p *partition) tracker() *rewound.Tracker { return &p.rewinds }
+
+// hasCoordinators reports whether a coordinator may have stored anything in the Dir.
+func (p *partition) hasCoordinators() bool {
+	return slices.ContainsFunc(p.dir.all(), func(other *partition) bool {
+		if !other.hasCoordinator() {
+			return false
+		}
+		if l := other.log.Load(); l != nil {
+			return l.end.Load() > 0
+		}
+		return !p.dir.wasClean || other.highWatermark != 0
+	})
+}
+
+// truncated announces a truncation, before the log takes the next append.
+func (p *partition) truncated(end int64) error {
+	p.rewinds.Note(end) // for a consumer that commits while the offsets are lowered
+	p.rewinds.End()
+	err := p.announceRewinds(false)
+	p.rewinds.Note(end) // for a consumer that has fetched its offset meanwhile
+	return err
+}
+
+// announceRewinds reports the new rewinds of a partition, and tells the coordinators.
 func (p *partition) announceRewinds(wait bool) error {
 	if p.dir.opts.ReadOnly || !p.dir.exists(p.dir.file(layout.RewoundName)) {
 		return nil
 	}
+	lowest := int64(rewound.Never)
 	_, err := deletions.ChangeRewinds(p.dir.opts.FS, p.dir.path, func(all []deletions.Rewind) []deletions.Rewind {
 		for i, r := range all {
 			if r.Log == p.String() && !r.Opened {
 				p.logRewind(r.End)
+				lowest = min(lowest, r.End)
 				all[i].Opened = true
 			}
 		}
+		if lowest != rewound.Never && !slices.ContainsFunc(p.dir.all(), (*partition).hasCoordinator) {
+			return slices.DeleteFunc(all, func(r deletions.Rewind) bool { return r.Opened })
+		}
 		return all
 	})
+	if lowest != rewound.Never {
+		defer p.rewinds.Note(lowest)
+	}
 	if err != nil && !vfs.IsNoSpace(err) { // a log must open on a full disk
 		return err
-	} else if f := p.dir.onRewind.Load(); f != nil {
+	}
+	return p.dir.tellCoordinators(wait)
+}
+
+func (d *Dir) tellCoordinators(wait bool) error {
+	if f := d.onRewind.Load(); f != nil {
 		return (*f)(wait)
 	}
 	return nil
@@ -42,4 +95,30 @@ func (p *partition) logRewind(end int64) {
 	} else {
 		logger.Warn("a partition may have lost acknowledged records")
 	}
+}
+
+// rewindShareGroups is called before partitions are created. Share groups know a partition only by its topic id, so
+// they would take one for the deleted partition that had the same name and id.
+func (d *Dir) rewindShareGroups(parts []*partition) error {
+	if !d.hasTopic(brokermeta.ShareTopic) {
+		return nil
+	}
+	var rewinds []deletions.Rewind
+	for _, p := range parts {
+		if was := d.remote.expected.Get(p.String()); was.WasDeleted() && was.TopicID == p.readTopicID() {
+			r := deletions.NewRewind(0)
+			r.Log = p.String()
+			r.Truncated = true
+			r.Opened = true
+			r.Done = []string{brokermeta.TransactionsTopic}
+			rewinds = append(rewinds, r)
+		}
+	}
+	if len(rewinds) == 0 {
+		return nil
+	}
+	if err := deletions.AddRewinds(d.opts.FS, d.path, rewinds...); err != nil {
+		return err
+	}
+	return d.tellCoordinators(false)
 }

@@ -267,8 +267,8 @@ type Recovery struct {
 	// Restarted is true if the log's segments were gone, so that Open started an empty log at the
 	// highest offset recorded in the state file.
 	Restarted bool
-	// Rewound is true if the end of the log was lost, and Open has fetched it from the remote store or has
-	// found no segment after a crash. Records that had not been shipped are lost, and their offsets may be used again.
+	// Rewound is true if the log may have lost acknowledged records at its end: Open has cut more than an
+	// interrupted write, has fetched the end from the remote store, or has found no segment.
 	Rewound bool
 }
 

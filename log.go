@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/segment"
@@ -260,8 +261,14 @@ type dirServices interface {
 	lowerStart(offset int64) error
 	compacted()
 
-	// served says whether recovery raises the leader epoch, and leaderEpochLimit bounds the new
-	// epoch.
+	// The following methods tell consumers and coordinators of a truncation or a loss.
+	wasLost() bool
+	tracker() *rewound.Tracker
+	hasCoordinators() bool
+	truncated(end int64) error
+	announceRewinds(wait bool) error
+
+	// served says whether Kafka clients read the log, and leaderEpochLimit bounds a new epoch.
 	served() bool
 	leaderEpochLimit() int32
 

@@ -166,7 +166,10 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 		if err := o.createFirstSegment(o.remote.End(), o.clean == nil); err != nil {
 			return err
 		}
-		return cmp.Or(o.adoptRemote(o.remote), o.recordOpen())
+		if err := cmp.Or(o.adoptRemote(o.remote), o.recordOpen()); err != nil {
+			return err
+		}
+		return o.applyRewinds(o.clean == nil && o.files.State.Truncations > 0)
 	}
 	if err = o.openSegments(entries); err == nil && o.toRecover == nil {
 		err = o.openClosedTail()
@@ -193,10 +196,12 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	for i := 0; err == nil && i < len(unlisted); i++ {
 		err = o.listAborted(unlisted[i])
 	}
-	if err == nil && o.toRecover != nil {
-		err = o.beginEpochAfterCrash()
+	if err != nil {
+		return err
 	}
-	return err
+	// Outside a log directory, a log without a state is recovered even if Kafka has closed it.
+	ours := o.files.HasOwnState() || o.files.Findings.StateLost || o.files.Root() != ""
+	return o.applyRewinds(o.toRecover != nil && ours)
 }
 
 // openSegments publishes the segments, which now have their final names, and reads the producer
@@ -218,14 +223,11 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	}
 	base = max(base, remoteEnd)
 	l.recovery.Restarted = base > 0
-	// A log has a state only after its first segment. Only a full truncation removes all segments.
-	st, emptied := l.files.State, l.files.Existed && !l.files.HasOwnState() && base > 0
-	if crashed && l.files.HasOwnState() && (st.Truncations == 0 || st.DurableEnd > st.LogStartOffset) || emptied && !l.files.BrokerClosed() {
-		l.recovery.Rewound = true
-		if err := backup.Rewind(l.opts.FS, l.files.Path, base); err != nil {
-			return err
-		}
+	recreated, err := l.rewindIfEmptied(base, crashed)
+	if err != nil {
+		return err
 	}
+	st, emptied := l.files.State, recreated && base > 0
 	if base == 0 {
 		base = l.opts.StartOffset
 	}
@@ -243,6 +245,9 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	if err := l.forgetProducers(base); err != nil {
 		return err
 	}
+	if err := l.readEpochs(); err != nil {
+		return err
+	}
 	l.files.Findings.StateLost = false // a log without segments had no state to lose
 	start := base
 	if lost := (OffsetRange{First: l.files.State.LogStartOffset, Next: base}); lost.First < lost.Next && (st.DurableEnd > 0 || emptied) && remoteEnd < 0 {
@@ -252,11 +257,9 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	err = l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = start, base, base, false
 		st.FirstDirty, st.KnownGaps = 0, 0
+		st.Epochs = l.epochs.Owner
 	})
 	if err != nil {
-		return err
-	}
-	if err := l.readEpochs(); err != nil {
 		return err
 	}
 	l.epochs.Clear()
@@ -344,6 +347,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {
 		st.Producers = st.Producers || l.producers.any
+		st.Epochs = l.epochs.Owner
 		if len(l.append.unwritten) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}

@@ -27,7 +27,9 @@ type producers struct {
 	// The log has had transactions, so segments keep a transaction index even if it is empty.
 	transactional         bool
 	closedWithoutSnapshot bool
-	snapshots             []*producerstate.Snapshot // queued; the next flush writes them
+	// doubtBelow is the offset below which an open transaction may have lost its marker; see producers_doubt.go.
+	doubtBelow int64
+	snapshots  []*producerstate.Snapshot // queued; the next flush writes them
 	// First offset of the last transaction reported as late, or -1.
 	late    int64
 	control record.Iterator        // scratch space, reused by each append

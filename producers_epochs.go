@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -38,13 +39,15 @@ func (l *Log) LeaderEpoch() int32 {
 
 // SetLeaderEpoch begins a leader epoch at the log end (KIP-101), and returns when the new epoch is on
 // disk. An epoch below the current epoch gives an *EpochError that matches ErrFencedLeaderEpoch.
+//
+// A log begins an epoch by itself after a crash, a truncation or a loss, until its program names one: here, in
+// Options.LeaderEpoch or in AppendOptions.LeaderEpoch. The log remembers that. See also DirOptions.Served.
 func (l *Log) SetLeaderEpoch(epoch int32) error {
 	l.append.Lock()
 	defer l.append.Unlock()
 	err := l.writableLocked()
 	if err == nil {
-		l.epochs.WithdrawLeast(epoch, l.end.Load())
-		err = l.fenceLocked(&epoch, true)
+		err = l.claimEpochLocked(&epoch, true)
 	}
 	if err == nil {
 		err = l.epochs.Begin(epoch, l.end.Load())
@@ -79,67 +82,125 @@ func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 	return nil
 }
 
-// epochPolicy says which leader epochs a log may choose by itself.
-type epochPolicy struct {
-	root   string // the log directory, or "" for a standalone log that no server has served
-	served bool   // Kafka clients read the log
+// claimEpochLocked is fenceLocked for a call that changes the log. A program that names an epoch chooses the
+// epochs from then on.
+func (l *Log) claimEpochLocked(epoch *int32, newer bool) error {
+	if epoch == nil || l.epochs.Owner == checkpoint.EpochsByProgram {
+		return l.fenceLocked(epoch, newer)
+	}
+	served, err := l.isServed()
+	if err != nil {
+		return err
+	}
+	if !served && !l.opts.Replicated && l.epochs.Owner == checkpoint.EpochsByLog {
+		l.epochs.Withdraw(*epoch, l.end.Load())
+	}
+	if err := l.fenceLocked(epoch, newer); err != nil {
+		return err
+	}
+	return l.setEpochOwnerLocked(checkpoint.EpochsByProgram)
 }
 
-func (l *Log) epochPolicy() (epochPolicy, error) {
-	root, err := l.files.ServedDirectory()
-	if l.owner != nil {
-		return epochPolicy{l.owner.LogDirectory(), root != "" || l.owner.served()}, err
+// followSourceLocked prepares for batches that keep the epochs of another log.
+func (l *Log) followSourceLocked(starts leaderepoch.Starts) error {
+	if l.epochs.Owner != checkpoint.EpochsByLog || len(starts) == 0 {
+		return nil
 	}
-	return epochPolicy{root, root != ""}, err
+	served, err := l.isServed()
+	if err != nil {
+		return err
+	}
+	if !served && !l.opts.Replicated {
+		l.epochs.Withdraw(starts[0].Epoch, l.end.Load())
+	}
+	return l.setEpochOwnerLocked(checkpoint.EpochsBySource)
+}
+
+func (l *Log) setEpochOwnerLocked(owner checkpoint.EpochOwner) error {
+	if err := l.files.BeforeWrite(); err != nil {
+		return err
+	}
+	if err := l.files.ChangeState(func(st *checkpoint.State) { st.Epochs = owner }); err != nil {
+		return err
+	}
+	l.epochs.Owner = owner
+	return nil
+}
+
+// isServed reports whether Kafka clients read the log.
+func (l *Log) isServed() (bool, error) {
+	if l.owner != nil && l.owner.served() {
+		return true, nil
+	}
+	root, err := l.files.ServedDirectory()
+	return root != "", err
+}
+
+// choosesEpochs reports whether the log may begin epochs by itself. A log that Kafka clients read always does,
+// because their protocol shows a lost end in no other way.
+func (l *Log) choosesEpochs(served bool) bool {
+	return !l.opts.Replicated && (served || l.epochs.Owner == checkpoint.EpochsByLog)
 }
 
 // epochLimit returns the highest epoch with which the directory's Kafka broker can still load the log.
-func (l *Log) epochLimit(root string) int32 {
-	if l.owner != nil {
+func (l *Log) epochLimit() int32 {
+	switch {
+	case l.owner != nil:
 		return l.owner.leaderEpochLimit()
+	case l.files.Root() == "":
+		return math.MaxInt32
 	}
-	return brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path))
+	return brokermeta.LeaderEpochLimit(l.opts.FS, l.files.Root(), filepath.Base(l.files.Path))
 }
 
-// beginEpochAfterCrash raises the leader epoch of a recovered or truncated log that Kafka clients read. The
-// log may have lost records that clients have already fetched. The new epoch lets the clients detect the
-// truncation, so that they do not skip the new records that reuse those offsets (KIP-320).
-func (l *Log) beginEpochAfterCrash() error {
-	if l.opts.Replicated {
-		return nil
-	}
-	policy, err := l.epochPolicy()
-	if err != nil || !policy.served {
+// beginEpoch raises the leader epoch of a log that may have lost records which readers have seen, to `least` or
+// higher. By the new epoch readers detect the loss, and do not skip the records that reuse the offsets (KIP-320).
+func (l *Log) beginEpoch(least int32) error {
+	served, err := l.isServed()
+	if err != nil || !l.choosesEpochs(served) {
 		return err
 	}
-	if l.epochs.Current() >= l.epochLimit(policy.root) {
-		l.logger().Warn("the leader epoch is not bumped after this crash, so that the original broker can still load the directory; "+
-			"if records were lost in a power loss, running consumers may skip new ones", "epoch", l.epochs.Current())
+	limit := l.epochLimit()
+	if l.epochs.Current() >= limit {
+		if served {
+			l.logger().Warn("the leader epoch is not bumped after this crash, so that the original broker can still load the directory; "+
+				"if records were lost in a power loss, running consumers may skip new ones", "epoch", l.epochs.Current())
+		}
 		return nil
 	}
-	return l.epochs.Advance(l.end.Load())
+	if err := l.epochs.Advance(min(max(least, l.epochs.Current()+1), limit), l.end.Load()); err != nil || !served {
+		return err
+	}
+	return l.epochs.Save() // Kafka clients learn of an epoch before it has a record
 }
 
-// adoptEpochFloor makes a log of a restored directory continue above every epoch that the lost directory
-// may have used. That includes a new log, because the lost directory may have had it too. A log that no
-// server serves keeps the epochs that its program has chosen, which are below any floor.
-func (l *Log) adoptEpochFloor() error {
-	if l.opts.ReadOnly || l.opts.Replicated {
-		return nil
-	}
-	policy, err := l.epochPolicy()
-	if err != nil || policy.root == "" {
-		return err
-	}
-	floor, err := checkpoint.ReadEpochFloor(l.opts.FS, policy.root)
-	if err != nil || floor <= l.epochs.Least || floor > l.epochLimit(policy.root) {
-		return err
-	}
+// findEpochOwner returns who chooses the epochs. If that is not recorded, an epoch that neither a broker nor an
+// earlier release can have begun is the program's.
+func (l *Log) findEpochOwner(floor int32) checkpoint.EpochOwner {
 	latest, _ := l.epochs.Latest()
-	if epoch := max(latest.Epoch, l.epochs.Least); policy.served || epoch == 0 || epoch >= backup.EpochsPerClaim {
-		l.epochs.Least, l.epochs.Provisional = floor, !policy.served
+	switch root := l.files.Root(); {
+	case l.opts.LeaderEpoch > 0:
+		return checkpoint.EpochsByProgram
+	case l.files.State.Epochs != 0:
+		return l.files.State.Epochs
+	case latest.Epoch <= 0, l.files.Findings.StateLost, floor > 0 && latest.Epoch >= backup.EpochsPerClaim:
+	case root == "" || !brokermeta.HadBroker(l.opts.FS, root):
+		return checkpoint.EpochsByProgram
 	}
-	return nil
+	return checkpoint.EpochsByLog
+}
+
+// adoptEpochFloor makes a log of a restored or rewound directory continue above every epoch that may have been lost.
+// That includes a new log, because a lost one may have had its name.
+func (l *Log) adoptEpochFloor(floor int32) error {
+	if floor <= l.epochs.Least {
+		return nil
+	}
+	served, err := l.isServed()
+	if err == nil && l.choosesEpochs(served) && floor <= l.epochLimit() {
+		l.epochs.Least = floor
+	}
+	return err
 }
 
 // readEpochs reads the leader epoch checkpoint. If the file is lost or damaged, collectEpochs
@@ -148,10 +209,18 @@ func (l *Log) readEpochs() error {
 	e := &l.epochs
 	e.FS, e.Path = l.opts.FS, filepath.Join(l.files.Path, layout.LeaderEpochCheckpointName)
 	e.ReadOnly, e.Replicated, e.Least = l.opts.ReadOnly, l.opts.Replicated, l.opts.LeaderEpoch
-	if err := e.Read(l.files.PutAside); err != nil {
+	if err := e.Read(l.files.PutAside); err != nil || l.opts.ReadOnly {
 		return err
 	}
-	return l.adoptEpochFloor()
+	var floor int32
+	if root := l.files.Root(); root != "" && !l.opts.Replicated {
+		var err error
+		if floor, err = checkpoint.ReadEpochFloor(l.opts.FS, root); err != nil {
+			return err
+		}
+	}
+	e.Owner = l.findEpochOwner(floor)
+	return l.adoptEpochFloor(floor)
 }
 
 // collectEpochs rebuilds the leader epochs from the batch headers, if the checkpoint was lost.

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
@@ -42,6 +43,9 @@ func (l *Log) recoverer() *recovery.Log {
 // rebuilt.
 func (l *Log) recover(p *recovery.Plan) (unlisted []*segment.Segment, err error) {
 	unlisted, err = l.recoverer().Prepare(p, l.set().Slice())
+	if err == nil {
+		err = l.rewindIfCut(p)
+	}
 	if err == nil && p.Point != nil {
 		l.noteProducers(p.Point.Flags)
 		err = l.producers.Restore(p.Point.Producers, p.Point.Offset())
@@ -60,6 +64,27 @@ func (l *Log) recover(p *recovery.Plan) (unlisted []*segment.Segment, err error)
 		return unlisted, err
 	}
 	return unlisted, l.collectEpochs(l.set().Slice())
+}
+
+// rewindIfCut records a rewind if the log will lack records that may have been acknowledged.
+func (l *Log) rewindIfCut(p *recovery.Plan) error {
+	loses, err := l.recoverer().LosesRecords(p, l.set().Slice())
+	if err != nil || !loses && !l.files.Findings.JournalMissing {
+		return err
+	}
+	l.recovery.Rewound = true
+	end := max(p.End(), l.files.State.LogStartOffset)
+	return l.unlessFullAndUnused(backup.RewindInLog(l.opts.FS, l.files.Path, l.files.Path, end))
+}
+
+// unlessFullAndUnused drops the error of a rewind that a full disk has no room for, if no coordinator needs it.
+func (l *Log) unlessFullAndUnused(err error) error {
+	if vfs.IsNoSpace(err) {
+		if used, failed := l.hasCoordinators(); !used {
+			return failed
+		}
+	}
+	return err
 }
 
 func (l *Log) recoverSegment(p *recovery.Plan, segments []*segment.Segment, i int) (r segment.Recovery, err error) {

@@ -33,7 +33,14 @@ import (
 // An offset between the log start and Tiers.LocalStart is refused with ErrOffloaded.
 //
 // When TruncateTo returns, the truncation is on disk. Iterations that have read beyond offset end
-// with ErrTruncated. Other iterations continue, and do not see the removed records.
+// with ErrTruncated. Other iterations continue, and do not see the removed records. The log continues in
+// a new leader epoch, unless you choose the epochs; see SetLeaderEpoch.
+//
+// In a log directory, the offsets that groups have committed beyond offset are lowered to it. If a
+// transaction loses a record or its marker, the coordinator aborts all open transactions, and writes
+// the lost markers again, so the log may end above offset. Coordinators that are not open do this when
+// they start. Without a coordinator, a transaction that loses its marker is open again: end it
+// before its producer goes on.
 //
 // With Options.Replicated, an offset below the high watermark is refused with ErrCommitted, because
 // other replicas rely on those records. Without that option any offset is allowed: the high watermark
@@ -48,30 +55,33 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
+	defer l.excludeCoordinators()()
 	unlock, err := l.rewriter.LockToCut(offset, l.lockForTruncation, func() (bool, error) { return l.judgeCutLocked(offset, force) })
 	if err != nil {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
 	defer unlock()
-	end := l.end.Load()
-	switch set := l.set(); {
-	case offset >= end:
-		err = l.forgetEmptyEpochsLocked()
-	case offset < set.First().Base() || offset < l.view.Load().local:
-		err = l.restartWithoutRemote(offset)
-	default:
-		if err = l.truncateRemote(offset); err == nil {
-			err = l.truncateLocked(set, offset)
-		}
-	}
-	if err == nil && offset < end {
-		err = l.beginEpochAfterCrash()
+	if offset < l.end.Load() {
+		err = l.rewindLocked(offset, false, func() error { return l.cutLocked(offset) })
+	} else if err = l.forgetEmptyEpochsLocked(); err != nil {
+		err = l.failLocked(err)
 	}
 	if err != nil {
-		err = l.failLocked(err)
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
 	return nil
+}
+
+// cutLocked removes the records from offset on, in both tiers.
+func (l *Log) cutLocked(offset int64) error {
+	set := l.set()
+	if offset < set.First().Base() || offset < l.view.Load().local {
+		return l.restartWithoutRemote(offset)
+	}
+	if err := l.truncateRemote(offset); err != nil {
+		return err
+	}
+	return l.truncateLocked(set, offset)
 }
 
 // forgetEmptyEpochsLocked handles a truncation that removes no records. It still drops a leader epoch
@@ -85,23 +95,19 @@ func (l *Log) forgetEmptyEpochsLocked() error {
 }
 
 // TruncateFullyAndStartAt removes every record. The log is then empty and starts at offset, which may
-// be below or above the old log's range.
+// be below or above the old log's range. Readers and coordinators learn of it as with TruncateTo.
 func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
+	defer l.excludeCoordinators()()
 	unlock, err := l.lockForTruncation()
 	if err != nil {
 		return fmt.Errorf("truncate fully: %w", err)
 	}
 	defer unlock()
-	end := l.end.Load()
-	err = l.restartWithoutRemote(offset)
-	if err == nil && offset < end {
-		err = l.beginEpochAfterCrash()
-	}
-	if err != nil {
-		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, l.failLocked(err))
+	if err := l.rewindLocked(offset, true, func() error { return l.restartWithoutRemote(offset) }); err != nil {
+		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, err)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -26,8 +27,9 @@ type commit struct {
 // numbered is an offset with the number of the call: of two for the same partition the
 // one with the higher number counts, in whatever order they are sent.
 type numbered struct {
-	call int64
-	of   seglog.Incarnation
+	call    int64
+	of      seglog.Incarnation
+	checked rewound.Mark
 	offsetslog.Commit
 }
 
@@ -124,7 +126,7 @@ func (c *Consumer) number(p *partition, offset int64, metadata string) numbered 
 	if offset == p.position {
 		epoch = p.epoch
 	}
-	return numbered{c.mu.calls, p.of, offsetslog.Commit{
+	return numbered{c.mu.calls, p.of, p.checked, offsetslog.Commit{
 		TopicPartition: p.TopicPartition, Offset: offset, LeaderEpoch: epoch, Metadata: metadata, TopicID: p.of.TopicID,
 	}}
 }
@@ -169,12 +171,26 @@ func (f refused) of(r *commit) error {
 	return errors.Join(errs...)
 }
 
-// send sends what is still of interest of a commit, once. An error is about all of it.
+// send sends what is still of interest of a commit. An error is about all of it.
 func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 	if err := c.take(ctx, c.sending); err != nil {
 		return nil, err
 	}
 	defer c.give(c.sending)
+	for {
+		began := rewound.Now()
+		failed, err := c.sendOnce(ctx, r)
+		again := false // the commit may have arrived after the coordinator lowered the offsets
+		for _, o := range r.offsets {
+			again = again || c.rewoundSince(o.TopicPartition, began) < o.Offset
+		}
+		if err != nil || !again {
+			return failed, err
+		}
+	}
+}
+
+func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 	c.mu.Lock()
 	member, err := c.actingLocked()
 	failed := refused{}
@@ -196,11 +212,12 @@ func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 	}
 	req := offsetslog.CommitRequest{Group: c.opts.Group, Member: member}
 	for _, p := range parts {
-		if err := c.onDisk(ctx, r.offsets[p].Commit); err != nil {
+		offset := c.current(r.offsets[p])
+		if err := c.onDisk(ctx, offset); err != nil {
 			failed[p] = err
 			continue
 		}
-		req.Offsets = append(req.Offsets, r.offsets[p].Commit)
+		req.Offsets = append(req.Offsets, offset)
 	}
 	if len(req.Offsets) == 0 {
 		return failed, nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -21,7 +22,7 @@ import (
 // are for one goroutine at a time; all other methods may be called from any.
 type Consumer struct {
 	// Lock order: turn, sending, mu, then that of a SafePosition. Under mu, call no method of
-	// a log or of the coordinator, and of the Dir only Partitions.
+	// a log or of the coordinator, and of the Dir only Partitions, Incarnation and Rewinds.
 
 	dir  *seglog.Dir
 	opts Options
@@ -60,6 +61,7 @@ type Consumer struct {
 		autoCommit time.Time    // when the next is due
 		locateAt   time.Time    // when to ask again for committed offsets
 		group      membership
+		reported   map[offsetslog.TopicPartition]int64 // where the last reported truncation has left each partition
 
 		releaseOffsets func() // see holdOffsetsLocked
 	}
@@ -77,6 +79,8 @@ type partition struct {
 	place
 	// of is the partition of that name that place belongs to; zero until it is known.
 	of seglog.Incarnation
+	// checked is the moment up to which place takes the partition's rewinds into account.
+	checked rewound.Mark
 	// seeks counts the times that place was set by other means than reading.
 	seeks  int
 	paused bool
@@ -107,6 +111,7 @@ func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
 	c.life, c.end = context.WithCancel(context.Background())
 	c.mu.autoCommit = c.began.Add(opts.AutoCommitInterval)
 	c.mu.assigned = map[offsetslog.TopicPartition]*partition{}
+	c.mu.reported = map[offsetslog.TopicPartition]int64{}
 	c.mu.group.member = stranger
 	return c, nil
 }
@@ -372,11 +377,17 @@ func (c *Consumer) Subscription() []string {
 }
 
 // Member returns what the group knows the consumer as, for commits within a transaction
-// (offsetslog.TransactionalCommitRequest); ok is false while it is no member.
+// (offsetslog.TransactionalCommitRequest); ok is false while it is no member, and from a
+// truncation of records that it has read until the next Poll.
 func (c *Consumer) Member() (m offsetslog.Member, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m = c.mu.group.member
+	for tp, p := range c.mu.assigned {
+		if c.rewoundSince(tp, p.checked) < p.position {
+			m.Generation = -1 // the group refuses offsets in this name
+		}
+	}
 	return m, m.Generation >= 0
 }
 

@@ -222,6 +222,9 @@ func (l *loop) commit(ctx context.Context, tx *txn.Tx) error {
 		l.c.noteGroupError(err, member)
 		return err
 	}
+	if _, _, err := l.c.positions(l.read); err != nil { // a truncation may have come before the offsets
+		return err
+	}
 	return l.retry(ctx, func() error { return tx.Commit(finish) })
 }
 
@@ -243,7 +246,7 @@ func (c *Consumer) positions(of map[offsetslog.TopicPartition]bool) (*offsetslog
 	defer c.mu.Unlock()
 	var offsets []offsetslog.Commit
 	for p, o := range c.consumedLocked(func(p *partition) bool { return of[p.TopicPartition] }).offsets {
-		if !replaced(o.of, c.dir.Incarnation(p.Topic, p.Partition)) {
+		if !replaced(o.of, c.dir.Incarnation(p.Topic, p.Partition)) && c.current(o) == o.Commit {
 			offsets = append(offsets, o.Commit)
 		}
 	}

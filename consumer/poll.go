@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -197,6 +198,7 @@ func (c *Consumer) exit() {
 type fetched struct {
 	p       *partition
 	seeks   int
+	checked rewound.Mark
 	from    place
 	to      place
 	records []seglog.Record
@@ -282,7 +284,7 @@ func (c *Consumer) readAll() (all []fetched, err error) {
 func (c *Consumer) readable(p *partition) (f fetched, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f = fetched{p: p, seeks: p.seeks, from: p.place}
+	f = fetched{p: p, seeks: p.seeks, checked: p.checked, from: p.place}
 	return f, !p.paused && p.position >= 0 && (p.safe == nil || p.safe.InFlight() < c.opts.MaxInFlight)
 }
 
@@ -314,6 +316,11 @@ func (c *Consumer) read(f *fetched, most int) error {
 		most = min(most, c.opts.MaxInFlight-p.safe.InFlight())
 	}
 	f.records, err = r.read(most, c.opts.MaxPartitionBytes)
+	if found, err := c.followRewinds(f, log); found {
+		f.records = nil
+		f.to = f.from
+		return err
+	}
 	f.to = r.place
 	var cut *seglog.TruncationError
 	switch {
@@ -371,7 +378,8 @@ func (c *Consumer) skip(f fetched) {
 func (c *Consumer) holds(f fetched) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return f.p.seeks == f.seeks && !c.mu.group.lost && !c.mu.closed
+	return f.p.seeks == f.seeks && !c.mu.group.lost && !c.mu.closed &&
+		c.rewoundSince(f.p.TopicPartition, f.checked) >= f.to.position
 }
 
 // move moves a partition behind a record that was delivered, unless it was sought.

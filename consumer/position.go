@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -32,7 +33,10 @@ func (c *Consumer) SeekToEpoch(tp offsetslog.TopicPartition, offset int64, leade
 	if offset < 0 {
 		return &PartitionError{tp, offset, offsetslog.ErrInvalidRequest}
 	}
-	return c.each([]offsetslog.TopicPartition{tp}, func(p *partition) { c.placeLocked(p, place{offset, leaderEpoch}) })
+	return c.each([]offsetslog.TopicPartition{tp}, func(p *partition) {
+		p.checked = rewound.Now()
+		c.placeLocked(p, place{offset, leaderEpoch})
+	})
 }
 
 // SeekToBeginning sets the positions of partitions to the starts of their logs. It is done
@@ -146,6 +150,7 @@ func (c *Consumer) locate(ctx context.Context, only ...offsetslog.TopicPartition
 		if p.position >= 0 || len(only) > 0 && tp != only[0] {
 			continue
 		}
+		p.checked = rewound.Now()
 		missing = append(missing, unlocated{p, p.seeks, p.reset})
 		if p.reset == nil && c.opts.Group != "" {
 			ask = append(ask, tp)
@@ -215,6 +220,9 @@ func (c *Consumer) locateOne(p unlocated, f offsetslog.Fetched) error {
 	case f.Topic == "" || f.Offset < 0:
 		return c.reset(p.partition, p.seeks, log, -1, ErrNoOffset)
 	}
+	if f.RewoundFrom > f.Offset && !c.hasReported(f) {
+		return c.rewind(p.partition, p.seeks, log, f.RewoundFrom, max(f.Offset, log.Offsets().Start))
+	}
 	at := place{f.Offset, f.LeaderEpoch}
 	if divergent, cut := truncated(log, at); cut {
 		return c.rewind(p.partition, p.seeks, log, at.position, divergent)
@@ -274,6 +282,9 @@ func (c *Consumer) rewind(p *partition, seeks int, log *seglog.Log, from, to int
 	if c.opts.OffsetReset == None {
 		return cause
 	}
+	c.mu.Lock()
+	c.mu.reported[p.TopicPartition] = to
+	c.mu.Unlock()
 	if p.safe != nil {
 		if safe := p.safe.Position(); safe >= 0 { // else nothing was in flight
 			to = min(to, max(safe, log.Offsets().Start))

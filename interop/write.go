@@ -237,6 +237,7 @@ func writeTrimmed(t *testing.T, log *seglog.Log, f *filler) {
 
 // writeTruncated cuts the log and appends other records there.
 func writeTruncated(t *testing.T, log *seglog.Log, f *filler) {
+	require.NoError(t, log.SetLeaderEpoch(log.LeaderEpoch())) // the log is for a broker, which chooses the epochs
 	appendMixed(t, log, f, f.scale.Records)
 	require.NoError(t, log.ForceTruncateTo(log.Offsets().End/2))
 	appendMixed(t, log, f, f.scale.Records/2)

@@ -27,6 +27,8 @@ type Commit struct {
 	Metadata    string
 	// TopicID is the id of the topic, or zero if unknown.
 	TopicID [16]byte
+	// RewoundFrom becomes Committed.RewoundFrom. An application leaves it at 0.
+	RewoundFrom int64
 }
 
 // CommitRequest says which offsets are committed for which group, and by whom.
@@ -64,6 +66,9 @@ func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 	expire := int64(-1)
 	if r.Retention > 0 {
 		expire = now.Add(r.Retention).UnixMilli()
+	}
+	if r.Version == 0 { // not from a Kafka client that knows epochs
+		r.Offsets = s.withoutUnsetEpochs(r.Offsets)
 	}
 	e := newEncoder()
 	refused := s.encode(e, r.Group, r.Offsets, now.UnixMilli(), expire)
@@ -186,7 +191,7 @@ func (s *Store) encode(e *encoder, group string, offsets []Commit, now, expire i
 		}
 		e.offset(group, c.TopicPartition, Committed{
 			Offset: c.Offset, LeaderEpoch: max(c.LeaderEpoch, -1), Metadata: c.Metadata,
-			CommitTimestamp: now, ExpireTimestamp: expire, TopicID: c.TopicID,
+			CommitTimestamp: now, ExpireTimestamp: expire, TopicID: c.TopicID, RewoundFrom: c.RewoundFrom,
 		})
 	}
 	return refused

@@ -1,6 +1,7 @@
 package offsetslog
 
 import (
+	"strconv"
 	"sync"
 
 	"github.com/seglog/seglog"
@@ -12,6 +13,7 @@ type encoder struct {
 	buf     []byte
 	ends    []int // end position in buf of each record's key and value; -1 for a null value
 	records []seglog.Record
+	headers map[int][]seglog.Header // by the number of the record; few have any
 }
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
@@ -25,6 +27,7 @@ func (e *encoder) free() {
 		return
 	}
 	clear(e.records)
+	e.headers = nil
 	e.buf, e.ends, e.records = e.buf[:0], e.ends[:0], e.records[:0]
 	encoders.Put(e)
 }
@@ -33,6 +36,12 @@ func (e *encoder) len() int { return len(e.ends) / 2 }
 
 // offset adds the record of a committed offset.
 func (e *encoder) offset(group string, tp TopicPartition, c Committed) {
+	if c.RewoundFrom > 0 {
+		if e.headers == nil {
+			e.headers = map[int][]seglog.Header{}
+		}
+		e.headers[e.len()] = []seglog.Header{{Key: rewoundHeader, Value: strconv.AppendInt(nil, c.RewoundFrom, 10)}}
+	}
 	e.buf = Key{Type: OffsetKey, Group: group, TopicPartition: tp}.Append(e.buf)
 	e.ends = append(e.ends, len(e.buf))
 	e.buf = c.AppendValue(e.buf)
@@ -79,7 +88,7 @@ func (e *encoder) build(timestamp int64) []seglog.Record {
 	e.records = e.records[:0]
 	at := 0
 	for i := 0; i < len(e.ends); i += 2 {
-		r := seglog.Record{Timestamp: timestamp, Key: e.buf[at:e.ends[i]]}
+		r := seglog.Record{Timestamp: timestamp, Key: e.buf[at:e.ends[i]], Headers: e.headers[i/2]}
 		at = e.ends[i]
 		if end := e.ends[i+1]; end >= 0 {
 			r.Value = e.buf[at:end]

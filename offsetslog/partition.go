@@ -242,7 +242,7 @@ func (l *loader) batch(b record.Batch) {
 		case b.IsControl():
 			l.control(b, r)
 		default:
-			if err := l.state.replay(r.Offset, b.ProducerID(), r.Key, r.Value); err != nil {
+			if err := l.state.replay(r.Offset, b.ProducerID(), r.Key, r.Value, r.Headers...); err != nil {
 				l.undecoded(r.Offset, err)
 			}
 		}
@@ -354,7 +354,7 @@ func (p *partition) applyOneLocked(c change) {
 		return
 	}
 	for i, r := range c.records.records {
-		if err := p.mu.replay(c.base+int64(i), c.producerID, r.Key, r.Value); err != nil {
+		if err := p.mu.replay(c.base+int64(i), c.producerID, r.Key, r.Value, r.Headers...); err != nil {
 			p.mu.undecodable++ // the Store wrote this record, so this is a bug; show it in Stats
 			p.mu.problems = append(p.mu.problems, err)
 		}

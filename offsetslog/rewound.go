@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog/internal/rewinds"
 	"github.com/seglog/seglog/record"
 )
@@ -69,12 +71,12 @@ func (p *partition) awaitRewinds(ctx context.Context) error {
 	return nil
 }
 
-// rewind removes the members of all groups, which would otherwise commit their old positions, and lowers the
+// rewind removes the members that would otherwise commit their old positions, and lowers the
 // offsets that lie beyond the end of the rewound log.
 func (p *partition) rewind(r deletions.Rewind) error {
 	err := p.update(func(e *encoder) (err error) {
 		for _, g := range p.mu.groups {
-			if g.modern == nil || len(g.modern.members) > 0 {
+			if g.mustRejoin(r) {
 				err = errors.Join(err, g.removeMembers(e))
 			}
 		}
@@ -100,6 +102,64 @@ func (p *partition) rewind(r deletions.Rewind) error {
 	return log.SyncLocal(log.Offsets().End) // also with SyncNever: if this were lost, the group would skip records
 }
 
+// mustRejoin reports whether a rewind removes the group's members. A truncation concerns only the readers of its
+// topic, and consumers in this process notice it by themselves.
+func (g *group) mustRejoin(r deletions.Rewind) bool {
+	name, _ := layout.ParseDir(r.Log)
+	switch {
+	case g.modern != nil && len(g.modern.members) == 0:
+		return false
+	case !r.Truncated:
+		return true
+	case g.modern == nil && g.classic != nil && g.classic.isInProcess():
+		return false
+	}
+	return g.isSubscribed(name.Topic)
+}
+
+func (c *classic) isInProcess() bool {
+	for _, m := range c.members {
+		if m.clientHost != InProcess {
+			return false
+		}
+	}
+	return true
+}
+
+// rewoundHeader is on the record of a lowered offset. Its value is Committed.RewoundFrom, in decimal.
+const rewoundHeader = "seglog.rewound.v1"
+
+func rewoundFrom(headers []seglog.Header) int64 {
+	for _, h := range headers {
+		if h.Key == rewoundHeader {
+			offset, _ := strconv.ParseInt(string(h.Value), 10, 64) // 0 means none
+			return offset
+		}
+	}
+	return 0
+}
+
+// withoutUnsetEpochs handles a program that leaves Commit.LeaderEpoch unset. It commits epoch 0, which
+// looks like a truncation once the log has begun another epoch. The result has -1 there. The argument is not changed.
+func (s *Store) withoutUnsetEpochs(offsets []Commit) []Commit {
+	cloned := false
+	for i, c := range offsets {
+		if c.LeaderEpoch != 0 || s.dir.Incarnation(c.Topic, c.Partition).Serial == 0 {
+			continue
+		}
+		log, err := s.dir.Partition(c.Topic, c.Partition)
+		if err != nil || log.LeaderEpoch() == 0 || log.LeaderEpochAt(c.Offset-1) <= 0 {
+			continue
+		}
+		if !cloned {
+			offsets = slices.Clone(offsets)
+			cloned = true
+		}
+		offsets[i].LeaderEpoch = -1
+	}
+	return offsets
+}
+
 // storedCommit is a committed offset, or the pending offset of a producer.
 type storedCommit struct {
 	entry
@@ -121,8 +181,10 @@ func (p *partition) commitsBeyond(r deletions.Rewind) (all []storedCommit) {
 				if tp.String() != r.Log {
 					continue
 				}
-				if e.Offset > r.End {
-					e.Offset, e.LeaderEpoch, beyond = r.End, -1, true
+				if e.Offset > r.End && !p.store.rewinds.Spares(r, e.CommitTimestamp) {
+					e.RewoundFrom = max(e.RewoundFrom, e.Offset)
+					e.Offset, e.LeaderEpoch = r.End, -1
+					beyond = true
 				}
 				own = append(own, storedCommit{e, g.id, tp, producerID})
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/record"
 )
 
@@ -58,13 +59,13 @@ type entry struct {
 // replay applies one record. If the record cannot be decoded, replay changes nothing and returns a
 // *DecodeError. It keeps no reference to the slices `key` and `value`. (GroupCoordinatorShard.replay,
 // OffsetMetadataManager.replay)
-func (s *state) replay(offset, producerID int64, key, value []byte) error {
+func (s *state) replay(offset, producerID int64, key, value []byte, headers ...seglog.Header) error {
 	k, err := viewKey(key)
 	switch {
 	case err != nil:
 		return err
 	case k.kind.IsOffset():
-		return s.replayOffset(offset, producerID, k, value)
+		return s.replayOffset(offset, producerID, k, value, headers)
 	case k.kind == GroupKey:
 		return s.replayGroup(k, value)
 	case s.assigns && k.kind.ofConsumerGroup():
@@ -84,7 +85,7 @@ func (s *state) replay(offset, producerID int64, key, value []byte) error {
 	}
 }
 
-func (s *state) replayOffset(offset, producerID int64, k keyView, value []byte) error {
+func (s *state) replayOffset(offset, producerID int64, k keyView, value []byte, headers []seglog.Header) error {
 	if value == nil {
 		if g := s.groups[string(k.group)]; g != nil {
 			tp := TopicPartition{string(k.topic), k.partition}
@@ -99,6 +100,7 @@ func (s *state) replayOffset(offset, producerID int64, k keyView, value []byte) 
 	if err != nil {
 		return err
 	}
+	c.RewoundFrom = rewoundFrom(headers)
 	g := s.group(k.group)
 	tp := TopicPartition{s.topic(k.topic), k.partition}
 	if k.kind == OffsetKeyV0 {

@@ -223,7 +223,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
-	s := &Store{logs: dir, dir: dir, opts: opts, rewinds: &rewinds.List{Dir: dir}}
+	s := &Store{logs: dir, dir: dir, opts: opts, rewinds: rewinds.New(dir)}
 	s.clock.start()
 	if remote := dir.RemoteOptions(); remote.Sync {
 		s.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)

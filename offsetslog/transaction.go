@@ -48,7 +48,7 @@ func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRe
 		return err
 	}
 	e := newEncoder()
-	refused := s.encode(e, r.Group, r.Offsets, time.Now().UnixMilli(), -1)
+	refused := s.encode(e, r.Group, s.withoutUnsetEpochs(r.Offsets), time.Now().UnixMilli(), -1)
 	last, err := p.commitTransactional(&r, e)
 	return p.finishCommit(ctx, e, last, refused, err)
 }

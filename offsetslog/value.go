@@ -21,6 +21,9 @@ type Committed struct {
 	ExpireTimestamp int64
 	// TopicID is the id of the topic, or zero if unknown. Brokers write it since version 4.2.
 	TopicID [16]byte
+	// RewoundFrom is the offset that the group had reached when the partition lost its end, if Offset was lowered
+	// for that reason. Otherwise it is 0. It is stored in a header of the record, and not in the value.
+	RewoundFrom int64
 }
 
 // none is the result for a partition that has no committed offset.

@@ -109,6 +109,10 @@ func openLog(path string, opts Options, o seglog.Options) (*seglog.Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Raft's terms show a truncation. Naming the epoch spares each truncation the fsyncs of a new one.
+	if err := l.SetLeaderEpoch(l.LeaderEpoch()); err != nil && !errors.Is(err, seglog.ErrNoSpace) {
+		return l, err
+	}
 	return l, l.Sync()
 }
 

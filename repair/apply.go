@@ -22,16 +22,12 @@ import (
 // apply makes the repairs. The steps are ordered so that after an interruption at any point, the log
 // can be opened, and a second repair gives the same result.
 func (r *repairing) apply() error {
-	served, err := r.log.ServedDirectory()
-	if err != nil {
-		return err
-	}
 	if r.givesUpRecords() {
 		if err := backup.Rewind(r.log.FS, r.log.Path, r.report.End); err != nil {
 			return err
 		}
 	}
-	crashed := r.log.State.Clean == nil
+	crashed := r.log.crashed()
 	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget()); err != nil {
 		return err
 	}
@@ -60,7 +56,7 @@ func (r *repairing) apply() error {
 	if err := r.log.relist(); err != nil {
 		return err
 	}
-	if crashed && served != "" { // the next open must detect the crash and bump the leader epoch
+	if crashed { // the next open must detect the crash and bump the leader epoch
 		return nil
 	}
 	return r.log.markClosed(r.report.End)

@@ -146,3 +146,8 @@ func (l *closedLog) markClosed(end int64) error {
 		st.Clean = clean
 	})
 }
+
+// crashed reports whether seglog has written the log last, and has not closed it.
+func (l *closedLog) crashed() bool {
+	return l.State.Clean == nil && l.Untouched()
+}

@@ -33,11 +33,12 @@ type findings struct {
 	corrected  map[string][]MendedBatch // by file name
 	endMissing bool
 
-	sizes       []int64 // sizes of the log files; later appends are ignored
-	done, total int64   // bytes read so far, and total bytes to read
-	writer      bool    // someone else is writing
-	damage      int     // number of problems with severity Damage
-	goodBatches int64   // number of good batches, as counted by Verify
+	sizes       []int64  // sizes of the log files; later appends are ignored
+	done, total int64    // bytes read so far, and total bytes to read
+	writer      bool     // someone else is writing
+	damage      int      // number of problems with severity Damage
+	outcomes    outcomes // nil until a marker may be lost
+	goodBatches int64    // number of good batches, as counted by Verify
 
 	bad      map[int64][]badRange // bad ranges of each log file, by base offset, in file order
 	stale    map[int64]bool       // base offsets of segments whose indexes must be rebuilt

@@ -28,7 +28,7 @@ type outcome struct {
 
 // lostMarkers puts a marker into the lost offsets [from, to) for each open transaction that the coordinator has
 // ended and that has no record after them. Otherwise the producer's next marker would decide that transaction.
-func (r *repairing) lostMarkers(t *abortedTxns, from, to int64, take func(record.Batch) error) (err error) {
+func (r *findings) lostMarkers(t *abortedTxns, from, to int64, take func(record.Batch) error) (err error) {
 	if max(from, t.next) >= to || len(t.open) == 0 {
 		return nil
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -64,7 +65,6 @@ type RecoverReport struct {
 	Stopped bool
 	Behind  int64
 	// JournalMissing is true if the source may lack its newest records; see Recovery.JournalMissing.
-	// The copy does not record that.
 	JournalMissing bool
 }
 
@@ -85,13 +85,14 @@ type recovering struct {
 	from, to int64
 	report   RecoverReport
 
-	out    *closedLog // the new log
-	writer segmentWriter
-	txns   *abortedTxns
-	it     record.Iterator
-	seen   int64 // number of good batches read so far
-	next   int64 // offset after the last good batch
-	parted bool  // something was left out after the last good batch
+	out      *closedLog // the new log
+	writer   segmentWriter
+	txns     *abortedTxns
+	it       record.Iterator
+	seen     int64 // number of good batches read so far
+	next     int64 // offset after the last good batch
+	parted   bool  // something was left out after the last good batch
+	cutShort bool  // the source goes on after RecoverOptions.To
 }
 
 // errStop ends a copy early. It is not a failure.
@@ -276,7 +277,7 @@ func (r *recovering) copy() (err error) {
 	if r.summarize(); r.opts.DryRun {
 		return nil
 	}
-	if err := r.smallFiles(); err != nil {
+	if err := errors.Join(r.smallFiles(), r.recordLoss()); err != nil {
 		return err
 	}
 	if err := r.out.Replace(r.writer.bases, func() error { return nil }); err != nil {
@@ -284,10 +285,34 @@ func (r *recovering) copy() (err error) {
 	}
 	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: len(r.txns.open) > 0}
 	r.out.State.Truncations, r.out.State.TruncatedTo = r.log.State.Truncations, r.log.State.TruncatedTo
+	r.out.State.Epochs = r.log.State.Epochs
 	if err := r.out.relist(); err != nil {
 		return err
 	}
-	return r.out.markClosed(r.report.End)
+	if err := r.out.markClosed(r.report.End); err != nil || !r.log.crashed() || r.findings.writer {
+		return err
+	}
+	return r.out.ChangeState(func(st *checkpoint.State) { st.Clean = nil }) // the next open must begin a leader epoch
+}
+
+// recordLoss makes the copy say what it lacks, in case it takes the place of its source.
+func (r *recovering) recordLoss() error {
+	for _, name := range []string{layout.RewoundName, layout.RecreatedName} {
+		data, err := vfs.ReadFile(r.log.FS, filepath.Join(r.log.Path, name), logfiles.MaxCheckpoint)
+		if err == nil {
+			err = writeWhole(r.out.FS, filepath.Join(r.out.Path, name), data)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	p := &r.report
+	lostLast := r.log.HasManifest() && r.log.Check(r.dir) == nil && r.log.Findings.LostSegment > 0
+	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || lostLast
+	if shorter || p.Stopped || p.JournalMissing || r.damage > 0 && slices.ContainsFunc(p.LeftOut, DamagedRange.mayHoldRecords) {
+		return backup.RewindInLog(r.out.FS, r.out.Path, r.log.Path, p.End)
+	}
+	return nil
 }
 
 // knownGaps returns the offset below which the new log may have gaps between segments. Such a gap can
@@ -361,6 +386,7 @@ func (r *recovering) gapBefore(base int64) error {
 
 func (r *recovering) batch(b record.Batch, first int64) error {
 	if first >= r.to {
+		r.cutShort = true
 		return errStop
 	}
 	r.seen++
@@ -394,6 +420,7 @@ func (r *recovering) kept(first, next int64) {
 func (r *recovering) leaveOut(d DamagedRange) error {
 	switch {
 	case d.FirstOffset >= r.to:
+		r.cutShort = true
 		return errStop
 	case d.LastOffset >= 0 && d.LastOffset < r.from:
 		return nil
@@ -405,7 +432,10 @@ func (r *recovering) leaveOut(d DamagedRange) error {
 	r.parted = true
 	remaining := r.goodBatches - r.seen
 	if r.opts.SkipBadBatches || remaining <= 0 {
-		return r.txns.lostAborts(d.LastOffset+1, r.batch)
+		if err := r.txns.lostAborts(d.LastOffset+1, r.batch); err != nil {
+			return err
+		}
+		return r.lostMarkers(r.txns, d.FirstOffset, d.LastOffset+1, func(b record.Batch) error { return r.batch(b, b.BaseOffset()) })
 	}
 	r.report.Stopped, r.report.Behind = true, remaining
 	return errStop

@@ -154,7 +154,6 @@ type repairing struct {
 	report RepairReport
 	store  *copies // nil without RepairOptions.Remote
 
-	outcomes  outcomes // nil until a marker may be lost
 	conflicts []string // the segments that were set aside for the store's copy
 
 	segments []outline

@@ -78,10 +78,15 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 }
 
 // OpenToChange is like Open, for a tool that only calls Progress, SetStarts, DeleteStarts or DeleteGroup. The
-// Coordinator changes only the groups named in those calls, and does no background work. It looks up topics
+// Coordinator applies pending rewinds. Otherwise it changes only the groups named in those calls,
+// and does no background work. It looks up topics
 // in the parameter `topics`, so the store's Options.Topics may be nil.
 func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics) (*Coordinator, error) {
-	return open(dir, store, topics, Options{})
+	c, err := open(dir, store, topics, Options{})
+	if err == nil {
+		c.followRewinds() // or the next Open would apply them to the new starts
+	}
+	return c, err
 }
 
 func open(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics, opts Options) (*Coordinator, error) {

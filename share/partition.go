@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -39,8 +40,8 @@ type partition struct {
 	// resets counts how often the window was replaced or truncated. Coordinator.archive uses it to detect
 	// such a change while p.mu was unlocked.
 	resets int
-	// rewound is the epoch of the last rewind that was applied; see adjustToRewinds.
-	rewound int32
+	// rewound has the pending rewinds that were applied; see adjustToRewinds.
+	rewound []deletions.Rewind
 	gone    bool // the state was removed
 
 	timer   *time.Timer // expires locks at `due`

@@ -3,22 +3,31 @@ package share
 import (
 	"cmp"
 	"fmt"
+	"slices"
+
+	"github.com/seglog/seglog/internal/files/deletions"
 )
 
 // adjustToRewinds drops what the window says about offsets that a rewound log may use again. The log end
 // does not show that once new records have arrived. It reports whether the log has a pending rewind.
 func (p *partition) adjustToRewinds(topic string) (pending bool) {
-	for _, r := range p.c.store.Rewinds().Pending(Topic) {
+	rewinds := p.c.store.Rewinds()
+	var applied []deletions.Rewind
+	for _, r := range rewinds.Pending(Topic) {
 		if r.Log != fmt.Sprintf("%s-%d", topic, p.Number) {
 			continue
 		}
-		if pending = true; r.Epoch > p.rewound && p.start != noStart && p.truncate(r.End) {
+		applied = append(applied, r)
+		if slices.ContainsFunc(p.rewound, r.Is) || rewinds.Spares(r, p.loadedTime) {
+			continue
+		}
+		if p.start != noStart && p.truncate(r.End) {
 			p.needsSnapshot = true
 			p.resets++
 		}
-		p.rewound = max(p.rewound, r.Epoch)
 	}
-	return pending
+	p.rewound = applied
+	return len(applied) > 0
 }
 
 // followRewinds stores the effect of the pending rewinds on all groups.

@@ -486,7 +486,7 @@ func FuzzStateRecords(f *testing.F) {
 	f.Add(key{group: "g"}.append(nil, updateKey), v.append(nil, updateKey)[:30])
 	f.Fuzz(func(t *testing.T, rawKey, rawValue []byte) {
 		l := loaded{states: map[key]*stored{}}
-		if err := l.apply(rawKey, rawValue); err != nil {
+		if err := l.apply(rawKey, rawValue, 0); err != nil {
 			require.ErrorIs(t, err, offsetslog.ErrUndecodable)
 		}
 		for _, s := range l.states {

@@ -32,7 +32,8 @@ type stateLog struct {
 type stored struct {
 	epochs
 	window
-	updates int // since the last snapshot
+	updates    int   // since the last snapshot
+	loadedTime int64 // the timestamp of the last record that was loaded
 }
 
 // loaded is the result of replaying logs of the state topic.
@@ -47,7 +48,7 @@ type loaded struct {
 func (l *loaded) replay(ctx context.Context, log *seglog.Log, n int32) error {
 	for r, err := range log.Records(ctx, log.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd, SkipDamaged: true}) {
 		if err == nil {
-			if err = l.apply(r.Key, r.Value); err != nil {
+			if err = l.apply(r.Key, r.Value, r.Timestamp); err != nil {
 				err = fmt.Errorf("offset %d: %w", r.Offset, err)
 			}
 		} else if !errors.Is(err, seglog.ErrCorrupt) {
@@ -62,7 +63,7 @@ func (l *loaded) replay(ctx context.Context, log *seglog.Log, n int32) error {
 
 // apply applies one record of the state topic, as Kafka's ShareCoordinatorShard.replay does. A pruned log can
 // begin with updates, so an update may have no snapshot before it.
-func (l *loaded) apply(rawKey, rawValue []byte) error {
+func (l *loaded) apply(rawKey, rawValue []byte, timestamp int64) error {
 	k, kind, err := parseKey(rawKey)
 	if err != nil || kind != snapshotKey && kind != updateKey {
 		return err
@@ -83,6 +84,7 @@ func (l *loaded) apply(rawKey, rawValue []byte) error {
 	if kind == updateKey {
 		s.leader, s.updates = max(s.leader, v.leader), s.updates+1
 	}
+	s.loadedTime = timestamp
 	s.apply(v.start, v.batches)
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/files/deletions"
 )
 
 // List returns all transactional ids, sorted.
@@ -58,12 +57,12 @@ func AbortStored(ctx context.Context, dir *seglog.Dir, id string) error {
 	if err != nil {
 		return err
 	}
-	// The marker could end an earlier transaction, whose own marker is lost.
-	rewinds, err := deletions.ChangeRewinds(dir.TopicOptions(Topic).FS, dir.Path(), func(all []deletions.Rewind) []deletions.Rewind { return all })
-	if err != nil {
-		return err
-	} else if slices.ContainsFunc(rewinds, func(r deletions.Rewind) bool { return r.Log != "" && !slices.Contains(r.Done, Topic) }) {
-		return fmt.Errorf("%w: a partition may have lost records, so the next start of a server aborts all transactions", ErrNotAvailable)
+	// In the first protocol all transactions of a session share an epoch. So after a rewind the one that is open in a
+	// log may be an earlier one, and must get its own outcome.
+	if m, err := c.Describe(id); err == nil && m.State == Ongoing {
+		if err := c.restoreCommits(m); err != nil {
+			return err
+		}
 	}
 	return c.Abort(ctx, id)
 }

@@ -36,13 +36,14 @@ type Coordinator struct {
 	cluster cluster
 	remote  *waiting.Limit // nil unless the Dir has Remote.Sync
 
-	// Lock order: alarms.turn, rewinds.turn, entry.mu, rewinds.mu, then mu or the locks of the state log, the store
-	// and the logs.
+	// Lock order: alarms.turn, rewinds.turn, entry.mu, the hold of a partition, rewinds.mu, then mu or the locks of
+	// the state log, the store and the logs.
 	mu      sync.RWMutex
 	entries map[string]*entry
 	idle    idleIDs
 
 	rewinds                      rewinds
+	orphans                      orphans
 	alarms                       alarms
 	committed, aborted, timedOut atomic.Int64
 
@@ -79,9 +80,11 @@ type entry struct {
 	marked map[TopicPartition]bool
 	// renewed is the session that asked for the present epoch. It may ask again.
 	renewed Session
-	alarmed bool
-	removed bool
-	buf     []byte
+	// sessionEnded says that a rewind has ended the session. Its producer is answered as if the id had expired.
+	sessionEnded bool
+	alarmed      bool
+	removed      bool
+	buf          []byte
 }
 
 // Open loads the transactions of a Dir. store is the Dir's store of offsets.
@@ -90,8 +93,8 @@ type entry struct {
 // and those that a Producer of an earlier process left open. Kafka clients may continue
 // theirs. A transaction that cannot be finished yet does not fail Open: see Events.Failed.
 //
-// If the directory may lack acknowledged writes, after a restore or the repair of a partition, the Coordinator
-// aborts all transactions, forgets all ids and removes the members of all groups, so that no client builds on
+// If the directory may lack acknowledged writes, after a restore or a loss in a partition, the Coordinator
+// aborts all transactions, ends all sessions and removes the members of all groups, so that no client builds on
 // a lost write.
 //
 // Close the Coordinator first, then the store, then the Dir.
@@ -150,6 +153,7 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 		c.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
 	}
 	slices.SortFunc(loaded, func(a, b Metadata) int { return cmp.Or(cmp.Compare(a.Updated, b.Updated), compareIDs(a, b)) })
+	c.orphans.inherit(loaded)
 	now := time.Now()
 	for _, m := range loaded {
 		// A killed process may have left its last records unsynced.

@@ -17,7 +17,7 @@ func (c *Coordinator) End(ctx context.Context, s Session, result seglog.Transact
 	if result != seglog.Commit && result != seglog.Abort {
 		return s, fmt.Errorf("%w: %v", ErrInvalidState, result)
 	}
-	e, err := c.enter(ctx, s.ID, false)
+	e, err := c.enterSession(ctx, s)
 	if err != nil {
 		return s, err
 	}
@@ -142,17 +142,18 @@ func (c *Coordinator) writeMarkers(e *entry) (failed error) {
 }
 
 func (c *Coordinator) mark(e *entry, tp TopicPartition, m Marker) error {
-	log, err := c.partition(tp)
-	if errors.Is(err, seglog.ErrNoPartition) {
+	err := c.withPartition(tp, func(log *seglog.Log) error { return c.markIn(log, e, tp, m) })
+	if isDeleted(err) {
 		if c.cluster.elsewhere(tp) || c.cluster.blind && m.ProducerID < firstID {
 			return errElsewhere
 		}
 		return nil // deleted, with its part of the transaction
 	}
-	if err != nil {
-		return err
-	}
-	err = c.appendMarker(log, tp, m)
+	return err
+}
+
+func (c *Coordinator) markIn(log *seglog.Log, e *entry, tp TopicPartition, m Marker) error {
+	err := c.appendMarker(log, tp, m)
 	if errors.Is(err, seglog.ErrCoordinatorFenced) { // by a broker that had the directory before
 		known, _ := producerIn(log, m.ProducerID)
 		m.CoordinatorEpoch = known.CoordinatorEpoch

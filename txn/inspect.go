@@ -154,7 +154,7 @@ func (m Metadata) StatusIn(tp TopicPartition, epoch int16) Status {
 
 func openIn(dir *seglog.Dir, tp TopicPartition) ([]seglog.Transaction, error) {
 	log, err := freshLog(dir, tp.Topic, tp.Partition)
-	if errors.Is(err, seglog.ErrNoPartition) {
+	if isDeleted(err) {
 		return nil, nil
 	}
 	if err != nil {

@@ -43,7 +43,8 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 		return errClosed
 	}
 	var timedOut, long []Metadata
-	now, rewound := time.Now(), c.followRewinds()
+	now := time.Now()
+	rewound := errors.Join(c.followRewinds(), c.endAllOrphans())
 	err := c.each(func(e *entry) error {
 		if ctx.Err() != nil || c.closed.Load() {
 			return nil

@@ -40,7 +40,9 @@ func (c *Coordinator) outcomes(e *entry, result seglog.TransactionResult) (heade
 		if e.spans == nil || tp.Topic == offsetslog.Topic {
 			open, err := openIn(c.dir, tp)
 			failed = errors.Join(failed, err)
-			if i := slices.IndexFunc(open, func(t seglog.Transaction) bool { return t.ProducerID == e.ProducerID }); i >= 0 {
+			// One of another epoch is an earlier transaction, which has lost its marker.
+			own := func(t seglog.Transaction) bool { return t.ProducerID == e.ProducerID && t.ProducerEpoch == e.Epoch }
+			if i := slices.IndexFunc(open, own); i >= 0 {
 				s, wrote = span{open[i].FirstOffset, open[i].FirstOffset + 1}, true
 				if log, err := c.dir.Partition(tp.Topic, tp.Partition); err == nil && e.spans == nil {
 					p, _ := producerIn(log, e.ProducerID)
@@ -74,6 +76,7 @@ type outcome struct {
 	id        string
 	end       int64
 	committed bool
+	epoch     int16 // of the transaction's records
 }
 
 // readHistory reads all records, also those of forgotten ids. The headers are kept for the given logs only.
@@ -102,9 +105,16 @@ func (h history) add(m Metadata, headers []seglog.Header, logs map[string]bool) 
 		h.byEpoch[offsetslog.Producer{ID: m.ProducerID, Epoch: m.Epoch - 1}] = true
 	}
 	for _, header := range headers {
-		p, o := part{}, outcome{id: m.ID}
+		p, o := part{}, outcome{id: m.ID, epoch: m.Epoch}
+		if m.version >= 2 {
+			o.epoch--
+		}
 		_, err := fmt.Sscanf(string(header.Value), outcomeFormat, &p.log, &p.producerID, &p.first, &o.end, &o.committed)
-		if err == nil && header.Key == outcomeHeader && logs[p.log] {
+		if err != nil || header.Key != outcomeHeader || !logs[p.log] {
+			continue
+		}
+		// Within one epoch, a later decision takes a transaction that has lost its marker for its own.
+		if earlier := h.parts[p]; !earlier.committed || earlier.epoch != o.epoch {
 			h.parts[p] = o
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
 // rewinds is the coordinator's progress with the rewinds of its Dir.
@@ -60,7 +61,7 @@ func (c *Coordinator) resetAfterRestore() error {
 	} else if err != nil {
 		return err
 	}
-	if err := c.resetClients("the directory no longer waits for its remote store, and could not tell the store", len(c.entries) > 0, false); err != nil {
+	if err := c.resetClients("the directory no longer waits for its remote store, and could not tell the store", c.forget, len(c.entries) > 0, false); err != nil {
 		return err
 	}
 	return errors.Join(fsys.Remove(marker), fsys.SyncDir(c.dir.Path()))
@@ -110,12 +111,33 @@ func (c *Coordinator) resetLocked(pending []deletions.Rewind) error {
 	}
 	err := c.abortOpen(pending)
 	if err == nil {
-		err = c.resetClients("acknowledged writes may be lost", true, true)
+		// For the rewind of one partition, the group coordinator removes the members.
+		restored := slices.ContainsFunc(pending, func(r deletions.Rewind) bool { return r.Log == "" })
+		reset := c.endSession
+		if restored || slices.ContainsFunc(pending, rewindsState) {
+			reset = c.forget // raising the epoch would not do: the producer may have reached the next one already
+		}
+		err = c.resetClients("acknowledged writes may be lost", reset, restored, true)
 	}
 	if err == nil {
 		c.rewinds.reset = pending
 	}
 	return err
+}
+
+func rewindsState(r deletions.Rewind) bool { return strings.HasPrefix(r.Log, Topic+"-") }
+
+// endSession makes the producer of an id start again. The id keeps its producer id, by which a copy
+// recognizes the records that it has written.
+func (c *Coordinator) endSession(e *entry) error {
+	if e.Epoch >= lastEpoch {
+		return c.forget(e)
+	}
+	next := newMetadata(e.ID)
+	next.Timeout = e.Timeout
+	next.ProducerID, next.Epoch = e.ProducerID, e.Epoch+1
+	e.sessionEnded = true
+	return c.append(e, next)
 }
 
 // abortOpen decides to abort each open transaction, but writes no marker. It then lists the partitions
@@ -140,7 +162,7 @@ func (c *Coordinator) abortOpen(pending []deletions.Rewind) error {
 	}
 	for _, p := range c.dir.Partitions() {
 		// If the state has lost records, any partition may have a transaction that the state does not know.
-		affects := func(r deletions.Rewind) bool { return r.Log == p.Name || strings.HasPrefix(r.Log, Topic+"-") }
+		affects := func(r deletions.Rewind) bool { return r.Log == p.Name || rewindsState(r) }
 		if p.Topic != Topic && slices.ContainsFunc(fresh, affects) {
 			s.unsettled[TopicPartition{Topic: p.Topic, Partition: p.Partition}] = true
 		}
@@ -150,20 +172,36 @@ func (c *Coordinator) abortOpen(pending []deletions.Rewind) error {
 	return nil
 }
 
-// partition returns a log for records or markers. Opening the log may rewind it, so the check comes second.
-func (c *Coordinator) partition(tp TopicPartition) (*seglog.Log, error) {
+// withPartition calls write with a log that may take records and markers, and that is not truncated meanwhile.
+// Opening the log may rewind it, so the check comes second.
+func (c *Coordinator) withPartition(tp TopicPartition, write func(*seglog.Log) error) error {
 	log, err := c.dir.Partition(tp.Topic, tp.Partition)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(c.unfenced()) > 0:
-		return nil, errRewound
-	case !c.rewinds.any.Load():
-		return log, nil
+	if err != nil {
+		return err
 	}
-	c.rewinds.mu.Lock()
-	defer c.rewinds.mu.Unlock()
-	return log, c.settleLocked(tp)
+	truncations := c.dir.Rewinds(tp.Topic, tp.Partition)
+	truncations.Hold()
+	defer truncations.Release()
+	if len(c.unfenced()) > 0 {
+		return errRewound
+	}
+	if c.rewinds.any.Load() {
+		c.rewinds.mu.Lock()
+		err = c.settleLocked(tp)
+		c.rewinds.mu.Unlock()
+	}
+	if err == nil {
+		err = c.endOrphans(log, tp)
+	}
+	if err != nil {
+		return err
+	}
+	return write(log)
+}
+
+// isDeleted reports whether err is about a partition that does not exist, and whose directory cannot come back.
+func isDeleted(err error) bool {
+	return errors.Is(err, seglog.ErrNoPartition) && !errors.Is(err, partitionlist.ErrLost)
 }
 
 // settleLocked ends the open transactions of an unsettled partition. Otherwise they would hang, or get the
@@ -184,10 +222,14 @@ func (c *Coordinator) settleLocked(tp TopicPartition) error {
 			s.history = &h
 		}
 	}
+	var open []seglog.Transaction
 	if err == nil {
-		err = c.endLost(log, tp, *s.history)
+		open, err = log.Transactions()
 	}
-	if err != nil && !errors.Is(err, seglog.ErrNoPartition) {
+	if err == nil {
+		err = c.endLost(log, tp, *s.history, open)
+	}
+	if err != nil && !isDeleted(err) {
 		return fmt.Errorf("end the transactions that %s has open: %w", tp, err)
 	}
 	if delete(s.unsettled, tp); len(s.unsettled) == 0 {
@@ -197,12 +239,8 @@ func (c *Coordinator) settleLocked(tp TopicPartition) error {
 	return nil
 }
 
-// endLost writes the lost markers of a log, and reports the committed transactions that have lost records.
-func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history) error {
-	open, err := log.Transactions()
-	if err != nil {
-		return err
-	}
+// endLost writes the markers of open transactions, and reports the committed transactions that have lost records.
+func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history, open []seglog.Transaction) error {
 	for _, t := range open {
 		result, known := h.outcomeOf(tp, t)
 		if !known && !h.producers[t.ProducerID] {
@@ -224,7 +262,7 @@ func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history) err
 	var torn []string
 	for _, r := range c.store.Rewinds().Pending(Topic) {
 		for p, o := range h.parts {
-			if r.Log == tp.String() && p.log == r.Log && o.committed && o.end > r.End {
+			if r.Log == tp.String() && !r.Truncated && p.log == r.Log && o.committed && o.end > r.End {
 				torn = append(torn, o.id)
 			}
 		}
@@ -235,12 +273,12 @@ func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history) err
 	return log.SyncLocal(log.Offsets().End)
 }
 
-// resetClients aborts the open transactions, forgets all transactional ids, and optionally removes the members
-// of all groups. Raising the epochs would not do: a producer may have reached the next epoch already.
+// resetClients aborts the open transactions, calls reset for each transactional id, and optionally removes the
+// members of all groups.
 //
 // With `lenient`, an id whose markers cannot be written yet is left to Maintain, so that one offline partition
 // does not stop all producers.
-func (c *Coordinator) resetClients(reason string, members, lenient bool) error {
+func (c *Coordinator) resetClients(reason string, reset func(*entry) error, members, lenient bool) error {
 	ids := 0
 	err := c.each(func(e *entry) error {
 		ids++
@@ -250,7 +288,7 @@ func (c *Coordinator) resetClients(reason string, members, lenient bool) error {
 		}
 		switch {
 		case err == nil:
-			return c.forget(e)
+			return reset(e)
 		case lenient && e.State.prepared():
 			return nil
 		}

@@ -65,9 +65,19 @@ func (c *Coordinator) enter(ctx context.Context, id string, create bool) (*entry
 	return e, nil
 }
 
+// enterSession is enter for the request of a producer that has a session.
+func (c *Coordinator) enterSession(ctx context.Context, s Session) (*entry, error) {
+	e, err := c.enter(ctx, s.ID, false)
+	if err == nil && e.sessionEnded {
+		e.mu.Unlock()
+		return nil, errExpired
+	}
+	return e, err
+}
+
 // as runs do if s holds its id.
 func (c *Coordinator) as(ctx context.Context, s Session, do func(*entry) error) error {
-	e, err := c.enter(ctx, s.ID, false)
+	e, err := c.enterSession(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -92,7 +102,7 @@ func (c *Coordinator) InitProducerID(ctx context.Context, s Session, timeout tim
 	}
 	defer e.mu.Unlock()
 	s.ID = e.ID
-	if s.ProducerID >= 0 && e.exists() {
+	if s.ProducerID >= 0 && e.exists() && !e.sessionEnded {
 		if s == e.renewed { // it missed the answer
 			return s.of(e.Metadata), nil
 		}
@@ -129,6 +139,7 @@ func (c *Coordinator) renew(e *entry, s Session, timeout time.Duration) (err err
 	err = c.write(e, next)
 	if e.heldBy(s.of(next)) { // also if only the sync failed
 		e.renewed = s
+		e.sessionEnded = false
 	}
 	return err
 }
@@ -203,6 +214,9 @@ func (c *Coordinator) add(e *entry, s Session, partitions ...TopicPartition) err
 	if len(added) == 0 {
 		return nil
 	}
+	for _, tp := range added {
+		c.endOrphansBefore(e, tp)
+	}
 	added = append(added, next.Partitions...)
 	slices.SortFunc(added, comparePartitions)
 	next.Partitions, next.version, next.local = slices.Compact(added), s.version(), s.local
@@ -235,29 +249,27 @@ func (c *Coordinator) Produce(ctx context.Context, s Session, tp TopicPartition,
 		if err := c.CheckPartition(tp); err != nil {
 			return err
 		}
-		log, err := c.partition(tp)
-		if err != nil {
-			return err
-		}
-		if err := c.admit(e, s, tp); err != nil {
-			return err
-		}
-		// A log takes any sequence from a producer that it does not know. With V2 every
-		// transaction counts from 0, so a batch that overtook a refused one can be caught.
-		if s.V2 && sequence != 0 && e.written[log] == 0 {
-			all, err := log.Producers()
-			if err != nil {
+		return c.withPartition(tp, func(log *seglog.Log) (err error) {
+			if err := c.admit(e, s, tp); err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(all, func(p seglog.ProducerInfo) bool { return p.ID == s.ProducerID }) {
-				return fmt.Errorf("%w: the first batch in %s has sequence %d", seglog.ErrOutOfOrderSequence, tp, sequence)
+			// A log takes any sequence from a producer that it does not know. With V2 every
+			// transaction counts from 0, so a batch that overtook a refused one can be caught.
+			if s.V2 && sequence != 0 && e.written[log] == 0 {
+				all, err := log.Producers()
+				if err != nil {
+					return err
+				}
+				if !slices.ContainsFunc(all, func(p seglog.ProducerInfo) bool { return p.ID == s.ProducerID }) {
+					return fmt.Errorf("%w: the first batch in %s has sequence %d", seglog.ErrOutOfOrderSequence, tp, sequence)
+				}
 			}
-		}
-		if at, err = write(log); err == nil {
-			e.wrote(log, at.LastOffset+1)
-			e.produced(tp, at)
-		}
-		return err
+			if at, err = write(log); err == nil {
+				e.wrote(log, at.LastOffset+1)
+				e.produced(tp, at)
+			}
+			return err
+		})
 	})
 	return at, err
 }
@@ -269,7 +281,7 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, s Session, group string
 		if err := c.admit(e, s, tp); err != nil {
 			return err
 		}
-		if _, err := c.partition(tp); errors.Is(err, errRewound) { // the store reports a log that does not open
+		if err := c.withPartition(tp, func(*seglog.Log) error { return nil }); errors.Is(err, errRewound) { // the store reports a log that does not open
 			return err
 		}
 		ctx, release := c.remote.Bound(context.WithoutCancel(ctx))

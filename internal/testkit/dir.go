@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/stretchr/testify/require"
 )
 
@@ -57,4 +58,14 @@ func FirstDirty(t TB, l *seglog.Log) int64 {
 func Maintain(d time.Duration) {
 	time.Sleep(d) // takes no real time in a bubble
 	synctest.Wait()
+}
+
+// TruncateUnnoticed truncates a log as a Kafka broker may lose its end: no coordinator learns of it, or of any
+// later rewind in this Dir.
+func TruncateUnnoticed(d *seglog.Dir, l *seglog.Log, offset int64) error {
+	d.OnRewind(func(bool) error { return nil })
+	if err := l.ForceTruncateTo(offset); err != nil {
+		return err
+	}
+	return deletions.WriteRewinds(d.Options().FS, d.Path(), nil)
 }

@@ -2,6 +2,8 @@ package exactlyonce
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -164,6 +166,7 @@ func (s specimen) cut(t *testing.T, dir *seglog.Dir) {
 		log := must(dir.Partition(topic, n))
 		require.NoError(t, log.ForceTruncateTo(log.Offsets().End-1))
 	}
+	require.NoError(t, os.Remove(filepath.Join(dir.Path(), "seglog.rewound"))) // a crash leaves none
 }
 
 func (s specimen) writeEmbedded(t *testing.T, path string) {

@@ -237,7 +237,7 @@ func TestNoCleanShutdownFileBesideAFailedLogThatMayComeBack(t *testing.T) {
 	testkit.AppendEach(t, l, testkit.Many(5, 10)...)
 	disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Name: "*.log", Nth: 1}, syscall.EIO)
 	require.ErrorIs(t, l.Sync(), seglog.ErrFailed)
-	disk.Fail(logtest.Calls{Kind: logtest.SyncDir, Nth: 2}, syscall.EIO) // the first is that of seglog.partitions
+	disk.Fail(logtest.Calls{Kind: logtest.SyncDir, Nth: 1}, syscall.EIO)
 	require.ErrorIs(t, d.DeletePartition("a", 0), syscall.EIO)
 	require.NoError(t, d.Close())
 	_, err = disk.ReadFile("logs/.kafka_cleanshutdown")

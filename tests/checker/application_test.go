@@ -17,6 +17,7 @@ var errDead = errors.New("the process has ended")
 type application struct {
 	senders   []*sender
 	follower  *reader
+	auditor   *reader
 	positions map[partition]read // the follower's last record
 	holds     map[partition]*seglog.Hold
 	teller    *txn.Producer // nil if it must be initialized
@@ -35,6 +36,7 @@ type sender struct {
 
 func newApplication(h *history) application {
 	a := application{follower: h.newReader("follower", true, topics...), positions: map[partition]read{}, holds: map[partition]*seglog.Hold{}}
+	a.auditor = h.newReader(auditor, true, ledger)
 	for _, name := range []string{producer, keyed} {
 		for _, p := range writesTo[name] {
 			a.senders = append(a.senders, &sender{name: name, partition: p, identity: seglog.Producer{ID: 1<<40 + int64(len(a.senders))}})
@@ -51,20 +53,25 @@ func recordFor(w *write) seglog.Record {
 	return r
 }
 
-// resume does what the application does after each start. The follower finds a lost tail by its last leader epoch.
+// resume does what the application does after each start.
 func (m *machine) resume() {
 	m.teller, m.copier, m.tx = nil, nil, nil
 	for _, p := range allPartitions {
 		log, err := m.node.Dir().EnsurePartition(p.topic, p.n)
 		m.must(err)
-		if last, found := m.positions[p]; found {
-			if end := log.EndOffsetForEpoch(last.epoch); end.Epoch >= 0 && end.EndOffset <= last.offset {
-				m.positions[p] = read{offset: end.EndOffset - 1, epoch: end.Epoch}
-			}
-		}
+		m.checkPosition(p, log)
 		if p.topic == plain {
 			m.holds[p], err = log.Hold("reader", max(log.Offsets().Start, min(m.history.trimmed[p], log.Offsets().End)), 0)
 			m.must(err)
+		}
+	}
+}
+
+// checkPosition lets the follower find a lost tail by its last leader epoch.
+func (m *machine) checkPosition(p partition, log *seglog.Log) {
+	if last, found := m.positions[p]; found {
+		if end := log.EndOffsetForEpoch(last.epoch); end.Epoch >= 0 && end.EndOffset <= last.offset {
+			m.positions[p] = read{offset: end.EndOffset - 1, epoch: end.Epoch}
 		}
 	}
 }
@@ -302,6 +309,7 @@ func (m *machine) drain() {
 	m.must(m.process())
 	m.syncAll()
 	m.follow()
+	m.audit()
 }
 
 func (m *machine) syncAll() {

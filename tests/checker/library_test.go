@@ -32,6 +32,7 @@ type machine struct {
 	client     *simstore.Client
 	syncRemote bool
 	storeAway  atomic.Bool
+	alone      bool // the directory is not served, and has no store
 
 	node *embedded.Node
 	// dead is set at the moment of a crash. The process runs on with its old disk, but its answers no longer count.
@@ -42,11 +43,21 @@ type machine struct {
 const dataDir = "data"
 
 func (m *machine) remote() seglog.RemoteOptions {
+	if m.alone {
+		return seglog.RemoteOptions{}
+	}
 	return seglog.RemoteOptions{Store: m.client, Sync: m.syncRemote, Interval: 2 * time.Millisecond, Window: 300 * time.Millisecond, Timeout: *patience, CacheBytes: 1 << 20}
 }
 
-// open starts the application, and restores the directory first if the disk is empty.
+// open starts the application.
 func (m *machine) open() {
+	m.openNode()
+	m.dead.Store(false)
+	m.resume()
+}
+
+// openNode restores the directory first if the disk is empty.
+func (m *machine) openNode() {
 	m.client = m.store.Client()
 	m.client.SetFaults(func(simstore.Request) simstore.Fault {
 		if m.storeAway.Load() {
@@ -54,7 +65,7 @@ func (m *machine) open() {
 		}
 		return simstore.None
 	})
-	if !m.storeAway.Load() {
+	if !m.storeAway.Load() && !m.alone {
 		_, err := seglog.TakeOver(m.t.Context(), m.client, dataDir, seglog.RestoreFromOptions{FS: m.disk, Logger: slog.New(slog.DiscardHandler)})
 		m.must(err)
 	}
@@ -64,16 +75,16 @@ func (m *machine) open() {
 		base.SegmentBytes, base.SegmentIndexBytes, base.FileDeleteDelay = 1500, 4096, time.Millisecond
 		limited, offloaded, keyed := base, base, base
 		limited.RetentionBytes = 1
-		offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
+		if !m.alone {
+			offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
+		}
 		keyed.CleanupPolicy, keyed.MinCleanableDirtyRatio = seglog.CleanupCompact, 0.1
 		o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, tiered: offloaded, compacted: keyed}
-		o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), true, true
+		o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), !m.alone, true
 		o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
 		o.Groups.Partitions, o.Transactions.Partitions = 2, 2
 	})
 	m.must(err)
-	m.dead.Store(false)
-	m.resume()
 }
 
 func (m *machine) must(err error) {
@@ -162,7 +173,7 @@ func (m *machine) operations() []step {
 			return onLog(partition{ledger, 0}, func(l *seglog.Log) error { return errorOf(l.Pack(ctx, nil)) })
 		}),
 	}
-	if m.storeAway.Load() {
+	if m.storeAway.Load() || m.alone {
 		return steps
 	}
 	return append(steps,
@@ -177,7 +188,7 @@ func errorOf[T any](_ T, err error) error { return err }
 
 // faults end with an open node and a working store.
 func (m *machine) faults() []step {
-	return []step{
+	steps := []step{
 		{"power cut", func() {
 			m.powerCut()
 			m.open()
@@ -197,6 +208,12 @@ func (m *machine) faults() []step {
 			m.syncRemote = m.random.IntN(2) == 0
 			m.open()
 		}},
+		{"advance the holds", m.advanceHolds},
+	}
+	if m.alone {
+		return append(steps, m.losses()...)
+	}
+	return append(steps, []step{
 		{"lost disk", func() {
 			m.loseDisk()
 			m.open()
@@ -210,17 +227,22 @@ func (m *machine) faults() []step {
 			m.loseDisk()
 			m.open()
 		}},
-		{"advance the holds", m.advanceHolds},
-	}
+	}...)
 }
 
-// runLibrary runs a seeded schedule, and returns what is wrong.
-func runLibrary(t *testing.T, seed uint64, steps int, plant func(*machine)) *machine {
+func newMachine(t *testing.T, seed uint64, alone bool) *machine {
 	m := &machine{t: t, random: rand.New(rand.NewPCG(seed, 5)), history: newHistory(), found: violations{},
-		disk: crashfs.New(crashfs.Options{}), store: simstore.New(), syncRemote: seed%2 == 0}
+		disk: crashfs.New(crashfs.Options{}), store: simstore.New(), syncRemote: seed%2 == 0, alone: alone}
 	m.application = newApplication(m.history)
 	m.open()
-	m.must(m.node.Dir().Ship(t.Context()))
+	if !alone {
+		m.must(m.node.Dir().Ship(t.Context()))
+	}
+	return m
+}
+
+// run runs a seeded schedule, and notes what is wrong.
+func (m *machine) run(steps int, plant func(*machine)) *machine {
 	plant(m)
 	for range steps {
 		operation := oneOf(m.random, m.operations()...)
@@ -230,7 +252,7 @@ func runLibrary(t *testing.T, seed uint64, steps int, plant func(*machine)) *mac
 		m.steps = append(m.steps, fault.name)
 		fault.run()
 	}
-	m.finish(t.Context())
+	m.finish(m.t.Context())
 	m.history.check(m.found)
 	return m
 }
@@ -242,6 +264,9 @@ func (m *machine) finish(ctx context.Context) {
 	m.history.addSnapshot(final)
 	m.history.checkCopied(m.found, final, ledger)
 	m.must(m.node.Close())
+	if m.alone {
+		return
+	}
 
 	disk := crashfs.New(crashfs.Options{})
 	m.must(errorOf(seglog.RestoreFrom(ctx, m.store.Client(), dataDir, seglog.RestoreFromOptions{FS: disk})))
@@ -257,7 +282,7 @@ func TestTheLibraryKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
 	for seed := range uint64(effort.Size(1, effort.Long(10, 2000/steps))) {
 		t.Run(fmt.Sprint("seed=", *firstSeed+seed), func(t *testing.T) {
 			t.Parallel()
-			m := runLibrary(t, *firstSeed+seed, steps, func(*machine) {})
+			m := newMachine(t, *firstSeed+seed, false).run(steps, func(*machine) {})
 			require.Empty(t, m.found.String(), "after %q", m.steps)
 			t.Log(m.history)
 		})
@@ -265,7 +290,7 @@ func TestTheLibraryKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
 }
 
 func TestTheCheckerNoticesADiskThatIgnoresSyncs(t *testing.T) {
-	m := runLibrary(t, 1, 0, func(m *machine) {
+	m := newMachine(t, 1, false).run(0, func(m *machine) {
 		m.must(m.node.Close())
 		disk, store := m.disk.Kill(), m.store.Clone()
 		m.open()

@@ -153,7 +153,15 @@ func newProducersModel(t *rapid.T, root string, remote *testkit.Remote) *produce
 	}
 	m.open(t)
 	m.begin()
+	m.chooseEpochs(t)
 	return m
+}
+
+// chooseEpochs keeps the log from beginning epochs by itself, which Kafka's does not do. tests/rewind has those.
+func (m *producersModel) chooseEpochs(t *rapid.T) {
+	if !m.opts.Replicated {
+		require.NoError(t, m.log.SetLeaderEpoch(m.leader))
+	}
 }
 
 func (m *producersModel) open(t *rapid.T) {
@@ -684,6 +692,9 @@ func (m *producersModel) Reopen(t *rapid.T) {
 		if n := len(m.epochs); n > 0 {
 			m.leader = m.epochs[n-1].epoch
 		}
+	}
+	if lost == "state" {
+		m.chooseEpochs(t)
 	}
 	m.begin()
 	m.reloaded(t)

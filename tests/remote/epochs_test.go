@@ -95,7 +95,7 @@ func TestTakeOversNeedNoClockToPassTheirEpochs(t *testing.T) {
 			w = w.other()
 			w.change = func(o *seglog.DirOptions) { o.Remote = seglog.RemoteOptions{} }
 			require.NoError(t, w.takeOver())
-			require.Equal(t, want, w.log("orders", 0).LeaderEpoch())
+			require.Equal(t, want+1, w.log("orders", 0).LeaderEpoch(), "the restore has recovered it")
 			require.Equal(t, want, w.log("new", 0).LeaderEpoch())
 		}
 	})

@@ -359,7 +359,7 @@ func TestARewindUnderRunningClients(t *testing.T) {
 			require.NoError(t, backup.Rewind(b.disk.FS(), b.Path()+"/debit-0", 5))
 		}
 		b.add(8)
-		require.EqualValues(t, backup.EpochsPerClaim, b.log("debit", 0).LeaderEpoch())
+		require.EqualValues(t, 1+backup.EpochsPerClaim, b.log("debit", 0).LeaderEpoch())
 		require.EqualValues(t, -1, b.offset("pending"))
 		require.NoError(t, b.node.Groups().EndTransaction(t.Context(), "pending", direct, seglog.Commit, 0))
 		require.EqualValues(t, 5, b.offset("pending"))

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -26,14 +28,29 @@ func KeptFor(fsys vfs.FS, root string) ([]checkpoint.OffsetEntry, error) {
 	for i, path := range lists {
 		lists[i] = missingOf(path)
 	}
-	return checkpoint.MissingOrEmpty(fsys, root, lists...)
+	return missingPartitions(fsys, root, lists...)
+}
+
+// missingPartitions also uses seglog.partitions, because the checkpoints lack the newest partitions.
+func missingPartitions(fsys vfs.FS, root string, lists ...string) ([]checkpoint.OffsetEntry, error) {
+	list, err := partitionlist.Read(fsys, root)
+	if err != nil {
+		return nil, err
+	}
+	var expected []checkpoint.OffsetEntry
+	for _, name := range list.Names() {
+		if dir, err := layout.ParseDir(name); err == nil && list.Get(name).Exists() {
+			expected = append(expected, checkpoint.OffsetEntry{Topic: dir.Topic, Partition: dir.Partition})
+		}
+	}
+	return checkpoint.MissingOrEmpty(fsys, root, expected, lists...)
 }
 
 // unneeded returns the journal files from which no missing partition can need records. For each of the
 // others, it stores the list of those partitions.
 func unneeded(fsys vfs.FS, root string, files []string) (paths []string, err error) {
 	for _, path := range files {
-		missing, err := checkpoint.MissingOrEmpty(fsys, root, missingOf(path))
+		missing, err := missingPartitions(fsys, root, missingOf(path))
 		if err != nil {
 			return nil, err
 		}

@@ -14,19 +14,20 @@ import (
 // checkpoints list them, or the files `others` of the same format do. It returns the first line of each,
 // and ignores files that do not exist and lines that are damaged.
 func MissingPartitions(fsys vfs.FS, root string, others ...string) ([]OffsetEntry, error) {
-	return missingPartitions(fsys, root, others, func(string) bool { return false })
+	return missingPartitions(fsys, root, nil, others, func(string) bool { return false })
 }
 
 // MissingOrEmpty is like MissingPartitions, and also returns the partitions whose directory has no file, as
-// the mount point of a disk that is not mounted. It lists every partition's directory.
-func MissingOrEmpty(fsys vfs.FS, root string, others ...string) ([]OffsetEntry, error) {
-	return missingPartitions(fsys, root, others, func(name string) bool {
+// the mount point of a disk that is not mounted. It lists every partition's directory. The argument
+// `expected` has more partitions to look for.
+func MissingOrEmpty(fsys vfs.FS, root string, expected []OffsetEntry, others ...string) ([]OffsetEntry, error) {
+	return missingPartitions(fsys, root, expected, others, func(name string) bool {
 		entries, err := fsys.ReadDir(filepath.Join(root, name))
 		return errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() })
 	})
 }
 
-func missingPartitions(fsys vfs.FS, root string, others []string, isEmpty func(name string) bool) (missing []OffsetEntry, err error) {
+func missingPartitions(fsys vfs.FS, root string, expected []OffsetEntry, others []string, isEmpty func(name string) bool) (missing []OffsetEntry, err error) {
 	var listed []OffsetEntry
 	for _, path := range append([]string{filepath.Join(root, layout.HighWatermarkName), filepath.Join(root, layout.RecoveryPointName)}, others...) {
 		lines, _, err := ReadOffsets(fsys, path)
@@ -35,6 +36,7 @@ func missingPartitions(fsys vfs.FS, root string, others []string, isEmpty func(n
 		}
 		listed = append(listed, lines...)
 	}
+	listed = append(listed, expected...)
 	if len(listed) == 0 {
 		return nil, nil
 	}

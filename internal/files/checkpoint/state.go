@@ -26,6 +26,7 @@ const (
 	keyTruncatedTo    = "truncated-to"
 	keyCleanCRC       = "clean-crc"
 	keyManifest       = "manifest"
+	keyEpochs         = "epochs"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -47,7 +48,7 @@ const (
 // earlier lines, so that a torn file is never trusted:
 //
 //	0
-//	13
+//	14
 //	log-start-offset 0
 //	recovery-point 41022
 //	producers 1                     only if there ever were any
@@ -59,6 +60,7 @@ const (
 //	truncations 1                   only if the log was truncated
 //	truncated-to 40000              only if the last truncation kept some offsets
 //	manifest 3                      only if the last writer kept a manifest
+//	epochs 1                        who chooses the leader epochs, if that is known
 //	durable-end-offset 41022
 //	clean-end-offset 41022
 //	clean-segment 0
@@ -103,12 +105,24 @@ type State struct {
 	// Manifest is the number of a change that seglog.manifest has on disk. A release before 0.5.0 drops the
 	// key, which shows that the manifest is outdated.
 	Manifest int64
+	// Epochs says who chooses the leader epochs. A release before 0.6.0 drops the key.
+	Epochs EpochOwner
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
 	// Sequence numbers the changes of the state. StateFiles sets it.
 	Sequence int64
 }
+
+// EpochOwner says who chooses the leader epochs of a log. 0 means that it is not recorded.
+type EpochOwner int64
+
+// These numbers are written to disk and never change.
+const (
+	EpochsByLog     EpochOwner = 1 // the log begins an epoch whenever it may use offsets again
+	EpochsByProgram EpochOwner = 2
+	EpochsBySource  EpochOwner = 3 // the last batch was copied from another log, with its epoch
+)
 
 // A CleanClose records where the log ended when it was closed. The next write invalidates it.
 // Such a write is detected because it changes the size of the segment.
@@ -168,7 +182,7 @@ func ParseState(data []byte) (State, error) {
 func knownStateKey(key string) bool {
 	switch key {
 	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked,
-		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyDurableEnd,
+		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -199,6 +213,7 @@ func stateOf(values map[string]int64) (State, error) {
 		Truncations:    values[keyTruncations],
 		TruncatedTo:    values[keyTruncatedTo],
 		Manifest:       values[keyManifest],
+		Epochs:         EpochOwner(values[keyEpochs]),
 		Sequence:       values[keySequence],
 	}
 	end, hasEnd := values[keyCleanEndOffset]
@@ -257,6 +272,7 @@ func AppendState(dst []byte, s State) []byte {
 	addUnlessZero(keyTruncatedTo, s.TruncatedTo)
 	addUnlessZero(keyJoined, s.Joined)
 	addUnlessZero(keyPacked, s.Packed)
+	addUnlessZero(keyEpochs, int64(s.Epochs))
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
@@ -273,6 +289,10 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	if padding < 0 && s.Clean != nil && s.Clean.LastCRC != 0 {
 		s.Clean = &CleanClose{EndOffset: s.Clean.EndOffset, Segment: s.Clean.Segment, Size: s.Clean.Size}
+		return AppendState(dst, s)
+	}
+	if padding < 0 && s.Epochs != 0 {
+		s.Epochs = 0
 		return AppendState(dst, s)
 	}
 	lines[len(lines)-1].value = strings.Repeat(".", padding)

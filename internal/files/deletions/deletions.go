@@ -6,7 +6,6 @@ package deletions
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,7 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -296,41 +294,3 @@ func format(notes map[Partition]note) []byte {
 }
 
 func (l *List) now() *Moment { return &Moment{max(1, time.Now().UnixMilli()), l.Ends()} }
-
-// Rewind is an entry of docs/reference/format/rewound.md: the log, or without one the directory, may have lost records.
-type Rewind struct {
-	Log    string
-	End    int64
-	Epoch  int32
-	Opened bool
-	Done   []string
-}
-
-// Is reports whether r and other are the same event.
-func (r Rewind) Is(other Rewind) bool { return r.Log == other.Log && r.Epoch == other.Epoch }
-
-var rewinding sync.Mutex // a repair changes the file while its Dir is open
-
-// ChangeRewinds durably replaces the rewinds of a log directory with the result of edit, and returns that.
-func ChangeRewinds(fsys vfs.FS, dir string, edit func([]Rewind) []Rewind) (all []Rewind, _ error) {
-	rewinding.Lock()
-	defer rewinding.Unlock()
-	path := filepath.Join(dir, layout.RewoundName)
-	data, err := vfs.ReadFile(fsys, path, 1<<30)
-	if list, ok := strings.CutPrefix(string(data), header+"\n"); err == nil && len(data) == 0 {
-		all = []Rewind{{}}
-	} else if !errors.Is(err, fs.ErrNotExist) && (err != nil || !ok || json.Unmarshal([]byte(list), &all) != nil) {
-		return nil, cmp.Or(err, fmt.Errorf("%s is damaged, or not at %s; empty it to go on, and check the offsets of all groups", path, header))
-	}
-	before := fmt.Sprint(all)
-	switch all = edit(all); {
-	case fmt.Sprint(all) == before:
-		return all, nil
-	case len(all) == 0:
-		return nil, errors.Join(fsys.Remove(path), fsys.SyncDir(dir))
-	case len(all) == 1 && all[0].Log == "":
-		return all, vfs.WriteFileAtomic(fsys, path, nil)
-	}
-	data, _ = json.Marshal(all) // cannot fail for this type
-	return all, vfs.WriteFileAtomic(fsys, path, fmt.Appendf(nil, "%s\n%s\n", header, data))
-}

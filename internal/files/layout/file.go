@@ -422,6 +422,7 @@ const (
 	RestoringName        = "seglog.restoring"
 	UnshippedPrefix      = "seglog.unshipped."
 	RewoundName          = "seglog.rewound"
+	RecreatedName        = "seglog.recreated"
 	SyncedName           = "seglog.synced"
 	EpochFloorName       = "seglog.epoch-floor"
 	TiersName            = "seglog.tiers"

@@ -16,8 +16,8 @@ type History struct {
 	ReadOnly   bool
 	Replicated bool
 	Least      int32 // the lowest epoch for new batches
-	// Provisional says that the program has not asked for Least. See WithdrawLeast.
-	Provisional bool
+	// Owner says who chooses the epochs.
+	Owner checkpoint.EpochOwner
 
 	*Cache // nil before Read
 	// Found collects the epochs of the batches that were read while the log was being opened.
@@ -99,19 +99,24 @@ func (h *History) Truncate(end int64) error {
 	return h.Save()
 }
 
-// Advance starts the next epoch at the end of an unreplicated log. If the disk is full, the file is
-// written later; see Unsaved.
-func (h *History) Advance(end int64) error {
-	h.current, h.advanced = h.current+1, true
-	return h.Truncate(end)
+// Advance starts a higher epoch at the end of an unreplicated log. The file is written by Save, or before the
+// epoch's first record; see Unsaved.
+func (h *History) Advance(epoch int32, end int64) error {
+	h.current = epoch
+	h.advanced = true
+	h.unsaved = true
+	_, err := h.Assign(epoch, end)
+	return err
 }
 
-// WithdrawLeast gives up a provisional Least in favour of a lower epoch that the program has chosen. It does
-// nothing if a record has a higher epoch than that one. Begin must follow.
-func (h *History) WithdrawLeast(epoch int32, end int64) {
+// Withdraw gives up an epoch that the log has begun by itself in favour of a lower one that the program has chosen.
+// It does nothing if a record has a higher epoch than that one.
+func (h *History) Withdraw(epoch int32, end int64) {
 	last, _ := h.EpochForOffset(end - 1)
-	if h.Provisional && h.current == h.Least && max(last, 0) <= epoch && epoch < h.Least {
-		h.Least, h.current, h.Provisional = epoch, epoch, false
+	if max(last, 0) <= epoch && epoch < h.current {
+		h.Least = min(h.Least, epoch)
+		h.current = epoch
+		h.unsaved = true
 		h.TruncateFromEnd(end)
 	}
 }

@@ -41,10 +41,15 @@ const (
 	// Discarded is like Deleted, for a partition whose directory was absent and may come back. It lasts
 	// until the name is used again.
 	Discarded State = "discarded"
-	// Gone and Lost are for one-time backups, and last until the name is used again.
+	// Recreated is like Present, for a partition that was created in the place of a lost one.
+	Recreated State = "recreated"
+	// Gone and Lost last until the name is used again.
 	Gone State = "gone" // deleted, and no shipment needs to know that
 	Lost State = "lost" // absent without a deletion, from a directory that does not ship
 )
+
+// ErrLost describes the directory of a partition in the state Lost.
+var ErrLost = errors.New("absent, and was not deleted")
 
 const unlistedWord = "unlisted"
 
@@ -55,7 +60,14 @@ type Entry struct {
 }
 
 // Exists reports whether the log directory should contain the name.
-func (e Entry) Exists() bool { return e.State == Present || e.State == Replaced }
+func (e Entry) Exists() bool {
+	return e.State == Present || e.State == Replaced || e.State == Recreated
+}
+
+// WasDeleted reports whether the last partition of this name was deleted.
+func (e Entry) WasDeleted() bool {
+	return e.State == Deleted || e.State == Discarded || e.State == Gone
+}
 
 // Unshipped reports whether the store may still have a deleted partition of this name.
 func (e Entry) Unshipped() bool {

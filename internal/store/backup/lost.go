@@ -11,8 +11,6 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/leaderepoch"
-	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -120,30 +118,4 @@ func (w *Writer) NoteSync() error {
 		return w.FS.Remove(path)
 	}
 	return err
-}
-
-// Rewind records that the closed log at logPath may have lost acknowledged records and markers, and that it
-// continues at the offset `end`. It is durable and idempotent. Call it under the log's lock, before the files stop
-// showing the loss, and before the log reads its epochs. It does nothing outside a directory that a Dir has used.
-func Rewind(fsys vfs.FS, logPath string, end int64) (err error) {
-	root, name := filepath.Dir(logPath), filepath.Base(logPath)
-	if _, err := fsys.Stat(filepath.Join(root, partitionlist.FileName)); errors.Is(err, fs.ErrNotExist) && len(ShippedTo(fsys, root)) == 0 {
-		return nil
-	}
-	epochs, _ := leaderepoch.ReadFile(fsys, filepath.Join(logPath, layout.LeaderEpochCheckpointName)) // it may be lost too
-	used := append([]leaderepoch.Entry{{}}, epochs...)[len(epochs)].Epoch
-	_, failed := deletions.ChangeRewinds(fsys, root, func(all []deletions.Rewind) []deletions.Rewind {
-		same := func(r deletions.Rewind) bool {
-			return r.Log == name && r.End == end && !r.Opened && r.Epoch-EpochsPerClaim >= used
-		}
-		var floor int32
-		if floor, err = checkpoint.ReadEpochFloor(fsys, root); err == nil && !slices.ContainsFunc(all, same) {
-			floor = cappedEpoch(int64(max(floor, used)) + EpochsPerClaim)
-			if err = checkpoint.WriteEpochFloor(fsys, root, floor); err == nil {
-				return append(all, deletions.Rewind{Log: name, End: end, Epoch: floor})
-			}
-		}
-		return all
-	})
-	return errors.Join(err, failed)
 }

@@ -152,16 +152,17 @@ type File struct {
 // Log is what a restore needs to know of a log besides its files. Start and End are the log start offset and
 // the log end offset. Fields that also exist in checkpoint.State are documented there.
 type Log struct {
-	Start         int64 `json:"start"`
-	End           int64 `json:"end"`
-	HighWatermark int64 `json:"high_watermark"`
-	RecoveryPoint int64 `json:"recovery_point,omitempty"`
-	FirstDirty    int64 `json:"first_dirty,omitempty"`
-	KnownGaps     int64 `json:"known_gaps,omitempty"`
-	Joined        int64 `json:"joined,omitempty"`
-	Packed        int64 `json:"packed,omitempty"`
-	Producers     bool  `json:"producers,omitempty"`
-	LeaderEpoch   int32 `json:"leader_epoch,omitempty"`
+	Start         int64                 `json:"start"`
+	End           int64                 `json:"end"`
+	HighWatermark int64                 `json:"high_watermark"`
+	RecoveryPoint int64                 `json:"recovery_point,omitempty"`
+	FirstDirty    int64                 `json:"first_dirty,omitempty"`
+	KnownGaps     int64                 `json:"known_gaps,omitempty"`
+	Joined        int64                 `json:"joined,omitempty"`
+	Packed        int64                 `json:"packed,omitempty"`
+	Producers     bool                  `json:"producers,omitempty"`
+	LeaderEpoch   int32                 `json:"leader_epoch,omitempty"`
+	Epochs        checkpoint.EpochOwner `json:"epochs,omitempty"`
 	// LocalStart is 0, or the offset below which the records are only in remote segments.
 	LocalStart int64 `json:"local_start,omitempty"`
 	// Truncations is checkpoint.State.Truncations.
@@ -183,6 +184,7 @@ func (l *Log) State() checkpoint.State {
 	return checkpoint.State{
 		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
 		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
+		Epochs: l.Epochs,
 	}
 }
 

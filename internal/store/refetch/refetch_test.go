@@ -234,7 +234,9 @@ func TestWhenAFetchRewindsTheLog(t *testing.T) {
 				if dryRun || c.at == 0 {
 					require.Empty(t, rewinds)
 				} else {
-					require.Equal(t, []deletions.Rewind{{Log: "a-0", End: c.at, Epoch: backup.EpochsPerClaim}}, rewinds)
+					require.Len(t, rewinds, 1)
+					want := deletions.Rewind{Log: "a-0", End: c.at, Epoch: backup.EpochsPerClaim, ID: rewinds[0].ID, Time: rewinds[0].Time}
+					require.Equal(t, want, rewinds[0])
 				}
 			}
 		})

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // List has the rewinds of a Dir. It is safe for concurrent use.
@@ -18,9 +20,14 @@ type List struct {
 	// Watchers has a func() for each running coordinator, which acts on its pending rewinds.
 	Watchers sync.Map
 
+	opened int64 // in milliseconds
+
 	mu    sync.Mutex // orders the changes of known
 	known atomic.Pointer[[]deletions.Rewind]
 }
+
+// New returns the list of a Dir. Call Load next.
+func New(dir *seglog.Dir) *List { return &List{Dir: dir, opened: time.Now().UnixMilli()} }
 
 // Load makes the stored rewinds pending.
 func (l *List) Load() error {
@@ -32,9 +39,23 @@ func (l *List) change(edit func([]deletions.Rewind) []deletions.Rewind) error {
 	defer l.mu.Unlock()
 	all, err := deletions.ChangeRewinds(l.Dir.TopicOptions(brokermeta.OffsetsTopic).FS, l.Dir.Path(), edit)
 	if err == nil {
+		all = slices.DeleteFunc(all, l.isRunning)
 		l.known.Store(&all)
 	}
 	return err
+}
+
+// isRunning reports whether r is a truncation that has yet to remove its records. It calls Changed afterwards.
+func (l *List) isRunning(r deletions.Rewind) bool {
+	name, _ := layout.ParseDir(r.Log)
+	return l.Dir.Rewinds(name.Topic, name.Partition).Running(r.ID)
+}
+
+// Spares reports whether r leaves alone a position that was stored at the given time, in milliseconds. A Kafka broker
+// ignores rewinds, so a group may have moved on under it before the coordinators were opened.
+func (l *List) Spares(r deletions.Rewind, stored int64) bool {
+	return 0 < r.Time && r.Time < stored && stored < l.opened &&
+		brokermeta.HadBroker(l.Dir.TopicOptions(brokermeta.OffsetsTopic).FS, l.Dir.Path())
 }
 
 // Changed is the function for Dir.OnRewind.

@@ -164,3 +164,21 @@ func TestTheConsoleOffersOnlyTheChangesThatItsUserMayMake(t *testing.T) {
 	}
 	require.Contains(t, admin.get("/groups/billing"), "Lag 1 ")
 }
+
+func TestThePreviewOfAResetDoesNotApplyToATopicThatWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	b := startConsole(t, "serve", t.TempDir(), "--topic", "orders,other")
+	orders := b.broker() + "/orders"
+	appendLines(t, orders, "a", "b")
+	succeeds(t, "offsets", "set", b.broker(), "billing", "other", "0", "--offset", "0")
+	action, fields := b.formOn("/groups/billing?reset=latest&topic=orders")
+	appendLines(t, orders, "c")
+	b.page(http.StatusSeeOther, action, fields)
+	require.Contains(t, b.get("/groups/billing"), "orders-0 2 ")
+
+	succeeds(t, "topics", "delete", b.broker(), "orders", "--yes")
+	succeeds(t, "topics", "create", orders)
+	appendLines(t, orders, "x", "y", "z")
+	require.Contains(t, b.page(http.StatusConflict, action, fields), "deleted and created again")
+	require.NotContains(t, b.get("/groups/billing"), "orders-0 2 ")
+}

@@ -15,12 +15,13 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/cluster/mirror"
+	"github.com/seglog/seglog/internal/testkit"
 )
 
 // loseMarker removes the marker of the copy's last transaction from partition 0 of a topic.
 func (s side) loseMarker(topic string) {
 	log := s.log(topic, 0)
-	assert.NoError(s.t, log.ForceTruncateTo(log.Offsets().End-1))
+	assert.NoError(s.t, testkit.TruncateUnnoticed(s.Dir(), log, log.Offsets().End-1))
 }
 
 func TestCopyWritesACommitMarkerThatTheTargetHasLost(t *testing.T) {

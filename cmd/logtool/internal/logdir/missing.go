@@ -52,13 +52,13 @@ func (d *Dir) listedButAbsent() (missing []layout.Dir) {
 		return nil
 	}
 	list, _ := partitionlist.Read(d.App.FS, d.Path) // a list that cannot be read is empty
-	for _, name := range list.Names() {
+	for _, name := range append(list.Names(), list.Names(partitionlist.Lost)...) {
 		p, err := layout.ParseDir(name)
-		if err != nil || !list.Get(name).Exists() || len(missing) == maxMissing {
+		if err != nil || list.Get(name).WasDeleted() || len(missing) == maxMissing {
 			continue
 		}
 		path := filepath.Join(d.Path, name)
-		if _, err := d.App.FS.Stat(path); errors.Is(err, fs.ErrNotExist) && isExpected(d.App, path) {
+		if _, err := d.App.FS.Stat(path); errors.Is(err, fs.ErrNotExist) && (list.Get(name).State == partitionlist.Lost || isExpected(d.App, path)) {
 			missing = append(missing, layout.Dir{Topic: p.Topic, Partition: p.Partition})
 		}
 	}

@@ -35,6 +35,7 @@ func (r *request) emptyPage() (*response, error) {
 	type row struct {
 		P       *browse.Partition
 		Records browse.Count
+		Origin  string
 	}
 	var rows []row
 	behind, groups := map[string]bool{}, r.groupPins()
@@ -43,8 +44,9 @@ func (r *request) emptyPage() (*response, error) {
 			rows = append(rows, row{P: p})
 			continue
 		}
-		rows = append(rows, row{p, r.counting.Count(p, p.Start)})
-		for _, pin := range groups[offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}] {
+		tp := offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+		rows = append(rows, row{p, r.counting.Count(p, p.Start), r.origin(tp, p.Stable)})
+		for _, pin := range groups[tp] {
 			if r.counting.Count(p, pin.Offset).N > 0 {
 				behind[pin.Text] = true
 			}

@@ -31,7 +31,21 @@ func (r *request) chosen() (func(offsetslog.TopicPartition) bool, error) {
 	}, err
 }
 
-// postedOffsets returns the offsets of a preview.
+// origin returns a word that changes when the records below an offset are replaced: when the topic is created
+// again, or the partition is rewound.
+func (r *request) origin(tp offsetslog.TopicPartition, offset int64) string {
+	p := r.partitionOf(tp)
+	if p == nil || r.live == nil {
+		return "unknown"
+	}
+	log, err := r.live.Dir.Partition(tp.Topic, tp.Partition)
+	if err != nil {
+		return "unknown"
+	}
+	return fmt.Sprintf("%s/%d", p.Incarnation(r.run), log.LeaderEpochAt(offset-1))
+}
+
+// postedOffsets returns the offsets of a preview. It refuses one that is followed by an origin which has changed.
 func (r *request) postedOffsets() (map[offsetslog.TopicPartition]int64, error) {
 	all := map[offsetslog.TopicPartition]int64{}
 	for _, text := range r.http.PostForm["offset"] {
@@ -39,6 +53,9 @@ func (r *request) postedOffsets() (map[offsetslog.TopicPartition]int64, error) {
 		var offset int64
 		if _, err := fmt.Sscan(text, &tp.Topic, &tp.Partition, &offset); err != nil {
 			return nil, app.UsageErrorf("the offset is %.300q, want TOPIC PARTITION OFFSET", text)
+		}
+		if words := strings.Fields(text); len(words) > 3 && words[3] != r.origin(tp, offset) {
+			return nil, fmt.Errorf("%w: %.300s has lost records, or was deleted and created again", errOutdated, tp.String())
 		}
 		all[tp] = offset
 	}
@@ -49,6 +66,7 @@ func (r *request) postedOffsets() (map[offsetslog.TopicPartition]int64, error) {
 type resetRow struct {
 	offsetslog.ResetRow
 	Unread browse.Count
+	Origin string
 }
 
 func (r *request) previewReset(g *group) (rows []resetRow, err error) {
@@ -83,7 +101,7 @@ func (r *request) previewReset(g *group) (rows []resetRow, err error) {
 		if p := r.partitionOf(row.Before.TopicPartition); p != nil && row.Err == nil && !g.Share {
 			lag = r.counting.Count(p, row.Offset)
 		}
-		rows = append(rows, resetRow{row, lag})
+		rows = append(rows, resetRow{row, lag, r.origin(row.Before.TopicPartition, row.Offset)})
 	}
 	return rows, err
 }

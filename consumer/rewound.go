@@ -1,0 +1,57 @@
+package consumer
+
+import (
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// This file keeps positions and commits valid when a partition of the Dir loses its end.
+
+// rewoundSince returns the lowest offset to which a partition was rewound after the mark, or rewound.Never.
+func (c *Consumer) rewoundSince(tp offsetslog.TopicPartition, m rewound.Mark) int64 {
+	if m == rewound.Now() {
+		return rewound.Never
+	}
+	return c.dir.Rewinds(tp.Topic, tp.Partition).Since(m)
+}
+
+// followRewinds applies the rewinds since the last read. It reports whether there was one; the caller must then
+// drop what it has read. The caller holds turn.
+func (c *Consumer) followRewinds(f *fetched, log *seglog.Log) (found bool, err error) {
+	p, now := f.p, rewound.Now()
+	end := c.rewoundSince(p.TopicPartition, f.checked)
+	if end == rewound.Never {
+		return false, nil
+	}
+	p.reader.close()
+	if end < f.from.position {
+		if err := c.rewind(p, f.seeks, log, f.from.position, max(end, log.Offsets().Start)); err != nil {
+			return true, err
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p.checked = max(p.checked, now)
+	c.wakeUp()
+	return true, nil
+}
+
+// current returns the commit of o, lowered if the partition was rewound since its position was read.
+func (c *Consumer) current(o numbered) offsetslog.Commit {
+	commit := o.Commit
+	if end := c.rewoundSince(o.TopicPartition, o.checked); end < o.Offset {
+		commit.Offset = end
+		commit.LeaderEpoch = -1
+		commit.RewoundFrom = o.Offset
+	}
+	return commit
+}
+
+// hasReported reports whether Events.Reset was called for the rewind that has lowered a committed offset.
+func (c *Consumer) hasReported(f offsetslog.Fetched) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	to, found := c.mu.reported[f.TopicPartition]
+	return found && to == f.Offset
+}

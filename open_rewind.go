@@ -1,0 +1,89 @@
+package seglog
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file has the losses that an open finds, or that a repair has recorded in the log's directory.
+
+// rewindIfEmptied records a rewind if a log without segments may have had records from the offset `base` on. The
+// result `recreated` says that the log existed before, and has lost its state too.
+func (l *Log) rewindIfEmptied(base int64, crashed bool) (recreated bool, err error) {
+	f := l.files
+	existed := f.Existed || l.owner != nil && l.owner.wasLost()
+	if l.owner == nil && f.Root() != "" && !f.Ships {
+		list, err := partitionlist.Read(f.FS, f.Root())
+		if err != nil {
+			return false, err
+		}
+		listed := list.Get(filepath.Base(f.Path))
+		existed = listed.Exists() || listed.State == partitionlist.Lost
+	}
+	// A log has a state only after its first segment. Only a full truncation removes all segments.
+	recreated = existed && !f.HasOwnState()
+	truncating := f.State.Truncations > 0 && f.State.DurableEnd <= f.State.LogStartOffset
+	if !recreated && (!crashed || !f.HasOwnState() || truncating) {
+		return false, nil
+	}
+	l.recovery.Rewound = true
+	if err := backup.Rewind(f.FS, f.Path, base); err != nil || !recreated {
+		return false, err
+	}
+	return true, vfs.MakeEmpty(f.FS, filepath.Join(f.Path, layout.RecreatedName))
+}
+
+// applyRewinds acts on the rewinds in the log's own directory: it passes them to the log directory, and puts the open
+// transactions in doubt. After a rewind or a crash it begins a leader epoch.
+func (l *Log) applyRewinds(crashed bool) error {
+	all, err := l.readRewinds()
+	if err != nil {
+		return err
+	}
+	var epoch int32
+	var doubtBelow int64
+	for _, r := range all {
+		epoch = max(epoch, r.Epoch)
+		doubtBelow = max(doubtBelow, min(r.End, l.end.Load()))
+		if r.Log == deletions.ThisLog && !r.Opened && l.files.Root() != "" {
+			if err := l.unlessFullAndUnused(l.addRewind(r)); err != nil {
+				return err
+			}
+		}
+	}
+	if crashed || l.epochs.Current() < epoch {
+		err = l.beginEpoch(epoch)
+	}
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	if err := l.epochs.Save(); err != nil {
+		return err
+	}
+	// A replica gets its markers from the leader, and the group coordinator must be able to lower pending offsets.
+	if l.opts.Replicated || strings.HasPrefix(filepath.Base(l.files.Path), brokermeta.OffsetsTopic+"-") {
+		doubtBelow = 0
+	}
+	return l.limitDoubtLocked(doubtBelow)
+}
+
+// readRewinds reads the log's seglog.rewound. A damaged one counts as a rewind to the log end.
+func (l *Log) readRewinds() ([]deletions.Rewind, error) {
+	fsys, path := l.opts.FS, l.files.Path
+	all, err := deletions.ReadRewinds(fsys, path)
+	if !errors.Is(err, deletions.ErrRewindsDamaged) {
+		return all, err
+	}
+	if err := backup.RewindInLog(fsys, path, path, l.end.Load()); err != nil {
+		return nil, err
+	}
+	return deletions.ReadRewinds(fsys, path)
+}

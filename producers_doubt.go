@@ -1,0 +1,42 @@
+package seglog
+
+import (
+	"fmt"
+
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// A transaction that was open when the log lost records is in doubt: it may have ended, and lost its marker. If its
+// producer could go on, the marker of the next transaction would decide both. A coordinator ends such a transaction
+// by itself. A program that runs transactions on the Log must do so.
+
+// checkDoubtLocked refuses the records of a producer whose transaction is in doubt.
+func (l *Log) checkDoubtLocked(b record.Batch) error {
+	if l.producers.doubtBelow == 0 || b.IsControl() {
+		return nil
+	}
+	p, known := l.producers.Producer(b.ProducerID())
+	if first := p.CurrentTxnFirstOffset; known && 0 <= first && first < l.producers.doubtBelow {
+		return fmt.Errorf("producer %d: %w since offset %d, and the log may have lost its marker or its records; end it first",
+			b.ProducerID(), ErrInvalidTxnState, first)
+	}
+	return nil
+}
+
+// limitDoubtLocked sets the offset below which open transactions are in doubt. The log's seglog.rewound keeps it,
+// and is removed if there is no such transaction.
+func (l *Log) limitDoubtLocked(below int64) error {
+	var kept []deletions.Rewind
+	l.producers.doubtBelow = 0
+	if l.firstUnstableLocked() < below {
+		l.producers.doubtBelow = below
+		kept = []deletions.Rewind{{Log: deletions.ThisLog, End: below, Opened: true}}
+	}
+	_, err := deletions.ChangeRewinds(l.opts.FS, l.files.Path, func([]deletions.Rewind) []deletions.Rewind { return kept })
+	if vfs.IsNoSpace(err) { // the next open would apply the old entries again
+		return vfs.RemoveDurably(l.opts.FS, deletions.RewindsPath(l.files.Path))
+	}
+	return err
+}

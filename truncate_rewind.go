@@ -1,0 +1,111 @@
+package seglog
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// This file tells readers and coordinators of a truncation.
+
+// excludeCoordinators keeps the coordinators from appending to the log. The returned function ends that, and waits
+// until they have acted on a truncation. The caller holds no lock of the log.
+func (l *Log) excludeCoordinators() (done func()) {
+	if l.owner == nil {
+		return func() {}
+	}
+	l.owner.tracker().Lock()
+	return func() {
+		l.owner.tracker().Unlock()
+		_ = l.owner.announceRewinds(true) // rewindLocked has returned any error
+	}
+}
+
+// rewindLocked calls cut, which makes the log end at offset. It stores the rewind first, so that no crash hides it.
+// The argument `fully` says that the records below offset go too.
+func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
+	r := deletions.NewRewind(offset)
+	reusesOffsets := offset < l.end.Load()
+	if l.owner != nil {
+		l.owner.tracker().Begin(r.ID)
+		defer l.owner.tracker().End()
+	}
+	if err := l.storeTruncationLocked(r, fully); err != nil {
+		return err
+	}
+	err := cut()
+	if err == nil && reusesOffsets {
+		err = l.beginEpoch(0)
+	}
+	if err == nil && offset < l.producers.doubtBelow {
+		err = l.limitDoubtLocked(offset)
+	}
+	if l.owner != nil {
+		err = errors.Join(err, l.owner.truncated(offset))
+	}
+	if err != nil {
+		return l.failLocked(err)
+	}
+	return nil
+}
+
+// storeTruncationLocked stores r, unless no group and no transaction can depend on the records that go.
+func (l *Log) storeTruncationLocked(r deletions.Rewind, fully bool) error {
+	if used, err := l.hasCoordinators(); err != nil || !used {
+		return err
+	}
+	losesOpen := fully && l.firstUnstableLocked() < l.end.Load()
+	if !losesOpen && !l.cutsTransactionsLocked(r.End) {
+		if r.End >= l.HighWatermark() {
+			return nil
+		}
+		r.Done = []string{brokermeta.TransactionsTopic}
+	}
+	r.Truncated = true
+	r.Opened = true
+	return l.addRewind(r)
+}
+
+func (l *Log) addRewind(r deletions.Rewind) error {
+	err := l.files.AddRewind(r)
+	if vfs.IsNoSpace(err) && l.owner != nil && l.owner.drawOnReserve(err) {
+		return l.files.AddRewind(r)
+	}
+	return err
+}
+
+func (l *Log) hasCoordinators() (bool, error) {
+	if l.owner != nil {
+		return l.owner.hasCoordinators(), nil
+	}
+	return l.files.HasCoordinators()
+}
+
+// cutsTransactionsLocked reports whether a transaction may lose a record, a marker or its state if the records
+// from offset on are removed.
+func (l *Log) cutsTransactionsLocked(offset int64) (found bool) {
+	switch {
+	case strings.HasPrefix(filepath.Base(l.files.Path), brokermeta.TransactionsTopic+"-"):
+		return true
+	case !l.producers.any:
+		return false
+	case offset < l.view.Load().local: // the offloaded segments go too
+		return true
+	}
+	for s := range l.set().From(offset) {
+		if l.acquireHere(s) != nil {
+			return true
+		}
+		err := s.Headers(func(h record.Summary) { found = found || h.LastOffset >= offset && h.Transactional })
+		s.Release()
+		if found || err != nil {
+			return true
+		}
+	}
+	return false
+}
