@@ -241,6 +241,13 @@ const (
 	ReadLogEnd
 )
 
+func (i Isolation) check() error {
+	if i < ReadUncommitted || i > ReadLogEnd {
+		return &OptionError{Field: "Isolation", Value: i.String(), Want: "ReadUncommitted, ReadCommitted or ReadLogEnd"}
+	}
+	return nil
+}
+
 func (i Isolation) String() string {
 	switch i {
 	case ReadUncommitted:

@@ -63,14 +63,12 @@ func (l *Log) seekLocal(seek segmentSeek, c *segment.Scanner, offset int64) erro
 	var passed *segment.Segment // the last segment that had nothing at or above offset
 	for {
 		set := l.set()
-		s := set.Floor(offset)
+		s, next := set.FloorAndNext(offset)
 		if passed != nil && !set.Replaced(passed) {
-			s = set.After(passed.Base())
-		} else if s == nil {
-			s = set.First()
-		}
-		if s == nil {
-			return io.EOF
+			if s = set.After(passed.Base()); s == nil {
+				return io.EOF
+			}
+			next = set.After(s.Base())
 		}
 		if err := l.acquire(s); err != nil {
 			return err
@@ -78,7 +76,7 @@ func (l *Log) seekLocal(seek segmentSeek, c *segment.Scanner, offset int64) erro
 		if c.Trace != nil {
 			c.Trace.Segment(s.Name(), s.Base(), record.NoTimestamp)
 		}
-		err := seek(s, c, offset, l.boundOf(set, s))
+		err := seek(s, c, offset, l.boundBefore(next))
 		if err == nil || errors.Is(err, io.EOF) {
 			err = l.checkFound(c, offset, err)
 		}
@@ -90,7 +88,7 @@ func (l *Log) seekLocal(seek segmentSeek, c *segment.Scanner, offset int64) erro
 			return err
 		}
 		switch {
-		case set.After(s.Base()) != nil:
+		case next != nil:
 			passed = s
 		case l.set() == set:
 			return io.EOF
@@ -103,7 +101,12 @@ func (l *Log) boundOf(set *segmentset.Set, s *segment.Segment) segment.Bound {
 	if f := tier.FileOf(s); f != nil {
 		return segment.Bound{Upper: f.Next, Sealed: true}
 	}
-	if next := set.After(s.Base()); next != nil {
+	return l.boundBefore(set.After(s.Base()))
+}
+
+// boundBefore returns the bound of the local segment before next, or of the active one if next is nil.
+func (l *Log) boundBefore(next *segment.Segment) segment.Bound {
+	if next != nil {
 		return segment.Bound{Upper: next.Base(), Sealed: true}
 	}
 	return segment.Bound{Upper: l.end.Load()}
@@ -347,6 +350,9 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 }
 
 func (l *Log) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (res ReadResult, err error) {
+	if err := opts.Isolation.check(); err != nil {
+		return res, err
+	}
 	if opts.Isolation == ReadCommitted {
 		if _, err := l.LastStableOffset(); err != nil { // makes a read-only log load its producers
 			return res, err

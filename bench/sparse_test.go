@@ -4,7 +4,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/record"
@@ -18,32 +20,52 @@ func BenchmarkSparseIndex(b *testing.B) {
 	l := open(b, dir, seglog.Options{LookupBytes: -1})
 	random := rand.New(rand.NewPCG(1, 2))
 	buf := make([]byte, interval)
-	b.Run("get", func(b *testing.B) {
-		for b.Loop() {
-			offset := random.Int64N(records)
-			if r, _, err := l.GetBuffer(offset, buf); err != nil || r.Offset != offset {
-				b.Fatal(r.Offset, err)
-			}
+	files, sizes := logFiles(b, dir)
+	pread := func() {
+		i := random.IntN(len(files))
+		if _, err := files[i].ReadAt(buf, random.Int64N(sizes[i]-interval)); err != nil {
+			b.Fatal(err)
 		}
-	})
-	b.Run("time", func(b *testing.B) {
-		for b.Loop() {
-			offset := random.Int64N(records)
-			if at, _, err := l.OffsetForTime(1 + offset); err != nil || at.Offset != offset {
-				b.Fatal(at.Offset, err)
-			}
+	}
+	get := func() {
+		offset := random.Int64N(records)
+		if r, _, err := l.GetBuffer(offset, buf); err != nil || r.Offset != offset {
+			b.Fatal(r.Offset, err)
 		}
-	})
-	b.Run("pread", func(b *testing.B) {
-		files, sizes := logFiles(b, dir)
-		for b.Loop() {
-			i := random.IntN(len(files))
-			if _, err := files[i].ReadAt(buf, random.Int64N(sizes[i]-interval)); err != nil {
-				b.Fatal(err)
-			}
+	}
+	byTime := func() {
+		offset := random.Int64N(records)
+		if at, _, err := l.OffsetForTime(1 + offset); err != nil || at.Offset != offset {
+			b.Fatal(at.Offset, err)
 		}
-	})
+	}
+	// The three take short turns, so that the medians hold on a busy machine too.
+	var preads, gets, times turns
+	for b.Loop() {
+		preads.take(pread)
+		gets.take(get)
+		times.take(byTime)
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(preads.median(), "ns/pread")
+	b.ReportMetric(gets.median(), "ns/get")
+	b.ReportMetric(times.median(), "ns/time")
+	b.ReportMetric(gets.median()/preads.median(), "get/pread")
 }
+
+// turns has the nanoseconds that one call took in each turn.
+type turns []float64
+
+func (t *turns) take(call func()) {
+	const calls = 100
+	began := time.Now()
+	for range calls {
+		call()
+	}
+	*t = append(*t, float64(time.Since(began))/calls)
+}
+
+func (t *turns) median() float64 { return slices.Sorted(slices.Values(*t))[len(*t)/2] }
 
 func logFiles(b *testing.B, dir string) (files []*os.File, sizes []int64) {
 	paths, _ := filepath.Glob(filepath.Join(dir, "*.log")) // the pattern is valid

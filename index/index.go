@@ -237,6 +237,26 @@ func (x *Index) SlotAbove(offset int64) (slot int, first int64) {
 	return slot, first
 }
 
+// Around returns the last entry below offset and the two entries after it, from one search. In place of an
+// entry that does not exist it returns {base, 0}. It does not allocate and takes no lock.
+func (x *Index) Around(offset int64) (below, first, second Entry) {
+	base := x.Base()
+	err := x.table().Read(func(v mapped.View) {
+		at := func(slot int) Entry {
+			if slot < 0 || slot >= v.Len {
+				return none(base)
+			}
+			return Entry{Offset: base + v.Int(slot, offsetField), Position: v.Int(slot, positionField)}
+		}
+		slot := v.Below(offsetField, max(offset, base)-base)
+		below, first, second = at(slot-1), at(slot), at(slot+1)
+	})
+	if err != nil {
+		return none(base), none(base), none(base)
+	}
+	return below, first, second
+}
+
 // UpperBound returns the first entry whose position is at or above position. It
 // is Kafka's fetchUpperBoundOffset, which bounds the search for aborted
 // transactions: the caller adds the fetch size to the position it starts at.

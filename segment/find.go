@@ -41,7 +41,13 @@ func (s *Segment) seek(c *Scanner, offset int64, entry index.Entry, b Bound, unt
 		// The file was emptied externally. If compaction had emptied it, the index would be empty too.
 		return s.corrupt(0, 0, s.base, b.Upper-1, errEmptied)
 	}
-	if entry.Position > 0 && !c.holds(entry.Offset) {
+	if entry.Position == 0 {
+		return c.SkipTo(offset)
+	}
+	// The first read happens here and not deep in holds, because each return after a system call is slow.
+	first, err := c.window(min(record.HeaderSize, max(0, end-entry.Position)))
+	confirmed := err == nil && c.skipFromEntry(first, entry, offset)
+	if !confirmed && !c.holds(entry.Offset) {
 		c.Reset(s, 0, end)
 		c.Bound(b)
 		if c.Trace != nil {

@@ -1,6 +1,11 @@
 package segment
 
-import "github.com/seglog/seglog/record"
+import (
+	"math"
+
+	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/record"
+)
 
 // Positions of fields in the header of a batch of magic 2.
 const (
@@ -33,10 +38,23 @@ func (c *Scanner) skipHeld(offset, timestamp int64) {
 			c.passed, c.before, c.last = c.pos, c.last, last
 			c.moveTo(pos)
 		}
-		last = first + int64(int32(be.Uint32(h[lastOffsetDeltaField:])))
+		last = lastOffsetIn(h)
 		if last >= offset || last < first || last-c.seg.base >= MaxSpan || int64(be.Uint64(h[maxTimestampField:])) >= timestamp {
 			return
 		}
 		at += size
 	}
+}
+
+// skipFromEntry is the fast path of holds. c is at the position of e, where the log has the given header. If
+// that batch ends with the offset of e and can be passed, skipFromEntry moves toward offset and returns true.
+func (c *Scanner) skipFromEntry(header []byte, e index.Entry, offset int64) bool {
+	if len(header) == record.HeaderSize && lastOffsetIn((*[record.HeaderSize]byte)(header)) == e.Offset {
+		c.skipHeld(offset, math.MaxInt64)
+	}
+	return c.pos > e.Position
+}
+
+func lastOffsetIn(h *[record.HeaderSize]byte) int64 {
+	return int64(be.Uint64(h[:])) + int64(int32(be.Uint32(h[lastOffsetDeltaField:])))
 }

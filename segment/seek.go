@@ -1,6 +1,8 @@
 package segment
 
 import (
+	"cmp"
+
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
 )
@@ -36,6 +38,12 @@ func (s *Segment) spanOf(slot int, size int64) span {
 		p.next = min(next.Position, size)
 	}
 	return p
+}
+
+// spanAround is like spanOf, for the interval that has offset.
+func (s *Segment) spanAround(offset, size int64) span {
+	from, to, next := s.open.index.Around(offset)
+	return span{from, to, min(cmp.Or(next.Position, size), size)}
 }
 
 // readUpTo sizes the first read of c so that it includes the header of the batch at position.
@@ -103,8 +111,7 @@ func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
 		return s.SeekBelow(c, offset, b)
 	}
 	size := s.size.Load()
-	slot, _ := s.open.index.SlotAbove(offset)
-	p := s.spanOf(slot, size)
+	p := s.spanAround(offset, size)
 	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, offset, p, b, size) {
 		return nil
 	}
@@ -153,11 +160,13 @@ func (s *Segment) seekTimeEntry(c *Scanner, offset int64, b Bound) error {
 		return s.SeekBelow(c, offset, b)
 	}
 	size := s.size.Load()
-	slot, _ := s.open.index.SlotAbove(offset)
-	p := s.spanOf(slot, size)
+	p := s.spanAround(offset, size)
 	entry := s.floorIn(p, offset, size)
-	const lastBatch = 512 // room for a small batch at the next entry
-	if until := p.next + lastBatch; until-entry.Position < seekChunk {
+	const (
+		lastBatch = 512     // room for a small batch at the next entry
+		leastRead = 4 << 10 // batches with the same timestamp may fill several tiny intervals
+	)
+	if until := max(p.next+lastBatch, entry.Position+leastRead); until-entry.Position < seekChunk {
 		return s.seek(c, offset, entry, b, until)
 	}
 	return s.seek(c, offset, entry, b, 0)

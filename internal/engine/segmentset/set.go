@@ -119,6 +119,21 @@ func (s *Of[S]) Floor(offset int64) S {
 	return segmentOf[S](s.runs[s.runOf(offset)].find(offset))
 }
 
+// FloorAndNext returns Floor(offset), or the first segment if that is nil, and the segment after it. It needs
+// only one search.
+func (s *Of[S]) FloorAndNext(offset int64) (floor, next S) {
+	if offset >= s.last {
+		return s.Active, next
+	}
+	i := s.runOf(offset)
+	e := s.runs[i].find(max(offset, s.runs[i].base))
+	following := e.Prev()
+	if following == nil && i+1 < len(s.runs) {
+		following = s.runs[i+1].list.Back()
+	}
+	return segmentOf[S](e), segmentOf[S](following)
+}
+
 // Has reports whether the set contains seg itself, not just a segment with the same base offset.
 func (s *Of[S]) Has(seg S) bool { return s.Floor(seg.Base()) == seg }
 

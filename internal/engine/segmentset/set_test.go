@@ -55,6 +55,9 @@ func TestASetOfSegmentsAnswersAsASliceDoes(t *testing.T) {
 			}
 			require.Same(t, floor, set.Floor(offset))
 			require.Same(t, after, set.After(offset))
+			first, next := set.FloorAndNext(offset)
+			require.Same(t, all[max(at, 0)], first)
+			require.Same(t, set.After(first.Base()), next)
 			require.True(t, slices.Equal(all[max(at, 0):], slices.Collect(set.From(offset))))
 		}
 	})
