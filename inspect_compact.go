@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -69,7 +71,11 @@ func compactedTopicOf(dir string) (Options, error) {
 	if notPartition != nil || errors.Is(err, fs.ErrNotExist) {
 		return Options{}, nil
 	}
-	d, err := OpenDir(parent, DirOptions{ReadOnly: true})
+	opts, err := recordedOptions(parent, partition.Topic)
+	if err != nil {
+		return Options{}, err
+	}
+	d, err := OpenDir(parent, opts)
 	if err != nil {
 		return Options{}, err
 	}
@@ -78,6 +84,26 @@ func compactedTopicOf(dir string) (Options, error) {
 		err = &OptionError{Field: "cleanup.policy of " + partition.Topic, Value: policy.String(), Want: "compact"}
 	}
 	return topic, errors.Join(err, d.Close())
+}
+
+// recordedOptions returns options for reading a log directory with the settings that its last server or program
+// gave a topic. A broker's settings take precedence, and OpenDir finds those itself.
+func recordedOptions(dir, topic string) (DirOptions, error) {
+	opts := DirOptions{ReadOnly: true, Topics: map[string]Options{}}
+	if brokermeta.HadBroker(vfs.OS, dir) {
+		return opts, nil
+	}
+	content, err := topicfile.Read(vfs.OS, dir, nil)
+	if err != nil {
+		return opts, err
+	}
+	used := content.Remembered.Used
+	if own, ok := used.Topics[topic]; ok {
+		opts.Topics[topic], err = OptionsFromProperties(Options{}, own)
+	} else {
+		opts.Log, err = OptionsFromProperties(Options{}, used.Defaults)
+	}
+	return opts, err
 }
 
 // requireKeys returns an error if the dirty part of the log has a record without a key.

@@ -226,6 +226,9 @@ func (w *walk) start() error {
 	if w.opts.To < 0 {
 		return &OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
 	}
+	if err := w.opts.Isolation.check(); err != nil {
+		return err
+	}
 	if w.opts.Isolation == ReadCommitted {
 		if _, err := w.log.LastStableOffset(); err != nil { // makes a read-only log load its producers
 			return err

@@ -221,7 +221,9 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 	}
 	return func(yield func(Record, error) bool) {
 		to, err := l.LastStableOffset()
-		if opts.To != 0 {
+		if opts.To < 0 {
+			err = &OptionError{Field: "To", Value: fmt.Sprint(opts.To), Want: "0 or above"}
+		} else if opts.To > 0 {
 			to = min(to, opts.To)
 		}
 		if err == nil {

@@ -110,6 +110,9 @@ type remembered struct {
 //
 // It reads the log from its start.
 func OpenDedup(log *seglog.Log, opts DedupOptions) (*Dedup, error) {
+	if log == nil {
+		return nil, &seglog.OptionError{Field: "log", Value: "nil", Want: "an open log"}
+	}
 	if opts.MaxIDs < 0 || opts.Window < 0 {
 		return nil, &seglog.OptionError{Field: "MaxIDs, Window", Value: fmt.Sprint(opts.MaxIDs, ", ", opts.Window), Want: "0 or above"}
 	}

@@ -144,6 +144,9 @@ type Forwarder struct {
 // opens the Dir's logs and holds them against retention, but does not wait for the cluster. Call it right
 // after OpenDir, before DirOptions.InitialTaskDelay lets retention begin. An error matches seglog.ErrOption.
 func Start(dir *seglog.Dir, url string, opts Options) (*Forwarder, error) {
+	if dir == nil {
+		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+	}
 	cluster, err := opts.cluster(url)
 	if err == nil && dir.Options().ReadOnly {
 		err = fmt.Errorf("%w: the Dir is read-only; logtool copy --follow forwards the directory of another process", seglog.ErrOption)

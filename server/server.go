@@ -83,6 +83,9 @@ type Server struct {
 // offsetslog.Store, txn.Coordinator and share.Coordinator: use Groups, Transactions and
 // Shares instead of opening others. Close the Dir after Shutdown.
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
+	if dir == nil {
+		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+	}
 	nodeGiven := opts.NodeID != 0
 	opts, err := opts.withDefaults()
 	opts.Logger = dir.ReportingLogger(opts.Logger)

@@ -41,6 +41,9 @@ type ProducerIDs struct {
 
 // OpenProducerIDs reads which ids a directory has reserved. It writes nothing.
 func OpenProducerIDs(dir *seglog.Dir) (*ProducerIDs, error) {
+	if dir == nil {
+		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+	}
 	opts := dir.TopicOptions(Topic)
 	if opts.ReadOnly {
 		return nil, fmt.Errorf("open producer ids: %w", seglog.ErrReadOnly)

@@ -3,6 +3,7 @@ package compaction_test
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -69,4 +70,18 @@ func TestOneCallRefusesALogThatIsNotMeantForCompaction(t *testing.T) {
 	d = testkit.OpenDir(t, d.Path(), testkit.Manual)
 	requireOffsets(t, testkit.Partition(t, d, "history", 0), 0, 1)
 	requireOffsets(t, testkit.Partition(t, d, "__consumer_offsets", 0), 1)
+}
+
+func TestOneCallUsesTheSettingsOfTheDirectorysProgram(t *testing.T) {
+	lagging := seglog.Options{CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: time.Hour}
+	opts := seglog.DirOptions{ManualMaintenance: true, Log: testkit.Compacted, Topics: map[string]seglog.Options{"lagging": lagging}}
+	for topic, want := range map[string]seglog.CompactLimit{"users": seglog.LimitLogEnd, "lagging": seglog.LimitMinLag} {
+		d := testkit.OpenDir(t, t.TempDir(), opts)
+		l := testkit.Create(t, d, topic, 0)
+		testkit.AppendEach(t, l, seglog.Record{Key: []byte("a")})
+		require.NoError(t, d.Close())
+		res, err := seglog.Compact(t.Context(), l.Dir(), nil)
+		require.NoError(t, err)
+		require.Equal(t, want, res.Limit)
+	}
 }

@@ -81,7 +81,8 @@ func uncached(look lookup, via access) func(context.Context, *bench, *Result) er
 				return err
 			}
 		}
-		if r.Search, err = b.traceSearch(ctx, l, look, via); err != nil {
+		r.Search, err = b.traceSearch(ctx, l, look, via)
+		if err != nil {
 			return err
 		}
 		return b.measure(ctx, r, 0, func(worker int) op {
@@ -108,7 +109,8 @@ func (b *bench) reopen(via access) (_ *seglog.Log, err error) {
 	case noIndex:
 		opts.FS = withoutIndexes{opts.FS}
 	case fromDisk:
-		if opts.FS, err = withoutPageCache(opts.FS, b.log.Dir()); err != nil {
+		opts.FS, err = withoutPageCache(opts.FS, b.log.Dir())
+		if err != nil {
 			return nil, err
 		}
 	}
