@@ -160,7 +160,8 @@ const (
 //
 // With RepairOptions.Remote, Repair first fetches what the store has intact. It fails if records are lost and the
 // store does not answer. If the log and its copy have different records, it takes the copy, and renames
-// the differing segments. Without the store, the next open with it puts back what it has.
+// the differing segments. Without the store, the next open with it puts back what it has. The bytes that
+// a fetch replaces are saved in the same way as removed ones.
 //
 // Repair refuses a log that has disk read errors; copy such a log with Recover. RepairReport.Left
 // lists the other problems that Repair does not fix: batches with an unknown codec or over the
@@ -186,7 +187,8 @@ type RepairOptions = repair.RepairOptions
 //   - Applied is true if a file was changed. Damage counts the problems of severity Damage.
 //   - Removed lists each DamagedRange. Mended lists batches whose length was corrected.
 //   - Downloaded names the files that were fetched from the store, and InStore the tiered segments for
-//     which that needs RepairOptions.Remote.
+//     which that needs RepairOptions.Remote. Saved names the ".cut" files with the bytes that they replace.
+//   - Replaced has the offsets of the segments that are another version than the recorded one, and stay.
 //   - Rebuilt names the files that were rebuilt. SetAside names the files renamed to ".cut".
 //   - Missing has the offsets lost at the end of the log, and Gaps has the offsets of lost segments.
 //     Filled is the offset range of the empty batch that Repair writes in place of a lost end.

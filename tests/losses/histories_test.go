@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
@@ -42,6 +43,15 @@ const committedOffset = 2
 func onEachKind(t *testing.T, f func(*world)) {
 	for _, s := range kinds {
 		t.Run(s.kind(), func(t *testing.T) { s.runCompacted(t, f) })
+	}
+}
+
+// onSomeKinds is onEachKind from the level slow on. Below it, case i of a list gets every third kind.
+func onSomeKinds(t *testing.T, i int, f func(*world)) {
+	for j, s := range kinds {
+		if level.AtLeast(level.Slow) || (i+j)%3 == 0 {
+			t.Run(s.kind(), func(t *testing.T) { s.runCompacted(t, f) })
+		}
 	}
 }
 
@@ -205,6 +215,19 @@ var histories = map[string]func(*world){
 		w.kafkaWrites()
 	},
 
+	"kafka-drops-a-segment": func(w *world) { // the segment before it is rewritten with the same bytes
+		w.session(func() {
+			w.update("c")
+			w.update("c")
+		})
+		logs := logsOn(w.disk)
+		w.removeFiles(w.files(".deleted")...)
+		w.must(w.disk.WriteFile(logs[3], w.nextBatch("d")))
+		w.kafkaRolls()
+		w.removeSegment(logs[1])
+		w.allowCompaction()
+	},
+
 	"release-0.4.0": func(w *world) { w.asRelease4(w.updateAndCompact) },
 	"release-0.5.0": func(w *world) {
 		w.session(w.updateAndCompact)
@@ -221,6 +244,21 @@ var histories = map[string]func(*world){
 	},
 	"cleaner-keeps-segments-apart": func(w *world) {
 		w.addUpdates()
+		w.must(w.clean(1, w.swap))
+	},
+	"cleaner-after-0.4.0": func(w *world) {
+		w.asRelease4(func() {
+			w.update("c", "a")
+			w.update("a")
+		})
+		w.must(w.clean(1, w.swap))
+	},
+	"cleaner-after-a-kill": func(w *world) {
+		w.addUpdates()
+		w.must(w.open())
+		w.update("d", "a")
+		w.update("a")
+		w.kill()
 		w.must(w.clean(1, w.swap))
 	},
 	"cleaner-twice": func(w *world) {
@@ -278,6 +316,15 @@ var histories = map[string]func(*world){
 			w.must(w.disk.WriteFile(name, w.readFile(w.disk, name)))
 		}
 	},
+	"segment-put-back": func(w *world) {
+		w.addUpdates()
+		before := w.disk.Kill()
+		moved := logsOn(before)[1]
+		w.removeSegment(moved)
+		require.Equal(w.t, w.store != nil, w.open() == nil)
+		w.must(w.stop())
+		w.putBack(before, stem(moved))
+	},
 	"indexes-deleted": func(w *world) { w.removeFiles(slices.Concat(w.files(".index"), w.files(".timeindex"))...) },
 	"reindex": func(w *world) {
 		_, err := seglog.Reindex(w.t.Context(), partition, seglog.ReindexOptions{FS: w.disk.FS()})
@@ -297,13 +344,13 @@ var histories = map[string]func(*world){
 }
 
 func TestAHistoryWithoutALossRaisesNoAlarm(t *testing.T) {
-	for name, history := range histories {
+	for i, name := range slices.Sorted(maps.Keys(histories)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			onEachKind(t, func(w *world) {
+			onSomeKinds(t, i, func(w *world) {
 				backups := simstore.New()
 				w.requireBackup(backups)
-				history(w)
+				histories[name](w)
 				w.step = "after the history"
 				w.requireBackup(backups.Clone())
 				w.requireNoAlarm()
@@ -373,9 +420,9 @@ func TestAKillAtAnyStepRaisesNoAlarm(t *testing.T) {
 			require.Equal(w.t, size, len(w.readFile(w.disk, logsOn(w.disk)[0])), "the size does not show the swap")
 		})
 	})
-	for _, name := range []string{"kafka-updates-key", "release-0.4.0", "release-0.5.0", "cleaner-keeps-segments-apart"} {
+	for i, name := range []string{"kafka-updates-key", "release-0.4.0", "release-0.5.0", "cleaner-keeps-segments-apart"} {
 		t.Run("open-after-"+name, func(t *testing.T) {
-			onEachKind(t, func(w *world) {
+			onSomeKinds(t, i, func(w *world) {
 				histories[name](w)
 				w.killAtEachStep(func() { w.session(func() {}) }, check)
 			})

@@ -1,7 +1,10 @@
 package losses_test
 
 import (
+	"errors"
+	"io"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -9,8 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/logtest"
 )
 
 // This file compares what one loss does to each kind of directory.
@@ -267,4 +272,58 @@ func TestABackupLeavesOutOnlyTheDamagedPartition(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReadersAndRepairsNameAnOlderSegment(t *testing.T) {
+	kinds[0].runCompacted(t, func(w *world) {
+		first := w.end()
+		olderVersions["before-a-truncation"](w)
+		l, err := seglog.Open(partition, seglog.Options{FS: w.disk.FS(), ReadOnly: true})
+		require.NoError(w.t, err)
+		stats, err := l.Stats()
+		require.NoError(w.t, errors.Join(err, l.Close()))
+		require.ErrorContains(w.t, errors.Join(stats.Recovery.Damaged...), "another version")
+
+		report, err := seglog.Repair(w.t.Context(), partition, seglog.RepairOptions{FS: w.disk.FS()})
+		require.NoError(w.t, err)
+		require.Equal(w.t, []seglog.OffsetRange{{First: first, Next: first + 2}}, report.Replaced)
+	})
+}
+
+// The simulated disk has exact change times. A real one may give the same time to all files of this test.
+func TestAnOlderSegmentWithTheSameModificationTimeIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	name := testkit.SegmentFile(dir, 0, ".log")
+	l := testkit.OpenLog(t, dir, seglog.Options{CleanupPolicy: seglog.CleanupCompact})
+	var versions [][]byte
+	for _, value := range []string{"old", "new"} {
+		testkit.Put(t, l, "key", value)
+		testkit.Roll(t, l)
+		_, err := l.Compact(t.Context(), &seglog.CompactOptions{Full: true, MapBytes: 1 << 12})
+		require.NoError(t, err)
+		versions = append(versions, testkit.ReadFile(t, name))
+	}
+	testkit.CloseLog(t, l)
+	info, err := os.Stat(name)
+	require.NoError(t, err)
+	require.Len(t, versions[0], len(versions[1]))
+	testkit.WriteFile(t, name, versions[0])
+	require.NoError(t, os.Chtimes(name, info.ModTime(), info.ModTime()))
+	_, err = seglog.Open(dir, seglog.Options{})
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+}
+
+func TestOnlyTheFirstOpenOfACopyReadsItsSealedSegments(t *testing.T) {
+	kinds[0].runCompacted(t, func(w *world) {
+		w.session(func() {
+			for range 20 {
+				w.update("a")
+			}
+		})
+		histories["files-copied"](w)
+		w.session(func() {})
+		w.disk.Fail(logtest.Calls{Kind: logtest.OpenFile, Name: stem(logsOn(w.disk)[5]) + "log"}, io.ErrNoProgress)
+		require.NoError(w.t, w.openPartition())
+		require.Zero(w.t, w.disk.Failed())
+	})
 }

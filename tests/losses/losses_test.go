@@ -43,7 +43,10 @@ var losses = []loss{
 	{"last-damaged", "l", nil, func(w *world, s segments) { w.damage(s.last) }},
 	{"older-last-segment", "l", nil, func(w *world, s segments) { w.putBack(w.olderSegment, stem(s.last)) }},
 	{"all-segments", "fmlP", nil, func(w *world, _ segments) { w.removeFiles(w.files("0000000000")...) }},
-	{"deleted-files", "D", nil, func(w *world, _ segments) { w.removeFiles(w.files(".deleted")...) }},
+	{"deleted-files", "D", nil, func(w *world, _ segments) {
+		w.removeFiles(w.files(".deleted")...)
+		w.lost.manifest = w.lost.manifest || w.owner == aBrokersDir // it looks as if the broker had changed the log
+	}},
 	{"snapshots", "P", nil, func(w *world, _ segments) { w.removeFiles(w.files(".snapshot")...) }},
 	{"state", "S", nil, func(w *world, _ segments) {
 		w.removeFiles(w.files("seglog.state")...)

@@ -101,7 +101,9 @@ func (s setup) scenarios() (all []scenario) {
 	for i, a := range possible {
 		sets = append(sets, []string{a.name})
 		for _, b := range possible[i+1:] {
-			if !strings.ContainsAny(a.touches, b.touches) {
+			// A broker removes the .deleted files, and its cleaner may take the last batches of a segment.
+			likeABroker := s.owner == aBrokersDir && a.name == "middle-cut-at-batch" && b.name == "deleted-files"
+			if !strings.ContainsAny(a.touches, b.touches) && !likeABroker {
 				sets = append(sets, []string{a.name, b.name})
 			}
 		}

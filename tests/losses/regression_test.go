@@ -275,3 +275,30 @@ func TestOneRepairWithTheStoreEndsAConflictThatNoLocalFileShows(t *testing.T) {
 		})
 	}
 }
+
+// These are the steps of docs/reference/lost-files.md.
+func TestKeepingAnOlderCopyInPlaceOfTheStoredOne(t *testing.T) {
+	forEach(t, dirs, ships, func(w *world) {
+		w.lose("older-partition")
+		w.must(w.disk.FS().Rename(partition, "kept"))
+		w.must(w.openDir())
+		w.must(w.dir.DeletePartition(topic, 0))
+		w.must(w.stop())
+		w.removeFiles(root + "/seglog.partitions")
+		w.must(w.disk.FS().Rename("kept", partition))
+
+		require.NoError(w.t, w.open())
+		w.ship()
+		require.NotEmpty(w.t, w.readServed().all)
+		require.Less(w.t, w.log.Offsets().End, w.end())
+		require.Equal(w.t, w.readServed().all, w.readStore().all)
+	})
+}
+
+func TestALossStaysAcceptedWhenTheStoreHasAPartOfIt(t *testing.T) {
+	setup{owner: aDir, shipping: tiers, change: appends}.run(t, func(w *world) {
+		w.lose("older-partition")
+		require.NoError(w.t, w.repairAlone())
+		w.requireWhole()
+	})
+}

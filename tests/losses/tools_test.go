@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
@@ -32,7 +33,7 @@ func (w *world) passesVerify() bool {
 // has another writer, and it learns of a conflict with the store's copy from the first open.
 func (w *world) onlyTheStoreKnows(refusal error) bool {
 	return w.away && (w.shipping == syncs || w.shipping == tiers && !strings.Contains(refusal.Error(), "repair")) ||
-		errors.Is(refusal, seglog.ErrTakenOver) ||
+		errors.Is(refusal, seglog.ErrTakenOver) || errors.As(refusal, new(*backup.RefusedError)) && w.lost.manifest ||
 		errors.Is(refusal, refetch.ErrConflict) && (w.lost.manifest || !w.passesVerify())
 }
 
@@ -70,6 +71,9 @@ func (w *world) checkBytesKept(before *logtest.Disk) {
 		kept = append(kept, w.readFile(after, name)...)
 	}
 	for _, name := range logsOn(before) {
+		if w.isOffloaded(name) {
+			continue
+		}
 		for i, part := range batchesOf(w.readFile(before, name)) {
 			if b, err := record.Parse(part); err == nil && b.Count() == 0 {
 				continue // an earlier repair has written it in place of lost records
@@ -79,4 +83,13 @@ func (w *world) checkBytesKept(before *logtest.Disk) {
 			}
 		}
 	}
+}
+
+// isOffloaded reports whether a running Dir has moved a segment to the store.
+func (w *world) isOffloaded(logFile string) bool {
+	if w.dir == nil || w.shipping != tiers {
+		return false
+	}
+	l, err := w.dir.Partition(topic, 0)
+	return err == nil && w.baseOf(logFile) < l.Tiers().LocalStart
 }

@@ -46,6 +46,11 @@ func (w *world) kafkaWrites(keys ...string) {
 	w.must(w.disk.WriteFile(logs[0], slices.Concat(batches...)))
 	w.must(w.disk.FS().SetModTime(logs[0], time.Now().Truncate(time.Millisecond)))
 	w.must(w.disk.WriteFile(partition+"/"+stem(logs[0])+"txnindex", aborted))
+	w.kafkaRolls()
+}
+
+// kafkaRolls begins a segment, and writes the checkpoints of a broker that has compacted all others.
+func (w *world) kafkaRolls() {
 	w.must(w.disk.WriteFile(partition+"/"+layout.LogName(w.end()), nil))
 	if w.owner == aBrokersDir {
 		w.writeCheckpoint(layout.RecoveryPointName, w.end())

@@ -36,6 +36,13 @@ func AnnounceSwap(fsys vfs.FS, sources []*segment.Segment, next int64, cleaned s
 	if err := d.ReadState(); err != nil || !d.HasOwnState() {
 		return err
 	}
+	// A log of a release before 0.5.0 gets its manifest now. If it may lack its first segments,
+	// that is left to an open, which can ask the store.
+	if !d.Foreign() && d.State.Manifest == 0 && sources[0].Base() <= d.State.LogStartOffset {
+		if _, err := d.Resurvey(); err != nil {
+			return err
+		}
+	}
 	if d.recorded {
 		if err := d.refuseLosses(sources, next); err != nil {
 			return err

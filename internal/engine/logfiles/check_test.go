@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,10 +38,11 @@ func batchAt(t *testing.T, offset int64, value string) []byte {
 // fixture is a cleanly closed log with segments at 0, 10, 20 and 30, which ends at 40. Each batch has one record.
 type fixture struct {
 	*testing.T
-	disk     *crashfs.FS
-	manifest manifest.File
-	state    checkpoint.State // see survey
-	ships    bool
+	disk      *crashfs.FS
+	manifest  manifest.File
+	state     checkpoint.State // see survey
+	ships     bool
+	compacted bool
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -89,6 +91,7 @@ func (f *fixture) survey() *Dir {
 	}
 	d := New(f.disk, logPath, false)
 	d.Ships = f.ships
+	d.Compacted = f.compacted
 	ops := f.disk.Ops()
 	_, err := d.Survey()
 	require.NoError(f, err)
@@ -134,6 +137,13 @@ func compact(swapped, noted bool) step {
 			f.record(manifest.Swapped(swapped))
 			f.state.Manifest, f.state.KnownGaps, f.state.FirstDirty = 2, 20, 20
 		}
+	}
+}
+
+// rewritten gives a segment the kind of time that a cleaner sets.
+func rewritten(base int64) step {
+	return func(f *fixture) {
+		require.NoError(f, f.disk.SetModTime(path.Join(logPath, layout.LogName(base)), time.UnixMilli(1234)))
 	}
 }
 
@@ -254,18 +264,20 @@ func TestCheckRebuildsTheManifest(t *testing.T) {
 		"old release, the first, ships":    {steps{loseManifest, byOldRelease, lose(0), ships}, Findings{Missing: spans(0, 10)}, 0},
 		"old release, after this one, gap": {steps{byOldRelease, knownGaps, lose(10)}, Findings{}, 0},
 
-		"broker":                        {steps{onlyBroker(0, 0)}, Findings{}, 0},
-		"broker, retention":             {steps{onlyBroker(10, 0), lose(0)}, Findings{}, 10},
-		"broker, the first":             {steps{onlyBroker(0, 0), lose(0)}, Findings{Missing: spans(0, 10)}, 0},
-		"broker, a middle one":          {steps{onlyBroker(0, 0), lose(10)}, Findings{Missing: spans(10, 20)}, 0},
-		"broker, compacted":             {steps{onlyBroker(0, 20), endSegment(0, 5), lose(10)}, Findings{}, 0},
-		"broker, compacted, an index":   {steps{onlyBroker(0, 20), lose(10), leaveIndex(10)}, Findings{Missing: spans(10, 20)}, 0},
-		"seglog, broker":                {steps{thenBroker(0, 0)}, Findings{}, 0},
-		"seglog, broker, retention":     {steps{thenBroker(10, 0), lose(0)}, Findings{}, 10},
-		"seglog, broker, the first":     {steps{thenBroker(0, 20), lose(0)}, Findings{Missing: spans(0, 10)}, 0},
-		"seglog, broker, compacted":     {steps{thenBroker(0, 20), endSegment(0, 5), lose(10)}, Findings{}, 0},
-		"seglog, broker, a listed one":  {steps{thenBroker(0, 20), lose(10)}, Findings{Missing: spans(10, 20)}, 0},
-		"seglog, broker, seglog's gaps": {steps{compact(true, true), thenBroker(0, 0)}, Findings{}, 0},
+		"broker":                         {steps{onlyBroker(0, 0)}, Findings{}, 0},
+		"broker, retention":              {steps{onlyBroker(10, 0), lose(0)}, Findings{}, 10},
+		"broker, the first":              {steps{onlyBroker(0, 0), lose(0)}, Findings{Missing: spans(0, 10)}, 0},
+		"broker, a middle one":           {steps{onlyBroker(0, 0), lose(10)}, Findings{Missing: spans(10, 20)}, 0},
+		"broker, compacted":              {steps{onlyBroker(0, 20), endSegment(0, 5), lose(10)}, Findings{}, 0},
+		"broker, compacted, an index":    {steps{onlyBroker(0, 20), lose(10), leaveIndex(10)}, Findings{Missing: spans(10, 20)}, 0},
+		"seglog, broker":                 {steps{thenBroker(0, 0)}, Findings{}, 0},
+		"seglog, broker, retention":      {steps{thenBroker(10, 0), lose(0)}, Findings{}, 10},
+		"seglog, broker, the first":      {steps{thenBroker(0, 20), lose(0)}, Findings{Missing: spans(0, 10)}, 0},
+		"seglog, broker, compacted":      {steps{thenBroker(0, 20), endSegment(0, 5), lose(10)}, Findings{}, 0},
+		"seglog, broker, a listed one":   {steps{thenBroker(0, 20), lose(10)}, Findings{Missing: spans(10, 20)}, 0},
+		"seglog, broker, the same bytes": {steps{thenBroker(0, 20), lose(10), rewritten(0)}, Findings{}, 0},
+		"broker, opened as compacted":    {steps{onlyBroker(0, 0), lose(10), func(f *fixture) { f.compacted = true }}, Findings{}, 0},
+		"seglog, broker, seglog's gaps":  {steps{compact(true, true), thenBroker(0, 0)}, Findings{}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, d := surveyAfter(t, c.steps)

@@ -83,9 +83,13 @@ func (d *Dir) lostAfter(s Segments, i int) (bool, error) {
 		return true, nil
 	}
 	// A compaction that removes a segment rewrites the one before it, although perhaps with the same bytes.
-	rewritten := d.isRewritten(s, i)
+	rewritten := false
+	if d.brokerCleaned {
+		info, err := d.infoOf(s, found.Base)
+		rewritten = err == nil && segment.Rewritten(info)
+	}
 	m := d.Manifest()
-	if listed, ok := m.At(found.Base); ok && d.brokerHadIt && listed.Next < found.Next && !(rewritten && d.brokerCleaned) {
+	if listed, ok := m.At(found.Base); ok && d.brokerHadIt && listed.Next < found.Next && !rewritten {
 		if same, err := d.exists(s, listed); same || err != nil {
 			lost, _ := m.Explain(m.Now(), hole)
 			return len(lost) > 0, err
@@ -98,7 +102,6 @@ func (d *Dir) lostAfter(s Segments, i int) (bool, error) {
 		return true, nil
 	case hole.Next <= st.FirstDirty, d.brokerHadIt && hole.Next <= d.CleanedTo():
 		return false, nil
-	case rewritten && found.Base >= max(st.KnownGaps, st.Packed, st.Joined, d.CleanedTo()): // no checkpoint has that cleaning
 	case hole.Next <= d.GapsBelow && (!d.brokerHadIt || d.isDense()):
 		return true, nil
 	}
@@ -118,21 +121,6 @@ func (d *Dir) startIsRecorded(first int64) bool {
 	}
 	d.State.LogStartOffset = max(d.State.LogStartOffset, epochs[0].StartOffset)
 	return true
-}
-
-// isRewritten reports whether the modification time of segment i shows that a cleaner has written it. The other
-// segments show whether the file system, or the tool that has copied the log, rounds all times.
-func (d *Dir) isRewritten(s Segments, i int) bool {
-	if info, err := d.infoOf(s, s.Bases[i]); err != nil || !segment.Rewritten(info) {
-		return false
-	}
-	for _, info := range s.Logs {
-		if !segment.Rewritten(info) {
-			return true
-		}
-	}
-	last, err := d.infoOf(s, s.Bases[len(s.Bases)-1])
-	return err == nil && !segment.Rewritten(last)
 }
 
 // changedByBroker returns the first offset at which the log is not as the earlier manifest lists it, apart from

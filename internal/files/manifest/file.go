@@ -6,8 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -76,6 +78,9 @@ func (f *File) Read(durable int64) error {
 					m.ID = 0
 				}
 			}
+			if cap(m.Segments) == 1 && f.edits < slack { // most further lines list a segment
+				m.Segments = slices.Grow(m.Segments, (len(text)-valid)/max(len(line), 64))
+			}
 			valid, f.edits = valid+len(line), f.edits+len(edits)
 		}
 	}
@@ -99,17 +104,30 @@ func parseLine(edits []Edit, line string, data []byte) []Edit {
 		op, args, _ := strings.Cut(text, " ")
 		e := Edit{Op: Op(op)}
 		for i := 0; args != "" && i < len(e.Args); i++ {
-			var number string
-			var err error
-			number, args, _ = strings.Cut(args, " ")
-			e.Args[i], err = strconv.ParseInt(number, 10, 64)
-			if err != nil {
+			var ok bool
+			e.Args[i], args, ok = cutNumber(args)
+			if !ok {
 				return nil
 			}
 		}
 		edits = append(edits, e)
 	}
 	return edits
+}
+
+// cutNumber parses the number before the first blank. An open parses eight for each segment, so it leaves only
+// the unusual ones to strconv.
+func cutNumber(text string) (n int64, rest string, ok bool) {
+	digits := 0
+	for ; digits < len(text) && text[digits]-'0' <= 9 && n < math.MaxInt64/10; digits++ {
+		n = 10*n + int64(text[digits]-'0')
+	}
+	if digits == len(text) || digits > 0 && text[digits] == ' ' {
+		return n, text[min(digits+1, len(text)):], true
+	}
+	number, rest, _ := strings.Cut(text, " ")
+	n, err := strconv.ParseInt(number, 10, 64)
+	return n, rest, err == nil
 }
 
 func appendSum(dst, body []byte) []byte {

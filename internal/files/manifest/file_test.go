@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -83,19 +84,31 @@ func requireOneOf(t *testing.T, disk *crashfs.FS, want ...Manifest) {
 	}
 }
 
+func TestAManifestWithoutContentsIsRead(t *testing.T) {
+	const ofVersion050 = `version 1
+log 50308357340083990 1; start ffb21f9b
+segment 0 1200 1200 1048511 9d5818d0
+segment 1200 2400 2400 1048490 d8f67e27
+swap 0 2391 2400 20114; rewritten 2 0 2400 038f8ed6
+swapped 1 9d6b0640
+`
+	require.Equal(t, []Segment{sealed(0, 2391, 2400, 20114)}, read(t, diskWith(t, ofVersion050)).Manifest().Segments)
+}
+
 func TestTheFormatPageHasAValidExample(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/format/manifest.md")
 	require.NoError(t, err)
 	_, example, _ := strings.Cut(string(page), "```text\n")
 	example, _, _ = strings.Cut(example, "```")
-	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{sealed(0, 2391, 2400, 20114)}, Changes: []Change{{Rewritten, 2, 0, 2400, false}}}
+	compacted := Segment{0, 2391, 2400, 20114, Content{1502276930, 2209871455, 19240}, 1798761720904417362}
+	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{compacted}, Changes: []Change{{Rewritten, 2, 0, 2400, false}}}
 	require.Equal(t, want, copyOf(read(t, diskWith(t, example)).Manifest()))
 
 	f := read(t, crashfs.New(crashfs.Options{}))
 	f.Note(false, edit(opLog, want.ID, 1), Start(0, false))
 	require.NoError(t, f.Flush())
-	record(t, f, List(sealed(0, 1200, 1200, 1048511)))
-	record(t, f, List(sealed(1200, 2400, 2400, 1048490)))
+	record(t, f, List(Segment{0, 1200, 1200, 1048511, Content{2864051702, 917340266, 1047637}, 1798761600113204518}))
+	record(t, f, List(Segment{1200, 2400, 2400, 1048490, Content{40177315, 3310958841, 1047616}, 1798761660271530077}))
 	record(t, f, Swap(want.Segments[0]), f.Manifest().Change(Rewritten, 0, 2400))
 	record(t, f, Swapped(true))
 	lines, _ := content(t, f)
@@ -393,4 +406,16 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestEachNumberOfASegmentIsReadBack(t *testing.T) {
+	for _, n := range []int64{0, 1, -1, 1798761600113204518, math.MaxInt64, math.MinInt64} {
+		want := List(Segment{1, 2, 3, n, Content{math.MaxUint32, 5, 6}, n})
+		line := appendLine(nil, want)
+		require.Equal(t, []Edit{want}, parseLine(nil, string(line), line))
+	}
+	for _, text := range []string{"9223372036854775808", "99999999999999999999", "1x", " 1", "-"} {
+		_, _, ok := cutNumber(text)
+		require.False(t, ok, text)
+	}
 }

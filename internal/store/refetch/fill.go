@@ -256,7 +256,9 @@ func (l *Log) prepare(s source, base int64, next vfs.File, replaced Bytes, why c
 			return err
 		}
 	}
-	if err := l.Files.Changing(manifest.Rewritten, r, true); err != nil {
+	// The batches may replace the empty one that a repair has written for more offsets. Their loss stays accepted.
+	keeps := why != repaired || l.Files.InDoubt()
+	if err := l.Files.Changing(manifest.Rewritten, r, keeps); err != nil {
 		return err
 	}
 	return l.invalidateAfter(base, why)

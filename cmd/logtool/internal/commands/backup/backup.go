@@ -101,8 +101,8 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 			o.app.Warnf("not backed up, because absent or offline: %s; the store keeps any earlier copy", app.Visible(strings.Join(res.Absent, ", ")))
 		}
 		if len(res.Incomplete) > 0 {
-			o.app.Warnf("backed up without their lost segments: %s; the store keeps any earlier copy of those, "+
-				"and logtool verify shows which offsets are missing", app.Visible(strings.Join(res.Incomplete, ", ")))
+			o.app.Warnf("backed up without their lost segments: %s; logtool verify shows which offsets are missing",
+				app.Visible(strings.Join(res.Incomplete, ", ")))
 		}
 		if len(res.Recreated) > 0 {
 			o.app.Warnf("created again since the last backup: %s; only earlier points have their old records",
