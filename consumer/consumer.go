@@ -98,6 +98,9 @@ type partition struct {
 // New makes a consumer of the partitions of dir, which stays the caller's. It does
 // nothing before Subscribe or Assign.
 func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
+	if dir == nil {
+		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+	}
 	opts, err := opts.complete()
 	if err != nil {
 		return nil, err

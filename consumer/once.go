@@ -59,6 +59,9 @@ func ExactlyOnce(ctx context.Context, coordinator *txn.Coordinator, processor Pr
 	if work == nil {
 		return &seglog.OptionError{Field: "work", Value: "nil", Want: "a function"}
 	}
+	if coordinator == nil {
+		return &seglog.OptionError{Field: "coordinator", Value: "nil", Want: "the result of txn.Open"}
+	}
 	c, err := New(coordinator.Dir(), processor.options(coordinator.Store()))
 	if err != nil {
 		return err

@@ -216,6 +216,9 @@ type Store struct {
 //
 // Closing the Store does not close the Dir. Close the Store first, and then the Dir.
 func Open(dir *seglog.Dir, opts Options) (*Store, error) {
+	if dir == nil {
+		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+	}
 	opts, err := opts.withDefaults()
 	if err == nil {
 		opts.Retention, err = dir.RememberedLimit(topicfile.OffsetsRetention, opts.Retention, leastRetention)
@@ -332,6 +335,9 @@ type Logs interface {
 // Each partition is a snapshot from the time it was loaded. The caller must pass the partition count,
 // because some partitions may be in another directory. The Store does not close the logs.
 func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
+	if logs == nil {
+		return nil, &seglog.OptionError{Field: "logs", Value: "nil", Want: "a Dir, or another source of partitions"}
+	}
 	opts, err := opts.withDefaults()
 	if err == nil && (partitions < 1 || partitions > maxPartitions) {
 		err = &seglog.OptionError{Field: "partitions", Value: fmt.Sprint(partitions), Want: fmt.Sprintf("1 to %d", maxPartitions)}

@@ -48,6 +48,9 @@ var inUse sync.Map
 //
 // Close the Coordinator first, then the store, and then the Dir.
 func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
+	if store == nil {
+		return nil, &seglog.OptionError{Field: "store", Value: "nil", Want: "the result of offsetslog.Open"}
+	}
 	c, err := open(dir, store, store.Options().Topics, opts)
 	if err != nil {
 		return nil, err
@@ -82,6 +85,9 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 // and does no background work. It looks up topics
 // in the parameter `topics`, so the store's Options.Topics may be nil.
 func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics) (*Coordinator, error) {
+	if store == nil {
+		return nil, &seglog.OptionError{Field: "store", Value: "nil", Want: "the result of offsetslog.Open"}
+	}
 	c, err := open(dir, store, topics, Options{})
 	if err == nil {
 		c.followRewinds() // or the next Open would apply them to the new starts
@@ -90,6 +96,9 @@ func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.To
 }
 
 func open(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics, opts Options) (*Coordinator, error) {
+	if dir == nil {
+		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+	}
 	opts, err := opts.withDefaults()
 	switch {
 	case err != nil:

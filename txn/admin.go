@@ -53,6 +53,9 @@ func (c *Coordinator) Abort(ctx context.Context, id string) error {
 // AbortStored is Coordinator.Abort for a Dir that has neither a Coordinator nor a store
 // open. It leaves all other transactions as they are.
 func AbortStored(ctx context.Context, dir *seglog.Dir, id string) error {
+	if dir == nil {
+		return errNoDir
+	}
 	c, err := load(dir, nil, Options{})
 	if err != nil {
 		return err

@@ -39,10 +39,12 @@ type ProducerIDs struct {
 	next, end int64 // what is left of the block
 }
 
+var errNoDir error = &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+
 // OpenProducerIDs reads which ids a directory has reserved. It writes nothing.
 func OpenProducerIDs(dir *seglog.Dir) (*ProducerIDs, error) {
 	if dir == nil {
-		return nil, &seglog.OptionError{Field: "dir", Value: "nil", Want: "the result of seglog.OpenDir"}
+		return nil, errNoDir
 	}
 	opts := dir.TopicOptions(Topic)
 	if opts.ReadOnly {

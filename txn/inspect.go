@@ -15,6 +15,9 @@ import (
 // and also works on a read-only Dir beside a broker. If a partition cannot be read, it
 // returns the ids of the others with the error.
 func Read(ctx context.Context, dir *seglog.Dir) ([]Metadata, error) {
+	if dir == nil {
+		return nil, errNoDir
+	}
 	var all []Metadata
 	var errs []error
 	for _, n := range statePartitions(dir) {
@@ -77,6 +80,9 @@ func FindOpen(ctx context.Context, dir *seglog.Dir, partitions ...TopicPartition
 // FindOpenAmong is FindOpen for a broker with several log directories. The others may hold
 // its metadata and parts of __transaction_state.
 func FindOpenAmong(ctx context.Context, dir *seglog.Dir, others []*seglog.Dir, partitions ...TopicPartition) ([]OpenTransaction, error) {
+	if dir == nil {
+		return nil, errNoDir
+	}
 	if len(partitions) == 0 {
 		for _, p := range dir.Partitions() {
 			partitions = append(partitions, TopicPartition{Topic: p.Topic, Partition: p.Partition})
