@@ -61,7 +61,7 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 			return AppendResult{}, err
 		}
 	}
-	base := l.end.Load()
+	base := l.writes.End()
 	b.SetBaseOffset(base)
 	b.SetLeaderEpoch(l.epochs.Current())
 	if b.TimestampType() == record.LogAppendTime {
@@ -195,7 +195,7 @@ type keyLookup struct {
 func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
 	a := &l.admission
 	l.append.Lock()
-	watch, stable, end := a.watches.Add(key), l.lastStable(), l.end.Load()
+	watch, stable, end := a.watches.Add(key), l.lastStable(), l.writes.End()
 	k := keyLookup{offset: NoOffset, generation: l.generation(), changes: watch.Changes, aborts: a.aborts, watch: watch}
 	l.append.Unlock()
 
@@ -267,7 +267,7 @@ func (l *Log) notAborted(offset, end int64) (bool, error) {
 // checkConditionLocked returns a *ConflictError if c does not hold, and errStale if its key must be
 // looked up again.
 func (l *Log) checkConditionLocked(c *Condition, k *keyLookup) error {
-	if end := l.end.Load(); c.onEnd && end != c.offset {
+	if end := l.writes.End(); c.onEnd && end != c.offset {
 		return &ConflictError{Expected: c.offset, Actual: end}
 	}
 	if !c.onKey {
@@ -293,7 +293,7 @@ func (l *Log) admitSizeLocked(n int, limit int64) error {
 		return err
 	}
 	if l.set().Active.End() > limit/8 { // keep segments small, since space is freed a segment at a time
-		return l.rollLocked(l.end.Load())
+		return l.rollLocked(l.writes.End())
 	}
 	return nil
 }

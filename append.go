@@ -27,29 +27,21 @@ import (
 //  3. Write, under the same lock: the second half of this file.
 //  4. Wait for the fsync, without the lock: finishAppend.
 
-// appending is the state of the write path. Its lock also guards producers, epochs, admission and
-// removal.
+// appending is the state of the write path. Its lock also guards writes, producers, epochs, admission
+// and removal.
 type appending struct {
 	appendLock
-	failed     error // first cause; once set, writing is refused
-	pending    pending
-	unsynced   []*segment.Segment  // segments that may hold bytes that are not on disk
-	syncing    []*segment.Segment  // segments in the running fsync; the slice is reused
-	sealed     []*segment.Segment  // sealed segments whose indexes may still need a trim and a sync
-	tail       unwritten           // recovered; durable only after writeTail and an fsync
-	unwritten  []unwritten         // rewrites that failed on a full disk; see writeAgainLocked
 	replicated segment.OffsetRange // covers all offsets that AppendReplicated has written since Open
 	jitter     int64               // milliseconds subtracted from segment.ms for the active segment
 	lastStamp  int64               // the last LogAppendTime that was assigned
 	lastClock  atomic.Int64        // see clock
-	bytes      atomic.Int64        // bytes appended since Open
 	later      linger.Queue        // has its own lock, which is taken before the append lock
 }
 
 // Append writes records as one batch, all of them or none, and gives them consecutive offsets. It
 // returns when they are as durable as the sync policy requires. If it fails, nothing was appended
-// and you may retry, unless the error matches ErrFailed: then the records may or may not be present
-// after the log is reopened.
+// and you may retry, unless the error matches ErrUnconfirmed. Then the records were written, and a retry
+// can store them twice: call UnconfirmedError.Wait instead. This holds for all methods that append.
 //
 // A batch larger than MaxMessageBytes is refused with a *SizeError. With Compression, a batch is also
 // refused if its uncompressed records exceed MaxDecompressedBytes. A log that has reached MaxBytes
@@ -105,8 +97,9 @@ func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, er
 		o = *opts
 	}
 	o.Sync = &syncNever
+	generation := l.generation()
 	at, err := l.Append(records, &o)
-	return Ticket{at, l}, err
+	return Ticket{at, l, generation}, err
 }
 
 var syncNever = SyncNever // the address of a local variable would cause an allocation
@@ -139,52 +132,60 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	return at, nil
 }
 
-// admitAndWrite performs steps 2 to 4 for a valid batch. After an error it tries to remove the cause,
-// and then retries. It waits for free space only if the argument `wait` is true.
-func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (at AppendResult, err error) {
-	for relieved, drawn := false, false; ; {
+// admitAndWrite performs steps 2 to 4 for a valid batch. For the argument `wait`, see retryWrite.
+func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (AppendResult, error) {
+	t := l.newTicket()
+	err := l.retryWrite(ctx, wait, func() (size int, err error) {
 		var key keyLookup
 		if opts != nil && opts.If.onKey {
-			key, err = l.lookUpKey(ctx, opts.If.key)
-		}
-		if err == nil {
-			l.append.Lock()
-			if key.watch != nil {
-				l.admission.watches.Remove(key.watch) // no other append can happen before the check
+			if key, err = l.lookUpKey(ctx, opts.If.key); err != nil {
+				return 0, err
 			}
-			at, err = l.admitAndWriteLocked(b, opts, &key)
-			l.append.Unlock()
 		}
-		switch {
-		case err == nil:
-			l.notifyReplicaChanged()
-			return at, l.finishAppend(at.LastOffset, opts)
-		case errors.Is(err, errStale), errors.Is(err, ErrTruncated), l.remedy(err, &relieved, &drawn): // after the first two, look the key up again
-			err = nil
-		case errors.Is(err, ErrFull) && wait:
-			err = l.WaitForRoom(ctx, b.Size())
-		case errors.Is(err, ErrFull):
-			err = l.reclaimSpace(ctx, b.Size())
+		l.append.Lock()
+		if key.watch != nil {
+			l.admission.watches.Remove(key.watch) // no other append can happen before the check
 		}
-		if err != nil {
-			return AppendResult{}, err
-		}
+		t.AppendResult, err = l.admitAndWriteLocked(b, opts, &key)
+		l.append.Unlock()
+		return b.Size(), err
+	})
+	if err != nil {
+		return AppendResult{}, err
 	}
+	l.notifyReplicaChanged()
+	return t.AppendResult, l.finishAppend(&t, opts)
 }
 
-// remedy frees the descriptors or the space that a failed write lacked, and reports whether to write again.
-func (l *Log) remedy(err error, relieved, drawn *bool) bool {
-	switch {
-	case vfs.IsShortage(err) && !*relieved && !errors.Is(err, ErrFailed):
-		vfs.Relieve()
-		*relieved = true
-	case l.freedSpaceFor(err):
-	case vfs.IsNoSpace(err) && !*drawn && !errors.Is(err, ErrFailed) && l.owner != nil && l.owner.drawOnReserve(err):
-		*drawn = true
-	default:
-		return false
+// retryWrite is the retry loop of all appends. It calls write, which returns the size of its batch, until that
+// succeeds or the cause of its error cannot be removed. It waits for room below MaxBytes only if `wait` is true.
+// The caller holds no lock.
+func (l *Log) retryWrite(ctx context.Context, wait bool, write func() (size int, err error)) error {
+	var closedFiles, usedReserve bool
+	for {
+		size, err := write()
+		switch {
+		case err == nil, errors.Is(err, ErrFailed):
+			return err
+		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // the key of a condition is looked up again
+		case vfs.IsShortage(err) && !closedFiles:
+			vfs.Relieve()
+			closedFiles = true
+		case l.freedSpaceFor(err):
+		case vfs.IsNoSpace(err) && !usedReserve && l.owner != nil && l.owner.drawOnReserve(err):
+			usedReserve = true
+		case errors.Is(err, ErrFull):
+			makeRoom := l.reclaimSpace
+			if wait {
+				makeRoom = l.WaitForRoom
+			}
+			if err := makeRoom(ctx, size); err != nil {
+				return err
+			}
+		default:
+			return err
+		}
 	}
-	return true
 }
 
 // admitAndWriteLocked is the part of an append that holds the lock. key is needed only for a KeyAt
@@ -200,7 +201,7 @@ func (l *Log) admitAndWriteLocked(b record.Batch, opts *AppendOptions, key *keyL
 	if err := l.writeLocked(&w); err != nil {
 		return AppendResult{}, l.noteFull(err)
 	}
-	return AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}, nil
+	return w.result(), nil
 }
 
 // waits reports whether an append may wait for durability.
@@ -211,16 +212,17 @@ func (l *Log) waits(opts *AppendOptions) bool {
 
 // finishAppend runs after an append has released the lock. It enforces the open-file limit, starts
 // retention after a roll, and waits for durability if the sync policy or a flush limit requires it.
-func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
+// Each of its errors matches ErrUnconfirmed.
+func (l *Log) finishAppend(t *Ticket, opts *AppendOptions) error {
 	l.closeExcessFiles() // the append may have opened the active segment, or a new one
 	if l.maintain.rolled.Load() {
 		l.retainAfterRoll()
 	}
 	if opts.sync(l.settings().Sync) != SyncNever {
-		return l.commitDurably(lastOffset + 1)
+		return t.unconfirmed(l.commitDurably(t.LastOffset + 1))
 	}
-	if l.syncDue(lastOffset) { // the flush limits are about the local disk
-		return l.commitLocally(lastOffset + 1)
+	if l.syncDue(t.LastOffset) { // the flush limits are about the local disk
+		return t.unconfirmed(l.commitLocally(t.LastOffset + 1))
 	}
 	return nil
 }
@@ -315,8 +317,13 @@ type write struct {
 	segment.Set
 	first     int64                 // offset of the first record
 	waits     bool                  // the caller may wait for durability
+	hasData   bool                  // not all batches are control batches; only for replicated batches
 	producers []producerstate.Batch // the batches that have a producer id
 	epochs    leaderepoch.Starts    // where leader epochs start; only for replicated batches
+}
+
+func (w *write) result() AppendResult {
+	return AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}
 }
 
 // writeLocked rolls the segment if needed, writes the set and publishes it. The log must be writable.
@@ -338,7 +345,7 @@ func (l *Log) writeLocked(w *write) error {
 	active := l.set().Active
 	w.Journaled = l.sync.journal.Follows(active.Base())
 	if err := active.Append(w.Set); err != nil {
-		return l.writeFailedLocked(active, err)
+		return l.writeFailedLocked(active, w, err)
 	}
 	l.writtenLocked(active, w)
 	if l.files.Points.Due(len(w.Bytes)) {
@@ -378,32 +385,38 @@ func (l *Log) readyLocked(w *write) error {
 	return l.maybeRollLocked(&w.Set, w.first)
 }
 
-// writeFailedLocked cleans up after a failed write. It fails the log if the write could not be
-// rolled back.
-func (l *Log) writeFailedLocked(active *segment.Segment, err error) error {
-	if active.Base() > l.end.Load() { // the segment was created for this set, after a gap
+// writeFailedLocked cleans up after a failed write. It fsyncs the rollback, because a power loss could otherwise
+// restore records that the caller was told are not stored. If the rollback fails, so does the log.
+func (l *Log) writeFailedLocked(active *segment.Segment, w *write, err error) error {
+	if !errors.Is(err, segment.ErrAppendNotUndone) {
+		if failed := active.Sync(); failed != nil {
+			err = fmt.Errorf("%w: %w: %w", err, segment.ErrAppendNotUndone, failed)
+		}
+	}
+	if active.Base() > l.writes.End() { // the segment was created for this set, after a gap
 		err = errors.Join(err, l.withdrawLocked())
 	}
 	if errors.Is(err, segment.ErrAppendNotUndone) {
-		return l.failLocked(err)
+		t := l.newTicket()
+		t.AppendResult = w.result()
+		return t.unconfirmed(l.failLocked(err))
 	}
-	l.append.pending.set(pendingUndo, true)
 	l.sync.journal.Interrupt()
 	return err
 }
 
 // writtenLocked updates the log's state for a written set, and makes the set visible to readers.
 func (l *Log) writtenLocked(active *segment.Segment, w *write) {
-	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the roll over a gap is final now
+	if active.Base() > l.writes.End() && l.captureProducersLocked(active.Base()) { // the roll over a gap is final now
 		l.startFlush()
 	}
-	l.markUnsyncedLocked(active)
+	before := l.writes.End()
+	l.queueSyncLocked(before)
 	l.applyLocked(w.producers, w.LastOffset+1)
 	if l.append.beforeUnlock != nil { // a backup must have the records before it has anything that a reader did with them
 		l.settleLocked(w.LastOffset + 1)
 	}
-	before := l.end.Swap(w.LastOffset + 1)
-	l.append.bytes.Add(int64(len(w.Bytes))) // after l.end is updated; see commit
+	l.writes.Wrote(active, w.LastOffset+1, len(w.Bytes))
 	if stream := l.sync.journal; stream != nil {
 		stream.Add(journal.Write{Segment: active.Base(), Position: active.End() - int64(len(w.Bytes)), Bytes: w.Bytes, From: before, To: w.LastOffset + 1})
 	}
@@ -433,7 +446,7 @@ func (l *Log) noteFull(err error) error {
 func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
 	at, err := l.appendReplicated(b, opts)
 	if err != nil {
-		return AppendResult{}, fmt.Errorf("append replicated: %w", err)
+		return at, fmt.Errorf("append replicated: %w", err)
 	}
 	return at, nil
 }
@@ -448,32 +461,38 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 	}
 	w.waits = l.waits(opts)
 	l.append.later.Push()
-	l.append.Lock()
-	if err = l.fenceLocked(opts.leaderEpoch(), true); err == nil {
-		err = l.writeReplicatedLocked(w)
-	}
-	l.append.Unlock()
-	if err != nil && l.freedSpaceFor(err) {
-		return l.appendReplicated(b, opts)
-	}
+	t := l.newTicket()
+	err = l.retryWrite(context.Background(), false, func() (int, error) {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if err := l.fenceLocked(opts.leaderEpoch(), true); err != nil {
+			return 0, err
+		}
+		return len(b), l.writeReplicatedLocked(w)
+	})
 	if err != nil {
 		return AppendResult{}, err
 	}
-	at := AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}
-	return at, l.finishAppend(w.LastOffset, opts)
+	t.AppendResult = w.result()
+	return t.AppendResult, l.finishAppend(&t, opts)
 }
 
 func (l *Log) writeReplicatedLocked(w write) error {
-	if end := l.end.Load(); w.first < end {
+	if end := l.writes.End(); w.first < end {
 		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
 	}
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
+	if l.owner != nil && w.hasData { // markers may use the reserve
+		if err := l.owner.admitBytes(len(w.Bytes)); err != nil {
+			return err
+		}
+	}
 	if err := l.followSourceLocked(w.epochs); err != nil {
 		return err
 	}
-	err := l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	err := l.epochs.Replicate(w.epochs, l.writes.End(), func() error { return l.noteFull(l.writeLocked(&w)) })
 	if r := &l.append.replicated; err == nil {
 		if r.Next <= r.First {
 			r.First = w.first
@@ -521,6 +540,7 @@ func (l *Log) parseReplicated(b []byte) (write, error) {
 
 func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 	w.LastOffset = b.LastOffset()
+	w.hasData = w.hasData || !b.IsControl()
 	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
 		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
 	}
@@ -600,20 +620,22 @@ func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordin
 // AbortTransaction aborts a hanging transaction, which would otherwise block ReadCommitted readers
 // for ever. First make sure that no producer or coordinator is going to end the transaction.
 // AbortTransaction returns ErrNoTransaction if the producer has no open transaction.
-func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (at AppendResult, err error) {
-	for again, relieved, drawn := true, false, false; again; again = err != nil && l.remedy(err, &relieved, &drawn) {
+func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	t := l.newTicket()
+	err := l.retryWrite(context.Background(), false, func() (size int, err error) {
 		l.append.Lock()
-		at, err = l.abortTransactionLocked(producerID, opts)
-		l.append.Unlock()
-	}
+		defer l.append.Unlock()
+		t.AppendResult, err = l.abortTransactionLocked(producerID, opts)
+		return 0, err // MaxBytes does not apply to a marker
+	})
 	if err == nil {
 		l.notifyReplicaChanged()
-		err = l.finishAppend(at.LastOffset, opts)
+		err = l.finishAppend(&t, opts)
 	}
 	if err != nil {
-		return AppendResult{}, fmt.Errorf("abort transaction of producer %d: %w", producerID, err)
+		return t.AppendResult, fmt.Errorf("abort transaction of producer %d: %w", producerID, err)
 	}
-	return at, nil
+	return t.AppendResult, nil
 }
 
 // abortTransactionLocked writes the ABORT marker. It uses the producer's last coordinator epoch,

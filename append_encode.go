@@ -327,7 +327,8 @@ func (l *Log) rebuild(to *record.Builder, o *Options, b record.Batch, mostBytes 
 func (l *Log) AppendLater(records []Record) (Pending, error) {
 	o := l.settings()
 	now, size := l.clock(o, records), linger.Size(records)
-	p, err := Pending{log: l, count: len(records)}, error(nil)
+	p := Pending{log: l, count: len(records), generation: l.generation()}
+	var err error
 	if !o.plainlyValid(records, size, now) {
 		err = o.checkRecords(records, now)
 	}
@@ -356,23 +357,45 @@ type Pending struct {
 	log          *Log
 	batch        *linger.Batch
 	index, count int
+	generation   int64 // see Ticket
 }
 
 // Wait returns the offsets of the records once they are as durable as Options.Sync requires. If ctx
-// ends first, the records are still appended.
-func (p Pending) Wait(ctx context.Context) (at AppendResult, err error) {
+// ends first, the records are still appended, and the error matches ErrUnconfirmed.
+func (p Pending) Wait(ctx context.Context) (AppendResult, error) {
 	if p.batch == nil {
-		return at, errors.New("append later: nothing is pending")
+		return AppendResult{}, errors.New("append later: nothing is pending")
 	}
-	if err := p.batch.Wait(ctx); err != nil {
-		return at, fmt.Errorf("append later: %w", err)
+	t, err := p.written(ctx)
+	if err != nil {
+		return AppendResult{}, fmt.Errorf("append later: %w", err)
+	}
+	if p.log.settings().Sync == SyncAlways && p.log.durableOffset() <= t.LastOffset {
+		err = t.Durable(ctx)
+	}
+	return t.AppendResult, err
+}
+
+// written waits until the records are in the log.
+func (p Pending) written(ctx context.Context) (Ticket, error) {
+	done, err := p.batch.Wait(ctx)
+	if !done {
+		err = &UnconfirmedError{BaseOffset: NoOffset, LastOffset: NoOffset, Err: err, Wait: p.confirm}
+	}
+	if err != nil {
+		return Ticket{}, err
 	}
 	base := p.batch.BaseOffset + int64(p.index)
-	at = AppendResult{BaseOffset: base, LastOffset: base + int64(p.count) - 1, Timestamp: p.batch.Timestamp}
-	if p.log.settings().Sync == SyncAlways && p.log.durableOffset() <= at.LastOffset {
-		err = p.log.WaitDurable(ctx, at.LastOffset+1)
+	at := AppendResult{BaseOffset: base, LastOffset: base + int64(p.count) - 1, Timestamp: p.batch.Timestamp}
+	return Ticket{at, p.log, p.generation}, nil
+}
+
+func (p Pending) confirm(ctx context.Context) error {
+	t, err := p.written(ctx)
+	if err != nil {
+		return err
 	}
-	return at, err
+	return t.confirm(ctx)
 }
 
 // lingering implements linger.Log.
@@ -390,27 +413,22 @@ func (l lingering) Settings() (linger.Settings, error) {
 	}, l.writableLocked()
 }
 
-func (l lingering) Write(b record.Batch) error {
-	err := l.settings().batchFits(b)
+func (l lingering) Write(b record.Batch) (written bool, err error) {
+	err = l.settings().batchFits(b)
 	if err == nil && b.TimestampType() == record.LogAppendTime {
 		err = b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
 	_, err = l.admitAndWriteLocked(b, nil, nil)
-	return err
+	return err == nil || errors.Is(err, ErrUnconfirmed), err
 }
 
-func (l lingering) MakeRoom(cause error, bytes int) error {
-	if errors.Is(cause, ErrFull) {
-		return l.reclaimSpace(context.Background(), bytes)
-	} else if l.freedSpaceFor(cause) {
-		return nil
-	}
-	return cause
+func (l lingering) Retry(write func() (size int, err error)) error {
+	return l.retryWrite(context.Background(), false, write)
 }
 
 func (l lingering) Finish(lastOffset int64, sync bool) error {
@@ -419,7 +437,10 @@ func (l lingering) Finish(lastOffset int64, sync bool) error {
 	if sync {
 		policy = l.settings().Sync
 	}
-	return l.finishAppend(min(lastOffset, l.end.Load()-1), &AppendOptions{Sync: &policy})
+	t := l.newTicket()
+	t.LastOffset = min(lastOffset, l.writes.End()-1)
+	t.BaseOffset = min(l.durableOffset(), t.LastOffset)
+	return l.finishAppend(&t, &AppendOptions{Sync: &policy})
 }
 
 // plainlyValid is a fast check that lets most records skip checkRecords, which costs as much as

@@ -249,7 +249,7 @@ func (l rewritten) Acquire(s *segment.Segment) error { return l.acquireHere(s) }
 func (l rewritten) Fail(cause error) error           { return l.fail(cause) }
 
 func (l rewritten) Look() rewrite.View {
-	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.view.Load().localStart(), End: l.end.Load()}
+	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.view.Load().localStart(), End: l.writes.End()}
 }
 
 func (l rewritten) Settings() rewrite.Settings {

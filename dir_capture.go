@@ -66,7 +66,7 @@ func (s *dirSource) Capture(full bool) (m backup.Capture, err error) {
 		return m, err
 	}
 	if s.independent { // or a power cut could leave the logs behind their backup
-		waiting.ForEach(s.opts.RecoveryThreads, len(logs), func(i int) { _ = logs[i].syncTo(logs[i].end.Load()) }) // a log reports its failure
+		waiting.ForEach(s.opts.RecoveryThreads, len(logs), func(i int) { _ = logs[i].syncTo(logs[i].writes.End()) }) // a log reports its failure
 	}
 	before, err := s.top.Refresh(full)
 	if err != nil {

@@ -241,7 +241,7 @@ func (d *Dir) flushDue(_ context.Context, now time.Time) error {
 		}
 		due := p.lastFlush.Add(interval)
 		if !due.After(now) {
-			l.syncTo(l.end.Load())
+			l.syncTo(l.writes.End())
 			p.lastFlush = now
 			due = now.Add(interval)
 		}
@@ -406,7 +406,7 @@ func (d *Dir) cleanBriefly() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeCleaningTime)
 	defer cancel()
 	for _, l := range d.logs {
-		if l.append.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
+		if l.writes.Bytes() == 0 || !l.settings().CleanupPolicy.Compacts() {
 			continue
 		}
 		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
@@ -456,7 +456,7 @@ func (d *Dir) KeepSynced(ctx context.Context) {
 		due = q.take(due)
 		for _, s := range due {
 			// No round waits for the previous one, so a slow partition delays only itself.
-			ownSync := s.needed() && !s.log.SharesSync(s.log.end.Load())
+			ownSync := s.needed() && !s.log.SharesSync(s.log.writes.End())
 			running.Go(func() {
 				if ownSync {
 					slots <- struct{}{}
@@ -616,7 +616,7 @@ func (d *Dir) CheckFiles() error {
 // failure.
 func (d *Dir) checkUnsyncedFiles() error {
 	for _, l := range d.logs {
-		if !l.closed() && l.safeOffset() < l.end.Load() {
+		if !l.closed() && l.safeOffset() < l.writes.End() {
 			_ = l.checkExists()
 		}
 	}

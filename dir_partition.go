@@ -185,7 +185,7 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 func (p *partition) adopt(l *Log) {
 	if before, known := highWatermark(p); known && l.opts.Replicated && !l.opts.ReadOnly {
 		// Restore the previous high watermark, as a broker does from its checkpoint.
-		l.SetHighWatermark(min(before, l.end.Load()))
+		l.SetHighWatermark(min(before, l.writes.End()))
 	}
 	if earlier := p.log.Load(); earlier != nil {
 		l.holds = earlier.holds
@@ -193,13 +193,13 @@ func (p *partition) adopt(l *Log) {
 		l.append.Lock()
 		l.append.lastStamp = earlier.append.lastStamp
 		l.append.Unlock()
-		if l.end.Load() < earlier.end.Load() { // other records may get the offsets that callers wait for
+		if l.writes.End() < earlier.writes.End() { // other records may get the offsets that callers wait for
 			earlier.life.resumes.Store(false)
-			p.rewinds.Note(l.end.Load())
+			p.rewinds.Note(l.writes.End())
 		}
 		earlier.settled.Lock()
 		l.settled.Lock()
-		l.shipping.ordered = min(earlier.shipping.ordered, l.end.Load())
+		l.shipping.ordered = min(earlier.shipping.ordered, l.writes.End())
 		l.settled.Unlock()
 		earlier.life.next.Store(l)
 		earlier.settled.Unlock()
@@ -328,7 +328,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {
-		l.sync.journal = j.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
+		l.sync.journal = j.Stream(p.path, func() error { return l.syncTo(l.writes.End()) })
 	}
 	l, err := l.open()
 	if err != nil {
@@ -338,7 +338,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 		return nil, errors.Join(err, l.close())
 	}
 	if earlier := p.log.Load(); earlier != nil { // recovery may have shortened the log, but changes no record
-		l.shipping.end.Store(min(earlier.shipping.end.Load(), l.end.Load()))
+		l.writes.SetShipped(min(earlier.writes.Shipped(), l.writes.End()))
 	}
 	l.sync.queue = &p.dir.unsynced
 	l.queueUnsynced() // a full disk can keep recovered records from being synced

@@ -250,7 +250,7 @@ func (d *Dir) offsetsEnds() deletions.Ends {
 		}
 		ends[p.partition] = math.MaxInt64
 		if l, err := p.open(); err == nil {
-			ends[p.partition] = l.end.Load()
+			ends[p.partition] = l.writes.End()
 			// The log reports a failure itself, and deleting must work on a full disk.
 			_ = l.syncTo(ends[p.partition])
 		}

@@ -108,7 +108,7 @@ func (d *Dir) finishShipping() error {
 	err := d.remote.finishShipping(d.hasUnshipped)
 	for p := range d.remote.source.reported {
 		if l := p.log.Load(); err == nil && l != nil {
-			err = l.leftOut(l.end.Load())
+			err = l.leftOut(l.writes.End())
 		}
 	}
 	return err

@@ -106,7 +106,7 @@ func (p *partition) whileOffline(ctx context.Context, what changes, work func(FS
 		// From here on shipments skip the partition, and those that have captured its files start again.
 		p.setPhase(phaseLive)
 		if l != nil {
-			l.publish(func(v *view) { v.truncate(l.end.Load()) })
+			l.publish(func(v *view) { v.truncate(l.writes.End()) })
 			l.endWaits()
 		}
 	}

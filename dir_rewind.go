@@ -37,7 +37,7 @@ func (p *partition) hasCoordinators() bool {
 			return false
 		}
 		if l := other.log.Load(); l != nil {
-			return l.end.Load() > 0
+			return l.writes.End() > 0
 		}
 		return !p.dir.wasClean || other.highWatermark != 0
 	})

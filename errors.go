@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -34,6 +35,10 @@ var (
 	ErrOffline = fmt.Errorf("%w for a repair", ErrClosed)
 	// ErrReadOnly: the log was opened with Options.ReadOnly.
 	ErrReadOnly = errors.New("log is read-only")
+	// ErrUnconfirmed: the call failed after its write, so the write may take effect, and repeating it can
+	// store it twice. An append or a commit that fails without this error has stored nothing. The error also
+	// matches its cause, such as ErrNotShipped or ErrFailed. See UnconfirmedError.
+	ErrUnconfirmed = errors.New("the write may still take effect")
 	// ErrFailed: an earlier write or sync failed and left the state of the files unknown. Reads still
 	// work. To write, close the log and open it again. The error wraps the first cause.
 	ErrFailed = errors.New("log failed, open it again to write")
@@ -48,9 +53,8 @@ var (
 	// path may now lead to another log; nothing was written at that path. Close the log, and open it
 	// at its new location. If the log's files were deleted, the error also matches ErrFailed.
 	ErrMoved = fault.ErrMoved
-	// ErrNotShipped: the remote store does not have the records yet. If an append or a sync returns
-	// this error under RemoteOptions.Sync, the records stay in the local log, and become durable when
-	// the store is reachable again.
+	// ErrNotShipped: the remote store does not have the records yet. Under RemoteOptions.Sync they stay in the
+	// local log, and become durable when the store is reachable again. See ErrUnconfirmed.
 	ErrNotShipped = errors.New("the records have not reached the remote store")
 	// ErrTakenOver: another directory has become the writer of the remote store. This directory can
 	// add nothing to the store's history. Under RemoteOptions.Sync it also refuses all local writes.
@@ -134,6 +138,26 @@ var (
 	// ErrOption: a field of an options struct is out of its range.
 	ErrOption = fault.ErrOption
 )
+
+// UnconfirmedError reports a write that is not known to be durable. It matches ErrUnconfirmed and Err.
+type UnconfirmedError struct {
+	// BaseOffset and LastOffset are the offsets of the written records, or NoOffset if they are not known yet.
+	// For a commit or an acknowledgement, they are offsets in the coordinator's log.
+	BaseOffset, LastOffset int64
+	Err                    error
+	// Wait returns nil once the write is durable. After an error the outcome is still unknown. If that is
+	// the error of ctx, you can call Wait again. If the log has failed, or was closed or truncated, read the
+	// offsets, after reopening the log if needed.
+	Wait func(ctx context.Context) error
+}
+
+func (e *UnconfirmedError) Error() string { return fmt.Sprintf("%v; %v", e.Err, ErrUnconfirmed) }
+
+// Unwrap returns Err.
+func (e *UnconfirmedError) Unwrap() error { return e.Err }
+
+// Is reports whether target is ErrUnconfirmed.
+func (e *UnconfirmedError) Is(target error) bool { return target == ErrUnconfirmed }
 
 // CorruptionError reports damaged bytes. It matches ErrCorrupt and the cause in its field Err. File,
 // BaseOffset, Position and Length identify the segment and the bytes. FirstOffset and LastOffset

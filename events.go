@@ -101,7 +101,7 @@ func (l *Log) notifyOpened() {
 	if lost || len(r.SetAside)+len(r.Damaged)+len(r.Missing) > 0 || r.Restarted || r.StateLost || r.JournalMissing {
 		level = slog.LevelWarn
 	}
-	attrs := []any{"clean", r.Clean, "scanned_segments", r.Scanned, "start", l.logStart(), "end", l.end.Load()}
+	attrs := []any{"clean", r.Clean, "scanned_segments", r.Scanned, "start", l.logStart(), "end", l.writes.End()}
 	for _, c := range r.Cut {
 		attrs = append(attrs, "cut", c.String())
 	}
@@ -132,11 +132,11 @@ func (l *Log) notifyOpened() {
 		l.reportMissing(m)
 	}
 	if r.Rewound {
-		l.logger().Warn("the end of the log was lost; records that no store has may be gone", "end", l.end.Load())
+		l.logger().Warn("the end of the log was lost; records that no store has may be gone", "end", l.writes.End())
 	}
 	if r.Restarted && len(r.Missing) == 0 {
 		lost := condition.Condition{Cause: condition.MissingSegment, Subject: l.files.Path, Lasts: func() bool { return !l.closed() }}
-		lost.Raise(l.logger(), "all segments are missing, so the log starts again without records; the next start accepts the loss", "end", l.end.Load())
+		lost.Raise(l.logger(), "all segments are missing, so the log starts again without records; the next start accepts the loss", "end", l.writes.End())
 	}
 	if f := l.opts.Events.Opened; f != nil {
 		f(*r)

@@ -393,7 +393,7 @@ func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report
 	if err != nil || found.Damage > 0 || found.Warnings > 0 && !p.hasCoordinator() {
 		return report, false, err == nil && !slices.ContainsFunc(found.Problems, isInRecords)
 	}
-	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true, false
+	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.writes.End()}, true, false
 }
 
 // lacksActiveFile finds what Verify cannot tell from a truncation while the log is open.

@@ -364,10 +364,10 @@ func (w *walk) noticeTruncation() error {
 	w.generation, w.phase = v.generation, seeking
 	w.aborted.Forget() // its entries may describe truncated records
 	if w.from > to {
-		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.end.Load()}
+		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.writes.End()}
 	}
 	if !w.opts.Follow {
-		w.to = min(w.to, w.log.end.Load())
+		w.to = min(w.to, w.log.writes.End())
 	}
 	return nil
 }

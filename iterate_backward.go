@@ -113,7 +113,7 @@ func (w *backwardWalk) interrupted() error {
 		return w.log.errClosed()
 	}
 	if cut := w.log.truncatedSince(w.generation); cut < w.to {
-		return &TruncationError{Offset: w.to, TruncatedTo: cut, End: w.log.end.Load()}
+		return &TruncationError{Offset: w.to, TruncatedTo: cut, End: w.log.writes.End()}
 	}
 	return waiting.Err(w.ctx)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/retention"
@@ -41,7 +42,8 @@ import (
 // These methods are hooks for the coordinators of groups and transactions, and for the server. An
 // application rarely needs them: [Log.SharesSync], [Log.SyncLocal], [Log.OrderShipment].
 type Log struct {
-	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append, settled. captureAll
+	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append, settled. The lock of
+	// append.later is taken before append, and with none of the others. captureAll
 	// holds the lock `settled` of many logs, and takes Dir.mu under them. Every other lock is a leaf: it
 	// is taken last, and no call is made while it is held. If a method's name ends in Locked, the caller
 	// must hold the append lock.
@@ -53,6 +55,7 @@ type Log struct {
 
 	// Each part is declared in the file that owns it.
 	visible                       // offsets.go
+	writes    durability.State    // what is written, synced, shipped and failed
 	life      life                // log.go
 	arrivals  arrivals            // log.go
 	append    appending           // append.go
@@ -146,22 +149,6 @@ func (l *Log) every(interval time.Duration, do func()) {
 	}
 }
 
-// pending is a set of changes that are not known to be on disk.
-type pending uint8
-
-const (
-	pendingNames pending = 1 << iota // a segment was created or removed
-	pendingUndo                      // a failed append to the active segment was rolled back
-)
-
-func (p pending) has(what pending) bool { return p&what != 0 }
-
-func (p *pending) set(what pending, on bool) {
-	if *p &^= what; on {
-		*p |= what
-	}
-}
-
 // settings returns the current options. A Dir may replace them at any time, so read related
 // fields from one call.
 func (l *Log) settings() *Options {
@@ -181,7 +168,7 @@ func (l *Log) writableLocked() error {
 		return l.errClosed()
 	case l.opts.ReadOnly:
 		return ErrReadOnly
-	case l.append.failed != nil:
+	case l.writes.Failure() != nil:
 		return l.failureLocked()
 	}
 	return l.storeRefusal()
@@ -198,8 +185,7 @@ func (l *Log) storeRefusal() error {
 }
 
 func (l *Log) failLocked(cause error) error {
-	if l.append.failed == nil {
-		l.append.failed = cause
+	if l.writes.Fail(cause) {
 		// The page cache may differ from the disk now, so make the next open check every batch.
 		_ = l.files.Points.Forget()
 		l.start(func() { l.notifyFailed(cause) })
@@ -210,10 +196,10 @@ func (l *Log) failLocked(cause error) error {
 
 // failureLocked is the error of a log in the failed state, or nil.
 func (l *Log) failureLocked() error {
-	if l.append.failed == nil {
+	if l.writes.Failure() == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
+	return fmt.Errorf("%w: %w", ErrFailed, l.writes.Failure())
 }
 
 // fail puts the log in the failed state, and returns the error for the caller: see ErrFailed.

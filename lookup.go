@@ -112,7 +112,7 @@ func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at
 	defer r.Records.Release()
 	switch {
 	case timestamp == LatestTimestamp:
-		return TimestampOffset{Timestamp: -1, Offset: l.end.Load()}, true, nil
+		return TimestampOffset{Timestamp: -1, Offset: l.writes.End()}, true, nil
 	case timestamp == EarliestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.logStart()}, true, nil
 	case timestamp <= EarliestLocalTimestamp && timestamp >= EarliestPendingUploadTimestamp:
@@ -140,11 +140,11 @@ func (l *Log) publishedAt(ctx context.Context, r lookup.TimeSearch, timestamp in
 	for {
 		v := l.view.Load()
 		at, found, err = l.searchTiers(ctx, r, v, timestamp)
-		if err != nil || !found || at.Offset < l.end.Load() {
+		if err != nil || !found || at.Offset < l.writes.End() {
 			return at, found, err
 		}
 		l.append.Lock()
-		end := l.end.Load()
+		end := l.writes.End()
 		l.append.Unlock()
 		if at.Offset < end {
 			return at, true, nil
@@ -180,7 +180,7 @@ func (l *Log) tierOffset(timestamp int64) (at TimestampOffset, found bool) {
 	at.Timestamp = -1
 	switch {
 	case timestamp == EarliestLocalTimestamp:
-		at.Offset = min(v.localStart(), l.end.Load())
+		at.Offset = min(v.localStart(), l.writes.End())
 	case timestamp == LatestTieredTimestamp && v.remote != nil:
 		at.Offset = v.remote.End() - 1
 	case timestamp == EarliestPendingUploadTimestamp && (v.remote != nil || l.settings().Tiered):
@@ -287,7 +287,7 @@ func (s searchedLog) Err() error {
 		return s.log.errClosed()
 	}
 	if cut := s.log.truncatedSince(s.generation); cut < s.to {
-		return &TruncationError{Offset: s.to, TruncatedTo: cut, End: s.log.end.Load()}
+		return &TruncationError{Offset: s.to, TruncatedTo: cut, End: s.log.writes.End()}
 	}
 	return nil
 }
@@ -309,7 +309,7 @@ func (l *Log) keyIndex() *keyindex.Index {
 }
 
 // keepKeyIndex keeps the key index up to date until the log is closed.
-func (l *Log) keepKeyIndex() { l.keyIndex().Follow(l.life.stop, l.end.Load) }
+func (l *Log) keepKeyIndex() { l.keyIndex().Follow(l.life.stop, l.writes.End) }
 
 // indexedLog implements keyindex.Log. The fields generation, swaps and set record what the last call
 // of Look saw.

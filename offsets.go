@@ -20,8 +20,6 @@ import (
 // in a truncation.
 type visible struct {
 	view      atomic.Pointer[view]
-	end       atomic.Int64 // log end offset: the next offset to be assigned
-	durable   atomic.Int64 // all records below this offset are synced in the log's own files
 	watermark atomic.Int64 // high watermark, if Options.Replicated
 	unstable  atomic.Int64 // first unstable offset, or noTransaction
 
@@ -47,13 +45,13 @@ func (l *Log) generation() int64    { return l.view.Load().generation }
 
 // safeOffset is the offset below which all records survive a power loss, in the log's files or in
 // the journal.
-func (l *Log) safeOffset() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
+func (l *Log) safeOffset() int64 { return max(l.writes.Synced(), l.sync.journal.Safe()) }
 
 // durableOffset is the durable offset that the API reports. It equals safeOffset, but with
 // RemoteOptions.Sync it is capped at the end of the records in the remote store.
 func (l *Log) durableOffset() int64 {
 	if l.shipping.sync {
-		return min(l.safeOffset(), l.shipping.end.Load())
+		return min(l.safeOffset(), l.writes.Shipped())
 	}
 	return l.safeOffset()
 }
@@ -77,8 +75,7 @@ func (l *Log) publishSegments(all []*segment.Segment) {
 func (l *Log) publishBounds(at Offsets, watermark int64) {
 	l.publish(func(v *view) { v.start = at.Start })
 	l.watermark.Store(watermark)
-	l.durable.Store(at.Durable)
-	l.end.Store(at.End)
+	l.writes.Reset(at.Durable, at.End)
 }
 
 // Offsets are the bounds of a log at one moment.
@@ -99,7 +96,7 @@ func (l *Log) Offsets() Offsets {
 	// Read start first and end last: between the loads the offsets can only grow.
 	start := l.logStart()
 	durable := l.durableOffset()
-	end := l.end.Load()
+	end := l.writes.End()
 	start = min(start, end)
 	// Records below the start are deleted, so it does not matter whether they were synced.
 	return Offsets{Start: start, Durable: max(start, min(durable, end)), End: end}
@@ -109,9 +106,9 @@ func (l *Log) Offsets() Offsets {
 // have them. It is the log end, unless Options.Replicated is set.
 func (l *Log) HighWatermark() int64 {
 	if !l.opts.Replicated {
-		return l.end.Load()
+		return l.writes.End()
 	}
-	return min(l.watermark.Load(), l.end.Load())
+	return min(l.watermark.Load(), l.writes.End())
 }
 
 // truncations lists, for each generation, the lowest offset that was truncated. An iteration uses the
@@ -174,7 +171,7 @@ func (l *Log) limit(b readLimit) int64 {
 	case ReadCommitted:
 		return min(end, l.lastStable())
 	case ReadLogEnd:
-		return min(end, l.end.Load())
+		return min(end, l.writes.End())
 	}
 	return min(end, l.HighWatermark())
 }
@@ -207,7 +204,7 @@ func (l *Log) orStart(offset int64) int64 {
 // upperOf returns the exclusive upper offset of a segment, given the next segment or nil.
 func (l *Log) upperOf(next *segment.Segment) int64 {
 	if next == nil {
-		return l.end.Load()
+		return l.writes.End()
 	}
 	return next.Base()
 }
@@ -363,7 +360,7 @@ type Tiers struct {
 // Tiers returns the current state of the log's tiers. It sends no request to the store.
 func (l *Log) Tiers() Tiers {
 	v := l.view.Load()
-	t := Tiers{LocalStart: min(v.localStart(), l.end.Load()), RemoteEnd: v.remote.End()}
+	t := Tiers{LocalStart: min(v.localStart(), l.writes.End()), RemoteEnd: v.remote.End()}
 	for s := range v.remote.Between(v.start, math.MaxInt64) {
 		t.RemoteSegments, t.RemoteBytes, t.Store = t.RemoteSegments+1, t.RemoteBytes+s.Size, v.remote.Store
 		if v.offloads() && s.BaseOffset < v.local {

@@ -125,7 +125,7 @@ func (l *Log) open() (opened *Log, err error) {
 	}
 	l.addFileFindings()
 	l.notifyOpened()
-	if l.append.tail.segment != nil {
+	if l.writes.Tail().Segment != nil {
 		l.start(l.makeTailDurable)
 	}
 	if l.opts.KeyIndex {
@@ -348,7 +348,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 	return l.files.ChangeState(func(st *checkpoint.State) {
 		st.Producers = st.Producers || l.producers.any
 		st.Epochs = l.epochs.Owner
-		if len(l.append.unwritten) == 0 {
+		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}
 		if l.files.Foreign() {
@@ -362,7 +362,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 func (l *Log) syncRecovered(active *segment.Segment) error {
 	st := l.files.State
 	mayBeCutting := st.Truncations > 0 && st.RecoveryPoint <= st.TruncatedTo // a power cut could undo the last truncation
-	later := l.append.tail.segment != nil && !mayBeCutting
+	later := l.writes.Tail().Segment != nil && !mayBeCutting
 	if l.recovery.Clean || later && active.Base() <= l.files.State.RecoveryPoint {
 		return nil
 	}
@@ -381,9 +381,9 @@ func (l *Log) onDiskOf(active *segment.Segment) (point, durable int64) {
 	base, end := active.Base(), active.NextOffset()
 	known := min(l.files.State.RecoveryPoint, end)
 	switch {
-	case len(l.append.unwritten) > 0:
+	case len(l.writes.Rewrites()) > 0:
 		return l.files.State.RecoveryPoint, known
-	case l.append.tail.segment != nil:
+	case l.writes.Tail().Segment != nil:
 		return max(known, base), max(known, base)
 	}
 	return max(known, recoveryPointIn(active, end)), end
@@ -446,14 +446,11 @@ func (l *Log) closeOnce(unlock func() error) error {
 func (l *Log) closeLocked() error {
 	l.life.stage.Store(stageEnded)
 	l.sync.journal.Close()
-	if l.opts.ReadOnly || l.append.failed != nil { // the next open recovers a failed log
+	if l.opts.ReadOnly || l.writes.Failure() != nil { // the next open recovers a failed log
 		return errors.Join(l.failureLocked(), l.retireAll())
 	}
 	active := l.set().Active
 	err := l.syncLocked()
-	if l.append.failed == nil {
-		err = errors.Join(err, l.syncUndoneLocked(active))
-	}
 	if moved := l.files.CheckPath(); moved != nil { // the remaining steps use paths
 		return errors.Join(err, moved, l.retireAll())
 	}
@@ -479,7 +476,7 @@ func (l *Log) sealAllLocked(active *segment.Segment) error {
 		active.KeepAborted()
 	}
 	err := active.Seal()
-	for _, s := range append(l.append.sealed, active) {
+	for _, s := range append(l.writes.Sealed(), active) {
 		err = errors.Join(err, trimmed(s))
 	}
 	if err == nil { // record a point, to shorten recovery after a crash soon after the next open
@@ -495,7 +492,7 @@ func (l *Log) keepProducersLocked() error {
 	if !l.producers.any {
 		return nil
 	}
-	_, err := l.producers.Take(l.end.Load(), true)
+	_, err := l.producers.Take(l.writes.End(), true)
 	_, found := l.producers.LatestSnapshot()
 	l.producers.closedWithoutSnapshot = !found
 	if vfs.IsNoSpace(err) {
@@ -506,7 +503,7 @@ func (l *Log) keepProducersLocked() error {
 
 // markCleanLocked writes the clean-close state, so that the next open need not read the log.
 func (l *Log) markCleanLocked(active *segment.Segment) error {
-	end := l.end.Load()
+	end := l.writes.End()
 	_ = l.files.ListSealed(l.set().From, active.Base(), active.Base()) // the next open lists them too
 	clean := l.files.CleanClose(active.Base(), end, active.End())
 	err := l.files.ChangeState(func(st *checkpoint.State) {

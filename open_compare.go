@@ -221,7 +221,7 @@ func (o *opening) recordOpen() error {
 	}
 	err := f.Relist(opened, unchanged, f.State.RecoveryPoint, f.Findings.Missing)
 	if f.Ships && !o.tiers.compared && (err == nil || vfs.IsNoSpace(err)) {
-		err = f.RecordEdits(f.Manifest().Resume(o.end.Load(), o.toRecover != nil))
+		err = f.RecordEdits(f.Manifest().Resume(o.writes.End(), o.toRecover != nil))
 	}
 	o.publish(func(v *view) { v.point = f.Manifest().Now() })
 	if vfs.IsNoSpace(err) { // a log must open on a full disk

@@ -121,7 +121,7 @@ func (s *logSource) Capture(full bool) (m backup.Capture, err error) {
 		return m, *refused
 	} else if continuous {
 		m.Refused = func(r *backup.RefusedError) { _ = s.fail(s.noteRefusal(r)) }
-	} else if err := s.syncTo(s.end.Load()); err != nil { // or a power cut could leave the log behind its backup
+	} else if err := s.syncTo(s.writes.End()); err != nil { // or a power cut could leave the log behind its backup
 		return m, err
 	}
 	at, captures, err := captureAll([]*Log{s.Log}, func(int) bool { return s.shut }, nil)
@@ -178,7 +178,7 @@ func (s *logSource) closeStandalone() error {
 // Ship waits until the remote store has everything that the log held when Ship was called. See [Dir.Ship].
 // It returns ErrNotShipped if shipments leave the log out.
 func (l *Log) Ship(ctx context.Context) error {
-	end := l.end.Load()
+	end := l.writes.End()
 	if err := shipNow(ctx, l.shipping.to); err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 	var doubtBelow int64
 	for _, r := range all {
 		epoch = max(epoch, r.Epoch)
-		doubtBelow = max(doubtBelow, min(r.End, l.end.Load()))
+		doubtBelow = max(doubtBelow, min(r.End, l.writes.End()))
 		if r.Log == deletions.ThisLog && !r.Opened && l.files.Root() != "" {
 			if err := l.unlessFullAndUnused(l.addRewind(r)); err != nil {
 				return err
@@ -82,7 +82,7 @@ func (l *Log) readRewinds() ([]deletions.Rewind, error) {
 	if !errors.Is(err, deletions.ErrRewindsDamaged) {
 		return all, err
 	}
-	if err := backup.RewindInLog(fsys, path, path, l.end.Load()); err != nil {
+	if err := backup.RewindInLog(fsys, path, path, l.writes.End()); err != nil {
 		return nil, err
 	}
 	return deletions.ReadRewinds(fsys, path)

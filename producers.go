@@ -231,7 +231,7 @@ func (l *Log) knowProducersLocked() error {
 	if err := l.newProducers(nil); err != nil {
 		return err
 	}
-	set, end := l.set(), l.end.Load()
+	set, end := l.set(), l.writes.End()
 	// noProducers is reliable only below the recovery point.
 	from := l.untrusted(set, end)
 	err := l.reloadProducers(set.Slice(), from, l.noProducers())
@@ -409,13 +409,13 @@ func (l *Log) takePointLocked() (save func() error) {
 // (see the type unwritten). No fsync is sure to write such bytes, and recovery does not rewrite the
 // bytes before a resume point.
 func (l *Log) mayTakePointLocked() bool {
-	return l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0
+	return l.writes.CanSync()
 }
 
 func (l *Log) pointLocked() resume.Source {
 	p := &l.producers
 	return resume.Source{
-		Sealed: l.append.sealed, Active: l.set().Active, Producers: p.Manager, Snapshots: p.snapshots,
+		Sealed: l.writes.Sealed(), Active: l.set().Active, Producers: p.Manager, Snapshots: p.snapshots,
 		Flags: resume.Flags{Any: p.any, Transactional: p.transactional},
 	}
 }

@@ -50,7 +50,7 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 		err = l.claimEpochLocked(&epoch, true)
 	}
 	if err == nil {
-		err = l.epochs.Begin(epoch, l.end.Load())
+		err = l.epochs.Begin(epoch, l.writes.End())
 	}
 	if err != nil {
 		return fmt.Errorf("leader epoch %d: %w", epoch, err)
@@ -64,7 +64,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
 	l.append.Lock()
 	epochs := l.epochs.Cache
 	l.append.Unlock()
-	e, offset := epochs.EndOffsetFor(epoch, l.end.Load())
+	e, offset := epochs.EndOffsetFor(epoch, l.writes.End())
 	return EpochEnd{e, offset}
 }
 
@@ -93,7 +93,7 @@ func (l *Log) claimEpochLocked(epoch *int32, newer bool) error {
 		return err
 	}
 	if !served && !l.opts.Replicated && l.epochs.Owner == checkpoint.EpochsByLog {
-		l.epochs.Withdraw(*epoch, l.end.Load())
+		l.epochs.Withdraw(*epoch, l.writes.End())
 	}
 	if err := l.fenceLocked(epoch, newer); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (l *Log) followSourceLocked(starts leaderepoch.Starts) error {
 		return err
 	}
 	if !served && !l.opts.Replicated {
-		l.epochs.Withdraw(starts[0].Epoch, l.end.Load())
+		l.epochs.Withdraw(starts[0].Epoch, l.writes.End())
 	}
 	return l.setEpochOwnerLocked(checkpoint.EpochsBySource)
 }
@@ -168,7 +168,7 @@ func (l *Log) beginEpoch(least int32) error {
 		}
 		return nil
 	}
-	if err := l.epochs.Advance(min(max(least, l.epochs.Current()+1), limit), l.end.Load()); err != nil || !served {
+	if err := l.epochs.Advance(min(max(least, l.epochs.Current()+1), limit), l.writes.End()); err != nil || !served {
 		return err
 	}
 	return l.epochs.Save() // Kafka clients learn of an epoch before it has a record

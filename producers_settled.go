@@ -34,7 +34,7 @@ type settledState struct {
 func (l *Log) observe() {
 	if l.settledNow().view == nil {
 		l.append.Lock()
-		l.append.beforeUnlock = func() { l.settleLocked(l.end.Load()) }
+		l.append.beforeUnlock = func() { l.settleLocked(l.writes.End()) }
 		l.append.Unlock()
 	}
 }
@@ -53,7 +53,7 @@ func (l *Log) settleLocked(end int64) {
 	defer l.settled.Unlock()
 	s := &l.settled
 	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
-	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.append.failed != nil
+	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.writes.Failure() != nil
 	s.syncFirst = min(l.shipping.syncFirst, end)
 	if !slices.Equal(s.queued, l.producers.snapshots) {
 		s.queued = slices.Clone(l.producers.snapshots)

@@ -109,7 +109,7 @@ func (l *Log) boundBefore(next *segment.Segment) segment.Bound {
 	if next != nil {
 		return segment.Bound{Upper: next.Base(), Sealed: true}
 	}
-	return segment.Bound{Upper: l.end.Load()}
+	return segment.Bound{Upper: l.writes.End()}
 }
 
 // checkFound double-checks a seek that found no batch containing offset. The seek may have skipped
@@ -121,7 +121,7 @@ func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 		if err != nil || h.BaseOffset <= offset {
 			return err
 		}
-		if h.BaseOffset >= l.end.Load() {
+		if h.BaseOffset >= l.writes.End() {
 			found = io.EOF
 		}
 	}

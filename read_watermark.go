@@ -13,14 +13,14 @@ import (
 // log start.
 func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	if !l.opts.Replicated {
-		return l.end.Load(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
+		return l.writes.End(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.writableLocked(); err != nil {
 		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
 	}
-	offset = max(l.logStart(), min(offset, l.end.Load()))
+	offset = max(l.logStart(), min(offset, l.writes.End()))
 	l.watermark.Store(offset)
 	if l.producers.any {
 		l.publishStableLocked(offset)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/recovery"
 	"github.com/seglog/seglog/internal/engine/replay"
@@ -102,7 +103,8 @@ func (l *Log) recoverSegment(p *recovery.Plan, segments []*segment.Segment, i in
 	if l.noteProducers(found); err != nil || !plan.Options.Resize {
 		return r, err
 	}
-	return r, l.writeRecovered(unwritten{segments[i], r.Unsure, r.Bytes}, r.NotResized, i+1 == len(segments))
+	unsure := durability.Range{Segment: segments[i], From: r.Unsure, End: r.Bytes}
+	return r, l.writeRecovered(unsure, r.NotResized, i+1 == len(segments))
 }
 
 func (l *Log) noteProducers(found resume.Flags) {
@@ -115,18 +117,18 @@ func (l *Log) noteProducers(found resume.Flags) {
 // may be large and Open need not wait for it. In a Dir the rewrite happens here, because a Dir
 // already opens its logs in the background, a few at a time. On a full disk the range is queued for
 // writeAgainLocked.
-func (l *Log) writeRecovered(u unwritten, full, last bool) error {
-	if last && !full && l.owner == nil && u.from < u.end {
-		l.append.tail = u
+func (l *Log) writeRecovered(u durability.Range, full, last bool) error {
+	if last && !full && l.owner == nil && u.From < u.End {
+		l.writes.DeferTail(u)
 		return nil
 	}
 	if !full {
-		err := u.segment.Rewrite(u.from, u.end)
+		err := u.Segment.Rewrite(u.From, u.End)
 		if !vfs.IsNoSpace(err) {
 			return err
 		}
 	}
-	l.append.unwritten = append(l.append.unwritten, u)
+	l.writes.QueueRewrite(u)
 	return nil
 }
 
@@ -303,7 +305,7 @@ func (l *Log) Refresh() error {
 }
 
 func (l *Log) refresh() error {
-	before := l.end.Load()
+	before := l.writes.End()
 	old := l.set()
 	fresh, err := l.reopen()
 	if err != nil {
@@ -322,7 +324,7 @@ func (l *Log) refresh() error {
 	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
 	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
 	l.files.Adopt(fresh.files)
-	l.end.Store(min(before, fresh.end.Load()))
+	l.writes.Truncate(min(before, fresh.writes.End()), nil)
 	l.publish(func(v *view) {
 		now := fresh.view.Load()
 		v.set, v.start, v.remote, v.local, v.point = set, now.start, now.remote, now.local, now.point
@@ -332,8 +334,7 @@ func (l *Log) refresh() error {
 	})
 	l.unstable.Store(fresh.unstable.Load()) // store this before the log end, as an append does
 	l.watermark.Store(fresh.watermark.Load())
-	l.end.Store(fresh.end.Load())
-	l.durable.Store(fresh.durable.Load())
+	l.writes.Reset(fresh.writes.Synced(), fresh.writes.End())
 	l.arrivals.announce()
 	var errs []error
 	for _, s := range unused {
@@ -360,7 +361,7 @@ func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*seg
 // cutBefore returns the offset to which the writer has truncated the log since the last refresh. If
 // there was no truncation, the result is >= the old log end. The caller holds the append lock.
 func (l *Log) cutBefore(fresh *Log) int64 {
-	end := fresh.end.Load()
+	end := fresh.writes.End()
 	if latest, ok := l.epochs.Latest(); ok {
 		if next, ok := fresh.epochs.Next(latest.Epoch); ok {
 			// The new epoch starts where the log ended after any truncation.
@@ -541,7 +542,7 @@ func (l *Log) onDisk(active *segment.Segment) int64 {
 
 // distrustAborted makes a reader ignore the transaction indexes that recovery would rebuild.
 func (l *Log) distrustAborted(set *segmentset.Set) {
-	for s := range set.From(l.untrusted(set, l.end.Load())) {
+	for s := range set.From(l.untrusted(set, l.writes.End())) {
 		s.DistrustAborted()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
@@ -139,10 +140,10 @@ func (l *Log) takeOffDisk(gone []*segment.Segment, start int64) (err error) {
 // crash cannot leave a hole or an incomplete segment, which recovery would treat as the end of the
 // log. It needs no free space.
 func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
-	work := unsynced{unnamed: true}
-	if l.durable.Load() < start {
+	work := durability.Sync{Dir: true}
+	if l.writes.Synced() < start {
 		// Sync the segments first, or a concurrent fsync would count a removed segment as synced.
-		work.segments = gone
+		work.Segments = gone
 	}
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)

@@ -380,8 +380,8 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 		size, err = last.Size()
 		unchanged := err == nil && size == planned.Size
 		if unchanged && last == l.set().Active {
-			err = l.rollLocked(l.end.Load())
-			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.files.StateNow().LogStartOffset == l.end.Load() {
+			err = l.rollLocked(l.writes.End())
+			if vfs.IsNoSpace(err) && n == 1 && l.writes.Failure() == nil && l.files.StateNow().LogStartOffset == l.writes.End() {
 				err = l.emptyAndRollLocked(last)
 			}
 			if err == nil { // the new file's name may be the only record of the log end
@@ -415,12 +415,12 @@ func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 		err = active.TruncateTo(active.Base())
 	}
 	if err == nil {
-		err = l.rollLocked(l.end.Load())
+		err = l.rollLocked(l.writes.End())
 	}
 	if err != nil {
 		return l.failLocked(err)
 	}
-	l.captureProducersLocked(l.end.Load())
+	l.captureProducersLocked(l.writes.End())
 	return nil
 }
 

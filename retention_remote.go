@@ -25,7 +25,7 @@ func (l *Log) shippedOf(planned []retention.Segment, policy retention.Policy) []
 	if s.to == nil {
 		return planned
 	}
-	safe := max(s.end.Load(), l.view.Load().localStart())
+	safe := max(l.writes.Shipped(), l.view.Load().localStart())
 	first := slices.IndexFunc(planned, func(p retention.Segment) bool { return p.Next > safe })
 	waits := first >= 0 && !s.overtake.Load() && s.to.Fenced() == nil
 	if s.holdsBack.Store(waits); waits {
@@ -51,7 +51,7 @@ func (l *Log) overtakeShipping() bool {
 	removed, _ := l.applyLimits(context.Background(), l.shipping.byTime.Load()) // the next round of retention reports an error
 	if l.shipping.overtaken.Load() && removed.Segments > 0 {
 		l.logger().Error("the disk is full, so retention has removed records that the remote store does not have; its history will have a gap",
-			"log_start", removed.Start, "shipped_end", l.shipping.end.Load())
+			"log_start", removed.Start, "shipped_end", l.writes.Shipped())
 	}
 	return removed.Segments > 0
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/producerstate"
@@ -29,7 +30,7 @@ func (l *Log) Roll() (int64, error) {
 	if err := l.writableLocked(); err != nil {
 		return 0, fmt.Errorf("roll: %w", err)
 	}
-	if err := l.rollLocked(l.end.Load()); err != nil {
+	if err := l.rollLocked(l.writes.End()); err != nil {
 		return 0, fmt.Errorf("roll: %w", err)
 	}
 	return l.set().Active.Base(), nil
@@ -92,9 +93,6 @@ func (l *Log) rollLocked(base int64) error {
 	if err := l.writePendingStateLocked(); err != nil {
 		return err
 	}
-	if err := l.syncUndoneLocked(old); err != nil {
-		return err
-	}
 	if l.producers.transactional {
 		old.KeepAborted()
 	}
@@ -106,7 +104,7 @@ func (l *Log) rollLocked(base int64) error {
 		_ = l.files.ChangeState(func(st *checkpoint.State) { st.RecoveryPoint = recoveryPointIn(old, base) }) // a full disk must not stop the roll
 	}
 	// set this even if the roll fails, because removing the new file must be durable too.
-	l.append.pending.set(pendingNames, true)
+	l.writes.MarkDirDirty()
 	next, err := l.nextSegmentLocked(base)
 	if errors.Is(err, segment.ErrAppendNotUndone) {
 		return l.cannotRollLocked(err)
@@ -117,24 +115,10 @@ func (l *Log) rollLocked(base int64) error {
 	if err := old.Seal(); err != nil {
 		return l.cannotRollLocked(errors.Join(err, next.Discard()))
 	}
-	l.append.sealed = append(l.append.sealed, old)
+	l.writes.Seal(old)
 	l.activateLocked(next)
 	l.captureProducersLocked(base)
 	l.startFlush()
-	return nil
-}
-
-// syncUndoneLocked fsyncs the active segment if an append to it was rolled back. It must precede a
-// roll. Otherwise a power loss could keep the new segment and restore the rolled-back bytes in the
-// old segment. Without a roll, the next regular fsync covers the rollback.
-func (l *Log) syncUndoneLocked(active *segment.Segment) error {
-	if !l.append.pending.has(pendingUndo) {
-		return nil
-	}
-	if err := l.syncFiles(unsynced{segments: []*segment.Segment{active}}); err != nil {
-		return l.failLocked(err)
-	}
-	l.append.pending.set(pendingUndo, false)
 	return nil
 }
 
@@ -153,7 +137,7 @@ func (l *Log) captureProducersLocked(base int64) bool {
 
 // activateLocked publishes a new active segment.
 func (l *Log) activateLocked(next *segment.Segment) {
-	l.append.pending.set(pendingNames, true)
+	l.writes.MarkDirDirty()
 	l.publish(func(v *view) { v.set = v.set.With(next) })
 	l.maintain.rolled.Store(true)
 	l.drawJitterLocked()
@@ -182,12 +166,12 @@ func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 		return l.cannotRollLocked(err)
 	}
 	var err error
-	for _, s := range append(slices.Clone(l.append.sealed), old) {
+	for _, s := range append(l.writes.Sealed(), old) {
 		err = errors.Join(err, trimmed(s))
 	}
 	if err == nil {
 		// A group commit may be syncing some of these segments right now. A second fsync is harmless.
-		err = l.syncFiles(unsynced{segments: slices.Concat(l.append.unsynced, l.append.syncing), unnamed: true})
+		err = l.syncFiles(durability.Sync{Segments: l.writes.Unsynced(), Dir: true})
 	}
 	if err == nil {
 		err = l.sync.journal.Release(base)
@@ -233,7 +217,7 @@ func (l *Log) withdrawLocked() error {
 // recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. If the
 // segment is `listed` in the manifest and that cannot be undone, the segment must stay.
 func (l *Log) unrollLocked(old, next *segment.Segment, listed bool) error {
-	end := l.end.Load()
+	end := l.writes.End()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
 	err := l.files.ChangeState(lower)
 	full := vfs.IsNoSpace(err)
@@ -342,18 +326,9 @@ func (l *Log) drawJitterLocked() {
 // trim. If s stayed on the list, a flush would skip s because it is writable but count it as trimmed,
 // and s would not be trimmed when it is sealed again.
 func (l *Log) reactivate(s *segment.Segment) error {
-	l.append.sealed = slices.DeleteFunc(l.append.sealed, func(other *segment.Segment) bool { return other == s })
+	l.writes.Unseal(s)
 	l.drawJitterLocked()
 	return s.Reactivate()
-}
-
-func (l *Log) markUnsyncedLocked(s *segment.Segment) {
-	l.queueSyncLocked(l.end.Load())
-	n := len(l.append.unsynced)
-	if n > 0 && l.append.unsynced[n-1] == s {
-		return
-	}
-	l.append.unsynced = append(l.append.unsynced, s)
 }
 
 // tasks is the log's background work. One goroutine runs the tasks, and exits when no task is
@@ -428,7 +403,7 @@ func (l *Log) flushSealed() (base int64, err error) {
 	l.tasks.turn.Lock()
 	defer l.tasks.turn.Unlock()
 	l.append.Lock()
-	sealed, base := slices.Clone(l.append.sealed), l.set().Active.Base()
+	sealed, base := slices.Clone(l.writes.Sealed()), l.set().Active.Base()
 	l.append.Unlock()
 	for _, s := range sealed {
 		if err := trimmed(s); errors.Is(err, segment.ErrSyncFailed) {
@@ -438,13 +413,13 @@ func (l *Log) flushSealed() (base int64, err error) {
 			return base, err
 		}
 	}
-	if err := l.syncTo(min(base, l.end.Load())); err != nil {
+	if err := l.syncTo(min(base, l.writes.End())); err != nil {
 		return base, err
 	}
 	if err := errors.Join(l.sync.journal.Release(base), l.writeSnapshots(base)); err != nil {
 		return base, err
 	}
-	if l.durable.Load() >= base { // otherwise the roll skipped offsets and has moved the point itself
+	if l.writes.Synced() >= base { // otherwise the roll skipped offsets and has moved the point itself
 		if err := l.listSealed(base); err != nil {
 			return base, err
 		}
@@ -453,7 +428,7 @@ func (l *Log) flushSealed() (base int64, err error) {
 	// Remove the segments from the sealed list last, because a resume point must cover every segment
 	// at or above the recovery point.
 	l.append.Lock()
-	l.append.sealed = slices.Delete(l.append.sealed, 0, len(sealed))
+	l.writes.Flushed(len(sealed))
 	l.append.Unlock()
 	return base, nil
 }
@@ -463,8 +438,8 @@ func (l *Log) listSealed(base int64) error {
 	if l.files.Manifest().End() >= base || l.set().First().Base() >= base {
 		return nil
 	}
-	if l.durable.Load() == base { // the last fsync may have come before the roll
-		if err := l.syncFiles(unsynced{unnamed: true}); errors.Is(err, fs.ErrNotExist) {
+	if l.writes.Synced() == base { // the last fsync may have come before the roll
+		if err := l.syncFiles(durability.Sync{Dir: true}); errors.Is(err, fs.ErrNotExist) {
 			return nil // the directory was moved, which the next change of a file reports
 		} else if err != nil {
 			return l.fail(err)
@@ -482,8 +457,8 @@ func (l *Log) startMovingPoint() {
 		l.tasks.turn.Lock()
 		defer l.tasks.turn.Unlock()
 		l.append.Lock()
-		active, durable := l.set().Active, l.durable.Load()
-		if len(l.append.sealed) > 0 || l.append.failed != nil { // the sealed segments must be flushed first
+		active, durable := l.set().Active, l.writes.Synced()
+		if len(l.writes.Sealed()) > 0 || l.writes.Failure() != nil { // the sealed segments must be flushed first
 			l.append.Unlock()
 			return
 		}

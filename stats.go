@@ -62,7 +62,7 @@ func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]Segmen
 	}
 	var infos []SegmentInfo
 	v := l.view.Load()
-	set, end := v.set, l.end.Load()
+	set, end := v.set, l.writes.End()
 	from := int64(math.MinInt64)
 	for s := range v.offloaded(v.start) {
 		offsets, times := s.Entries()
@@ -196,14 +196,14 @@ func (l *Log) Stats() (Stats, error) {
 	size, err := l.size()
 	l.append.Lock()
 	defer l.append.Unlock()
-	if err != nil && l.append.failed == nil { // a failed log reports Stats.Failed instead
+	if err != nil && l.writes.Failure() == nil { // a failed log reports Stats.Failed instead
 		return Stats{}, fmt.Errorf("stats: %w", err)
 	}
 	s := Stats{
 		Offsets:  l.Offsets(),
 		Segments: l.set().Len(),
 		Size:     size,
-		Failed:   l.append.failed,
+		Failed:   l.writes.Failure(),
 		Recovery: l.recovery,
 	}
 	s.HighWatermark, s.LastStable = l.HighWatermark(), l.lastStable()

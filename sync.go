@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -22,13 +23,11 @@ import (
 // Other code takes the lock to exclude fsyncs.
 type syncing struct {
 	sync.Mutex
-	group        waiting.SyncGroup
-	journal      *journal.Stream // nil if the log uses no journal
-	queue        *syncQueue      // nil for a standalone log
-	queued       bool            // the log is in the sync queue; guarded by the append lock
-	journalBytes atomic.Int64    // the value of appending.bytes that is durable in the journal
-	durableBytes atomic.Int64    // the value of appending.bytes that is durable in the segments
-	pointBytes   int64           // durableBytes when a recovery point update was last scheduled
+	group      waiting.SyncGroup
+	journal    *journal.Stream // nil if the log uses no journal
+	queue      *syncQueue      // nil for a standalone log
+	queued     bool            // the log is in the sync queue; guarded by the append lock
+	pointBytes int64           // the bytes that were synced when a recovery point update was last scheduled
 }
 
 // Sync writes every record appended so far to disk. Concurrent calls share one sync. After a failed
@@ -42,25 +41,10 @@ func (l *Log) Sync() error {
 		return fmt.Errorf("sync: %w", l.errClosed())
 	}
 	lost := l.append.later.Drain()
-	err := l.commitDurably(l.end.Load())
-	if err == nil {
-		err = errors.Join(l.syncUndone(), lost)
-	}
-	if err != nil {
+	if err := cmp.Or(l.commitDurably(l.writes.End()), lost); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
 	return nil
-}
-
-// syncUndone fsyncs the rollback of a failed append, so that a power loss cannot restore its bytes.
-// Sync needs it when there are no new records to fsync.
-func (l *Log) syncUndone() error {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if l.append.failed != nil || l.ended() {
-		return nil
-	}
-	return l.syncUndoneLocked(l.set().Active)
 }
 
 // commit returns once everything below offset is on disk, in the journal or in the log's files.
@@ -71,20 +55,22 @@ func (l *Log) commit(offset int64) error {
 
 // commitLocally is commit without asking for a shipment.
 func (l *Log) commitLocally(offset int64) error {
-	stream, bytes, end := l.sync.journal, l.append.bytes.Load(), l.end.Load()
+	stream := l.sync.journal
 	if stream == nil {
 		return l.syncTo(offset)
 	}
+	bytes := l.writes.Bytes()
+	end := l.writes.End() // covers those bytes
 	safe := l.safeOffset()
 	if safe >= offset {
 		return nil
 	}
-	if stream.BeginWait(safe, bytes-l.safeBytes()) {
+	if stream.BeginWait(safe, bytes-l.writes.SafeBytes()) {
 		defer stream.EndWait()
 	}
-	if stream.Commit(&l.durable, offset, l.checkExists) {
+	if stream.Commit(l.writes.SyncedCounter(), offset, l.checkExists) {
 		if stream.Safe() >= end {
-			l.sync.journalBytes.Store(bytes)
+			l.writes.SetJournaled(bytes)
 		}
 		l.advanced()
 		return nil
@@ -99,10 +85,9 @@ func (l *Log) commitLocally(offset int64) error {
 // SharesSync reports whether the unsynced records below offset are in the journal of the log's Dir. One
 // sync then serves all such partitions, so a caller can wait for them in turn. Other partitions are
 // synced sooner if each has a goroutine. The answer is a hint, and can change at any time.
-func (l *Log) SharesSync(offset int64) bool { return l.sync.journal.Covers(&l.durable, offset) }
-
-// safeBytes is the value of appending.bytes that is on disk, in the journal or in the log's files.
-func (l *Log) safeBytes() int64 { return max(l.sync.durableBytes.Load(), l.sync.journalBytes.Load()) }
+func (l *Log) SharesSync(offset int64) bool {
+	return l.sync.journal.Covers(l.writes.SyncedCounter(), offset)
+}
 
 // leaveJournalLocked fsyncs the journaled records in the log's own files and resets the journal
 // stream. It must precede a truncation, because a journal replay would otherwise undo the truncation.
@@ -119,20 +104,20 @@ func (l *Log) leaveJournalLocked() error {
 // syncTo returns once the log's own files have everything below offset on disk. It is a group
 // commit: one caller becomes the leader and fsyncs, and the others wait for it.
 func (l *Log) syncTo(offset int64) error {
-	if l.durable.Load() >= offset {
+	if l.writes.Synced() >= offset {
 		return nil
 	}
-	waiters, lead := l.sync.group.Lead(&l.durable, offset)
+	waiters, lead := l.sync.group.Lead(l.writes.SyncedCounter(), offset)
 	if !lead {
 		return nil
 	}
 	defer l.sync.group.Done()
 	l.sync.Lock()
 	defer l.sync.Unlock()
-	if l.durable.Load() >= offset {
+	if l.writes.Synced() >= offset {
 		return nil
 	}
-	waiting.YieldTo(waiters, &l.end)
+	waiting.YieldTo(waiters, l.writes.EndCounter())
 	work, err := l.takeWork()
 	if err != nil {
 		return err
@@ -142,40 +127,30 @@ func (l *Log) syncTo(offset int64) error {
 
 // takeWork finishes pending rewrites and takes the list of files to fsync. It returns an error if
 // the log has failed or is closed, or if a rewrite fails. The caller holds sync.
-func (l *Log) takeWork() (unsynced, error) {
+func (l *Log) takeWork() (durability.Sync, error) {
 	err := l.writeTail()
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err = l.tailWrittenLocked(err); err != nil {
-		return unsynced{}, err
+		return durability.Sync{}, err
 	}
 	if err := l.failureLocked(); err != nil {
-		return unsynced{}, err
+		return durability.Sync{}, err
 	}
 	if l.ended() { // Close has already synced what it could
-		return unsynced{}, l.errClosed()
+		return durability.Sync{}, l.errClosed()
 	}
 	if err := l.writeAgainLocked(); err != nil {
-		return unsynced{}, err
+		return durability.Sync{}, err
 	}
-	return l.takeUnsyncedLocked(), nil
-}
-
-// unwritten is the byte range [from, end) of a recovered segment that may be only in the page
-// cache. It must be rewritten before an fsync is sure to cover it; see segment.Rewrite.
-type unwritten struct {
-	segment   *segment.Segment
-	from, end int64
+	return l.writes.BeginSync(), nil
 }
 
 // markRewritesDirty makes the next fsync cover the segments that still await a rewrite.
 func (l *Log) markRewritesDirty() {
-	for _, u := range l.append.unwritten {
-		l.markUnsyncedLocked(u.segment)
-	}
-	if tail := l.append.tail.segment; tail != nil {
-		l.markUnsyncedLocked(tail)
-		l.append.pending.set(pendingNames, true)
+	l.writes.MarkRewritesDirty()
+	if l.writes.Dirty() {
+		l.queueSyncLocked(l.writes.End())
 	}
 }
 
@@ -183,7 +158,7 @@ func (l *Log) markRewritesDirty() {
 // then advances the recovery point. If another caller syncs the log first, that sync does the rewrite
 // and the fsync.
 func (l *Log) makeTailDurable() {
-	if l.syncTo(l.end.Load()) == nil { // a failure is stored, and the next append returns it
+	if l.syncTo(l.writes.End()) == nil { // a failure is stored, and the next append returns it
 		l.startMovingPoint()
 	}
 }
@@ -193,25 +168,22 @@ func (l *Log) makeTailDurable() {
 // which blocks truncation and any other goroutine that would report records as durable.
 func (l *Log) writeTail() error {
 	l.append.Lock()
-	tail := l.append.tail
-	if l.append.failed != nil {
-		tail = unwritten{}
-	}
+	tail := l.writes.Tail()
 	l.append.Unlock()
-	return tail.write()
+	return rewriteRange(tail)
 }
 
 // writeTailLocked is like writeTail, but the caller holds the append lock. It may run concurrently
 // with writeTail, which is harmless because both write the same bytes.
 func (l *Log) writeTailLocked() error {
-	return l.tailWrittenLocked(l.append.tail.write())
+	return l.tailWrittenLocked(rewriteRange(l.writes.Tail()))
 }
 
-func (u unwritten) write() error {
-	if u.segment == nil {
+func rewriteRange(u durability.Range) error {
+	if u.Segment == nil {
 		return nil
 	}
-	err := u.segment.Rewrite(u.from, u.end)
+	err := u.Segment.Rewrite(u.From, u.End)
 	if errors.Is(err, segment.ErrRetired) || errors.Is(err, fs.ErrNotExist) {
 		return nil // the segment was removed
 	}
@@ -221,18 +193,18 @@ func (u unwritten) write() error {
 // tailWrittenLocked records the result of the tail's rewrite. On a full disk it queues the tail for
 // writeAgainLocked to retry. Any other error fails the log.
 func (l *Log) tailWrittenLocked(err error) error {
-	tail := l.append.tail
-	if tail.segment == nil || l.append.failed != nil {
+	tail := l.writes.Tail()
+	if tail.Segment == nil {
 		return nil
 	}
 	if err != nil && !vfs.IsNoSpace(err) {
 		return l.failLocked(err)
 	}
 	if err != nil {
-		l.append.unwritten = append(l.append.unwritten, tail)
+		l.writes.QueueRewrite(tail)
 		l.arrivals.announce() // wake WaitDurable callers, so that they see the error
 	}
-	l.append.tail = unwritten{}
+	l.writes.EndTail()
 	return nil
 }
 
@@ -240,31 +212,30 @@ func (l *Log) tailWrittenLocked(err error) error {
 // records do not count as durable and new appends are refused. Appends accepted before the full
 // disk was detected stay in the log.
 func (l *Log) writeAgainLocked() error {
-	for len(l.append.unwritten) > 0 {
-		u := l.append.unwritten[0]
-		err := u.segment.WriteAgain(u.from)
+	for len(l.writes.Rewrites()) > 0 {
+		u := l.writes.Rewrites()[0]
+		err := u.Segment.WriteAgain(u.From)
 		if errors.Is(err, ErrCorrupt) { // the page cache has lost the bytes, so no retry can help
 			return l.failLocked(err)
 		}
 		if err != nil && !errors.Is(err, segment.ErrRetired) && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("rewrite unsynced records: %w", err)
 		}
-		l.append.unwritten = l.append.unwritten[1:]
+		l.writes.EndRewrite()
 	}
 	return nil
 }
 
 // syncTaken fsyncs the files listed in `work`, advances the durable offset and wakes waiters. The
 // caller holds the sync lock.
-func (l *Log) syncTaken(work unsynced) error {
+func (l *Log) syncTaken(work durability.Sync) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
 	}
-	l.durable.Store(work.end)
-	l.sync.durableBytes.Store(work.bytes)
+	l.writes.EndSync(work)
 	l.advanced()
-	if work.bytes-l.sync.pointBytes >= min(maxPointInterval, l.settings().SegmentBytes/4) {
-		l.sync.pointBytes = work.bytes
+	if work.Bytes-l.sync.pointBytes >= min(maxPointInterval, l.settings().SegmentBytes/4) {
+		l.sync.pointBytes = work.Bytes
 		l.startMovingPoint()
 	}
 	return nil
@@ -282,27 +253,12 @@ func (l *Log) syncLocked() error {
 	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
 		return err
 	}
-	work := l.takeUnsyncedLocked()
+	work := l.writes.BeginSync()
 	if err := l.syncFiles(work); err != nil {
 		return l.failLocked(err)
 	}
-	l.durable.Store(work.end)
+	l.writes.EndSync(work)
 	return nil
-}
-
-// unsynced lists the files that must be fsynced to make all records below the offset `end` durable.
-type unsynced struct {
-	segments []*segment.Segment
-	unnamed  bool
-	end      int64
-	bytes    int64 // total bytes that this Log has appended so far
-}
-
-func (l *Log) takeUnsyncedLocked() unsynced {
-	work := unsynced{segments: l.append.unsynced, unnamed: l.append.pending.has(pendingNames), end: l.end.Load(), bytes: l.append.bytes.Load()}
-	l.append.unsynced, l.append.syncing = l.append.syncing[:0], l.append.unsynced
-	l.append.pending.set(pendingNames, false)
-	return work
 }
 
 // syncDue reports whether the append that ends at lastOffset has reached FlushMessages
@@ -311,12 +267,12 @@ func (l *Log) takeUnsyncedLocked() unsynced {
 func (l *Log) syncDue(lastOffset int64) bool {
 	o := l.settings()
 	return o.FlushMessages > 0 && lastOffset+1-l.safeOffset() >= o.FlushMessages ||
-		o.FlushBytes > 0 && l.append.bytes.Load()-l.safeBytes() >= o.FlushBytes
+		o.FlushBytes > 0 && l.writes.Bytes()-l.writes.SafeBytes() >= o.FlushBytes
 }
 
 // flushEvery syncs in the background, at most once in each interval.
 func (l *Log) flushEvery(interval time.Duration) {
-	l.every(interval, func() { l.syncTo(l.end.Load()) }) // a failure is stored, and the next append returns it
+	l.every(interval, func() { l.syncTo(l.writes.End()) }) // a failure is stored, and the next append returns it
 }
 
 // WaitDurable returns once every record below offset is on disk, and starts a sync if needed. If
@@ -326,25 +282,32 @@ func (l *Log) flushEvery(interval time.Duration) {
 // records may or may not be present when the log is reopened. For ErrNoSpace, see Sync. A wait continues
 // while Dir.Reindex has the partition offline.
 func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
-	if ctx.Done() == nil && offset <= l.end.Load() {
+	if ctx.Done() == nil && offset <= l.writes.End() {
 		return l.commitDurably(offset)
 	}
-	return l.awaitDurable(ctx, offset)
+	return l.awaitDurable(ctx, offset, anyGeneration)
 }
 
-func (l *Log) awaitDurable(ctx context.Context, offset int64) error {
+const anyGeneration = -1
+
+// awaitDurable returns ErrTruncated if records below offset were truncated after the generation `since`. With
+// anyGeneration it waits for the records that replace them.
+func (l *Log) awaitDurable(ctx context.Context, offset, since int64) error {
 	for requested, generation := int64(-1), l.generation(); ; {
 		// First wait until the records are appended, then until they are synced.
-		appended := offset <= l.end.Load()
+		appended := offset <= l.writes.End()
 		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: appended}, offset-1)
 		if now := l.generation(); now != generation { // a truncation may have removed the requested records
 			requested, generation = -1, now
 		}
-		end := l.end.Load()
+		end := l.writes.End()
 		err := l.durableOrWhyNot(offset)
+		if since != anyGeneration && l.truncatedSince(since) < offset {
+			err = ErrTruncated
+		}
 		if next := l.life.next.Load(); err == errNotYet && next != nil {
 			l.arrivals.offsets.Remove(w)
-			return next.awaitDurable(ctx, offset)
+			return next.awaitDurable(ctx, offset, min(since, 0)) // its generations start again
 		}
 		if err == errNotYet && min(offset, end) > requested {
 			requested = min(offset, end)
@@ -374,7 +337,7 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	l.append.Lock()
 	defer l.append.Unlock()
 	switch {
-	case l.append.failed != nil:
+	case l.writes.Failure() != nil:
 		return l.failureLocked()
 	case l.closed() && l.life.resumes.Load():
 		return cmp.Or(l.waitRefusal(offset), errNotYet)
@@ -388,19 +351,19 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 func (l *Log) requestSync(offset int64) {
 	l.requestShipment(offset)
 	if l.safeOffset() < offset {
-		l.start(func() { l.commit(offset) })
+		l.start(func() { l.commitLocally(offset) })
 	}
 }
 
 // syncFiles fsyncs the segments and then, if needed, the directory. It skips segments that
 // retention has removed meanwhile. The caller holds sync.
-func (l *Log) syncFiles(work unsynced) error {
-	for _, s := range work.segments {
+func (l *Log) syncFiles(work durability.Sync) error {
+	for _, s := range work.Segments {
 		if err := s.Sync(); err != nil && !errors.Is(err, segment.ErrRetired) {
 			return err
 		}
 	}
-	if work.unnamed {
+	if work.Dir {
 		return l.opts.FS.SyncDir(l.files.Path)
 	}
 	return nil
@@ -424,7 +387,7 @@ func (l *Log) closeExcessFiles() {
 	}
 	l.closeIdle()
 	l.append.Lock()
-	backlog := len(l.append.sealed) > limit/8
+	backlog := len(l.writes.Sealed()) > limit/8
 	l.append.Unlock()
 	if !backlog || l.opened.Count() <= int64(limit) {
 		return
@@ -458,7 +421,7 @@ func (l *Log) park(flush bool) {
 	}
 	defer l.append.Unlock()
 	active := l.set().Active
-	if l.closed() || l.append.failed != nil || len(l.append.unsynced) > 0 || l.append.pending.has(pendingNames) {
+	if l.closed() || l.writes.Failure() != nil || l.writes.Dirty() {
 		return
 	}
 	// Errors are ignored: if one persists, the next append reports it.
@@ -474,11 +437,8 @@ func (l *Log) flushIdle() bool {
 	if !l.append.TryLock() {
 		return false
 	}
-	idle := l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0
-	var work unsynced
-	if idle {
-		work = l.takeUnsyncedLocked()
-	}
+	idle := l.writes.CanSync()
+	work := l.writes.BeginSync()
 	l.append.Unlock()
 	return idle && l.syncTaken(work) == nil
 }
@@ -487,7 +447,7 @@ func (l *Log) flushIdle() bool {
 // disk, and the state that marks the log as open. It must precede every write to the log, because
 // until then the files on disk may still record a clean close.
 func (l *Log) writePendingStateLocked() error {
-	if len(l.append.unwritten) > 0 {
+	if len(l.writes.Rewrites()) > 0 {
 		if err := l.writeAgainLocked(); err != nil {
 			return err
 		}
@@ -504,7 +464,7 @@ func (l *Log) giveUpFiles(flush bool) {
 		// Without a free descriptor, a directory fsync would fail and put the log in the failed
 		// state.
 		l.append.Lock()
-		flush = !l.append.pending.has(pendingNames) && len(l.append.sealed) == 0
+		flush = !l.writes.DirDirty() && len(l.writes.Sealed()) == 0
 		l.append.Unlock()
 	}
 	if flush && !l.opts.ReadOnly {
@@ -526,12 +486,30 @@ func (l *Log) giveUpFiles(flush bool) {
 // Ticket represents an append that has been written and has its offsets, but may not be durable yet.
 type Ticket struct {
 	AppendResult
-	log *Log
+	log        *Log
+	generation int64 // of the log, before the write
 }
 
-// Durable waits until the records are on disk. It returns the same errors as [Log.WaitDurable].
+// newTicket returns the ticket for a write that is about to begin.
+func (l *Log) newTicket() Ticket { return Ticket{log: l, generation: l.generation()} }
+
+// Durable waits until the records are on disk. It returns the errors of [Log.WaitDurable], which then also
+// match ErrUnconfirmed.
 func (t Ticket) Durable(ctx context.Context) error {
-	return t.log.WaitDurable(ctx, t.LastOffset+1)
+	return t.unconfirmed(t.log.WaitDurable(ctx, t.LastOffset+1))
+}
+
+// unconfirmed wraps an error that has followed the ticket's write. It returns nil for nil.
+func (t Ticket) unconfirmed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &UnconfirmedError{BaseOffset: t.BaseOffset, LastOffset: t.LastOffset, Err: err, Wait: t.confirm}
+}
+
+// confirm implements UnconfirmedError.Wait.
+func (t Ticket) confirm(ctx context.Context) error {
+	return t.unconfirmed(t.log.awaitDurable(ctx, t.LastOffset+1, t.generation))
 }
 
 // syncQueue lists the logs of a Dir that have unsynced records, while Dir.KeepSynced runs.
@@ -580,7 +558,7 @@ func (l *Log) queueSyncLocked(offset int64) {
 func (l *Log) queueUnsynced() {
 	l.append.Lock()
 	defer l.append.Unlock()
-	if end := l.end.Load(); l.safeOffset() < end && l.writableLocked() == nil {
+	if end := l.writes.End(); l.safeOffset() < end && l.writableLocked() == nil {
 		l.queueSyncLocked(end - 1)
 	}
 }
@@ -596,7 +574,7 @@ func (s queuedSync) run() {
 	l := s.log
 	var err error
 	if s.needed() {
-		err = l.commit(l.end.Load())
+		err = l.commit(l.writes.End())
 	}
 	l.append.Lock()
 	l.sync.queued = false

@@ -17,7 +17,6 @@ type shipping struct {
 	sync    bool            // RemoteOptions.Sync
 	timeout time.Duration
 
-	end       atomic.Int64          // the remote store has all records below this offset; written under the settled lock
 	holdsBack atomic.Bool           // the last retention run kept a segment only because the segment was not shipped
 	byTime    atomic.Bool           // a retention run kept an unshipped segment while applying the time limit
 	overtake  atomic.Bool           // the disk is full, so retention must not wait for uploads
@@ -34,7 +33,7 @@ type shipping struct {
 
 // hasUnshipped reports whether the log has records that the store is not known to have.
 func (l *Log) hasUnshipped() bool {
-	return max(l.shipping.end.Load(), l.view.Load().localStart()) < l.end.Load()
+	return max(l.writes.Shipped(), l.view.Load().localStart()) < l.writes.End()
 }
 
 // commitDurably is like commit, but with RemoteOptions.Sync it also waits for the remote store.
@@ -74,7 +73,7 @@ func (l *Log) OrderShipment(offset int64) error {
 	if next := l.life.next.Load(); next != nil {
 		return next.OrderShipment(offset)
 	}
-	if offset = min(offset, l.end.Load()); offset <= l.shipping.end.Load() {
+	if offset = min(offset, l.writes.End()); offset <= l.writes.Shipped() {
 		return nil
 	}
 	if l.shipping.refusal == nil {
@@ -95,7 +94,7 @@ func (l *Log) waitRefusal(offset int64) error {
 func (l *Log) leftOut(offset int64) error {
 	l.settled.Lock()
 	defer l.settled.Unlock()
-	if min(offset, l.end.Load()) <= l.shipping.end.Load() || l.life.next.Load() != nil {
+	if min(offset, l.writes.End()) <= l.writes.Shipped() || l.life.next.Load() != nil {
 		return nil
 	}
 	return l.shipping.refusal
@@ -113,13 +112,13 @@ func (l *Log) leaveOut(cause error) {
 func (l *Log) isAwaited(offset int64) bool {
 	l.settled.Lock()
 	defer l.settled.Unlock()
-	return min(l.shipping.ordered, offset) > l.shipping.end.Load()
+	return min(l.shipping.ordered, offset) > l.writes.Shipped()
 }
 
 // requestShipment requests the upload of the records below offset, so that the upload runs
 // concurrently with their fsync. It does nothing without RemoteOptions.Sync.
 func (l *Log) requestShipment(offset int64) {
-	if l.shipping.sync && l.shipping.end.Load() < offset {
+	if l.shipping.sync && l.writes.Shipped() < offset {
 		l.shipping.to.Request()
 	}
 }
@@ -127,14 +126,14 @@ func (l *Log) requestShipment(offset int64) {
 // awaitShipped waits until the store has all records below offset. If the log is truncated meanwhile,
 // it waits only for the remaining records.
 func (l *Log) awaitShipped(offset int64) error {
-	if l.shipping.end.Load() >= offset {
+	if l.writes.Shipped() >= offset {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), l.shipping.timeout)
 	defer cancel()
 	for {
 		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: true}, offset-1)
-		shipped, err := l.shipping.end.Load() >= min(offset, l.end.Load()), l.waitRefusal(offset)
+		shipped, err := l.writes.Shipped() >= min(offset, l.writes.End()), l.waitRefusal(offset)
 		if !shipped && err == nil && l.closed() && !l.life.resumes.Load() {
 			err = l.errClosed()
 		}
@@ -154,12 +153,12 @@ func (l *Log) awaitShipped(offset int64) error {
 	}
 }
 
-// noteShipped updates l.shipping.end after a shipment. The shipment covered the records below the
+// noteShipped updates the shipped offset after a shipment. The shipment covered the records below the
 // offset `end`, and was captured when the log had the given generation. If the log has been truncated
 // since then, the offsets from the truncation point onward do not count as shipped.
 func (l *Log) noteShipped(end, generation int64) {
 	l.settled.Lock()
-	l.shipping.end.Store(min(end, l.truncatedSince(generation)))
+	l.writes.SetShipped(min(end, l.truncatedSince(generation)))
 	l.shipping.refusal = nil
 	l.settled.Unlock()
 	if l.shipping.holdsBack.Load() {

@@ -61,7 +61,7 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
 	defer unlock()
-	if offset < l.end.Load() {
+	if offset < l.writes.End() {
 		err = l.rewindLocked(offset, false, func() error { return l.cutLocked(offset) })
 	} else if err = l.forgetEmptyEpochsLocked(); err != nil {
 		err = l.failLocked(err)
@@ -91,7 +91,7 @@ func (l *Log) forgetEmptyEpochsLocked() error {
 	if !l.opts.Replicated {
 		return nil
 	}
-	return l.epochs.Truncate(l.end.Load())
+	return l.epochs.Truncate(l.writes.End())
 }
 
 // TruncateFullyAndStartAt removes every record. The log is then empty and starts at offset, which may
@@ -127,7 +127,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 	l.append.Lock()
 	unlock = func() {
 		if l.writableLocked() == nil {
-			l.rewriter.Truncated(l.end.Load())
+			l.rewriter.Truncated(l.writes.End())
 		}
 		l.append.Unlock()
 		l.sync.Unlock()
@@ -173,7 +173,7 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 // lowerState caps the offsets in the state file and in the checkpoints at offset. The argument `last`
 // is the segment that contains offset.
 func (l *Log) lowerState(last *segment.Segment, offset int64) error {
-	l.lowerDurable(offset)
+	l.writes.Unsync(offset)
 	return l.recordTruncation(endBelow(last, offset), offset, func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
@@ -320,16 +320,13 @@ func (l *Log) lowerStart(offset int64) error {
 // first unstable offset is raised again once the new log end is published.
 func (l *Log) lowerUnstable(offset int64) { l.unstable.Store(min(l.unstable.Load(), offset)) }
 
-func (l *Log) lowerDurable(offset int64) { l.durable.Store(min(l.durable.Load(), offset)) }
-
 // publishTruncated notifies readers, before the files change, that the log now ends at offset.
 // Records that they have read at or above the offset `lowest` are invalid.
 func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.watermark.Store(min(l.watermark.Load(), offset))
-	l.end.Store(offset)
-	l.lowerDurable(offset)
+	l.writes.Truncate(offset, keep)
 	l.settled.Lock()
-	l.shipping.end.Store(min(l.shipping.end.Load(), lowest))
+	l.writes.Unship(lowest)
 	l.shipping.ordered = min(l.shipping.ordered, lowest)
 	l.publish(func(v *view) {
 		v.set, v.point = segmentset.New(keep), l.files.Manifest().Now()
@@ -342,9 +339,6 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.notified.sealed.Store(-1)
 	l.append.replicated.Next = min(l.append.replicated.Next, lowest)
 	l.arrivals.announce()
-	l.append.unsynced = slices.DeleteFunc(l.append.unsynced, func(s *segment.Segment) bool {
-		return !slices.Contains(keep, s)
-	})
 }
 
 // restartWithoutRemote is like restartLocked, and also drops the remote segments.
@@ -368,13 +362,13 @@ func (l *Log) restartLocked(offset int64) error {
 	l.append.replicated = segment.OffsetRange{}
 	// A crash may leave the old segments together with the new start. Recovery does not accept a
 	// torn write below the start, so fsync them first.
-	if min(offset, l.end.Load()) > l.durable.Load() {
+	if min(offset, l.writes.End()) > l.writes.Synced() {
 		if err := l.syncLocked(); err != nil {
 			return err
 		}
 	}
-	l.append.tail, l.append.unwritten = unwritten{}, nil
-	l.lowerDurable(offset)
+	l.writes.DropRewrites()
+	l.writes.Unsync(offset)
 	l.lowerUnstable(offset)
 	// The old segments are removed before the new one is created. In between, only the state file
 	// records where the log starts.
@@ -418,7 +412,7 @@ func (l *Log) publishEmpty(s *segment.Segment) {
 	l.publishTruncated([]*segment.Segment{s}, offset, min(offset, l.logStart()))
 	l.unstable.Store(noTransaction)
 	l.watermark.Store(offset)
-	l.durable.Store(offset)
+	l.writes.Reset(offset, offset)
 }
 
 // publishRemains keeps the log readable after replaceAll has failed and closed all old segments. It
@@ -427,7 +421,7 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	o := l.segmentOptions()
 	o.ReadOnly = true
 	var left []*segment.Segment
-	end := l.end.Load()
+	end := l.writes.End()
 	for _, s := range old {
 		s = segment.Open(l.files.Path, s.Base(), o)
 		if _, err := s.Size(); err != nil {
@@ -479,7 +473,7 @@ func (l *Log) raiseStart(offset int64) {
 func (l *Log) judgeCutLocked(offset int64, force bool) (split bool, err error) {
 	start, watermark := l.logStart(), l.HighWatermark()
 	switch {
-	case offset >= l.end.Load():
+	case offset >= l.writes.End():
 		return false, nil
 	case l.opts.Replicated && !force && offset < watermark:
 		return false, fmt.Errorf("%w, which is %d", ErrCommitted, watermark)

@@ -30,7 +30,7 @@ func (l *Log) excludeCoordinators() (done func()) {
 // The argument `fully` says that the records below offset go too.
 func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	r := deletions.NewRewind(offset)
-	reusesOffsets := offset < l.end.Load()
+	reusesOffsets := offset < l.writes.End()
 	if l.owner != nil {
 		l.owner.tracker().Begin(r.ID)
 		defer l.owner.tracker().End()
@@ -59,7 +59,7 @@ func (l *Log) storeTruncationLocked(r deletions.Rewind, fully bool) error {
 	if used, err := l.hasCoordinators(); err != nil || !used {
 		return err
 	}
-	losesOpen := fully && l.firstUnstableLocked() < l.end.Load()
+	losesOpen := fully && l.firstUnstableLocked() < l.writes.End()
 	if !losesOpen && !l.cutsTransactionsLocked(r.End) {
 		if r.End >= l.HighWatermark() {
 			return nil

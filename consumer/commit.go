@@ -42,7 +42,7 @@ type numbered struct {
 // offsetslog.ErrRebalancing, ErrIllegalGeneration or ErrUnknownMember the group goes on
 // without the consumer until it calls Poll, and somebody will get the records again.
 // Offsets that were refused by themselves are *PartitionErrors; all others were
-// committed. When ctx has ended it is not known.
+// committed. If the error matches seglog.ErrUnconfirmed, the commit may still take effect.
 //
 // A commit that was called for later is never undone by one called for earlier, and none
 // for a partition that has gone is sent: ErrStale. Of records that are not on disk yet
@@ -145,12 +145,14 @@ func (c *Consumer) sendRetrying(ctx context.Context, r *commit) error {
 			err = result.of(r)
 		}
 		if !retriable(err) {
-			if last != nil && ctx.Err() != nil {
+			if err != nil && last != nil && (ctx.Err() != nil || errors.Is(last, seglog.ErrUnconfirmed)) {
 				return fmt.Errorf("%w, after %w", err, last)
 			}
 			return err
 		}
-		last = err
+		if !errors.Is(last, seglog.ErrUnconfirmed) { // a later failure does not undo that write
+			last = err
+		}
 		if err := c.wait(ctx, c.opts.RetryBackoff); err != nil {
 			return fmt.Errorf("%w, after %w", err, last)
 		}

@@ -206,7 +206,7 @@ func (r *queueRun) serve(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			if err := r.putBack(t.Job, failure); err != nil {
+			if err := r.putBack(ctx, t.Job, failure); err != nil {
 				return err
 			}
 		}

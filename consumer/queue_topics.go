@@ -106,7 +106,7 @@ func (r *queueRun) upkeep(ctx context.Context) error {
 
 // putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before
 // the failed attempt is committed.
-func (r *queueRun) putBack(job Job, failure error) error {
+func (r *queueRun) putBack(ctx context.Context, job Job, failure error) error {
 	rec := seglog.Record{Key: job.Key, Value: job.Value, Headers: slices.Clip(job.Headers)}
 	add := func(key string, value any) {
 		rec.Headers = append(rec.Headers, seglog.Header{Key: key, Value: fmt.Append(nil, value)})
@@ -129,6 +129,10 @@ func (r *queueRun) putBack(job Job, failure error) error {
 	log, err := r.logFor(topic, record.SizeUpperBound(records))
 	if err == nil {
 		_, err = log.Append(records, nil)
+	}
+	var written *seglog.UnconfirmedError
+	if errors.As(err, &written) { // if Run ended here, the next one would store the job a second time
+		return written.Wait(ctx)
 	}
 	return err
 }

@@ -85,13 +85,13 @@ func (a *Attempt) Durable() {
 	a.durable = true
 }
 
-// Failed notes the error of the append. If it does not match seglog.ErrFailed the
-// records are not in the log, though a power loss may still bring them up until
-// Sync or Close has succeeded, see Synced; if it does, they may be.
+// Failed notes the error of the append. If it matches seglog.ErrUnconfirmed or seglog.ErrFailed,
+// the records may be in the log. Otherwise they are not. After a power loss, the model checks that only
+// once Synced was called.
 func (a *Attempt) Failed(err error) {
 	a.model.mu.Lock()
 	defer a.model.mu.Unlock()
-	a.refused = err != nil && !errors.Is(err, seglog.ErrFailed)
+	a.refused = err != nil && !errors.Is(err, seglog.ErrUnconfirmed) && !errors.Is(err, seglog.ErrFailed)
 }
 
 // Durable notes that everything appended below offset is on disk: that is what

@@ -49,7 +49,7 @@ type CommitRequest struct {
 // Commit commits offsets. It returns once they are on disk (unless Options.Sync is seglog.SyncNever)
 // and visible to Fetch. An offset may be lower than the previously committed offset.
 //
-// Commit validates the member as Kafka does. If it returns ErrNotCoordinator or the error of ctx, the
+// Commit validates the member as Kafka does. If the error matches seglog.ErrUnconfirmed, the
 // outcome is unknown. A *PartitionsError lists offsets that were rejected individually
 // (ErrMetadataTooLarge, ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID); all other offsets were
 // committed. Any other error means that nothing was committed. A commit to a share group fails with
@@ -84,7 +84,7 @@ func (p *partition) finishCommit(ctx context.Context, e *encoder, last int64, re
 		return cmp.Or(err, refused.err())
 	}
 	if err := p.awaitApplied(ctx, last); err != nil {
-		return err
+		return p.unconfirmed(last, err, refused.err())
 	}
 	return refused.err()
 }

@@ -333,6 +333,35 @@ func (p *partition) awaitApplied(ctx context.Context, last int64) error {
 	return nil
 }
 
+// unconfirmed wraps an error that has followed the write of the batch that ends at `last`. It returns nil for
+// nil. `rest` is the error for the part of the request that was not written, or nil.
+func (p *partition) unconfirmed(last int64, err, rest error) error {
+	if err == nil {
+		return nil
+	}
+	log := p.log.Load()
+	u := &seglog.UnconfirmedError{BaseOffset: last, LastOffset: last, Err: err}
+	u.Wait = func(ctx context.Context) error {
+		if err := log.WaitDurable(ctx, last+1); err != nil {
+			again := *u
+			again.Err = err
+			return &again
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.applyLocked(last)
+		return rest
+	}
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	for _, c := range p.mu.queue {
+		if c.last == last {
+			u.BaseOffset = c.base
+		}
+	}
+	return u
+}
+
 // applyLocked applies the queued changes up to and including the offset `last`. Unless Options.Sync is
 // SyncNever, those changes must already be on disk.
 func (p *partition) applyLocked(last int64) {
@@ -420,6 +449,7 @@ func (p *partition) write(e *encoder) error {
 		return err
 	}
 	records := e.build(time.Now().UnixMilli())
+	last := int64(-1)
 	for len(records) > 0 && err == nil {
 		n, size := 0, 0
 		for n < len(records) && (n == 0 || size < maxRemoval) {
@@ -434,11 +464,16 @@ func (p *partition) write(e *encoder) error {
 		part.records = append(part.records[:0], records[:n]...)
 		p.enqueue(change{base: at.BaseOffset, last: at.LastOffset, producerID: record.NoProducerID, records: part})
 		records = records[n:]
+		last = at.LastOffset
 	}
 	if err != nil {
-		return errors.Join(coordinatorError(err), p.drain())
+		err = coordinatorError(err)
+		if last < 0 {
+			return err
+		}
+		return p.unconfirmed(last, errors.Join(err, p.drain()), err)
 	}
-	if err = p.drain(); err == nil {
+	if err = p.unconfirmed(last, p.drain(), nil); err == nil {
 		e.free()
 	} else if errors.Is(err, seglog.ErrNotShipped) {
 		p.applyUnshipped()

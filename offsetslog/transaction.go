@@ -117,7 +117,7 @@ func (s *Store) EndTransaction(ctx context.Context, group string, producer Produ
 	if err != nil {
 		return err
 	}
-	return p.awaitApplied(ctx, last)
+	return p.unconfirmed(last, p.awaitApplied(ctx, last), nil)
 }
 
 // EndTransactionIn is like EndTransaction, but takes a partition number instead of a group, because a
@@ -139,9 +139,9 @@ func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer 
 		return err
 	}
 	if s.remote == nil || s.opts.Sync == seglog.SyncNever {
-		return p.awaitApplied(ctx, last)
+		return p.unconfirmed(last, p.awaitApplied(ctx, last), nil)
 	}
-	return p.applyDecided(ctx, last)
+	return p.unconfirmed(last, p.applyDecided(ctx, last), nil)
 }
 
 // applyDecided applies the transaction marker at the offset `last`, once the marker is on the local

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -40,8 +41,8 @@ type Acks struct {
 // are on disk. One fsync can serve several concurrent calls.
 //
 // offsetslog.ErrInvalidRecordState means that the member does not hold one of the records. If a partition's
-// result is that error or offsetslog.ErrInvalidRequest, none of its acknowledgements were applied. After an
-// error from a log, the acknowledgements may or may not have been stored. As in Kafka, offsets below the
+// result is that error or offsetslog.ErrInvalidRequest, none of its acknowledgements were applied. If it
+// matches seglog.ErrUnconfirmed, they were applied, but a crash may undo them. As in Kafka, offsets below the
 // start offset are ignored.
 func (c *Coordinator) Acknowledge(ctx context.Context, group, member string, all []Acks) []error {
 	set, errs, points := c.Settings(group), make([]error, len(all)), make([]syncPoint, len(all))
@@ -52,7 +53,7 @@ func (c *Coordinator) Acknowledge(ctx context.Context, group, member string, all
 		}
 	}
 	for i, err := range c.await(ctx, points...) {
-		errs[i] = cmp.Or(errs[i], err)
+		errs[i] = cmp.Or(errs[i], unconfirmed(err, points[i]))
 	}
 	return errs
 }
@@ -117,8 +118,49 @@ func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (syncP
 	// Return a sync point even if nothing has changed, so that the caller waits for the disk. An
 	// acknowledgement below the start offset succeeds without a change, but the start offset itself may not
 	// be on disk yet.
+	if err := p.save(); err != nil {
+		return syncPoint{}, p.unsaved(err)
+	}
+	return p.syncPoint(), nil
+}
+
+// unsaved wraps the error of a save. The change stays in memory, and the next save stores it.
+func (p *partition) unsaved(err error) error {
+	return &seglog.UnconfirmedError{BaseOffset: seglog.NoOffset, LastOffset: seglog.NoOffset, Err: err, Wait: p.confirm}
+}
+
+// confirm saves the state, and waits until it is durable.
+func (p *partition) confirm(ctx context.Context) error {
+	if err := p.lock(); err != nil {
+		return p.unsaved(err)
+	}
 	err := p.save()
-	return p.syncPoint(), err
+	at := p.syncPoint()
+	p.mu.Unlock()
+	if err != nil {
+		return p.unsaved(err)
+	}
+	return unconfirmed(at.log.WaitDurable(ctx, at.end), at)
+}
+
+// unconfirmed wraps the error of a wait for the points. It returns nil for nil.
+func unconfirmed(err error, points ...syncPoint) error {
+	if err == nil {
+		return nil
+	}
+	wait := func(ctx context.Context) error {
+		for _, at := range points {
+			if at.log == nil {
+				continue
+			}
+			if err := at.log.WaitDurable(ctx, at.end); err != nil {
+				return unconfirmed(err, points...)
+			}
+		}
+		return nil
+	}
+	last := points[len(points)-1].end - 1
+	return &seglog.UnconfirmedError{BaseOffset: last, LastOffset: last, Err: err, Wait: wait}
 }
 
 // checkHeld checks that the member holds all the records.

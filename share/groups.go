@@ -119,7 +119,7 @@ func (c *Coordinator) initStates(ctx context.Context, keys []key, starts []int64
 			return err
 		}
 	}
-	return cmp.Or(c.await(ctx, points...)...)
+	return unconfirmed(cmp.Or(c.await(ctx, points...)...), points...)
 }
 
 // remove removes states. The group's lock must be held.
@@ -133,7 +133,7 @@ func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error
 		c.forget(p)
 		points = append(points, at)
 	}
-	return cmp.Or(c.await(ctx, points...)...)
+	return unconfirmed(cmp.Or(c.await(ctx, points...)...), points...)
 }
 
 // updateSharedTopics updates the store's list of the partitions in which the group has a state. It drops each

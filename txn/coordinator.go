@@ -59,8 +59,9 @@ type entry struct {
 	mu sync.Mutex
 	// Metadata is the last record appended to log. It counts once log is on disk up to end.
 	Metadata
-	log *seglog.Log
-	end int64
+	log    *seglog.Log
+	end    int64
+	offset int64 // of the record that append wrote last
 
 	// started and updated are Started and Updated on the monotonic clock, so that a step of
 	// the wall clock neither ends a transaction nor keeps it open.
@@ -306,9 +307,11 @@ func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 	// If only the store had a commit after a power loss, this directory would abort the transaction. A later
 	// restore would then commit records that consumers have already skipped.
 	opts := seglog.AppendOptions{Sync: &never, ShipAfterSync: next.State == PrepareCommit && c.opts.Sync != seglog.SyncNever}
-	if _, err := e.log.Append([]seglog.Record{r}, &opts); err != nil {
+	at, err := e.log.Append([]seglog.Record{r}, &opts)
+	if err != nil {
 		return unavailable(err)
 	}
+	e.offset = at.LastOffset
 	if next.State.Open() && !e.State.Open() {
 		e.started = now
 	}

@@ -12,14 +12,15 @@ import (
 
 // End answers EndTxn, and returns the session for the next transaction. It succeeds once
 // the decision is on disk, and again if the request is repeated. Markers that cannot be
-// written yet are left to Maintain; until then the id's requests get ErrConcurrent.
+// written yet are left to Maintain; until then the id's requests get ErrConcurrent. An error after this
+// call has written the decision matches seglog.ErrUnconfirmed.
 func (c *Coordinator) End(ctx context.Context, s Session, result seglog.TransactionResult) (Session, error) {
 	if result != seglog.Commit && result != seglog.Abort {
 		return s, fmt.Errorf("%w: %v", ErrInvalidState, result)
 	}
 	e, err := c.enterSession(ctx, s)
 	if err != nil {
-		return s, err
+		return s, definite(err)
 	}
 	defer e.mu.Unlock()
 	repeated := s.V2 && e.endedFor(s) || !s.V2 && e.heldBy(s) && e.State != Ongoing
@@ -34,6 +35,9 @@ func (c *Coordinator) End(ctx context.Context, s Session, result seglog.Transact
 		return s, fmt.Errorf("%w: %s in state %s", ErrInvalidState, result, e.State)
 	}
 	if err := c.decide(e, result, s.version()); err != nil {
+		if e.State.prepared() {
+			err = unconfirmed(e.log, e.offset, err)
+		}
 		return s, err
 	}
 	next := s.of(e.completed())

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -119,4 +120,35 @@ func advise(err error) error {
 		return &FatalError{err}
 	}
 	return &RetryError{err}
+}
+
+// definiteError matches all that its cause matches, except seglog.ErrUnconfirmed. It is for a call that has
+// written nothing, and fails because of another call's write.
+type definiteError struct{ cause error }
+
+func (e definiteError) Error() string { return e.cause.Error() }
+
+func (e definiteError) Is(target error) bool {
+	return target != seglog.ErrUnconfirmed && errors.Is(e.cause, target)
+}
+
+func (e definiteError) As(target any) bool {
+	_, unconfirmed := target.(**seglog.UnconfirmedError)
+	return !unconfirmed && errors.As(e.cause, target)
+}
+
+func definite(err error) error {
+	if errors.Is(err, seglog.ErrUnconfirmed) {
+		return definiteError{err}
+	}
+	return err
+}
+
+// unconfirmed wraps an error that has followed the write of a decision at offset. It returns nil for nil.
+func unconfirmed(log *seglog.Log, offset int64, err error) error {
+	if err == nil {
+		return nil
+	}
+	wait := func(ctx context.Context) error { return unconfirmed(log, offset, log.WaitDurable(ctx, offset+1)) }
+	return &seglog.UnconfirmedError{BaseOffset: offset, LastOffset: offset, Err: err, Wait: wait}
 }

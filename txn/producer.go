@@ -56,6 +56,8 @@ type Tx struct {
 	started bool  // the coordinator may know of it
 	sealed  bool  // Commit or Abort was tried
 	failed  error // why it cannot commit
+	// decided is the error of a Commit that has written its decision.
+	decided *seglog.UnconfirmedError
 }
 
 var (
@@ -98,12 +100,26 @@ func (t *Tx) write(do func(*Producer) error) error {
 		return t.failed
 	}
 	t.started = true
-	if err := do(t.p); isFatal(err) && !errors.Is(err, ErrNotFound) {
-		t.failed = &FatalError{err}
-	} else if err != nil {
-		t.failed = &AbortError{err}
+	err := do(t.p)
+	switch {
+	case err == nil:
+		return nil
+	case isFatal(err) && !errors.Is(err, ErrNotFound):
+		t.failed = &FatalError{definite(err)}
+		return &FatalError{err}
 	}
-	return t.failed
+	t.failed = &AbortError{definite(err)}
+	return &AbortError{err}
+}
+
+// afterDecision makes err match seglog.ErrUnconfirmed if an earlier Commit has written its decision.
+func (t *Tx) afterDecision(err error) error {
+	if err == nil || t.decided == nil || isAny(err, seglog.ErrUnconfirmed, ErrAborted, ErrNotDurable) {
+		return err
+	}
+	again := *t.decided
+	again.Err = err
+	return &again
 }
 
 // Include announces the partitions and groups that the transaction will write to. It is
@@ -155,8 +171,9 @@ func (t *Tx) SendOffsets(ctx context.Context, group string, member *offsetslog.M
 }
 
 // Commit makes all records and offsets of the transaction count. When it returns nil, that
-// is on disk. After an *AbortError nothing counts. After the other errors the outcome is
-// not known yet, but it is the same in every partition.
+// is on disk. If the error matches seglog.ErrUnconfirmed, the decision is written, and the outcome
+// will be the same in every partition. Do not repeat the transaction then: call Commit again, at once or
+// after UnconfirmedError.Wait. After any other error nothing counts, unless a later Commit succeeds.
 func (t *Tx) Commit(ctx context.Context) error {
 	p := t.p
 	p.mu.Lock()
@@ -176,8 +193,10 @@ func (t *Tx) Commit(ctx context.Context) error {
 	}
 	if err == nil {
 		p.open = nil
+	} else if t.decided == nil {
+		errors.As(err, &t.decided)
 	}
-	return advise(err)
+	return advise(t.afterDecision(err))
 }
 
 // Abort discards the transaction, even if ctx has ended. After a successful Commit or Abort
@@ -200,5 +219,5 @@ func (t *Tx) Abort(ctx context.Context) error {
 	if err == nil || errors.Is(err, ErrFenced) { // Begin then names the real cause
 		p.open = nil
 	}
-	return advise(err)
+	return advise(t.afterDecision(err))
 }

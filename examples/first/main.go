@@ -24,7 +24,7 @@ func run() error {
 
 	at, err := orders.Append([]seglog.Record{{Key: []byte("order-774"), Value: []byte("created")}}, nil)
 	if err != nil {
-		return err // nothing was stored, unless the error matches seglog.ErrFailed
+		return err // nothing was stored, unless the error matches seglog.ErrUnconfirmed
 	}
 	rec, err := orders.Get(at.BaseOffset)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -187,6 +188,41 @@ func TestEveryMarkerDrawsOnTheReserve(t *testing.T) {
 				r.takeRest("a")
 				_, err := write(l)
 				require.NoError(t, err)
+			})
+		})
+	}
+}
+
+func TestEveryAppendTreatsTheReserveAlike(t *testing.T) {
+	records := []seglog.Record{{Key: []byte("key"), Value: testkit.Noise(5000)}}
+	var b record.Builder
+	b.Reset(record.BuilderOptions{})
+	require.NoError(t, b.Append(records[0]))
+	batch, err := b.Build()
+	require.NoError(t, err)
+	for name, write := range map[string]func(*seglog.Log) error{
+		"Append": func(l *seglog.Log) error {
+			_, err := l.Append(records, nil)
+			return err
+		},
+		"AppendReplicated": func(l *seglog.Log) error {
+			_, err := l.AppendReplicated(batch, nil)
+			return err
+		},
+		"AppendLater": func(l *seglog.Log) error {
+			_, err := l.AppendLater(records)
+			return errors.Join(err, l.Flush())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := openReserved(t, logtest.NewDisk(logtest.DiskOptions{}))
+				ordinary := testkit.Create(t, r.Dir, "bulk", 0)
+				internal := testkit.Create(t, r.Dir, "__share_group_state", 0)
+				synctest.Wait()
+				r.takeRest("a")
+				require.NoError(t, write(internal))
+				require.ErrorIs(t, write(ordinary), seglog.ErrNoSpace)
 			})
 		})
 	}

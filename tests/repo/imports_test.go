@@ -63,6 +63,7 @@ var floors = map[string][]string{
 	"fault":                      {},
 	"internal/files/indexfile":   {"internal/vfs"},
 	"internal/engine/handles":    {"segment", "internal/vfs"},
+	"internal/engine/durability": {"segment"},
 	"internal/engine/segmentset": {"segment"},
 	"internal/engine/logfiles":   {"internal/files/deletions", "internal/files/brokermeta", "internal/files/leaderepoch", "internal/files/manifest", "internal/files/resume", "internal/engine/segmentset", "internal/engine/journal", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/vfs"},
 	"internal/engine/replay":     {"record", "segment", "internal/files/producerstate", "internal/engine/segmentset"},
@@ -84,7 +85,7 @@ var floors = map[string][]string{
 	"": {"internal/engine/rewound", "internal/store/standby", "internal/files/manifest", "internal/files/partitionlist", "internal/store/refetch", "internal/engine/condition", "internal/engine/scrub", "internal/store/tier", "internal/files/trace", "remote", "internal/engine/recovery", "internal/files/resume", "internal/engine/journal", "internal/engine/properties", "internal/engine/upkeep", "verify", "repair", "fault", "internal/engine/logfiles", "internal/engine/segmentset",
 		"internal/engine/handles", "internal/engine/topicconfig", "internal/files/topicfile", "internal/engine/keyindex", "internal/store/backup", "internal/engine/retention", "internal/engine/lookup", "internal/engine/replay", "internal/base/waiting",
 		"internal/files/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/files/layout", "internal/files/checkpoint",
-		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/linger"},
+		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/linger", "internal/engine/durability"},
 	"offsetslog": {"internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/files/deletions", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/files/partitionlist", "internal/base/fields", "internal/files/deletions", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
 	"share":      {"internal/files/deletions", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
@@ -92,7 +93,7 @@ var floors = map[string][]string{
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
-	"internal/engine/linger":  {"internal/base/waiting", "record", "internal/vfs"},
+	"internal/engine/linger":  {"internal/base/waiting", "record"},
 	"internal/engine/rewrite": {"internal/files/manifest", "internal/base/waiting", "compaction", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/engine/segmentset"},
 
 	"server/access":           {"internal/vfs"},

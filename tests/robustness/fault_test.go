@@ -1191,5 +1191,8 @@ func recordedIn(t *testing.T, disk *logtest.Disk, path string) string {
 	m := *f.Manifest()
 	require.NotEmpty(t, m.Segments)
 	m.ID = 0
+	for i := range m.Segments {
+		m.Segments[i].Changed = 0
+	}
 	return string(m.Encode())
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -20,10 +19,11 @@ type Log interface {
 	// Settings is called once for each batch.
 	Settings() (Settings, error)
 	// Write appends the batch and sets its offsets. It is called with the queue's lock held, so it
-	// must not call the user's code. MakeRoom and Finish are called without the lock.
-	Write(record.Batch) error
-	// MakeRoom returns nil if a failed Write should be retried.
-	MakeRoom(cause error, bytes int) error
+	// must not call the user's code. Finish is called without the lock.
+	// The result `written` is also true after an error that may have left the batch in the log.
+	Write(record.Batch) (written bool, err error)
+	// Retry calls write at once, and again whenever it has removed the cause of write's error.
+	Retry(write func() (size int, err error)) error
 	// Finish is called after a write. If the argument `sync` is set, it waits for the fsync if the
 	// log's policy requires one.
 	Finish(lastOffset int64, sync bool) error
@@ -45,14 +45,13 @@ type Batch struct {
 	err  error
 }
 
-// Wait blocks until the batch has been written. It returns an error if the write failed or ctx is
-// done.
-func (b *Batch) Wait(ctx context.Context) error {
+// Wait blocks until the batch's write has ended, and returns its error. If ctx ends first, done is false.
+func (b *Batch) Wait(ctx context.Context) (done bool, err error) {
 	select {
 	case <-b.done:
-		return b.err
+		return true, b.err
 	case <-ctx.Done():
-		return waiting.Err(ctx)
+		return false, waiting.Err(ctx)
 	}
 }
 
@@ -168,41 +167,55 @@ func (q *Queue) sync() error {
 // writeLocked writes the open batch. It releases q.mu temporarily, so another batch may be open
 // when it returns.
 func (q *Queue) writeLocked() {
-	relieved := false
-	for b := q.open.Load(); b != nil && b == q.open.Load(); {
-		var batch record.Batch
-		bytes, err := q.builder.Build()
-		if err == nil {
-			batch, err = record.Parse(bytes)
+	b := q.open.Load()
+	if b == nil {
+		return
+	}
+	locked := true // the first attempt inherits the lock, and each attempt releases it
+	last := int64(-1)
+	err := q.Log.Retry(func() (size int, err error) {
+		if !locked {
+			q.mu.Lock()
 		}
-		if err == nil {
-			err = q.Log.Write(batch)
+		locked = false
+		defer q.mu.Unlock()
+		if b != q.open.Load() { // another goroutine has ended the batch
+			return 0, nil
 		}
-		if err == nil {
-			last := batch.LastOffset()
-			b.BaseOffset, b.Timestamp = batch.BaseOffset(), batch.MaxTimestamp()
-			q.last.Store(last + 1)
-			q.endLocked(nil)
-			// The error is ignored for the same reason as in expire.
-			q.unlocked(func() { _ = q.Log.Finish(last, false) })
-			return
+		if size, err = q.attemptLocked(b); err == nil {
+			last = q.last.Load() - 1
 		}
-		if vfs.IsShortage(err) && !relieved { // out of file descriptors
-			q.unlocked(vfs.Relieve)
-			relieved = true
-			continue
-		}
-		q.unlocked(func() { err = q.Log.MakeRoom(err, len(bytes)) })
-		if err != nil && b == q.open.Load() {
-			q.endLocked(err)
-		}
+		return size, err
+	})
+	if last >= 0 {
+		_ = q.Log.Finish(last, false) // see expire
+	}
+	q.mu.Lock()
+	if err != nil && b == q.open.Load() {
+		q.endLocked(err)
 	}
 }
 
-func (q *Queue) unlocked(do func()) {
-	q.mu.Unlock()
-	defer q.mu.Lock()
-	do()
+// attemptLocked tries once to write the open batch b. It ends b unless another attempt is allowed.
+func (q *Queue) attemptLocked(b *Batch) (size int, err error) {
+	bytes, err := q.builder.Build()
+	if err != nil {
+		return 0, err
+	}
+	batch, err := record.Parse(bytes)
+	if err != nil {
+		return 0, err
+	}
+	written, err := q.Log.Write(batch)
+	if err == nil {
+		b.BaseOffset = batch.BaseOffset()
+		b.Timestamp = batch.MaxTimestamp()
+		q.last.Store(batch.LastOffset() + 1)
+	}
+	if written {
+		q.endLocked(err)
+	}
+	return len(bytes), err
 }
 
 func (q *Queue) endLocked(err error) {
