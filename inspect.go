@@ -242,6 +242,7 @@ type RecoverOptions = repair.RecoverOptions
 //
 //   - Start, End, Segments, Batches, Records and Bytes describe the new log.
 //   - Kept lists each OffsetRange that was copied. LeftOut lists each DamagedRange that was not.
+//   - Replaced has the offsets of the copied segments that are another version than the recorded one.
 //   - Stopped is true if the copy ended at damage. Behind counts the good batches after it.
 //   - JournalMissing is true if the source may lack its newest records; see [Recovery].
 type RecoverReport = repair.RecoverReport

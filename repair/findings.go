@@ -46,6 +46,7 @@ type findings struct {
 	noEpochs bool                 // the leader epochs cannot be read
 	left     []verify.Problem
 	gaps     []segment.OffsetRange // offsets lost with a whole segment
+	replaced []int64               // base offsets of segments that are another version than the recorded one
 	overlap  []int64               // base offsets of segments that overlap the next one
 
 	// floors and limits resolve overlaps between segments: segment i keeps the batches with offsets in
@@ -186,7 +187,9 @@ func (f *findings) sort(p verify.Problem) {
 		i, _ := slices.BinarySearch(f.dir.Bases, p.Offset+1)
 		f.gaps = append(f.gaps, segment.OffsetRange{First: p.Offset, Next: f.dir.Bases[i]})
 	case p.Severity == verify.Note, p.Kind == "orphan": // opening the log for writing removes orphans
-	case p.Kind == "segment_replaced", p.Kind == "manifest_lost": // the repair lists the segments again
+	case p.Kind == "segment_replaced":
+		f.replaced = append(f.replaced, file.Base)
+	case p.Kind == "manifest_lost": // the repair lists the segments again
 	case file.Kind == layout.Log && f.inLog(file.Base, p):
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex:
 		f.stale[file.Base] = true

@@ -60,6 +60,9 @@ type RecoverReport struct {
 	Kept []segment.OffsetRange
 	// LeftOut lists the damaged ranges that the copy encountered, in order.
 	LeftOut []DamagedRange
+	// Replaced lists the offsets of the copied segments that are another version than the log has recorded.
+	// See RepairReport.Replaced.
+	Replaced []segment.OffsetRange
 	// Stopped is true if the copy ended at the last range in LeftOut. In that case, the field Behind
 	// is the number of good batches after that range in the selected segments.
 	Stopped bool
@@ -309,7 +312,8 @@ func (r *recovering) recordLoss() error {
 	p := &r.report
 	lostLast := r.log.HasManifest() && r.log.Check(r.dir) == nil && r.log.Findings.LostSegment > 0
 	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || lostLast
-	if shorter || p.Stopped || p.JournalMissing || r.damage > 0 && slices.ContainsFunc(p.LeftOut, DamagedRange.mayHoldRecords) {
+	if shorter || p.Stopped || p.JournalMissing || len(p.Replaced) > 0 ||
+		r.damage > 0 && slices.ContainsFunc(p.LeftOut, DamagedRange.mayHoldRecords) {
 		return backup.RewindInLog(r.out.FS, r.out.Path, r.log.Path, p.End)
 	}
 	return nil
@@ -343,6 +347,9 @@ func (r *recovering) segments() error {
 			return nil
 		} else if err != nil {
 			return err
+		}
+		if slices.Contains(r.replaced, base) {
+			r.report.Replaced = append(r.report.Replaced, r.log.RecordedOffsets(base))
 		}
 		if !r.shadowed(i) { // the rest of a shadowed segment is appended to the previous one
 			if err := r.writer.begin(base, r.sizes[i]); err != nil { // even if compaction emptied the segment

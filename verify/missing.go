@@ -67,7 +67,21 @@ func (v *verification) start() error {
 			return err
 		}
 	}
-	for _, base := range f.Replaced {
+	return v.replaced(f.Replaced)
+}
+
+// partStart is like start for a check of only the segments with the given base offsets.
+func (v *verification) partStart(bases []int64) error {
+	// The caller has listed the segments before the manifest was read, so a writer may have replaced some since.
+	if !v.recorded || v.writer() || v.log.Check(v.listed) != nil {
+		return nil
+	}
+	outside := func(base int64) bool { return !slices.Contains(bases, base) }
+	return v.replaced(slices.DeleteFunc(v.log.Findings.Replaced, outside))
+}
+
+func (v *verification) replaced(bases []int64) error {
+	for _, base := range bases {
 		p := Problem{Severity: Damage, Kind: "segment_replaced", File: layout.LogName(base), Position: -1, Offset: base, Entry: -1,
 			Detail: logfiles.ErrReplaced.Error()}
 		if err := v.found(base, p); err != nil {

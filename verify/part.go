@@ -44,5 +44,5 @@ func (v *verification) part(p Part) error {
 		job.left = job.last && v.Left
 		jobs = append(jobs, job)
 	}
-	return errors.Join(v.measure(jobs), v.segments(jobs))
+	return errors.Join(v.measure(jobs), v.partStart(p.Segments.Bases[p.First:p.End]), v.segments(jobs))
 }

@@ -136,6 +136,9 @@ func (w *world) requireNoAlarm() {
 	plan, err := seglog.Repair(w.t.Context(), partition, opts)
 	require.NoError(w.t, err, w.step)
 	require.Zero(w.t, plan.Damage+len(plan.Gaps)+len(plan.Downloaded), "%s: %+v", w.step, plan)
+	copied, err := seglog.Recover(w.t.Context(), partition, "copy", seglog.RecoverOptions{FS: w.disk.FS(), DryRun: true})
+	require.NoError(w.t, err, w.step)
+	require.False(w.t, copied.Stopped || len(copied.Replaced) > 0, "%s: %+v", w.step, copied)
 
 	require.NoError(w.t, w.open(), w.step)
 	stats, err := w.log.Stats()

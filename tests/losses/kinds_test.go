@@ -287,6 +287,9 @@ func TestReadersAndRepairsNameAnOlderSegment(t *testing.T) {
 		report, err := seglog.Repair(w.t.Context(), partition, seglog.RepairOptions{FS: w.disk.FS()})
 		require.NoError(w.t, err)
 		require.Equal(w.t, []seglog.OffsetRange{{First: first, Next: first + 2}}, report.Replaced)
+		copied, err := seglog.Recover(w.t.Context(), partition, "copy", seglog.RecoverOptions{FS: w.disk.FS()})
+		require.NoError(w.t, err)
+		require.Equal(w.t, report.Replaced, copied.Replaced)
 	})
 }
 

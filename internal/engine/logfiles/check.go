@@ -85,13 +85,17 @@ func (d *Dir) settleSwaps(s Segments) error {
 // ReplacedOffsets returns the offsets of the segments in Findings.Replaced.
 func (d *Dir) ReplacedOffsets() (all []manifest.Range) {
 	for _, base := range d.Findings.Replaced {
-		next := d.State.DurableEnd // of the last segment
-		if listed, ok := d.Manifest().At(base); ok {
-			next = listed.Next
-		}
-		all = append(all, manifest.Range{First: base, Next: next})
+		all = append(all, d.RecordedOffsets(base))
 	}
 	return all
+}
+
+// RecordedOffsets returns the offsets that the log has recorded for a listed segment, or for the last one.
+func (d *Dir) RecordedOffsets(base int64) manifest.Range {
+	if listed, ok := d.Manifest().At(base); ok {
+		return manifest.Range{First: base, Next: listed.Next}
+	}
+	return manifest.Range{First: base, Next: d.State.DurableEnd}
 }
 
 // Unexplained returns the lost parts of a hole between two segments. Unless d.Thorough is set, it ignores a

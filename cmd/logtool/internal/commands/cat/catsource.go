@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
@@ -80,7 +81,8 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	return s, nil
 }
 
-// warnOfLostEnds names the lost first and last segments, which no scan passes.
+// warnOfLostEnds names the lost first and last segments, which no scan passes, and the replaced ones, which
+// no scan notices.
 func (s *source) warnOfLostEnds() {
 	log, ok := s.log.(*seglog.Log)
 	if !ok {
@@ -90,6 +92,11 @@ func (s *source) warnOfLostEnds() {
 	for _, m := range stats.Recovery.Missing {
 		if m.Next <= stats.Start || m.First >= stats.End {
 			s.app.Warnf("%s: %v are missing: the segment that held them is lost", s.Name(), m)
+		}
+	}
+	for _, damage := range stats.Recovery.Damaged {
+		if errors.Is(damage, logfiles.ErrReplaced) {
+			s.app.Warnf("%s: %v", s.Name(), damage)
 		}
 	}
 }

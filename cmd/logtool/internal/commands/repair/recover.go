@@ -98,6 +98,9 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	if err := o.print(report, checked); err != nil {
 		return err
 	}
+	for _, r := range report.Replaced {
+		o.app.Warnf("%v may be lost or outdated: their segment is another version than the log has recorded", r)
+	}
 	if checked.Damage > 0 {
 		return app.Hint(app.Damagef("the new log has %s", app.Plural(int64(checked.Damage), "problem", "problems")), "logtool verify "+o.output)
 	}
