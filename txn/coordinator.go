@@ -100,6 +100,9 @@ type entry struct {
 //
 // Close the Coordinator first, then the store, then the Dir.
 func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
+	if dir == nil {
+		return nil, errNoDir
+	}
 	if store == nil {
 		return nil, &seglog.OptionError{Field: "store", Value: "nil", Want: "the result of offsetslog.Open"}
 	}
