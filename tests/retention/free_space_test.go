@@ -47,7 +47,7 @@ func TestAFullDiskFreesWhatNobodyCanRead(t *testing.T) {
 
 func TestAnAppendOnAFullDiskFreesWhatOtherPartitionsHaveDeleted(t *testing.T) {
 	for _, whole := range []bool{false, true} {
-		disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 400_000})
+		disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 480_000})
 		d := testkit.OpenDir(t, "dir", seglog.DirOptions{FS: disk.FS(), Log: seglog.Options{SegmentIndexBytes: 1000, AheadBytes: -1}})
 		old, next := testkit.Create(t, d, "old", 0), testkit.Create(t, d, "next", 0)
 		testkit.AppendEach(t, old, seglog.Record{Value: testkit.Noise(250_000)})
