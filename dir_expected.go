@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -118,7 +119,7 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 		switch ids := listedIDs[p.topic]; {
 		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
 		case !e.Exists() && !e.Unshipped() && (!x.copied || x.found && id == [16]byte{}) && p.isUnfinished():
-			e.TopicID = id // it is listed when its log opens
+			e.TopicID = cmp.Or(id, e.TopicID) // it is listed when its log opens
 		case e.State == partitionlist.Discarded && id == e.TopicID:
 			p.discarded = true
 		case x.brokers && !p.isUntouched(): // a broker has loaded the partition, and has checked its id

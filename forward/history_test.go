@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -144,4 +145,24 @@ func TestALoopOfForwardersStopsBeforeARecordReturns(t *testing.T) {
 			f.Stop()
 		}
 	}
+}
+
+// The new record equals the forwarded one, so only its leader epoch shows the truncation.
+func TestATruncationStopsTheForwarderOfADirectoryThatIsNotServed(t *testing.T) {
+	central := newLink(t)
+	dir, log := open(t, t.TempDir(), nil)
+	put := func(values ...string) {
+		for _, value := range values {
+			_, err := log.Append([]seglog.Record{{Timestamp: time.Now().Truncate(time.Hour).UnixMilli(), Value: []byte(value)}}, nil)
+			require.NoError(t, err)
+		}
+	}
+	put("a", "b", "same")
+	f := start(t, dir, central.url, forward.Options{})
+	require.NoError(t, flush(t, f))
+	f.Stop()
+
+	require.NoError(t, log.TruncateTo(1))
+	put("x", "same", "y")
+	require.ErrorIs(t, flush(t, start(t, dir, central.url, forward.Options{})), forward.ErrDiverged)
 }

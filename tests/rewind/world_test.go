@@ -217,7 +217,7 @@ func (w *world) shareStart() int64 {
 }
 
 func (w *world) session(v2 bool) txn.Session {
-	s, err := w.node.Transactions().InitProducerID(w.Context(), txn.Session{ID: "teller", ProducerID: -1, V2: v2}, time.Minute)
+	s, err := w.node.Transactions().InitProducerID(w.Context(), txn.Session{ID: "teller", ProducerID: -1, V2: v2}, 15*time.Minute)
 	w.must(err)
 	return s
 }
