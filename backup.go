@@ -204,6 +204,9 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	defer func() { err = errors.Join(err, d.Close()) }()
 	fsys := d.opts.FS
 	d.remote.backsUp = true
+	if backup.IsCopy(fsys, d.path) {
+		return res, errStandbysCopy
+	}
 	if err := refuseStoreInside(fsys, d.path, store, "store"); err != nil {
 		return res, err
 	}
@@ -552,7 +555,7 @@ func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) er
 	if offsets := want.End - want.RecoveryPoint; offsets >= 0 && offsets < 1<<16 {
 		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
 	}
-	l, err := Open(path, opts)
+	l, err := open(path, opts)
 	if errors.As(err, new(*lostError)) { // the other logs are still worth having
 		cmp.Or(r.opts.Logger, slog.Default()).Warn("a restored log lacks records, and stays offline until it is repaired", "cause", err)
 		return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/standby"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // This file has the calls for a warm standby.
@@ -25,6 +26,9 @@ type StandbyOptions struct {
 	// BeforeOpen, if not nil, is called before each attempt to become the writer. It may read the directory, and
 	// change the options other than Remote and FS. An error ends OpenStandby.
 	BeforeOpen func(*DirOptions) error
+	// CheckFile, if not nil, is called in the writer when one of the program's own files at the top of the
+	// directory has changed or is gone. If it returns an error, the standbys keep the last version.
+	CheckFile func(path string) error
 	// Logger gets the changes of the role. Default: DirOptions.Logger.
 	Logger *slog.Logger
 }
@@ -41,11 +45,14 @@ type StandbyStatus = standby.Status
 
 // OpenStandby is OpenDir for one of several processes that share a store, each with a directory of its own.
 // It returns when this process has become the store's writer. Until then it keeps the directory a copy of the
-// store's newest point, which cannot be opened. opts.Remote must have a Store and Sync.
+// store's newest point, which can only be read. opts.Remote must have a Store and Sync.
 //
 // It takes over when the writer has closed its Dir, or has been silent for StandbyOptions.Timeout. The Dir then
 // has every record that was durable. It opens the directory without that wait if the store is empty, or if the
 // directory is the last writer's. It does not take over from a writer that OpenDir has opened.
+//
+// A writer whose disk has failed lets a standby take over. Without one it goes on with the partitions that work.
+// A standby never follows a store that has lost entries which its copy has; see [Promote].
 //
 // If another process takes over in turn, DirEvents.ShippingEnded is called within a third of the timeout, and
 // nothing becomes durable any more. Close the Dir then, and call OpenStandby again.
@@ -86,11 +93,105 @@ func openStandby(ctx context.Context, path string, given DirOptions, o StandbyOp
 				}
 			}
 			opts.Remote, opts.FS, opts.heartbeat = given.Remote, given.FS, h
+			h.CheckFile = o.CheckFile
 			d, err = openDir(path, opts)
+			if err == nil {
+				d.watchDisk(h)
+			}
 			return err
 		},
 	})
 	return d, err
+}
+
+// watchDisk lets the heartbeats report a failure. It ignores the partitions that a checked copy of the store could
+// not open because of their content, which is the same for every standby.
+func (d *Dir) watchDisk(h *backup.Heartbeat) {
+	inherited := map[*setAside]bool{}
+	for _, p := range d.all() {
+		if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && h.Followed != nil {
+			inherited[aside] = true
+		}
+	}
+	h.WatchDisk(func() error {
+		if d.begin() != nil {
+			return nil
+		}
+		defer d.working.Done()
+		if named, err := vfs.LockNamed(d.lock); err == nil && !named {
+			return fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, d.path)
+		}
+		for _, p := range d.all() {
+			if err := p.diskFailure(); err != nil && !inherited[p.setAside.Load()] {
+				return fmt.Errorf("partition %s: %w", p.topicPartition, err)
+			}
+		}
+		return d.remote.source.top.Failure()
+	})
+}
+
+// diskFailure returns the reason why the partition's files keep it from acknowledging records, or nil.
+func (p *partition) diskFailure() error {
+	l, aside := p.log.Load(), p.setAside.Load()
+	switch {
+	case p.phase.Load() != phaseLive:
+		return nil
+	case aside != nil && (errors.Is(aside.err, ErrOffline) || errors.Is(aside.err, ErrRemoteUnavailable)):
+		return nil
+	case aside != nil:
+		return aside.err
+	case l == nil:
+		return nil
+	case l.settledNow().failed:
+		return ErrFailed
+	}
+	return l.shipmentRefusal()
+}
+
+// PromoteOptions are the options of Promote. The zero value is useful.
+type PromoteOptions struct {
+	// DryRun only describes the copy.
+	DryRun bool
+	// DropTiered gives up the tiered segments, which a copy does not have. Without it, a directory with such
+	// segments can be opened only with the store that has them.
+	DropTiered bool
+	// FS is the file system of the directory. Default: the operating system's.
+	FS FS
+}
+
+// Promotion is the result of Promote. Its fields are:
+//
+//   - Point, the time of the copy's restore point. It is zero for a copy of version 0.5.0.
+//   - Whole, which is false if the standby may have been interrupted between two points. Some partitions may
+//     then be older than others.
+//   - Partitions, the names of all partitions, and Tiered, those whose older segments are only in the store.
+//   - Damaged, an error for each partition that needs a repair.
+type Promotion = standby.Promotion
+
+// Promote makes a log directory of a stopped standby's copy, for when the store is lost or has gone back. It makes
+// no request, so it fences no writer, and the copy may lack the writer's last records. Clients are reset as after
+// a restore to an earlier time.
+//
+// The directory can be opened without a store or with an empty one, and after [TakeOver] with its old one.
+// ErrLocked means that the standby is running.
+func Promote(ctx context.Context, path string, opts PromoteOptions) (Promotion, error) {
+	fsys := cmp.Or(opts.FS, FS(vfs.OS))
+	p, err := standby.Promote(ctx, standby.PromoteConfig{
+		Restore: &backup.Restore{FS: fsys, Target: path}, DryRun: opts.DryRun, DropTiered: opts.DropTiered,
+		OpenLog: func(path string) error {
+			l, err := open(path, Options{FS: fsys, ProducerIDExpiration: noTimeLimit})
+			if errors.Is(err, ErrNeedsStore) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			return l.Close()
+		},
+	})
+	if err != nil {
+		return p, fmt.Errorf("promote %s: %w", path, err)
+	}
+	return p, nil
 }
 
 // HeartbeatStatus describes the heartbeats of a Dir that OpenStandby has returned. It is zero for any other Dir.

@@ -185,7 +185,7 @@ func (d *Dir) checkDirectory() error {
 			return fmt.Errorf("%w: it holds the segment %q, so it is a partition directory; use Open, or move the segment's files away if they are stray", ErrNotALog, e.Name())
 		}
 	}
-	return logfiles.RefuseBackup(entries)
+	return d.unlessReadsCopy(logfiles.RefuseBackup(entries))
 }
 
 // start reads the directory. It durably removes the clean-shutdown marker before any log is

@@ -187,14 +187,20 @@ func (s *selection) openAll(all []*partition, wait bool) (parts []*partition, lo
 		}
 	}
 	s.openBriefly(unhurried)
-	errs := make([]error, len(unopened))
-	waiting.ForEach(s.opts.RecoveryThreads, len(unopened), func(i int) {
+	open := func(p *partition) error {
 		if s.continuous {
-			unopened[i].openForMaintenance()
-		} else if _, err := unopened[i].open(); err != nil && !errors.Is(err, ErrNoPartition) {
-			errs[i] = fmt.Errorf("partition %s: %w", unopened[i].topicPartition, err)
+			p.openForMaintenance()
+		} else if _, err := p.open(); err != nil && !errors.Is(err, ErrNoPartition) {
+			return fmt.Errorf("partition %s: %w", p.topicPartition, err)
 		}
-	})
+		return nil
+	}
+	errs := make([]error, len(unopened))
+	if h := s.opts.heartbeat; h != nil && h.Followed != nil { // no log needs recovery, but each fsyncs a new epoch
+		errs = s.forEach(unopened, open)
+	} else {
+		waiting.ForEach(s.opts.RecoveryThreads, len(unopened), func(i int) { errs[i] = open(unopened[i]) })
+	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -36,10 +37,18 @@ func (d *Dir) linkStore() error {
 	r := &d.remote
 	r.link = newLink(d.opts.Remote, d.opts.FS, d.path, d.opts.ReadOnly, d.logger())
 	r.ships = r.opts.ships() && !d.opts.ReadOnly || backup.HasShipped(d.opts.FS, d.path)
-	if !r.opts.ships() {
+	if !r.opts.ships() && d.opts.ReadOnly {
 		return nil
+	} else if !r.opts.ships() {
+		return backup.NoteUnlinked(d.opts.FS, d.path)
+	}
+	if err := d.checkBeforeClaim(); err != nil {
+		return err
 	}
 	r.source = newDirSource(d, backup.Continuous)
+	if h := d.opts.heartbeat; h != nil {
+		r.source.top.Check = h.CheckFile
+	}
 	c := backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Sync: r.opts.Sync, Needs: r.needs, Tier: d.keepTiers, Heartbeat: d.opts.heartbeat}
 	err := r.claim(c, r.source, func(cause error) {
 		for _, p := range d.all() {
@@ -55,6 +64,26 @@ func (d *Dir) linkStore() error {
 		return err
 	}
 	return r.NoteSync()
+}
+
+// checkBeforeClaim keeps a directory that cannot be served from becoming the writer, and from shipping its damage.
+func (d *Dir) checkBeforeClaim() error {
+	err := backup.CheckVitalFiles(d.opts.FS, d.path)
+	if errors.Is(err, ErrCorrupt) && backup.HasShipped(d.opts.FS, d.path) {
+		return fmt.Errorf("%w; the store is unchanged, and to go on from there, move that file away and start again", err)
+	} else if err != nil {
+		return err
+	}
+	_, err = partitionlist.Read(d.opts.FS, d.path)
+	return err
+}
+
+// unlessReadsCopy returns the reason to refuse the directory, unless that is a standby's copy and is only read.
+func (d *Dir) unlessReadsCopy(refusal error) error {
+	if refusal != nil && d.opts.ReadOnly && backup.IsCopy(d.opts.FS, d.path) {
+		return nil
+	}
+	return refusal
 }
 
 // findOffloaded looks for a partition with offloaded segments, and notes where they are. It ignores the
@@ -125,12 +154,18 @@ func (d *Dir) hasUnshipped() bool {
 }
 
 // Ship waits until the remote store has everything that the directory held when Ship was called:
-// records, topics and settings. While the store is unreachable, Ship keeps waiting until ctx ends.
+// records, topics, settings and the other files at its top.
+// While the store is unreachable, Ship keeps waiting until ctx ends.
 // The other possible errors are ErrTakenOver, ErrClosed, and an *OptionError if the Dir does not ship.
 //
 // Ship does not wait for a partition that cannot be opened or read. RemoteStats.Err names such partitions,
 // and Log.Ship fails for them.
-func (d *Dir) Ship(ctx context.Context) error { return shipNow(ctx, d.remote.Shipper) }
+func (d *Dir) Ship(ctx context.Context) error {
+	if d.remote.source != nil {
+		d.remote.source.top.Expire()
+	}
+	return shipNow(ctx, d.remote.Shipper)
+}
 
 // RemoteOptions returns DirOptions.Remote, with its defaults filled in if it has a store.
 func (d *Dir) RemoteOptions() RemoteOptions { return d.opts.Remote }

@@ -46,6 +46,9 @@ import (
 // ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
 // writing.
 func Open(dir string, opts Options) (*Log, error) {
+	if err := refuseChangeOfCopy(dir, opts); err != nil {
+		return nil, fmt.Errorf("open log %s: %w", dir, err)
+	}
 	l, err := open(dir, opts)
 	if err != nil {
 		return nil, fmt.Errorf("open log %s: %w", dir, err)

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -149,9 +150,27 @@ func (s *logSource) Capture(full bool) (m backup.Capture, err error) {
 	return m, err
 }
 
+var errStandbysCopy = fmt.Errorf("%w: it is a standby's copy, which can only be read; use the writer", ErrNotALog)
+
+// refuseChangeOfCopy keeps a program from writing to a partition that a standby would overwrite.
+func refuseChangeOfCopy(dir string, opts Options) error {
+	if _, err := layout.ParseDir(filepath.Base(dir)); err != nil || opts.ReadOnly {
+		return nil
+	}
+	if backup.IsCopy(cmp.Or(opts.FS, FS(vfs.OS)), filepath.Join(dir, "..")) {
+		return errStandbysCopy
+	}
+	return nil
+}
+
 // claimStore links a standalone log to Options.Remote. It runs before the open changes any file. list has
 // the log's remote segments.
 func (l *Log) claimStore(list *tier.List, offloads bool) error {
+	if l.owner == nil {
+		if err := backup.NoteUnlinked(l.opts.FS, filepath.Dir(l.files.Path)); err != nil {
+			return err
+		}
+	}
 	if l.owner != nil || l.opts.Remote.Store == nil {
 		return nil
 	}
@@ -181,6 +200,9 @@ func (l *Log) Ship(ctx context.Context) error {
 	end := l.writes.End()
 	if err := shipNow(ctx, l.shipping.to); err != nil {
 		return err
+	}
+	if l.shipping.sync { // a change such as DeleteBefore may be unshipped although all records are shipped
+		return l.shipmentRefusal()
 	}
 	return l.leftOut(end)
 }

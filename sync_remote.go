@@ -100,6 +100,16 @@ func (l *Log) leftOut(offset int64) error {
 	return l.shipping.refusal
 }
 
+// shipmentRefusal returns an error while shipments leave the log out.
+func (l *Log) shipmentRefusal() error {
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	if l.life.next.Load() != nil {
+		return nil
+	}
+	return l.shipping.refusal
+}
+
 // leaveOut notes that shipments leave the log out, and ends the waits for them.
 func (l *Log) leaveOut(cause error) {
 	l.settled.Lock()

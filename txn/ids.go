@@ -3,23 +3,18 @@ package txn
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"math"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
 const (
-	idsFile   = "seglog.producer-ids"
-	idsFormat = "version 1\nnext %d\n"
-	idBlock   = 1000
-	// firstID lies far above the ids of a Kafka cluster, which counts from 0.
-	firstID = 1 << 48
+	firstID = checkpoint.FirstProducerID
+	idBlock = 1000
 	// clockSlack is by how many milliseconds a burst of blocks may be ahead of the clock.
 	clockSlack = 100
 )
@@ -33,7 +28,7 @@ const (
 // partitions are copied to another directory without the file.
 type ProducerIDs struct {
 	fsys vfs.FS
-	path string
+	dir  string
 
 	mu        sync.Mutex
 	next, end int64 // what is left of the block
@@ -50,18 +45,13 @@ func OpenProducerIDs(dir *seglog.Dir) (*ProducerIDs, error) {
 	if opts.ReadOnly {
 		return nil, fmt.Errorf("open producer ids: %w", seglog.ErrReadOnly)
 	}
-	ids := &ProducerIDs{fsys: opts.FS, path: filepath.Join(dir.Path(), idsFile)}
-	b, err := vfs.ReadFile(ids.fsys, ids.path, 1<<10)
-	if errors.Is(err, fs.ErrNotExist) {
-		return ids, nil
-	}
-	if err != nil {
+	end, err := checkpoint.ReadProducerIDs(opts.FS, dir.Path())
+	if errors.Is(err, checkpoint.ErrCorrupt) {
+		return nil, fmt.Errorf("open producer ids: %w: %w", seglog.ErrCorrupt, err)
+	} else if err != nil {
 		return nil, fmt.Errorf("open producer ids: %w", err)
 	}
-	if _, err := fmt.Sscanf(string(b), idsFormat, &ids.end); err != nil || ids.end < firstID || ids.end > math.MaxInt64/2 {
-		return nil, fmt.Errorf("open producer ids: %w: %s is damaged or of a newer version; if the clock is right, you can remove it",
-			seglog.ErrCorrupt, ids.path)
-	}
+	ids := &ProducerIDs{fsys: opts.FS, dir: dir.Path(), end: end}
 	// While the clock is behind the file, blocks follow each other, and a directory that this one was
 	// restored from has used the next ones.
 	if ids.end > (time.Now().UnixMilli()+clockSlack)*idBlock {
@@ -77,7 +67,7 @@ func (ids *ProducerIDs) Next() (int64, error) {
 	defer ids.mu.Unlock()
 	if ids.next == ids.end {
 		start := max(ids.end, firstID, time.Now().UnixMilli()*idBlock)
-		if err := vfs.WriteFileAtomic(ids.fsys, ids.path, fmt.Appendf(nil, idsFormat, start+idBlock)); err != nil {
+		if err := checkpoint.WriteProducerIDs(ids.fsys, ids.dir, start+idBlock); err != nil {
 			return -1, fmt.Errorf("reserve producer ids: %w", err)
 		}
 		ids.next, ids.end = start, start+idBlock

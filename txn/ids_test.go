@@ -65,9 +65,9 @@ func TestNoProducerIDWithoutAReservation(t *testing.T) {
 func TestDamagedFileOfProducerIDsIsNamed(t *testing.T) {
 	for _, content := range []string{"", "version 2\nnext 1798000000000000\n", "version 1\nnext 17", "version 1\nnext 9223372036854775807\n"} {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
-		require.NoError(t, disk.WriteFile("data/"+idsFile, []byte(content)))
+		require.NoError(t, disk.WriteFile("data/"+"seglog.producer-ids", []byte(content)))
 		_, err := openIDs(t, disk)
 		require.ErrorIs(t, err, seglog.ErrCorrupt)
-		require.ErrorContains(t, err, idsFile)
+		require.ErrorContains(t, err, "seglog.producer-ids")
 	}
 }

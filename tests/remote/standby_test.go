@@ -326,7 +326,7 @@ func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
 		pass(2 * window)
 		before := map[*member]int{w: len(w.client.Requests()), s: len(s.client.Requests())}
 		pass(time.Hour)
-		for m, dollars := range map[*member]float64{w: 7.20, s: 6} { // as in docs/operate/standby.md
+		for m, dollars := range map[*member]float64{w: 7, s: 5.80} { // as in docs/operate/standby.md
 			var cost float64
 			for _, r := range m.client.Requests()[before[m]:] {
 				require.True(t, r.Verb != "create" || strings.HasPrefix(r.Key, "heartbeats/"), r.Key)
@@ -418,14 +418,15 @@ func TestAStandbySaysWhyItWouldNotTakeOver(t *testing.T) {
 			require.False(t, w.start().writes())
 			return w.world
 		},
-		"cannot ship some partitions": func(t *testing.T) *world {
-			w := firstWriter(t, 1)
-			l := w.log("plain", 0)
-			w.fails(always, simstore.Fail)
-			w.write(l, 40)
+		"cannot ship some partitions": func(t *testing.T) *world { // they were written without waiting for the store
+			w := newMember(started(t, nil))
+			w.write(w.log("plain", 0), 1)
+			w.ship()
+			w.write(w.log("plain", 0), 1)
+			w.kill()
 			require.NoError(t, w.disk.FS().Rename("data/plain-0", "moved"))
-			w.client.SetFaults(nil)
-			pass(timeout)
+			w.change = syncsRemotely
+			require.True(t, w.start().writes())
 			w.kill()
 			return w.world
 		},

@@ -78,12 +78,15 @@ var messages = map[string]treatment{
 	"the disk is full, so retention has removed records that the remote store does not have; its history will have a gap": recent(RemoteStore),
 
 	// A standby
-	"this standby would not take over":                                    checkedBy("standby"),
-	"this server may have been replaced, so it has closed its ports":      checkedBy("standby"),
-	"the standby's copy is damaged, and is fetched again":                 notice,
-	"set aside records that this directory had not shipped as the writer": notice, // none of them was acknowledged
-	"taking over, because the writer is silent":                           notice,
-	"another server has taken over, so this one returns as a standby":     notice,
+	"this standby would not take over":                                       checkedBy("standby"),
+	"this server may have been replaced, so it has closed its ports":         checkedBy("standby"),
+	"the standby's copy is damaged, and is fetched again":                    notice,
+	"set aside records that this directory had not shipped as the writer":    notice, // none of them was acknowledged
+	"taking over, because the writer's disk has failed":                      notice,
+	"the disk has failed, so this writer pauses for a standby to take over":  checkedBy("standby"),
+	"the store's version replaces a file that was changed in this directory": notice,
+	"taking over, because the writer is silent":                              notice,
+	"another server has taken over, so this one returns as a standby":        notice,
 
 	// Forwarding
 	"forwarding":                      checkedBy("forwarding"),

@@ -39,6 +39,8 @@ var AddedFiles = []Added{
 	{"seglog.epoch-floor", InDir, "backup", true, false, "The [lowest leader epoch](remote-store.md#leader-epochs) after a restore or a rewind."},
 	{"seglog.restoring", InLog | InDir, "backup", false, false, "A directory that marks an unfinished restore, or a standby's copy."},
 	{"seglog.unshipped.*", InDir, "standby", false, true, "[Records that a replaced writer had not shipped](remote-store.md#local-files)."},
+	{"seglog.incoming.*.tmp", InLog | InDir, "standby", false, true, "Downloaded bytes that will replace those of another file."},
+	{"seglog.remote.position", InDir, "standby", false, true, "[How much of the history](position.md) the directory has."},
 	{"seglog.journal.run_logtool_replay", InDir, "journal", false, false, "A directory: the [journal](journal.md)."},
 	{"*-2147483647-*.checkpoint.part", InLog, "journal", false, false, "Empty. It [ties](journal.md#tags) the journal's entries to a segment."},
 	{"seglog.partitions", InDir, "Dir", false, false, "The [partitions](partition-list.md) that must exist, and the deleted ones."},

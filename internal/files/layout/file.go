@@ -431,5 +431,8 @@ const (
 	RemoteCacheName      = "remote-log-index-cache"          // Kafka ignores it, as the name of its own cache
 	ScrubStateName       = "seglog.scrub"
 	ReserveName          = "seglog.reserve"
+	PositionName         = "seglog.remote.position"
+	IncomingPrefix       = "seglog.incoming."
+	ProducerIDsName      = "seglog.producer-ids"
 	SocketName           = "seglog.sock"
 )

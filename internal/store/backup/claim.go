@@ -247,6 +247,10 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	}
 	copied := t.Histories[s.History].Restored
 	claim.Earlier = !w.restoring && (s.Claim.Earlier || copied != nil && copied.Earlier)
+	claim.Ahead, err = w.loadPosition(s)
+	if err != nil {
+		return err
+	}
 	claim.Owner = s.Claim.Owner
 	if w.Heartbeat != nil {
 		claim.HeartbeatMillis, claim.Entry = w.Heartbeat.Interval.Milliseconds(), e.Seq
@@ -298,6 +302,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 			return err
 		}
 	}
+	if err := w.advancePosition(s, e); err != nil {
+		return err
+	}
 	if s.Time.IsZero() && w.Mode == Continuous {
 		w.Logger.Info("the store is empty, so a new history begins", "store", w.Store.String())
 	}
@@ -348,6 +355,7 @@ func (w *Writer) newClaim() Claim {
 //	situation                                                       result
 //	--------------------------------------------------------------  -----------------------------------
 //	seglog.remote is unreadable or damaged                          that error
+//	w.restoring, and the directory has more than the store          a *BehindError
 //	the store has no history, but Config.Needs names this store     refused: mount the store
 //	Config.Needs names another history                              errForeign and ErrOtherStore
 //	the store has no history, but seglog.remote has its URL         refused: mount the store
@@ -366,6 +374,12 @@ func (w *Writer) newClaim() Claim {
 func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	if w.Mode != OnceOpen {
 		if t, err = readTies(w.FS, w.Source); err != nil {
+			return t, err
+		}
+	}
+	if w.restoring {
+		target := Restore{FS: w.FS, Target: w.Source}
+		if err := target.CheckTarget(s); err != nil {
 			return t, err
 		}
 	}

@@ -213,7 +213,8 @@ func (w *Writer) clean(ctx context.Context) error {
 	if err != nil || s.History != now.History {
 		return errors.Join(err, skipped)
 	}
-	sizes, err := w.listUploads(ctx)
+	sizes, err := w.knownUploads(ctx, now)
+	knownEntries := w.inventory.entriesTo
 	var keepTiered bool
 	if err == nil {
 		keepTiered, err = w.mayBeRevived(ctx, s, now, sizes)
@@ -232,7 +233,7 @@ func (w *Writer) clean(ctx context.Context) error {
 		w.yielded.Store(0) // removeBefore has removed the yield requests
 	}
 	if err == nil {
-		err = w.addUsedEntries(ctx, now, sizes)
+		err = w.addUsedEntries(ctx, now, sizes, knownEntries)
 	}
 	if err != nil {
 		return err
@@ -284,12 +285,13 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 			needed[logKeyOf(key)] = true
 		}
 	}
-	if err := w.removeUpTo(ctx, snapshotsPrefix, s.Seq-1, needed); err != nil {
+	if err := w.removeUpTo(ctx, snapshotsPrefix, w.oldestSnapshot.Load(), s.Seq-1, needed); err != nil {
 		return err
 	}
-	if err := w.removeUpTo(ctx, entriesPrefix, s.Seq, needed); err != nil {
+	if err := w.removeUpTo(ctx, entriesPrefix, w.inventory.entriesTo, s.Seq, needed); err != nil {
 		return err
 	}
+	w.inventory.entriesTo = max(w.inventory.entriesTo, s.Seq)
 	var keys []string
 	for key := range uploads {
 		if s.supersedes(key, needed) {
@@ -334,24 +336,27 @@ func (s *State) supersedes(key string, needed map[string]bool) bool {
 	return ours && from < s.UploadsFrom && !needed[logKeyOf(key)]
 }
 
-// removeUpTo removes the objects under prefix whose number is <= last, except the keys in `needed`.
-func (w *Writer) removeUpTo(ctx context.Context, prefix string, last int64, needed map[string]bool) error {
+// removeUpTo removes the objects under prefix whose number is <= last, except the keys in `needed`, which it
+// adds to the inventory. Its listing begins after the key that consists of prefix and the number `after`.
+func (c *client) removeUpTo(ctx context.Context, prefix string, after, last int64, needed map[string]bool) error {
 	var keys []string
 	var failed error
-	err := w.list(ctx, prefix, "", func(o remote.Object) bool {
+	err := c.list(ctx, prefix, numbered(prefix, after), func(o remote.Object) bool {
 		seq, _, ok := seqIn(o.Key, prefix)
 		if ok && seq <= last && !needed[o.Key] {
 			keys = append(keys, o.Key)
+		} else if ok && seq <= last {
+			c.inventory.add(o.Key, o.Size)
 		}
 		if len(keys) == remote.MaxDelete {
-			failed, keys = w.delete(ctx, keys), nil
+			failed, keys = c.delete(ctx, keys), nil
 		}
 		return failed == nil && (!ok || seq <= last)
 	})
 	if err := errors.Join(err, failed); err != nil {
 		return err
 	}
-	return w.delete(ctx, keys)
+	return c.delete(ctx, keys)
 }
 
 // removeVersion1 removes the backup of version 1 that this history has replaced.
@@ -383,12 +388,12 @@ func (c *client) listUploads(ctx context.Context) (map[string]int64, error) {
 }
 
 // addUsedEntries adds to `sizes` the size of each entry that holds bytes of a file of s. It requests only
-// those pages of the listing that should contain such an entry.
-func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]int64) error {
+// those pages of the listing that should contain such an entry. It skips the entries up to the number `after`.
+func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]int64, after int64) error {
 	var used []int64
 	for _, f := range s.files {
 		for _, e := range f.Extents {
-			if seq, _, ok := seqIn(e.Object, entriesPrefix); ok {
+			if seq, _, ok := seqIn(e.Object, entriesPrefix); ok && seq > after {
 				used = append(used, seq)
 			}
 		}

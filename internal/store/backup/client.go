@@ -37,6 +37,10 @@ type client struct {
 
 	requests, failures atomic.Int64
 	link               link
+
+	inventory inventory
+	// oldestSnapshot is the number of the first snapshot in the last listing; see listHistory.
+	oldestSnapshot atomic.Int64
 }
 
 func newClient(store remote.Store, timeout time.Duration) *client {
@@ -129,6 +133,7 @@ func (c *client) send(ctx context.Context, alive func(), key string, open conten
 	defer release()
 	b := &uploadBody{body{from: r, alive: alive}, open, ctx}
 	err := c.store.Create(ctx, key, b, size)
+	c.inventory.noteUpload(key, size)
 	if local := b.end(); local != nil {
 		return localError{local}
 	}
@@ -215,6 +220,7 @@ func (c *client) delete(ctx context.Context, keys []string) error {
 		} else if err != nil {
 			return err
 		}
+		c.inventory.remove(batch)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -29,6 +31,8 @@ type Follower struct {
 	Changed map[string]bool
 	// Moves has the files whose bytes the last Advance has seen move to other objects, in order.
 	Moves []Move
+	// Beat is the last heartbeat of State.Claim that was seen.
+	Beat Beat
 
 	store     *prefixCache
 	polls     *client // makes one attempt, so that the caller sees each failure of the store
@@ -123,7 +127,8 @@ func (f *Follower) reload(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.Seq < f.known {
+	// Another writer may have gone on from fewer entries. The position of the copy decides whether that loses anything.
+	if s.Seq < f.known && (s.Claim.Owner == f.Claim.Owner || s.Claim.Time.Before(f.Claim.Time)) {
 		return &DamageError{entryKey(f.known), remote.ErrNotFound}
 	}
 	for _, state := range []*State{f.State, s} {
@@ -132,7 +137,7 @@ func (f *Follower) reload(ctx context.Context) error {
 		}
 	}
 	if s.Claim.Owner != f.Claim.Owner {
-		f.beat = 0
+		f.beat, f.Beat = 0, Beat{}
 	}
 	f.State, f.stale, f.known = s, false, s.Seq
 	return nil
@@ -186,14 +191,15 @@ func (f *Follower) NextHeartbeat(ctx context.Context, list bool) (found bool, er
 			return false, err
 		}
 	}
-	var b beat
+	var b Beat
 	_, err = f.polls.readHeader(ctx, heartbeatKey(claim, n), &b)
 	if errors.Is(err, remote.ErrNotFound) && !list {
 		return false, nil
 	} else if err != nil && !isDamage(err) {
 		return false, err
 	}
-	f.beat, f.known = n, max(f.known, b.Seq)
+	f.beat, f.Beat = n, b
+	f.known = max(f.known, b.Seq)
 	return true, nil
 }
 
@@ -233,6 +239,11 @@ func (f *Follower) Download(ctx context.Context, r *Restore, parts []Part) error
 	})
 }
 
+// Open opens a stored file for reading.
+func (f *Follower) Open(ctx context.Context, name string, stored File) vfs.File {
+	return Reader{c: f.downloads}.Open(ctx, name, stored)
+}
+
 // Complete makes r.Target a restored copy of the state, once it has all folders. It calls r.End.
 func (f *Follower) Complete(r *Restore) error {
 	var logs []string
@@ -264,9 +275,13 @@ type Relation struct {
 // RelationOf returns the relation of r.Target to the followed history.
 func (f *Follower) RelationOf(r *Restore) (Relation, error) {
 	t, err := readTies(r.FS, r.Target)
+	others := false
+	for history, tie := range t.Histories {
+		others = others || history != f.History && (tie.Store != "" || tie.Restored != nil) // not just an attempt
+	}
 	tie, tied := t.Histories[f.History]
 	return Relation{
-		Tied: tied, Others: len(t.Histories) > 0 && !tied, Wrote: len(tie.Owners) > 0,
+		Tied: tied, Others: others, Wrote: len(tie.Owners) > 0,
 		Owns:    t.owns(f.State),
 		Earlier: tie.Restored != nil && tie.Restored.Earlier,
 	}, err
@@ -275,6 +290,33 @@ func (f *Follower) RelationOf(r *Restore) (Relation, error) {
 // Tie records that r.Target follows the history. No entry has the number 0, so the directory may not claim it.
 func (f *Follower) Tie(r *Restore) error {
 	return ties{1, map[string]tie{}}.write(r.FS, r.Target, f.History, tie{Restored: &restored{}})
+}
+
+// Detach ends the following of r.Target without a store. The directory becomes like one that was restored to an
+// earlier time. `epoch` is the highest leader epoch in its logs. It calls r.End.
+func (r *Restore) Detach(epoch int32) error {
+	t, err := readTies(r.FS, r.Target)
+	if err != nil {
+		return err
+	}
+	floor, err := checkpoint.ReadEpochFloor(r.FS, r.Target)
+	if err != nil {
+		return err
+	}
+	lost := &Point{State: &State{LeaderEpoch: max(epoch, floor), Time: time.Now()}}
+	if err := errors.Join(r.writeEpochFloor(lost), r.writeRewoundFile()); err != nil {
+		return err
+	}
+	for history := range t.Histories {
+		// No entry has this number, so only TakeOver lets the directory continue the history.
+		if err := t.write(r.FS, r.Target, history, tie{Restored: &restored{Head: -1, Earlier: true}}); err != nil {
+			return err
+		}
+	}
+	if err := vfs.RemoveIfExists(r.FS, filepath.Join(r.Target, layout.SyncedName)); err != nil {
+		return err
+	}
+	return r.End()
 }
 
 // Reopen is like Begin for a target that need not be vacant. It fails if a process has the target open.
@@ -293,8 +335,8 @@ func (r *Restore) Reopen() error {
 	return r.Begin()
 }
 
-// OpenFile opens a file of a folder for writing, and creates it if needed.
-func (r *Restore) OpenFile(dir, name string) (vfs.File, error) { return r.targetOf(dir, name).open() }
+// Mode returns the permissions for a new file of a folder.
+func (r *Restore) Mode(dir, name string) fs.FileMode { return r.targetOf(dir, name).mode() }
 
 func (r *Restore) targetOf(dir, name string) *target {
 	return &target{fs: r.FS, path: filepath.Join(r.Target, dir, name), folder: &targetFolder{dir: dir}}
@@ -302,7 +344,8 @@ func (r *Restore) targetOf(dir, name string) *target {
 
 // IsLocal reports whether a restore leaves a name at the top of its target alone.
 func IsLocal(name string) bool {
-	return isIgnored(name) || name == layout.RestoringName || name == layout.RemoteStateName || strings.HasPrefix(name, layout.UnshippedPrefix)
+	return isIgnored(name) || name == layout.RestoringName || strings.HasPrefix(name, layout.RemoteStateName) ||
+		strings.HasPrefix(name, layout.UnshippedPrefix)
 }
 
 // prefixCache keeps what readHeader has read of each entry. That includes the first bytes of the payload, and

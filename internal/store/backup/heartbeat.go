@@ -30,9 +30,12 @@ func heartbeatKey(claim, n int64) string {
 	return fmt.Sprintf("%s%0*d-%0*d", heartbeatsPrefix, seqDigits, claim, seqDigits, n)
 }
 
-// beat is the header of a heartbeat.
-type beat struct {
+// Beat is the header of a heartbeat.
+type Beat struct {
 	Seq int64 `json:"seq"` // the writer's newest entry
+	// Failure asks the standbys for an offer, and Paused asks them to claim; see handover.go.
+	Failure string `json:"failure,omitempty"`
+	Paused  bool   `json:"paused,omitempty"`
 }
 
 // Heartbeat makes one Writer send heartbeats, from its claim until Stop. Its methods accept a nil receiver.
@@ -41,6 +44,10 @@ type Heartbeat struct {
 	// Followed, if not nil, is the state that the directory is a checked copy of. The writer owns it, and claims
 	// only the entry after it.
 	Followed *State
+	// Relieves says that the writer replaces one whose disk has failed.
+	Relieves bool
+	// CheckFile, if not nil, becomes TopFiles.Check.
+	CheckFile func(path string) error
 	// Hold asks the writer's last entry to keep the standbys waiting. Held says that the store has that entry.
 	Hold, Held atomic.Bool
 	// Claimed says that the store has the writer's claim.
@@ -55,6 +62,7 @@ type Heartbeat struct {
 		sync.Mutex
 		confirmed time.Time // when the last write began that found no other writer
 		err       error     // of the last heartbeat
+		handover
 	}
 }
 
@@ -70,6 +78,9 @@ func (h *Heartbeat) Status() (confirmed bool, err error) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if time.Now().Before(h.mu.pausedUntil) {
+		return false, errPaused
+	}
 	if time.Since(h.mu.confirmed) < MissedHeartbeats*h.Interval {
 		return true, nil
 	}
@@ -129,6 +140,7 @@ func (h *Heartbeat) start(s *State, began time.Time) {
 	h.stop = cancel
 	claim := s.Seq
 	h.running.Go(func() { h.keepBeating(ctx, claim) })
+	h.running.Go(func() { h.keepChecking(ctx) })
 }
 
 // keepBeating gives each heartbeat one attempt, and does not wait for it. So the first heartbeat after an outage
@@ -137,22 +149,24 @@ func (h *Heartbeat) keepBeating(ctx context.Context, claim int64) {
 	w := h.writer.Load()
 	c := newClient(w.Store, MissedHeartbeats*h.Interval)
 	c.patience = 0
-	var keeps atomic.Bool // the store refuses deletions
+	old := &oldHeartbeats{client: c, claim: claim, next: 1}
 	for n := int64(1); waiting.Sleep(ctx, h.Interval) == nil && w.Fenced() == nil; n++ {
 		h.running.Go(func() {
 			began := time.Now()
-			err := h.send(ctx, c, heartbeatKey(claim, n))
+			err := h.send(ctx, c, claim, n)
 			h.note(began, err)
-			if err == nil && n%keptHeartbeats == 1 && !keeps.Load() {
-				err = c.removeHeartbeats(ctx, heartbeatKey(claim, max(0, n-keptHeartbeats)))
-				keeps.Store(errors.Is(err, ErrDeletionRefused)) // after another error, the next round removes them
+			if err == nil && n%keptHeartbeats == 1 {
+				h.mu.Lock()
+				offers := h.mu.asked
+				h.mu.Unlock()
+				old.removeBefore(ctx, n-keptHeartbeats, offers)
 			}
 		})
 	}
 }
 
 // send writes a heartbeat, unless another writer has the next entry. The clean-up keeps such an entry; see State.Fences.
-func (h *Heartbeat) send(ctx context.Context, c *client, key string) error {
+func (h *Heartbeat) send(ctx context.Context, c *client, claim, n int64) error {
 	w, head := h.writer.Load(), h.head.Load()
 	next, err := c.readEntry(ctx, head+1)
 	if err == nil && next.Writer != w.id {
@@ -162,9 +176,11 @@ func (h *Heartbeat) send(ctx context.Context, c *client, key string) error {
 	if err != nil && !errors.Is(err, remote.ErrNotFound) {
 		return err
 	}
-	data, err := encodeHeader(beat{head})
+	b := h.describe(ctx, c, claim, n)
+	b.Seq = head
+	data, err := encodeHeader(b)
 	if err == nil {
-		err = c.createBytes(ctx, key, data)
+		err = c.createBytes(ctx, heartbeatKey(claim, n), data)
 	}
 	if isExists(err) { // the store's client has repeated the request
 		return nil
@@ -172,14 +188,44 @@ func (h *Heartbeat) send(ctx context.Context, c *client, key string) error {
 	return err
 }
 
-// removeHeartbeats removes one page of the heartbeats whose keys are below `before`.
-func (c *client) removeHeartbeats(ctx context.Context, before string) error {
-	page, _, err := c.listPage(ctx, heartbeatsPrefix, "")
+// oldHeartbeats removes the heartbeats that no standby reads any more. It computes the keys of the writer's own,
+// because in a versioned bucket a listing would pass the markers of all that were ever deleted.
+type oldHeartbeats struct {
+	*client
+	claim int64
+
+	mu       sync.Mutex
+	next     int64 // the writer's first heartbeat that is not removed
+	listings int   // the attempts to list the heartbeats of earlier claims
+	refused  bool  // the store refuses deletions
+}
+
+// removeBefore removes the writer's heartbeats below the number `end`, and those of earlier claims. After an error,
+// the next call removes them.
+func (o *oldHeartbeats) removeBefore(ctx context.Context, end int64, offers bool) {
+	const maxListings = 3
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.refused {
+		return
+	}
+	end = min(end, o.next+remote.MaxDelete)
 	var keys []string
-	for _, o := range page {
-		if _, _, ok := seqIn(o.Key, heartbeatsPrefix); ok && o.Key < before {
-			keys = append(keys, o.Key)
+	for n := o.next; n < end; n++ {
+		keys = append(keys, heartbeatKey(o.claim, n))
+		if offers {
+			keys = append(keys, heartbeatKey(o.claim, n)+offerSuffix)
 		}
 	}
-	return errors.Join(err, c.delete(ctx, keys))
+	err := o.delete(ctx, keys)
+	if err == nil {
+		o.next = max(o.next, end)
+	}
+	if err == nil && o.listings < maxListings {
+		o.listings++
+		if err = o.removeUpTo(ctx, heartbeatsPrefix, 0, o.claim-1, nil); err == nil {
+			o.listings = maxListings
+		}
+	}
+	o.refused = errors.Is(err, ErrDeletionRefused)
 }

@@ -18,9 +18,22 @@ type history struct {
 	snapshots []snapshotRef
 }
 
+// listHistory begins at the oldest snapshot that it has found before, and so skips the deleted ones.
 func (c *client) listHistory(ctx context.Context) (history, error) {
+	from := c.oldestSnapshot.Load()
+	h, err := c.listHistoryFrom(ctx, from)
+	if err == nil && len(h.snapshots) == 0 && from > 0 { // the store has gone back
+		h, err = c.listHistoryFrom(ctx, 0)
+	}
+	if err == nil && len(h.snapshots) > 0 {
+		c.oldestSnapshot.Store(h.snapshots[0].seq)
+	}
+	return h, err
+}
+
+func (c *client) listHistoryFrom(ctx context.Context, seq int64) (history, error) {
 	h := history{client: c}
-	err := c.list(ctx, snapshotsPrefix, "", func(o remote.Object) bool {
+	err := c.list(ctx, snapshotsPrefix, numbered(snapshotsPrefix, seq), func(o remote.Object) bool {
 		if ref, ok := parseSnapshotKey(o.Key); ok {
 			h.snapshots = append(h.snapshots, ref)
 		}

@@ -34,7 +34,9 @@ const (
 
 const seqDigits = 20
 
-func entryKey(seq int64) string { return fmt.Sprintf("%s%0*d", entriesPrefix, seqDigits, seq) }
+func numbered(prefix string, seq int64) string { return fmt.Sprintf("%s%0*d", prefix, seqDigits, seq) }
+
+func entryKey(seq int64) string { return numbered(entriesPrefix, seq) }
 
 func snapshotKey(s *State) string {
 	return fmt.Sprintf("%s%0*d-%d", snapshotsPrefix, seqDigits, s.Seq, max(0, s.Written.UnixMilli()))

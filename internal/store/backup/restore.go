@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,14 +132,19 @@ type target struct {
 	folder *targetFolder
 }
 
-// open opens the file, and creates it if needed. A top-level file that belongs to neither seglog nor Kafka is
-// created with mode 0600, because it may hold secrets. A server's users file is an example.
+// open opens the file, and creates it if needed.
 func (t *target) open() (vfs.File, error) {
-	name, mode := filepath.Base(t.path), fs.FileMode(0o644)
+	return t.fs.OpenFile(t.path, os.O_RDWR|os.O_CREATE, t.mode())
+}
+
+// mode is 0600 for a top-level file that belongs to neither seglog nor Kafka, because it may hold secrets. A
+// server's users file is an example.
+func (t *target) mode() fs.FileMode {
+	name := filepath.Base(t.path)
 	if t.folder.dir == "." && t.folder.log == nil && !slices.Contains(ownFiles, name) && !strings.HasSuffix(name, "checkpoint") {
-		mode = 0o600
+		return 0o600
 	}
-	return t.fs.OpenFile(t.path, os.O_RDWR|os.O_CREATE, mode)
+	return 0o644
 }
 
 type targetFolder struct {
@@ -149,9 +155,31 @@ type targetFolder struct {
 }
 
 // Run writes the folders of p to the target. Call it after Begin and before End.
+// It refuses a standby's copy that has more than the store.
 func (r *Restore) Run(ctx context.Context, p *Point) error {
+	if err := r.CheckTarget(cmp.Or(p.Head, p.State)); err != nil {
+		return err
+	}
+	if at, err := ReadPosition(r.FS, r.Target); err != nil {
+		return err
+	} else if at.Stage == Copied {
+		at.Stage = Updating
+		if err := at.Save(r.FS, r.Target); err != nil {
+			return err
+		}
+	}
+	if err := r.run(ctx, p); err != nil {
+		return err
+	}
+	return vfs.RemoveIfExists(r.FS, filepath.Join(r.Target, layout.PositionName))
+}
+
+func (r *Restore) run(ctx context.Context, p *Point) error {
 	if err := r.spareHidden(p.State); err != nil {
 		return err
+	}
+	if top := p.Folders["."]; top != nil {
+		delete(top.Files, layout.PositionName) // seglog 0.5.0 ships it after a downgrade
 	}
 	r.progress = progress{total: p.Bytes(), report: r.Progress}
 	// Restore the folders that are not logs first, because opening a log reads files in its parent directory.
@@ -244,7 +272,7 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 }
 
 // prepare creates the folder dir in the target, and returns the extents that still have to be downloaded. It
-// removes the folder's files that are not in the state s. An earlier restore may have left such files.
+// removes seglog's files that are not in the state s. An earlier restore may have left such files.
 func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFolder, []wanted, error) {
 	folder, path := s.Folders[dir], filepath.Join(r.Target, dir)
 	if err := r.FS.MkdirAll(path, 0o755); err != nil {
@@ -254,19 +282,20 @@ func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFol
 	if err != nil {
 		return nil, nil, err
 	}
+	where := layout.InLog
+	if dir == "." && folder.Log == nil {
+		where = layout.InDir
+	}
 	there := map[string]bool{}
 	for _, e := range entries {
 		name := e.Name()
-		if _, there[name] = folder.Files[name]; there[name] {
-			continue
-		}
-		if dir == "." && (s.Folders[name] != nil || IsLocal(name)) {
-			continue
-		}
-		if e.IsDir() {
-			err = vfs.RemoveTree(r.FS, filepath.Join(path, name))
-		} else {
+		switch _, stored := folder.Files[name]; {
+		case stored && e.Type()&fs.ModeSymlink != 0: // a write must not leave the target
 			err = r.FS.Remove(filepath.Join(path, name))
+		case stored:
+			there[name] = true
+		case dir != "." || s.Folders[name] == nil && !IsLocal(name):
+			err = r.RemoveStray(dir, where, e)
 		}
 		if err != nil {
 			return nil, nil, err

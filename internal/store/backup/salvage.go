@@ -96,7 +96,9 @@ func (s *State) applyAfterHole(e *entry) {
 	if e.Seq != s.Seq+1 {
 		s.Closed = false
 		if e.Claim == nil && e.Writer != s.Claim.Owner { // the claim of e.Writer is among the lost entries
+			s.addTerm(Term{s.Claim.Owner, e.Seq - 1})
 			s.Claim.Owner, s.Freshness = e.Writer, 0
+			s.Claim.Entry, s.TermsFrom = 0, e.Seq // other claims may be lost too
 		}
 	}
 	head := *e
@@ -194,7 +196,7 @@ func (w *Writer) findLostEntries(ctx context.Context) error {
 	if err != nil || last == 0 {
 		return err
 	}
-	after, absent := min(snapshot, max(last-listedEntries, 0)), map[string]bool{}
+	after, absent := min(snapshot, max(last-listedEntries, w.inventory.entriesTo)), map[string]bool{}
 	for seq := after + 1; seq <= last; seq++ {
 		absent[entryKey(seq)] = true
 	}

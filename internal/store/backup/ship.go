@@ -98,7 +98,8 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	}
 	// A one-time backup adds a point even if nothing has changed, because the caller has asked for a
 	// backup with the current time.
-	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier || !slices.Equal(e.LeftOut, w.state.LeftOut)
+	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier || w.state.Claim.Ahead ||
+		!slices.Equal(e.LeftOut, w.state.LeftOut)
 	e.Closes = closes
 	if len(e.Changes) > 0 || closes || w.outcomeUnknown || w.Mode != Continuous || needsPoint {
 		if err := w.commit(ctx, e, payload); err != nil {

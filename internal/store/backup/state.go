@@ -43,12 +43,16 @@
 //	claim.go           which directory may continue a history; the file seglog.remote
 //	yield.go           making a busy writer pause, so that another process can claim the store
 //	heartbeat.go       telling standbys that the writer is alive
+//	handover.go        giving the role to a standby when the disk has failed
+//	position.go        recording how much of the history a directory has
+//	terms.go           whether a store still has all that a directory has
 //	lock.go            locking a backup that is in a local directory
 //	ship.go            one shipment: comparing the files with the State, and building the entry
 //	gate.go            refusing a point that loses records without a recorded removal
 //	upload.go          uploading packs and segment objects
 //	merge.go           merging
 //	clean.go           snapshots and the clean-up
+//	inventory.go       what the clean-up knows of the store without a listing
 //	tiers.go           tiered segments, whose format is in package tier
 //	listed.go          protecting the tiered segments of a directory restored to an earlier point
 //
@@ -56,11 +60,13 @@
 //
 //	salvage.go         continuing after the store has lost objects
 //	local_damage.go    keeping a damaged local file from replacing its good copy
+//	own_files.go       checking the files without which a directory cannot be served
 //	unreadable.go      telling the caller about a local file that cannot be read
 //
 // Reading:
 //
 //	restore.go         writing a point to a directory
+//	strays.go          removing from that directory what the point does not have
 //	follow.go          reading the chain while it grows, for a standby
 //	lost.go            leader epochs and transactions of a restored directory
 //	copy.go            the store's copy of one folder, for checking or repairing the local folder
@@ -222,6 +228,9 @@ type Claim struct {
 	// describes the files from before the restore, and this flag stays set in State.Claim. That first point
 	// removes from the state everything that the restored directory lacks.
 	Earlier bool `json:"earlier,omitempty"`
+	// Ahead says that the directory may have acknowledged writes that the store lacks; see Position.Unlinked. It
+	// stays set in State.Claim until the next point.
+	Ahead bool `json:"ahead,omitempty"`
 	// HeartbeatMillis is the time between two heartbeats of the writer, or 0 if it sends none. Entry is then the
 	// number of the claim, which the keys of the heartbeats contain.
 	HeartbeatMillis int64 `json:"heartbeat_ms,omitempty"`
@@ -260,6 +269,12 @@ type State struct {
 	// LeftOut has the logs that the last point could not ship. The state keeps any older version of these
 	// logs.
 	LeftOut []string `json:"left_out,omitempty"`
+	// Acknowledged has the logs in LeftOut whose acknowledged records are all in the store.
+	Acknowledged []string `json:"acknowledged,omitempty"`
+	// Terms has the terms of earlier writers that the state includes. It is complete from the entry TermsFrom on.
+	// A snapshot of seglog 0.5.0 has neither.
+	Terms     []Term `json:"terms,omitempty"`
+	TermsFrom int64  `json:"terms_from,omitempty"`
 	// UploadsFrom matters only in a snapshot. It keeps the clean-up from removing an object that is uploaded
 	// but not yet used by any entry. When the upload of a pack or segment object starts, the writer puts the
 	// next entry's number into the object's key. If that number is >= UploadsFrom, a later entry may still use
@@ -298,6 +313,8 @@ type entry struct {
 	// Revives is true if the entry adds remote segments that were uploaded in the past, but that the previous
 	// point does not use. That happens when a writer continues from a restore to an earlier point.
 	Revives bool `json:"revives,omitempty"`
+	// Includes says that the point has the changes of that term, although the store may have lost its entries.
+	Includes *Term `json:"includes,omitempty"`
 }
 
 // change is what an entry does to one folder.
@@ -335,12 +352,19 @@ func (s *State) apply(e *entry) error {
 	case s.History == "" && (e.Claim == nil || !isHistory(e.History)):
 		return errors.New("it does not begin a history")
 	}
+	if s.TermsFrom == 0 {
+		s.TermsFrom = e.Seq
+	}
+	if e.Includes != nil {
+		s.addTerm(*e.Includes)
+	}
 	if e.Claim != nil {
 		if s.History != "" && !s.Closed {
 			s.Fences = append(s.Fences, e.Seq)
 		}
 		if e.Claim.Owner != s.Claim.Owner {
 			s.Freshness = 0
+			s.addTerm(Term{s.Claim.Owner, s.Seq})
 		}
 		s.Claim = *e.Claim
 		s.LeaderEpoch = max(s.LeaderEpoch, s.Claim.LeaderEpoch)
@@ -352,8 +376,9 @@ func (s *State) apply(e *entry) error {
 		s.Revived = e.Seq
 	}
 	if e.Point {
+		s.noteLeftOut(e.LeftOut)
 		s.Time, s.Staged, s.Async = e.Time, nil, s.Claim.Async
-		s.Claim.Earlier, s.LeftOut = false, e.LeftOut
+		s.Claim.Earlier, s.Claim.Ahead = false, false
 	}
 	for name, f := range e.Staged {
 		if err := f.check(); err != nil {

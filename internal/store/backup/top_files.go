@@ -2,9 +2,11 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -12,8 +14,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/vfs"
@@ -45,7 +49,13 @@ const (
 // TopFiles tracks the files at the top of a log directory. These are seglog's own files and any others, such
 // as a server's users file. TopFiles omits the offset checkpoints, because a restore generates them. It also
 // omits the files that layout.AddedFiles does not mark as shipped.
+//
+// In continuous shipping, a file that is damaged keeps its last good content; see vitalFiles.
 type TopFiles struct {
+	// Check, if not nil, is called when a file that is not seglog's own has changed or is gone. After an error the
+	// file counts as damaged.
+	Check func(path string) error
+
 	fs         vfs.FS
 	dir        string
 	continuous bool // skip a file that is not in ownFiles if it is too large or unreadable
@@ -55,6 +65,10 @@ type TopFiles struct {
 	warned  map[string]bool
 	listed  time.Time
 	version int64
+
+	expired atomic.Bool
+	damaged map[string]error
+	failure atomic.Pointer[error]
 }
 
 type topFile struct {
@@ -65,18 +79,25 @@ type topFile struct {
 
 // NewTopFiles returns a TopFiles that has read nothing yet.
 func NewTopFiles(fsys vfs.FS, dir string, continuous bool, logger *slog.Logger) *TopFiles {
-	return &TopFiles{fs: fsys, dir: dir, continuous: continuous, logger: logger, files: map[string]*topFile{}, warned: map[string]bool{}}
+	return &TopFiles{
+		fs: fsys, dir: dir, continuous: continuous, logger: logger,
+		files: map[string]*topFile{}, warned: map[string]bool{}, damaged: map[string]error{},
+	}
 }
 
 // Refresh reads the files that have changed. It returns a version that increases whenever a file has changed.
 // Every call checks the files in ownFiles. The other files are checked at most once per otherFilesInterval,
 // unless `all` is true.
 func (t *TopFiles) Refresh(all bool) (version int64, err error) {
+	if t.expired.Swap(false) {
+		t.listed = time.Time{}
+	}
 	if !all && time.Since(t.listed) < otherFilesInterval {
 		return t.RefreshOwn()
 	}
 	found, err := vfs.List(t.fs, t.dir)
 	if err != nil {
+		t.noteFailure(err)
 		return 0, err
 	}
 	names := slices.Collect(maps.Keys(t.files))
@@ -102,18 +123,62 @@ func (t *TopFiles) Refresh(all bool) (version int64, err error) {
 
 // RefreshOwn is like Refresh, but checks only seglog's own files.
 func (t *TopFiles) RefreshOwn() (version int64, err error) {
+	var damage error
 	for _, name := range ownFiles {
 		if err := t.refresh(name, maxOwnFile); err != nil {
+			t.noteFailure(err)
 			return 0, err
 		}
+		damage = cmp.Or(damage, t.damaged[name])
 	}
+	t.noteFailure(damage)
 	return t.version, nil
+}
+
+// Expire makes the next Refresh check all files. Any goroutine may call it.
+func (t *TopFiles) Expire() { t.expired.Store(true) }
+
+func (t *TopFiles) noteFailure(err error) { t.failure.Store(&err) }
+
+// Failure returns an error while one of seglog's own files is damaged or unreadable. Any goroutine may call it.
+func (t *TopFiles) Failure() error {
+	if err := t.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// checkChange returns an error if a file that has changed, or is gone, must not be shipped as it is.
+func (t *TopFiles) checkChange(name string, gone bool) error {
+	path := filepath.Join(t.dir, name)
+	switch check := vitalFiles[name]; {
+	case !t.continuous:
+	case check != nil && gone:
+		return fmt.Errorf("%s is gone", path)
+	case check != nil:
+		return check(t.fs, t.dir)
+	case t.Check != nil && t.files[name] != nil && !slices.Contains(ownFiles, name):
+		return t.Check(path)
+	}
+	return nil
+}
+
+// noteDamage reports the damage of a file, or its end if err is nil.
+func (t *TopFiles) noteDamage(name string, err error) {
+	c := condition.Condition{Cause: condition.RemoteStore, Subject: "ship " + name}
+	if err != nil {
+		c.Raise(t.logger, "a damaged file is not shipped; the store keeps its last good version", "file", name, "cause", err)
+		t.damaged[name] = err
+	} else if t.damaged[name] != nil {
+		c.Clear(t.logger)
+		delete(t.damaged, name)
+	}
 }
 
 func (t *TopFiles) refresh(name string, limit int64) error {
 	path, old, now := filepath.Join(t.dir, name), t.files[name], time.Now()
 	info, err := t.fs.Stat(path)
-	if err == nil && old != nil && old.isCurrent(info) {
+	if err == nil && old != nil && old.isCurrent(info) && t.damaged[name] == nil {
 		return nil
 	}
 	if err == nil && info.Size() > limit && !t.continuous {
@@ -124,17 +189,30 @@ func (t *TopFiles) refresh(name string, limit int64) error {
 	if err == nil {
 		data, err = vfs.ReadFile(t.fs, path, limit)
 	}
+	gone := errors.Is(err, fs.ErrNotExist)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && old == nil:
-	case errors.Is(err, fs.ErrNotExist):
-		delete(t.files, name)
-		t.version++
-	case err != nil:
+	case gone && old == nil:
+		return nil
+	case !gone && err != nil:
 		return err
-	case old != nil && old.Open == nil && bytes.Equal(old.Data, data):
+	case !gone && old != nil && old.Open == nil && bytes.Equal(old.Data, data):
 		old.info, old.read = info, now
-	default:
-		t.version++
+		t.noteDamage(name, nil)
+		return nil
+	}
+	damage := t.checkChange(name, gone)
+	unreadable := errors.As(damage, new(*fs.PathError)) && !errors.Is(damage, fs.ErrNotExist)
+	if damage != nil && (old == nil || unreadable) {
+		return damage
+	}
+	t.noteDamage(name, damage)
+	if damage != nil {
+		return nil
+	}
+	t.version++
+	if gone {
+		delete(t.files, name)
+	} else {
 		t.files[name] = &topFile{Source{Name: name, Size: int64(len(data)), Data: data, ID: t.version}, info, now}
 	}
 	return nil
@@ -223,4 +301,34 @@ func (r Reader) FindTop(ctx context.Context, fsys vfs.FS, path string) (*Copy, e
 		}
 	}
 	return nil, fmt.Errorf("%s has no copy of this directory", r.c.store)
+}
+
+// FetchOtherFiles writes the files at the top of the point that are not seglog's own, and that dir lacks.
+func (p *Point) FetchOtherFiles(ctx context.Context, fsys vfs.FS, dir string) error {
+	top := p.Folders["."]
+	if top == nil || top.Log != nil {
+		return nil
+	}
+	if err := vfs.MakeDirectory(fsys, dir); err != nil {
+		return err
+	}
+	for name, stored := range top.Files {
+		if IsLocal(name) || IsOwn(name, layout.InDir) || has(fsys, dir, name) {
+			continue
+		}
+		path := filepath.Join(dir, name)
+		f, err := fsys.OpenFile(path+layout.TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		if err != nil {
+			return err
+		}
+		from := Reader{c: p.client}.Open(ctx, name, stored)
+		_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(from, 0, stored.Size))
+		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+			return err
+		}
+		if err := fsys.Rename(path+layout.TempSuffix, path); err != nil {
+			return err
+		}
+	}
+	return nil
 }

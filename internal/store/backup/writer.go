@@ -68,6 +68,8 @@ type Writer struct {
 	yielded       atomic.Int64                // the number of yield requests that were handled but not deleted
 	origin        atomic.Pointer[tier.Origin] // nil before the claim
 
+	position writerPosition
+
 	tidying chan struct{} // a mutex; lock it before w.turn, never after; see whileTidying
 
 	// turn is a mutex whose wait can be cancelled; see inTurn. It guards the fields below, and is held
@@ -172,7 +174,7 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	if w.Mode != takeOver {
 		sizes, err := w.listUploads(ctx)
 		if err == nil {
-			err = w.addUsedEntries(ctx, s, sizes)
+			err = w.addUsedEntries(ctx, s, sizes, 0)
 		}
 		if err != nil {
 			return err
@@ -225,12 +227,18 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 // then has the number that e needs. In that case commit applies the earlier entry instead of e, and returns
 // ErrChanged, because e was computed from an outdated state.
 func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
+	if left := w.Heartbeat.pauseLeft(); left > 0 && !e.Closes {
+		if err := waiting.Sleep(ctx, left); err != nil {
+			return err
+		}
+	}
 	e.History, e.Seq, e.Writer, e.ID = w.state.History, w.state.Seq+1, w.id, randomHex(8)
 	if e.Time.IsZero() {
 		e.Time = time.Now().UTC()
 	}
 	e.Freshness, w.outcomeUnknown = w.advanceFreshness(e.History, e.Closes), true
 	e.Holds = e.Closes && w.Heartbeat != nil && w.Heartbeat.Hold.Load()
+	e.Includes = w.shipsAgain(e)
 	began := time.Now()
 	stored, err := w.createEntry(ctx, e, payload)
 	switch {
@@ -252,6 +260,7 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	}
 	w.outcomeUnknown, w.attempts = false, 0
 	w.Heartbeat.noteEntry(w.state, began)
+	_ = w.advancePosition(w.state, stored) // the earlier position stays valid, and the store has the entry
 	if stored != e {
 		w.compareAgain()
 		return ErrChanged

@@ -1,33 +1,43 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/resume"
+	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// parallelFolders is how many folders are compared or settled at a time.
-const parallelFolders = 8
+const (
+	// parallelFolders is how many folders are compared or settled at a time.
+	parallelFolders = 8
+	// From manyFolders on, up to sharingFolders are settled at a time, and share their fsyncs. Each gets
+	// filesPerFolder of the process's descriptors.
+	manyFolders, sharingFolders, filesPerFolder = 32, 128, 32
+)
 
-// replica is the directory as a copy of the followed state. What it knows of the files is only in memory. The
-// directory has seglog.restoring, so nothing opens it, and a new replica compares every byte with its checksum.
-// Therefore files are changed in place, and are synced only when their folder is settled.
+// replica is the directory as a copy of the followed state. The directory has seglog.restoring, so nothing opens it
+// for writing, and a new replica compares every byte with its checksum. Therefore appended bytes are synced only
+// when their folder is settled. Between two updates, each log is as a killed writer would leave it.
 type replica struct {
 	*Config
 	fs       vfs.FS
 	follower *backup.Follower
-	history  string
+	position backup.Position // as recorded in the directory
 	folders  map[string]*folder
 	scrubbed scrubbing
 }
@@ -41,12 +51,21 @@ type folder struct {
 	backlog int64 // about how many bytes settling the folder must read
 	// active is the name of the log's last segment when it was last settled, if all segments have only grown since.
 	active string
+	// settledEarly is when the folder was last settled after a short idle time.
+	settledEarly time.Time
+
+	// log and remote are as in the store. state is what describe has written, or nil if the log was opened since.
+	log    *backup.Log
+	remote []*tier.Segment
+	state  *checkpoint.State
 }
 
 // file is a file that the store has, or that the open of its log has written.
 type file struct {
 	// have describes the start of the local file. Its bytes have matched their checksums.
 	have []backup.Extent
+	// stored is the store's version. It differs from `have` if the open of the log has replaced the file.
+	stored []backup.Extent
 	// size is that of the local file, or unknown.
 	size     int64
 	stamp    backup.Stamp // in the store
@@ -56,12 +75,16 @@ type file struct {
 
 const unknown = -1
 
-func newReplica(c *Config, f *backup.Follower) *replica {
+func (f *file) equals(stored backup.File) bool {
+	return f.size == stored.Size && commonPrefix(f.have, stored.Extents) == len(stored.Extents)
+}
+
+func newReplica(c *Config, f *backup.Follower, at backup.Position) *replica {
 	f.Changed["."] = true
 	for dir := range f.Folders {
 		f.Changed[dir] = true
 	}
-	return &replica{Config: c, fs: c.Restore.FS, follower: f, history: f.History, folders: map[string]*folder{}}
+	return &replica{Config: c, fs: c.Restore.FS, follower: f, position: at, folders: map[string]*folder{}}
 }
 
 func (r *replica) path(elem ...string) string {
@@ -90,177 +113,237 @@ func (r *replica) wanted(dir string) map[string]backup.File {
 	return stored.Files
 }
 
-// update makes the changed folders equal to the followed state.
+// update makes the changed folders equal to the followed state, unless the copy has more than that.
 func (r *replica) update(ctx context.Context) error {
+	if err := r.Restore.CheckPosition(r.follower.State, r.position); err != nil {
+		return err
+	}
+	changes := r.changes()
+	before := r.position
+	next := r.follower.Position(backup.Copied)
+	if len(changes) > 0 || next.Term != before.Term {
+		r.position = r.follower.Position(backup.Updating)
+		if before.Stage == backup.Filling {
+			r.position.Stage = backup.Filling
+		}
+		if err := r.position.Save(r.fs, r.Restore.Target); err != nil {
+			return r.abandon(changes, before, err)
+		}
+	}
+	if err := r.download(ctx, changes); err != nil {
+		return r.abandon(changes, before, err)
+	}
+	dirs := make([]string, len(changes))
+	for i, c := range changes {
+		dirs[i] = c.dir
+	}
+	if err := r.forEach(dirs, func(i int) error { return changes[i].finish() }); err != nil {
+		return err
+	}
+	clear(r.follower.Changed)
+	if r.position.Stage == backup.Copied || next.Time.IsZero() {
+		return nil
+	}
+	if err := next.Write(r.fs, r.Restore.Target); err != nil {
+		return err
+	}
+	r.position = next
+	return nil
+}
+
+// changes returns a change for each folder that may differ from the followed state.
+func (r *replica) changes() (all []*change) {
 	for _, m := range r.follower.Moves {
 		if d := r.folders[m.Dir]; d != nil && d.files[m.Name] != nil && slices.Equal(d.files[m.Name].have, m.From) {
 			d.files[m.Name].have = m.To
 		}
 	}
-	var dirs []string
-	var wants []map[string]backup.File
-	var isNew []bool
+	for dir := range r.follower.Changed {
+		if dir != "." && r.follower.Folders[dir] == nil {
+			delete(r.folders, dir)
+			r.follower.Changed["."] = true // its change removes the folder
+		}
+	}
 	for dir := range r.follower.Changed {
 		want := r.wanted(dir)
-		if dir != "." && backup.IsLocal(dir) {
-			continue
-		} else if want == nil {
-			delete(r.folders, dir)
-			if err := vfs.RemoveTree(r.fs, r.path(dir)); err != nil {
-				return err
-			}
+		if want == nil || dir != "." && backup.IsLocal(dir) || r.staysSettled(dir) {
 			continue
 		}
-		dirs, wants, isNew = append(dirs, dir), append(wants, want), append(isNew, r.folders[dir] == nil)
-		if r.folders[dir] == nil {
+		isNew := r.folders[dir] == nil
+		if isNew {
 			r.folders[dir] = &folder{files: map[string]*file{}}
 		}
+		all = append(all, &change{replica: r, folder: r.folders[dir], dir: dir, want: want, isNew: isNew})
 	}
-	parts := make([][]backup.Part, len(dirs))
-	err := waiting.InParallel(ctx, parallelFolders, len(dirs), func(ctx context.Context, i int) (err error) {
-		parts[i], err = r.prepare(ctx, dirs[i], wants[i], isNew[i])
-		return err
-	})
-	if err != nil {
-		for _, dir := range dirs {
-			r.distrust(dir)
-		}
-		return err
-	}
-	if err := r.follower.Download(ctx, r.Restore, slices.Concat(parts...)); err != nil {
-		return err
-	}
-	for i, dir := range dirs {
-		for name, want := range wants[i] {
-			f := r.folders[dir].files[name]
-			f.have, f.size = want.Extents, want.Size
-		}
-	}
-	clear(r.follower.Changed)
-	return nil
+	return all
 }
 
-// prepare removes what a folder must not have, and returns the parts that it lacks.
-func (r *replica) prepare(ctx context.Context, dir string, want map[string]backup.File, isNew bool) (parts []backup.Part, err error) {
+// staysSettled reports whether the writer has only closed a settled log, or has moved its bytes in the store.
+// A close writes the state of the producers, which the copy has from its own close.
+func (r *replica) staysSettled(dir string) bool {
 	d := r.folders[dir]
-	if isNew || d.settled {
-		if err := r.removeStrays(dir, want, isNew); err != nil {
-			return nil, err
+	stored, _ := r.follower.Local(dir)
+	if d == nil || !d.settled || d.log == nil || stored.Log == nil || *d.log != *stored.Log ||
+		!slices.Equal(d.remote, stored.Remote) {
+		return false
+	}
+	ofClose := func(name string) bool {
+		return name == producerstate.RecentName || name == layout.SnapshotName(d.log.End)
+	}
+	sameBytes := func(a, b backup.Extent) bool { return a.Size == b.Size && a.CRC == b.CRC }
+	for name, f := range d.files {
+		if _, ok := stored.Files[name]; !ok && (isSegment(name) || f.stored != nil && !isSnapshot(name)) {
+			return false
 		}
 	}
-	d.settled = false
-	if !isNew { // a new folder is settled at once
-		d.changed = time.Now()
-	}
-	for name := range d.files {
-		if _, ok := want[name]; !ok {
-			delete(d.files, name)
-			if err := errors.Join(r.removeIndexes(dir, name), vfs.RemoveIfExists(r.fs, r.path(dir, name))); err != nil {
-				return nil, err
+	for name, want := range stored.Files {
+		switch f := d.files[name]; {
+		case f == nil:
+			return false
+		case !isSegment(name):
+			if !ofClose(name) && !slices.EqualFunc(f.stored, want.Extents, sameBytes) {
+				return false
+			}
+		case !f.equals(want):
+			return false
+		case f.stamp != want.Stamp:
+			if _, err := r.check(dir, name, 0, 0); err != nil { // the new time would hide a change
+				r.noteDamage(place{dir: dir, name: name}, err)
+				return false
+			}
+			f.stamp, f.modified = want.Stamp, time.Time{}
+			if r.noteSettled(dir, name, f, d.log) != nil {
+				return false
 			}
 		}
 	}
-	for name, stored := range want {
-		if d.files[name] == nil {
-			d.files[name] = &file{size: unknown}
-			d.backlog += fileBacklog
-		}
-		missing, err := r.compare(ctx, dir, name, stored)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range missing {
-			d.backlog += p.Size
-		}
-		parts = append(parts, missing...)
-	}
-	return parts, nil
+	return true
 }
 
-// removeStrays removes the files that the store does not have. Unless the folder is new, it keeps those that
-// let the next open of the log skip what the last one has read.
-func (r *replica) removeStrays(dir string, want map[string]backup.File, isNew bool) error {
-	if err := r.fs.MkdirAll(r.path(dir), 0o755); err != nil {
+func isSegment(name string) bool {
+	parsed, _ := layout.ParseFile(name)
+	return parsed.Kind == layout.Log
+}
+
+func isSnapshot(name string) bool {
+	parsed, _ := layout.ParseFile(name)
+	return parsed.Kind == layout.Snapshot
+}
+
+func (r *replica) download(ctx context.Context, changes []*change) error {
+	err := waiting.InParallel(ctx, parallelFolders, len(changes), func(ctx context.Context, i int) error {
+		return changes[i].plan(ctx)
+	})
+	if err != nil {
+		for _, c := range changes {
+			r.distrust(c.dir)
+		}
 		return err
 	}
-	entries, err := r.fs.ReadDir(r.path(dir))
-	for _, e := range entries {
-		name := e.Name()
-		parsed, _ := layout.ParseFile(name)
-		_, wanted := want[name]
-		switch {
-		case err != nil:
+	var parts []backup.Part
+	for _, c := range changes {
+		parts = append(parts, c.parts...)
+	}
+	return r.follower.Download(ctx, r.Restore, parts)
+}
+
+// abandon ends changes whose download has failed, and returns the cause. It brings the copy back to the position
+// `before`. A first copy keeps what it has, and on a full disk the removals go first.
+func (r *replica) abandon(changes []*change, before backup.Position, cause error) error {
+	undone := before.Stage != backup.Filling && !vfs.IsNoSpace(cause)
+	for _, c := range changes {
+		var err error
+		if before.Stage != backup.Filling {
+			err = c.undo()
+		}
+		if vfs.IsNoSpace(cause) {
+			err = errors.Join(err, c.removeUnwanted())
+			c.settled = false
+		}
+		undone = undone && err == nil
+		if err != nil || c.isNew {
+			r.distrust(c.dir)
+		}
+	}
+	if undone && before.Write(r.fs, r.Restore.Target) == nil {
+		r.position = before
+	}
+	return cause
+}
+
+// forEach works on folders concurrently. It distrusts those that fail, and returns the first error.
+func (r *replica) forEach(dirs []string, do func(i int) error) (first error) {
+	workers := parallelFolders
+	var group *vfs.SyncGroup
+	if len(dirs) >= manyFolders {
+		group = vfs.NewSyncGroup(r.fs, r.Restore.Target)
+	}
+	defer group.Close()
+	if group != nil {
+		workers = max(workers, min(sharingFolders, vfs.FileLimit()/filesPerFolder))
+	}
+	group.AddWorkers(min(workers, len(dirs)))
+	errs := make([]error, len(dirs))
+	var done atomic.Int64
+	waiting.ForEach(workers, len(dirs), func(i int) {
+		defer group.Share(r.path(dirs[i]))()
+		errs[i] = do(i)
+		if len(dirs)-int(done.Add(1)) < workers {
+			group.AddWorkers(-1)
+		}
+	})
+	for i, err := range errs {
+		if err != nil {
+			r.distrust(dirs[i])
+			first = cmp.Or(first, fmt.Errorf("the copy of %s: %w", dirs[i], err))
+		}
+	}
+	return first
+}
+
+// describe writes the files of a log that the store has only as values, so that the log can be read without the store.
+func (r *replica) describe(dir string) error {
+	d := r.folders[dir]
+	stored, list := r.follower.Local(dir)
+	if stored == nil || stored.Log == nil {
+		return nil
+	}
+	if d.state == nil || d.log.Start != stored.Log.Start || !slices.Equal(d.remote, stored.Remote) {
+		var err error
+		if list != nil {
+			err = tier.WriteList(r.fs, r.path(dir), list)
+		} else {
+			err = vfs.RemoveIfExists(r.fs, r.path(dir, layout.TiersName))
+		}
+		if err != nil {
 			return err
-		case wanted && !e.IsDir(), strings.HasSuffix(name, layout.CutSuffix):
-		case dir == "." && (r.follower.Folders[name] != nil || backup.IsLocal(name)):
-		case !isNew && (slices.Contains(indexKinds, parsed.Kind) || resume.IsFile(name) || name == layout.UntouchedName):
-		case e.IsDir():
-			err = vfs.RemoveTree(r.fs, r.path(dir, name))
-		default:
-			err = r.fs.Remove(r.path(dir, name))
 		}
 	}
-	return err
+	d.log, d.remote = stored.Log, stored.Remote
+	state := d.toRecover(*stored.Log).State()
+	if d.state != nil && *d.state == state {
+		return nil
+	}
+	d.state = &state
+	return writeState(r.fs, r.path(dir), state)
 }
 
-var indexKinds = []layout.Kind{layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex}
-
-// removeIndexes removes the indexes of a file, if it is a segment.
-func (r *replica) removeIndexes(dir, name string) (err error) {
-	if parsed, _ := layout.ParseFile(name); parsed.Kind == layout.Log {
-		for _, kind := range indexKinds {
-			err = errors.Join(err, vfs.RemoveIfExists(r.fs, r.path(dir, layout.SegmentFileName(kind, parsed.Base, layout.Live))))
-		}
-	}
-	return err
+func writeState(fsys vfs.FS, log string, state checkpoint.State) error {
+	return vfs.WriteCopiesAtomic(fsys, checkpoint.AppendState(nil, state),
+		filepath.Join(log, layout.SeglogStateName), filepath.Join(log, layout.SeglogStateCopyName))
 }
 
-// compare gives a file no more than its stored size, and returns the parts that it lacks. Bytes that match
-// their checksums are not downloaded again.
-func (r *replica) compare(ctx context.Context, dir, name string, stored backup.File) (parts []backup.Part, err error) {
-	f := r.folders[dir].files[name]
-	same := commonPrefix(f.have, stored.Extents)
-	if f.stamp != stored.Stamp {
-		f.stamp, f.modified = stored.Stamp, time.Time{}
-	}
-	if same == len(stored.Extents) && f.size == stored.Size {
-		return nil, nil
-	}
-	local, err := r.Restore.OpenFile(dir, name)
+func (r *replica) edit(dir, name string, do func(vfs.File) error) error {
+	return editFile(r.fs, r.path(dir, name), do)
+}
+
+// editFile calls `do` with an existing file that is open for writing.
+func editFile(fsys vfs.FS, path string, do func(vfs.File) error) error {
+	f, err := fsys.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer func() { err = errors.Join(err, local.Close()) }()
-	info, err := local.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if f.size != unknown && f.size != info.Size() { // somebody else has changed it
-		same = 0
-	}
-	var position int64
-	for i, e := range stored.Extents {
-		if position+e.Size > info.Size() || i >= same && !e.Matches(local, position) {
-			parts = append(parts, backup.Part{Extent: e, Dir: dir, Name: name, Position: position})
-		}
-		if position += e.Size; i >= same && ctx.Err() != nil {
-			return nil, waiting.Err(ctx)
-		}
-	}
-	if len(parts) == 0 && info.Size() == stored.Size {
-		return nil, nil
-	}
-	f.have, f.size, f.modified, f.indexed = stored.Extents[:same], unknown, time.Time{}, false
-	if stored.Size >= info.Size() && parts[0].Position >= info.Size() {
-		return parts, nil
-	}
-	// The file is not just extended. Resume points describe the segments before theirs too.
-	if parsed, _ := layout.ParseFile(name); parsed.Kind == layout.Log {
-		r.folders[dir].active = ""
-		points := resume.Files{FS: r.fs, Dir: r.path(dir), CheckPath: func() error { return nil }}
-		err = errors.Join(r.removeIndexes(dir, name), points.Forget())
-	}
-	return parts, errors.Join(err, local.Truncate(min(stored.Size, info.Size())))
+	return errors.Join(do(f), f.Close())
 }
 
 // commonPrefix returns how many extents at the start of a and b are equal.

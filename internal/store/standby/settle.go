@@ -3,7 +3,6 @@ package standby
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -11,11 +10,9 @@ import (
 
 	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/base/waiting"
-	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/backup"
-	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/repair"
 )
@@ -29,6 +26,8 @@ const (
 	maxBacklog, fileBacklog = 32 << 20, 1 << 20
 	// idleTimeouts is for how many timeouts a folder is unchanged before it is settled.
 	idleTimeouts = 5
+	// Once in earlyTimeouts, half a timeout is enough.
+	earlyTimeouts = 50
 	// scrubRate is how many bytes of the copy are compared with their checksums in a second.
 	scrubRate = 4 << 20
 	// verifiedBytes is how many bytes of segments are compared just before a takeover.
@@ -39,20 +38,16 @@ const (
 func (r *replica) settle(ctx context.Context, all bool) error {
 	var dirs []string
 	for dir, d := range r.folders {
-		if !d.settled && (all || d.backlog >= maxBacklog || time.Since(d.changed) >= idleTimeouts*r.Timeout) {
+		switch idle := time.Since(d.changed); {
+		case d.settled:
+		case all, d.backlog >= maxBacklog, idle >= idleTimeouts*r.Timeout:
 			dirs = append(dirs, dir)
+		case idle >= r.Timeout/2 && time.Since(d.settledEarly) >= earlyTimeouts*r.Timeout:
+			dirs = append(dirs, dir)
+			d.settledEarly = time.Now()
 		}
 	}
-	errs := make([]error, len(dirs))
-	waiting.ForEach(parallelFolders, len(dirs), func(i int) { errs[i] = r.settleFolder(ctx, dirs[i]) })
-	var first error
-	for i, err := range errs {
-		if err != nil {
-			r.distrust(dirs[i])
-			first = cmp.Or(first, fmt.Errorf("the copy of %s: %w", dirs[i], err))
-		}
-	}
-	return first
+	return r.forEach(dirs, func(i int) error { return r.settleFolder(ctx, dirs[i]) })
 }
 
 func (r *replica) settleFolder(ctx context.Context, dir string) error {
@@ -67,20 +62,22 @@ func (r *replica) settleFolder(ctx context.Context, dir string) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
-		if f.modified.IsZero() {
-			local, err := r.Restore.OpenFile(dir, name)
-			if err != nil {
-				return err
-			}
-			if err := errors.Join(local.Sync(), local.Close()); err != nil {
+		// Other people's files may be read-only. Those that the standby has written are synced.
+		if f.modified.IsZero() && (dir != "." || backup.IsOwn(name, layout.InDir)) {
+			if err := r.edit(dir, name, vfs.File.Sync); err != nil {
 				return err
 			}
 		}
 	}
+	if dir == "." {
+		if err := backup.CheckVitalFiles(r.fs, r.Restore.Target); err != nil {
+			return fmt.Errorf("the writer has shipped a damaged file: %w", err)
+		}
+	}
 	var log *backup.Log
-	if stored, list := r.follower.Local(dir); stored != nil && stored.Log != nil {
+	if stored, _ := r.follower.Local(dir); stored != nil && stored.Log != nil {
 		log = d.toRecover(*stored.Log)
-		if err := r.openLog(ctx, dir, stored, log, list); err != nil {
+		if err := r.openLog(ctx, dir, stored, log); err != nil {
 			return err
 		}
 		d.active = layout.LogName(stored.Log.RecoveryPoint)
@@ -108,18 +105,9 @@ func (d *folder) toRecover(log backup.Log) *backup.Log {
 	return &log
 }
 
-// openLog writes the files that the store has only as values, indexes the segments below the recovery point of
-// `log`, and has the log recover the others.
-func (r *replica) openLog(ctx context.Context, dir string, stored *backup.Folder, log *backup.Log, list *tier.List) error {
-	state := checkpoint.AppendState(nil, log.State())
-	if err := vfs.WriteCopiesAtomic(r.fs, state, r.path(dir, layout.SeglogStateName), r.path(dir, layout.SeglogStateCopyName)); err != nil {
-		return err
-	}
-	if list != nil {
-		if err := tier.WriteList(r.fs, r.path(dir), list); err != nil {
-			return err
-		}
-	}
+// openLog indexes the segments below the recovery point of `log`, and has the log recover the others.
+func (r *replica) openLog(ctx context.Context, dir string, stored *backup.Folder, log *backup.Log) error {
+	r.folders[dir].state = nil
 	var bases []int64
 	for _, s := range stored.Segments() {
 		f := r.folders[dir].files[layout.LogName(s.First)]
@@ -143,15 +131,17 @@ func (r *replica) noteSettled(dir, name string, f *file, log *backup.Log) error 
 		if ignoreAbsent(err) != nil && parsed.Kind == layout.Snapshot && parsed.Base != log.End && parsed.Base <= log.RecoveryPoint {
 			return fmt.Errorf("%s: %w", name, err) // the log had no reason to write it
 		} else if err != nil { // the log has its own version, such as of its leader epochs
-			*f = file{size: unknown}
+			*f = file{size: unknown, stored: f.stored}
 			return nil
 		}
 	} else if !f.modified.IsZero() && (log == nil || parsed.Base < log.RecoveryPoint) {
 		return nil
 	}
 	// Retention uses the modification time if the records have no timestamps, and the writer recognizes a file by it.
-	if err := r.fs.SetModTime(r.path(dir, name), time.Unix(0, f.stamp.Modified)); err != nil {
-		return err
+	if dir != "." {
+		if err := r.fs.SetModTime(r.path(dir, name), time.Unix(0, f.stamp.Modified)); err != nil {
+			return err
+		}
 	}
 	info, err := r.fs.Stat(r.path(dir, name))
 	if err != nil {
@@ -178,8 +168,10 @@ func (r *replica) noteOwnFiles(dir string) error {
 		if err != nil {
 			return err
 		}
-		size := int64(len(data))
-		files[e.Name()] = &file{size: size, have: []backup.Extent{{Size: size, CRC: crc32c.Sum(data)}}}
+		f := cmp.Or(files[e.Name()], new(file))
+		f.size = int64(len(data))
+		f.have = []backup.Extent{{Size: f.size, CRC: crc32c.Sum(data)}}
+		files[e.Name()] = f
 	}
 	return err
 }

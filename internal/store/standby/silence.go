@@ -1,9 +1,6 @@
 package standby
 
 import (
-	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/seglog/seglog/internal/store/backup"
@@ -42,23 +39,4 @@ func (s *silence) noteWrite(now time.Time, timeout time.Duration) {
 	if s.length >= timeout/2 {
 		*s = silence{length: timeout / 2, last: now, probed: true}
 	}
-}
-
-// obstacle returns the reason why no standby may continue a history from the state s, or nil.
-func obstacle(s *backup.State) error {
-	switch {
-	case s.Time.IsZero():
-		return errors.New("the writer has not finished its first upload")
-	case s.Async:
-		return errors.New("the writer acknowledges writes before the store has them, so a takeover could lose some")
-	case s.Claim.HeartbeatMillis <= 0:
-		return errors.New("the writer sends no heartbeats, because it was not started as a standby")
-	case s.Claim.Earlier:
-		return errors.New("the writer was restored to an earlier time, and has not shipped that state yet")
-	case len(s.LeftOut) > 0:
-		return fmt.Errorf("the writer cannot ship some partitions, so the store may lack their newest records: %.300s", strings.Join(s.LeftOut, ", "))
-	case s.Held:
-		return errors.New("the writer was stopped without a takeover; start it again")
-	}
-	return nil
 }

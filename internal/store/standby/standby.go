@@ -5,18 +5,23 @@
 // store's conditional write. So either its copy has everything that any writer has acknowledged and the old writer
 // can add nothing more, or the claim fails and the standby goes on following.
 //
-//	standby.go  the loop: polling, deciding what the directory is, and taking over
-//	silence.go  measuring the writer's silence; the reasons not to take over
+// The directory records its position in the history. A store that lacks that position is not followed.
+//
+//	standby.go  the loop: polling, and taking over
+//	decide.go   what to do with the directory at the start; the reasons not to take over
+//	silence.go  measuring the writer's silence
 //	replica.go  applying points to the directory
+//	change.go   applying a point to one folder
 //	settle.go   indexing the copy, and checking it
 //	aside.go    keeping the unshipped records of a replaced writer
+//	promote.go  making a log directory of a copy whose store is lost
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"time"
@@ -148,20 +153,21 @@ func (s *standby) step(ctx context.Context) (outcome, error) {
 	switch {
 	case s.answers == 0 && errors.Is(err, remote.ErrRefused):
 		return pollLater, fatal{err}
-	case s.replica == nil && errors.Is(err, backup.ErrInvalid) && backup.HasShipped(s.Restore.FS, s.Restore.Target) && !s.isMarked():
+	case s.replica == nil && errors.Is(err, backup.ErrInvalid) && backup.HasShipped(s.Restore.FS, s.Restore.Target) &&
+		!s.has(layout.RestoringName):
 		return s.open(nil) // only the directory that owns a damaged history can continue it
+	case errors.Is(err, backup.ErrInvalid) && backup.IsCopy(s.Restore.FS, s.Restore.Target):
+		return pollLater, fmt.Errorf("%w; if the writer's directory is lost, stop this server and run logtool promote %s",
+			err, s.Restore.Target)
 	case err != nil:
 		return pollLater, err
 	}
 	s.answers++
 	s.contest = s.contest || alive && s.answers > 2 // the first poll finds the old entries, and the second the old heartbeats
 	if s.replica == nil {
-		if next, err := s.begin(); s.replica == nil {
+		if next, err := s.begin(ctx); s.replica == nil {
 			return next, err
 		}
-	}
-	if s.follower.History != s.replica.history {
-		return pollLater, fmt.Errorf("%w: the store now holds another history than this copy", backup.ErrInvalid)
 	}
 	if err := s.replica.update(ctx); err != nil {
 		return pollLater, err
@@ -182,7 +188,7 @@ func (s *standby) poll(ctx context.Context) (alive, more bool, err error) {
 	s.polled = now
 	// Look for a heartbeat first, so that the entry which it names exists when the entries are read.
 	if since := now.Sub(s.lastBeat); interval > 0 && !f.Closed && (survey || since > interval*3/4) {
-		if alive, err = f.NextHeartbeat(ctx, survey || since > interval*3/2); err != nil {
+		if alive, err = f.NextHeartbeat(ctx, since > interval*3/2); err != nil {
 			return false, false, err
 		} else if alive {
 			s.lastBeat = now
@@ -207,78 +213,95 @@ func (s *standby) timeout() time.Duration {
 	return max(s.Timeout, backup.MissedHeartbeats*heartbeatOf(s.follower.State))
 }
 
-func (s *standby) isMarked() bool {
-	_, err := s.Restore.FS.Stat(filepath.Join(s.Restore.Target, layout.RestoringName))
+// has reports whether the directory has a file.
+func (s *standby) has(name string) bool {
+	_, err := s.Restore.FS.Stat(filepath.Join(s.Restore.Target, name))
 	return err == nil
 }
 
-// begin decides what the directory is. It opens the directory, or makes it a follower's copy, or waits.
-func (s *standby) begin() (outcome, error) {
+func (s *standby) situation() (situation, error) {
 	f, r := s.follower, s.Restore
-	relation, err := f.RelationOf(r)
+	relation, tieErr := f.RelationOf(r)
+	position, positionErr := backup.ReadPosition(r.FS, r.Target)
+	used, listErr := backup.HasOwnFiles(r.FS, r.Target)
+	patience := heartbeatOf(f.State) * 3 / 2
+	if s.contest {
+		patience *= 2
+	}
+	return situation{
+		Relation: relation, position: position,
+		empty: !used, marked: s.has(layout.RestoringName), synced: s.has(layout.SyncedName),
+		history: f.History, singleLog: !f.Claim.Directory, overdue: f.Closed || s.silence.length >= patience,
+	}, cmp.Or(tieErr, positionErr, listErr)
+}
+
+// begin opens the directory, or makes it a follower's copy, or waits.
+func (s *standby) begin(ctx context.Context) (outcome, error) {
+	f, r := s.follower, s.Restore
+	found, err := s.situation()
 	if err != nil {
 		return pollLater, fatal{err}
 	}
-	empty, err := r.IsEmpty()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	switch next, err := decide(found); next {
+	case refuse:
 		return pollLater, fatal{err}
-	}
-	marked := s.isMarked()
-	_, unsynced := r.FS.Stat(filepath.Join(r.Target, layout.SyncedName))
-	switch {
-	case marked && !empty && (f.History == "" || relation.Others):
-		return pollLater, fatal{fmt.Errorf("%w: the directory is a copy of a history that this store does not hold", backup.ErrInvalid)}
-	case marked && f.History == "":
+	case refuseCopy:
+		unknown := fmt.Errorf("%w: the directory is a copy of a history that this store does not hold", backup.ErrInvalid)
+		return pollLater, fatal{cmp.Or(r.CheckTarget(f.State), unknown)}
+	case unmark:
 		if err := r.Reopen(); err != nil {
 			return pollLater, fatal{err}
 		}
 		return pollAtOnce, r.End()
-	case f.History == "":
-		if empty { // as with a mistyped store
+	case beginHistory:
+		if found.empty { // as with a mistyped store
 			s.Logger.Warn("the store is empty, so there is nothing to restore")
 		}
 		return s.open(f.Copy())
-	case !f.Claim.Directory:
-		return pollLater, fatal{fmt.Errorf("%w: it holds one log, and not a log directory", backup.ErrInvalid)}
-	case marked:
-	case relation.Earlier:
-		next, err := s.open(nil)
-		if errors.Is(err, backup.ErrTakenOver) { // following would undo the operator's restore
+	case openAsItIs, openRestored:
+		result, err := s.open(nil)
+		if next == openRestored && errors.Is(err, backup.ErrTakenOver) {
 			err = fatal{err}
 		}
-		return next, err
-	case relation.Owns:
-		// The directory may be a clone of one whose writer runs, so wait until a heartbeat is overdue.
-		wait := heartbeatOf(f.State) * 3 / 2
-		if s.contest {
-			wait *= 2
-		}
-		if !f.Closed && s.silence.length < wait {
-			return pollLater, nil
-		}
-		return s.open(nil)
-	case empty:
-	case !relation.Tied:
-		return s.open(nil) // it says why the store is not this directory's
-	case unsynced != nil:
-		return pollLater, fatal{fmt.Errorf("%w: this directory has acknowledged writes without waiting for the store, so it may have the only copy of some; "+
-			"move it away, and start the standby on an empty directory", backup.ErrTakenOver)}
+		return result, err
+	case follow:
+		return pollLater, s.follow(ctx, found)
+	}
+	return pollLater, nil
+}
+
+// follow makes the directory a copy. If the store has gone back, the standby waits, because the writer may return
+// and ship the rest again.
+func (s *standby) follow(ctx context.Context, found situation) (err error) {
+	f, r := s.follower, s.Restore
+	if err := r.CheckTarget(f.State); err != nil {
+		return err
+	}
+	at := found.position
+	if found.empty || found.marked && !backup.IsCopy(r.FS, r.Target) {
+		at = f.Position(backup.Filling)
 	}
 	if err := r.Reopen(); err != nil {
-		return pollLater, fatal{err}
+		return fatal{err}
 	}
-	if !marked || relation.Wrote {
-		err = setAside(f, r, s.Logger)
+	if !found.marked || found.Wrote {
+		err = setAside(ctx, f, r, at, s.Logger)
+	}
+	if err == nil && at.History == "" {
+		at = f.Position(backup.Updating)
+	}
+	if err == nil {
+		err = at.Save(r.FS, r.Target)
 	}
 	if err == nil {
 		err = f.Tie(r)
 	}
 	if err != nil {
-		return pollLater, errors.Join(err, r.Close())
+		return errors.Join(err, r.Close())
 	}
 	s.Logger.Info("following the store as a standby", "writer", f.Claim.Source, "timeout", s.timeout())
-	s.replica = newReplica(&s.Config, f)
-	return pollLater, nil
+	s.replica = newReplica(&s.Config, f, at)
+	return nil
 }
 
 // watch maintains the complete copy, and takes over if that is due.
@@ -297,9 +320,14 @@ func (s *standby) watch(ctx context.Context) (outcome, error) {
 		s.writable = true
 		s.silence.noteWrite(time.Now(), timeout)
 	}
-	stopped := f.Closed && obstacle(f.State) == nil
-	if err := s.replica.settle(ctx, suspected || stopped); err != nil {
+	stopped := (f.Closed || f.Beat.Paused) && obstacle(f.State) == nil
+	asked := f.Beat.Failure != "" && !stopped && obstacle(f.State) == nil
+	if err := s.replica.settle(ctx, suspected || stopped || asked); err != nil {
 		return pollLater, err
+	}
+	if asked && s.replica.verify() {
+		s.Logger.Info("offering to take over", "writer", f.Claim.Source, "failure", f.Beat.Failure)
+		return pollLater, f.Offer(ctx)
 	}
 	if !stopped && s.silence.length < timeout {
 		s.replica.scrub()
@@ -309,12 +337,16 @@ func (s *standby) watch(ctx context.Context) (outcome, error) {
 		return pollAtOnce, nil
 	}
 	s.surveyed = time.Time{}
-	if alive, _, err := s.poll(ctx); alive || err != nil || len(f.Changed) > 0 {
+	seq := f.Seq
+	if alive, _, err := s.poll(ctx); alive && !f.Beat.Paused || err != nil || f.Seq != seq || len(f.Changed) > 0 {
 		return pollAtOnce, err
 	}
-	if stopped {
+	switch {
+	case f.Closed:
 		s.Logger.Info("taking over, because the writer has stopped", "writer", f.Claim.Source)
-	} else {
+	case stopped:
+		s.Logger.Warn("taking over, because the writer's disk has failed", "writer", f.Claim.Source)
+	default:
 		s.Logger.Warn("taking over, because the writer is silent", "writer", f.Claim.Source, "for", s.silence.length.Round(time.Millisecond))
 	}
 	if err := f.Complete(s.Restore); err != nil {
@@ -327,6 +359,7 @@ func (s *standby) watch(ctx context.Context) (outcome, error) {
 // open tries to become the writer. followed is as in backup.Heartbeat.
 func (s *standby) open(followed *backup.State) (outcome, error) {
 	h := &backup.Heartbeat{Interval: (s.Timeout / backup.MissedHeartbeats).Truncate(time.Millisecond), Followed: followed}
+	h.Relieves = followed != nil && s.follower.Beat.Paused
 	err := s.Open(h)
 	if err == nil {
 		return opened, nil

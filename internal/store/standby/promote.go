@@ -1,0 +1,129 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/repair"
+)
+
+// Promotion describes a copy that has become a log directory.
+type Promotion struct {
+	// Point is the time of the copy's restore point, or zero if the copy has not recorded it.
+	Point time.Time
+	// Whole is false if the standby may have been interrupted between two points.
+	Whole bool
+	// Partitions names all partitions, and Tiered those whose older segments are only in the store.
+	Partitions, Tiered []string
+	// Damaged has an error for each partition that does not open.
+	Damaged []error
+}
+
+// PromoteConfig describes a call of Promote.
+type PromoteConfig struct {
+	Restore            *backup.Restore
+	DryRun, DropTiered bool
+	// OpenLog opens and closes the log at a path.
+	OpenLog func(path string) error
+}
+
+// Promote makes a standby's copy a log directory, without the store. An interrupted call can be repeated.
+func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
+	r := c.Restore
+	entries, err := r.FS.ReadDir(r.Target)
+	if err != nil {
+		return p, err
+	}
+	if !backup.IsCopy(r.FS, r.Target) {
+		return p, errors.New("it is not a standby's copy, or that copy has never been complete")
+	}
+	if !c.DryRun {
+		if err := r.Begin(); err != nil {
+			return p, err
+		}
+		defer func() { err = errors.Join(err, r.Close()) }()
+	}
+	at, err := backup.ReadPosition(r.FS, r.Target)
+	if err != nil {
+		return p, err
+	}
+	p = Promotion{Point: at.Time, Whole: at.Stage == backup.Copied}
+	var epoch int32
+	for _, e := range entries {
+		if !isPartition(r, e) {
+			continue
+		}
+		path := filepath.Join(r.Target, e.Name())
+		p.Partitions = append(p.Partitions, e.Name())
+		if _, err := r.FS.Stat(filepath.Join(path, layout.TiersName)); err == nil {
+			p.Tiered = append(p.Tiered, e.Name())
+		}
+		if c.DryRun {
+			continue
+		}
+		if err := c.resetLog(path); err != nil {
+			return p, err
+		}
+		_, err := repair.Reindex(ctx, path, repair.ReindexOptions{FS: r.FS})
+		if ctx.Err() != nil || vfs.IsNoSpace(err) {
+			return p, errors.Join(err, waiting.Err(ctx))
+		}
+		if err := c.OpenLog(path); err != nil { // it also finds what has made the reindex fail
+			p.Damaged = append(p.Damaged, fmt.Errorf("partition %s: %w", e.Name(), err))
+		}
+		epochs, _ := leaderepoch.ReadFile(r.FS, filepath.Join(path, layout.LeaderEpochCheckpointName)) // Detach adds a margin
+		for _, e := range epochs {
+			epoch = max(epoch, e.Epoch)
+		}
+	}
+	if c.DryRun {
+		return p, nil
+	}
+	return p, r.Detach(epoch)
+}
+
+// resetLog gives a log the files that a restore would have before it opens the log, and makes them durable.
+func (c PromoteConfig) resetLog(path string) error {
+	fsys := c.Restore.FS
+	states := checkpoint.StateFiles{FS: fsys, Dir: path}
+	if state, err := states.Read(); err == nil {
+		state.Clean = nil
+		state.Manifest = 0
+		state.Offloaded = false
+		if err := writeState(fsys, path, state); err != nil {
+			return err
+		}
+	} else if ignoreAbsent(err) != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
+		return err
+	}
+	entries, err := fsys.ReadDir(path)
+	for _, e := range entries {
+		name := e.Name()
+		switch {
+		case err != nil:
+		case name == layout.ManifestName, strings.HasPrefix(name, layout.IncomingPrefix),
+			c.DropTiered && (name == layout.TiersName || name == layout.OffloadedName):
+			err = fsys.Remove(filepath.Join(path, name))
+		case !e.IsDir() && backup.IsOwn(name, layout.InLog):
+			err = editFile(fsys, filepath.Join(path, name), vfs.File.Sync)
+		}
+	}
+	return errors.Join(err, forgetResumePoints(fsys, path), fsys.SyncDir(path))
+}
+
+// isPartition reports whether an entry at the top of the directory is a live partition.
+func isPartition(r *backup.Restore, e fs.DirEntry) bool {
+	name, err := layout.ParseDir(e.Name())
+	return err == nil && name.State == layout.Live && !layout.ReservedDir(e.Name()) && vfs.IsDir(r.FS, r.Target, e)
+}

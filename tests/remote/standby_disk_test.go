@@ -1,0 +1,196 @@
+package remote_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
+)
+
+// tryAppend appends a record, and waits until it is acknowledged.
+func (m *member) tryAppend(l *seglog.Log) error {
+	if _, err := l.Append(m.records(1), nil); err != nil {
+		return err
+	}
+	return l.Sync()
+}
+
+func (m *member) losePartition() {
+	l := m.log("plain", 0)
+	require.NoError(m, vfs.RemoveTree(m.disk.FS(), "data/plain-0"))
+	require.Error(m, m.tryAppend(l))
+}
+
+var diskFailures = map[string]func(*member){
+	"a partition is removed": (*member).losePartition,
+	"reads fail": func(m *member) {
+		m.disk.Fail(logtest.Calls{Kind: logtest.Read, Name: "*.log"}, syscall.EIO)
+		require.Error(m, m.tryAppend(m.log("plain", 0)))
+	},
+	"fsyncs fail":    func(m *member) { m.disk.Fail(logtest.Calls{Kind: logtest.Sync}, syscall.EIO) },
+	"read-only":      func(m *member) { m.disk.Fail(logtest.Calls{Kind: logtest.Write}, syscall.EROFS) },
+	"all calls fail": func(m *member) { m.disk.Fail(logtest.Calls{}, syscall.EIO) },
+	"the settings are zeroed": func(m *member) {
+		require.NoError(m, m.disk.WriteFile("data/seglog.topics", make([]byte, 100)))
+	},
+	"the settings are removed": func(m *member) { require.NoError(m, m.disk.FS().Remove("data/seglog.topics")) },
+	"the directory is moved":   func(m *member) { require.NoError(m, m.disk.FS().Rename("data", "moved")) },
+}
+
+func TestAStandbyReplacesAWriterWhoseDiskHasFailed(t *testing.T) {
+	for name, fail := range diskFailures {
+		for _, then := range []string{"runs", "stops", "is killed"} {
+			t.Run(name+", and it "+then, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w := firstWriter(t, 1)
+					require.NoError(t, w.StoreTopicSettings("plain", map[string]string{"retention.ms": "-1"}))
+					w.ship()
+					s, want := w.standby(), w.look()
+					fail(w)
+					pass(time.Second)
+					switch then {
+					case "stops":
+						_ = w.Close() // it reports the failure
+					case "is killed":
+						w.kill()
+					}
+					pass(timeout + heartbeat)
+					require.True(t, s.writes(), "%v, %v", s.err, s.obstacle())
+					require.Equal(t, want, s.look())
+					if then == "runs" {
+						require.ErrorIs(t, w.Heartbeat().Err, seglog.ErrTakenOver)
+					}
+					w.kill()
+					w.start()
+					pass(timeout)
+					require.False(t, w.writes())
+					require.NoError(t, w.err)
+					s.stop()
+					pass(poll)
+					require.True(t, w.writes(), "%v, %v", w.err, w.obstacle())
+					require.Equal(t, want, w.look())
+				})
+			})
+		}
+	}
+}
+
+func TestABusyWriterWithAFailedDiskGoesOnUntilAStandbyIsReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		healthy := w.log("healthy", 0)
+		w.losePartition()
+		for range 20 {
+			pass(timeout)
+			require.NoError(t, w.tryAppend(healthy))
+			require.True(t, w.Heartbeat().Confirmed)
+		}
+		w.store.Latency = 20 * time.Millisecond
+		s := newMember(w.other()).start()
+		acknowledged := healthy.Offsets().End
+		for began := time.Now(); w.tryAppend(healthy) == nil; acknowledged++ {
+			require.Less(t, time.Since(began), 2*timeout)
+		}
+		pass(timeout)
+		require.True(t, s.writes())
+		require.Equal(t, acknowledged, s.log("healthy", 0).Offsets().End)
+	})
+}
+
+func TestAWriterResumesIfTheStandbyCannotClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		s, healthy := w.standby(), w.log("healthy", 0)
+		s.fails(func(r simstore.Request) bool { return r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") }, simstore.Kill)
+		w.losePartition()
+		pass(timeout)
+		require.ErrorContains(t, w.Heartbeat().Err, "a standby is taking over")
+		pass(3 * timeout)
+		require.True(t, w.Heartbeat().Confirmed)
+		require.NoError(t, w.tryAppend(healthy))
+	})
+}
+
+func TestADeletionInAPartitionThatIsLeftOutIsNotConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		l := w.log("plain", 0)
+		w.disk.Fail(logtest.Calls{Kind: logtest.Read, Name: "partition.metadata"}, syscall.EIO)
+		require.NoError(t, l.DeleteBefore(1))
+		require.ErrorIs(t, l.Ship(t.Context()), seglog.ErrNotShipped)
+		w.disk.Heal()
+		require.NoError(t, l.Ship(t.Context()))
+	})
+}
+
+func TestADirectoryWithADamagedFileDoesNotClaim(t *testing.T) {
+	for _, name := range []string{"server", "topics", "settings", "epoch-floor", "producer-ids"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := firstWriter(t, 1)
+			want := w.look()
+			w.stop()
+			before := w.store.Objects()
+			require.NoError(t, w.disk.WriteFile("data/seglog."+name, make([]byte, 100)))
+			require.False(t, w.start().writes())
+			require.ErrorIs(t, w.err, seglog.ErrCorrupt)
+			require.ErrorContains(t, w.err, "seglog."+name)
+			require.Equal(t, before, w.store.Objects())
+
+			require.NoError(t, w.disk.FS().Remove("data/seglog."+name)) // as the error advises
+			require.True(t, w.start().writes(), "%v", w.err)
+			require.Equal(t, want, w.look())
+		})
+	}
+}
+
+// syncCounter counts the fsyncs of directories, which every replacement of a file needs.
+type syncCounter struct {
+	vfs.FS
+	count *atomic.Int64
+}
+
+func (c syncCounter) SyncDir(name string) error {
+	c.count.Add(1)
+	return c.FS.SyncDir(name)
+}
+
+func TestATakeoverDoesNotRecoverIdlePartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 40
+		var syncs atomic.Int64
+		w := newMember(newWorld(t, 1, func(o *seglog.DirOptions) {
+			o.Remote.Sync = true
+			o.FS = syncCounter{o.FS, &syncs}
+		})).start()
+		require.True(t, w.writes())
+		s := w.standby()
+		for range 2 {
+			for n := range partitions {
+				l := w.log(fmt.Sprint("idle", n), 0)
+				if n%2 == 0 {
+					(&testkit.Producer{T: t, Log: l, ID: time.Now().Unix()}).Send(1)
+				}
+			}
+			pass(2 * time.Second)
+		}
+		pass(timeout)
+		want := w.look()
+		w.stop()
+		syncs.Store(0)
+		pass(poll)
+		require.True(t, s.writes())
+		require.Less(t, syncs.Load(), int64(2*partitions+30))
+		require.Equal(t, want, s.look())
+	})
+}

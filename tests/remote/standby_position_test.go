@@ -1,0 +1,435 @@
+package remote_test
+
+import (
+	"archive/zip"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/level"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// putBack gives the store the objects of a snapshot, and no others.
+func (w *world) putBack(objects map[string][]byte) {
+	for key := range w.store.Objects() {
+		w.store.Set(key, nil)
+	}
+	for key, data := range objects {
+		w.store.Set(key, data)
+	}
+}
+
+// inspect reads the directory without a store, and changes nothing.
+func (m *member) inspect() picture {
+	opts := dirOptions(m.disk, nil)
+	opts.ReadOnly = true
+	return pictureWith(m.T, "data", opts)
+}
+
+func (m *member) promote(dropTiered bool) seglog.Promotion {
+	p, err := seglog.Promote(m.Context(), "data", seglog.PromoteOptions{FS: m.disk.FS(), DropTiered: dropTiered})
+	require.NoError(m, err)
+	require.Empty(m, p.Damaged)
+	return p
+}
+
+func (m *member) setAside() []string {
+	return slices.DeleteFunc(m.files("data"), func(name string) bool { return !strings.HasPrefix(name, "seglog.unshipped.") })
+}
+
+// killedPair returns a killed writer, its running standby, their records, and an earlier snapshot of their store.
+func killedPair(t *testing.T) (w, s *member, want picture, earlier map[string][]byte) {
+	w = newMember(newWorld(t, 1, keepsEntries)).start()
+	require.True(t, w.writes())
+	w.write(w.log("plain", 0), 5)
+	w.ship()
+	s = w.standby()
+	earlier = w.store.Objects()
+	for range 5 {
+		w.write(w.log("plain", 0), 1)
+		w.ship()
+	}
+	pass(poll)
+	want = w.look()
+	w.kill()
+	return w, s, want, earlier
+}
+
+// forked lets a new directory continue the store, beyond the numbers of the lost entries.
+func (m *member) forked() {
+	c := newMember(m.other()).start()
+	pass(2 * timeout)
+	require.True(m, c.writes())
+	for range 10 {
+		c.write(c.log("plain", 0), 1)
+		c.ship()
+	}
+	c.stop()
+}
+
+func TestACopyDoesNotGoBackWithItsStore(t *testing.T) {
+	for name, lose := range map[string]func(w *member, earlier map[string][]byte){
+		"the newest entry is lost": func(w *member, _ map[string][]byte) { w.loseEntry(0) },
+		"a snapshot is put back":   (*member).putBack,
+		"the store is empty":       func(w *member, _ map[string][]byte) { w.putBack(nil) },
+		"another writer has gone on": func(w *member, earlier map[string][]byte) {
+			w.putBack(earlier)
+			w.forked()
+		},
+		"another history has begun": func(w *member, _ map[string][]byte) {
+			w.putBack(nil)
+			w.forked()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, s, want, earlier := killedPair(t)
+				lose(w, earlier)
+				pass(3 * timeout)
+				require.False(t, s.writes())
+				require.ErrorContains(t, s.obstacle(), "logtool promote")
+				_, err := seglog.Promote(t.Context(), "data", seglog.PromoteOptions{FS: s.disk.FS()})
+				require.ErrorIs(t, err, seglog.ErrLocked)
+				s.kill()
+
+				objects := s.store.Objects()
+				require.ErrorContains(t, s.takeOver(), "logtool promote")
+				_, err = seglog.RestoreFrom(t.Context(), s.client, "data", seglog.RestoreFromOptions{FS: s.disk.FS()})
+				require.ErrorIs(t, err, seglog.ErrInvalidBackup)
+				s.start()
+				pass(3 * timeout)
+				require.False(t, s.writes())
+				s.kill()
+				require.Equal(t, objects, s.store.Objects())
+				require.Equal(t, want, s.inspect())
+
+				require.True(t, s.promote(false).Whole)
+				if name == "another history has begun" {
+					s.putBack(nil)
+				}
+				require.NoError(t, s.takeOver())
+				require.Equal(t, want, s.look())
+				require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
+			})
+		})
+	}
+}
+
+func TestAStandbyFollowsAWriterThatShipsTheLostEntriesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, s, want, earlier := killedPair(t)
+		w.putBack(earlier)
+		pass(3 * timeout)
+		w.start()
+		pass(3 * timeout)
+		require.True(t, w.writes())
+		require.NoError(t, s.obstacle())
+		w.stop()
+		pass(poll)
+		require.True(t, s.writes())
+		require.Equal(t, want, s.look())
+	})
+}
+
+func TestAFormerWriterKeepsWhatTheStoreHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, s, want, earlier := killedPair(t)
+		s.kill()
+		w.putBack(earlier)
+		w.forked()
+		w.start()
+		pass(3 * timeout)
+		require.ErrorContains(t, w.obstacle(), "a writer has gone on without it")
+		w.kill()
+		require.Equal(t, want, pictureAt(t, w.disk, "data"))
+	})
+}
+
+// The store vanishes after any change, also between an entry's header and its bytes.
+func TestACopyCanBeReadAndPromotedWithoutItsStore(t *testing.T) {
+	for seed := range level.Seeds(effort.Size(4, 30)) {
+		synctest.Test(t, func(t *testing.T) {
+			w := firstWriter(t, seed)
+			s := w.standby()
+			for range 12 {
+				w.step()
+				w.ship()
+				pass(poll + time.Duration(w.rand.IntN(2))*timeout)
+				require.Equal(t, w.look(), s.inspect(), "seed %d", seed)
+			}
+			want := w.look()
+			if seed%2 == 0 {
+				s.fails(always, simstore.Fail)
+				w.step()
+				w.step()
+				w.write(w.log("lost", 0), 60)
+				pass(2 * window) // the clean-up removes the entries
+				s.fails(func(r simstore.Request) bool { return strings.HasPrefix(r.Key, "segments/lost") }, simstore.Fail)
+				pass(2 * timeout)
+				s.cancel()
+				require.False(t, s.writes())
+			}
+			s.kill()
+			require.True(t, s.promote(false).Whole)
+			s.store = simstore.New()
+			s.client = s.store.Client()
+			require.True(t, s.start().writes(), "%v", s.err)
+			require.Equal(t, want, s.look(), "seed %d", seed)
+		})
+	}
+}
+
+func TestAPromotionKeepsOrDropsTheTieredSegments(t *testing.T) {
+	for _, drop := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := firstWriter(t, 1)
+			s, l := w.standby(), w.tieredLog("cold", 0)
+			w.write(l, 20)
+			testkit.Roll(t, l)
+			local := l.Offsets().End
+			w.write(l, 1)
+			pass(window)
+			want := w.look()["cold-0"].Records
+			w.kill()
+			s.kill()
+			require.Equal(t, []string{"cold-0"}, s.promote(drop).Tiered)
+			if drop {
+				require.Equal(t, want[local:], pictureAt(t, s.disk, "data")["cold-0"].Records)
+			} else {
+				require.NoError(t, s.takeOver())
+				require.Equal(t, want, s.look()["cold-0"].Records)
+			}
+		})
+	}
+}
+
+func TestAFormerWriterDoesNotBecomeASecondWriter(t *testing.T) {
+	for name, diverge := range map[string]func(w *member){
+		"another store": func(w *member) {
+			w.change = func(o *seglog.DirOptions) {
+				o.Remote = seglog.RemoteOptions{Store: mistyped{simstore.New().Client()}, Sync: true}
+			}
+			require.False(w, w.start().writes())
+			require.ErrorContains(w, w.err, "check the store's URL")
+			require.NoError(w, w.open()) // not as a standby
+			w.write(w.log("plain", 0), 1)
+			w.stop()
+		},
+		"no store": func(w *member) {
+			w.change = func(o *seglog.DirOptions) { o.Remote = seglog.RemoteOptions{} }
+			require.NoError(w, w.open())
+			w.write(w.log("new", 0), 1)
+			w.stop()
+		},
+		"one log": func(w *member) {
+			l, err := seglog.Open("data/plain-0", seglog.Options{FS: w.disk.FS(), SegmentIndexBytes: 1024})
+			require.NoError(w, err)
+			w.write(l, 1)
+			require.NoError(w, l.Close())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := firstWriter(t, 1)
+				s := w.standby()
+				_, err := seglog.Open("data/plain-0", seglog.Options{FS: s.disk.FS()})
+				require.ErrorContains(t, err, "standby's copy")
+				w.stop()
+				pass(poll)
+				diverge(w)
+				want := w.inspect()
+				w.change = syncsRemotely
+				require.False(t, w.start().writes())
+				require.ErrorContains(t, w.err, "may have the only copy")
+				require.Equal(t, want, w.inspect())
+			})
+		})
+	}
+}
+
+type mistyped struct{ *simstore.Client }
+
+func (mistyped) String() string { return "sim://stoer" }
+
+func TestAFormerWriterKeepsNothingOfADeletedTopic(t *testing.T) {
+	for _, again := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := firstWriter(t, 1)
+			w.write(w.log("kept", 0), 1)
+			s := w.standby()
+			w.kill()
+			pass(2 * timeout)
+			require.True(t, s.writes())
+			require.NoError(t, s.DeletePartition("plain", 0))
+			if again {
+				s.write(s.log("plain", 0), 1)
+			}
+			s.write(s.log("kept", 0), 40) // merging joins these bytes with the former writer's
+			pass(window)
+			w.start()
+			pass(time.Second)
+			require.NoError(t, w.obstacle())
+			require.Empty(t, w.setAside())
+			require.Equal(t, s.look(), w.inspect())
+		})
+	}
+}
+
+func TestAStandbyLeavesOtherPeoplesFilesAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		w.write(w.log("deleted", 0), 1)
+		s := newMember(w.other())
+		put := func(m *member, name, text string) {
+			require.NoError(t, m.disk.FS().MkdirAll(path.Dir("data/"+name), 0o755))
+			require.NoError(t, m.disk.WriteFile("data/"+name, []byte(text)))
+		}
+		put(s, "tls/key.pem", "the standby's")
+		put(s, "users.json", "the standby's")
+		put(w, "users.json", "the writer's")
+		w.stop()
+		require.True(t, s.start().writes(), "%v", s.err)
+		require.Equal(t, "the standby's", string(s.read("data/tls/key.pem")))
+		require.Equal(t, "the writer's", string(s.read("data/users.json")))
+		require.Equal(t, "the standby's", string(s.read("data/"+s.setAside()[0])))
+		require.NoError(t, s.DeletePartition("deleted", 0))
+		s.ship()
+
+		names := []string{"tls/key.pem", "notes.txt", "seglog.log", "certs-2026/ca.pem", "plain-0/README", "plain-0/old/x.log"}
+		for _, name := range append(names, "deleted-0/README") {
+			put(w, name, name)
+		}
+		w.start()
+		pass(timeout)
+		put(w, "late", "the standby's")
+		put(s, "late", "the writer's")
+		pass(timeout)
+		require.NoError(t, w.obstacle())
+		w.kill()
+		_, err := seglog.TakeOver(t.Context(), w.client, "data", seglog.RestoreFromOptions{FS: w.disk.FS()})
+		require.NoError(t, err)
+		for _, name := range names {
+			require.Equal(t, name, string(w.read("data/"+name)))
+		}
+		require.NotContains(t, w.files("data"), "deleted-0")
+		require.Len(t, w.setAside(), 2)
+		for _, name := range w.setAside() {
+			if strings.HasSuffix(name, ".late") {
+				require.Equal(t, "the standby's", string(w.read("data/"+name)))
+			} else {
+				require.Equal(t, []string{"README"}, w.files("data/"+name))
+			}
+		}
+	})
+}
+
+func TestAStandbyChangesNothingBehindASymlink(t *testing.T) {
+	dir, outside := t.TempDir(), t.TempDir()
+	users := filepath.Join(outside, "users.json")
+	require.NoError(t, os.WriteFile(users, []byte("old"), 0o600))
+	if err := os.Symlink(users, filepath.Join(dir, "users.json")); err != nil {
+		t.Skip(err)
+	}
+	require.NoError(t, os.Symlink(outside, filepath.Join(dir, "tls")))
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		require.NoError(t, w.disk.WriteFile("data/users.json", []byte("old and new")))
+		w.stop()
+		opts := dirOptions(w.disk, w.store.Client())
+		opts.FS = vfs.OS
+		opts.Remote.Sync = true
+		d, err := seglog.OpenStandby(t.Context(), dir, opts, seglog.StandbyOptions{})
+		require.NoError(t, err)
+		require.NoError(t, d.Close())
+	})
+	for name, want := range map[string]string{"users.json": "old and new", "tls/users.json": "old"} {
+		got, err := os.ReadFile(filepath.Join(dir, name))
+		require.NoError(t, err)
+		require.Equal(t, want, string(got))
+	}
+}
+
+// released returns a member with a directory and a store of the fixture, which logtool 0.5.0 has written with
+// --standby. It has a killed `writer`, its `standby`, their `store` with 50 records and with heartbeats, and that
+// store as it was with 40 records, as `older`.
+func released(t *testing.T, dir, store string) *member {
+	archive, err := zip.OpenReader("testdata/standby-0.5.0.zip")
+	require.NoError(t, err)
+	defer archive.Close()
+	m := newMember(newWorld(t, 1, keepsEntries))
+	for _, f := range archive.File {
+		if f.FileInfo().IsDir() {
+			continue
+		}
+		data, err := fs.ReadFile(archive, f.Name)
+		require.NoError(t, err)
+		switch top, name, _ := strings.Cut(f.Name, "/"); top {
+		case store:
+			m.store.Set(name, data)
+		case dir:
+			require.NoError(t, m.disk.FS().MkdirAll(path.Dir("data/"+name), 0o755))
+			require.NoError(t, m.disk.WriteFile("data/"+name, data))
+		}
+	}
+	return m
+}
+
+func TestAPairOfRelease050IsContinued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := released(t, "standby", "store")
+		beats, _ := storeBytes(s.store, "heartbeats/00000000000000000001-")
+		require.Positive(t, beats)
+		s.start()
+		pass(timeout / 2)
+		require.False(t, s.writes())
+		pass(2 * timeout)
+		require.True(t, s.writes(), "%v, %v", s.err, s.obstacle())
+		want := s.look()
+		require.Len(t, want["plain-0"].Records, 50)
+		beats, _ = storeBytes(s.store, "heartbeats/00000000000000000001-")
+		require.Zero(t, beats)
+
+		w := released(t, "writer", "")
+		w.store, w.client = s.store, s.store.Client()
+		require.False(t, w.start().writes())
+		s.stop()
+		pass(poll)
+		require.True(t, w.writes(), "%v, %v", w.err, w.obstacle())
+		require.Equal(t, want, w.look())
+		require.Empty(t, w.setAside())
+
+		fresh := released(t, "", "store") // only a heartbeat names the lost entry
+		fresh.loseEntry(0)
+		fresh.start()
+		pass(3 * timeout)
+		require.ErrorContains(t, fresh.obstacle(), "no such object")
+	})
+}
+
+func TestACopyOfRelease050DoesNotGoBack(t *testing.T) {
+	for _, store := range []string{"older", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			s := released(t, "standby", store).start()
+			pass(3 * timeout)
+			require.False(t, s.writes())
+			s.kill()
+			require.ErrorContains(t, s.takeOver(), "logtool promote")
+			require.Len(t, s.inspect()["plain-0"].Records, 50)
+			s.promote(false)
+			require.Len(t, pictureAt(t, s.disk, "data")["plain-0"].Records, 50)
+		})
+	}
+}
