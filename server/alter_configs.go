@@ -30,11 +30,6 @@ func (c *conn) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest,
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Resources = append(resp.Resources, out)
 	}
-	if !req.ValidateOnly {
-		c.shipChanges(resultsOf(resp.Resources, func(r *kmsg.IncrementalAlterConfigsResponseResource) result {
-			return result{&r.ErrorCode, &r.ErrorMessage}
-		}))
-	}
 }
 
 // alterConfigs replaces all of a resource's own settings.
@@ -51,11 +46,6 @@ func (c *conn) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfi
 		out := kmsg.AlterConfigsResponseResource{ResourceType: all[i].kind, ResourceName: all[i].name}
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Resources = append(resp.Resources, out)
-	}
-	if !req.ValidateOnly {
-		c.shipChanges(resultsOf(resp.Resources, func(r *kmsg.AlterConfigsResponseResource) result {
-			return result{&r.ErrorCode, &r.ErrorMessage}
-		}))
 	}
 }
 

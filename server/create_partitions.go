@@ -23,11 +23,6 @@ func (c *conn) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.Cr
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Topics = append(resp.Topics, out)
 	}
-	if !req.ValidateOnly {
-		c.shipChanges(resultsOf(resp.Topics, func(r *kmsg.CreatePartitionsResponseTopic) result {
-			return result{&r.ErrorCode, &r.ErrorMessage}
-		}), invalidPartitions)
-	}
 }
 
 func (c *conn) extendTopic(in kmsg.CreatePartitionsRequestTopic, dryRun bool) error {

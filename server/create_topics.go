@@ -43,11 +43,6 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Topics = append(resp.Topics, out)
 	}
-	if !req.ValidateOnly {
-		c.shipChanges(resultsOf(resp.Topics, func(r *kmsg.CreateTopicsResponseTopic) result {
-			return result{&r.ErrorCode, &r.ErrorMessage}
-		}), topicAlreadyExists)
-	}
 }
 
 func (c *conn) createRequested(broker brokerSettings, in kmsg.CreateTopicsRequestTopic, dryRun bool, out *kmsg.CreateTopicsResponseTopic) error {

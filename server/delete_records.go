@@ -17,13 +17,6 @@ func (c *conn) deleteRecords(req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRe
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
-	var results []result
-	for _, t := range resp.Topics {
-		for i := range t.Partitions {
-			results = append(results, result{code: &t.Partitions[i].ErrorCode})
-		}
-	}
-	c.shipChanges(results)
 }
 
 func (c *conn) deleteBefore(topic string, n int32, offset int64) (start int64, err error) {

@@ -28,9 +28,6 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopi
 	if slices.ContainsFunc(resp.Topics, func(t kmsg.DeleteTopicsResponseTopic) bool { return t.ErrorCode == 0 }) {
 		c.forgetDeletedTopics()
 	}
-	c.shipChanges(resultsOf(resp.Topics, func(r *kmsg.DeleteTopicsResponseTopic) result {
-		return result{&r.ErrorCode, &r.ErrorMessage}
-	}), unknownTopicOrPartition, unknownTopicID)
 }
 
 // deleteTopic keeps a topic that the request names more than once, as Kafka does.

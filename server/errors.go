@@ -63,6 +63,7 @@ const (
 	mismatchedEndpointType      int16 = 114
 	unsupportedEndpointType     int16 = 115
 	transactionAbortable        int16 = 120
+	resourceNotFound            int16 = 91
 	shareSessionNotFound        int16 = 122
 	invalidShareSessionEpoch    int16 = 123
 	invalidRegularExpression    int16 = 128

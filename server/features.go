@@ -81,7 +81,6 @@ func (c *conn) updateFeatures(req *kmsg.UpdateFeaturesRequest, resp *kmsg.Update
 	resp.ErrorCode, resp.ErrorMessage = c.explain(err)
 	if err == nil && !req.ValidateOnly {
 		c.log.Info("changed the features", "user", c.may.User(), "levels", c.dynamic.State().Features)
-		c.shipChanges([]result{{&resp.ErrorCode, &resp.ErrorMessage}})
 	}
 	if resp.ErrorCode == 0 {
 		for _, in := range req.FeatureUpdates {

@@ -22,7 +22,9 @@ func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) 
 		}
 	}
 	seen, unknown := map[string]bool{}, once[fetchTopic]{}
+	var created []int
 	for _, asked := range req.Topics {
+		isNew := c.store != nil && asked.Topic != nil && c.topics.Named(*asked.Topic) == nil
 		switch t, err := c.findOrCreate(req, asked); {
 		case t == nil && unknown.repeats(fetchTopic{orEmpty(asked.Topic), asked.TopicID}):
 		case t == nil:
@@ -34,9 +36,13 @@ func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) 
 			resp.Topics = append(resp.Topics, missing)
 		case !seen[t.Name]:
 			seen[t.Name] = true
+			if isNew {
+				created = append(created, len(resp.Topics))
+			}
 			resp.Topics = append(resp.Topics, c.describeTopic(req, t))
 		}
 	}
+	c.awaitCreated(resp.Topics, created)
 }
 
 func (c *conn) findOrCreate(req *kmsg.MetadataRequest, asked kmsg.MetadataRequestTopic) (*catalog.Topic, error) {

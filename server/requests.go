@@ -13,7 +13,8 @@ import (
 )
 
 // requests lists what the server answers. ApiVersions tells clients exactly this. Each
-// request also needs a rule in package auth.
+// request also needs a rule in package auth. A request that changes anything is `changing`, unless it only
+// appends to logs, and waits until those records are durable.
 func requests() map[kmsg.Key]*request {
 	return map[kmsg.Key]*request{
 		// Versions 0 to 2 are refused. Older librdkafka compresses only if they are listed.
@@ -34,10 +35,10 @@ func requests() map[kmsg.Key]*request {
 		kmsg.LeaveGroup:     answer(0, 5, (*conn).leaveGroup),
 		kmsg.OffsetCommit:   answer(2, 10, (*conn).offsetCommit),
 		kmsg.OffsetFetch:    answer(1, 10, (*conn).offsetFetch),
-		kmsg.OffsetDelete:   answer(0, 0, (*conn).offsetDelete),
+		kmsg.OffsetDelete:   answer(0, 0, (*conn).offsetDelete).changing(),
 		kmsg.ListGroups:     answer(0, 5, (*conn).listGroups),
 		kmsg.DescribeGroups: answer(0, 6, (*conn).describeGroups),
-		kmsg.DeleteGroups:   answer(0, 3, (*conn).deleteGroups),
+		kmsg.DeleteGroups:   answer(0, 3, (*conn).deleteGroups).changing(),
 
 		kmsg.ConsumerGroupHeartbeat: answer(0, 1, (*conn).consumerGroupHeartbeat),
 		kmsg.ConsumerGroupDescribe:  answer(0, 1, (*conn).consumerGroupDescribe),
@@ -47,30 +48,30 @@ func requests() map[kmsg.Key]*request {
 		kmsg.ShareFetch:                {min: 1, max: 2, handle: (*conn).shareFetch},
 		kmsg.ShareAcknowledge:          answer(1, 2, (*conn).shareAcknowledge),
 		kmsg.DescribeShareGroupOffsets: answer(0, 1, (*conn).describeShareGroupOffsets),
-		kmsg.AlterShareGroupOffsets:    answer(0, 0, (*conn).alterShareGroupOffsets),
-		kmsg.DeleteShareGroupOffsets:   answer(0, 0, (*conn).deleteShareGroupOffsets),
+		kmsg.AlterShareGroupOffsets:    answer(0, 0, (*conn).alterShareGroupOffsets).changing(),
+		kmsg.DeleteShareGroupOffsets:   answer(0, 0, (*conn).deleteShareGroupOffsets).changing(),
 
 		kmsg.AddPartitionsToTxn:   answer(0, 5, (*conn).addPartitionsToTxn),
 		kmsg.AddOffsetsToTxn:      answer(0, 4, (*conn).addOffsetsToTxn),
 		kmsg.TxnOffsetCommit:      answer(0, 6, (*conn).txnOffsetCommit),
 		kmsg.EndTxn:               answer(0, 5, (*conn).endTxn),
-		kmsg.WriteTxnMarkers:      answer(0, 2, (*conn).writeTxnMarkers),
+		kmsg.WriteTxnMarkers:      answer(0, 2, (*conn).writeTxnMarkers).changing(),
 		kmsg.DescribeTransactions: answer(0, 0, (*conn).describeTransactions),
 		kmsg.ListTransactions:     answer(0, 2, (*conn).listTransactions),
 
-		kmsg.CreateTopics:            answer(2, 7, (*conn).createTopics),
-		kmsg.DeleteTopics:            answer(1, 6, (*conn).deleteTopics),
-		kmsg.CreatePartitions:        answer(0, 3, (*conn).createPartitions),
-		kmsg.DeleteRecords:           answer(0, 2, (*conn).deleteRecords),
+		kmsg.CreateTopics:            answer(2, 7, (*conn).createTopics).changing(topicAlreadyExists),
+		kmsg.DeleteTopics:            answer(1, 6, (*conn).deleteTopics).changing(unknownTopicOrPartition, unknownTopicID),
+		kmsg.CreatePartitions:        answer(0, 3, (*conn).createPartitions).changing(invalidPartitions),
+		kmsg.DeleteRecords:           answer(0, 2, (*conn).deleteRecords).changing(),
 		kmsg.DescribeConfigs:         answer(1, 4, (*conn).describeConfigs),
-		kmsg.AlterConfigs:            answer(0, 2, (*conn).alterConfigs),
-		kmsg.IncrementalAlterConfigs: answer(0, 1, (*conn).incrementalAlterConfigs),
+		kmsg.AlterConfigs:            answer(0, 2, (*conn).alterConfigs).changing(),
+		kmsg.IncrementalAlterConfigs: answer(0, 1, (*conn).incrementalAlterConfigs).changing(),
 		kmsg.DescribeLogDirs:         answer(1, 5, (*conn).describeLogDirs),
 		kmsg.DescribeProducers:       answer(0, 0, (*conn).describeProducers),
 		kmsg.DescribeTopicPartitions: answer(0, 0, (*conn).describeTopicPartitions),
 		kmsg.ListConfigResources:     answer(0, 1, (*conn).listConfigResources),
 
-		kmsg.UpdateFeatures:             answer(0, 2, (*conn).updateFeatures),
+		kmsg.UpdateFeatures:             answer(0, 2, (*conn).updateFeatures).changing(),
 		kmsg.DescribeQuorum:             answer(0, 2, (*conn).describeQuorum),
 		kmsg.ElectLeaders:               answer(0, 2, (*conn).electLeaders),
 		kmsg.AlterPartitionAssignments:  answer(0, 1, (*conn).alterPartitionReassignments),
@@ -85,12 +86,12 @@ func requests() map[kmsg.Key]*request {
 		kmsg.SASLHandshake:                answer(0, 1, (*conn).saslHandshake),
 		kmsg.SASLAuthenticate:             answer(0, 2, (*conn).saslAuthenticate),
 		kmsg.DescribeACLs:                 administer(1, 3, admin.Call.DescribeACLs),
-		kmsg.CreateACLs:                   administer(1, 3, admin.Call.CreateACLs),
-		kmsg.DeleteACLs:                   administer(1, 3, admin.Call.DeleteACLs),
+		kmsg.CreateACLs:                   administer(1, 3, admin.Call.CreateACLs).changing(),
+		kmsg.DeleteACLs:                   administer(1, 3, admin.Call.DeleteACLs).changing(),
 		kmsg.DescribeUserSCRAMCredentials: administer(0, 0, admin.Call.DescribeCredentials),
-		kmsg.AlterUserSCRAMCredentials:    administer(0, 0, admin.Call.AlterCredentials),
+		kmsg.AlterUserSCRAMCredentials:    administer(0, 0, admin.Call.AlterCredentials).changing(resourceNotFound),
 		kmsg.DescribeClientQuotas:         administer(0, 1, admin.Call.DescribeQuotas),
-		kmsg.AlterClientQuotas:            administer(0, 1, admin.Call.AlterQuotas),
+		kmsg.AlterClientQuotas:            administer(0, 1, admin.Call.AlterQuotas).changing(),
 	}
 }
 
@@ -100,6 +101,19 @@ type request struct {
 	// handle decodes the body and responds. It must not keep the bytes.
 	handle func(c *conn, body []byte) error
 	shapes sync.Map // *shape.Shape by version
+
+	changes  bool // see changing
+	repeated []int16
+}
+
+// changing makes the response wait until the remote store has the change, if acknowledgements wait for the store.
+//
+// repeated are the codes with which the retry of a change that was made is refused. Clients take
+// them as proof of the change, so they count as successes.
+func (r *request) changing(repeated ...int16) *request {
+	r.changes = true
+	r.repeated = repeated
+	return r
 }
 
 // kind is what a key and version stand for. A connection keeps the last one, because most
@@ -119,6 +133,7 @@ func answer[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, 
 		resp := req.ResponseKind()
 		if c.may.Admit(req, resp) {
 			fill(c, req.(Req), resp.(Resp))
+			c.awaitStore(req, resp)
 		}
 		return c.respond(c.header, resp)
 	}}
