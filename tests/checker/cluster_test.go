@@ -47,11 +47,12 @@ type member struct {
 	readiness atomic.Pointer[string] // the last answer of /readyz; "" if there was none
 }
 
-// entryHeader is what the checker reads of an entry that is being written. It is zero for other requests.
+// entryHeader is what the checker reads of an entry or heartbeat that is being written. It is zero for other requests.
 type entryHeader struct {
 	Seq    int64
 	Claim  *struct{}
 	Closes bool
+	Paused bool // of a heartbeat
 }
 
 func newCluster(w *world, timeout time.Duration) *cluster {
@@ -61,13 +62,15 @@ func newCluster(w *world, timeout time.Duration) *cluster {
 		m.store = s3test.Serve(w.t, func(out http.ResponseWriter, r *http.Request) { c.serveStore(m, out, r) })
 		c.members = append(c.members, m)
 	}
+	c.members[1].program = *olderProgram
 	w.server = c.members[0].server
 	return c
 }
 
 func (c *cluster) serveStore(m *member, out http.ResponseWriter, r *http.Request) {
 	var e entryHeader
-	if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/entries/") {
+	isBeat := strings.Contains(r.URL.Path, "/heartbeats/") && !strings.HasSuffix(r.URL.Path, "-offer")
+	if r.Method == http.MethodPut && (isBeat || strings.Contains(r.URL.Path, "/entries/")) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return
@@ -76,12 +79,15 @@ func (c *cluster) serveStore(m *member, out http.ResponseWriter, r *http.Request
 		if z, err := gzip.NewReader(bytes.NewReader(body[20:])); err == nil {
 			_ = json.NewDecoder(z).Decode(&e) // the server's readers report a wrong header
 		}
+		if isBeat {
+			e.Seq = 0
+		}
 	}
 	if intercept := m.intercept.Load(); intercept != nil && !(*intercept)(r, e) {
 		s3test.Fail(out, http.StatusServiceUnavailable, "ServiceUnavailable")
 		return
 	}
-	if e.Seq == 0 && (r.Method != http.MethodPut || !strings.Contains(r.URL.Path, "/heartbeats/")) {
+	if e.Seq == 0 && (r.Method != http.MethodPut || !isBeat) {
 		c.w.store.serve(out, r)
 		return
 	}
@@ -119,7 +125,7 @@ func (c *cluster) noteSignLocked(m *member, e entryHeader) {
 		c.claimant, c.longestSilence, c.closed = m, 0, false
 	}
 	if m == c.claimant {
-		c.silence, c.closed = 0, c.closed || e.Closes
+		c.silence, c.closed = 0, c.closed || e.Closes || e.Paused
 	}
 }
 
@@ -147,13 +153,13 @@ var (
 )
 
 // start starts a member that is stopped, and does not wait for a role.
-func (c *cluster) start(m *member) {
+func (c *cluster) start(m *member, flags ...string) {
 	if m.process != nil {
 		return
 	}
 	c.w.logf("  start %s", m.name)
 	m.readiness.Store(new(string))
-	m.launch(append(c.w.flags(), "--standby", "--standby-timeout", c.timeout.String())...)
+	m.launch(slices.Concat(c.w.flags(), []string{"--standby", "--standby-timeout", c.timeout.String()}, flags)...)
 	var match [][]byte
 	c.w.await(m.name+" starts", func() bool {
 		match = metricsLine.FindSubmatch(m.printed())

@@ -54,6 +54,7 @@ var commands = []action{
 		w.must(os.RemoveAll(w.server.dir))
 		w.startAfterLoss(w.restore(w.server.dir, "--keep-remote", "--at", at.UTC().Format(time.RFC3339Nano)))
 	}},
+	{"promote a standby's copy", []string{"promote"}, (*world).promoteCopy},
 	{"copy and handover", []string{"copy", "handover"}, func(w *world) {
 		at, dir := time.Now(), w.newPath("copy")
 		w.run("copy", w.server.url(), dir)
@@ -80,7 +81,7 @@ func (w *world) anyPartition() string {
 
 // maintain runs a command through the server, or now and then on the directory of the stopped server.
 func (w *world) maintain(command string, args ...any) {
-	if w.random.IntN(3) > 0 {
+	if w.cluster != nil || w.random.IntN(3) > 0 {
 		w.withoutAnswers(func() { w.run(command, args...) })
 		return
 	}
@@ -273,7 +274,7 @@ func (w *world) changeUsers() {
 	const name = "users.json"
 	file := w.path(name)
 	w.values[name] = func() string {
-		data, _ := os.ReadFile(file)
+		data, _ := os.ReadFile(w.path(name))
 		return string(data)
 	}
 	w.auditValues()
@@ -286,6 +287,10 @@ func (w *world) changeUsers() {
 	w.run("users quota", file, user, "--produce", "1MB")
 	w.run("users remove", file, "leaver")
 	value := w.values[name]()
+	if w.sync == "remote" {
+		w.history.set(name, value, sent)
+		return
+	}
 	w.stop() // only a clean stop waits until this file is shipped
 	w.history.set(name, value, sent)
 	w.start()

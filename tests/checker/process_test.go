@@ -28,6 +28,7 @@ type server struct {
 	exited  chan int      // gets the exit status
 	gone    chan struct{} // closed when the process has ended
 	metrics string
+	program string          // "" for the world's logtool
 	store   s3test.Endpoint // its own way to the store, or ""
 }
 
@@ -45,7 +46,7 @@ func (s *server) launch(flags ...string) {
 	out, err := os.Create(s.log + ".out")
 	w.must(err)
 	defer out.Close()
-	cmd := exec.Command(w.logtool, "serve", s.dir, "--listen", "127.0.0.1:0", "--advertise", s.proxy.addr(), "--metrics", "127.0.0.1:0",
+	cmd := exec.Command(cmp.Or(s.program, w.logtool), "serve", s.dir, "--listen", "127.0.0.1:0", "--advertise", s.proxy.addr(), "--metrics", "127.0.0.1:0",
 		"--disk-reserve", "1MiB", "--stop-with-stdin")
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = cmp.Or(s.store, w.store.Endpoint).Environ(), out, log

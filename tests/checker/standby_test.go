@@ -25,6 +25,8 @@ import (
 
 var takeoverCount = flag.Int("checker.takeovers", 0, "run at least this many takeovers (default: by SEGLOG_TESTS)")
 
+var olderProgram = flag.String("checker.older", "", "run one of the servers with standbys with this `program`, as during an upgrade")
+
 // clusterFault is one step of a schedule with standbys. It begins with a writer and two healthy standbys.
 type clusterFault struct {
 	name      string
@@ -128,6 +130,22 @@ var clusterFaults = []clusterFault{
 	}},
 	{"damage in a standby's copy", 1, (*cluster).damageCopy},
 	{"a claim arrives late", 1, func(c *cluster, writer *member, standbys []*member) { c.delayClaim(writer, standbys, true) }},
+	{"command: users", 1, afterCommand((*world).changeUsers)},
+	{"command: topics", 1, afterCommand(func(w *world) {
+		w.recreateTopic()
+		w.recreateTopic()
+		w.alterTopic()
+	})},
+	{"command: offsets and transactions", 1, afterCommand(func(w *world) {
+		w.appendLines()
+		w.changeOffsets()
+		w.abortTransaction()
+	})},
+	{"command: trim, pack and compact", 1, afterCommand((*world).rewriteLogs)},
+	{"command: on a standby", 1, (*cluster).changeCopy},
+	{"failing disk: a partition", 1, failDisk((*world).loseOpenPartition)},
+	{"failing disk: settings", 1, failDisk((*world).zeroSettings)},
+	{"the store goes back", 1, (*cluster).storeGoesBack},
 }
 
 // replace kills the writer while it has performed requests whose answers the clients never get.

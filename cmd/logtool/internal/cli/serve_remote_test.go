@@ -47,7 +47,9 @@ func (s *served) text() string {
 }
 
 // startServing returns when the server serves or has exited.
-func startServing(t *testing.T, args ...string) *served {
+func startServing(t *testing.T, args ...string) *served { return launch(t, args...).awaitServing() }
+
+func launch(t *testing.T, args ...string) *served {
 	ctx, cancel := context.WithCancel(t.Context())
 	s := &served{t: t, cancel: cancel, done: make(chan struct{})}
 	env := app.System()
@@ -57,7 +59,11 @@ func startServing(t *testing.T, args ...string) *served {
 		s.status = Run(ctx, env, append([]string{"serve", "--listen", "PLAINTEXT://127.0.0.1:0"}, args...))
 	}()
 	t.Cleanup(func() { s.stop() })
-	require.Eventually(t, func() bool {
+	return s
+}
+
+func (s *served) awaitServing() *served {
+	require.Eventually(s.t, func() bool {
 		select {
 		case <-s.done:
 			return true

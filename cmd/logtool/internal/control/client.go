@@ -145,3 +145,13 @@ func (c *Client) BackupTo(ctx context.Context, store remote.Store, opts seglog.B
 	res, err := c.call(ctx, request{Backup: &backupRequest{store.String(), opts.Window, opts.Timeout}}, opts.Progress, store)
 	return res.Backup, err
 }
+
+// AwaitFile waits until the server's store has a file at the top of the directory, if acknowledgements wait for
+// the store. It returns errors.ErrUnsupported if the server is of version 0.5.0.
+func (c *Client) AwaitFile(ctx context.Context, name string) error {
+	_, err := c.call(ctx, request{Changed: &name}, nil, nil)
+	if err != nil && err.Error() == unknownRequest {
+		return errors.ErrUnsupported
+	}
+	return err
+}

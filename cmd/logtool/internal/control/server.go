@@ -154,13 +154,16 @@ func (s *Server) work(conn net.Conn) {
 		cancel()
 	}()
 	log := s.opts.Logger.With("command", r.command())
-	if r.Backup == nil {
+	if r.Topic != "" {
 		log = log.With("topic", r.Topic, "partition", r.Partition)
 	}
 	log.Info("running a command for logtool")
 	c, ended := &call{Server: s, requests: make(chan *storeRequest)}, make(chan *result, 1)
 	go func() {
 		res, err := c.do(ctx, &r)
+		if err == nil && r.changesStore() {
+			err = c.awaitStore(ctx, &r)
+		}
 		if err != nil && s.running.Err() != nil {
 			err = errStopping
 		}

@@ -59,6 +59,9 @@ type request struct {
 	// CompactNow takes the place of Compact for options that a server of version 0.5.0 would ignore.
 	// Such a server refuses this request.
 	CompactNow *seglog.CompactOptions
+
+	// Changed names a file at the top of the directory that the caller has changed. The server only waits for its store.
+	Changed *string
 }
 
 // update is a message from the server to the caller. It has either Progress, Store or Result.

@@ -101,15 +101,49 @@ func (r *request) command() string {
 		return "pack"
 	case r.Backup != nil:
 		return "backup"
+	case r.Changed != nil:
+		return "users"
 	}
 	return ""
+}
+
+const unknownRequest = "the server does not know this request"
+
+// changesStore is false for the requests that change nothing which is shipped.
+func (r *request) changesStore() bool {
+	return r.Backup == nil && r.Reindex == nil && (r.Repair == nil || r.Repair.Apply)
+}
+
+// awaitStore waits until the store has what a request has changed, if acknowledgements wait for the store.
+func (c *call) awaitStore(ctx context.Context, r *request) error {
+	remote := c.dir.RemoteOptions()
+	if !remote.Sync {
+		return nil
+	}
+	ship := c.dir.Ship
+	if log, err := c.dir.Partition(r.Topic, r.Partition); err == nil {
+		ship = log.Ship // it fails if shipments leave the partition out
+	}
+	for {
+		limited, cancel := context.WithTimeout(ctx, remote.Timeout)
+		err := ship(limited)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		uploading := errors.Is(err, context.DeadlineExceeded) && c.dir.RemoteStats().Err == nil
+		if !uploading {
+			return fmt.Errorf("the change is made, but the remote store does not have it yet, so a takeover would undo it: %w", err)
+		}
+	}
 }
 
 // do carries out a request in the server.
 func (c *call) do(ctx context.Context, r *request) (res result, err error) {
 	switch {
 	case r.command() == "":
-		err = errors.New("the server does not know this request")
+		err = errors.New(unknownRequest)
+	case r.Changed != nil:
 	case r.Repair != nil:
 		r.Repair.Progress = c.setProgress
 		res.Repair, err = c.dir.Repair(ctx, r.Topic, r.Partition, *r.Repair)

@@ -98,10 +98,8 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 		if err := RefuseBackup(a, arg); err != nil {
 			return err
 		}
-		if cmd.Flag("restore") == nil { // that flag finishes a restore
-			if err := RefuseUnfinished(a, arg); err != nil {
-				return err
-			}
+		if err := checkRole(a, cmd, arg); err != nil {
+			return err
 		}
 	}
 	if takesLoneSegments(cmd) {
@@ -150,18 +148,6 @@ func RefuseBackup(a *app.App, path string) error {
 	}
 	return app.Hint(fmt.Errorf("%s is a backup, not a log directory; its URL is %s", path, store),
 		fmt.Sprintf("logtool restore %s --dry-run, or logtool verify %[1]s", typed.ShellWord(store.String())))
-}
-
-// RefuseUnfinished returns an error if path is the target of a restore that has not finished, or is
-// directly inside one.
-func RefuseUnfinished(a *app.App, path string) error {
-	for _, dir := range []string{path, filepath.Join(path, "..")} {
-		if exists(a, filepath.Join(dir, layout.RestoringName)) {
-			return app.Hint(fmt.Errorf("the restore into %s has not finished, or it is a standby's copy", dir),
-				"for a standby, use the writer's kafka:// address or the store's URL, or serve it with --standby; otherwise run the restore again, which continues where it stopped")
-		}
-	}
-	return nil
 }
 
 func exists(a *app.App, path string) bool {

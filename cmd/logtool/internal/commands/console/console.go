@@ -33,6 +33,8 @@ type Options struct {
 	Listener server.ListenerOptions
 	// Standby describes the server while it is a standby. It may be nil.
 	Standby *monitor.Standby
+	// Follows says that the server may be a standby, whose users file changes while no server reloads it.
+	Follows bool
 	Flags
 }
 
@@ -73,7 +75,7 @@ func Start(a *app.App, opts Options) (*Console, error) {
 	}
 	site, err := website.Listen(website.Options{
 		Address: opts.Address, Hosts: opts.Hosts, BasePath: opts.BasePath, FlagPrefix: opts.prefix,
-		Server: opts.Server, Listener: opts.Listener, ReloadsUsers: opts.Path != "",
+		Server: opts.Server, Listener: opts.Listener, ReloadsUsers: opts.Path != "" || opts.Follows,
 	})
 	if err != nil {
 		return nil, err

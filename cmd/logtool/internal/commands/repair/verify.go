@@ -104,7 +104,7 @@ func (o *verifyOptions) dispatch(cmd *cobra.Command, args []string) error {
 		return app.UsageErrorf("--timeout applies only to a URL or to --remote")
 	}
 	for _, path := range args {
-		if err := cmp.Or(logdir.RefuseBackup(o.app, path), logdir.RefuseUnfinished(o.app, path)); err != nil {
+		if err := cmp.Or(logdir.RefuseBackup(o.app, path), logdir.CheckReadable(o.app, path)); err != nil {
 			return err
 		}
 	}

@@ -63,6 +63,7 @@ func (s *serve) startConsole(cmd *cobra.Command, config server.Config) (err erro
 		}
 	}
 	opts := console.Options{Address: s.console.address, Server: config.Server, Flags: s.console.Flags, Standby: &s.standby.shown}
+	opts.Follows = s.standby.on
 	opts.Listener.SASL = config.Server.Security.Users != nil
 	if i := slices.IndexFunc(config.Listeners, func(l server.Listener) bool { return l.TLSFiles.Cert != "" }); i >= 0 {
 		secure := config.Listeners[i]

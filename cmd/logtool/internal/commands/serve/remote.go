@@ -124,19 +124,27 @@ func (s *serve) dirToRestoreFirst(args []string) string {
 		config, _ := server.ConfigFromProperties(props)
 		dir = config.Path
 	}
-	if vacant, _, _ := backup.IsVacant(vfs.OS, dir); dir == "" || !vacant {
+	vacant, _, _ := backup.IsVacant(vfs.OS, dir)
+	used, _ := backup.HasOwnFiles(vfs.OS, dir) // the open reports both errors
+	if dir == "" || !vacant && (used || !s.standby.on) {
 		return ""
 	}
-	top, _ := filepath.Abs(dir)
 	for _, file := range files {
 		if _, err := vfs.OS.Stat(file); err == nil && s.standby.on { // a standby's copy counts as vacant
 			continue
 		}
-		if abs, err := filepath.Abs(file); err == nil && file != "" && vfs.Resolve(vfs.OS, filepath.Dir(abs)) == vfs.Resolve(vfs.OS, top) {
+		if isAtTop(dir, file) {
 			return dir
 		}
 	}
 	return ""
+}
+
+// isAtTop reports whether a file is directly in dir, and so is shipped with it.
+func isAtTop(dir, file string) bool {
+	top, _ := filepath.Abs(dir)
+	abs, err := filepath.Abs(file)
+	return err == nil && file != "" && vfs.Resolve(vfs.OS, filepath.Dir(abs)) == vfs.Resolve(vfs.OS, top)
 }
 
 // takeOver does the work of --restore, once.
@@ -177,7 +185,7 @@ func (s *serve) explainRefusal(err error, dir string) error {
 		return err
 	case errors.As(err, &damage):
 		return app.Hint(app.Damagef("%w", err), "logtool verify "+s.remote.store.String())
-	case errors.Is(err, seglog.ErrOption):
+	case errors.Is(err, seglog.ErrOption), errors.As(err, new(*backup.BehindError)):
 		return app.UsageErrorf("%w", err)
 	case !errors.Is(err, seglog.ErrTakenOver) && !errors.Is(err, seglog.ErrInvalidBackup):
 		return err

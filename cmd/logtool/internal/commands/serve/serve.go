@@ -37,6 +37,7 @@ type serve struct {
 	app                    *app.App
 	listen, advertise, set []string
 	config                 string
+	configText             []byte // of that file, as it was last read
 	sync, logFormat        *app.EnumFlag
 	journal, journalGiven  bool
 	network, unencrypted   bool
@@ -88,8 +89,8 @@ remote.storage.enable=true keeps its older segments only in the store. --restore
 them there, and DIR then cannot be served without --remote.
 
 With --standby, several servers share one store. One serves. The others keep their DIR current
-with the clients' ports closed, and one of them takes over when the writer has stopped, or has
-been silent for --standby-timeout. SIGUSR1 stops the writer without a takeover.
+with the clients' ports closed, and one of them takes over when the writer has stopped, its disk
+has failed, or it is silent for --standby-timeout. SIGUSR1 stops it without a takeover.
 
 With --forward the server copies its topics and groups to a Kafka cluster, as "logtool copy
 --follow" does, and waits out outages. Retention keeps the records that are not forwarded
@@ -213,8 +214,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if err := s.startConsole(cmd, config); err != nil {
 		return err
 	}
-	defer s.console.running.Close()
+	defer func() { s.console.running.Close() }()
 	if s.standby.on {
+		s.standby.settings = s.newSettings(cmd, args, config)
 		return s.serveInTurns(ctx, config, watcher)
 	}
 	if err := s.takeOver(ctx, config.Path); err != nil {
@@ -264,6 +266,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	}
 	if s.standby.on {
 		began = time.Now()
+		config = s.standby.settings.current
 	}
 	found, afterClose := dir.Partitions(), func() {}
 	defer func() {
@@ -277,9 +280,6 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	srv, err := server.New(dir, config.Server)
 	if err != nil {
 		return err
-	}
-	if s.standby.on {
-		_ = srv.Reload() // the users file may have come with the last point; the server logs an error
 	}
 	if err := s.createStartTopics(dir, srv, config); err != nil {
 		return errors.Join(err, shutDown(log, srv, stopPatience))
@@ -349,6 +349,18 @@ func (s *serve) notifyReady() {
 
 // bind checks a listener's security settings and then binds its address.
 func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, error) {
+	tcp, err := s.checkListener(l, opts)
+	if err != nil {
+		return nil, err
+	}
+	socket, err := listenTCP(tcp)
+	if err != nil && s.test.on {
+		return nil, fmt.Errorf("%w; port 0 takes a free one", err)
+	}
+	return socket, app.Hint(err, "another address with --listen; port 0 takes a free one")
+}
+
+func (s *serve) checkListener(l server.Listener, opts server.Options) (*net.TCPAddr, error) {
 	tcp, err := net.ResolveTCPAddr("tcp", l.Address)
 	if err != nil {
 		return nil, app.UsageErrorf("cannot listen on %q, want HOST:PORT: %v", l.Address, err)
@@ -369,11 +381,7 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 		}
 		return nil, refused
 	}
-	socket, err := listenTCP(tcp)
-	if err != nil && s.test.on {
-		return nil, fmt.Errorf("%w; port 0 takes a free one", err)
-	}
-	return socket, app.Hint(err, "another address with --listen; port 0 takes a free one")
+	return tcp, nil
 }
 
 func listenTCP(address *net.TCPAddr) (net.Listener, error) {

@@ -80,12 +80,11 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	config.Server.AllowUnauthenticatedNetwork = config.Server.AllowUnauthenticatedNetwork || s.network
 	config.Server.AllowUnencryptedNetwork = config.Server.AllowUnencryptedNetwork || s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
-	flags := s.listen
 	config.Listeners, err = s.listeners(config, users)
 	if err != nil {
 		return config, err
 	}
-	if err := s.checkSecurity(given, flags, ignored, config.Listeners); err != nil {
+	if err := s.checkSecurity(given, s.listen, ignored, config.Listeners); err != nil {
 		return config, err
 	}
 	return config, s.checkLogins(users, config.Listeners)
@@ -98,6 +97,7 @@ func (s *serve) properties() (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
+		s.configText = text
 		if props, err = logdir.ParseServerProperties(text); err != nil {
 			return nil, app.UsageErrorf("%s: %v", s.config, err)
 		}
@@ -197,13 +197,14 @@ func (s *serve) listeners(config server.Config, inMemory *access.Store) ([]serve
 			s.app.Warnf("listening on %s only; --%s opens %s to the network", all[i].Address, networkFlag, l.Address)
 		}
 	}
-	if len(all)+len(s.listen) == 0 {
-		s.listen = []string{defaultListen}
+	addresses := s.listen
+	if len(all)+len(addresses) == 0 {
+		addresses = []string{defaultListen}
 		if s.test.on {
-			s.listen = []string{testListen}
+			addresses = []string{testListen}
 		}
 	}
-	for _, address := range s.listen {
+	for _, address := range addresses {
 		l, err := config.Listener(address)
 		if err != nil {
 			return nil, app.UsageErrorf("cannot listen on %s: %v", address, err)

@@ -3,7 +3,6 @@ package serve
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"os/signal"
 	"sync"
@@ -16,6 +15,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 )
 
@@ -24,9 +25,10 @@ var errHold = errors.New("SIGUSR1, a stop without a takeover")
 
 // standbyFlags has the flag --standby and those that go with it.
 type standbyFlags struct {
-	on      bool
-	timeout time.Duration
-	shown   monitor.Standby
+	on       bool
+	timeout  time.Duration
+	shown    monitor.Standby
+	settings *settings
 }
 
 func (f *standbyFlags) add(cmd *cobra.Command) {
@@ -88,9 +90,14 @@ func (s *serve) awaitTurn(ctx context.Context, config server.Config) (*seglog.Di
 			s.standby.shown.Set(&status)
 			announce()
 		},
+		CheckFile: s.standby.settings.checkFile,
 		BeforeOpen: func(opts *seglog.DirOptions) error {
 			defer logdir.Forget(s.app)
-			checked := config
+			if err := s.standby.settings.reload(); err != nil {
+				return err
+			}
+			checked := s.standby.settings.current
+			checked.Dir.Events = config.Dir.Events
 			err := s.protect(&checked)
 			*opts = checked.Dir
 			return err
@@ -110,12 +117,13 @@ func (s *serve) announceStandby(path string) {
 	s.notifyReady()
 }
 
-// fetchConfiguration fills a vacant directory that must have files of the configuration. The standby then
-// continues that copy.
+// fetchConfiguration gives a new directory the files that the configuration needs.
 func (s *serve) fetchConfiguration(ctx context.Context, dir string) error {
-	opts := seglog.RestoreFromOptions{KeepRemote: true, Timeout: s.remote.restoreTimeout, Progress: s.progress("restoring"), Logger: s.logger(slog.LevelInfo)}
-	if _, err := seglog.RestoreFrom(ctx, s.remote.store, dir, opts); !errors.Is(err, seglog.ErrNoPoint) {
+	point, err := backup.Find(ctx, s.remote.store, s.remote.restoreTimeout, time.Time{})
+	if errors.Is(err, seglog.ErrNoPoint) {
+		return nil // configure reports the missing file
+	} else if err != nil {
 		return s.explainRefusal(err, dir)
 	}
-	return nil // configure reports the missing file
+	return s.explainRefusal(point.FetchOtherFiles(ctx, vfs.OS, dir), dir)
 }

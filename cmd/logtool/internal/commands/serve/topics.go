@@ -29,6 +29,7 @@ type startTopic struct {
 
 // parseStartTopics combines --topic with the variable.
 func (s *serve) parseStartTopics() error {
+	s.topics = nil
 	for _, arg := range s.topicFlags {
 		if strings.Count(arg, ":") > 1 {
 			return app.UsageErrorf("--topic %q, want NAME[:PARTITIONS]", arg)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/cmd/logtool/internal/users"
 	"github.com/seglog/seglog/server/access"
@@ -52,7 +53,12 @@ func userCommand(a *app.App, cmd *cobra.Command, open func(string) (*access.Stor
 			return err
 		}
 		name := strings.TrimPrefix(args[1], "User:")
-		switch did, err := run(cmd.Context(), file, name); {
+		var did string
+		err = logdir.ChangeFile(cmd.Context(), a, args[0], func() (err error) {
+			did, err = run(cmd.Context(), file, name)
+			return err
+		})
+		switch {
 		case errors.Is(err, access.ErrInvalid):
 			return app.UsageErrorf("%v", err)
 		case err != nil:
