@@ -222,7 +222,7 @@ func TestModificationTimeIsTheLastChange_K063(t *testing.T) {
 		info, err := state.FS().Stat("f")
 		require.NoError(t, err)
 		require.EqualValues(t, 1_002_000, info.ModTime().UnixMilli())
-		require.Nil(t, info.Sys())
+		require.Positive(t, vfs.ChangeTime(info))
 	}
 }
 
