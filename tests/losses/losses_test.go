@@ -97,6 +97,9 @@ func (w *world) lose(names ...string) {
 	w.lost.lastBase = w.baseOf(s.last)
 	w.lost.lastLog = !slices.Contains(w.files(""), s.last)
 	w.lost.lastIndexes = len(w.files(stem(s.last)+"index")) == 0
+	if w.owner == aBrokersDir && slices.Contains(names, "deleted-files") { // the broker may have truncated the log
+		w.lost.lastIndexes = true
+	}
 }
 
 // stem returns what the names of a segment's files begin with.

@@ -42,10 +42,8 @@ func (d *Dir) Check(s Segments) (err error) {
 		f.Missing = append(f.Missing, d.Unexplained(m.Now(), manifest.Range{First: s.End, Next: s.Next})...)
 	}
 	end := m.End()
-	for _, point := range []int64{d.State.RecoveryPoint, d.GapsBelow} {
-		if point < UnknownOffset && s.hasOrphan(point, point+1) { // its entry is lost too
-			end = max(end, point)
-		}
+	if point := d.State.RecoveryPoint; point < UnknownOffset && s.hasOrphan(point, point+1) { // its entry is lost too
+		end = max(end, point)
 	}
 	if end > s.Bases[len(s.Bases)-1] && (clean == nil || clean.Segment != end || clean.Size > 0) {
 		f.LostSegment = end
