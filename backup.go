@@ -88,11 +88,11 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 // and the point has all partitions as they were at one moment. Offloaded segments are downloaded, as in
 // Backup. The store must not be that of DirOptions.Remote. BackupTo ignores opts.FS.
 func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptions) (res BackupResult, err error) {
+	if err := opts.check(store); err != nil {
+		return res, fmt.Errorf("back up: %w", err)
+	}
 	err = d.untilClose(ctx, func(ctx context.Context) error {
-		switch own := d.opts.Remote.Store; {
-		case opts.Window < 0:
-			return &OptionError{Field: "Window", Value: opts.Window.String(), Want: "0 or above"}
-		case own != nil && own.String() == store.String():
+		if own := d.opts.Remote.Store; own != nil && own.String() == store.String() {
 			return errors.New("the directory already ships to this store; a single backup needs another store")
 		}
 		if err := refuseStoreInside(d.opts.FS, d.path, store, "store"); err != nil {
@@ -186,6 +186,9 @@ type BackupOptions struct {
 // If a partition has lost records that the store has, the store keeps its copy of that partition. BackupTo then
 // backs up the others, and returns their result with an error that matches ErrCorrupt.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
+	if err := opts.check(store); err != nil {
+		return BackupResult{}, fmt.Errorf("back up: %w", err)
+	}
 	res, err := backupTo(ctx, dir, store, opts)
 	if err != nil {
 		return res, fmt.Errorf("back up %s to %s: %w", dir, store, err)
@@ -194,9 +197,6 @@ func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 }
 
 func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (res BackupResult, err error) {
-	if opts.Window < 0 {
-		return res, &OptionError{Field: "Window", Value: opts.Window.String(), Want: "0 or above"}
-	}
 	d, err := OpenDir(dir, DirOptions{ReadOnly: true, FS: opts.FS, Remote: RemoteOptions{Store: store}})
 	if err != nil {
 		return res, err
@@ -352,6 +352,9 @@ type RestorePoint struct {
 // restore has succeeded. If you repeat an interrupted call, the data already restored is kept.
 // ErrNoPoint means that the history has no restore point at or before opts.At.
 func RestoreFrom(ctx context.Context, store remote.Store, target string, opts RestoreFromOptions) (RestorePoint, error) {
+	if err := checkStore(store, opts.Timeout); err != nil {
+		return RestorePoint{}, fmt.Errorf("restore: %w", err)
+	}
 	point, err := restoreFrom(ctx, store, target, opts)
 	if err != nil {
 		return RestorePoint{}, fmt.Errorf("restore from %s: %w", store, err)
@@ -395,8 +398,11 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 //
 // A fenced writer can add nothing to the history. The result `restored` is nil unless TakeOver has
 // restored a point. If both dir and the store are empty, as with a mistyped store, TakeOver logs a warning
-// and the directory starts without records. It uses only the fields Timeout, Progress, FS and Logger of opts.
+// and the directory starts without records. The options DryRun, At and Topics are errors, and KeepRemote is implied.
 func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreFromOptions) (restored *RestorePoint, err error) {
+	if err := opts.checkTakeOver(store); err != nil {
+		return nil, fmt.Errorf("take over: %w", err)
+	}
 	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS, Logger: opts.Logger, KeepRemote: true}}
 	if restored, err = r.takeOver(ctx, store, dir); err != nil {
 		return nil, fmt.Errorf("take over %s: %w", store, err)
@@ -622,6 +628,9 @@ type BackupDamage = backup.DamageError
 // restore points. Damage is returned in the report, not as an error. A Dir may keep shipping to the
 // store during the call.
 func VerifyBackup(ctx context.Context, store remote.Store, opts VerifyBackupOptions) (BackupReport, error) {
+	if err := checkStore(store, opts.Timeout); err != nil {
+		return BackupReport{}, fmt.Errorf("verify: %w", err)
+	}
 	report, err := backup.Verify(ctx, store, opts.Timeout, opts.Progress)
 	if err != nil {
 		err = fmt.Errorf("verify %s: %w", store, err)
