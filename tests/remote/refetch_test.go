@@ -314,9 +314,28 @@ func TestAnyLostSegmentOfARandomHistoryIsFetched(t *testing.T) {
 						require.Equal(t, len(want[name].Records), len(got[name].Records), name)
 					}
 					require.Equal(t, want, got)
+					w.abortAfterRewinds()
 				}
 			})
 		})
+	}
+}
+
+// abortAfterRewinds does what a program without a coordinator must do if a log may have lost its end.
+func (w *world) abortAfterRewinds() {
+	for _, p := range w.Partitions() {
+		l := w.log(p.Topic, p.Partition)
+		stats, err := l.Stats()
+		require.NoError(w, err)
+		if !stats.Recovery.Rewound {
+			continue
+		}
+		open, err := l.Transactions()
+		require.NoError(w, err)
+		for _, txn := range open {
+			_, err := l.EndTransaction(seglog.Producer{ID: txn.ProducerID}, seglog.Abort, nil)
+			require.NoError(w, err)
+		}
 	}
 }
 
