@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
 const journalPending = "a crash has left this journal, and it may have records that the partitions lack"
@@ -155,6 +156,13 @@ func (c *check) absentPartitions() {
 	for name := range c.Offline {
 		if p, _ := layout.ParseDir(name); reasons[p] == "" {
 			reasons[p] = "it was not deleted, so a server keeps it offline"
+		}
+	}
+	list, _ := partitionlist.Read(c.fsys, c.Path) // contents has returned the error
+	for _, p := range c.Missing {
+		e := list.Get(fmt.Sprintf("%s-%d", p.Topic, p.Partition))
+		if reasons[p] == "" && !c.Broker && (e.Exists() || e.State == partitionlist.Lost) {
+			reasons[p] = "it was here before, and was not deleted"
 		}
 	}
 	for p, reason := range reasons {
