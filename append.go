@@ -417,6 +417,9 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 		l.settleLocked(w.LastOffset + 1)
 	}
 	l.writes.Wrote(active, w.LastOffset+1, len(w.Bytes))
+	if l.shipping.sync {
+		l.shipping.to.NoteAppend()
+	}
 	if stream := l.sync.journal; stream != nil {
 		stream.Add(journal.Write{Segment: active.Base(), Position: active.End() - int64(len(w.Bytes)), Bytes: w.Bytes, From: before, To: w.LastOffset + 1})
 	}

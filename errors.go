@@ -139,7 +139,8 @@ var (
 	ErrOption = fault.ErrOption
 )
 
-// UnconfirmedError reports a write that is not known to be durable. It matches ErrUnconfirmed and Err.
+// UnconfirmedError reports a write that is not known to be durable. It matches ErrUnconfirmed and Err,
+// and has the message and the Kafka code of Err.
 type UnconfirmedError struct {
 	// BaseOffset and LastOffset are the offsets of the written records, or NoOffset if they are not known yet.
 	// For a commit or an acknowledgement, they are offsets in the coordinator's log.
@@ -151,7 +152,7 @@ type UnconfirmedError struct {
 	Wait func(ctx context.Context) error
 }
 
-func (e *UnconfirmedError) Error() string { return fmt.Sprintf("%v; %v", e.Err, ErrUnconfirmed) }
+func (e *UnconfirmedError) Error() string { return e.Err.Error() }
 
 // Unwrap returns Err.
 func (e *UnconfirmedError) Unwrap() error { return e.Err }

@@ -58,6 +58,8 @@ func (k *link) claim(c backup.Config, live backup.Live, stopped func(error)) err
 		return err
 	}
 	c.Store, c.Window, c.Timeout, c.Progress, c.Logger = o.Store, o.Window, o.Timeout, o.Progress, k.logger
+	c.Urgent = o.Sync
+	c.MinInterval = o.MinInterval
 	c.WindowOmitted = o.windowOmitted
 	c.LostIndexes = k.cache.NoteBadIndexes
 	k.Shipper = backup.NewShipper(c, live, o.Interval)

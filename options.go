@@ -442,6 +442,9 @@ type RemoteOptions struct {
 	Sync bool
 	// Interval is the time between two shipments. Default: 1 second.
 	Interval time.Duration
+	// MinInterval is the shortest time between two shipments, even if callers wait. With Sync it limits the
+	// number of requests, and adds up to that much to each wait. Default: 0. Maximum: half of Timeout.
+	MinInterval time.Duration
 	// Window is how long a restore point is kept. The newest restore point never expires. Default: 24
 	// hours, or the last window that was given for the store, if that is longer.
 	Window time.Duration
@@ -491,6 +494,7 @@ func (o *RemoteOptions) resolve(readOnly bool) error {
 	}
 	return errors.Join(err,
 		inRange("Remote.Interval", o.Interval, time.Millisecond, math.MaxInt64/4),
+		inRange("Remote.MinInterval", o.MinInterval, 0, max(0, o.Timeout/2)),
 		inRange("Remote.Window", o.Window, time.Millisecond, math.MaxInt64),
 		inRange("Remote.Timeout", o.Timeout, time.Millisecond, math.MaxInt64),
 		inRange("Remote.CacheBytes", o.CacheBytes, 1<<20, math.MaxInt64/8),

@@ -97,7 +97,7 @@ func ExampleDisk_Fail() {
 	// Output:
 	// 0 <nil> false
 	// 1 <nil> false
-	// 2 append: log failed, open it again to write: sync orders-0/00000000000000000000.log: the disk is on fire; the write may still take effect true
+	// 2 append: log failed, open it again to write: sync orders-0/00000000000000000000.log: the disk is on fire true
 	// 0 append: log failed, open it again to write: sync orders-0/00000000000000000000.log: the disk is on fire true
 	// files left open: 0
 }

@@ -14,7 +14,8 @@ import (
 // goroutines, and must return soon after ctx is done.
 //
 // A Store makes one attempt per call. seglog retries a call after any error other than ErrExists,
-// ErrNotFound and ErrRefused, and cancels a transfer that makes no progress.
+// ErrNotFound and ErrRefused, and cancels a transfer that makes no progress. With RemoteOptions.Sync it
+// also repeats a slow call while that is still running, and cancels the slower of the two.
 type Store interface {
 	// Create stores `size` bytes from body under key. If the key exists, Create returns ErrExists. Of
 	// two concurrent calls for the same key, at most one succeeds.

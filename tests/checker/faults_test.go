@@ -55,6 +55,15 @@ var faults = []action{
 		})
 	}},
 	{"slow store", nil, func(w *world) { w.withStore(storeSlow, func() { w.progress(producer, teller) }) }},
+	{"slow and doubled requests", nil, func(w *world) {
+		w.withStore(storeUneven, func() {
+			for range 3 {
+				w.progress(producer, teller)
+			}
+			w.withoutAnswers(w.server.kill)
+		})
+		w.start()
+	}},
 	{"store loses answers", nil, func(w *world) { w.withStore(storeLosesAnswers, func() { time.Sleep(w.moment(1000)) }) }}, // the length of the fault
 	{"kill beside a slow store", nil, func(w *world) {
 		w.withStore(storeSlow, func() { w.withoutAnswers(w.server.kill) })

@@ -42,6 +42,12 @@ type machine struct {
 
 const dataDir = "data"
 
+func newUnevenStore() *simstore.Store {
+	s := simstore.New()
+	s.SlowBy = 80 * time.Millisecond // long enough for a hedged request
+	return s
+}
+
 func (m *machine) remote() seglog.RemoteOptions {
 	if m.alone {
 		return seglog.RemoteOptions{}
@@ -59,9 +65,12 @@ func (m *machine) open() {
 // openNode restores the directory first if the disk is empty.
 func (m *machine) openNode() {
 	m.client = m.store.Client()
-	m.client.SetFaults(func(simstore.Request) simstore.Fault {
+	m.client.SetFaults(func(r simstore.Request) simstore.Fault {
 		if m.storeAway.Load() {
 			return simstore.Fail
+		}
+		if r.Verb == "create" && r.N%17 == 16 {
+			return []simstore.Fault{simstore.Slow, simstore.SlowAnswer, simstore.Doubled}[r.N%3]
 		}
 		return simstore.None
 	})
@@ -232,7 +241,7 @@ func (m *machine) faults() []step {
 
 func newMachine(t *testing.T, seed uint64, alone bool) *machine {
 	m := &machine{t: t, random: rand.New(rand.NewPCG(seed, 5)), history: newHistory(), found: violations{},
-		disk: crashfs.New(crashfs.Options{}), store: simstore.New(), syncRemote: seed%2 == 0, alone: alone}
+		disk: crashfs.New(crashfs.Options{}), store: newUnevenStore(), syncRemote: seed%2 == 0, alone: alone}
 	m.application = newApplication(m.history)
 	m.open()
 	if !alone {

@@ -142,6 +142,7 @@ const (
 	storeWorks storeFault = iota
 	storeAway
 	storeSlow
+	storeUneven       // some PUTs are performed late, answered late, performed twice, or refused with 409
 	storeLosesAnswers // it performs every third request without an answer
 	storeBehindProxy  // a proxy answers with pages of its own
 	storeKeepsObjects // it refuses deletions
@@ -182,10 +183,41 @@ func (s *store) serve(w http.ResponseWriter, r *http.Request) {
 	case fault == storeLosesAnswers && n%3 == 0:
 		s.mock.ServeHTTP(httptest.NewRecorder(), r)
 		panic(http.ErrAbortHandler)
+	case fault == storeUneven && r.Method == http.MethodPut:
+		s.putUnevenly(w, r, n)
+		return
 	case fault == storeSlow:
 		time.Sleep(100 * time.Millisecond) // the injected delay
 	}
 	s.mock.ServeHTTP(w, r)
+}
+
+// putUnevenly performs a PUT even if the client has given it up.
+func (s *store) putUnevenly(w http.ResponseWriter, r *http.Request, n int64) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	put := func(w http.ResponseWriter) {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		s.mock.ServeHTTP(w, r)
+	}
+	delay := func() { time.Sleep(250 * time.Millisecond) } // the injected delay
+	switch n % 13 {
+	case 0, 3:
+		delay()
+		put(w)
+	case 4:
+		s3test.Fail(w, http.StatusConflict, "ConditionalRequestConflict")
+	case 7:
+		put(w) // the answer is sent when the handler returns
+		delay()
+	case 10:
+		put(httptest.NewRecorder())
+		put(w)
+	default:
+		put(w)
+	}
 }
 
 // request calls the S3 server directly, without faults.

@@ -116,6 +116,13 @@ var clusterFaults = []clusterFault{
 		c.setStore(storeWorks)
 		c.writer(writer)
 	}},
+	{"kill beside slow and doubled requests", 1, func(c *cluster, writer *member, _ []*member) {
+		c.setStore(storeUneven)
+		time.Sleep(c.w.moment(int(c.timeout.Milliseconds()))) // the length of the fault
+		c.end(writer, oneOf(c.w.random, "KILL", "TERM"))
+		c.writer(writer)
+		c.setStore(storeWorks)
+	}},
 	{"slow upload", 0, func(c *cluster, writer *member, _ []*member) {
 		var once sync.Once
 		var uploaded atomic.Bool

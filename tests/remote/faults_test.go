@@ -24,7 +24,11 @@ import (
 // with the same disk or with an empty one. At the end it checks every promised point, and that the
 // clean-up leaves only what the last one needs. It returns the number of the first process's requests.
 func runHistory(t *testing.T, seed uint64, steps int, tiered, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
-	w := newWorld(t, seed, nil)
+	return runHistoryOf(newWorld(t, seed, nil), steps, tiered, losesDisk, faults)
+}
+
+func runHistoryOf(w *world, steps int, tiered, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
+	t := w.T
 	w.store.Page, w.tiered = 3, tiered
 	first := w.client
 	first.SetFaults(faults)
@@ -151,6 +155,29 @@ func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
 func TestEveryPromisedPointOfTieredTopicsSurvivesRandomFaults(t *testing.T) {
 	effort.Slow(t)
 	failRandomly(t, true, effort.Size(1, 40))
+}
+
+// With Remote.Sync, slow writes are hedged, so two copies of an entry are in flight when a fault comes.
+func TestEveryPromisedPointSurvivesSlowAndDoubledRequests(t *testing.T) {
+	kinds := []simstore.Fault{simstore.Slow, simstore.SlowAnswer, simstore.Doubled, simstore.Fail, simstore.FailAfter}
+	for seed := range level.Seeds(effort.Size(2, 100)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, seed, syncsRemotely)
+				w.store.SlowBy = 120 * time.Millisecond
+				runHistoryOf(w, 12, false, seed%2 == 0, func(r simstore.Request) simstore.Fault {
+					switch n := rand.New(rand.NewPCG(seed, uint64(r.N))).IntN(100); {
+					case r.N < 20 || r.Verb != "create":
+					case n < 60:
+						return kinds[n%len(kinds)]
+					case n < 62:
+						return simstore.KillAfter
+					}
+					return simstore.None
+				})
+			})
+		})
+	}
 }
 
 func failRandomly(t *testing.T, tiered bool, seeds int) {

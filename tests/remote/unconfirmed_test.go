@@ -232,7 +232,7 @@ func TestOnlyUnconfirmedWritesAppearAfterAStoreFault(t *testing.T) {
 		if way == "transaction" {
 			requests = 4
 		}
-		for fault := simstore.Fail; fault <= simstore.KillAfter; fault++ {
+		for fault := simstore.Fail; fault <= simstore.Doubled; fault++ {
 			for from := range requests {
 				t.Run(fmt.Sprintf("%s/fault %d from request %d", way, fault, from), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {

@@ -37,6 +37,7 @@ type client struct {
 
 	requests, failures atomic.Int64
 	link               link
+	hedger             *hedger // for the writes that somebody waits for; may be nil
 
 	inventory inventory
 	// oldestSnapshot is the number of the first snapshot in the last listing; see listHistory.
@@ -127,24 +128,54 @@ func (b *uploadBody) MD5() ([]byte, error) {
 	return nil, waiting.Err(b.ctx)
 }
 
-// send is one attempt to create an object.
-func (c *client) send(ctx context.Context, alive func(), key string, open content, size int64) error {
-	r, release := open(true)
-	defer release()
-	b := &uploadBody{body{from: r, alive: alive}, open, ctx}
-	err := c.store.Create(ctx, key, b, size)
-	c.inventory.noteUpload(key, size)
-	if local := b.end(); local != nil {
-		return localError{local}
+// send is one attempt to create an object. The function `next` returns the key and the content for each copy of the
+// request; see hedger.race. No content is read after send has returned.
+func (c *client) send(ctx context.Context, alive func(), h *hedger, size int64, next func() (string, content)) (winner int, err error) {
+	var ends []func() error
+	winner, err = h.race(ctx, size, func(ctx context.Context, n int, moved func()) func() error {
+		if n > 0 {
+			c.requests.Add(1)
+		}
+		key, open := next()
+		r, release := open(true)
+		b := &uploadBody{body{from: r}, open, ctx}
+		b.alive = func() {
+			alive()
+			moved()
+		}
+		ends = append(ends, func() error {
+			defer release()
+			c.inventory.noteUpload(key, size)
+			return b.end()
+		})
+		return func() error { return c.store.Create(ctx, key, b, size) }
+	})
+	for n, end := range ends {
+		if local := end(); local != nil && n == winner {
+			err = localError{local}
+		}
 	}
-	return err
+	return winner, err
+}
+
+// newHedger returns nil for a local directory, where a second copy of a request would wait for the same disk.
+func newHedger(store remote.Store) *hedger {
+	if _, local := store.(*remote.Directory); local {
+		return nil
+	}
+	return new(hedger)
 }
 
 func (c *client) createBytes(ctx context.Context, key string, data []byte) error {
+	return c.createHedged(ctx, nil, key, data)
+}
+
+func (c *client) createHedged(ctx context.Context, h *hedger, key string, data []byte) error {
 	size := int64(len(data))
 	open := func(bool) (io.Reader, func()) { return bytes.NewReader(data), func() {} }
 	return c.do(ctx, request{verb: "write", key: key, size: size}, func(ctx context.Context, alive func()) error {
-		return c.send(ctx, alive, key, open, size)
+		_, err := c.send(ctx, alive, h, size, func() (string, content) { return key, open })
+		return err
 	})
 }
 

@@ -28,7 +28,8 @@ func TestACanceledUploadStopsComputingItsDigest(t *testing.T) {
 	open := func(bool) (io.Reader, func()) { return data, func() {} }
 
 	onFirstRead := cancel
-	err := newClient(digestingStore{}, 0).send(ctx, onFirstRead, "segment", open, size)
+	next := func() (string, content) { return "segment", open }
+	_, err := newClient(digestingStore{}, 0).send(ctx, onFirstRead, nil, size, next)
 	require.ErrorIs(t, err, context.Canceled)
 	require.NotErrorAs(t, err, new(localError), "an attempt that is canceled as stalled must be retried")
 	require.Greater(t, data.Len(), size-1<<20)

@@ -53,10 +53,11 @@ type Heartbeat struct {
 	// Claimed says that the store has the writer's claim.
 	Claimed atomic.Bool
 
-	writer  atomic.Pointer[Writer]
-	head    atomic.Int64 // the writer's newest entry
-	stop    func()       // nil unless heartbeats are sent
-	running sync.WaitGroup
+	writer        atomic.Pointer[Writer]
+	head          atomic.Int64 // the writer's newest entry
+	stop          func()       // nil unless heartbeats are sent
+	running       sync.WaitGroup
+	reads, writes *hedger
 
 	mu struct {
 		sync.Mutex
@@ -98,6 +99,8 @@ func (h *Heartbeat) Stop() {
 	if h != nil && h.stop != nil {
 		h.stop()
 		h.running.Wait()
+		h.reads.wait()
+		h.writes.wait()
 		h.stop = nil
 	}
 }
@@ -138,12 +141,14 @@ func (h *Heartbeat) start(s *State, began time.Time) {
 	h.Claimed.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	h.stop = cancel
+	h.reads = newHedger(h.writer.Load().Store)
+	h.writes = newHedger(h.writer.Load().Store)
 	claim := s.Seq
 	h.running.Go(func() { h.keepBeating(ctx, claim) })
 	h.running.Go(func() { h.keepChecking(ctx) })
 }
 
-// keepBeating gives each heartbeat one attempt, and does not wait for it. So the first heartbeat after an outage
+// keepBeating gives each heartbeat one hedged attempt, and does not wait for it. So the first heartbeat after an outage
 // is not delayed by a back-off or by a request that hangs.
 func (h *Heartbeat) keepBeating(ctx context.Context, claim int64) {
 	w := h.writer.Load()
@@ -168,7 +173,14 @@ func (h *Heartbeat) keepBeating(ctx context.Context, claim int64) {
 // send writes a heartbeat, unless another writer has the next entry. The clean-up keeps such an entry; see State.Fences.
 func (h *Heartbeat) send(ctx context.Context, c *client, claim, n int64) error {
 	w, head := h.writer.Load(), h.head.Load()
-	next, err := c.readEntry(ctx, head+1)
+	var found [maxCopies]*entry
+	winner, err := h.reads.race(ctx, 0, func(ctx context.Context, i int, _ func()) func() error {
+		return func() (err error) {
+			found[i], err = c.readEntry(ctx, head+1)
+			return err
+		}
+	})
+	next := found[winner]
 	if err == nil && next.Writer != w.id {
 		err = w.fenceBy(next)
 		w.replaced(err)
@@ -180,9 +192,9 @@ func (h *Heartbeat) send(ctx context.Context, c *client, claim, n int64) error {
 	b.Seq = head
 	data, err := encodeHeader(b)
 	if err == nil {
-		err = c.createBytes(ctx, heartbeatKey(claim, n), data)
+		err = c.createHedged(ctx, h.writes, heartbeatKey(claim, n), data)
 	}
-	if isExists(err) { // the store's client has repeated the request
+	if isExists(err) { // another copy of the request has succeeded
 		return nil
 	}
 	return err

@@ -89,6 +89,9 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	if err := s.gate(); err != nil {
 		return err
 	}
+	if err := s.uploadStripes(ctx); err != nil {
+		return err
+	}
 	if err := s.uploadLarge(ctx); err != nil {
 		return err
 	}

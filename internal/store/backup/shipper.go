@@ -5,16 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 )
 
 const (
-	// maxGatherDelay limits the pause after a shipment. The pause lets the appends of several producers share
-	// the next shipment; see keepShipping.
-	maxGatherDelay = 2 * time.Millisecond
 	// minPreload is the size of the smallest compacted segment that Preload uploads. A smaller segment is
 	// shipped in the payload of the next point's entry.
 	minPreload = 1 << 20
@@ -33,7 +29,7 @@ type Shipper struct {
 	Stopped func(error)
 
 	requested, tidyDue chan struct{}
-	callers            atomic.Int64    // counts the calls of Request since the end of the last shipment
+	gatherer           gatherer
 	ctx                context.Context // ends with Stop
 	stop               context.CancelCauseFunc
 	running            sync.WaitGroup
@@ -72,6 +68,10 @@ type Status struct {
 func NewShipper(c Config, live Live, interval time.Duration) *Shipper {
 	s := &Shipper{Writer: NewWriter(c), live: live, interval: interval, requested: make(chan struct{}, 1), tidyDue: make(chan struct{}, 1)}
 	s.mu.Current, s.mu.next = time.Now(), &round{done: make(chan struct{})}
+	s.gatherer.appended = make(chan struct{}, 1)
+	if c.Urgent {
+		s.hedger = newHedger(c.Store)
+	}
 	s.failed = s.noteFailure
 	s.ctx, s.stop = waiting.WithStop(context.Background())
 	s.replaced = s.stop
@@ -92,9 +92,11 @@ func (s *Shipper) Start() {
 
 // Request makes the next shipment begin as soon as possible.
 func (s *Shipper) Request() {
-	s.callers.Add(1)
 	waiting.Nudge(s.requested)
 }
+
+// NoteAppend counts a batch that a producer may wait for.
+func (s *Shipper) NoteAppend() { s.gatherer.noteAppend() }
 
 // Wait returns once the store has everything that the directory held when Wait was called.
 func (s *Shipper) Wait(ctx context.Context) error {
@@ -137,14 +139,20 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 		case <-ticker.C:
 		case <-s.requested:
 		}
+		s.gatherer.wait(ctx)
+		select {
+		case <-s.requested: // this round serves the requests so far
+		default:
+		}
+		if s.Urgent { // a tick between two requests would cost a PUT, and delay the second request
+			ticker.Reset(s.interval)
+		}
 		began := time.Now()
-		s.shipRound(ctx)
+		point := s.Status().Point
+		s.gatherer.measure(func() { s.shipRound(ctx) })
 		waiting.Nudge(s.tidyDue)
-		// If several producers were waiting, pause briefly, so that their next appends share one shipment.
-		// Without the pause, the first append would start a shipment alone, and the other producers would
-		// have to wait for two shipments.
-		if s.callers.Swap(0) > 2 || len(s.requested) > 0 {
-			_ = waiting.Sleep(ctx, min(time.Since(began)/10, maxGatherDelay))
+		if left := s.MinInterval - time.Since(began); left > 0 && !s.Status().Point.Equal(point) {
+			_ = waiting.Sleep(ctx, left)
 		}
 	}
 	err := s.Fenced()
@@ -189,6 +197,7 @@ func (s *Shipper) ship(ctx context.Context, closes bool) error {
 	began := time.Now()
 	var point Status
 	err := s.Ship(ctx, observed{s.live, func() {
+		s.gatherer.noteRelease()
 		point = Status{Point: s.state.Time, Entries: s.state.Seq, Gaps: s.state.Gaps}
 	}}, closes)
 	if errors.Is(err, ErrTakenOver) || errors.Is(err, errForeign) { // the claim was refused
@@ -295,6 +304,7 @@ func (s *Shipper) ShipNow(ctx context.Context) error { return s.ship(ctx, false)
 
 // Finish ships the last point, after Stop. It tries only briefly if shipping has been failing.
 func (s *Shipper) Finish() error {
+	defer s.hedger.wait()
 	defer s.Heartbeat.Stop()
 	ctx := context.Background()
 	if s.Status().Err != nil {

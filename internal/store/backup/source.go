@@ -157,6 +157,14 @@ func (r *reader) release() {
 	}
 }
 
+// share returns a reader for one of several concurrent uploads. It uses r's file if that is open, so r must then stay
+// open until the upload ends. Otherwise it opens the file itself.
+func (r *reader) share() reader {
+	shared := *r
+	shared.pinned = r.file != nil
+	return shared
+}
+
 func (r *reader) close() {
 	r.pinned = false
 	r.release()
@@ -234,6 +242,7 @@ type pieceReader struct {
 	inWant     int64  // bytes read from that extent
 	sumOfWant  uint32 // CRC-32C of those bytes
 	pieceIndex int
+	file       reader // of the current piece; see reader.share
 }
 
 func (r *pieceReader) Read(p []byte) (n int, err error) {
@@ -260,6 +269,8 @@ func (r *pieceReader) readPart(p []byte) (int, error) {
 	pc := r.pieces[r.pieceIndex]
 	if r.inPiece == 0 {
 		r.extents = append(r.extents, nil)
+		r.file.release()
+		r.file = pc.from.share()
 	}
 	made := &r.extents[r.pieceIndex]
 	if r.inPiece%maxExtent == 0 {
@@ -270,7 +281,7 @@ func (r *pieceReader) readPart(p []byte) (int, error) {
 		n = min(n, pc.want[r.wanted].Size-r.inWant)
 	}
 	p = p[:n]
-	if err := pc.from.readAt(p, pc.position+r.inPiece); err != nil {
+	if err := r.file.readAt(p, pc.position+r.inPiece); err != nil {
 		return 0, err
 	}
 	last := &(*made)[len(*made)-1]
@@ -288,7 +299,7 @@ func (r *pieceReader) readPart(p []byte) (int, error) {
 	if r.inPiece < pc.size {
 		return len(p), nil
 	}
-	pc.from.release()
+	r.file.release()
 	r.pieceIndex, r.inPiece, r.wanted = r.pieceIndex+1, 0, 0
 	if pc.want != nil {
 		return len(p), nil
@@ -297,8 +308,4 @@ func (r *pieceReader) readPart(p []byte) (int, error) {
 }
 
 // close releases the file of an unfinished piece.
-func (r *pieceReader) close() {
-	if r.pieceIndex < len(r.pieces) {
-		r.pieces[r.pieceIndex].from.release()
-	}
-}
+func (r *pieceReader) close() { r.file.release() }

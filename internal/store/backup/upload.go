@@ -19,6 +19,10 @@ import (
 const (
 	// packBytes is the size limit of a pack. A single larger piece gets a pack of its own.
 	packBytes = 64 << 20
+	// An urgent shipment of more than two stripes is split into up to maxStripes packs, which go up in parallel. Below
+	// that size, the entry's own request would cost more time than the split saves.
+	minStripe  = 4 << 20
+	maxStripes = 16
 	// stagingInterval is how often a long shipment writes an entry that lists the files uploaded so far. If
 	// the process is killed, the next shipment can skip those files.
 	stagingInterval = 3 * time.Second
@@ -65,6 +69,7 @@ type upload struct {
 	newKey  func() string
 	pieces  []piece
 	extents [][]Extent // the result, for each piece
+	hedger  *hedger    // may be nil
 }
 
 // A naming builds the keys of the objects of one upload. The field `from` is the number that the next entry had
@@ -96,21 +101,51 @@ func (n naming) packs(pieces []piece) (uploads []*upload) {
 	return uploads
 }
 
+// stripes cuts pieces into uploads of equal size, in order.
+func (n naming) stripes(pieces []piece, h *hedger) (uploads []*upload) {
+	total := totalSize(pieces)
+	count := min(max(total/minStripe, 1), maxStripes)
+	var room int64
+	for _, p := range pieces {
+		for p.size > 0 {
+			if room == 0 {
+				uploads = append(uploads, &upload{newKey: n.pack, hedger: h})
+				room = (total + count - 1) / count
+			}
+			part := piece{from: p.from, position: p.position, size: min(p.size, room)}
+			last := uploads[len(uploads)-1]
+			last.pieces = append(last.pieces, part)
+			p.position += part.size
+			p.size -= part.size
+			room -= part.size
+		}
+	}
+	return uploads
+}
+
 // put stores an upload. Each attempt computes the checksums again, and uses a new key. If the key were
 // reused, the object could hold the bytes of an earlier attempt, which may not match the new checksums. The
 // clean-up removes any objects of failed attempts.
 func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
-	key, size := u.newKey(), totalSize(u.pieces)
-	return w.do(ctx, request{verb: "write", key: path.Dir(key), size: size}, func(ctx context.Context, alive func()) error {
-		r := &pieceReader{pieces: u.pieces, moved: moved}
-		key = u.newKey()
-		err := w.send(ctx, alive, key, func(sending bool) (io.Reader, func()) {
-			if sending {
-				return r, r.close
+	size := totalSize(u.pieces)
+	write := request{verb: "write", key: path.Dir(u.newKey()), size: size}
+	return w.do(ctx, write, func(ctx context.Context, alive func()) error {
+		var keys []string
+		var readers []*pieceReader
+		winner, err := w.send(ctx, alive, u.hedger, size, func() (string, content) {
+			key := u.newKey()
+			r := &pieceReader{pieces: u.pieces, moved: moved}
+			keys = append(keys, key)
+			readers = append(readers, r)
+			return key, func(sending bool) (io.Reader, func()) {
+				if sending {
+					return r, r.close
+				}
+				first := &pieceReader{pieces: u.pieces}
+				return first, first.close
 			}
-			first := &pieceReader{pieces: u.pieces}
-			return first, first.close
-		}, size)
+		})
+		key, r := keys[winner], readers[winner]
 		// The key is new, so the object can exist only because the store's client has repeated the request.
 		// Replace ErrExists with an error that w.do retries, so that the next attempt uses another key.
 		if isExists(err) {
@@ -154,6 +189,40 @@ func (p *progress) left() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.total - p.done
+}
+
+// uploadStripes uploads the bytes of a large, urgent shipment in parallel, because a bucket limits the rate of each
+// request. It leaves a first shipment and a long backlog to uploadLarge, which can resume after a kill.
+func (s *shipment) uploadStripes(ctx context.Context) error {
+	if s.hedger == nil || s.local == nil {
+		return nil
+	}
+	var pieces []piece
+	for it := range s.all {
+		pieces = append(pieces, piece{from: &it.reader, position: it.stored.Size, size: it.remaining()})
+	}
+	if size := totalSize(pieces); size <= 2*minStripe || size > maxStripes*packBytes {
+		return nil
+	}
+	uploads := s.naming().stripes(pieces, s.hedger)
+	err := waiting.InParallel(ctx, maxStripes, len(uploads), func(ctx context.Context, i int) error {
+		return s.put(ctx, uploads[i], nil)
+	})
+	added := map[*reader][]Extent{}
+	for _, u := range uploads {
+		for i, extents := range u.extents {
+			from := u.pieces[i].from
+			added[from] = append(added[from], extents...)
+		}
+	}
+	for it := range s.all { // also after an error, so that the next shipment has less to upload
+		if extents := added[&it.reader]; len(extents) > 0 && sizeOf(extents) == it.remaining() {
+			it.stored.Extents = slices.Concat(it.stored.Extents, extents)
+			it.stored.Size = it.Size
+			s.stage(it)
+		}
+	}
+	return err
 }
 
 // planLarge chooses the files that are uploaded as packs or segment objects instead of in the entry.

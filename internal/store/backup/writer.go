@@ -26,6 +26,10 @@ type Config struct {
 	Mode      Mode
 	// Sync is true if the directory acknowledges a write only after the store has it.
 	Sync bool
+	// Urgent is true if appends wait for shipments. Slow writes are then hedged, and large ones split.
+	Urgent bool
+	// MinInterval is the shortest time between the starts of two shipments of a Shipper.
+	MinInterval time.Duration
 	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
 	// WindowOmitted says that Window holds a default, because the user did not set it. In that case, a longer
@@ -203,15 +207,18 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 	}
 	write := request{verb: "write", key: key, size: int64(len(header)) + size}
 	err = w.do(ctx, write, func(ctx context.Context, alive func()) error {
-		w.attempts++
-		return w.send(ctx, alive, key, open, write.size)
+		_, err := w.send(ctx, alive, w.hedger, write.size, func() (string, content) {
+			w.attempts++
+			return key, open
+		})
+		return err
 	})
 	if errors.Is(err, remote.ErrExists) {
 		var other *entry
 		if other, err = w.readEntry(ctx, e.Seq); err == nil && other.ID != e.ID {
 			return other, nil
 		}
-		// If the ids match, an earlier attempt to write e has succeeded, but its response was lost.
+		// If the ids match, an earlier attempt to write e has succeeded, but its response was lost or is late.
 	}
 	if err != nil {
 		return nil, err
@@ -276,8 +283,8 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 //  3. The other writer's clean-up removes the entry.
 //  4. A later attempt creates the entry again, but no reader will apply it.
 func (w *Writer) checkNotCleanedUp(ctx context.Context, seq int64) error {
-	h, err := w.listHistory(ctx)
-	if err == nil && h.newest().seq >= seq {
+	h, err := w.listHistoryFrom(ctx, seq)
+	if err == nil && len(h.snapshots) > 0 && h.newest().seq >= seq {
 		return w.fence(fmt.Errorf("%w: it has written %s", ErrTakenOver, h.newest().key))
 	}
 	return err

@@ -3,6 +3,7 @@ package simstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -41,6 +43,12 @@ const (
 	Kill
 	// KillAfter is like Kill, but the request takes full effect before it fails.
 	KillAfter
+	// Slow delays the request by Store.SlowBy. A Create takes effect then even if it was canceled.
+	Slow
+	// SlowAnswer performs a Create at once, and delays its answer. For other requests it acts like Slow.
+	SlowAnswer
+	// Doubled performs a Create, and again after Store.SlowBy. It does not affect other requests.
+	Doubled
 )
 
 // Request describes a call of a Client.
@@ -59,12 +67,42 @@ type Store struct {
 	Page int
 	// Latency is added to every request.
 	Latency time.Duration
+	// SlowBy is the delay of the faults Slow, SlowAnswer and Doubled. Default: 1 second.
+	SlowBy time.Duration
 	// Unconditional makes Create overwrite existing objects, as some servers do.
 	Unconditional bool
 
 	mu      sync.Mutex
 	objects map[string][]byte
 	late    []func()
+	delayed []delayedCreate // in the order of their times
+}
+
+// delayedCreate takes effect before the first request at or after its time.
+type delayedCreate struct {
+	at   time.Time
+	key  string
+	data []byte
+}
+
+func (s *Store) slowBy() time.Duration { return cmp.Or(s.SlowBy, time.Second) }
+
+func (s *Store) createLater(key string, data []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.delayed = append(s.delayed, delayedCreate{time.Now().Add(s.slowBy()), key, data})
+}
+
+func (s *Store) createDue() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.delayed) > 0 && !s.delayed[0].at.After(time.Now()) {
+		d := s.delayed[0]
+		if _, exists := s.objects[d.key]; !exists {
+			s.objects[d.key] = d.data
+		}
+		s.delayed = s.delayed[1:]
+	}
 }
 
 // New returns an empty store.
@@ -156,6 +194,13 @@ func (c *Client) begin(ctx context.Context, verb, key string) (Fault, error) {
 	case Kill, KillAfter:
 		c.Kill()
 	}
+	if fault >= Slow && verb != "create" {
+		if fault != Doubled {
+			_ = waiting.Sleep(ctx, c.store.slowBy())
+		}
+		fault = None
+	}
+	c.store.createDue()
 	if c.store.Latency > 0 {
 		time.Sleep(c.store.Latency) // the simulated network
 	}
@@ -165,7 +210,7 @@ func (c *Client) begin(ctx context.Context, verb, key string) (Fault, error) {
 // end returns the error that the caller sees for a request that was performed with the result err.
 func end(fault Fault, err error) error {
 	switch fault {
-	case None:
+	case None, Slow, SlowAnswer, Doubled:
 		return err
 	case Kill, KillAfter:
 		return errKilled
@@ -184,6 +229,22 @@ func (c *Client) Create(ctx context.Context, key string, body io.Reader, size in
 		return err
 	}
 	s := c.store
+	if fault == Slow && waiting.Sleep(ctx, s.slowBy()) != nil {
+		s.createLater(key, data)
+		return ctx.Err()
+	}
+	err = s.create(key, data, fault)
+	if fault == Doubled {
+		s.createLater(key, data)
+	}
+	if fault == SlowAnswer && waiting.Sleep(ctx, s.slowBy()) != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+func (s *Store) create(key string, data []byte, fault Fault) error {
+	var err error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, create := range s.late {
@@ -202,7 +263,7 @@ func (c *Client) Create(ctx context.Context, key string, body io.Reader, size in
 		s.late = append(s.late, create)
 		return ErrInjected
 	case Kill:
-		s.objects[key+".partial.tmp"] = data[:size/2]
+		s.objects[key+".partial.tmp"] = data[:len(data)/2]
 	case OwnConflict:
 		create()
 		return remote.ErrExists

@@ -187,6 +187,7 @@ func TestServeRefusesWrongRemoteFlags(t *testing.T) {
 		"--remote-window needs --remote":   {data, "--remote-window", "1h"},
 		"--remote-interval needs --remote": {data, "--remote-interval", "1s"},
 		"--remote-timeout needs --remote":  {data, "--remote-timeout", "1s"},
+		"--remote-min-interval is 6s":      {data, "--remote", url, "--remote-min-interval", "6s"},
 		"--remote-timeout is 48h":          {data, "--remote", url, "--remote-timeout", "2d"},
 		"--remote is empty":                {data, "--remote", ""},
 		"want 1ms to 24h":                  {data, "--remote", url, "--remote-interval", "2d"},

@@ -35,6 +35,7 @@ type remoteFlags struct {
 	restore          bool
 	interval, window time.Duration
 	timeout          time.Duration
+	minInterval      time.Duration
 
 	store remote.Store // nil without --remote
 	// restoreTimeout is 0 unless the flag was given. No client waits during a restore, so its default is longer.
@@ -47,6 +48,8 @@ func (r *remoteFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&r.url, "remote", "", "back up continuously to `URL`: file:///path or s3://bucket/prefix")
 	flags.BoolVar(&r.restore, "restore", false, "restore an empty DIR from --remote, and take the store over")
 	flags.Var((*app.AgeFlag)(&r.interval), "remote-interval", "time between two uploads")
+	flags.Var((*app.AgeFlag)(&r.minInterval), "remote-min-interval",
+		"shortest time between two uploads; with --sync remote, saves requests and adds latency")
 	flags.Var((*app.AgeFlag)(&r.window), "remote-window", "how long a point in time stays restorable")
 	flags.Var((*app.AgeFlag)(&r.timeout), "remote-timeout", "how long a request to the store may stall before it is repeated")
 }
@@ -55,7 +58,7 @@ func (r *remoteFlags) add(cmd *cobra.Command) {
 func (s *serve) openStore(cmd *cobra.Command) (err error) {
 	r, flags := &s.remote, cmd.Flags()
 	if !flags.Changed("remote") {
-		for _, name := range []string{"restore", "remote-interval", "remote-window", "remote-timeout"} {
+		for _, name := range []string{"restore", "remote-interval", "remote-min-interval", "remote-window", "remote-timeout"} {
 			if flags.Changed(name) && cmd.Flag(name).Value.String() != "false" {
 				return app.UsageErrorf("--%s needs --remote URL", name)
 			}
@@ -78,6 +81,8 @@ func (s *serve) openStore(cmd *cobra.Command) (err error) {
 		return app.UsageErrorf("--remote-interval is %v, want 1ms to 24h", r.interval)
 	case r.timeout < time.Millisecond || r.timeout > 24*time.Hour:
 		return app.UsageErrorf("--remote-timeout is %v, want 1ms to 24h", r.timeout)
+	case r.minInterval < 0 || r.minInterval > r.timeout/2:
+		return app.UsageErrorf("--remote-min-interval is %v, want 0 to %v, half of --remote-timeout", r.minInterval, r.timeout/2)
 	}
 	r.store, err = app.OpenStore(cmd.Context(), r.url)
 	return err
@@ -98,7 +103,8 @@ func (s *serve) configureRemote(config *server.Config) error {
 	}
 	config.Dir.Remote = seglog.RemoteOptions{
 		Store: s.remote.store, Sync: s.sync.Value == "remote", Interval: s.remote.interval, Window: s.remote.window,
-		Timeout: s.remote.timeout, CacheBytes: config.Dir.Remote.CacheBytes, Progress: s.progress("uploading to the remote store"),
+		MinInterval: s.remote.minInterval,
+		Timeout:     s.remote.timeout, CacheBytes: config.Dir.Remote.CacheBytes, Progress: s.progress("uploading to the remote store"),
 	}
 	return nil
 }
