@@ -14,9 +14,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os/exec"
-	"regexp"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -165,16 +163,28 @@ func BenchmarkJava(b *testing.B) {
 		b.Run(fmt.Sprint("batch.size=", batch), func(b *testing.B) {
 			address, _ := serve(b, 1, 0)
 			records := int(duration.Seconds()) * batch / 12
+			// A consumer sees a record once the store has it. The first quarter is the JVM's warm-up.
+			consumer := connect(b, address, kgo.ConsumeTopics("t"))
+			rate := make(chan float64, 1)
+			go func() {
+				var seen, warmUp int
+				var began time.Time
+				for seen < records && b.Context().Err() == nil {
+					seen += consumer.PollFetches(b.Context()).NumRecords()
+					if warmUp < records/4 {
+						warmUp = seen
+						began = time.Now()
+					}
+				}
+				rate <- float64(seen-warmUp) * 1024 / 1e6 / time.Since(began).Seconds()
+			}()
 			out, err := exec.CommandContext(b.Context(), "java", "-cp", *classpath,
 				"org.apache.kafka.tools.ProducerPerformance", "--topic", "t", "--throughput", "-1",
 				"--record-size", "1024", "--num-records", fmt.Sprint(records),
 				"--producer-props", "bootstrap.servers="+address, fmt.Sprint("batch.size=", batch)).CombinedOutput()
 			require.NoError(b, err, "%s", out)
-			total := regexp.MustCompile(fmt.Sprint(records, ` records sent, ([\d.]+) records/sec`)).FindSubmatch(out)
-			require.NotNil(b, total, "%s", out)
-			rate, err := strconv.ParseFloat(string(total[1]), 64)
-			require.NoError(b, err)
-			b.ReportMetric(rate*1024/1e6, "MB/s")
+			require.Contains(b, string(out), fmt.Sprint(records, " records sent"))
+			b.ReportMetric(<-rate, "MB/s")
 		})
 	}
 }
