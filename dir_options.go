@@ -381,8 +381,7 @@ func brokerNames(err error, names map[string]string) []error {
 // readRemembered returns the stored settings. It ignores a damaged file, which adoptSettings reports.
 func (d *Dir) readRemembered() topicfile.Content {
 	content, _ := topicfile.Read(d.opts.FS, d.path, nil)
-	content.Remembered.Used = topicfile.Used{} // only tools apply these
-	if content.Remembered.IsZero() {
+	if !content.Remembered.HasExplicit() {
 		content.Remembered = topicfile.RememberedByServer(d.opts.FS, d.path)
 		maps.DeleteFunc(content.Remembered.Defaults, func(key, value string) bool {
 			s := properties.OfTopics().Get(key)

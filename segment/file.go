@@ -19,6 +19,8 @@ import (
 
 // File is an open segment: a .log file and its indexes. It is safe for concurrent use. It takes no file
 // lock, so open a segment for writing only once at a time. After Close, its methods return fs.ErrClosed.
+//
+// The zero File is not usable: get one from CreateFile, ResumeFile or OpenFile.
 type File struct {
 	seg   *Segment
 	bound Bound

@@ -150,7 +150,7 @@ func showStatus(w workspace, names []string) error {
 		return err
 	}
 	if r.Number == 0 {
-		fmt.Println("no round has started")
+		fmt.Println("no round has started; .ci/long --for 100m starts one")
 		r.Jobs, err = listJobs(".")
 		if err != nil {
 			return err
@@ -163,7 +163,7 @@ func showStatus(w workspace, names []string) error {
 		return err
 	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "JOB\tRESULT\tTIME\tLAST PASS")
+	fmt.Fprintln(table, "JOB\tRESULT\tESTIMATE\tLAST PASS")
 	for _, j := range jobs {
 		last := "never"
 		if pass := r.Results[j.Name].Pass; pass.Round > 0 {

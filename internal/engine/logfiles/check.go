@@ -52,6 +52,9 @@ func (d *Dir) Check(s Segments) (err error) {
 	if replaced {
 		f.Replaced = append(f.Replaced, clean.Segment)
 	}
+	if pinned, ok := d.FS.(*Pinned); ok { // the manifest may be newer than the pinned files
+		f.Replaced = slices.DeleteFunc(f.Replaced, pinned.Left)
+	}
 	return err
 }
 

@@ -23,9 +23,10 @@ type Remembered struct {
 }
 
 // IsZero reports whether nothing is remembered.
-func (r Remembered) IsZero() bool {
-	return len(r.Defaults)+len(r.Topics)+len(r.Limits) == 0 && r.Used.IsZero()
-}
+func (r Remembered) IsZero() bool { return !r.HasExplicit() && r.Used.IsZero() }
+
+// HasExplicit reports whether a start has given a value that later starts must keep.
+func (r Remembered) HasExplicit() bool { return len(r.Defaults)+len(r.Topics)+len(r.Limits) > 0 }
 
 // Equal reports whether both have the same content.
 func (r Remembered) Equal(other Remembered) bool {

@@ -81,7 +81,7 @@ func TestHandOverWritesTheRetentionThatHeld(t *testing.T) {
 			data := servedDirectory(t, c.own, c.serve...)
 			dir := testkit.OpenDir(t, data, noSettings)
 			require.NoError(t, errors.Join(dir.StoreBrokerSettings(seglog.BrokerSettings{Node: c.stored}), dir.Close()))
-			require.Zero(t, runWithInput(t, "line\n", "append", filepath.Join(data, "other-0"), "--create").status)
+			require.Zero(t, runWithInput(t, "k:v\n", "append", filepath.Join(data, "other-0"), "--create", "--key-delim", ":").status)
 			for range 2 {
 				h := handOver(t, data, c.given...)
 				for topic, want := range map[string]string{"orders": c.orders, "other": cmp.Or(c.other, "delete -1 -1")} {

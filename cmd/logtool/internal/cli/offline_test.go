@@ -36,6 +36,7 @@ func TestVerifyReportsWhatTheServerKeepsOffline(t *testing.T) {
 		"another topic":           {true, otherTopic, "belongs to another topic"},
 		"another topic, no store": {false, otherTopic, "belongs to another topic"},
 		"absent":                  {true, func(*testing.T, seglog.DirOptions, string, string) {}, "the partition is missing"},
+		"absent, no store":        {false, func(*testing.T, seglog.DirOptions, string, string) {}, "the partition is missing"},
 		"empty":                   {true, func(t *testing.T, _ seglog.DirOptions, path, _ string) { require.NoError(t, os.Mkdir(path, 0o755)) }, "absent or empty"},
 		"discarded": {true, func(t *testing.T, opts seglog.DirOptions, path, moved string) {
 			d := testkit.OpenDir(t, filepath.Dir(path), opts)

@@ -189,8 +189,8 @@ func withoutPartition0(t *testing.T) (dir, moved string) {
 func TestCommandsWarnOfAMissingPartition(t *testing.T) {
 	dir, _ := withoutPartition0(t)
 	got := run(t, "verify", dir)
-	require.Equal(t, 3, got.status, "%v", got)
-	require.Contains(t, got.stdout, "records are missing or damaged in orders-0\n")
+	require.Zero(t, got.status, "%v", got)
+	require.Contains(t, got.stdout, "records may be missing: there is no directory of orders-0\n")
 	for _, args := range [][]string{
 		{"cat", dir}, {"cat", filepath.Join(dir, "orders")}, {"ls", dir}, {"copy", dir, t.TempDir()}, {"replay", dir, "--dry-run"},
 		{"backup", dir, "file://" + filepath.ToSlash(t.TempDir())},

@@ -207,7 +207,7 @@ func (h *handover) topicSettings(dir *seglog.Dir, topic string, hadDefaults bool
 		if hadDefaults {
 			inherit(h.served.Defaults.Retention())
 		}
-		if !remembered.IsZero() { // a program may have set longer limits since the last server
+		if remembered.HasExplicit() { // a program may have set longer limits since the last server
 			keep(remembered.Defaults)
 		}
 		stored := dir.BrokerSettings()
