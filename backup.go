@@ -205,7 +205,7 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	fsys := d.opts.FS
 	d.remote.backsUp = true
 	if backup.IsCopy(fsys, d.path) {
-		return res, errStandbysCopy
+		return res, backup.ErrCopy
 	}
 	if err := refuseStoreInside(fsys, d.path, store, "store"); err != nil {
 		return res, err
@@ -547,7 +547,7 @@ func (r *restoring) result() RestorePoint {
 
 // finishLog builds the indexes of a restored log, and calls checkLog.
 func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) error {
-	if _, err := Reindex(ctx, filepath.Join(r.Target, dir), ReindexOptions{FS: r.FS}); err != nil {
+	if _, err := Reindex(ctx, filepath.Join(r.Target, dir), ReindexOptions{FS: logfiles.Hosted{FS: r.FS}}); err != nil {
 		return err
 	}
 	return r.checkLog(dir, want, r.point.Head)

@@ -166,14 +166,15 @@ type PromoteOptions struct {
 //     then be older than others.
 //   - Partitions, the names of all partitions, and Tiered, those whose older segments are only in the store.
 //   - Damaged, an error for each partition that needs a repair.
+//   - Repeated, which is true if the directory was promoted before. Nothing is then changed or checked.
 type Promotion = standby.Promotion
 
 // Promote makes a log directory of a stopped standby's copy, for when the store is lost or has gone back. It makes
 // no request, so it fences no writer, and the copy may lack the writer's last records. Clients are reset as after
 // a restore to an earlier time.
 //
-// The directory can be opened without a store or with an empty one, and after [TakeOver] with its old one.
-// ErrLocked means that the standby is running.
+// The directory can be opened without a store or with an empty one, and after [TakeOver] with its old one,
+// unless that has lost an entry before its newest. ErrLocked means that the standby is running.
 func Promote(ctx context.Context, path string, opts PromoteOptions) (Promotion, error) {
 	fsys := cmp.Or(opts.FS, FS(vfs.OS))
 	p, err := standby.Promote(ctx, standby.PromoteConfig{

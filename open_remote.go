@@ -152,15 +152,13 @@ func (s *logSource) Capture(full bool) (m backup.Capture, err error) {
 	return m, err
 }
 
-var errStandbysCopy = fmt.Errorf("%w: it is a standby's copy, which can only be read; use the writer", ErrNotALog)
-
 // refuseChangeOfCopy keeps a program from writing to a partition that a standby would overwrite.
 func refuseChangeOfCopy(dir string, opts Options) error {
 	if _, err := layout.ParseDir(filepath.Base(dir)); err != nil || opts.ReadOnly {
 		return nil
 	}
 	if backup.IsCopy(cmp.Or(opts.FS, FS(vfs.OS)), filepath.Join(dir, "..")) {
-		return errStandbysCopy
+		return backup.ErrCopy
 	}
 	return nil
 }

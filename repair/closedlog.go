@@ -53,6 +53,15 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 	return &closedLog{Dir: files}, nil
 }
 
+// refuseCopy returns an error if the log belongs to a standby's copy. fsys is the caller's option, by which the
+// holder of that directory is recognized.
+func (l *closedLog) refuseCopy(fsys vfs.FS) error {
+	if _, hosted := fsys.(logfiles.Hosted); !hosted && backup.IsCopy(l.FS, filepath.Dir(l.Path)) {
+		return backup.ErrCopy
+	}
+	return nil
+}
+
 // lockAndList lists the segments of a log that has no other writer. If the argument `change` is true,
 // it also locks the log and cleans up after a crash, as Open does. The caller must then release the
 // lock.

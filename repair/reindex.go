@@ -83,6 +83,9 @@ type reindexing struct {
 
 func (r *reindexing) run(dir string) (err error) {
 	r.log, err = newForRepair(dir, r.opts.FS, r.opts.IndexIntervalBytes)
+	if err == nil && !r.opts.DryRun {
+		err = r.log.refuseCopy(r.opts.FS)
+	}
 	if err != nil {
 		return err
 	}

@@ -175,6 +175,9 @@ type outline struct {
 
 func (r *repairing) run(ctx context.Context, dir string) error {
 	l, err := newForRepair(dir, r.opts.FS, r.opts.IndexIntervalBytes)
+	if err == nil && r.opts.Apply {
+		err = l.refuseCopy(r.opts.FS)
+	}
 	if err != nil {
 		return err
 	}

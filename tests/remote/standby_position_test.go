@@ -209,6 +209,8 @@ func TestAPromotionKeepsOrDropsTheTieredSegments(t *testing.T) {
 			if drop {
 				require.Equal(t, want[local:], pictureAt(t, s.disk, "data")["cold-0"].Records)
 			} else {
+				_, err := seglog.Promote(t.Context(), "data", seglog.PromoteOptions{FS: s.disk.FS(), DropTiered: true})
+				require.ErrorContains(t, err, "already promoted")
 				require.NoError(t, s.takeOver())
 				require.Equal(t, want, s.look()["cold-0"].Records)
 			}

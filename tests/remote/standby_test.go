@@ -326,7 +326,7 @@ func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
 		pass(2 * window)
 		before := map[*member]int{w: len(w.client.Requests()), s: len(s.client.Requests())}
 		pass(time.Hour)
-		for m, dollars := range map[*member]float64{w: 7, s: 5.80} { // as in docs/operate/standby.md
+		for m, dollars := range map[*member]float64{w: 7.20, s: 5.80} { // as in docs/operate/standby.md
 			var cost float64
 			for _, r := range m.client.Requests()[before[m]:] {
 				require.True(t, r.Verb != "create" || strings.HasPrefix(r.Key, "heartbeats/"), r.Key)

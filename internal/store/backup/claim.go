@@ -222,7 +222,10 @@ func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) 
 	}
 	h, s, err := w.head(ctx)
 	if isDamage(err) {
-		return w.salvageOwn(ctx, h, err)
+		s, err = w.salvageOwn(ctx, h, err)
+	}
+	if isDamage(err) && IsPromoted(w.FS, w.Source) {
+		return nil, fmt.Errorf("%w; a promoted copy cannot continue a damaged history, so use an empty store", err)
 	}
 	return s, err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
@@ -34,6 +35,10 @@ type tidying struct {
 	refusal   error         // why the last clean-up could not delete
 	seen      int64         // the number of the newest entry at the last call of findLostEntries
 	topicIDs  sync.Map      // the topic id of each folder, by the folder's path
+
+	checked     int64       // the number of the newest entry that findLostEntries has checked
+	listsSlowly bool        // its last listing took longer than slowListing
+	foundLoss   atomic.Bool // it asks the Shipper for a shipment
 }
 
 // period returns the time between two clean-ups, which is also the longest time from a change to the next

@@ -309,7 +309,7 @@ func (r *Restore) Detach(epoch int32) error {
 	}
 	for history := range t.Histories {
 		// No entry has this number, so only TakeOver lets the directory continue the history.
-		if err := t.write(r.FS, r.Target, history, tie{Restored: &restored{Head: -1, Earlier: true}}); err != nil {
+		if err := t.write(r.FS, r.Target, history, tie{Restored: &restored{Head: promotedHead, Earlier: true}}); err != nil {
 			return err
 		}
 	}

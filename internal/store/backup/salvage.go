@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/condition"
@@ -160,68 +159,6 @@ func (w *Writer) closeHole(ctx context.Context) error {
 		lostHistory.Clear(w.Logger)
 	}
 	return err
-}
-
-const (
-	// listPause is the shortest time between two listings by findLostEntries.
-	listPause = time.Minute
-	// listedEntries is how many of the newest entries findLostEntries checks. That many keys fit in one page
-	// of a listing. The entries after the newest snapshot are all checked, even if there are more.
-	listedEntries = 900
-)
-
-// findLostEntries checks that the store still has the newest entries, by listing their keys. It lists at most
-// once per listPause, and only if the writer has added an entry since the previous call.
-//
-// If a lost entry held bytes of a current file, findLostEntries makes the next point upload that file again.
-// If a lost entry is newer than the newest snapshot, findLostEntries records a hole with noteHole.
-//
-// The caller must hold w.tidying, so that the clean-up does not remove entries during the check.
-func (w *Writer) findLostEntries(ctx context.Context) error {
-	var snapshot, last int64
-	err := w.inTurn(ctx, func() error {
-		if w.state == nil || w.state.salvaged {
-			return nil
-		}
-		switch t := &w.tidy; {
-		case t.listed.IsZero(): // skip the first listing, because Claim has just read the entries
-			t.listed = time.Now()
-		case t.seen != w.state.Seq && time.Since(t.listed) >= listPause:
-			snapshot, last = t.snapshots[len(t.snapshots)-1].seq, w.state.Seq
-			t.listed = time.Now()
-		}
-		w.tidy.seen = w.state.Seq
-		return nil
-	})
-	if err != nil || last == 0 {
-		return err
-	}
-	after, absent := min(snapshot, max(last-listedEntries, w.inventory.entriesTo)), map[string]bool{}
-	for seq := after + 1; seq <= last; seq++ {
-		absent[entryKey(seq)] = true
-	}
-	err = w.list(ctx, entriesPrefix, entryKey(after), func(o remote.Object) bool {
-		delete(absent, o.Key)
-		return o.Key < entryKey(last)
-	})
-	if err != nil || len(absent) == 0 {
-		return err
-	}
-	return w.inTurn(ctx, func() error {
-		used := map[string]bool{}
-		for _, f := range w.state.files {
-			for _, e := range f.Extents {
-				if absent[e.Object] {
-					used[e.Object] = true
-				}
-			}
-		}
-		w.shipAgain(used)
-		if newest := slices.Max(slices.Collect(maps.Keys(absent))); newest > entryKey(snapshot) {
-			w.noteHole(w.state, &DamageError{newest, remote.ErrNotFound})
-		}
-		return nil
-	})
 }
 
 // noteHole records in s that the chain has a hole. The writer then writes a snapshot after the next point,

@@ -246,16 +246,24 @@ func (s *Shipper) noteFailure(err error) {
 }
 
 func (s *Shipper) keepTidy(ctx context.Context) {
+	var check <-chan time.Time // keeps a long interval from delaying findLostEntries
+	if s.Sync && s.interval > syncListPause {
+		check = time.Tick(syncListPause)
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.tidyDue:
+		case <-check:
 		}
 		err := s.Tidy(ctx, s.Status().Err != nil)
 		if ctx.Err() != nil || s.Fenced() != nil {
 			s.Request() // wake keepShipping, which reports why shipping has ended
 			return
+		}
+		if s.tidy.foundLoss.Swap(false) {
+			s.Request()
 		}
 		s.mu.Lock()
 		before := s.mu.TidyErr

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -180,6 +181,26 @@ func (r *Restore) bytesAfter(dir, name string, stored File) (extra int64, same b
 
 // follows reports whether t is the tie of a standby's copy; see Follower.Tie and Restore.Detach.
 func (t tie) follows() bool { return t.Restored != nil && t.Restored.Head <= 0 }
+
+// promotedHead is the value of restored.Head that Restore.Detach records.
+const promotedHead = -1
+
+// IsPromoted reports whether a directory is a promoted copy that has not claimed a store since.
+func IsPromoted(fsys vfs.FS, dir string) bool {
+	if has(fsys, dir, layout.RestoringName) || len(ShippedTo(fsys, dir)) > 0 {
+		return false
+	}
+	t, _ := readTies(fsys, dir) // Claim reports the error
+	for _, tie := range t.Histories {
+		if tie.Restored != nil && tie.Restored.Head == promotedHead {
+			return true
+		}
+	}
+	return false
+}
+
+// ErrCopy refuses a change to a standby's copy.
+var ErrCopy = fmt.Errorf("%w: it is a standby's copy, which can only be read; use the writer", fault.ErrNotALog)
 
 // IsCopy reports whether a directory is a standby's copy that has been complete at some time.
 func IsCopy(fsys vfs.FS, dir string) bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
@@ -28,6 +29,8 @@ type Promotion struct {
 	Partitions, Tiered []string
 	// Damaged has an error for each partition that does not open.
 	Damaged []error
+	// Repeated says that the directory was promoted before. Nothing was changed, and no partition was checked.
+	Repeated bool
 }
 
 // PromoteConfig describes a call of Promote.
@@ -38,15 +41,21 @@ type PromoteConfig struct {
 	OpenLog func(path string) error
 }
 
-// Promote makes a standby's copy a log directory, without the store. An interrupted call can be repeated.
+// Promote makes a standby's copy a log directory, without the store. A call can be repeated.
 func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 	r := c.Restore
 	entries, err := r.FS.ReadDir(r.Target)
 	if err != nil {
 		return p, err
 	}
-	if !backup.IsCopy(r.FS, r.Target) {
-		return p, errors.New("it is not a standby's copy, or that copy has never been complete")
+	repeated := backup.IsPromoted(r.FS, r.Target)
+	if repeated {
+		c.DryRun = true
+	} else if !backup.IsCopy(r.FS, r.Target) {
+		if _, err := r.FS.Stat(filepath.Join(r.Target, layout.RestoringName)); err == nil {
+			return p, errors.New("it is an unfinished restore, or a standby's copy that has never been complete")
+		}
+		return p, errors.New("it is not a standby's copy, so it needs no promotion")
 	}
 	if !c.DryRun {
 		if err := r.Begin(); err != nil {
@@ -58,7 +67,7 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 	if err != nil {
 		return p, err
 	}
-	p = Promotion{Point: at.Time, Whole: at.Stage == backup.Copied}
+	p = Promotion{Point: at.Time, Whole: at.Stage == backup.Copied, Repeated: repeated}
 	var epoch int32
 	for _, e := range entries {
 		if !isPartition(r, e) {
@@ -75,7 +84,7 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 		if err := c.resetLog(path); err != nil {
 			return p, err
 		}
-		_, err := repair.Reindex(ctx, path, repair.ReindexOptions{FS: r.FS})
+		_, err := repair.Reindex(ctx, path, repair.ReindexOptions{FS: logfiles.Hosted{FS: r.FS}})
 		if ctx.Err() != nil || vfs.IsNoSpace(err) {
 			return p, errors.Join(err, waiting.Err(ctx))
 		}
@@ -86,6 +95,9 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 		for _, e := range epochs {
 			epoch = max(epoch, e.Epoch)
 		}
+	}
+	if repeated && c.DropTiered && len(p.Tiered) > 0 {
+		return p, errors.New("it is already promoted with its tiered segments, and a second promotion cannot drop them")
 	}
 	if c.DryRun {
 		return p, nil

@@ -101,7 +101,9 @@ func TestACopyIsOnlyReadUntilItIsPromoted(t *testing.T) {
 	require.Contains(t, on("promote DIR").stderr, "stop the standby first")
 	require.Equal(t, []int{0, 0}, []int{standby.stop(), writer.stop()})
 	require.Contains(t, run(t, "topics", "create", a, "late").stderr, "if a standby has taken over")
-	require.NoError(t, os.RemoveAll(store))
+	old := filepath.Join(t.TempDir(), "old")
+	require.NoError(t, os.Rename(store, old))
+	require.NoError(t, os.Remove(filepath.Join(old, "entries", "00000000000000000002")))
 	require.NoError(t, os.Mkdir(store, 0o755))
 
 	for _, flag := range []string{"--restore", "--standby"} {
@@ -117,6 +119,10 @@ func TestACopyIsOnlyReadUntilItIsPromoted(t *testing.T) {
 		require.Zero(t, got.status, "%s: %s%s", command, got.stdout, got.stderr)
 	}
 	require.Contains(t, succeeds(t, "promote", b), "promoted")
+	require.Contains(t, succeeds(t, "promote", b), "already promoted")
+	damaged := startServing(t, b, "--remote", urlOfStore(t, old), "--restore")
+	require.NotZero(t, damaged.stop())
+	require.Contains(t, damaged.text(), "an empty store as --remote")
 	promoted := startServing(t, standbyArgs(b, url)...)
 	require.Zero(t, promoted.produce("new"))
 	require.Equal(t, "kept\nnew\n", on("cat DIR/t").stdout)

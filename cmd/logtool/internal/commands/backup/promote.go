@@ -22,7 +22,8 @@ lost, and the store is lost too or has gone back. It asks no store and stops no 
 make sure that none is running. It is safe to interrupt and repeat.
 
 The copy may lack the writer's last records, so clients are reset as after a restore to an
-earlier time. Serve DIR without a store, with an empty one, or with the old one and --restore.
+earlier time. Serve DIR without a store, or with an empty one. The old one works with
+--restore, but only if "logtool restore URL --dry-run" can still read it.
 
 A copy does not have the segments that tiered storage has moved to the store. If there are
 any, choose --keep-tiered, with which DIR needs the old store, or --drop-tiered.`,
@@ -53,7 +54,7 @@ any, choose --keep-tiered, with which DIR needs the old store, or --drop-tiered.
 // refuseTiered makes the operator choose, because a promotion cannot be repeated with the other flag.
 func refuseTiered(ctx context.Context, a *app.App, dir string) error {
 	p, err := seglog.Promote(ctx, dir, seglog.PromoteOptions{DryRun: true, FS: a.FS})
-	if err != nil || len(p.Tiered) == 0 {
+	if err != nil || p.Repeated || len(p.Tiered) == 0 {
 		return err
 	}
 	return app.Hint(app.UsageErrorf("the older segments of %.300s are only in the store", strings.Join(p.Tiered, ", ")),
@@ -85,7 +86,9 @@ func promote(ctx context.Context, a *app.App, dir string, opts seglog.PromoteOpt
 		obj := out.Object("promoted").Text("directory", dir)
 		addTime(obj, "time", p.Point)
 		obj.Int("partitions", int64(len(p.Partitions))).Int("tiered", int64(len(p.Tiered)))
-		err = out.Emit(obj.Bool("whole", p.Whole).Flag("dry_run", opts.DryRun))
+		err = out.Emit(obj.Bool("whole", p.Whole).Flag("dry_run", opts.DryRun).Flag("repeated", p.Repeated))
+	case p.Repeated:
+		err = out.Linef("%s is already promoted; nothing was changed", dir)
 	case opts.DryRun:
 		err = out.Linef("would promote %s: %s", dir, text)
 	default:

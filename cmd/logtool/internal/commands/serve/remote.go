@@ -189,6 +189,8 @@ func (s *serve) explainRefusal(err error, dir string) error {
 		return app.Hint(refusal, "the same command with "+flag)
 	case s.remote.store == nil || err == nil:
 		return err
+	case errors.As(err, &damage) && backup.IsPromoted(vfs.OS, dir):
+		return app.Hint(app.Damagef("%w", err), "the same command with an empty store as --remote, and without --restore")
 	case errors.As(err, &damage):
 		return app.Hint(app.Damagef("%w", err), "logtool verify "+s.remote.store.String())
 	case errors.Is(err, seglog.ErrOption), errors.As(err, new(*backup.BehindError)):
