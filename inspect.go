@@ -193,12 +193,17 @@ type RepairOptions = repair.RepairOptions
 //   - Missing has the offsets lost at the end of the log, and Gaps has the offsets of lost segments.
 //     Filled is the offset range of the empty batch that Repair writes in place of a lost end.
 //   - Aborts lists the offsets of rebuilt ABORT markers. Undecided lists the producers whose
-//     transaction marker may have been lost.
+//     transaction marker may have been lost. LostOutcomes lists each [LostOutcome].
+//   - EndLost is true if the last segment is lost, and nothing shows how far it reached.
 //   - Left lists the first thousand problems that remain after the repair.
 //   - Batches, Records and End describe the log afterwards.
 //   - JournalMissing is true if the log may lack its newest records; see [Recovery]. UnshippedLost is
 //     true if the log's end was fetched, and the log may have had newer records than its copy.
 type RepairReport = repair.RepairReport
+
+// LostOutcome is a transaction whose marker may be lost, and cannot be rebuilt. Its fields are declared in
+// [repair.LostOutcome]: ProducerID and Offsets identify it, and Aborted is true if it got an ABORT marker.
+type LostOutcome = repair.LostOutcome
 
 // DamagedRange is a part of a .log file without a good batch. Its fields are declared in
 // [repair.DamagedRange]:
@@ -243,6 +248,7 @@ type RecoverOptions = repair.RecoverOptions
 //   - Start, End, Segments, Batches, Records and Bytes describe the new log.
 //   - Kept lists each OffsetRange that was copied. LeftOut lists each DamagedRange that was not.
 //   - Replaced has the offsets of the copied segments that are another version than the recorded one.
+//   - LostOutcomes lists each [LostOutcome].
 //   - Stopped is true if the copy ended at damage. Behind counts the good batches after it.
 //   - JournalMissing is true if the source may lack its newest records; see [Recovery].
 type RecoverReport = repair.RecoverReport

@@ -18,6 +18,7 @@ package embedded
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 
@@ -29,7 +30,8 @@ import (
 
 // Options are the settings of a Node. Open fills them in, and lets you change them.
 type Options struct {
-	// Dir starts as seglog.AppDirOptions.
+	// Dir starts as seglog.AppDirOptions. If its Logger is left nil, warnings and errors, such as a loss of
+	// records, go to slog.Default().
 	Dir seglog.DirOptions
 	// Groups starts as offsetslog.AppOptions.
 	Groups offsetslog.Options
@@ -54,6 +56,9 @@ type Node struct {
 func Open(path string, configure ...func(*Options)) (*Node, error) {
 	opts := Options{Dir: seglog.AppDirOptions(), Groups: offsetslog.AppOptions()}
 	apply(&opts, configure)
+	if opts.Dir.Logger == nil {
+		opts.Dir.Logger = slog.New(warnings{slog.Default().Handler()})
+	}
 	dir, err := seglog.OpenDir(path, opts.Dir)
 	if err != nil {
 		return nil, err

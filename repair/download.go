@@ -155,6 +155,11 @@ func (r *repairing) useCopies() (changed bool, err error) {
 	}
 	r.noteFetched()
 	r.dropFetched()
+	report.EndLost = report.EndLost && !report.UnshippedLost &&
+		!slices.Contains(report.Downloaded, layout.LogName(l.Findings.LostSegment))
+	if len(report.Removed)+len(report.Gaps) == 0 {
+		report.LostOutcomes = nil
+	}
 	return r.opts.Apply && (len(r.store.Names) > known || l.Findings.ManifestLost), err
 }
 

@@ -40,6 +40,8 @@ type findings struct {
 	outcomes    outcomes // nil until a marker may be lost
 	goodBatches int64    // number of good batches, as counted by Verify
 
+	lostOutcomes []LostOutcome
+
 	bad      map[int64][]badRange // bad ranges of each log file, by base offset, in file order
 	stale    map[int64]bool       // base offsets of segments whose indexes must be rebuilt
 	aside    []string             // files to be put aside

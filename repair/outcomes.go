@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/internal/files/layout"
@@ -24,30 +22,6 @@ type outcomes map[[2]int64]outcome
 type outcome struct {
 	end       int64 // the offset after the transaction's last record in the log
 	committed bool
-}
-
-// lostMarkers puts a marker into the lost offsets [from, to) for each open transaction that the coordinator has
-// ended and that has no record after them. Otherwise the producer's next marker would decide that transaction.
-func (r *findings) lostMarkers(t *abortedTxns, from, to int64, take func(record.Batch) error) (err error) {
-	if max(from, t.next) >= to || len(t.open) == 0 {
-		return nil
-	}
-	if r.outcomes == nil {
-		r.outcomes, err = r.log.readOutcomes()
-	}
-	for _, result := range []record.ControlType{record.Abort, record.Commit} { // aborts first, in case the offsets run out
-		for _, producer := range slices.Sorted(maps.Keys(t.open)) {
-			o, known := r.outcomes[[2]int64{producer, t.open[producer]}]
-			_, seen := t.epochs[producer]
-			if at := max(from, t.next); err == nil && known && seen && o.committed == (result == record.Commit) && o.end <= to && at < to {
-				var marker record.Batch
-				if marker, err = t.marker(producer, at, result); err == nil {
-					err = take(marker)
-				}
-			}
-		}
-	}
-	return err
 }
 
 // readOutcomes reads __transaction_state, which a server may be writing. It skips what is damaged.

@@ -63,6 +63,8 @@ type RecoverReport struct {
 	// Replaced lists the offsets of the copied segments that are another version than the log has recorded.
 	// See RepairReport.Replaced.
 	Replaced []segment.OffsetRange
+	// LostOutcomes is as in RepairReport.
+	LostOutcomes []LostOutcome
 	// Stopped is true if the copy ended at the last range in LeftOut. In that case, the field Behind
 	// is the number of good batches after that range in the selected segments.
 	Stopped bool
@@ -439,10 +441,7 @@ func (r *recovering) leaveOut(d DamagedRange) error {
 	r.parted = true
 	remaining := r.goodBatches - r.seen
 	if r.opts.SkipBadBatches || remaining <= 0 {
-		if err := r.txns.lostAborts(d.LastOffset+1, r.batch); err != nil {
-			return err
-		}
-		return r.lostMarkers(r.txns, d.FirstOffset, d.LastOffset+1, func(b record.Batch) error { return r.batch(b, b.BaseOffset()) })
+		return r.lostMarkers(r.txns, d.FirstOffset, d.LastOffset+1, r.batch, r.batch)
 	}
 	r.report.Stopped, r.report.Behind = true, remaining
 	return errStop
@@ -450,6 +449,7 @@ func (r *recovering) leaveOut(d DamagedRange) error {
 
 func (r *recovering) summarize() {
 	bases := r.writer.bases
+	r.report.LostOutcomes = r.lostOutcomes
 	r.report.Segments = len(bases)
 	r.report.Start = max(r.from, bases[0])
 	r.report.End = max(r.report.Start, bases[len(bases)-1])
@@ -498,6 +498,9 @@ func (r *recovering) leaderEpochs() error {
 func (r *recovering) snapshots() error {
 	fsys := r.log.FS
 	for _, at := range append(slices.Clone(r.writer.bases), r.report.End) {
+		if slices.ContainsFunc(r.lostOutcomes, func(o LostOutcome) bool { return !o.Aborted && o.Offsets.First < at }) {
+			continue // it may show as ended a transaction that has no marker
+		}
 		path := filepath.Join(r.log.Path, layout.SnapshotName(at))
 		entries, err := producerstate.ReadFile(fsys, path)
 		beyond := func(e producerstate.Entry) bool { return e.LastOffset >= at || e.CurrentTxnFirstOffset >= at }

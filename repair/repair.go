@@ -75,9 +75,14 @@ type RepairReport struct {
 	Filled segment.OffsetRange
 	// Aborts are the offsets of lost ABORT markers that are rebuilt from the transaction index.
 	Aborts []int64
-	// Undecided lists the producers whose transaction marker may have been lost. Such a transaction
-	// ends with the producer's next marker, or stays open.
+	// Undecided lists the producers whose transaction marker may have been lost. A transaction that the repair
+	// leaves open is ended by the coordinator, at its next start.
 	Undecided []int64
+	// LostOutcomes lists the transactions whose marker may be lost inside the log, and cannot be rebuilt.
+	LostOutcomes []LostOutcome
+	// EndLost is true if the last segment is lost, and nothing shows how far it reached. New records may get the
+	// offsets of lost ones, from End on.
+	EndLost bool
 	// Left lists the problems that Repair does not fix, up to a limit of 1000.
 	Left []verify.Problem
 	// Damage is the number of problems that Verify classifies as damage. If it is 0, the repair loses
@@ -271,6 +276,13 @@ func (r *repairing) plan() (err error) {
 	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
 		r.markUndecided(txns)
 	}
+	r.report.EndLost = l.Findings.LostSegment > 0 && l.State.Clean == nil
+	r.report.LostOutcomes = r.lostOutcomes
+	for _, o := range r.lostOutcomes {
+		if !slices.Contains(r.report.Undecided, o.ProducerID) {
+			r.report.Undecided = append(r.report.Undecided, o.ProducerID)
+		}
+	}
 	if err := r.reopenUndecided(txns); err != nil {
 		return err
 	}
@@ -307,23 +319,20 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 		r.lastTime = b.MaxTimestamp()
 		r.epochs.Add(b.LeaderEpoch(), b.BaseOffset())
 	}
-	insert := func(marker record.Batch) error {
+	insert := func(marker record.Batch, _ int64) error {
 		count(marker)
 		out.markers = append(out.markers, marker)
 		return nil
 	}
 	restore := func(marker record.Batch, offset int64) error {
 		r.report.Aborts = append(r.report.Aborts, offset)
-		return insert(marker)
+		return insert(marker, offset)
 	}
 	s, err := r.eachGoodBatch(i, func(b record.Batch, _ int64) error {
 		count(b)
 		return nil
 	}, func(d DamagedRange) error {
-		if err := txns.lostAborts(d.LastOffset+1, restore); err != nil {
-			return err
-		}
-		if err := r.lostMarkers(txns, d.FirstOffset, d.LastOffset+1, insert); err != nil {
+		if err := r.lostMarkers(txns, d.FirstOffset, d.LastOffset+1, restore, insert); err != nil {
 			return err
 		}
 		if txns.next <= d.LastOffset {
@@ -345,7 +354,7 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	}
 	gap := slices.ContainsFunc(r.gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i+1) })
 	if err == nil && gap {
-		err = r.lostMarkers(txns, s.next, r.baseAt(i+1), insert)
+		err = r.lostMarkers(txns, s.next, r.baseAt(i+1), restore, insert)
 	}
 	if len(out.markers) > 0 {
 		s.next = max(s.next, txns.next)

@@ -29,6 +29,7 @@ type abortedTxns struct {
 	// The state needed to rebuild a marker; see lostAborts.
 	epochs       map[int64]int16
 	coordinators map[int64]int32
+	written      map[int64]int64 // offset after the last record, by producer id
 	last         record.Summary
 	next         int64
 
@@ -43,6 +44,7 @@ type abortedTxns struct {
 // began earlier is assumed to begin at the first of its batches that is read.
 func newAbortedTxns(fsys vfs.FS, dir string, base int64) (*abortedTxns, error) {
 	t := &abortedTxns{open: map[int64]int64{}, ended: map[int64]int64{}, epochs: map[int64]int16{}, coordinators: map[int64]int32{}}
+	t.written = map[int64]int64{}
 	producers, err := producerstate.ReadFile(fsys, filepath.Join(dir, layout.SnapshotName(base)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, producerstate.ErrCorrupt) {
 		return nil, err
@@ -95,6 +97,7 @@ func (t *abortedTxns) batch(b record.Batch) {
 	t.epochs[producer] = b.ProducerEpoch()
 	first, open := t.open[producer]
 	if !b.IsControl() {
+		t.written[producer] = b.NextOffset()
 		if !open {
 			t.open[producer] = b.BaseOffset()
 		}

@@ -101,6 +101,7 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
 		case e.Name() == layout.TiersName, e.Name() == layout.TiersSpareName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
+		case e.Name() == layout.RewoundName, e.Name() == layout.RecreatedName: // the next open acts on them
 		// Damage to these files loses no records.
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), producerstate.IsRecentFile(e.Name()), e.Name() == layout.GapsName:
 		case journal.IsTag(e.Name()) && pinned.InJournal > 0:

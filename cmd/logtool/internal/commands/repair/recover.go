@@ -98,6 +98,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	if err := o.print(report, checked); err != nil {
 		return err
 	}
+	warnOfLostOutcomes(o.app, o.output, report.LostOutcomes, o.DryRun)
 	for _, r := range report.Replaced {
 		o.app.Warnf("%v may be lost or outdated: their segment is another version than the log has recorded", r)
 	}

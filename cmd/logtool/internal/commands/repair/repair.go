@@ -147,8 +147,12 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 		o.app.Warnf("%s: the remote store has a copy of %s; %s", t.Name(), name,
 			o.word("its records are readable again once the segment is offloaded", "with --remote URL the repair downloads it, and loses no record"))
 	}
+	warnOfLostOutcomes(o.app, t.Name(), r.LostOutcomes, o.DryRun)
 	for _, producer := range r.Undecided {
-		o.app.Warnf("%s: a transaction marker of producer %d may be lost; the transaction stays open until that producer's next marker: see logtool transactions", t.Name(), producer)
+		if !slices.ContainsFunc(r.LostOutcomes, func(l seglog.LostOutcome) bool { return l.ProducerID == producer }) {
+			o.app.Warnf("%s: a transaction marker of producer %d may be lost; if the transaction is still open, seglog's "+
+				"coordinator gives it the stored outcome or aborts it: see logtool transactions", t.Name(), producer)
+		}
 	}
 	if r.Records == 0 && losesRecords(r) {
 		return app.Hint(app.Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
@@ -166,6 +170,21 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 		}
 	}
 	return nil
+}
+
+func warnOfLostOutcomes(a *app.App, log string, all []seglog.LostOutcome, dryRun bool) {
+	verb := "is"
+	if dryRun {
+		verb = "would be"
+	}
+	for _, o := range all {
+		result := verb + " aborted, because its outcome is unknown; logtool cat without --committed still shows the records"
+		if !o.Aborted {
+			result = verb + " left to the producer's next marker, because other markers take all lost offsets: check its records"
+		}
+		a.Warnf("%s: a transaction marker of producer %d may be lost; the transaction at %v %s",
+			log, o.ProducerID, o.Offsets, result)
+	}
 }
 
 func (o *repairOptions) print(r seglog.RepairReport) error {
@@ -245,7 +264,12 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 	if r.UnshippedLost {
 		o.app.Out.Linef("%s", o.app.Out.Paint(app.Bad, "records that were not shipped may be lost; groups and transactional producers "+o.word("are reset", "would be reset (dry run)")))
 	}
-	if len(r.Downloaded) > 0 && !losesRecords(r) {
+	if r.EndLost {
+		text := fmt.Sprintf("the end of the log is lost, with any records from offset %d on; "+
+			"groups and transactional producers %s", r.End, o.word("are reset", "would be reset"))
+		o.app.Out.Linef("%s", o.app.Out.Paint(app.Bad, text))
+	}
+	if len(r.Downloaded) > 0 && !losesRecords(r) && !r.EndLost {
 		if r.UnshippedLost {
 			return nil
 		}
@@ -286,6 +310,9 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 	}
 	for _, m := range r.Replaced {
 		out.Emit(o.app.LogObject("replaced", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1))
+	}
+	if r.EndLost {
+		out.Emit(o.app.LogObject("end_lost", o.partition).Int("end_offset", r.End))
 	}
 	if r.UnshippedLost {
 		out.Emit(o.app.LogObject("unshipped_lost", o.partition).Int("end_offset", r.End))
