@@ -34,7 +34,8 @@ type IterOptions struct {
 	// Durable stops at the durable offset, so no crash can lose what you have read. It has no
 	// effect on a read-only log.
 	Durable bool
-	// SkipDamaged yields a *CorruptionError for a damaged batch, and then continues.
+	// SkipDamaged yields a *CorruptionError for a damaged batch, and then continues. A ReadCommitted
+	// iteration still ends if the damage may hide the outcome of a transaction.
 	SkipDamaged bool
 	// Control includes control records (transaction markers).
 	Control bool
@@ -583,7 +584,7 @@ func (w *walk) collectAborted(from int64) error {
 // recoverable reports whether the iteration can continue after the current error.
 func (w *walk) recoverable() bool {
 	var damage *CorruptionError
-	return w.opts.SkipDamaged && errors.As(w.err, &damage)
+	return w.opts.SkipDamaged && errors.As(w.err, &damage) && !errors.Is(w.err, replay.ErrOutcomeUnknown)
 }
 
 // stepOver moves past damage: to the next valid batch of its segment, or to the next segment.

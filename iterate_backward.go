@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/replay"
 )
 
 // backwardBytes limits the memory for the records that RecordsBackward has read but not yet yielded.
@@ -127,7 +128,7 @@ func (w *backwardWalk) scan(from, to int64) (bytes int, _ error) {
 	for r, err := range w.log.Records(w.ctx, from, &opts) {
 		if err != nil {
 			var damage *CorruptionError
-			if !errors.As(err, &damage) {
+			if !errors.As(err, &damage) || errors.Is(err, replay.ErrOutcomeUnknown) {
 				return bytes, err
 			}
 			w.items.Keep(backwardItem{damage: damage}, next, 0)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/recovery"
+	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -198,6 +199,9 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	// treats it as empty.
 	for i := 0; err == nil && i < len(unlisted); i++ {
 		err = o.listAborted(unlisted[i])
+		if errors.Is(err, replay.ErrOutcomeUnknown) { // committed readers report it
+			err = nil
+		}
 	}
 	if err != nil {
 		return err

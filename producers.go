@@ -347,7 +347,7 @@ func (l *Log) listAborted(s *segment.Segment) error {
 	if !unlisted {
 		return nil
 	}
-	return l.rebuildAborted(set, s)
+	return l.rebuildAborted(set, s, false)
 }
 
 // listActiveLocked rebuilds the active segment's list of aborted transactions, if it is missing,
@@ -361,20 +361,21 @@ func (l *Log) listActiveLocked() error {
 		}
 		// The maintain lock is not held, so an older segment may be removed during the replay. Retry
 		// if the segment set has changed.
-		if err := l.rebuildAborted(set, set.Active); err == nil || l.set() == set {
+		if err := l.rebuildAborted(set, set.Active, true); err == nil || l.set() == set {
 			return err
 		}
 	}
 }
 
-func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
+// rebuildAborted fails if damage may hide a marker, unless an append needs the list.
+func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment, forAppend bool) error {
 	segments := set.Slice()
 	m, err := l.producersAt(segments, s.Base())
 	if err != nil {
 		return err
 	}
 	txns, err := l.replay(segments).FindAborted(m, s.Base(), l.upperOf(set.After(s.Base())))
-	if err != nil {
+	if err != nil && (!forAppend || !errors.Is(err, replay.ErrOutcomeUnknown)) {
 		return err
 	}
 	if err := l.acquireHere(s); err != nil {

@@ -114,6 +114,7 @@ func TestALossIsLoggedByDefault(t *testing.T) {
 		w.flip(0)
 		w.start()
 		w.log(debit)
+		synctest.Wait() // the coordinator acts in the background
 	})
 	require.Contains(t, text.String(), "WARN a partition may have lost acknowledged records")
 	require.Contains(t, text.String(), "WARN committed transactions have lost records")
@@ -146,4 +147,33 @@ func TestARepairReportsALostEnd(t *testing.T) {
 		}})
 		w.must(err)
 	})
+}
+
+func TestACommittedReaderFailsBeforeARecordWithAnUnknownOutcome(t *testing.T) {
+	for _, position := range []int{8, 16, 43, 65} { // the length, the magic, the producer id, the record
+		onKinds(t, []string{plain}, func(w *world) {
+			w.markerInOwnSegment(seglog.Abort)
+			w.stop()
+			w.edit(1, func(data []byte) []byte {
+				data[position] ^= 0x80
+				return data
+			})
+			w.remove(layout.TxnIndexName(1))
+			w.start()
+			for _, skip := range []bool{false, true} {
+				opts := &seglog.IterOptions{Isolation: seglog.ReadCommitted, SkipDamaged: skip}
+				failures := 0
+				for _, err := range w.log(debit).Records(w.Context(), 0, opts) {
+					require.ErrorIs(w, err, seglog.ErrCorrupt)
+					require.Zero(w, failures)
+					failures++
+				}
+				require.Equal(w, 1, failures)
+			}
+			w.stop()
+			w.repair()
+			w.start()
+			require.Equal(w, []string{"next"}, w.committed(w.log(debit)))
+		})
+	}
 }

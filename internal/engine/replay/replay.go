@@ -3,7 +3,9 @@
 package replay
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -20,7 +22,15 @@ type Log struct {
 	// Offloaded, if not nil, returns the producer snapshot at the base offset of the first segment from
 	// the remote tier, or nil if the offloaded segments have no producers.
 	Offloaded func(base int64) ([]byte, error)
+
+	onDamage func(error) // if not nil, gets the damage that Run skips
 }
+
+// maxMarkerSize is an upper bound for the size of a transaction marker, in bytes.
+const maxMarkerSize = 96
+
+// ErrOutcomeUnknown means that a damaged batch may be the marker of a transaction.
+var ErrOutcomeUnknown = errors.New("a transaction's outcome is unknown until the log is repaired")
 
 // Reload rebuilds in m the producer state at offset, from the newest usable snapshot and the later
 // batches. If the argument `none` is set and the log has no snapshots, Reload assumes that there are
@@ -68,12 +78,20 @@ func (l Log) loadOffloaded(m *producerstate.Manager, base int64) error {
 
 // FindAborted returns the transactions that are aborted by markers in [from, to). m must hold the
 // state at the start of that range, and FindAborted applies the range's batches to m.
+// If damage may hide a marker, it returns what it has found, and ErrOutcomeUnknown.
 func (l Log) FindAborted(m *producerstate.Manager, from, to int64) (txns []segment.AbortedTxn, err error) {
+	var unknown error
+	l.onDamage = func(damage error) {
+		for range m.OpenTransactions() {
+			unknown = fmt.Errorf("%w: %w", ErrOutcomeUnknown, damage)
+			break
+		}
+	}
 	err = l.Run(from, to, func(b producerstate.Batch) {
 		txns = append(txns, AbortedIn(m, []producerstate.Batch{b})...)
 		m.Apply(b)
 	})
-	return txns, err
+	return txns, cmp.Or(err, unknown)
 }
 
 // Run calls the function `apply` for each batch that has a producer id and ends in [from, to). It
@@ -112,9 +130,14 @@ func (l Log) runSegment(s *segment.Segment, from, to int64, apply func(producers
 			if b, err = c.Checked(); err == nil {
 				apply(Describe(b, &it))
 			}
+		} else if err == nil && l.onDamage != nil && h.Size <= maxMarkerSize {
+			_, err = c.Checked() // the damage may be in the producer id
 		}
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
+		}
+		if err != nil && l.onDamage != nil {
+			l.onDamage(err)
 		}
 	}
 	return nil

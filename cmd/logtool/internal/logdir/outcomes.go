@@ -2,6 +2,8 @@ package logdir
 
 import (
 	"context"
+	"math"
+	"slices"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -15,6 +17,7 @@ type Outcomes struct {
 	open    map[int64]int64    // first offsets of open transactions, by producer; nil until needed
 	markers map[int64][]marker // the markers in [asked, next), by producer
 	count   int                // number of cached markers
+	lost    []int64            // where the known damage and the lost segments begin, sorted
 	asked   int64
 	next    int64
 	it      record.Iterator
@@ -43,6 +46,15 @@ func (o *Outcomes) Aborted(ctx context.Context, b record.Batch) (bool, error) {
 	}
 	producer, offset := b.ProducerID(), b.BaseOffset()
 	if o.open == nil {
+		if log, ok := o.log.(*seglog.Log); ok {
+			stats, err := log.Stats()
+			if err != nil {
+				return false, err
+			}
+			for _, m := range stats.Recovery.Missing {
+				o.noteLoss(m.First)
+			}
+		}
 		o.open = map[int64]int64{}
 		open, _ := o.log.Transactions() // only an optimization: avoids scanning to the end
 		for _, t := range open {
@@ -70,10 +82,30 @@ func (o *Outcomes) Aborted(ctx context.Context, b record.Batch) (bool, error) {
 	return len(o.markers[producer]) > 0 && o.markers[producer][0].aborted, nil
 }
 
+// Unknown reports whether the marker of a batch's transaction may be lost. Call it after Aborted for that batch.
+func (o *Outcomes) Unknown(b record.Batch) bool {
+	if !b.IsTransactional() || b.IsControl() {
+		return false
+	}
+	end := int64(math.MaxInt64)
+	if markers := o.markers[b.ProducerID()]; len(markers) > 0 {
+		end = markers[0].offset
+	}
+	i, _ := slices.BinarySearch(o.lost, b.NextOffset())
+	return i < len(o.lost) && o.lost[i] < end
+}
+
+func (o *Outcomes) noteLoss(offset int64) {
+	if i, found := slices.BinarySearch(o.lost, offset); !found {
+		o.lost = slices.Insert(o.lost, i, offset)
+	}
+}
+
 func (o *Outcomes) readAhead(ctx context.Context, producer int64) error {
 	read := 0
 	for b, err := range o.log.Batches(ctx, o.next, &seglog.IterOptions{SkipDamaged: true}) {
 		if app.IsDamage(err) {
+			o.noteLoss(o.next)
 			continue // reported when the main scan reaches it
 		} else if err != nil {
 			return err

@@ -258,6 +258,11 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			if err != nil || h.aborted && s.committed {
 				return err
 			}
+			if s.committed && s.outcomes.Unknown(b) {
+				offsets := seglog.OffsetRange{First: b.BaseOffset(), Next: b.NextOffset()}
+				s.damaged(fmt.Errorf("%v are left out: the marker of their transaction may be lost", offsets))
+				return nil
+			}
 			asked = true
 		}
 		if s.matchValue(h, b.IsControl()) {
