@@ -57,7 +57,7 @@ func Open(path string, configure ...func(*Options)) (*Node, error) {
 	opts := Options{Dir: seglog.AppDirOptions(), Groups: offsetslog.AppOptions()}
 	apply(&opts, configure)
 	if opts.Dir.Logger == nil {
-		opts.Dir.Logger = slog.New(warnings{slog.Default().Handler()})
+		opts.Dir.Logger = slog.New(warnings(defaultHandler))
 	}
 	dir, err := seglog.OpenDir(path, opts.Dir)
 	if err != nil {

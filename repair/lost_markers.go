@@ -82,7 +82,8 @@ func (f *findings) needMarkers(t *abortedTxns, from, to int64) (producers []int6
 		return nil, nil
 	}
 	if f.outcomes == nil {
-		if f.outcomes, err = f.log.readOutcomes(); err != nil {
+		f.outcomes, err = f.log.readOutcomes()
+		if err != nil {
 			return nil, err
 		}
 	}
