@@ -42,18 +42,32 @@ func (s *slowFS) Resolve(name string) string { return vfs.Resolve(s.FS, name) }
 func (s *slowFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	f, err := s.FS.OpenFile(name, flag, perm)
 	if err == nil && strings.HasPrefix(filepath.Base(filepath.Dir(name)), "slow") && filepath.Ext(name) == ".log" {
-		f = slowFile{f, s}
+		f = &slowFile{File: f, fsys: s}
 	}
 	return f, err
 }
 
 type slowFile struct {
 	vfs.File
-	fsys *slowFS
+	fsys     *slowFS
+	appended atomic.Bool // since the last sync or truncation
 }
 
-func (f slowFile) Sync() error {
-	if gate := f.fsys.gate.Load(); gate != nil {
+func (f *slowFile) WriteAt(b []byte, position int64) (int, error) {
+	n, err := f.File.WriteAt(b, position)
+	f.appended.Store(err == nil)
+	return n, err
+}
+
+func (f *slowFile) Truncate(size int64) error {
+	f.appended.Store(false)
+	return f.File.Truncate(size)
+}
+
+// Sync does not hold the sync of a failed append's rollback, which runs under the log's append lock.
+func (f *slowFile) Sync() error {
+	appended := f.appended.Swap(false)
+	if gate := f.fsys.gate.Load(); gate != nil && appended {
 		<-*gate
 	}
 	return f.File.Sync()
