@@ -344,7 +344,7 @@ func (l *Log) writeLocked(w *write) error {
 	}
 	active := l.set().Active
 	w.Journaled = l.sync.journal.Follows(active.Base())
-	if err := active.Append(w.Set); err != nil {
+	if err := active.AppendValidated(&w.Set); err != nil {
 		return l.writeFailedLocked(active, w, err)
 	}
 	l.writtenLocked(active, w)

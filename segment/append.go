@@ -53,7 +53,22 @@ func (s *Segment) Append(set Set) error {
 	return s.write(&set)
 }
 
-// write appends a set that Append has checked.
+// AppendValidated is Append for a caller that has validated the batches and filled in all fields of the set, as
+// a Log has. It does not parse the batches again.
+func (s *Segment) AppendValidated(set *Set) error {
+	if err := s.checkActive(); err != nil {
+		return fmt.Errorf("append to segment %d: %w", s.base, err)
+	}
+	if !s.Fits(set.LastOffset) {
+		return fmt.Errorf("append to segment %d up to offset %d: %w", s.base, set.LastOffset, ErrOffsetOverflow)
+	}
+	if set.LastOffset < s.nextOffset {
+		return fmt.Errorf("append to segment %d up to offset %d: %w", s.base, set.LastOffset, ErrOrder)
+	}
+	return s.write(set)
+}
+
+// write appends a set that is valid.
 func (s *Segment) write(set *Set) error {
 	pos := s.size.Load()
 	if int64(len(set.Bytes)) > MaxBytes-pos {
