@@ -13,7 +13,7 @@ import (
 )
 
 func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for seed := range level.Seeds(effort.Size(5, 30)) {
 		t.Run("", func(t *testing.T) {
 			writer, fsys := testkit.Lockstep(t, "/dir/orders-0", 8, seed)

@@ -27,7 +27,7 @@ type program struct {
 }
 
 func build(t *testing.T, name string) program {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	source, err := os.ReadFile(filepath.Join(name, "main.go"))
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 
 // With this interval, the longest pause of a partition would be 150 seconds.
 func TestAPartitionContinuesSoonAfterAnOutageOfTheStore(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	central, store := newLink(t), simstore.New().Client()
 	dir := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{

@@ -348,7 +348,7 @@ func TestRecoverBesideAWriterTakesTheWholeBatches(t *testing.T) {
 // A new log is there when Recover has returned, and whole as soon as it is there
 // at all.
 func TestAPowerCutDuringRecoverLeavesNoHalfALog(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	disk := onDisk(t, 20, 600)
 	states := 0

@@ -47,7 +47,7 @@ func TestTheNetworkNeedsConsent(t *testing.T) {
 }
 
 func TestAClientThatNeverArrivesIsLogged(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	var log journal
 	b, _ := start(t, log.option())

@@ -278,7 +278,7 @@ func TestChangesOfTopicsAndGroupsWaitForTheStore(t *testing.T) {
 }
 
 func TestShutdownAndStatsDuringAnOutage(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	s := startShipped(t, simstore.New(), seglog.RemoteOptions{Sync: true, Timeout: time.Hour})
 	p := s.transactor()

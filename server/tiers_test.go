@@ -151,7 +151,7 @@ func TestAFetchThatDoesNotWaitWaitsForRemoteRecords(t *testing.T) {
 }
 
 func TestAnAbsentStoreGivesAnErrorThatClientsRetry(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	s, since := startTiered(t, seglog.RemoteOptions{Timeout: 50 * time.Millisecond})
 	for _, fault := range []simstore.Fault{simstore.Fail, simstore.Hang} {
 		s.onReads(func(string) simstore.Fault { return fault })

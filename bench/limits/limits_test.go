@@ -9,7 +9,7 @@ import (
 )
 
 func TestNothingGrowsFasterThanItsInput(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for _, r := range rows() {
 		t.Run(r.name, func(t *testing.T) {
 			var one, ten cost

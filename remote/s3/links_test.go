@@ -93,7 +93,7 @@ func slowProxy(t *testing.T, to http.Handler, bytesPerSecond int) s3test.Endpoin
 
 // As with 5 MB at 1 Mbit/s and a timeout of 10 seconds, the transfer takes four timeouts.
 func TestTransfersMakeProgressBehindASlowProxy(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	const timeout, size = 300 * time.Millisecond, 1_000_000
 	store := func(prefix string) remote.Store {
 		slowProxy(t, s3test.NewMock(t), int(size*time.Second/(4*timeout))).Setenv(t)

@@ -228,7 +228,7 @@ func TestALockIsNotTakenForAnObjectThatIsAbsent(t *testing.T) {
 }
 
 func TestCredentialsThatMayNotDeleteWork(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	mock := s3test.NewMock(t)
 	mock.Profile, mock.NoDeletes = s3test.AmazonLocked, true
 	var log pauseCounter

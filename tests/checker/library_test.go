@@ -286,7 +286,7 @@ func (m *machine) finish(ctx context.Context) {
 }
 
 func TestTheLibraryKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	const steps = 20
 	for seed := range uint64(effort.Size(1, effort.Long(10, 2000/steps))) {
 		t.Run(fmt.Sprint("seed=", *firstSeed+seed), func(t *testing.T) {

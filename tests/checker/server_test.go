@@ -56,7 +56,7 @@ func logtool(t *testing.T) string {
 	if runtime.GOOS == "windows" {
 		t.Skip("the schedule needs signals, and the socket through which logtool changes a served directory")
 	}
-	effort.Extended(t)
+	effort.Slow(t)
 	if *program != "" {
 		return *program
 	}

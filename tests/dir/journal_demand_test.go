@@ -343,13 +343,13 @@ func runOnDemand(t *testing.T) func(*dirDriver, *logtest.Disk) {
 }
 
 func TestEngagingAndRetiringSurviveAPowerCutAtEveryOperation(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	requireEveryPowerCutSurvived(t, runOnDemand(t))
 }
 
 func TestEngagingAndRetiringSurviveEveryFailure(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	requireEveryFailureSurvived(t, runOnDemand(t))
 }

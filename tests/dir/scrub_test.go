@@ -233,7 +233,7 @@ func TestTheScrubLeavesAnIdleBackupIdle(t *testing.T) {
 }
 
 func TestTheScrubRaisesNoFalseAlarm(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	opts := scrubOptions(true)
 	opts.Remote = seglog.RemoteOptions{Store: simstore.New().Client(), Interval: time.Hour}
 	opts.Log.SegmentBytes, opts.ScrubBytesPerSecond = 2000, 1<<50

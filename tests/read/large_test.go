@@ -147,7 +147,7 @@ func getAll(t *testing.T, l *seglog.Log) {
 }
 
 func TestGetsInMoreSegmentsThanStayOpen(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	dir, disk := writeManySegments(t), faultfs.New(vfs.OS)
 	maps := segment.NewPlaces(1) != nil // not on Windows, nor with 32 bits
 

@@ -183,7 +183,7 @@ func (l *lockedLog) String() string {
 
 // Three machines take turns. Each new writer must show exactly what the last one had shipped.
 func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	defer func(interval int64) { resume.Interval = interval }(resume.Interval)
 	resume.Interval = 500 // so that these small segments get resume points
 	for seed := range level.Seeds(effort.Size(2, effort.Long(8, 60))) {
@@ -258,7 +258,7 @@ func (s slowUploads) Create(ctx context.Context, key string, body io.Reader, siz
 }
 
 func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	creates := func(r simstore.Request) bool { return r.Verb == "create" }
 	outage := func(match func(simstore.Request) bool, fault simstore.Fault) func(w, s *member, _ *atomic.Bool) {
 		return func(w, s *member, _ *atomic.Bool) {

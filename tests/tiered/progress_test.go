@@ -71,7 +71,7 @@ func TestAWriterThatNeverPausesDoesNotStopSnapshots(t *testing.T) {
 }
 
 func TestPartitionsAreTieredInParallel(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := simstore.New()
 		store.Latency = 100 * time.Millisecond
@@ -91,7 +91,7 @@ func TestPartitionsAreTieredInParallel(t *testing.T) {
 }
 
 func TestADiskThatAnOutageHasFilledIsOffloaded(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const capacity = 1 << 30
 		client, disk := simstore.New().Client(), logtest.NewDisk(logtest.DiskOptions{Capacity: capacity})

@@ -83,9 +83,6 @@ func Slow(tb testing.TB) {
 	level.Require(tb, level.Slow)
 }
 
-// Extended is another name for Slow.
-var Extended = Slow
-
 // DependOn makes "go test" discard the cached result when a file below dir changes. A test calls it if it runs
 // the go command on source that the test itself does not import.
 func DependOn(tb testing.TB, dir string) {

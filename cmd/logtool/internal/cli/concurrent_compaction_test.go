@@ -19,7 +19,7 @@ import (
 
 // The writer replaces every segment, and merges some, just before one file system call of the command.
 func TestCommandsMissNothingBesideACompaction(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	number := func(t *testing.T, v any) int64 {
 		n, err := v.(json.Number).Int64()
 		require.NoError(t, err)

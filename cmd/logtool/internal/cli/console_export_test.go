@@ -75,7 +75,7 @@ func TestAnExportHasNoMarkersAndShowsDamage(t *testing.T) {
 
 // The export is larger than a step and the buffers of a connection, so it waits for the browser.
 func TestAnExportIsStreamedAndNeverEndsEarlyInSilence(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	b := startConsole(t, "serve", t.TempDir())
 	fill := func(control string) { // each byte takes six in JSON

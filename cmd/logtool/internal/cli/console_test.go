@@ -189,7 +189,7 @@ func contentOfFiles(t *testing.T, dir string) map[string][32]byte {
 }
 
 func TestTheConsoleShowsAServerADirectoryAndABrokerAlike(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	data := t.TempDir()
 	server := startToCrawl(t, data)
@@ -229,7 +229,7 @@ func TestTheConsoleShowsAServerADirectoryAndABrokerAlike(t *testing.T) {
 }
 
 func TestTheConsoleShowsTiersAndAStore(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	data, store := t.TempDir(), urlOfStore(t, t.TempDir())
 	server := startToCrawl(t, data, "--remote", store, "--remote-interval", "20ms")

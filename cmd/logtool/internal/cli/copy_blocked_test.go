@@ -79,7 +79,7 @@ func (o *outage) answer(_ int, req kmsg.Request, pass func() kmsg.Response) kmsg
 }
 
 func TestAPartitionThatLosesItsLeaderInATransactionHoldsUpNoOther(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	o := newOutage(t)
 	var lost atomic.Bool
@@ -118,7 +118,7 @@ func TestAPartitionThatLosesItsLeaderInATransactionHoldsUpNoOther(t *testing.T) 
 // The later run cannot fence the earlier one, which goes on with the same producer once the leader is back.
 // --force turns off the other check that would stop it, the one for its own records without a position.
 func TestARunWithABlockedIDCommitsNothingAfterAnotherHasTakenOver(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	o := newOutage(t)
 	paused, resume := make(chan struct{}), make(chan struct{})
@@ -175,7 +175,7 @@ func TestTheNextRunAbortsTheTransactionOfASpareID(t *testing.T) {
 }
 
 func TestACopyWaitsForTheLeaderIfItCannotUseASpareID(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for _, why := range []string{"denied", "the previous run was 0.3.0"} {
 		t.Run(why, func(t *testing.T) {
 			t.Parallel()

@@ -104,7 +104,7 @@ func TestCopyReadsTheFilesOfARunningServer(t *testing.T) {
 }
 
 func TestServeForwardsWithALoginAndShowsItsLag(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	ca := pki.New(t)
 	central := serveWithLogins(t, ca, []string{"SASL_SSL", "PLAINTEXT"})
 	plain := "kafka://" + central[1].Listen

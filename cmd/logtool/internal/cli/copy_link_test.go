@@ -57,7 +57,7 @@ func counted(t *testing.T, s side, requests *atomic.Int64) string {
 
 // On a long link, each request that waits for the one before it costs a round trip.
 func TestACopyNeedsFewerRequestsThanItHasTopics(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	const topics = 80
 	from, to, dir := newSide(t), newSide(t), t.TempDir()
 	for n := range topics {
@@ -81,7 +81,7 @@ func TestACopyNeedsFewerRequestsThanItHasTopics(t *testing.T) {
 
 // The batches are of all sizes: some exceed what a round asks of a partition, and together they exceed its budget.
 func TestACopyFromAClusterStarvesNoPartition(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	from, to, dir := newSide(t, servertest.WithTopic("orders", 6, "max.message.bytes=4000000", "segment.bytes=4000000")), newSide(t), t.TempDir()
 	for range 2 {
 		for n, size := range []int{10, 3_000_000, 900_000, 70_000, 1_500_000, 1000} {
@@ -127,7 +127,7 @@ func TestABacklogIsCommittedInFewTransactions(t *testing.T) {
 // One request fails in each run: a fetch in the source, or a write in the target. The later ones come while
 // the step has uncommitted records.
 func TestRecordsArriveOnceWhicheverRoundFails(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	from := newSide(t, servertest.WithTopic("orders", 2))
 	from.fill("orders", 0, 40, 30_000)
 	from.fill("orders", 1, 40, 30_000)
@@ -170,7 +170,7 @@ func TestRecordsArriveOnceWhicheverRoundFails(t *testing.T) {
 }
 
 func TestBatchesInFlightArriveOnceAndInOrderWhicheverFails(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	from := newSide(t, servertest.WithTopic("orders", 2, "max.message.bytes=5000"))
 	from.fill("orders", 0, 40, 3000)
 	from.fill("orders", 1, 23, 3000)
@@ -201,7 +201,7 @@ func TestBatchesInFlightArriveOnceAndInOrderWhicheverFails(t *testing.T) {
 }
 
 func TestAPartitionWithoutALeaderHoldsUpNoOther(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for _, where := range []string{"source", "target"} {
 		t.Run(where, func(t *testing.T) {
 			t.Parallel()

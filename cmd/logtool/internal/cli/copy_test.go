@@ -188,7 +188,7 @@ func TestCopyFromAClusterLeavesAbortedRecordsOut(t *testing.T) {
 }
 
 func TestCopyConvertsLegacyMessages(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	logs, err := filepath.Glob(filepath.FromSlash(kafkasFiles + "legacy/*-0"))
 	require.NoError(t, err)
 	require.NotEmpty(t, logs)

@@ -93,7 +93,7 @@ func requireHandedOver(t *testing.T, disk *logtest.Disk, what string) *brokermet
 }
 
 func TestHandOverCanBeFinishedAfterACrashAtAnyStep(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for _, start := range []string{"served", "with an identity", "handed over"} {
 		t.Run(start, func(t *testing.T) {
 			t.Parallel()

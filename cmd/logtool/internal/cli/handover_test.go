@@ -58,7 +58,7 @@ func servedDirectory(t *testing.T, settings map[string]string, flags ...string) 
 }
 
 func TestHandOverWritesTheRetentionThatHeld(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	type settings = map[string]string
 	for name, c := range map[string]struct {
 		own, stored   settings

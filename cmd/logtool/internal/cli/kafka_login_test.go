@@ -52,7 +52,7 @@ func serveWithLogins(t *testing.T, ca *pki.Authority, protocols []string, flags 
 }
 
 func TestEverydayTasksNeedOnlyLogtool(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	ca := pki.New(t)
 	said := serveWithLogins(t, ca, []string{"SASL_SSL", "PLAINTEXT"}, "--metrics", "127.0.0.1:0", "--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--set", "log.retention.ms=-1")
 	b := brokerscript.Broker{Secure: said[0].Listen, CA: ca.Path, Plain: said[1].Listen, Metrics: said[0].Metrics, Data: said[0].Dir}

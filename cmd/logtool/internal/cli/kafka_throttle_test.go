@@ -69,7 +69,7 @@ func TestAPauseForAFetchIsNoTimeout(t *testing.T) {
 }
 
 func TestABatchThatAQuotaNeverAdmitsIsAnError(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	t.Parallel()
 	for _, pauseMillis := range []int32{1, 500} { // with short pauses, the timeout comes before the last attempt
 		got := run(t, "cat", throttlingFetches(t, 35, pauseMillis), shortTimeout) // the client must stop after 30

@@ -52,7 +52,7 @@ func TestATokenIsReusedUntilItsOwnExpiry(t *testing.T) {
 // The token is revoked just before a request, whose connection is closed. Kafka refuses a token with a message,
 // which is the case without an error code.
 func TestARefusedTokenIsReplaced(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	for _, kind := range []kmsg.Key{kmsg.Metadata, kmsg.Produce, kmsg.ListOffsets} {
 		for _, code := range []int16{0, kerr.SaslAuthenticationFailed.Code, kerr.IllegalSaslState.Code} {
 			t.Run(fmt.Sprint(kind.Name(), code), func(t *testing.T) {

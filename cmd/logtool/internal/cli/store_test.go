@@ -279,7 +279,7 @@ func TestDamageInAStoreNamesItsObject(t *testing.T) {
 
 // The expected records are those that a Kafka broker has served from the segments that the plugin got.
 func TestTheObjectsOfAivensPluginAreRead(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	const testdata = "../../../../testdata/"
 	expected := func(name string, end int) (all []string) {
 		data, err := os.ReadFile(testdata + "kafka/4.3.1.expect/txn-0/" + name)

@@ -79,7 +79,7 @@ func reopened(t *testing.T, disk *logtest.Disk, model *logtest.Model) *seglog.Lo
 
 // The command itself runs on a simulated disk without a free byte, and loses power before each step.
 func TestTrimOnAFullDiskSurvivesAPowerCut(t *testing.T) {
-	effort.Extended(t)
+	effort.Slow(t)
 	starts := map[string]int64{"--before 12": 12, "--before 20": 20, "--keep-size 15000": 15, "--older-than 1h": 20, "--free 40000": 15, "--free 60000": 20}
 	for _, how := range []string{"closed", "killed", "by a broker", "without indexes", "in a swap"} {
 		for limit, start := range starts {
