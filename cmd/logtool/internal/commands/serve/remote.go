@@ -82,7 +82,7 @@ func (s *serve) openStore(cmd *cobra.Command) (err error) {
 	case r.timeout < time.Millisecond || r.timeout > 24*time.Hour:
 		return app.UsageErrorf("--remote-timeout is %v, want 1ms to 24h", r.timeout)
 	case r.minInterval < 0 || r.minInterval > r.timeout/2:
-		return app.UsageErrorf("--remote-min-interval is %v, want 0 to %v, half of --remote-timeout", r.minInterval, r.timeout/2)
+		return app.UsageErrorf("--remote-min-interval is %v, want at most %v, half of --remote-timeout", r.minInterval, r.timeout/2)
 	}
 	r.store, err = app.OpenStore(cmd.Context(), r.url)
 	return err
