@@ -119,7 +119,7 @@ func (w *backwardWalk) interrupted() error {
 	return waiting.Err(w.ctx)
 }
 
-// scan reads one step. It always continues after damage, because the records behind it come first.
+// scan reads one step. It always continues after damage, because the records after it come first.
 func (w *backwardWalk) scan(from, to int64) (bytes int, _ error) {
 	opts := w.opts
 	opts.To = to

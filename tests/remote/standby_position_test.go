@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -342,9 +343,11 @@ func TestAStandbyChangesNothingBehindASymlink(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	users := filepath.Join(outside, "users.json")
 	require.NoError(t, os.WriteFile(users, []byte("old"), 0o600))
-	if err := os.Symlink(users, filepath.Join(dir, "users.json")); err != nil {
-		t.Skip(err)
+	linkErr := os.Symlink(users, filepath.Join(dir, "users.json"))
+	if linkErr != nil && runtime.GOOS == "windows" {
+		t.Skipf("a symbolic link needs a privilege on Windows: %v", linkErr)
 	}
+	require.NoError(t, linkErr)
 	require.NoError(t, os.Symlink(outside, filepath.Join(dir, "tls")))
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)

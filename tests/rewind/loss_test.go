@@ -342,14 +342,14 @@ func TestARewindKeepsWhatWasCommittedToABrokerSince(t *testing.T) {
 		w.must(l.Close())
 
 		w.must(w.disk.Rename("data/"+layout.RewoundName, "data/hidden")) // a broker ignores the file
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour)                                            // on the fake clock, so that the next step has a later time
 		w.start()
 		w.add("new", 12)
 		w.commit("busy", 17)
 		w.setShareStart(17)
 		w.stop()
 		w.must(w.disk.Rename("data/hidden", "data/"+layout.RewoundName))
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) // on the fake clock, so that the next step has a later time
 
 		w.start()
 		require.EqualValues(w, 5, w.offset("idle"))

@@ -27,12 +27,10 @@ func TestFileSystemsInMemoryAreDetected(t *testing.T) {
 
 func TestReadsFromTheDiskEvictNothing(t *testing.T) {
 	dir, err := os.MkdirTemp("/var/tmp", "seglog-test-") // t.TempDir may be in memory
-	if err != nil {
-		t.Skip(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	if name, _ := fileSystem(dir); name != "ext4" && name != "xfs" {
-		t.Skipf("/var/tmp is on %s", name)
+	if name, _ := fileSystem(dir); name != "ext4" && name != "xfs" && os.Getenv("CI") == "" {
+		t.Skipf("/var/tmp is on %s, which may ignore O_DIRECT; CI never skips this test", name)
 	}
 	require.NoError(t, Make(t.Context(), dir, singles, 1, func(int64, int64) {}))
 	o := quick(t)

@@ -3,7 +3,6 @@ package cli
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -58,8 +57,8 @@ func TestAStandbyTakesOverWithTheLastGoodConfiguration(t *testing.T) {
 }
 
 func TestCommandsWaitForTheServersStore(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the server has no socket")
+	if staysLocked(t) {
+		return
 	}
 	url, dir := urlOfStore(t, t.TempDir()), t.TempDir()
 	s := startServing(t, standbyArgs(dir, url, "--remote-interval", "1h")...)

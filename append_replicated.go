@@ -1,0 +1,127 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file has the append of batches that already have their offsets.
+
+// AppendReplicated writes batches and preserves their offsets and leader epochs. It is meant for
+// followers and restores. The offsets must increase, and the first offset must be >= the log end.
+// Either all batches are written or none is.
+//
+// Unlike a Kafka follower, AppendReplicated refuses a partial batch at the end of b. It also refuses
+// a batch that decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing
+// else about records, sequences or transactions.
+func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
+	at, err := l.appendReplicated(b, opts)
+	if err != nil {
+		return at, fmt.Errorf("append replicated: %w", err)
+	}
+	return at, nil
+}
+
+func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
+	if err := errors.Join(opts.check(), opts.unconditional()); err != nil {
+		return AppendResult{}, err
+	}
+	w, err := l.parseReplicated(b)
+	if err != nil {
+		return AppendResult{}, err
+	}
+	w.waits = l.waits(opts)
+	l.append.later.Push()
+	t := l.newTicket()
+	err = l.retryWrite(context.Background(), false, func() (int, error) {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if err := l.fenceLocked(opts.leaderEpoch(), true); err != nil {
+			return 0, err
+		}
+		return len(b), l.writeReplicatedLocked(w)
+	})
+	if err != nil {
+		return AppendResult{}, err
+	}
+	t.AppendResult = w.result()
+	return t.AppendResult, l.finishAppend(&t, opts)
+}
+
+func (l *Log) writeReplicatedLocked(w write) error {
+	if end := l.writes.End(); w.first < end {
+		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
+	}
+	if err := l.writableLocked(); err != nil {
+		return err
+	}
+	if l.owner != nil && w.hasData { // markers may use the reserve
+		if err := l.owner.admitBytes(len(w.Bytes)); err != nil {
+			return err
+		}
+	}
+	if err := l.followSourceLocked(w.epochs); err != nil {
+		return err
+	}
+	err := l.epochs.Replicate(w.epochs, l.writes.End(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	if r := &l.append.replicated; err == nil {
+		if r.Next <= r.First {
+			r.First = w.first
+		}
+		r.Next = w.LastOffset + 1
+	}
+	return err
+}
+
+// parseReplicated checks a set of batches as Kafka does for a follower
+// (UnifiedLog.analyzeAndValidateRecords): checksums hold and offsets increase.
+func (l *Log) parseReplicated(b []byte) (write, error) {
+	w := write{Set: segment.Set{Bytes: b, MaxTimestamp: record.NoTimestamp, LastOffset: -1}}
+	if len(b) == 0 {
+		return w, invalid(record.ErrEmpty)
+	}
+	it := l.iterator(true)
+	defer putIterator(it)
+	for pos := 0; pos < len(b); {
+		batch, err := record.Parse(b[pos:])
+		if err == nil {
+			err = batch.Check()
+		}
+		if err == nil && batch.Magic() != record.MagicV2 {
+			err = fmt.Errorf("magic %d, want %d: %w", batch.Magic(), record.MagicV2, record.ErrUnsupported)
+		}
+		if err == nil {
+			err = readable(batch, it)
+		}
+		if err != nil {
+			return w, fmt.Errorf("batch at byte %d: %w", pos, invalid(err))
+		}
+		if batch.BaseOffset() <= w.LastOffset || batch.LastOffset() < batch.BaseOffset() || batch.BaseOffset() < 0 {
+			return w, fmt.Errorf("batch at byte %d: %w", pos,
+				&AppendOffsetError{batch.BaseOffset(), batch.LastOffset(), w.LastOffset + 1})
+		}
+		if pos == 0 {
+			w.first = batch.BaseOffset()
+		}
+		w.addBatch(batch, it)
+		pos += batch.Size()
+	}
+	return w, nil
+}
+
+func (w *write) addBatch(b record.Batch, it *record.Iterator) {
+	w.LastOffset = b.LastOffset()
+	w.hasData = w.hasData || !b.IsControl()
+	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
+		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
+	}
+	if b.HasProducerID() {
+		w.producers = append(w.producers, replay.Describe(b, it))
+	}
+	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
+}

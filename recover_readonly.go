@@ -1,0 +1,291 @@
+package seglog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file has opening and refreshing a read-only log, which another process may write.
+
+// Refresh updates a read-only log with what another process has appended, removed or truncated.
+// Iterations with IterOptions.Follow then continue into the new records. Refresh does not miss a
+// segment even if the writer is replacing that segment at the same time.
+//
+// Refresh detects a truncation by a lower log end or a new leader epoch. It does not detect a
+// truncation if, within the same epoch, the writer has since appended up to the old log end or
+// beyond. An iteration then continues in the new records without an error.
+func (l *Log) Refresh() error {
+	if !l.opts.ReadOnly {
+		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
+	}
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	if l.closed() {
+		return fmt.Errorf("refresh: %w", ErrClosed)
+	}
+	if err := l.refresh(); err != nil {
+		return fmt.Errorf("refresh %s: %w", l.files.Path, err)
+	}
+	return nil
+}
+
+func (l *Log) refresh() error {
+	before := l.writes.End()
+	old := l.set()
+	fresh, err := l.reopen()
+	if err != nil {
+		return err
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	if l.producers.Manager != nil && fresh.producers.Manager == nil {
+		// Another goroutine has just loaded l's producers.
+		if err := fresh.knowProducersLocked(); err != nil {
+			return errors.Join(err, fresh.retireAll())
+		}
+	}
+	cut := l.cutBefore(fresh)
+	set, unused := keepUnchanged(old, fresh.set())
+	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
+	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
+	l.files.Adopt(fresh.files)
+	l.writes.Truncate(min(before, fresh.writes.End()), nil)
+	l.publish(func(v *view) {
+		now := fresh.view.Load()
+		v.set, v.start, v.remote, v.local, v.point = set, now.start, now.remote, now.local, now.point
+		if cut < before {
+			v.truncate(cut)
+		}
+	})
+	l.unstable.Store(fresh.unstable.Load()) // store this before the log end, as an append does
+	l.watermark.Store(fresh.watermark.Load())
+	l.writes.Reset(fresh.writes.Synced(), fresh.writes.End())
+	l.arrivals.announce()
+	var errs []error
+	for _, s := range unused {
+		errs = append(errs, s.Retire())
+	}
+	return errors.Join(errs...)
+}
+
+// keepUnchanged returns the set `fresh`, but reuses the *Segment from the set `old` for each
+// unchanged segment. So a call that restarts after a refresh need not reopen every file. The result
+// `unused` lists the segments of both sets that are not in the returned set.
+func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*segment.Segment) {
+	all := fresh.Slice()
+	for s := range old.Ascending() {
+		i, found := slices.BinarySearchFunc(all, s.Base(), func(s *segment.Segment, base int64) int { return cmp.Compare(s.Base(), base) })
+		if found && all[i].Equals(s) {
+			all[i], s = s, all[i]
+		}
+		unused = append(unused, s)
+	}
+	return segmentset.New(all), unused
+}
+
+// cutBefore returns the offset to which the writer has truncated the log since the last refresh. If
+// there was no truncation, the result is >= the old log end. The caller holds the append lock.
+func (l *Log) cutBefore(fresh *Log) int64 {
+	end := fresh.writes.End()
+	if latest, ok := l.epochs.Latest(); ok {
+		if next, ok := fresh.epochs.Next(latest.Epoch); ok {
+			// The new epoch starts where the log ended after any truncation.
+			return min(end, next.StartOffset)
+		}
+	}
+	return end
+}
+
+// reopen opens a new instance of a read-only log, from the current files.
+func (l *Log) reopen() (*Log, error) {
+	l.append.Lock()
+	producers := l.producers.Manager != nil
+	l.append.Unlock()
+	return l.openAgain(producers)
+}
+
+// openAgain opens a read-only log on the same directory, and loads its producers if producers is
+// set. It retries if a writer in another process removes or truncates files meanwhile.
+func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
+	l.files.Retry(func() bool {
+		fresh = newLog(l.files.Path, l.opts)
+		fresh.opened, fresh.places = l.opened, l.places
+		fresh.tiers.store, fresh.tiers.cache = l.tiers.store, l.tiers.cache
+		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
+		fresh.files.Ships, fresh.files.Thorough = l.files.Ships, l.files.Thorough
+		if err = fresh.openReadOnly(l.set()); err == nil && producers {
+			err = fresh.knowProducersLocked()
+		}
+		if err != nil {
+			err = errors.Join(err, fresh.retireAll())
+		}
+		return errors.Is(err, errStale) || fileWentAway(err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	fresh.addFileFindings()
+	return fresh, nil
+}
+
+// retireAll closes all segments of a log that is being discarded.
+func (l *Log) retireAll() error {
+	var errs []error
+	if set := l.set(); set != nil {
+		for s := range set.Ascending() {
+			errs = append(errs, s.Retire())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// openReadOnly opens the log's files without changing them. The argument `earlier` has the segments
+// of the last refresh, or is nil.
+func (l *Log) openReadOnly(earlier *segmentset.Set) error {
+	found, err := l.files.Survey(earlier.Bases()...)
+	if err != nil {
+		return err
+	}
+	if l.files.InDoubt() {
+		l.files.Changed()
+	}
+	l.publish(func(v *view) { v.point = l.files.Manifest().Now() })
+	remote, err := l.readRemote(found)
+	if err != nil {
+		return err
+	}
+	if len(found.Bases) == 0 {
+		if err := l.openEmpty(remote); err != nil {
+			return err
+		}
+		return l.adoptRemote(remote)
+	}
+	segments := l.files.Open(found)
+	for i := 0; earlier != nil && i < len(segments); i++ {
+		if s := earlier.Floor(segments[i].Base()); s != nil && s.Base() == segments[i].Base() {
+			segments[i].Follows(s)
+		}
+	}
+	l.publishSegments(segments)
+	if err := l.findEnd(remote); err != nil {
+		return err
+	}
+	if err := l.adoptRemote(remote); err != nil {
+		return err
+	}
+	outdated, err := l.files.Outdated(l.set().Active)
+	if err == nil && outdated {
+		return errStale
+	}
+	return err
+}
+
+// openEmpty opens a read-only log that has no segments. That happens during a full truncation, which
+// removes the old segments before it creates the new segment; the state file then has the new log
+// start. Without a state file, openEmpty returns ErrNotALog.
+func (l *Log) openEmpty(remote *tier.List) error {
+	if err := l.files.ReadState(); err != nil {
+		return err
+	}
+	if !l.files.HasOwnState() {
+		entries, _ := l.opts.FS.ReadDir(l.files.Path) // they only improve the message
+		return logfiles.NotALog(entries)
+	}
+	base, err := l.files.NextBase()
+	if err != nil {
+		return err
+	}
+	base = max(base, remote.End())
+	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
+	l.publishSegments([]*segment.Segment{s})
+	if err := l.readEpochs(); err != nil {
+		return err
+	}
+	l.writerClosed = l.files.BrokerClosed()
+	// The records between the log start and base are lost.
+	l.recovery.Restarted = base > l.files.State.LogStartOffset
+	l.publishBounds(Offsets{base, base, base}, base)
+	return l.epochs.Settle(startOf(remote, base), base)
+}
+
+// findEnd finds the end of a read-only log.
+func (l *Log) findEnd(remote *tier.List) error {
+	set := l.set()
+	l.writerClosed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
+	if !l.writerClosed {
+		l.distrustAborted(set)
+	}
+	r, err := set.Active.BoundTail(l.onDisk(set.Active))
+	if err != nil {
+		return err
+	}
+	if l.writerClosed && !l.stillClosed(r.Bytes+r.Cut) {
+		return errStale
+	}
+	preallocated := r.Zeros && r.Damage == nil // a writer preallocates zeros for its next appends
+	l.recovery.Clean = l.writerClosed && r.Damage == nil && (r.Cut == 0 || preallocated)
+	l.recovery.Cut, l.recovery.Damaged = nil, nil
+	if r.Damage != nil {
+		l.recovery.Damaged = []error{r.Damage}
+	}
+	if r.Cut > 0 && !preallocated {
+		l.recovery.Cut = []Cut{{File: set.Active.Name(), Position: r.Bytes, Bytes: r.Cut, Reason: r.Reason}}
+	}
+	start := max(l.files.State.LogStartOffset, set.First().Base())
+	end := max(set.Active.NextOffset(), start)
+	l.publishBounds(Offsets{start, end, end}, end)
+	l.nothingLost(end)
+	if want := l.files.State.DurableEnd; max(end, r.Reach) < want && !l.files.LockedElsewhere() && !l.files.Changed() {
+		l.files.NoteMissing(OffsetRange{First: end, Next: want})
+	}
+	// Read the epochs last. An epoch is on disk before its records, so the file covers every record
+	// found.
+	if err := l.readEpochs(); err != nil {
+		return err
+	}
+	return l.epochs.Settle(startOf(remote, start), end)
+}
+
+// stillClosed reports whether the log was still closed when its last segment was found to have the
+// given size. The check is needed because a writer may have opened the log after the state file was
+// read.
+func (l *Log) stillClosed(size int64) bool {
+	clean := l.files.State.Clean
+	return clean != nil && clean.Size == size || l.files.BrokerClosed()
+}
+
+// onDisk returns an offset below which all records are known to have been synced.
+func (l *Log) onDisk(active *segment.Segment) int64 {
+	switch {
+	case l.closedCleanly(active, l.files.State.Clean):
+		return l.files.State.Clean.EndOffset
+	case l.files.State.RecoveryPoint < logfiles.UnknownOffset:
+		return l.files.State.RecoveryPoint
+	}
+	return 0
+}
+
+// distrustAborted makes a reader ignore the transaction indexes that recovery would rebuild.
+func (l *Log) distrustAborted(set *segmentset.Set) {
+	for s := range set.From(l.untrusted(set, l.writes.End())) {
+		s.DistrustAborted()
+	}
+}
+
+// A reader holds no lock, so the log can change during a read. Files may then disappear, and the
+// remaining files can look damaged or seem to have a gap. After any error a reader calls retry, which
+// detects this case.
+
+// errStale means that the reader has detected a concurrent change itself.
+var errStale = errors.New("the log changed during the read")
+
+// maxRetries is how many times in a row a reader retries the same error while the log keeps
+// changing.
+const maxRetries = 10

@@ -1,0 +1,173 @@
+package seglog
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"math"
+
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/remote"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file has the retry of a read during which the log has changed.
+
+// attempt records the segment set and the generation that a read used.
+type attempt struct {
+	set        *segmentset.Set
+	generation int64
+	retries    int
+	cause      string // the text of the error that is being retried
+	distrusted bool   // see judgeRemote
+}
+
+func (l *Log) newAttempt() attempt {
+	v := l.view.Load()
+	return attempt{set: v.set, generation: v.generation}
+}
+
+// retrying calls read until it succeeds, or fails with an error that no concurrent change explains.
+func (l *Log) retrying(read func() error) error {
+	for a := l.newAttempt(); ; {
+		err := read()
+		if err == nil {
+			return nil
+		}
+		if err := l.retry(&a, err); err != nil {
+			return err
+		}
+	}
+}
+
+// retry returns nil if the read should be tried again. Otherwise it returns the error to report. The
+// caller holds no lock and no segment.
+func (l *Log) retry(a *attempt, err error) error {
+	var lost *replay.UnlistedError
+	if errors.As(err, &lost) {
+		err = l.listAborted(lost.Segment)
+	}
+	if l.tiers.cache != nil {
+		err = l.judgeRemote(a, err)
+	}
+	switch damaged := errors.Is(err, ErrCorrupt); {
+	case errors.Is(err, errStale):
+		err = nil
+	case errors.Is(err, segment.ErrRetired):
+		err = l.awaitOtherSet(a.set)
+	case (damaged || errors.Is(err, ErrNoRecord)) && l.generation() != a.generation:
+		err = nil
+	case l.opts.ReadOnly && (damaged || fileWentAway(err)):
+		err = l.refreshAfter(a, err)
+	}
+	v := l.view.Load()
+	a.set, a.generation = v.set, v.generation
+	return err
+}
+
+// judgeRemote returns the error to report for a read of a log that has a store. It returns errStale if
+// another attempt may find the damage gone.
+func (l *Log) judgeRemote(a *attempt, err error) error {
+	err = tier.Reported(err)
+	var damage *CorruptionError
+	if !errors.As(err, &damage) || a.distrusted {
+		return err
+	}
+	// Retention may have dropped the segment, and the clean-up its objects, since the read began.
+	if l.tiers.cache.Distrust(damage) || errors.Is(err, remote.ErrNotFound) && damage.BaseOffset < l.logStart() {
+		a.distrusted = true
+		return errStale
+	}
+	return err
+}
+
+// fileWentAway reports whether err suggests that another process has removed or truncated a file.
+func fileWentAway(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// awaitOtherSet waits until set, which contains a retired segment, has been replaced. Taking the
+// append lock is enough: code that retires a segment has either already published a new set, or holds
+// the append lock until it has published the new set.
+func (l *Log) awaitOtherSet(set *segmentset.Set) error {
+	if l.set() == set {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if l.set() == set {
+			return cmp.Or(l.failureLocked(), l.errClosed())
+		}
+	}
+	if l.closed() {
+		return l.errClosed()
+	}
+	return nil
+}
+
+// refreshAfter refreshes a read-only log after a failed read, if the log's files have changed. If the
+// files are unchanged, it returns the original error, cause.
+func (l *Log) refreshAfter(a *attempt, cause error) error {
+	if text := cause.Error(); text != a.cause {
+		a.cause, a.retries = text, 0
+	}
+	var damage *CorruptionError
+	concerns, limit := int64(math.MaxInt64), maxRetries
+	if errors.As(cause, &damage) {
+		concerns = damage.BaseOffset
+	}
+	var err error
+	gone := errors.Is(cause, fs.ErrNotExist)
+	if gone {
+		limit *= maxRetries // a writer may replace the same segment repeatedly
+	}
+	a.retries++
+	switch {
+	case a.retries > limit:
+		return cause
+	case !gone:
+		_, err = l.refreshIfChanged(concerns)
+	case l.set() == a.set:
+		err = l.Refresh()
+	}
+	if err != nil {
+		return errors.Join(cause, err)
+	}
+	if l.set() == a.set {
+		return cause
+	}
+	return nil
+}
+
+func (l *Log) currentFileSet() (now fileSet, err error) {
+	if l.opts.ReadOnly {
+		now.files, err = l.files.Stamps(l.set())
+	}
+	now.swaps, now.generation, now.start = l.view.Load().swaps, l.generation(), l.logStart()
+	return now, err
+}
+
+// same reports whether s differs from the earlier file set `before` only by appends.
+func (s *fileSet) same(before *fileSet) bool {
+	return s.swaps == before.swaps && s.generation == before.generation && s.start == before.start && s.files.Extends(before.files)
+}
+
+// refreshIfChanged refreshes a read-only log if its files have changed since the last check. The
+// argument `concerns` is the base offset of a segment. Appends count as a change only if they can
+// affect that segment.
+func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
+	now, err := l.currentFileSet()
+	if !l.opts.ReadOnly || err != nil {
+		return now, err
+	}
+	if before := l.lastFileSet.Load(); before != nil && now.same(before) && !now.files.GrewAt(concerns, before.files) {
+		return now, nil
+	}
+	if err := l.Refresh(); err != nil {
+		return now, err
+	}
+	now.generation, now.start = l.generation(), l.logStart()
+	l.lastFileSet.Store(&now)
+	return now, nil
+}
