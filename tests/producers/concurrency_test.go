@@ -12,10 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Transactional writers, readers of committed records, rolls, retention and truncation,
-// all at once. The value of a record says whether its transaction is going to be
-// committed: no reader ever gets one of another.
-func TestReadersOfCommittedRecordsGetNoOthersWhateverGoesOn(t *testing.T) {
+// Transactional writers, read-committed readers, rolls, retention and truncation run concurrently. A record's
+// value says whether its transaction will commit, so a reader can detect an aborted record.
+func TestReadCommittedHidesAbortedRecordsUnderConcurrentChanges(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	o := testkit.Quick
 	o.SegmentBytes, o.IndexIntervalBytes, o.MaxOpenSegments = 2000, 1, 4
@@ -31,8 +30,8 @@ func TestReadersOfCommittedRecordsGetNoOthersWhateverGoesOn(t *testing.T) {
 	for id := range int64(3) {
 		writers.Go(func() {
 			for i := range 150 {
-				// Each transaction has a producer of its own: one that a truncation has opened
-				// again would be ended with the next.
+				// Each transaction has its own producer. Otherwise the marker of the next transaction would
+				// also end one that a truncation had reopened.
 				p := seglog.Producer{ID: id + 10*int64(i), Transactional: true}
 				commit := p.ID%2 == 0
 				_, err := l.Append([]seglog.Record{{Value: value(commit)}}, &seglog.AppendOptions{Producer: &p})
@@ -101,13 +100,13 @@ func TestReadersOfCommittedRecordsGetNoOthersWhateverGoesOn(t *testing.T) {
 		for ctx.Err() == nil {
 			r, err := seglog.Open(l.Dir(), ro)
 			if err != nil {
-				continue // a file went while it was opened
+				continue // a file was removed during Open
 			}
 			for rec, err := range r.Records(ctx, r.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
 				if err != nil {
 					break
 				}
-				_ = rec // beside truncations it may be of another history
+				_ = rec // not checked: a concurrent truncation may have replaced it
 			}
 			r.Close()
 		}
@@ -118,7 +117,7 @@ func TestReadersOfCommittedRecordsGetNoOthersWhateverGoesOn(t *testing.T) {
 	requireTransactions(t, l, "at the end")
 }
 
-// endByID ends a transaction as its producer wants it.
+// endByID commits the transaction if the producer ID is even, and aborts it otherwise.
 func endByID(l *seglog.Log, id int64) {
 	result := seglog.Abort
 	if id%2 == 0 {
@@ -129,8 +128,8 @@ func endByID(l *seglog.Log, id int64) {
 	}
 }
 
-// A leader's transactions, a follower that is sent them, and the high watermarks of
-// both.
+// A follower replicates the leader's transactions while both high watermarks advance. Readers of both logs
+// get only the committed records.
 func TestAFollowerAndItsReadersKeepUpWithTransactions(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated, o.SegmentBytes = true, 3000
@@ -180,7 +179,7 @@ func TestAFollowerAndItsReadersKeepUpWithTransactions(t *testing.T) {
 					panic(err)
 				}
 				if binary.BigEndian.Uint32(r.Value) != uint32(seglog.Commit) {
-					panic("an aborted record")
+					panic("read an aborted record")
 				}
 				if n++; n == rounds/2 {
 					return

@@ -30,12 +30,12 @@ type sent struct {
 	durable bool
 }
 
-// transactor drives producers over a log that may crash or fail at any moment. What
-// it was told it remembers.
+// transactor runs producers against a log that may crash or fail at any moment, and records the
+// acknowledgements.
 type transactor struct {
 	t   testing.TB
 	log *seglog.Log
-	// mu guards what a crash, which may come from the log's background work, looks at.
+	// mu guards the fields that the crash hook reads. The hook may run in a background goroutine of the log.
 	mu   sync.Mutex
 	acks []sent
 	seqs map[int64]int32
@@ -48,7 +48,7 @@ func newTransactor(t testing.TB, note func(error)) *transactor {
 
 func (x *transactor) append(pid int64, n int, txn bool, policy seglog.SyncPolicy) {
 	p := seglog.Producer{ID: pid, Sequence: x.seqs[pid], Transactional: txn}
-	for range 2 { // one that failed is sent again
+	for range 2 { // retry once after a failure
 		at, err := x.log.Append(testkit.Recent(n), &seglog.AppendOptions{Producer: &p, Sync: &policy})
 		x.note(err)
 		if err == nil {
@@ -59,7 +59,7 @@ func (x *transactor) append(pid int64, n int, txn bool, policy seglog.SyncPolicy
 	}
 }
 
-// replicate appends as a follower does, at an offset of the leader's.
+// replicate appends as a follower does, at an offset that the leader assigned.
 func (x *transactor) replicate(pid int64, n int, txn bool, gap int64, policy seglog.SyncPolicy) {
 	p := seglog.Producer{ID: pid, Sequence: x.seqs[pid], Transactional: txn}
 	for range 2 {
@@ -81,7 +81,7 @@ func (x *transactor) replicate(pid int64, n int, txn bool, gap int64, policy seg
 	}
 }
 
-// deleteBefore leaves what transactions that are open have written.
+// deleteBefore deletes old records, but keeps those of open transactions.
 func (x *transactor) deleteBefore(back int64) {
 	stable, err := x.log.LastStableOffset()
 	x.note(err)
@@ -132,8 +132,8 @@ func (x *transactor) snapshot() []sent {
 	return slices.Clone(x.acks)
 }
 
-// last are the last acknowledged batches of the producers that must be there whenever
-// between two moments the disk was copied.
+// last returns each producer's last acknowledged batch that must survive a crash at any time between the
+// snapshots before and after.
 func last(before, after []sent, killed bool) map[int64]sent {
 	last := map[int64]sent{}
 	for _, s := range before {
@@ -144,10 +144,9 @@ func last(before, after []sent, killed bool) map[int64]sent {
 	return last
 }
 
-// requireLast sends the last acknowledged batches again: they are there. One that is
-// not the last in the log any more, because of one that was not acknowledged, may be
-// forgotten, but is not stored twice.
-func requireLast(t testing.TB, l *seglog.Log, last map[int64]sent, what string) {
+// requireRetriesAreDuplicates resends the last acknowledged batches and requires that they are reported as duplicates. If the
+// log has a later batch of the producer, the retry may fail instead, but it is never stored twice.
+func requireRetriesAreDuplicates(t testing.TB, l *seglog.Log, last map[int64]sent, what string) {
 	infos, err := l.Producers()
 	require.NoError(t, err, what)
 	st, _ := l.Stats()
@@ -173,11 +172,11 @@ func requireLast(t testing.TB, l *seglog.Log, last map[int64]sent, what string) 
 		require.True(t, at.Duplicate, what)
 		require.Equal(t, s.at.BaseOffset, at.BaseOffset, what)
 	}
-	require.Empty(t, last, "%s: producers are forgotten", what)
+	require.Empty(t, last, "%s: the state of these producers was lost", what)
 }
 
-// requireTransactions works out from the batches of a whole log what readers of
-// committed records must see, and requires that they do.
+// requireTransactions computes from all batches what a read-committed reader must see, and checks that it
+// does.
 func requireTransactions(t testing.TB, l *seglog.Log, what string) {
 	type open struct {
 		first   int64
@@ -216,7 +215,7 @@ func requireTransactions(t testing.TB, l *seglog.Log, what string) {
 	hanging, err := l.Transactions()
 	require.NoError(t, err, what)
 	for _, txn := range hanging {
-		if start := l.Offsets().Start; txn.FirstOffset < start { // nothing need be left of it
+		if start := l.Offsets().Start; txn.FirstOffset < start { // all its records may have been deleted
 			end = start
 		}
 	}
@@ -237,14 +236,14 @@ func requireTransactions(t testing.TB, l *seglog.Log, what string) {
 // was killed.
 func requireProducersSurvived(t testing.TB, disk *logtest.Disk, opts seglog.Options, last map[int64]sent, what string) {
 	opts.FS = disk.FS()
-	for range 2 { // recovered, and closed
+	for range 2 { // first after the crash, then after a clean close
 		l, err := seglog.Open("log", opts)
 		require.NoError(t, err, what)
 		again := map[int64]sent{}
 		for id, s := range last {
 			again[id] = s
 		}
-		requireLast(t, l, again, what)
+		requireRetriesAreDuplicates(t, l, again, what)
 		requireTransactions(t, l, what)
 		epoch := l.LeaderEpoch()
 		require.Equal(t, seglog.EpochEnd{Epoch: epoch, EndOffset: l.Offsets().End}, l.EndOffsetForEpoch(epoch), what)
@@ -289,9 +288,8 @@ func (x *transactor) random(random *rand.Rand, steps int) {
 	}
 }
 
-// No acknowledged batch is lost, one that is sent again is known, what was aborted
-// stays so, and nothing uncommitted is shown, whenever the power goes or the process
-// is killed.
+// After a power cut or a kill at any point, no acknowledged batch is lost, retries are detected as
+// duplicates, and aborted or uncommitted records stay hidden.
 func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
 	for seed := range level.Seeds(*testkit.CrashSeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -305,8 +303,8 @@ func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
 				if !testkit.InSample(int(op.N)) {
 					return
 				}
-				// The workload goes on meanwhile: what must be there was acknowledged before
-				// the disk is copied, and not truncated until after.
+				// The workload keeps running. A batch must survive if it was acknowledged before the disk was
+				// copied, and was not truncated by the end of the copy.
 				before := x.snapshot()
 				killed := disk.Kill()
 				cut := disk.States(max(1, *testkit.CrashStates/10), seed+uint64(op.N))
@@ -337,7 +335,7 @@ func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
 	}
 }
 
-// The same when any call of the file system fails, once.
+// The same guarantees hold when any single file system call fails.
 func TestNoFailureLosesAProducersBatch(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
@@ -364,7 +362,7 @@ func TestNoFailureLosesAProducersBatch(t *testing.T) {
 		}
 		x := newTransactor(t, func(err error) {
 			if err != nil && !testkit.Known(err) {
-				require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "%s", disk) // behind one that was given up
+				require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "%s", disk) // an earlier batch failed both attempts
 			}
 		})
 		run(disk, x)
@@ -377,9 +375,9 @@ func TestNoFailureLosesAProducersBatch(t *testing.T) {
 	t.Logf("%d faults", n)
 }
 
-// A producer whose last records have just been deleted is known after a crash all the
-// same: by the snapshot of the first segment that stayed, for which removal waits.
-func TestDeletingItsRecordsDoesNotForgetAProducer(t *testing.T) {
+// A producer's state survives a crash right after its last records are deleted. It is loaded from the
+// snapshot of the first remaining segment, and the removal waits until that snapshot is written.
+func TestProducerStateSurvivesACrashAfterDeleteBefore(t *testing.T) {
 	t.Parallel()
 	for i := range 40 {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -391,7 +389,7 @@ func TestDeletingItsRecordsDoesNotForgetAProducer(t *testing.T) {
 		p.Send(3)
 		if i%2 == 0 {
 			testkit.Roll(t, l)
-		} else { // behind a gap
+		} else { // a large offset gap forces the roll
 			_, err := l.AppendReplicated(testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 1 << 32}, testkit.At(1<<32, 1, "v")), nil)
 			require.NoError(t, err)
 			require.Len(t, testkit.Bases(t, l), 2)
@@ -409,7 +407,7 @@ func TestDeletingItsRecordsDoesNotForgetAProducer(t *testing.T) {
 }
 
 // The first removal still waits for its snapshot when a second one begins.
-func TestTwoRemovalsInARowDoNotForgetAProducer(t *testing.T) {
+func TestProducerStateSurvivesACrashDuringOverlappingRemovals(t *testing.T) {
 	t.Parallel()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	gate := testkit.NewGate(disk.FS(), logtest.Sync, "*.snapshot*")
@@ -425,7 +423,7 @@ func TestTwoRemovalsInARowDoNotForgetAProducer(t *testing.T) {
 	var killed []*logtest.Disk
 	disk.OnOp(func(logtest.Op) { killed = append(killed, disk.Kill()) })
 	require.NoError(t, l.DeleteBefore(2))
-	time.Sleep(5 * time.Millisecond)              // nothing tells that the removal has begun to wait
+	time.Sleep(5 * time.Millisecond)              // there is no signal that the removal has started to wait
 	time.AfterFunc(5*time.Millisecond, gate.Open) // the next call waits for the gate, so it cannot open it
 	require.NoError(t, l.DeleteBefore(3))
 	require.NoError(t, l.Close())
@@ -441,11 +439,10 @@ func TestTwoRemovalsInARowDoNotForgetAProducer(t *testing.T) {
 	}
 }
 
-// A snapshot that could not be written when the log rolled is made up for before the
-// records that it speaks of are removed: in the same run of the program and in the next,
-// whether the log is closed or killed then.
-func TestASnapshotThatCouldNotBeWrittenIsMadeUpFor(t *testing.T) {
-	lives := map[string]func(t *testing.T, l *seglog.Log, disk *logtest.Disk, opts seglog.Options) *logtest.Disk{
+// If writing the snapshot fails at a roll, it is retried before the records that it covers are removed. This
+// also holds across a close or a kill.
+func TestAFailedSnapshotWriteIsRetriedBeforeRecordsAreRemoved(t *testing.T) {
+	scenarios := map[string]func(t *testing.T, l *seglog.Log, disk *logtest.Disk, opts seglog.Options) *logtest.Disk{
 		"removed, closed": func(t *testing.T, l *seglog.Log, disk *logtest.Disk, opts seglog.Options) *logtest.Disk {
 			require.NoError(t, l.DeleteBefore(3))
 			require.NoError(t, l.Close())
@@ -472,7 +469,7 @@ func TestASnapshotThatCouldNotBeWrittenIsMadeUpFor(t *testing.T) {
 			return disk.Kill()
 		},
 	}
-	for name, live := range lives {
+	for name, scenario := range scenarios {
 		for _, kind := range []logtest.Kind{logtest.Create, logtest.Write, logtest.Sync, logtest.Rename} {
 			for _, errno := range []error{syscall.EIO, syscall.ENOSPC} {
 				t.Run(fmt.Sprintf("%s, %s: %s", name, kind, errno), func(t *testing.T) {
@@ -485,7 +482,7 @@ func TestASnapshotThatCouldNotBeWrittenIsMadeUpFor(t *testing.T) {
 					disk.Fail(logtest.Calls{Kind: kind, Name: "*.snapshot*", Nth: 1}, errno)
 					testkit.Roll(t, l)
 					testkit.Eventually(t, func() bool { return disk.Failed() == 1 })
-					disk = live(t, l, disk, opts)
+					disk = scenario(t, l, disk, opts)
 					opts.FS = disk.FS()
 					l = testkit.OpenLog(t, "log", opts)
 					at, err := l.Append(testkit.Recent(3), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 7, Transactional: true}})
@@ -500,8 +497,8 @@ func TestASnapshotThatCouldNotBeWrittenIsMadeUpFor(t *testing.T) {
 	}
 }
 
-// 231: what was not put on disk about producers holds up the recovery point, and is
-// tried again.
+// The recovery point does not advance past a snapshot that could not be written, and the write is retried.
+// Conformance row 231.
 func TestTheRecoveryPointWaitsForTheSnapshots(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := testkit.Small
@@ -530,10 +527,9 @@ func TestTheRecoveryPointWaitsForTheSnapshots(t *testing.T) {
 	require.Equal(t, testkit.Span(1, 4), list)
 }
 
-// 257: when all segments have expired it is the snapshot of the one begun in their place
-// that knows their producers. If it cannot be written, retention goes on, and a later call
-// writes it.
-func TestProducersOfRemovedSegmentsAreWrittenDown(t *testing.T) {
+// When all segments expire, only the snapshot of the new active segment has their producers. If writing it
+// fails, retention continues and a later call writes it. Conformance row 257.
+func TestProducersOfExpiredSegmentsAreSavedInASnapshot(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := testkit.Small

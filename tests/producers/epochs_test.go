@@ -13,21 +13,21 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-func ofEpochs(t *testing.T, epochs ...int32) (batches [][]byte) {
+func batchesWithEpochs(t *testing.T, epochs ...int32) (batches [][]byte) {
 	for i, epoch := range epochs {
 		batches = append(batches, testkit.BatchAt(t, record.BuilderOptions{BaseOffset: int64(i), LeaderEpoch: epoch}, testkit.At(int64(i), 5, "v")))
 	}
 	return batches
 }
 
-func TestAWildLeaderEpochIsNotBelieved(t *testing.T) {
-	const wild = math.MaxInt32
+func TestRecoveryIgnoresACorruptLeaderEpoch(t *testing.T) {
+	const corrupt = math.MaxInt32
 	for _, epochs := range [][]int32{
-		{3, wild, 3, 3, 4, 4}, {wild, 3, 3, 3, 4, 4}, {3, 3, 3, wild, 4, 4}, {3, 3, 3, 3, 4, wild},
-		{3, 7, 3, 3, 4, 4}, {3, 1, 3, 3, 4, 4}, {3, wild, wild, 3, 4, 4},
+		{3, corrupt, 3, 3, 4, 4}, {corrupt, 3, 3, 3, 4, 4}, {3, 3, 3, corrupt, 4, 4}, {3, 3, 3, 3, 4, corrupt},
+		{3, 7, 3, 3, 4, 4}, {3, 1, 3, 3, 4, 4}, {3, corrupt, corrupt, 3, 4, 4},
 	} {
 		dir := t.TempDir()
-		testkit.WriteLog(t, dir, 0, ofEpochs(t, epochs...)...)
+		testkit.WriteLog(t, dir, 0, batchesWithEpochs(t, epochs...)...)
 		l := testkit.OpenLog(t, dir, seglog.Options{Replicated: true})
 		require.Equal(t, int32(4), l.LeaderEpoch(), epochs)
 		require.Equal(t, seglog.EpochEnd{Epoch: 3, EndOffset: 4}, l.EndOffsetForEpoch(3), epochs)
@@ -35,8 +35,8 @@ func TestAWildLeaderEpochIsNotBelieved(t *testing.T) {
 	}
 }
 
-func TestAFollowerForgetsAWildLeaderEpoch(t *testing.T) {
-	batches := ofEpochs(t, 3, math.MaxInt32, 3, 4)
+func TestAFollowerDropsACorruptLeaderEpoch(t *testing.T) {
+	batches := batchesWithEpochs(t, 3, math.MaxInt32, 3, 4)
 	for _, sets := range [][][]byte{batches, {slices.Concat(batches...)}} {
 		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Replicated: true})
 		for _, set := range sets {
@@ -48,9 +48,9 @@ func TestAFollowerForgetsAWildLeaderEpoch(t *testing.T) {
 	}
 }
 
-func TestTheLeaderEpochOfAFollowerFallsWithATruncation(t *testing.T) {
+func TestTruncationLowersTheLeaderEpochOfAFollower(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Replicated: true})
-	_, err := l.AppendReplicated(slices.Concat(ofEpochs(t, 3, 3, 7)...), nil)
+	_, err := l.AppendReplicated(slices.Concat(batchesWithEpochs(t, 3, 3, 7)...), nil)
 	require.NoError(t, err)
 	require.NoError(t, l.TruncateTo(2))
 	require.Equal(t, int32(3), l.LeaderEpoch())

@@ -13,7 +13,7 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-func sendDated(l *seglog.Log, id int64, age time.Duration) (seglog.AppendResult, error) {
+func sendWithAge(l *seglog.Log, id int64, age time.Duration) (seglog.AppendResult, error) {
 	return l.Append([]seglog.Record{{Timestamp: time.Now().Add(-age).UnixMilli()}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: id}, MaxProducers: 1})
 }
 
@@ -26,17 +26,17 @@ func TestARetryOfOldRecordsIsNotStoredTwice(t *testing.T) {
 		for name, expire := range map[string]func() error{
 			"roll":         func() error { _, err := l.Roll(); synctest.Wait(); return err },
 			"maintenance":  func() error { return d.Maintain(t.Context()) },
-			"new producer": func() error { _, _ = sendDated(l, 2, 0); return nil },
+			"new producer": func() error { _, _ = sendWithAge(l, 2, 0); return nil },
 		} {
-			first, err := sendDated(l, 1, year)
+			first, err := sendWithAge(l, 1, year)
 			require.NoError(t, err)
-			time.Sleep(14 * time.Minute) // on the test's own clock
+			time.Sleep(14 * time.Minute) // synctest's fake clock
 			require.NoError(t, expire())
-			again, err := sendDated(l, 1, year)
+			again, err := sendWithAge(l, 1, year)
 			require.NoError(t, err, name)
 			require.Equal(t, first.BaseOffset, again.BaseOffset, name)
 
-			time.Sleep(time.Minute) // on the test's own clock
+			time.Sleep(time.Minute) // synctest's fake clock
 			require.NoError(t, d.Maintain(t.Context()))
 			left, err := l.Producers()
 			require.NoError(t, err)
@@ -45,15 +45,15 @@ func TestARetryOfOldRecordsIsNotStoredTwice(t *testing.T) {
 	})
 }
 
-func TestProducersFromTheFutureDoNotFillTheLimit(t *testing.T) {
+func TestProducersWithFutureTimestampsAreEvictedAtTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{TimestampAfterMax: -1})
-		_, err := sendDated(l, 1, -year)
+		_, err := sendWithAge(l, 1, -year)
 		require.NoError(t, err)
-		_, err = sendDated(l, 2, 0)
+		_, err = sendWithAge(l, 2, 0)
 		require.ErrorIs(t, err, seglog.ErrTooManyProducers)
-		time.Sleep(15 * time.Minute) // on the test's own clock
-		_, err = sendDated(l, 2, 0)
+		time.Sleep(15 * time.Minute) // synctest's fake clock
+		_, err = sendWithAge(l, 2, 0)
 		require.NoError(t, err)
 	})
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A broker takes a missing .txnindex for an empty one, and would show the aborted records.
-func TestAbortIsListedInASegmentThatHadNoList(t *testing.T) {
+// A broker treats a missing .txnindex as empty, and would return the aborted records.
+func TestAnAbortRebuildsAMissingTransactionIndex(t *testing.T) {
 	for name, abort := range map[string]func(*seglog.Log) (seglog.AppendResult, error){
 		"end": func(l *seglog.Log) (seglog.AppendResult, error) {
 			return l.EndTransaction(seglog.Producer{ID: 7}, seglog.Abort, nil)

@@ -17,13 +17,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestProducersAnyHistoryIsThatOfTheRules drives producers, transactions and leader
-// epochs through a random history and compares the log with Kafka's rules, written
-// down here once more in the plainest way: everything is worked out from the list of
-// all batches that were ever written. Run it for longer by hand:
+// Runs a random history of producers, transactions and leader epochs, and compares the log with a simple
+// model of Kafka's rules. The model computes everything from the list of all batches ever written. For a
+// longer run:
 //
 //	go test -run TestProducersAnyHistory -rapid.checks=10000
-func TestProducersAnyHistoryIsThatOfTheRules(t *testing.T) {
+func TestProducersAnyHistoryMatchesTheModel(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -50,10 +49,10 @@ type pBatch struct {
 
 func (b *pBatch) lastSeq() int32 { return int32((int64(b.seq) + b.last - b.base) % (1 << 31)) }
 
-// pState is what the rules know of a producer.
+// pState is the model's state of one producer.
 type pState struct {
 	epoch       int16
-	batches     []pBatch // with data, in this epoch, at most five
+	batches     []pBatch // the last five data batches of this epoch
 	coordinator int32
 	timestamp   int64
 	open        int64 // first offset of the transaction, or -1
@@ -74,7 +73,7 @@ func (s *pState) info(pid int64) seglog.ProducerInfo {
 	return i
 }
 
-// states applies batches one after the other.
+// states replays batches and returns the state of each producer.
 func states(batches []pBatch) map[int64]*pState {
 	all := map[int64]*pState{}
 	for _, b := range batches {
@@ -122,15 +121,15 @@ type producersModel struct {
 	log       *seglog.Log
 	remote    *testkit.Remote // nil without tiers
 
-	history           []pBatch // all that were written and not truncated, removed or not
+	history           []pBatch // every batch written and not truncated, including deleted ones
 	known             map[int64]*pState
-	certain           map[int64]int   // how many of the newest batches of a producer must be known
-	timestamps        map[int64]int64 // of producers, when the log last had to find out
+	certain           map[int64]int   // how many of a producer's newest batches the log must remember
+	timestamps        map[int64]int64 // each producer's last timestamp at the last state reload
 	start, end, first int64
-	firsts            []int64 // where the log has begun so far
+	firsts            []int64 // every base offset that the first segment has had
 	local             int64   // where the local segments began at the last check, if others were offloaded
 	watermark         int64
-	vague             bool // what completed transactions wait for the watermark is not known
+	uncertain         bool // it is unknown which completed transactions wait for the high watermark
 	epochs            []pEpoch
 	leader            int32
 	copies            int
@@ -157,7 +156,8 @@ func newProducersModel(t *rapid.T, root string, remote *testkit.Remote) *produce
 	return m
 }
 
-// chooseEpochs keeps the log from beginning epochs by itself, which Kafka's does not do. tests/rewind has those.
+// chooseEpochs sets the leader epoch explicitly so that the log, like Kafka's, starts no epochs itself.
+// tests/rewind covers automatic epochs.
 func (m *producersModel) chooseEpochs(t *rapid.T) {
 	if !m.opts.Replicated {
 		require.NoError(t, m.log.SetLeaderEpoch(m.leader))
@@ -177,7 +177,7 @@ func (m *producersModel) clear() {
 	os.RemoveAll(m.root)
 }
 
-// assign is LeaderEpochFileCache.assign.
+// assign mirrors Kafka's LeaderEpochFileCache.assign.
 func (m *producersModel) assign(epoch int32, start int64) {
 	if n := len(m.epochs); n > 0 && m.epochs[n-1].epoch == epoch && m.epochs[n-1].start <= start {
 		return
@@ -186,7 +186,8 @@ func (m *producersModel) assign(epoch int32, start int64) {
 	m.epochs = append(m.epochs, pEpoch{epoch, start})
 }
 
-// begin follows a truncation: a lone log goes on in its epoch, a replica in the latest that is left.
+// begin sets the epoch after a truncation: an unreplicated log keeps its epoch, and a replica uses the latest
+// remaining one.
 func (m *producersModel) begin() {
 	if !m.opts.Replicated {
 		m.assign(m.leader, m.end)
@@ -232,7 +233,7 @@ func (m *producersModel) add(b pBatch) {
 	}
 }
 
-// draw makes a batch that a producer may send: mostly the right one.
+// draw generates a producer's next batch, which is usually valid.
 func (m *producersModel) draw(t *rapid.T) (b pBatch, n int) {
 	m.clock++
 	n = rapid.IntRange(1, 3).Draw(t, "records")
@@ -250,14 +251,14 @@ func (m *producersModel) draw(t *rapid.T) (b pBatch, n int) {
 	default:
 		b.epoch, b.seq = s.epoch, int32((int64(s.batches[len(s.batches)-1].lastSeq())+1)%(1<<31))
 	}
-	switch rapid.IntRange(0, 9).Draw(t, "twist") {
+	switch rapid.IntRange(0, 9).Draw(t, "variation") {
 	case 0:
 		b.epoch, b.seq = b.epoch+1, 0
 	case 1:
 		b.epoch = max(0, b.epoch-1)
 	case 2:
 		b.seq = (b.seq + 1) & math.MaxInt32
-	case 3, 4: // once more
+	case 3, 4: // a retry
 		if s != nil && len(s.batches) > 0 {
 			old := rapid.SampledFrom(s.batches).Draw(t, "again")
 			b.seq, b.last = old.seq, b.base+old.last-old.base
@@ -267,9 +268,9 @@ func (m *producersModel) draw(t *rapid.T) (b pBatch, n int) {
 	return b, n
 }
 
-// judge says what must become of a client's batch. maybe is a duplicate that may have
-// been forgotten.
-func (m *producersModel) judge(b pBatch) (duplicate *pBatch, maybe bool, err error) {
+// expectedResult returns the expected result of appending a client's batch. maybe means that the batch is a duplicate,
+// but the log may no longer remember the original.
+func (m *producersModel) expectedResult(b pBatch) (duplicate *pBatch, maybe bool, err error) {
 	s := m.known[b.pid]
 	if b.pid < 0 {
 		return nil, false, nil
@@ -294,7 +295,7 @@ func (m *producersModel) judge(b pBatch) (duplicate *pBatch, maybe bool, err err
 	}
 	for i := range s.batches {
 		if old := &s.batches[i]; b.epoch == s.epoch && old.seq == b.seq && old.lastSeq() == b.lastSeq() {
-			// What is replicated may be there twice.
+			// Replicated batches are not deduplicated, so several may match.
 			if forgotten := len(s.batches)-i > m.certain[b.pid]; !forgotten || duplicate == nil {
 				duplicate, maybe = old, forgotten
 			}
@@ -309,18 +310,16 @@ func (m *producersModel) judge(b pBatch) (duplicate *pBatch, maybe bool, err err
 	return nil, false, err
 }
 
-// isTwice reports whether a batch is there at base, too: what is replicated may be
-// there twice.
-func (m *producersModel) isTwice(b pBatch, base int64) bool {
+// hasCopyAt reports whether another copy of b is stored at base. Replicated batches are not deduplicated.
+func (m *producersModel) hasCopyAt(b pBatch, base int64) bool {
 	return slices.ContainsFunc(m.known[b.pid].batches, func(old pBatch) bool {
 		return old.base == base && old.seq == b.seq && old.lastSeq() == b.lastSeq()
 	})
 }
 
-// heardSince lists the times at which a producer was heard of from this batch on, one of
-// which is given for it: a snapshot says when its producer was last heard of, and not
-// when it sent what.
-func (m *producersModel) heardSince(b pBatch) []int64 {
+// timestampsSince returns the producer's timestamps from batch b on. A retry of b may return any of them, because
+// a snapshot stores only the producer's last timestamp.
+func (m *producersModel) timestampsSince(b pBatch) []int64 {
 	times := []int64{b.timestamp}
 	for _, h := range m.history {
 		if h.pid == b.pid && h.base > b.base {
@@ -369,13 +368,13 @@ func (m *producersModel) Append(t *rapid.T) {
 		}
 		res, err = m.log.Append(m.records(b, n), o)
 	}
-	duplicate, maybe, want := m.judge(b)
+	duplicate, maybe, want := m.expectedResult(b)
 	if duplicate != nil && (!maybe || err == nil && res.Duplicate) {
 		require.NoError(t, err)
-		if res.BaseOffset != duplicate.base && m.isTwice(b, res.BaseOffset) {
+		if res.BaseOffset != duplicate.base && m.hasCopyAt(b, res.BaseOffset) {
 			return
 		}
-		require.Contains(t, m.heardSince(*duplicate), res.Timestamp)
+		require.Contains(t, m.timestampsSince(*duplicate), res.Timestamp)
 		require.Equal(t, seglog.AppendResult{BaseOffset: duplicate.base, LastOffset: duplicate.last, Timestamp: res.Timestamp, Duplicate: true}, res)
 		return
 	}
@@ -427,7 +426,7 @@ func (m *producersModel) AbortTransaction(t *rapid.T) {
 	m.add(pBatch{base: m.end, last: m.end, pid: pid, marker: 'a', leader: m.leader, epoch: s.epoch, coordinator: max(0, s.coordinator), timestamp: res.Timestamp})
 }
 
-// Replicate appends a set as a leader has it: whatever it says is taken.
+// Replicate appends a leader's batches, which the log accepts without checking sequences or epochs.
 func (m *producersModel) Replicate(t *rapid.T) {
 	var set []byte
 	var added []pBatch
@@ -481,14 +480,14 @@ func (m *producersModel) SetLeaderEpoch(t *rapid.T) {
 
 func (m *producersModel) SetHighWatermark(t *rapid.T) {
 	if !m.opts.Replicated {
-		t.Skip("a lone log has none")
+		t.Skip("only a replicated log sets its high watermark")
 	}
 	to := rapid.Int64Range(m.watermark, m.end).Draw(t, "to")
 	at, err := m.log.SetHighWatermark(to)
 	require.NoError(t, err)
 	m.watermark = max(m.start, to)
 	require.Equal(t, m.watermark, at)
-	m.vague = m.vague && m.watermark < m.end
+	m.uncertain = m.uncertain && m.watermark < m.end
 }
 
 func (m *producersModel) Roll(t *rapid.T) {
@@ -524,7 +523,7 @@ func (m *producersModel) Truncate(t *rapid.T) {
 	}
 	require.NoError(t, err)
 	if to == m.end {
-		if m.opts.Replicated { // an epoch begun as a leader that has no record goes all the same
+		if m.opts.Replicated { // an epoch without records is still removed
 			m.epochs = slices.DeleteFunc(m.epochs, func(e pEpoch) bool { return e.start >= to })
 			m.begin()
 		}
@@ -555,7 +554,7 @@ func (m *producersModel) restart(at int64) {
 
 func (m *producersModel) TruncateFully(t *rapid.T) {
 	if rapid.IntRange(0, 4).Draw(t, "really") > 0 {
-		t.Skip("not often")
+		t.Skip("this action should be rare")
 	}
 	to := max(0, m.end+rapid.Int64Range(-5, 5).Draw(t, "to"))
 	require.NoError(t, m.log.TruncateFullyAndStartAt(to))
@@ -578,7 +577,7 @@ func (m *producersModel) hasRecords(from, to int64) bool {
 	return slices.ContainsFunc(m.history, func(b pBatch) bool { return b.base < to && b.last >= from })
 }
 
-// epochsFrom is LeaderEpochFileCache.truncateFromStart.
+// epochsFrom mirrors Kafka's LeaderEpochFileCache.truncateFromStart.
 func (m *producersModel) epochsFrom(start int64) {
 	n := 0
 	for n < len(m.epochs) && m.epochs[n].start <= start {
@@ -596,9 +595,9 @@ func (m *producersModel) since(first int64) []pBatch {
 	return slices.DeleteFunc(slices.Clone(m.history), func(b pBatch) bool { return b.base < first })
 }
 
-// reloaded takes over what the log knows of producers after it had to find out: from
-// a snapshot it knows what its whole history says, without one what was left of it
-// when it last had to. Of a producer's last batches the newest must be known.
+// reloaded checks the producer state that the log has reloaded, and copies it into the model. With a snapshot
+// the state may reflect the whole history, and without one only the remaining batches. The log must remember
+// at least each producer's newest batch.
 func (m *producersModel) reloaded(t *rapid.T) {
 	infos, err := m.log.Producers()
 	require.NoError(t, err)
@@ -623,10 +622,10 @@ func (m *producersModel) reloaded(t *rapid.T) {
 	for pid := range rest {
 		require.Contains(t, m.known, pid)
 	}
-	m.vague = m.opts.Replicated
+	m.uncertain = m.opts.Replicated
 }
 
-// Reopen closes or kills, loses some of what is not the log, and opens.
+// Reopen closes or kills the log, removes or corrupts some files other than .log files, and opens it again.
 func (m *producersModel) Reopen(t *rapid.T) {
 	killed := rapid.Bool().Draw(t, "killed")
 	if killed {
@@ -681,7 +680,7 @@ func (m *producersModel) Reopen(t *rapid.T) {
 	m.epochs = slices.DeleteFunc(slices.Clone(m.epochs), func(e pEpoch) bool { return e.start >= m.end })
 	m.epochsFrom(m.start)
 	if epoch := m.log.LeaderEpoch(); m.start == m.end && m.opts.Replicated && epoch <= m.leader {
-		// No record is left to be read: the epoch of those before may count, or not.
+		// No readable record remains, so the log may or may not keep the epoch of the deleted ones.
 		m.epochs = nil
 		if m.log.EndOffsetForEpoch(epoch).Epoch >= 0 {
 			m.epochs = []pEpoch{{epoch, m.end}}
@@ -702,7 +701,7 @@ func (m *producersModel) Reopen(t *rapid.T) {
 
 func (m *producersModel) lose(t *rapid.T) string {
 	what := rapid.SampledFrom([]string{"", "", "snapshots", "a snapshot", "aborted", "epochs", "state"}).Draw(t, "lost")
-	harm := func(path string) {
+	damage := func(path string) {
 		if rapid.Bool().Draw(t, "damaged") {
 			testkit.Edit(t, path, func(b []byte) []byte {
 				if len(b) == 0 {
@@ -722,13 +721,13 @@ func (m *producersModel) lose(t *rapid.T) string {
 	}
 	some := func(pattern string) {
 		if paths := glob(pattern); len(paths) > 0 {
-			harm(rapid.SampledFrom(paths).Draw(t, "file"))
+			damage(rapid.SampledFrom(paths).Draw(t, "file"))
 		}
 	}
 	switch what {
 	case "snapshots":
 		for _, path := range glob("*.snapshot") {
-			harm(path)
+			damage(path)
 		}
 	case "a snapshot":
 		some("*.snapshot")
@@ -738,16 +737,16 @@ func (m *producersModel) lose(t *rapid.T) string {
 		some("leader-epoch-checkpoint")
 	case "state":
 		if m.start != m.first {
-			return "" // a start inside of a segment would be forgotten
+			return "" // a log start offset inside a segment would be lost
 		}
 		for _, path := range glob("seglog.state*") {
-			harm(path)
+			damage(path)
 		}
 	}
 	return what
 }
 
-// outcome is what has become of a batch's transaction: 0 if it is open.
+// outcome returns the marker that ended the transaction of batch i, or 0 if it is open.
 func (m *producersModel) outcome(i int) byte {
 	b := m.history[i]
 	if !b.txn || b.marker != 0 {
@@ -761,7 +760,7 @@ func (m *producersModel) outcome(i int) byte {
 	return 0
 }
 
-// stable are the lowest and the highest last stable offset that there may be.
+// stable returns the lower and upper bounds of the last stable offset.
 func (m *producersModel) stable() (strict, loose int64) {
 	strict, loose = m.watermark, m.watermark
 	for _, s := range m.known {
@@ -781,13 +780,13 @@ func (m *producersModel) stable() (strict, loose int64) {
 			waiting[b.pid] = b.base
 		}
 	}
-	if !m.vague {
+	if !m.uncertain {
 		loose = strict
 	}
 	return max(strict, min(m.start, m.watermark)), max(loose, min(m.start, m.watermark))
 }
 
-// Check is what holds after every step.
+// Check verifies the invariants after every step.
 func (m *producersModel) Check(t *rapid.T) {
 	m.remote.Settle()
 	if m.local = 0; m.log.Tiers().OffloadedSegments > 0 {
@@ -832,7 +831,7 @@ func (m *producersModel) checkProducers(t *rapid.T) {
 	require.Equal(t, open, found)
 }
 
-// checkReading reads in every way, and once from somewhere in between.
+// checkReading reads at every isolation level, from the log start and from a random offset.
 func (m *producersModel) checkReading(t *rapid.T, l *seglog.Log, stable int64) {
 	for _, from := range []int64{m.start, rapid.Int64Range(m.start, m.end).Draw(t, "from")} {
 		for isolation, limit := range map[seglog.Isolation]int64{seglog.ReadLogEnd: m.end, seglog.ReadUncommitted: m.watermark, seglog.ReadCommitted: stable} {
@@ -862,7 +861,7 @@ func (m *producersModel) committed(from, stable int64) []int64 {
 	return list
 }
 
-// ReadOnly opens the log beside its writer.
+// ReadOnly opens the log read-only while its writer is open.
 func (m *producersModel) ReadOnly(t *rapid.T) {
 	opts := m.opts
 	opts.ReadOnly, opts.Replicated = true, false
@@ -870,7 +869,7 @@ func (m *producersModel) ReadOnly(t *rapid.T) {
 	require.NoError(t, err)
 	defer l.Close()
 	at := l.Offsets()
-	if at.End != m.end { // a gap at the end, which nobody else sees
+	if at.End != m.end { // only the writer knows about a gap at the end
 		return
 	}
 	stable, err := l.LastStableOffset()
@@ -879,7 +878,7 @@ func (m *producersModel) ReadOnly(t *rapid.T) {
 	defer func() { m.watermark, m.known = watermark, known }()
 	m.watermark = m.end
 	strict, _ := m.stable()
-	// What has begun in a segment that is gone only a snapshot could tell it.
+	// A transaction that started in a removed segment is known only if a snapshot has it.
 	m.known = states(m.present())
 	rest, _ := m.stable()
 	require.Contains(t, []int64{strict, rest}, stable)

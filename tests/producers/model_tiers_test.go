@@ -10,8 +10,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// The rules are those of a local log. Transactions span segments of both tiers.
-func TestProducersOfATieredLogFollowTheRules(t *testing.T) {
+// A tiered log must match the same model as a local log. Transactions span segments of both tiers.
+func TestProducersOfATieredLogMatchTheModel(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {

@@ -24,14 +24,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The numbers are those of the rows of Kafka's own tests (LogTest, UnifiedLogTest,
-// ProducerStateManagerTest, LogLoaderTest, LeaderEpochFileCacheTest). Rows that do not
-// apply here: 195 and 222 (no Raft leader, no appends of magic 1); 246 (verification is
-// a broker's); 256 (files go at once); 279, 280, 284, 294, 296 to 300 (AppendBatch takes
-// one batch of magic 2 and never converts); 262 to 273 and 123 to 160 on their own in
-// leaderepoch and producerstate; 237 in compaction.
+// A conformance row is a scenario from Kafka's own tests; see docs/internals/conformance.md. These rows do
+// not apply here: 195 and 222 (no Raft leader, no appends of magic 1); 246 (the broker does verification);
+// 256 (files are removed immediately); 279, 280, 284, 294, 296 to 300 (AppendBatch takes one batch of magic 2
+// and never converts). Rows 262 to 273 are tested in leaderepoch, 123 to 160 in producerstate, and 237 in
+// compaction.
 
-func abortedOf(t testkit.TB, dir string, base int64) []txnindex.Entry {
+func readTxnIndex(t testkit.TB, dir string, base int64) []txnindex.Entry {
 	t.Helper()
 	x, err := txnindex.OpenReadOnly(testkit.SegmentFile(dir, base, ".txnindex"), base, txnindex.Options{})
 	require.NoError(t, err)
@@ -44,8 +43,8 @@ func abortedOf(t testkit.TB, dir string, base int64) []txnindex.Entry {
 	return entries
 }
 
-// 211, K067: a batch that is sent again is stored once, as long as it is one of the
-// last five of its producer.
+// A batch that is sent again is stored once, as long as it is one of the last five of its producer.
+// Conformance row 211.
 func TestABatchThatIsSentAgainIsStoredOnce(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1}
@@ -58,14 +57,14 @@ func TestABatchThatIsSentAgainIsStoredOnce(t *testing.T) {
 		name  string
 		seq   int32
 		n     int
-		again int // index of the batch that it is; -1: refused
+		again int // index of the batch that it duplicates, or -1 if it is rejected
 	}{
-		{"the last one", 6, 3, 6},
-		{"a part of it", 7, 2, -1},
+		{"the last batch", 6, 3, 6},
+		{"part of the last batch", 7, 2, -1},
 		{"the fifth from the end", 2, 1, 2},
 		{"the sixth from the end", 1, 1, -1},
-		{"one that leaves some out", 10, 1, -1},
-		{"more than the last one", 6, 4, -1},
+		{"a gap in the sequence", 10, 1, -1},
+		{"longer than the last batch", 6, 4, -1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			at, err := w.Try(row.n, row.seq)
@@ -85,10 +84,10 @@ func TestABatchThatIsSentAgainIsStoredOnce(t *testing.T) {
 	}
 }
 
-// K066: sequences wrap behind 2147483647.
+// Sequence numbers wrap to 0 after 2147483647.
 func TestSequencesWrap(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	testkit.Plain(t, l, 1) // in a log that never held a record a producer begins at 0
+	testkit.Plain(t, l, 1) // a new log would require the first sequence to be 0
 	w := &testkit.Producer{T: t, Log: l, ID: 1, Seq: math.MaxInt32}
 	w.Send(1)
 	_, err := w.Try(1, 1)
@@ -105,14 +104,14 @@ func TestSequencesWrap(t *testing.T) {
 	}
 }
 
-// 212, 241, 240: who was replaced writes no more: a producer, and a coordinator.
-func TestWhoWasReplacedIsFenced(t *testing.T) {
+// A producer or coordinator with an old epoch can no longer write. Conformance rows 212, 241, 240.
+func TestStaleProducersAndCoordinatorsAreFenced(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	old := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	old.Send(1)
 	fresh := &testkit.Producer{T: t, Log: l, ID: 1, Epoch: 1, Txn: true}
 	_, err := fresh.Try(1, 1)
-	require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "a new epoch begins at 0")
+	require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "a new epoch must start at sequence 0")
 	fresh.Send(1)
 	_, err = old.Try(1, 1)
 	require.ErrorIs(t, err, seglog.ErrInvalidProducerEpoch)
@@ -125,13 +124,13 @@ func TestWhoWasReplacedIsFenced(t *testing.T) {
 		_, err = l.EndTransaction(seglog.Producer{ID: 1, Epoch: 1}, seglog.Abort, &seglog.AppendOptions{CoordinatorEpoch: row.coordinator})
 		require.ErrorIs(t, err, row.err)
 	}
-	l = testkit.Reopen(t, l, testkit.Quick) // 151: also after the state was loaded
+	l = testkit.Reopen(t, l, testkit.Quick) // the fencing survives a reopen (conformance row 151)
 	_, err = l.EndTransaction(seglog.Producer{ID: 1, Epoch: 1}, seglog.Abort, &seglog.AppendOptions{CoordinatorEpoch: 1})
 	require.ErrorIs(t, err, seglog.ErrCoordinatorFenced)
 }
 
-// 132, 293, 291, and what AppendBatch finds in a batch.
-func TestABatchThatItsProducerMayNotWriteIsRefused(t *testing.T) {
+// Also covers the producer fields that AppendBatch validates. Conformance rows 132, 293, 291.
+func TestInvalidProducerBatchesAreRejected(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(1)
@@ -164,8 +163,8 @@ func edited(b []byte, change func([]byte)) []byte {
 	return testkit.SetCRC(b)
 }
 
-// 287, 288: a client that says that the log has put the time into its records.
-func TestAClientDoesNotPutTheLogsTime(t *testing.T) {
+// Only the log may set the LogAppendTime attribute. Conformance rows 287, 288.
+func TestAClientBatchMarkedLogAppendTimeIsRejected(t *testing.T) {
 	for _, stamp := range []record.TimestampType{record.CreateTime, record.LogAppendTime} {
 		o := testkit.Quick
 		o.TimestampType = stamp
@@ -176,8 +175,8 @@ func TestAClientDoesNotPutTheLogsTime(t *testing.T) {
 	}
 }
 
-// 289, 290, 205: records are judged one by one, and the batch as a whole.
-func TestRecordsAreJudgedOneByOne(t *testing.T) {
+// Each record is validated, and one invalid record rejects the whole batch. Conformance rows 289, 290, 205.
+func TestARejectedBatchReportsEachInvalidRecord(t *testing.T) {
 	now := time.Now().UnixMilli()
 	o := seglog.Options{Sync: seglog.SyncNever, TimestampBeforeMax: 24 * time.Hour, TimestampAfterMax: time.Hour, CleanupPolicy: seglog.CleanupCompact}
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -193,9 +192,9 @@ func TestRecordsAreJudgedOneByOne(t *testing.T) {
 	require.Equal(t, "INVALID_RECORD", seglog.KafkaErrorOf(err).Name)
 	require.Zero(t, l.Offsets().End)
 	_, err = l.Append([]seglog.Record{{Key: []byte{}}}, nil)
-	require.NoError(t, err, "an empty key is one")
+	require.NoError(t, err, "an empty key is a valid key")
 
-	// 205: so are those of a batch that was encoded before, and compressed.
+	// The records of an encoded, compressed batch are validated too. Conformance row 205.
 	batch := func(keys ...[]byte) []byte {
 		records := make([]record.Record, len(keys))
 		for i, key := range keys {
@@ -216,8 +215,8 @@ func TestRecordsAreJudgedOneByOne(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// 238, 194: the last stable offset, and the high watermark.
-func TestATransactionHoldsUpReadersUntilItsMarkerIsReplicated(t *testing.T) {
+// The last stable offset advances only when the high watermark passes the marker. Conformance rows 238, 194.
+func TestATransactionBlocksReadersUntilItsMarkerIsReplicated(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -247,12 +246,12 @@ func TestATransactionHoldsUpReadersUntilItsMarkerIsReplicated(t *testing.T) {
 	require.Equal(t, int64(3), l.HighWatermark())
 	require.NoError(t, l.TruncateFullyAndStartAt(4))
 	require.Equal(t, int64(4), l.HighWatermark())
-	require.ErrorIs(t, l.DeleteBefore(5), seglog.ErrOffsetOutOfRange) // 260
+	require.ErrorIs(t, l.DeleteBefore(5), seglog.ErrOffsetOutOfRange) // conformance row 260
 }
 
-// Transactions above the high watermark stay undecided when the log is truncated above
-// them: their markers may go next.
-func TestATruncationDoesNotDecideAboveTheHighWatermark(t *testing.T) {
+// A transaction whose marker is above the high watermark stays undecided after a truncation, because a later
+// truncation may remove the marker.
+func TestTruncationKeepsUnreplicatedTransactionsUndecided(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -265,16 +264,16 @@ func TestATruncationDoesNotDecideAboveTheHighWatermark(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, int64(0), testkit.Stable(t, l))
 	require.Empty(t, testkit.Committed(t, l))
-	require.NoError(t, l.TruncateTo(2)) // the marker is gone, and the transaction is committed in the end
+	require.NoError(t, l.TruncateTo(2)) // removes the abort marker; the transaction then commits
 	w.End(seglog.Commit)
 	_, err = l.SetHighWatermark(3)
 	require.NoError(t, err)
 	require.Equal(t, testkit.Span(0, 1), testkit.Committed(t, l))
 }
 
-// 239, 182, 183: the list of aborted transactions, appended, replicated in one set, and
-// made again.
-func TestAbortedTransactionsAreListed(t *testing.T) {
+// The transaction index is the same after appending, replicating and recovering. Conformance rows 239, 182,
+// 183.
+func TestAbortedTransactionsAreIndexed(t *testing.T) {
 	build := func(l *seglog.Log) {
 		one, two, three, four := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 3, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 4, Txn: true}
 		one.Send(5)             // 0
@@ -296,7 +295,7 @@ func TestAbortedTransactionsAreListed(t *testing.T) {
 	want := []txnindex.Entry{{ProducerID: 1, FirstOffset: 0, LastOffset: 29, LastStableOffset: 8}, {ProducerID: 2, FirstOffset: 8, LastOffset: 74, LastStableOffset: 36}}
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	build(l)
-	require.Equal(t, want, abortedOf(t, l.Dir(), 0))
+	require.Equal(t, want, readTxnIndex(t, l.Dir(), 0))
 	seen := testkit.Committed(t, l)
 	whole, err := l.Read(0, math.MaxInt32, &seglog.ReadOptions{Isolation: seglog.ReadLogEnd})
 	require.NoError(t, err)
@@ -304,18 +303,18 @@ func TestAbortedTransactionsAreListed(t *testing.T) {
 	follower := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	_, err = follower.AppendReplicated(whole.Batches, nil)
 	require.NoError(t, err)
-	require.Equal(t, want, abortedOf(t, follower.Dir(), 0))
+	require.Equal(t, want, readTxnIndex(t, follower.Dir(), 0))
 	require.Equal(t, seen, testkit.Committed(t, follower))
 
 	killed := testkit.Crash(t, l)
 	require.NoError(t, os.Remove(testkit.SegmentFile(killed, 0, ".txnindex")))
 	recovered := testkit.OpenLog(t, killed, testkit.Quick)
-	require.Equal(t, want, abortedOf(t, killed, 0))
+	require.Equal(t, want, readTxnIndex(t, killed, 0))
 	require.Equal(t, seen, testkit.Committed(t, recovered))
 }
 
-// 244, K071: transactions over several segments, and several of one producer.
-func TestAbortedTransactionsAreLeftOutAcrossSegments(t *testing.T) {
+// Transactions span several segments, and one producer has several transactions. Conformance row 244.
+func TestAbortedTransactionsAreSkippedAcrossSegments(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.Plain(t, l, 1)
 	one, two := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}
@@ -364,7 +363,7 @@ func TestAReaderThatWaitsInASealedSegmentMissesNothing(t *testing.T) {
 			defer cancel()
 			opts.Follow = true
 			var got []int64
-			var ending sync.WaitGroup // beyond what the reader waits for
+			var ending sync.WaitGroup // the goroutine may still run after the reader is done
 			for r, err := range l.Records(ctx, 0, &opts) {
 				require.NoError(t, err)
 				got = append(got, r.Offset)
@@ -396,8 +395,8 @@ func TestAReaderThatWaitsInASealedSegmentMissesNothing(t *testing.T) {
 	}
 }
 
-// 232, 233: snapshots come with segments, and go with them.
-func TestSnapshotsFollowTheSegments(t *testing.T) {
+// Conformance rows 232, 233.
+func TestSnapshotsAreCreatedAndRemovedWithTheirSegments(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1}
 	for base := int64(1); base <= 3; base++ {
@@ -409,9 +408,9 @@ func TestSnapshotsFollowTheSegments(t *testing.T) {
 	require.NoError(t, l.TruncateTo(2))
 	require.Equal(t, testkit.Span(1, 2), testkit.SnapshotsOf(t, l.Dir()))
 	testkit.DeleteBefore(t, l, 2)
-	require.Equal(t, []int64{2}, testkit.SnapshotsOf(t, l.Dir()), "with the segments that went")
+	require.Equal(t, []int64{2}, testkit.SnapshotsOf(t, l.Dir()), "the snapshots of deleted segments must be removed")
 	w.Seq = 2
-	w.Send(1) // 236: its records are gone, and it goes on
+	w.Send(1) // the producer continues after its records are deleted (conformance row 236)
 	require.NoError(t, l.TruncateTo(0))
 	require.Empty(t, testkit.SnapshotsOf(t, l.Dir()))
 	producers, err := l.Producers()
@@ -420,10 +419,10 @@ func TestSnapshotsFollowTheSegments(t *testing.T) {
 	require.Equal(t, seglog.Offsets{}, l.Offsets())
 }
 
-// 191: after an unclean stop the segments from the recovery point on are read again, and
-// have their snapshots back. 182, 183: and their lists of aborted transactions, whatever
-// of both is lost, and wherever the recovery point is.
-func TestRecoveryMakesSnapshotsAndListsAnew(t *testing.T) {
+// After an unclean shutdown, recovery rereads the segments from the recovery point on and rebuilds their
+// snapshots. Lost transaction indexes are rebuilt wherever the recovery point is. Conformance rows 191, 182,
+// 183.
+func TestRecoveryRebuildsSnapshotsAndTransactionIndexes(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	one, two := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}
 	for base := int64(0); base < 30; base += 5 {
@@ -439,7 +438,7 @@ func TestRecoveryMakesSnapshotsAndListsAnew(t *testing.T) {
 	two.End(seglog.Abort)
 	want := map[int64][]txnindex.Entry{}
 	for base := int64(0); base < 30; base += 5 {
-		want[base] = abortedOf(t, l.Dir(), base)
+		want[base] = readTxnIndex(t, l.Dir(), base)
 		require.Len(t, want[base], 1+int(base/25))
 	}
 	seen := testkit.Committed(t, l)
@@ -465,7 +464,7 @@ func TestRecoveryMakesSnapshotsAndListsAnew(t *testing.T) {
 				require.Equal(t, infos, again)
 				require.Equal(t, seen, testkit.Committed(t, recovered))
 				for base, list := range want {
-					require.Equal(t, list, abortedOf(t, dir, base), "segment %d", base)
+					require.Equal(t, list, readTxnIndex(t, dir, base), "segment %d", base)
 				}
 				for base := point / 5 * 5; base < 30; base += 5 {
 					if base > 0 {
@@ -480,8 +479,9 @@ func TestRecoveryMakesSnapshotsAndListsAnew(t *testing.T) {
 	}
 }
 
-// 185, 186: snapshots that belong to no segment, nor to the log end, go.
-func TestStraySnapshotsGoAtOpen(t *testing.T) {
+// A snapshot is stray if its offset is neither a segment's base offset nor the log end offset. Conformance
+// rows 185, 186.
+func TestOpenRemovesStraySnapshots(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1}
 	for base := int64(1); base <= 2; base++ {
@@ -513,9 +513,9 @@ func TestStraySnapshotsGoAtOpen(t *testing.T) {
 	require.Equal(t, seglog.Offsets{}, empty.Offsets())
 }
 
-// K046, 152: a snapshot that is no good is not used.
-func TestASnapshotThatIsNoGoodIsNotUsed(t *testing.T) {
-	for name, harm := range map[string]func([]byte) []byte{
+// Conformance row 152.
+func TestACorruptSnapshotIsNotUsed(t *testing.T) {
+	for name, damage := range map[string]func([]byte) []byte{
 		"empty":                func([]byte) []byte { return nil },
 		"half":                 func(b []byte) []byte { return b[:len(b)/2] },
 		"a flipped bit":        func(b []byte) []byte { b[20] ^= 1; return b },
@@ -531,7 +531,7 @@ func TestASnapshotThatIsNoGoodIsNotUsed(t *testing.T) {
 			testkit.WaitForRecoveryPoint(t, l, 1)
 			w.Send(2)
 			testkit.CloseLog(t, l)
-			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 3, ".snapshot"), harm)
+			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 3, ".snapshot"), damage)
 			l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
 			require.Len(t, testkit.Stats(t, l).Recovery.Damaged, 1)
 			require.Equal(t, []int64{1}, testkit.SnapshotsOf(t, l.Dir()))
@@ -548,8 +548,8 @@ func TestASnapshotThatIsNoGoodIsNotUsed(t *testing.T) {
 	}
 }
 
-// The log knows that there are producers, though a snapshot of them is lost.
-func TestLostSnapshotsAreMadeUpForByTheLog(t *testing.T) {
+// Producer state is rebuilt from the batches, with or without the state file.
+func TestProducerStateIsRebuiltWhenSnapshotsAreLost(t *testing.T) {
 	for _, state := range []bool{true, false} {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 		w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
@@ -558,7 +558,7 @@ func TestLostSnapshotsAreMadeUpForByTheLog(t *testing.T) {
 		testkit.WaitForRecoveryPoint(t, l, 1)
 		testkit.Plain(t, l, 1)
 		testkit.CloseLog(t, l)
-		for range 2 { // and still does when it was opened in between
+		for range 2 { // the second round loses the rebuilt snapshots
 			for _, offset := range testkit.SnapshotsOf(t, l.Dir()) {
 				require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), offset, ".snapshot")))
 			}
@@ -576,7 +576,7 @@ func TestLostSnapshotsAreMadeUpForByTheLog(t *testing.T) {
 	}
 }
 
-// 187, 188, K068: what is known of a producer outlives its records.
+// A producer's state is kept after its records are deleted. Conformance rows 187, 188.
 func TestAProducerOutlivesItsRecords(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	one, two := &testkit.Producer{T: t, Log: l, ID: 1}, &testkit.Producer{T: t, Log: l, ID: 2}
@@ -605,11 +605,11 @@ func TestAProducerOutlivesItsRecords(t *testing.T) {
 	_, err = one.Try(1, 20)
 	require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "the log still has some of its records")
 	one.ID = 3
-	one.Send(1) // nothing is known of it: it may begin anywhere
+	one.Send(1) // an unknown producer may start at any sequence
 }
 
-// 242, 247: transactions and the log start.
-func TestALogStartBeyondATransaction(t *testing.T) {
+// The log start offset moves past the first offset of an open transaction. Conformance rows 242, 247.
+func TestTheLastStableOffsetIsNeverBelowTheLogStart(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(1)
@@ -629,12 +629,12 @@ func TestALogStartBeyondATransaction(t *testing.T) {
 	require.Empty(t, open)
 }
 
-// K069: who holds up readers can be seen, and ended.
+// A hanging transaction blocks read-committed readers until it is aborted.
 func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
-	told := make(chan seglog.Transaction, 10)
+	reported := make(chan seglog.Transaction, 10)
 	o := testkit.Quick
 	o.TransactionMaxTimeout = time.Millisecond
-	o.Events.LateTransaction = func(t seglog.Transaction) { told <- t }
+	o.Events.LateTransaction = func(t seglog.Transaction) { reported <- t }
 	l := testkit.OpenLog(t, t.TempDir(), o)
 	testkit.Plain(t, l, 10)
 	then := time.Now().Add(-6 * time.Minute).UnixMilli()
@@ -646,7 +646,7 @@ func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
 		other.End(seglog.Commit)
 	}
 	want := seglog.Transaction{ProducerID: 9, ProducerEpoch: 3, FirstOffset: 10, Started: then, LastWrite: then}
-	require.Equal(t, want, <-told)
+	require.Equal(t, want, <-reported)
 	require.Equal(t, int64(10), testkit.Stable(t, l))
 	open, err := l.Transactions()
 	require.NoError(t, err)
@@ -655,14 +655,14 @@ func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
 	at, err := l.AbortTransaction(9, nil)
 	require.NoError(t, err)
 	require.Equal(t, l.Offsets().End, testkit.Stable(t, l))
-	require.Equal(t, []txnindex.Entry{{ProducerID: 9, FirstOffset: 10, LastOffset: at.BaseOffset, LastStableOffset: at.BaseOffset + 1}}, abortedOf(t, l.Dir(), 0))
-	for _, id := range []int64{9, 1, 77} { // it is over, was ended, was never heard of
+	require.Equal(t, []txnindex.Entry{{ProducerID: 9, FirstOffset: 10, LastOffset: at.BaseOffset, LastStableOffset: at.BaseOffset + 1}}, readTxnIndex(t, l.Dir(), 0))
+	for _, id := range []int64{9, 1, 77} { // already aborted, already committed, unknown
 		_, err = l.AbortTransaction(id, nil)
 		require.ErrorIs(t, err, seglog.ErrNoTransaction)
 	}
-	require.Empty(t, told, "it was told once")
+	require.Empty(t, reported, "the transaction must be reported only once")
 
-	// It is aborted in the name of the coordinator that was there last.
+	// AbortTransaction uses the latest coordinator epoch.
 	coordinator := &seglog.AppendOptions{CoordinatorEpoch: 5}
 	_, err = l.EndTransaction(seglog.Producer{ID: 1}, seglog.Commit, coordinator)
 	require.NoError(t, err)
@@ -671,8 +671,8 @@ func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Markers, too, have the time of the append where the log gives all batches that.
-func TestMarkersHaveTheTypeOfTimeOfTheLog(t *testing.T) {
+// With LogAppendTime, markers get the append time like all other batches.
+func TestMarkersUseTheTimestampTypeOfTheLog(t *testing.T) {
 	for _, want := range []record.TimestampType{record.CreateTime, record.LogAppendTime} {
 		o := testkit.Quick
 		o.TimestampType = want
@@ -696,27 +696,26 @@ func TestMarkersHaveTheTypeOfTimeOfTheLog(t *testing.T) {
 	}
 }
 
-// Events.LateTransaction: nobody appends, and it is told all the same, once.
-func TestALogAloneTellsOfATransactionThatNobodyEnds(t *testing.T) {
+// Events.LateTransaction is called exactly once, even if nothing is appended.
+func TestAnIdleStandaloneLogReportsAHangingTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		told := make(chan int64, 10)
+		reported := make(chan int64, 10)
 		o := testkit.Quick
-		o.Events.LateTransaction = func(tx seglog.Transaction) { told <- tx.ProducerID }
+		o.Events.LateTransaction = func(tx seglog.Transaction) { reported <- tx.ProducerID }
 		l := testkit.OpenLog(t, t.TempDir(), o)
 		_, err := l.Append([]seglog.Record{{Value: []byte("v")}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 7, Transactional: true}})
 		require.NoError(t, err)
 		testkit.Maintain(19 * time.Minute)
-		require.Empty(t, told)
+		require.Empty(t, reported)
 		testkit.Maintain(2 * time.Minute)
-		require.Equal(t, int64(7), <-told)
+		require.Equal(t, int64(7), <-reported)
 		testkit.Maintain(time.Hour)
-		require.Empty(t, told)
+		require.Empty(t, reported)
 		testkit.CloseLog(t, l)
 	})
 }
 
-// K070: markers without data leave nothing behind.
-func TestMarkersWithoutDataLeaveNoList(t *testing.T) {
+func TestMarkersWithoutDataCreateNoTransactionIndex(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	for range 500 {
 		w := &testkit.Producer{T: t, Log: l, ID: 3}
@@ -730,10 +729,10 @@ func TestMarkersWithoutDataLeaveNoList(t *testing.T) {
 	require.Len(t, producers, 1)
 }
 
-// A broker's log without its log directory, of which nobody knows what was durable: its
-// lists are made anew at once. A broker takes a missing one for an empty one, and would
-// show what was aborted.
-func TestABrokersLogKeepsItsListsOfAbortedTransactions(t *testing.T) {
+// A partition copied out of a broker's log directory has no recovery point, so Open must rebuild its
+// transaction indexes immediately. A broker treats a missing index as empty, and would return aborted
+// records.
+func TestOpeningABrokersLogPreservesItsTransactionIndexes(t *testing.T) {
 	dir := testkit.CopyDir(t, testkit.Kafka("4.3.1/txn-0"), filepath.Join(t.TempDir(), "txn-0"))
 	lists := func() map[string]string {
 		paths, err := filepath.Glob(filepath.Join(dir, "*.txnindex"))
@@ -755,17 +754,16 @@ func TestABrokersLogKeepsItsListsOfAbortedTransactions(t *testing.T) {
 	}
 }
 
-// K072 and more: the list of a sealed segment may be lost or damaged at any time; no
-// aborted record is shown.
-func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
-	harms := map[string]func([]byte) []byte{
-		"missing":                func([]byte) []byte { return nil },
-		"half an entry more":     func(b []byte) []byte { return append(b, b[:20]...) },
-		"zeros":                  func([]byte) []byte { return make([]byte, 34+20) },
-		"another version":        func(b []byte) []byte { b[1] = 7; return b },
-		"below the segment":      func(b []byte) []byte { binary.BigEndian.PutUint64(b[18:], 0); return b },
-		"in falling order":       func(b []byte) []byte { return append(b[34:68:68], b[:34]...) },
-		"a part of the last one": func(b []byte) []byte { return b[:len(b)-1] },
+// Aborted records stay hidden if the transaction index of a sealed segment is lost or corrupt.
+func TestALostOrCorruptTransactionIndexIsRebuilt(t *testing.T) {
+	damages := map[string]func([]byte) []byte{
+		"missing":                  func([]byte) []byte { return nil },
+		"partial extra entry":      func(b []byte) []byte { return append(b, b[:20]...) },
+		"zeros":                    func([]byte) []byte { return make([]byte, 34+20) },
+		"another version":          func(b []byte) []byte { b[1] = 7; return b },
+		"offset below the segment": func(b []byte) []byte { binary.BigEndian.PutUint64(b[18:], 0); return b },
+		"descending order":         func(b []byte) []byte { return append(b[34:68:68], b[:34]...) },
+		"truncated last entry":     func(b []byte) []byte { return b[:len(b)-1] },
 	}
 	build := func(t *testing.T) (*seglog.Log, []int64) {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
@@ -784,15 +782,15 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 		testkit.Plain(t, l, 1)
 		return l, []int64{0, 6, 7, 9}
 	}
-	for name, harm := range harms {
+	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {
 			l, want := build(t)
 			require.Equal(t, want, testkit.Committed(t, l))
-			good := abortedOf(t, l.Dir(), 4)
+			good := readTxnIndex(t, l.Dir(), 4)
 			require.Len(t, good, 2)
 			testkit.CloseLog(t, l)
 			path := testkit.SegmentFile(l.Dir(), 4, ".txnindex")
-			if b := harm(testkit.ReadFile(t, path)); b == nil {
+			if b := damage(testkit.ReadFile(t, path)); b == nil {
 				require.NoError(t, os.Remove(path))
 			} else {
 				testkit.WriteFile(t, path, b)
@@ -806,10 +804,10 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 			testkit.RequireUntouched(t, l.Dir(), before)
 			l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
 			require.Equal(t, want, testkit.Committed(t, l))
-			require.Equal(t, good, abortedOf(t, l.Dir(), 4), "it was written down")
+			require.Equal(t, good, readTxnIndex(t, l.Dir(), 4), "the rebuilt index must be written to disk")
 		})
 	}
-	t.Run("that of the active segment", func(t *testing.T) {
+	t.Run("missing in the active segment", func(t *testing.T) {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 		w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 		w.Send(1)
@@ -824,10 +822,10 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 		require.Equal(t, []int64{4}, testkit.Committed(t, l))
 		w.Send(1)
 		w.End(seglog.Abort)
-		require.Len(t, abortedOf(t, l.Dir(), 0), 3)
+		require.Len(t, readTxnIndex(t, l.Dir(), 0), 3)
 		require.Equal(t, []int64{4}, testkit.Committed(t, l))
 	})
-	t.Run("that no segment has, as with an older log", func(t *testing.T) {
+	t.Run("missing in all segments, as in an older log", func(t *testing.T) {
 		l, want := build(t)
 		testkit.CloseLog(t, l)
 		lists, err := filepath.Glob(filepath.Join(l.Dir(), "*.txnindex"))
@@ -854,8 +852,8 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 	})
 }
 
-// 243: if an aborted transaction cannot be listed, nothing was appended.
-func TestAnAbortThatCannotBeListedIsNotAppended(t *testing.T) {
+// Conformance row 243.
+func TestAnAbortIsNotAppendedIfItsIndexWriteFails(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(10)
@@ -874,8 +872,8 @@ func TestAnAbortThatCannotBeListedIsNotAppended(t *testing.T) {
 	require.Empty(t, testkit.Committed(t, l))
 }
 
-// 210, 141: what is replicated is taken as it is.
-func TestAFollowerTakesWhatItsLeaderHas(t *testing.T) {
+// A follower accepts the leader's batches unchanged. Conformance rows 210, 141.
+func TestAppendReplicatedSkipsProducerValidation(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	var set []byte
 	for i, seq := range []int32{0, 3, 0, 3} {
@@ -887,7 +885,7 @@ func TestAFollowerTakesWhatItsLeaderHas(t *testing.T) {
 	producers, err := l.Producers()
 	require.NoError(t, err)
 	require.Equal(t, int32(3), producers[0].LastSequence)
-	// 190: a marker of an older coordinator, in a set and when the log is recovered.
+	// Replication and recovery both accept a marker with an older coordinator epoch. Conformance row 190.
 	for i, epoch := range []int32{2, 1} {
 		b, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{Offset: int64(4 + i), ProducerID: 1, Timestamp: time.Now().UnixMilli(), Marker: record.EndTxnMarker{Type: record.Abort, CoordinatorEpoch: epoch}})
 		require.NoError(t, err)
@@ -897,8 +895,8 @@ func TestAFollowerTakesWhatItsLeaderHas(t *testing.T) {
 	testkit.OpenLog(t, testkit.Crash(t, l), testkit.Quick)
 }
 
-// K073, K008, 153: control batches that are none of ours, or empty.
-func TestOtherControlBatchesChangeNothing(t *testing.T) {
+// Covers empty control batches, and control types other than commit and abort. Conformance row 153.
+func TestOtherControlBatchesDoNotEndATransaction(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 5, Txn: true}
 	w.Send(1)
@@ -911,7 +909,7 @@ func TestOtherControlBatchesChangeNothing(t *testing.T) {
 			base++
 		}
 	}
-	_, err := l.AppendReplicated(controlBatch(t, base, []byte{0, 0, 0}), nil) // too short a key
+	_, err := l.AppendReplicated(controlBatch(t, base, []byte{0, 0, 0}), nil) // the key is too short
 	require.NoError(t, err)
 	_, err = l.AppendReplicated(record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: base + 1, Attributes: 0x30, ProducerID: 5, BaseSequence: -1, BaseTimestamp: -1, MaxTimestamp: -1}), nil)
 	require.NoError(t, err)
@@ -931,8 +929,7 @@ func controlBatch(t testkit.TB, base int64, key []byte) []byte {
 	})
 }
 
-// K074 at the level of a log: who has been silent goes, but for one with a transaction.
-func TestProducersThatAreSilentAreForgotten(t *testing.T) {
+func TestIdleProducersExpireUnlessTheyHaveAnOpenTransaction(t *testing.T) {
 	o := testkit.Quick
 	o.ProducerIDExpiration = time.Hour
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -951,11 +948,11 @@ func TestProducersThatAreSilentAreForgotten(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, producers, 2)
 	w.ID, w.Seq = 3, 40
-	w.Send(1) // 147: it may begin anywhere
+	w.Send(1) // an expired producer may start at any sequence (conformance row 147)
 }
 
-// 220, 219, 258, 259, 221: leader epochs, when the log is cut at either end.
-func TestLeaderEpochsFollowTheLog(t *testing.T) {
+// Conformance rows 220, 219, 258, 259, 221.
+func TestTruncationAndDeleteBeforeUpdateLeaderEpochs(t *testing.T) {
 	build := func(t *testing.T) *seglog.Log {
 		o := testkit.Quick
 		o.Replicated = true
@@ -993,19 +990,19 @@ func TestLeaderEpochsFollowTheLog(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrUnknownLeaderEpoch)
 	next := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 20, LeaderEpoch: 1}, testkit.At(20, 1, "v"))
 	_, err = l.AppendReplicated(next, &seglog.AppendOptions{LeaderEpoch: &stale})
-	require.ErrorIs(t, err, seglog.ErrFencedLeaderEpoch, "what an earlier leader has sent comes late")
+	require.ErrorIs(t, err, seglog.ErrFencedLeaderEpoch, "a late batch from an earlier leader must be rejected")
 	require.Equal(t, int64(20), l.Offsets().End)
 	_, err = l.AppendReplicated(next, &seglog.AppendOptions{LeaderEpoch: &early})
-	require.NoError(t, err, "that there is a newer one is not known yet")
+	require.NoError(t, err, "a follower accepts an epoch that is newer than its own")
 }
 
-// 258, 259: leader epochs go with the segments that retention removes.
-func TestRetentionTakesLeaderEpochsAlong(t *testing.T) {
+// Conformance rows 258, 259.
+func TestDeletingSegmentsRemovesTheirLeaderEpochs(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	for _, row := range []struct {
-		epochs []int64 // where each begins
-		ends   []int64 // of the segments
+		epochs []int64 // start offset of each epoch
+		ends   []int64 // end offset of each segment
 		start  int64
 		want   string
 	}{
@@ -1028,14 +1025,14 @@ func TestRetentionTakesLeaderEpochsAlong(t *testing.T) {
 		_, err := l.SetHighWatermark(row.start)
 		require.NoError(t, err)
 		require.NoError(t, l.DeleteBefore(row.start))
-		testkit.Plain(t, l, 1) // or the last epoch has no record
+		testkit.Plain(t, l, 1) // so that the last epoch has a record
 		testkit.CloseLog(t, l)
 		require.Equal(t, row.want, string(testkit.ReadFile(t, filepath.Join(l.Dir(), layout.LeaderEpochCheckpointName))))
 	}
 }
 
-// K051, 180: lost leader epochs are found in the log.
-func TestLostLeaderEpochsAreFoundInTheLog(t *testing.T) {
+// Conformance row 180.
+func TestLostLeaderEpochsAreRebuiltFromTheBatches(t *testing.T) {
 	for _, content := range []string{"", "0\n", "0\n3\n0 0\n1 1\n", "1\n0\n", "\x00\x00\x00\x00", "missing"} {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 		for epoch := range int32(3) {
@@ -1056,7 +1053,7 @@ func TestLostLeaderEpochsAreFoundInTheLog(t *testing.T) {
 			testkit.RequireUntouched(t, dir, before)
 			l := testkit.OpenLog(t, dir, testkit.Quick)
 			aside := filepath.Join(dir, layout.LeaderEpochCheckpointName+".cut")
-			if content == "" || content == "0\n" || content == "missing" { // then it holds nothing
+			if content == "" || content == "0\n" || content == "missing" { // no entries to set aside
 				require.NoFileExists(t, aside)
 			} else {
 				require.Equal(t, content, string(testkit.ReadFile(t, aside)))
@@ -1069,9 +1066,9 @@ func TestLostLeaderEpochsAreFoundInTheLog(t *testing.T) {
 	}
 }
 
-// A follower that had begun an epoch as a leader, and wrote nothing in it, takes over
-// what the new leader has in an older one.
-func TestAnEpochWithoutRecordsGivesWayToTheLeaders(t *testing.T) {
+// A former leader started an epoch but wrote nothing in it. As a follower, it accepts the new leader's
+// batches of an older epoch.
+func TestReplicationDropsANewerEpochWithoutRecords(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -1088,8 +1085,9 @@ func TestAnEpochWithoutRecordsGivesWayToTheLeaders(t *testing.T) {
 	require.Equal(t, seglog.EpochEnd{Epoch: -1, EndOffset: -1}, l.EndOffsetForEpoch(6))
 }
 
-// 219: nor is it there when a follower is told to truncate to its end, or beyond.
-func TestATruncationToTheEndForgetsAnEpochWithoutRecords(t *testing.T) {
+// A follower also drops such an epoch when it truncates to its log end offset or past it. Conformance row
+// 219.
+func TestTruncatingToTheEndDropsAnEpochWithoutRecords(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -1106,12 +1104,12 @@ func TestATruncationToTheEndForgetsAnEpochWithoutRecords(t *testing.T) {
 	alone := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	require.NoError(t, alone.SetLeaderEpoch(3))
 	require.NoError(t, alone.TruncateTo(0))
-	require.Equal(t, seglog.EpochEnd{Epoch: 3, EndOffset: 0}, alone.EndOffsetForEpoch(3), "nobody else fences its writers")
+	require.Equal(t, seglog.EpochEnd{Epoch: 3, EndOffset: 0}, alone.EndOffsetForEpoch(3), "an unreplicated log keeps its epoch to fence its writers")
 }
 
-// A follower whose records were all deleted begins anew, in whatever epoch its leader is;
-// the old ones, whose file is still there, do not speak for it when that is recovered.
-func TestEpochsOfDeletedRecordsDoNotComeBack(t *testing.T) {
+// A follower whose records were all deleted restarts in its leader's epoch. The deleted records are still in
+// the segment file, and recovery must ignore their epochs.
+func TestRecoveryIgnoresTheEpochsOfDeletedRecords(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
@@ -1141,7 +1139,8 @@ func TestEpochsOfDeletedRecordsDoNotComeBack(t *testing.T) {
 	}
 }
 
-// K062, 248, 249, 252, 254: retention, with a high watermark and by policy.
+// Retention removes nothing above the high watermark, and nothing with CleanupNone. Conformance rows 248,
+// 249, 252, 254.
 func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated, o.RetentionTime = true, time.Millisecond
@@ -1170,8 +1169,8 @@ func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	require.Zero(t, res.Segments)
 }
 
-// A read-only log beside a writer knows what is committed, whatever of it is on disk
-// besides the log.
+// A read-only log knows which records are committed, whichever snapshots and indexes the running writer has
+// written so far.
 func TestAReadOnlyLogShowsNothingUncommitted(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
@@ -1181,26 +1180,26 @@ func TestAReadOnlyLogShowsNothingUncommitted(t *testing.T) {
 	require.Empty(t, testkit.Committed(t, ro))
 	testkit.Plain(t, l, 1)
 	w.Send(2)
-	look := func(want []int64) {
+	requireCommitted := func(want []int64) {
 		t.Helper()
 		require.NoError(t, ro.Refresh())
 		require.Equal(t, want, testkit.Committed(t, ro))
 		again := testkit.OpenLog(t, l.Dir(), o)
 		require.Equal(t, want, testkit.Committed(t, again))
 	}
-	look([]int64{0})
+	requireCommitted([]int64{0})
 	testkit.Roll(t, l)
-	look([]int64{0})
+	requireCommitted([]int64{0})
 	w.End(seglog.Abort)
 	testkit.Plain(t, l, 1)
-	look([]int64{0, 4})
+	requireCommitted([]int64{0, 4})
 	testkit.Roll(t, l)
 	w.Send(1)
-	look([]int64{0, 4})
+	requireCommitted([]int64{0, 4})
 	w.End(seglog.Commit)
-	look([]int64{0, 4, 5})
+	requireCommitted([]int64{0, 4, 5})
 	require.NoError(t, l.DeleteBefore(5))
-	look([]int64{5})
+	requireCommitted([]int64{5})
 	_, err := ro.EndTransaction(seglog.Producer{ID: 1}, seglog.Commit, nil)
 	require.ErrorIs(t, err, seglog.ErrReadOnly)
 	_, err = ro.AbortTransaction(1, nil)
