@@ -26,7 +26,7 @@ func withGap(t *testing.T) (root, dir string) {
 	return root, dir
 }
 
-func TestAGapThatAKilledBrokerLeftDoesNotEndTheLog(t *testing.T) {
+func TestRecoveryKeepsSegmentsAfterAGapLeftByAKilledBroker(t *testing.T) {
 	for _, inDir := range []bool{false, true} {
 		root, dir := withGap(t)
 		require.NoError(t, os.Remove(filepath.Join(dir, "seglog.untouched.deleted")), "as a broker does")
@@ -41,18 +41,18 @@ func TestAGapThatAKilledBrokerLeftDoesNotEndTheLog(t *testing.T) {
 		want := testkit.Spans(testkit.Span(0, 28), testkit.Span(30, 39))
 		require.Equal(t, want, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 		again := testkit.OpenLog(t, testkit.Crash(t, l), testkit.Quick)
-		require.Equal(t, want, testkit.OffsetsOf(testkit.ReadAll(t, again, 0)), "after a crash of our own")
+		require.Equal(t, want, testkit.OffsetsOf(testkit.ReadAll(t, again, 0)), "after seglog itself crashed")
 	}
 }
 
-func TestAGapEndsTheLogWhereSeglogWroteLast(t *testing.T) {
+func TestRecoveryTruncatesAtAGapIfSeglogWasTheLastWriter(t *testing.T) {
 	_, dir := withGap(t)
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	require.Equal(t, int64(29), l.Offsets().End)
 	require.Contains(t, testkit.Stats(t, l).Recovery.SetAside, "00000000000000000030.log.cut")
 }
 
-func TestABatchThatOverlapsEndsTheLog(t *testing.T) {
+func TestRecoveryTruncatesAtAnOverlappingBatch(t *testing.T) {
 	for _, bad := range [][2]int64{{2691, 2750}, {2691, 2900}, {2691, 2910}, {2750, 2900}, {2822, 2830}} {
 		for _, base := range []int64{0, 2600, 2700} {
 			for _, point := range []string{"", "0\n1\norders 0 2700\n", "0\n1\norders 0 0\n"} {
@@ -76,7 +76,7 @@ func TestABatchThatOverlapsEndsTheLog(t *testing.T) {
 	}
 }
 
-func TestSegmentsBelowTheLogStartOfACheckpointAreNamed(t *testing.T) {
+func TestRecoveryReportsSegmentsRemovedBelowTheCheckpointedStart(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 49))
 	testkit.WriteLog(t, dir, 50, testkit.PlainBatch(t, 50, 99))

@@ -26,7 +26,7 @@ func deletable(t *testing.T) (fsys vfs.FS, path string) {
 	return vfs.OS, filepath.Join(t.TempDir(), "data")
 }
 
-// deletions are ways to lose the active segment of a log. Each gets the log's directory.
+// deletions returns ways to delete the active segment of a log. Each takes the log's directory.
 func deletions() map[string]func(fsys vfs.FS, dir string) error {
 	ways := map[string]func(vfs.FS, string) error{
 		"the parent":    func(fsys vfs.FS, dir string) error { return vfs.RemoveTree(fsys, filepath.Dir(dir)) },
@@ -69,7 +69,8 @@ func TestNoAppendIsAcknowledgedIntoADeletedFile(t *testing.T) {
 			requireRefusesAppends(t, l)
 			require.ErrorIs(t, l.Close(), seglog.ErrFailed)
 		})
-		// With a journal, the deletion comes before an even and an odd sync: each must have its own check.
+		// With a journal, the deletion is tested before both an even and an odd fsync, because every fsync
+		// must check.
 		for appends, journal := range map[int]bool{2: false, 3: true, 4: true} {
 			t.Run(fmt.Sprintf("%s, journal %v, %d appends", name, journal, appends), func(t *testing.T) {
 				fsys, path := deletable(t)
@@ -87,14 +88,14 @@ func TestNoAppendIsAcknowledgedIntoADeletedFile(t *testing.T) {
 	}
 }
 
-func TestALogWithClosedFilesFindsThemDeleted(t *testing.T) {
+func TestDeletionIsDetectedWhileTheFilesOfALogAreClosed(t *testing.T) {
 	for _, idle := range []bool{false, true} {
 		fsys, path := deletable(t)
 		d, err := seglog.OpenDir(path, seglog.DirOptions{FS: fsys, MaxOpenSegments: 1, ManualMaintenance: true})
 		require.NoError(t, err)
 		l := testkit.Create(t, d, "t", 0)
 		testkit.AppendEach(t, l, testkit.Many(1, 1)...)
-		for n := range int32(4) { // they close the files of l
+		for n := range int32(4) { // MaxOpenSegments makes these close the files of l
 			testkit.AppendEach(t, testkit.Create(t, d, "other", n), testkit.Many(1, 1)...)
 		}
 		require.NoError(t, vfs.RemoveTree(fsys, l.Dir()))
@@ -107,7 +108,7 @@ func TestALogWithClosedFilesFindsThemDeleted(t *testing.T) {
 	}
 }
 
-func TestADeletedJournalAcknowledgesNothing(t *testing.T) {
+func TestAppendsStayDurableAfterTheJournalIsDeleted(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.DirOptions{FS: disk.FS(), Journal: true, ManualMaintenance: true}
 	l := testkit.Create(t, testkit.OpenDir(t, "/data", opts), "t", 0)
@@ -121,7 +122,7 @@ func TestADeletedJournalAcknowledgesNothing(t *testing.T) {
 	}
 }
 
-func TestADirFindsADeletedFileThatIsNeverSynced(t *testing.T) {
+func TestADirDetectsADeletedSegmentWithSyncNever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys, path := deletable(t)
 		d, err := seglog.OpenDir(path, seglog.DirOptions{FS: fsys, Log: seglog.Options{Sync: seglog.SyncNever}})
@@ -129,7 +130,7 @@ func TestADirFindsADeletedFileThatIsNeverSynced(t *testing.T) {
 		l := testkit.Create(t, d, "t", 0)
 		testkit.AppendEach(t, l, testkit.Many(1, 1)...)
 		require.NoError(t, vfs.RemoveTree(fsys, l.Dir()))
-		time.Sleep(6 * time.Second) // of the test's clock
+		time.Sleep(6 * time.Second) // synctest's fake clock
 		requireRefusesAppends(t, l)
 		require.ErrorIs(t, d.Close(), seglog.ErrFailed)
 	})

@@ -26,29 +26,29 @@ func tenRecords(t *testing.T, opts seglog.Options, dir string) *seglog.Log {
 	l, err := seglog.Open(dir, opts)
 	require.NoError(t, err)
 	for i := range 10 {
-		_, err := l.Append([]seglog.Record{tenth(i)}, nil)
+		_, err := l.Append([]seglog.Record{nthRecord(i)}, nil)
 		require.NoError(t, err)
 	}
 	return l
 }
 
-func tenth(i int) seglog.Record { return testkit.One(int64(100+i), fmt.Sprint("record ", i)) }
+func nthRecord(i int) seglog.Record { return testkit.One(int64(100+i), fmt.Sprint("record ", i)) }
 
-// requireTen: the records of the given numbers are there, and no others.
-func requireTen(t *testing.T, l *seglog.Log, numbers ...int64) {
+// requireRecords requires that the log has exactly the records with the given numbers.
+func requireRecords(t *testing.T, l *seglog.Log, numbers ...int64) {
 	t.Helper()
 	found := []int64{}
 	for r, err := range l.Records(t.Context(), 0, nil) {
 		require.NoError(t, err)
-		require.Equal(t, tenth(int(r.Offset)).Value, r.Value)
+		require.Equal(t, nthRecord(int(r.Offset)).Value, r.Value)
 		found = append(found, r.Offset)
 	}
 	require.Equal(t, numbers, found)
 }
 
-// eachEnd runs a check on a directory that was closed, and on one whose process was
+// afterCloseAndKill runs a check on a directory that was closed, and on one whose process was
 // killed.
-func eachEnd(t *testing.T, check func(t *testing.T, dir string)) {
+func afterCloseAndKill(t *testing.T, check func(t *testing.T, dir string)) {
 	t.Run("closed", func(t *testing.T) {
 		l := tenRecords(t, fiveChecks, t.TempDir())
 		testkit.CloseLog(t, l)
@@ -61,29 +61,29 @@ func eachEnd(t *testing.T, check func(t *testing.T, dir string)) {
 	})
 }
 
-func TestCheckA_TheLastBytesAreCutOff(t *testing.T) {
-	eachEnd(t, func(t *testing.T, dir string) {
+func TestCheckA_ATruncatedLastBatchIsDropped(t *testing.T) {
+	afterCloseAndKill(t, func(t *testing.T, dir string) {
 		path := testkit.SegmentFile(dir, 0, ".log")
 		require.NoError(t, os.Truncate(path, testkit.FileSize(t, path)-5))
 		l := testkit.OpenLog(t, dir, fiveChecks)
-		requireTen(t, l, testkit.Span(0, 8)...)
+		requireRecords(t, l, testkit.Span(0, 8)...)
 		require.Len(t, testkit.Stats(t, l).Recovery.Cut, 1)
-		at, err := l.Append([]seglog.Record{tenth(9)}, nil)
+		at, err := l.Append([]seglog.Record{nthRecord(9)}, nil)
 		require.NoError(t, err)
 		require.Equal(t, int64(9), at.BaseOffset)
 		l = testkit.Reopen(t, l, fiveChecks)
-		requireTen(t, l, testkit.Span(0, 9)...)
+		requireRecords(t, l, testkit.Span(0, 9)...)
 		testkit.CloseLog(t, l)
 		testkit.RequireSound(t, dir)
 	})
 }
 
-// What was durable is known once a log was closed or has rolled. Then the damage is
-// named, and costs one record. Of an active segment whose process was killed it is
-// not known: the log ends at the damage, and all behind is set aside in a file.
-func TestCheckB_AByteIsFlippedInTheMiddle(t *testing.T) {
+// After a close or a roll the log knows which data was durable, so it reports the corruption and loses one
+// record. For the active segment of a killed process it does not know, so it truncates at the corruption and
+// saves the rest in a .cut file.
+func TestCheckB_AFlippedByteInTheMiddleIsDetected(t *testing.T) {
 	effort.Slow(t)
-	eachEnd(t, func(t *testing.T, dir string) {
+	afterCloseAndKill(t, func(t *testing.T, dir string) {
 		bad := testkit.BatchesOf(t, dir, 0)[5]
 		testkit.Edit(t, testkit.SegmentFile(dir, 0, ".log"), func(b []byte) []byte {
 			b[bad.Position+int64(bad.Size())-4] ^= 1
@@ -91,7 +91,7 @@ func TestCheckB_AByteIsFlippedInTheMiddle(t *testing.T) {
 		})
 		l := testkit.OpenLog(t, dir, fiveChecks)
 		if st := testkit.Stats(t, l); !st.Recovery.Clean {
-			requireTen(t, l, testkit.Span(0, 4)...)
+			requireRecords(t, l, testkit.Span(0, 4)...)
 			require.Len(t, st.Recovery.Cut, 1)
 			require.Len(t, st.Recovery.SetAside, 1)
 			require.Regexp(t, fmt.Sprintf(`^00000000000000000000\.log\.%d\.[0-9a-f]{16}\.cut$`, bad.Position), st.Recovery.SetAside[0])
@@ -106,17 +106,17 @@ func TestCheckB_AByteIsFlippedInTheMiddle(t *testing.T) {
 		for _, o := range found {
 			r, err := l.Get(o)
 			require.NoError(t, err)
-			require.Equal(t, tenth(int(o)).Value, r.Value)
+			require.Equal(t, nthRecord(int(o)).Value, r.Value)
 		}
 	})
 }
 
-func TestCheckC_AnIndexIsTwoEntriesShort(t *testing.T) {
+func TestCheckC_ATruncatedIndexLosesNoRecords(t *testing.T) {
 	for kind, entry := range map[string]int64{".index": 8, ".timeindex": 12} {
 		t.Run(kind, func(t *testing.T) {
-			eachEnd(t, func(t *testing.T, dir string) {
+			afterCloseAndKill(t, func(t *testing.T, dir string) {
 				path := testkit.SegmentFile(dir, 0, kind)
-				testkit.Edit(t, path, func(b []byte) []byte { // there may be room behind the entries
+				testkit.Edit(t, path, func(b []byte) []byte { // preallocated zeros may follow the entries
 					for len(b) > 0 && binary.BigEndian.Uint64(b[len(b)-8:]) == 0 {
 						b = b[:len(b)-int(entry)]
 					}
@@ -124,15 +124,15 @@ func TestCheckC_AnIndexIsTwoEntriesShort(t *testing.T) {
 				})
 				l := testkit.OpenLog(t, dir, fiveChecks)
 				require.Equal(t, int64(10), l.Offsets().End)
-				requireTen(t, l, testkit.Span(0, 9)...)
+				requireRecords(t, l, testkit.Span(0, 9)...)
 				for i := range int64(10) {
 					require.Equal(t, i, testkit.OffsetForTime(t, l, 100+i))
 				}
-				at, err := l.Append([]seglog.Record{tenth(10)}, nil)
+				at, err := l.Append([]seglog.Record{nthRecord(10)}, nil)
 				require.NoError(t, err)
 				require.Equal(t, int64(10), at.BaseOffset)
 				l = testkit.Reopen(t, l, fiveChecks)
-				requireTen(t, l, testkit.Span(0, 10)...)
+				requireRecords(t, l, testkit.Span(0, 10)...)
 				testkit.CloseLog(t, l)
 				testkit.RequireSound(t, dir)
 			})
@@ -141,22 +141,22 @@ func TestCheckC_AnIndexIsTwoEntriesShort(t *testing.T) {
 }
 
 // On a real file system this is TestNothingIsWrittenBehindAPartialAppend.
-func TestCheckD_AnAppendFailsHalfwayAndIsTriedAgain(t *testing.T) {
+func TestCheckD_APartiallyWrittenAppendCanBeRetried(t *testing.T) {
 	for moved := range 90 { // bytes written before it fails
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := fiveChecks
 		opts.FS = disk.FS()
 		l := tenRecords(t, opts, "log")
 		disk.FailAfter(logtest.Calls{Kind: logtest.Write, Name: "*.log", Nth: 1}, moved, syscall.ENOSPC)
-		_, err := l.Append([]seglog.Record{tenth(10)}, nil)
+		_, err := l.Append([]seglog.Record{nthRecord(10)}, nil)
 		require.ErrorIs(t, err, seglog.ErrNoSpace)
-		requireTen(t, l, testkit.Span(0, 9)...)
+		requireRecords(t, l, testkit.Span(0, 9)...)
 		for i := 10; i < 12; i++ {
-			at, err := l.Append([]seglog.Record{tenth(i)}, nil)
+			at, err := l.Append([]seglog.Record{nthRecord(i)}, nil)
 			require.NoError(t, err)
 			require.Equal(t, int64(i), at.BaseOffset)
 		}
-		requireTen(t, l, testkit.Span(0, 11)...)
+		requireRecords(t, l, testkit.Span(0, 11)...)
 		for _, after := range []*logtest.Disk{disk.Kill(), disk} {
 			if after == disk {
 				require.NoError(t, l.Close())
@@ -164,22 +164,22 @@ func TestCheckD_AnAppendFailsHalfwayAndIsTriedAgain(t *testing.T) {
 			opts.FS = after.FS()
 			again, err := seglog.Open("log", opts)
 			require.NoError(t, err)
-			requireTen(t, again, testkit.Span(0, 11)...)
+			requireRecords(t, again, testkit.Span(0, 11)...)
 			require.NoError(t, again.Close())
 		}
 	}
 }
 
-func TestCheckE_ABatchOfThreeFailsPartway(t *testing.T) {
+func TestCheckE_APartiallyWrittenBatchStoresNoRecords(t *testing.T) {
 	for moved := range 130 {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := fiveChecks
 		opts.FS = disk.FS()
 		l := tenRecords(t, opts, "log")
 		disk.FailAfter(logtest.Calls{Kind: logtest.Write, Name: "*.log"}, moved, syscall.EIO)
-		_, err := l.Append([]seglog.Record{tenth(10), tenth(11), tenth(12)}, nil)
+		_, err := l.Append([]seglog.Record{nthRecord(10), nthRecord(11), nthRecord(12)}, nil)
 		require.ErrorIs(t, err, syscall.EIO)
-		requireTen(t, l, testkit.Span(0, 9)...)
+		requireRecords(t, l, testkit.Span(0, 9)...)
 		for _, after := range []*logtest.Disk{disk.Kill(), disk} {
 			if after == disk {
 				disk.Heal()
@@ -188,7 +188,7 @@ func TestCheckE_ABatchOfThreeFailsPartway(t *testing.T) {
 			opts.FS = after.FS()
 			again, err := seglog.Open("log", opts)
 			require.NoError(t, err)
-			requireTen(t, again, testkit.Span(0, 9)...)
+			requireRecords(t, again, testkit.Span(0, 9)...)
 			require.NoError(t, again.Close())
 		}
 	}

@@ -13,13 +13,13 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// A kill may interrupt an append, and come between a roll and its flush. The next open mends all of
-// it, so Verify warns of it, and of no damage.
-func TestVerifyWarnsOfWhatAKillLeaves(t *testing.T) {
+// A kill may interrupt an append, or happen between a roll and its flush. The next Open recovers from both,
+// so Verify reports warnings and no damage.
+func TestVerifyOnlyWarnsAboutIncompleteWritesAfterAKill(t *testing.T) {
 	stuck := make(chan struct{})
 	l := testkit.OpenLog(t, t.TempDir(), testkit.StuckFlush(stuck))
 	defer close(stuck)
-	testkit.RollOften(t, l, 0, 1) // for a flush that does not end
+	testkit.RollOften(t, l, 0, 1) // starts a flush that blocks
 	large := func(timestamp int64) seglog.Record {
 		return seglog.Record{Timestamp: timestamp, Value: bytes.Repeat([]byte("x"), 10_000)}
 	}
@@ -44,7 +44,7 @@ func TestVerifyWarnsOfWhatAKillLeaves(t *testing.T) {
 			clear(b[8192:])
 			return append(b, make([]byte, 5000)...)
 		}, "torn_tail", 4},
-		"a sealed log with room that was made ahead": {"00000000000000000001.log", func(b []byte) []byte {
+		"a sealed segment with preallocated space": {"00000000000000000001.log", func(b []byte) []byte {
 			return append(b, make([]byte, 5000)...)
 		}, "zero_tail", 5},
 		"a time index without its closing entry": {sealed, func(b []byte) []byte {
@@ -74,8 +74,8 @@ func TestVerifyWarnsOfWhatAKillLeaves(t *testing.T) {
 	}
 }
 
-// A batch with others behind it was written whole, and has lost a page since.
-func TestALostPageBelowOtherBatchesIsDamage(t *testing.T) {
+// A batch that is followed by others was written completely, so a zeroed page in it is not a torn write.
+func TestVerifyReportsAZeroedPageBeforeOtherBatchesAsDamage(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, seglog.Record{Value: bytes.Repeat([]byte("x"), 10_000)})
 	end := testkit.Stats(t, l).Size

@@ -16,8 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Bad input: directories that are no logs.
-func TestOpeningWhatIsNoLogIsATypedError(t *testing.T) {
+func TestOpenRejectsAPathThatIsNotALog(t *testing.T) {
 	empty := t.TempDir()
 	file := filepath.Join(empty, "a-file")
 	testkit.WriteFile(t, file, []byte("text"))
@@ -31,11 +30,11 @@ func TestOpeningWhatIsNoLogIsATypedError(t *testing.T) {
 	}{
 		{"missing, read-only", filepath.Join(empty, "nothing-0"), seglog.Options{ReadOnly: true}, fs.ErrNotExist},
 		{"empty, read-only", t.TempDir(), seglog.Options{ReadOnly: true}, seglog.ErrNotALog},
-		{"someone's documents", foreign, seglog.Options{}, seglog.ErrNotALog},
-		{"someone's documents, read-only", foreign, seglog.Options{ReadOnly: true}, seglog.ErrNotALog},
+		{"unrelated files", foreign, seglog.Options{}, seglog.ErrNotALog},
+		{"unrelated files, read-only", foreign, seglog.Options{ReadOnly: true}, seglog.ErrNotALog},
 		{"a file", file, seglog.Options{}, nil},
 		{"a file, read-only", file, seglog.Options{ReadOnly: true}, nil},
-		{"below a file", filepath.Join(file, "x-0"), seglog.Options{}, nil},
+		{"the parent is a file", filepath.Join(file, "x-0"), seglog.Options{}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -53,13 +52,12 @@ func TestOpeningWhatIsNoLogIsATypedError(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(foreign, "seglog.state"))
 }
 
-// Bad input: an unreadable directory.
-func TestADirectoryThatCannotBeReadIsAnError(t *testing.T) {
+func TestOpenFailsOnAnUnreadableDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "locked-0")
 	require.NoError(t, os.Mkdir(dir, 0))
 	t.Cleanup(func() { os.Chmod(dir, 0o755) })
 	if _, err := os.ReadDir(dir); err == nil {
-		return // this user, or this system, reads everything
+		return // permissions are not enforced for this user or system
 	}
 	for _, readOnly := range []bool{false, true} {
 		_, err := seglog.Open(dir, seglog.Options{ReadOnly: readOnly})
@@ -67,7 +65,7 @@ func TestADirectoryThatCannotBeReadIsAnError(t *testing.T) {
 	}
 }
 
-func TestAMissingDirectoryIsMade(t *testing.T) {
+func TestOpenCreatesAMissingDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b", "orders-0")
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	testkit.AppendEach(t, l, testkit.One(1, "r"))
@@ -76,7 +74,7 @@ func TestAMissingDirectoryIsMade(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, l, 0), 1)
 }
 
-func TestOptionsOutOfRangeAreRefusedByName(t *testing.T) {
+func TestOpenRejectsAnInvalidOptionAndNamesTheField(t *testing.T) {
 	tests := []struct {
 		field string
 		opts  seglog.Options
@@ -108,12 +106,12 @@ func TestOptionsOutOfRangeAreRefusedByName(t *testing.T) {
 		var option *seglog.OptionError
 		require.ErrorAs(t, err, &option)
 		require.Equal(t, tt.field, option.Field)
-		require.Equal(t, 1, strings.Count(err.Error(), "option "), "nothing else is to blame: %v", err)
+		require.Equal(t, 1, strings.Count(err.Error(), "option "), "the error must name only one option: %v", err)
 		require.NoDirExists(t, dir)
 	}
 }
 
-func TestOptionsOfACallOutOfRangeAreRefusedByName(t *testing.T) {
+func TestCallsRejectAnInvalidOptionAndNameTheField(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{MinCompactionLag: time.Hour, MaxCompactionLag: time.Hour, Replicated: true})
 	require.NoError(t, l.SetLeaderEpoch(0))
 	p := seglog.Producer{ID: 7, Transactional: true}
@@ -155,8 +153,7 @@ func TestOptionsOfACallOutOfRangeAreRefusedByName(t *testing.T) {
 	require.EqualValues(t, 1, l.Offsets().End, "nothing was appended")
 }
 
-// K053
-func TestAGarbledRecoveryPointMeansFullRecovery(t *testing.T) {
+func TestACorruptRecoveryPointCheckpointForcesAFullRecovery(t *testing.T) {
 	contents := map[string]string{
 		"empty":                          "",
 		"text":                           "abc",
@@ -188,8 +185,7 @@ func TestAGarbledRecoveryPointMeansFullRecovery(t *testing.T) {
 	}
 }
 
-// K053: the good lines of a bad file are used.
-func TestGoodLinesOfABadCheckpointCount(t *testing.T) {
+func TestValidLinesOfACorruptCheckpointAreUsed(t *testing.T) {
 	broker := t.TempDir()
 	dir := filepath.Join(broker, "a-b.c-0")
 	for base := int64(0); base < 40; base += 10 {
@@ -202,11 +198,10 @@ func TestGoodLinesOfABadCheckpointCount(t *testing.T) {
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	require.Equal(t, 3, testkit.Stats(t, l).Recovery.Scanned)
 	require.Equal(t, int64(5), l.Offsets().Start)
-	require.Equal(t, text, testkit.ReadFile(t, filepath.Join(broker, "recovery-point-offset-checkpoint")), "it is the broker's")
+	require.Equal(t, text, testkit.ReadFile(t, filepath.Join(broker, "recovery-point-offset-checkpoint")), "the broker's file must not change")
 }
 
-// K053, with the library's own state file.
-func TestAGarbledStateFileIsNotTrusted(t *testing.T) {
+func TestACorruptStateFileIsNotTrusted(t *testing.T) {
 	changes := map[string]func([]byte) []byte{
 		"empty":           func([]byte) []byte { return nil },
 		"text":            func([]byte) []byte { return []byte("abc") },
@@ -222,7 +217,7 @@ func TestAGarbledStateFileIsNotTrusted(t *testing.T) {
 				testkit.Edit(t, filepath.Join(dir, copied), change)
 				if copied == "seglog.state" {
 					l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true, IndexIntervalBytes: 1})
-					require.True(t, testkit.Stats(t, l).Recovery.Clean, "the copy tells")
+					require.True(t, testkit.Stats(t, l).Recovery.Clean, "the intact copy must be used")
 					require.False(t, testkit.Stats(t, l).Recovery.StateLost)
 					testkit.CloseLog(t, l)
 				}
@@ -238,13 +233,12 @@ func TestAGarbledStateFileIsNotTrusted(t *testing.T) {
 				testkit.CloseLog(t, l)
 			}
 			l := testkit.OpenLog(t, dir, testkit.Dense)
-			require.True(t, testkit.Stats(t, l).Recovery.Clean, "it was written anew")
+			require.True(t, testkit.Stats(t, l).Recovery.Clean, "the state must have been rewritten")
 		})
 	}
 }
 
-// K054
-func TestDeletedLeftoversGoAtOpen(t *testing.T) {
+func TestOpenRemovesLeftoversWithTheDeletedSuffix(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 10, testkit.PlainBatch(t, 10, 14))
 	leftovers := []string{
@@ -272,7 +266,6 @@ func TestDeletedLeftoversGoAtOpen(t *testing.T) {
 	}
 }
 
-// K055: the name of the directory does not matter to a log.
 func TestALogOpensUnderAnyDirectoryName(t *testing.T) {
 	for _, name := range []string{
 		"a.b-0", "a-b-c-12", "-lead-0", "foo.bar-3.0123456789abcdef0123456789abcdef-delete",
@@ -286,7 +279,6 @@ func TestALogOpensUnderAnyDirectoryName(t *testing.T) {
 	}
 }
 
-// K056
 func TestStrayFilesAreNeitherReadNorTouched(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 4))
@@ -319,8 +311,7 @@ func TestStrayFilesAreNeitherReadNorTouched(t *testing.T) {
 	}
 }
 
-// K057
-func TestAnEmptySegmentAtTheEndIsWhatACrashOfARollLeaves(t *testing.T) {
+func TestOpenAcceptsAnEmptySegmentLeftByACrashDuringARoll(t *testing.T) {
 	build := func(t *testing.T) string {
 		dir := t.TempDir()
 		testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 99))
@@ -360,8 +351,7 @@ func TestAnEmptySegmentAtTheEndIsWhatACrashOfARollLeaves(t *testing.T) {
 	})
 }
 
-// K058
-func TestOffsetsAreNotGivenOutAgainWhenTheDataIsLost(t *testing.T) {
+func TestOffsetsAreNotReusedWhenAllSegmentsAreLost(t *testing.T) {
 	build := func(t *testing.T) *seglog.Log {
 		l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), seglog.Options{StartOffset: 400})
 		testkit.AppendEach(t, l, testkit.Many(400, 1)...)
@@ -387,15 +377,15 @@ func TestOffsetsAreNotGivenOutAgainWhenTheDataIsLost(t *testing.T) {
 		l = testkit.Reopen(t, l, testkit.Quick)
 		require.Equal(t, []int64{at.BaseOffset}, testkit.OffsetsOf(testkit.ReadAll(t, l, l.Offsets().Start)))
 	}
-	t.Run("closed before", func(t *testing.T) {
+	t.Run("after a close", func(t *testing.T) {
 		l := build(t)
 		testkit.CloseLog(t, l)
 		check(t, l.Dir(), 800)
 	})
-	t.Run("killed before", func(t *testing.T) {
+	t.Run("after a kill", func(t *testing.T) {
 		check(t, testkit.Crash(t, build(t)), 500)
 	})
-	t.Run("a broker's, with its checkpoints", func(t *testing.T) {
+	t.Run("a broker's log with checkpoints", func(t *testing.T) {
 		broker := t.TempDir()
 		dir := filepath.Join(broker, "orders-0")
 		require.NoError(t, os.Mkdir(dir, 0o755))
@@ -405,8 +395,8 @@ func TestOffsetsAreNotGivenOutAgainWhenTheDataIsLost(t *testing.T) {
 		check(t, dir, 800)
 	})
 	for name, snapshots := range map[string]map[int64][]byte{
-		"a broker's, with a snapshot that is newer":          {600: producerstate.Append(nil, nil), 800: producerstate.Append(nil, nil)},
-		"a broker's, with a damaged snapshot behind a newer": {800: producerstate.Append(nil, nil), 900: testkit.Noise(50)},
+		"a broker's log with snapshots past the checkpoints": {600: producerstate.Append(nil, nil), 800: producerstate.Append(nil, nil)},
+		"a broker's log whose latest snapshot is corrupt":    {800: producerstate.Append(nil, nil), 900: testkit.Noise(50)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			broker := t.TempDir()
@@ -423,8 +413,7 @@ func TestOffsetsAreNotGivenOutAgainWhenTheDataIsLost(t *testing.T) {
 	}
 }
 
-// Bad input: files that are not what their suffix says.
-func TestFilesOfAnotherKindAreNotTakenForALog(t *testing.T) {
+func TestALogFileWithForeignContentIsReportedAsCorrupt(t *testing.T) {
 	kinds := map[string][]byte{
 		"text":    []byte("2026-01-01 00:00:00 INFO server started, and goes on for more than one header of a batch"),
 		"png":     append([]byte("\x89PNG\r\n\x1a\n"), testkit.Noise(500)...),
@@ -446,13 +435,12 @@ func TestFilesOfAnotherKindAreNotTakenForALog(t *testing.T) {
 				require.Zero(t, damage[0].Position)
 				testkit.CloseLog(t, l)
 			}
-			require.Equal(t, content, testkit.ReadFile(t, testkit.SegmentFile(dir, 0, ".log")), "a sealed file is not cut")
+			require.Equal(t, content, testkit.ReadFile(t, testkit.SegmentFile(dir, 0, ".log")), "a sealed segment must not be truncated")
 		})
 	}
 }
 
-// Bad input: two segments that overlap.
-func TestOverlappingSegmentsAreNamedAndNoOffsetIsServedTwice(t *testing.T) {
+func TestOverlappingSegmentsAreRejectedOrReadWithoutDuplicates(t *testing.T) {
 	build := func(t *testing.T) (broker, dir string) {
 		broker = t.TempDir()
 		dir = filepath.Join(broker, "orders-0")
@@ -461,7 +449,7 @@ func TestOverlappingSegmentsAreNamedAndNoOffsetIsServedTwice(t *testing.T) {
 		testkit.WriteLog(t, dir, 20, testkit.PlainBatch(t, 20, 24))
 		return broker, dir
 	}
-	t.Run("behind the recovery point", func(t *testing.T) {
+	t.Run("after the recovery point", func(t *testing.T) {
 		broker, dir := build(t)
 		testkit.WriteFile(t, filepath.Join(broker, "recovery-point-offset-checkpoint"), []byte("0\n1\norders 0 0\n"))
 		before := testkit.Traces(t, dir)
@@ -475,11 +463,11 @@ func TestOverlappingSegmentsAreNamedAndNoOffsetIsServedTwice(t *testing.T) {
 			require.Equal(t, was.Data, string(testkit.ReadFile(t, filepath.Join(dir, name))))
 		}
 	})
-	t.Run("before it", func(t *testing.T) {
+	t.Run("before the recovery point", func(t *testing.T) {
 		_, dir := build(t)
 		for _, readOnly := range []bool{true, false} {
 			l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: readOnly})
-			found, _ := testkit.OffsetsFrom(t, l, 0) // requires that they rise
+			found, _ := testkit.OffsetsFrom(t, l, 0) // also checks that the offsets increase
 			require.Subset(t, found, testkit.Spans(testkit.Span(0, 9), testkit.Span(20, 24)))
 			for _, o := range []int64{0, 5, 6, 9, 10, 19, 20, 24} {
 				r, err := l.Get(o)
@@ -491,8 +479,7 @@ func TestOverlappingSegmentsAreNamedAndNoOffsetIsServedTwice(t *testing.T) {
 	})
 }
 
-// K063
-func TestOpeningAndClosingDoesNotMakeFilesLookNew(t *testing.T) {
+func TestOpenAndCloseKeepModificationTimes(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0, testkit.LegacyMessage(0, 0, 0, 0, nil, []byte("a")), testkit.LegacyMessage(0, 1, 0, 0, nil, []byte("b")))
 	testkit.WriteLog(t, dir, 2, testkit.PlainBatch(t, 2, 9), testkit.PlainBatch(t, 10, 19))
@@ -519,8 +506,7 @@ func TestOpeningAndClosingDoesNotMakeFilesLookNew(t *testing.T) {
 	}
 }
 
-// K095
-func TestReadingChangesNothing(t *testing.T) {
+func TestAReadOnlyLogChangesNoFiles(t *testing.T) {
 	dir := testkit.SealedAndActive(t, 1000)
 	require.NoError(t, os.Remove(testkit.SegmentFile(dir, 0, ".index")))
 	require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 10, ".timeindex"), 10485756))

@@ -16,8 +16,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// rewritten is a log before and after a compaction that had segments 0 and 10
-// rewritten and left the active segment 20 alone, as files by their names.
+// rewritten holds the files of a log, by name, before and after a compaction that rewrote segments 0 and 10.
+// Segment 20 is active and unchanged.
 type rewritten struct {
 	old    map[string][]byte // 0 to 9, 10 to 19, 20 to 24
 	merged map[string][]byte // 0, 2, 4, ... 18 in a segment 0
@@ -48,7 +48,7 @@ func newRewritten(t *testing.T) rewritten {
 	}
 }
 
-// segmentFiles are the files of a closed segment.
+// segmentFiles returns the files of a closed segment.
 func segmentFiles(t *testing.T, base int64, batches [][]byte) map[string][]byte {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l, err := seglog.Open("log", seglog.Options{FS: disk.FS(), StartOffset: base, IndexIntervalBytes: 1, SegmentIndexBytes: 256})
@@ -67,10 +67,10 @@ func segmentFiles(t *testing.T, base int64, batches [][]byte) map[string][]byte 
 	return files
 }
 
-// directory makes the directory that a row describes. Each word is a file:
-// "old:0.log" and "merged:0.index.swap" have the content of that file of that log,
-// "half:" the first half of the merged one, "empty:" none, and "all:old:10" is all
-// three files of a segment, with a suffix if one follows.
+// directory builds a directory from a space-separated list of SOURCE:FILE words, such as
+// "merged:0.index.swap". The sources "old", "merged" and "apart" take the content from that field of r,
+// "half" takes the first half of the merged file, and "empty" is empty. The prefix "all:", as in
+// "all:old:10.deleted", creates all three files of a segment.
 func (r rewritten) directory(t *testing.T, words string) *logtest.Disk {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	for word := range strings.FieldsSeq(words) {
@@ -159,12 +159,12 @@ const (
 	newRecords = "new 0 2 4 6 8 10 12 14 16 18 old 20-24"
 )
 
-// K014, K054, K057 and the crash points of Kafka's LocalLog.replaceSegments and
-// LogCleaner: what files of a directory mean is judged as a set.
+// Covers the crash points of Kafka's LocalLog.replaceSegments and LogCleaner. The outcome depends on all the
+// leftover files together.
 //
-// Each directory is opened for reading, which changes nothing, and for writing with
-// the power lost before every step that takes.
-func TestLeftoversOfACrashAreJudgedAsASet(t *testing.T) {
+// Each directory is opened read-only, which must change nothing, and then for writing, with a power cut
+// before every step of the recovery.
+func TestOpenCompletesOrDiscardsCompactionLeftovers(t *testing.T) {
 	effort.Slow(t)
 	files := newRewritten(t)
 	const (
@@ -178,74 +178,74 @@ func TestLeftoversOfACrashAreJudgedAsASet(t *testing.T) {
 		want  string
 	}{
 		// The phases of a cleaner that rewrites two segments into one.
-		{"nothing", old, oldRecords},
+		{"no leftovers", old, oldRecords},
 		{"phase 1: only .cleaned", "all:merged:0.cleaned" + old, oldRecords},
-		{"phase 1, half-made", "half:0.log.cleaned half:0.index.cleaned empty:0.timeindex.cleaned" + old, oldRecords},
+		{"phase 1, half written", "half:0.log.cleaned half:0.index.cleaned empty:0.timeindex.cleaned" + old, oldRecords},
 		{"phase 1, no index yet", "half:0.log.cleaned" + old, oldRecords},
 		{"phase 2: the log is .swap, the indexes are .cleaned", "merged:0.log.swap merged:0.index.cleaned merged:0.timeindex.cleaned" + old, oldRecords},
 		{"phase 2, the last index is .cleaned", "merged:0.log.swap merged:0.index.swap merged:0.timeindex.cleaned" + old, oldRecords},
-		{"phase 3: all .swap, the old are there", "all:merged:0.swap" + old, newRecords},
+		{"phase 3: all .swap, the old segments remain", "all:merged:0.swap" + old, newRecords},
 		{"phase 3, without indexes", "merged:0.log.swap" + old, newRecords},
-		{"phase 3, a half-made index", "merged:0.log.swap half:0.index.swap half:0.timeindex.swap" + old, newRecords},
-		{"phase 3, half of the old are .deleted", "all:merged:0.swap old:0.log.deleted old:0.index old:0.timeindex all:old:10" + active, newRecords},
-		{"phase 3, the second of the old is .deleted", "all:merged:0.swap all:old:0 all:old:10.deleted" + active, newRecords},
-		{"phase 4: all .swap, the old are .deleted", "all:merged:0.swap" + oldDeleted + active, newRecords},
-		{"phase 4, the second of the old is not", "all:merged:0.swap all:old:0.deleted all:old:10" + active, newRecords},
+		{"phase 3, a half-written index", "merged:0.log.swap half:0.index.swap half:0.timeindex.swap" + old, newRecords},
+		{"phase 3, one old .log is .deleted", "all:merged:0.swap old:0.log.deleted old:0.index old:0.timeindex all:old:10" + active, newRecords},
+		{"phase 3, the second old segment is .deleted", "all:merged:0.swap all:old:0 all:old:10.deleted" + active, newRecords},
+		{"phase 4: all .swap, the old segments are .deleted", "all:merged:0.swap" + oldDeleted + active, newRecords},
+		{"phase 4, the second old segment is not .deleted", "all:merged:0.swap all:old:0.deleted all:old:10" + active, newRecords},
 		{"phase 5: only the time index is .swap", "merged:0.log merged:0.index merged:0.timeindex.swap" + oldDeleted + active, newRecords},
 		{"phase 5, both indexes are .swap", "merged:0.log merged:0.index.swap merged:0.timeindex.swap" + oldDeleted + active, newRecords},
-		{"phase 6: done, the old are .deleted", "all:merged:0" + oldDeleted + active, newRecords},
+		{"phase 6: done, the old segments are .deleted", "all:merged:0" + oldDeleted + active, newRecords},
 		{"done", "all:merged:0" + active, newRecords},
 
-		// The phases of a split, or a round that makes two segments of two. The last
-		// is renamed first.
+		// The phases of a split, or of a compaction that rewrites two segments into two. The last segment is
+		// renamed first.
 		{"two: the second is .swap, the first .cleaned", "all:apart:0.cleaned all:apart:10.swap" + old, oldRecords},
 		{"two: the second is half .swap", "all:apart:0.cleaned apart:10.log.swap apart:10.index.cleaned" + old, oldRecords},
 		{"two: the log of the first is .swap too", "apart:0.log.swap apart:0.index.cleaned apart:0.timeindex.cleaned all:apart:10.swap" + old, oldRecords},
 		{"two: both .swap", "all:apart:0.swap all:apart:10.swap" + old, newRecords},
-		{"two: both .swap, the old .deleted", "all:apart:0.swap all:apart:10.swap" + oldDeleted + active, newRecords},
-		{"two: both .swap, the first of the old .deleted", "all:apart:0.swap all:apart:10.swap all:old:0.deleted all:old:10" + active, newRecords},
+		{"two: both .swap, the old segments are .deleted", "all:apart:0.swap all:apart:10.swap" + oldDeleted + active, newRecords},
+		{"two: both .swap, the first old segment is .deleted", "all:apart:0.swap all:apart:10.swap all:old:0.deleted all:old:10" + active, newRecords},
 		{"two: the first is in place", "all:apart:0 all:apart:10.swap" + oldDeleted + active, newRecords},
 		{"two: the log of the first is in place", "apart:0.log apart:0.index.swap apart:0.timeindex.swap all:apart:10.swap" + oldDeleted + active, newRecords},
 		{"two: both logs are in place", "apart:0.log apart:0.index.swap apart:0.timeindex.swap apart:10.log apart:10.index.swap apart:10.timeindex.swap" + active, newRecords},
 		{"two: both are in place, the second's old index was .deleted", "all:apart:0 all:apart:10 old:10.index.deleted" + active, newRecords},
 
-		// K014.
-		{"K014 (a)", "merged:0.log.cleaned" + old, oldRecords},
-		{"K014 (b)", "all:merged:0.swap" + old, newRecords},
-		{"K014 (c)", "merged:0.log.swap old:0.log.deleted all:old:10" + active, newRecords},
+		// A crash before, at the start of, and during the swap.
+		{"a complete .log.cleaned without indexes", "merged:0.log.cleaned" + old, oldRecords},
+		{"a complete .swap and both old segments", "all:merged:0.swap" + old, newRecords},
+		{"a .log.swap, and only the first old .log is .deleted", "merged:0.log.swap old:0.log.deleted all:old:10" + active, newRecords},
 
 		// Other leftovers.
-		{"the old are .deleted too, but .cleaned counts for nothing", "all:merged:0.cleaned all:merged:0.deleted" + old, oldRecords},
+		{".cleaned and .deleted files are ignored", "all:merged:0.cleaned all:merged:0.deleted" + old, oldRecords},
 		{"indexes without a log", "old:0.index.deleted all:old:0 all:old:10" + active + " empty:30.index empty:40.timeindex empty:50.txnindex", oldRecords},
 		{"files that were being written", old + " half:0.index.tmp half:0.timeindex.tmp", oldRecords},
 		{"no index at all", "old:0.log old:10.log old:20.log", oldRecords},
 		{"no time index", "old:0.log old:0.index old:10.log old:10.index old:20.log old:20.index", oldRecords},
-		{"indexes of half their entries and half an entry", "old:0.log half:0.index half:0.timeindex all:old:10" + active, oldRecords},
-		{"a log begun by a roll", old + " empty:25.log", oldRecords},
-		{"a log begun by a roll, with indexes", old + " empty:25.log empty:25.index empty:25.timeindex", oldRecords},
-		{"an index of the new log, the log is old", "all:old:0 merged:0.index.swap all:old:10" + active, oldRecords},
-		{"a .swap that is empty replaces what it is named after", "empty:10.log.swap" + old, "old 0-9 20-24"},
+		{"indexes truncated in the middle of an entry", "old:0.log half:0.index half:0.timeindex all:old:10" + active, oldRecords},
+		{"an empty segment from a roll", old + " empty:25.log", oldRecords},
+		{"an empty segment from a roll, with indexes", old + " empty:25.log empty:25.index empty:25.timeindex", oldRecords},
+		{"a new .index.swap with the old .log", "all:old:0 merged:0.index.swap all:old:10" + active, oldRecords},
+		{"an empty .swap replaces the segment with its base offset", "empty:10.log.swap" + old, "old 0-9 20-24"},
 		{"transactions of replaced segments", "all:merged:0.swap" + old + " empty:0.txnindex empty:10.txnindex empty:10.snapshot", newRecords},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			disk := files.directory(t, row.files)
-			requireReadAsIs(t, disk, row.want)
+			requireReadOnlyRecords(t, disk, row.want)
 
-			// Opened for writing, cut short anywhere, and opened again.
+			// Open for writing, crash at any step, and open again.
 			broken := disk.Kill()
 			states := 0
 			broken.OnCrash(max(1, *testkit.CrashStates/8), 1+level.Seed(), nil, testkit.SampleCrashes(func(c logtest.Crash) {
 				states++
-				requireSettled(t, c.Disk, row.want, c.String())
+				requireRecovered(t, c.Disk, row.want, c.String())
 			}))
-			requireSettled(t, broken, row.want, "undisturbed")
+			requireRecovered(t, broken, row.want, "no crash")
 			t.Logf("%d disk states", states)
 		})
 	}
 }
 
-func requireReadAsIs(t *testing.T, disk *logtest.Disk, want string) {
+func requireReadOnlyRecords(t *testing.T, disk *logtest.Disk, want string) {
 	names, err := disk.ReadDir("log")
 	require.NoError(t, err)
 	l, err := seglog.Open("log", seglog.Options{FS: disk.FS(), ReadOnly: true})
@@ -257,9 +257,9 @@ func requireReadAsIs(t *testing.T, disk *logtest.Disk, want string) {
 	require.Equal(t, names, after)
 }
 
-// requireSettled opens a log for writing: it has the records, no leftovers, no
+// requireRecovered opens a log for writing: it has the records, no leftovers, no
 // damage, and can be closed and opened again.
-func requireSettled(t *testing.T, disk *logtest.Disk, want, what string) {
+func requireRecovered(t *testing.T, disk *logtest.Disk, want, what string) {
 	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 256}
 	for range 2 {
 		l, err := seglog.Open("log", opts)
@@ -280,8 +280,8 @@ func requireSettled(t *testing.T, disk *logtest.Disk, want, what string) {
 	require.Zero(t, report.Damage, "%s: %v", what, report.Problems)
 }
 
-// A .swap that is damaged was complete once. It is refused, with a name, and nothing
-// is removed.
+// A .swap file was complete when it got its name, so a partial one is corrupt. Open returns an error that
+// names the file, and removes nothing.
 func TestADamagedSwapIsRefusedAndNothingIsLost(t *testing.T) {
 	files := newRewritten(t)
 	for _, readOnly := range []bool{true, false} {

@@ -16,10 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// namesHolder: not every system tells who holds a lock.
-const namesHolder = runtime.GOOS == "linux"
+// reportsLockHolder is true if the OS reports which process holds a lock.
+const reportsLockHolder = runtime.GOOS == "linux"
 
-// K112
 func TestASecondWriterInTheSameProcessIsRefused(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
@@ -34,7 +33,7 @@ func TestASecondWriterInTheSameProcessIsRefused(t *testing.T) {
 	ro := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
 	require.Equal(t, testkit.Span(0, 2), testkit.OffsetsOf(testkit.ReadAll(t, ro, 0)))
 	_, err := seglog.Open(l.Dir(), testkit.Quick)
-	require.ErrorIs(t, err, seglog.ErrLocked, "a reader takes no lock and gives none away")
+	require.ErrorIs(t, err, seglog.ErrLocked, "a read-only open must not release the writer's lock")
 	testkit.CloseLog(t, ro)
 	testkit.AppendEach(t, l, testkit.One(9, "the first writer goes on"))
 
@@ -42,8 +41,7 @@ func TestASecondWriterInTheSameProcessIsRefused(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, l, 0), 4)
 }
 
-// K112: a refused or failed open keeps no lock.
-func TestAFailedOpenGivesTheDirectoryFree(t *testing.T) {
+func TestAFailedOpenReleasesTheLock(t *testing.T) {
 	broker := t.TempDir()
 	dir := filepath.Join(broker, "orders-0")
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 14))
@@ -56,7 +54,7 @@ func TestAFailedOpenGivesTheDirectoryFree(t *testing.T) {
 	require.Equal(t, int64(15), l.Offsets().End)
 }
 
-// The child of the tests below: it opens the directory, says so, and waits.
+// This is the child process of the tests below. It opens the log, prints the result and waits.
 func TestChildThatHoldsALog(t *testing.T) {
 	dir := os.Getenv("SEGLOG_TEST_HOLD")
 	if dir == "" {
@@ -78,9 +76,9 @@ func TestChildThatHoldsALog(t *testing.T) {
 	}
 }
 
-// holder starts a process that has the log open for writing, and returns it
-// with the line it has said.
-func holder(t *testing.T, dir string) (child *exec.Cmd, said string, release func()) {
+// startLockHolder starts a process that opens the log for writing, and returns it with its first line of
+// output.
+func startLockHolder(t *testing.T, dir string) (child *exec.Cmd, line string, release func()) {
 	t.Helper()
 	child = exec.Command(os.Args[0], "-test.run=^TestChildThatHoldsALog$", "-test.count=1")
 	child.Env = append(os.Environ(), "SEGLOG_TEST_HOLD="+dir)
@@ -93,22 +91,21 @@ func holder(t *testing.T, dir string) (child *exec.Cmd, said string, release fun
 		child.Process.Kill()
 		child.Wait()
 	})
-	said, err = bufio.NewReader(out).ReadString('\n')
+	line, err = bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
-	return child, strings.TrimSpace(said), func() { fmt.Fprintln(in) }
+	return child, strings.TrimSpace(line), func() { fmt.Fprintln(in) }
 }
 
-// K112
-func TestAWriterInAnotherProcessIsRespectedUntilItEnds(t *testing.T) {
+func TestAWriterInAnotherProcessHoldsTheLockUntilItExits(t *testing.T) {
 	for _, how := range []string{"closed", "killed"} {
 		t.Run(how, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "orders-0")
-			child, said, release := holder(t, dir)
-			require.Equal(t, "holding", said)
+			child, line, release := startLockHolder(t, dir)
+			require.Equal(t, "holding", line)
 
 			_, err := seglog.Open(dir, testkit.Quick)
 			require.ErrorIs(t, err, seglog.ErrLocked)
-			if namesHolder {
+			if reportsLockHolder {
 				require.ErrorContains(t, err, fmt.Sprint(child.Process.Pid))
 			}
 			ro := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
@@ -125,16 +122,16 @@ func TestAWriterInAnotherProcessIsRespectedUntilItEnds(t *testing.T) {
 			require.Equal(t, how == "closed", testkit.Stats(t, l).Recovery.Clean)
 			require.Equal(t, testkit.Span(0, 2), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 
-			_, said, _ = holder(t, dir)
-			require.Contains(t, said, "refused")
-			if namesHolder {
-				require.Contains(t, said, fmt.Sprint(os.Getpid()))
+			_, line, _ = startLockHolder(t, dir)
+			require.Contains(t, line, "refused")
+			if reportsLockHolder {
+				require.Contains(t, line, fmt.Sprint(os.Getpid()))
 			}
 		})
 	}
 }
 
-// A directory in the log directory of a running broker is the broker's.
+// A running broker's lock on its log directory covers every partition in it.
 func TestALogOfARunningBrokerIsRefused(t *testing.T) {
 	broker := t.TempDir()
 	dir := filepath.Join(broker, "orders-0")
@@ -157,7 +154,7 @@ func TestALogOfARunningBrokerIsRefused(t *testing.T) {
 	_ = testkit.OpenLog(t, other, testkit.Quick)
 }
 
-// Without its lock anyone may open the log for writing.
+// Once the lock file is gone, another writer may have opened the log.
 func TestALogWithoutItsLockFileNeitherRollsNorTruncates(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)

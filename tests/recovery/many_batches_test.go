@@ -11,8 +11,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A recovery keeps 2^18 batches of producers in memory, and reads a segment with more again.
-func TestRecoveryKnowsAProducerWithMoreBatchesThanItKeeps(t *testing.T) {
+// Recovery buffers up to 2^18 producer batches in memory, and rereads a segment that has more.
+func TestRecoveryRebuildsProducerStateWhenItsBufferOverflows(t *testing.T) {
 	effort.Slow(t)
 	const batches = 1<<18 + 1
 	var data []byte

@@ -12,9 +12,9 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// twoPlaces are two working directories, each with a log of the same relative name,
-// which is not open. The first of them is the present one.
-func twoPlaces(t *testing.T, name string, opts seglog.Options) (here, there string) {
+// twoWorkingDirs creates two directories, each with a closed log at the same relative path, and makes the first
+// the working directory.
+func twoWorkingDirs(t *testing.T, name string, opts seglog.Options) (here, there string) {
 	t.Helper()
 	here, there = t.TempDir(), t.TempDir()
 	for _, place := range []string{here, there} {
@@ -26,7 +26,7 @@ func twoPlaces(t *testing.T, name string, opts seglog.Options) (here, there stri
 	return here, there
 }
 
-// valuesOf are the values in a log that is opened for it.
+// valuesOf opens the log in dir read-only and returns its values.
 func valuesOf(t *testing.T, dir string) (values []string) {
 	t.Helper()
 	l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
@@ -37,9 +37,9 @@ func valuesOf(t *testing.T, dir string) (values []string) {
 	return values
 }
 
-func TestALogStaysWhereItWasOpenedWhenTheWorkingDirectoryChanges(t *testing.T) {
+func TestALogKeepsItsPathWhenTheWorkingDirectoryChanges(t *testing.T) {
 	opts := seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, SegmentBytes: 200, MaxOpenSegments: 1}
-	here, there := twoPlaces(t, "log", opts)
+	here, there := twoWorkingDirs(t, "log", opts)
 	before, other := valuesOf(t, filepath.Join(here, "log")), testkit.Traces(t, filepath.Join(there, "log"))
 
 	l := testkit.OpenLog(t, "log", opts)
@@ -55,8 +55,8 @@ func TestALogStaysWhereItWasOpenedWhenTheWorkingDirectoryChanges(t *testing.T) {
 	require.Len(t, valuesOf(t, filepath.Join(here, "log")), 25)
 }
 
-func TestADirStaysWhereItWasOpenedWhenTheWorkingDirectoryChanges(t *testing.T) {
-	here, there := twoPlaces(t, filepath.Join("logs", "orders-0"), testkit.Quick)
+func TestADirKeepsItsPathWhenTheWorkingDirectoryChanges(t *testing.T) {
+	here, there := twoWorkingDirs(t, filepath.Join("logs", "orders-0"), testkit.Quick)
 	other := testkit.Traces(t, filepath.Join(there, "logs", "orders-0"))
 
 	d, err := seglog.OpenDir("logs", seglog.DirOptions{Log: testkit.Quick})
@@ -72,8 +72,8 @@ func TestADirStaysWhereItWasOpenedWhenTheWorkingDirectoryChanges(t *testing.T) {
 	require.Len(t, valuesOf(t, filepath.Join(here, "logs", "orders-0")), 15)
 }
 
-// The check of a log, its repair and its copy take a while, and tell how far they are.
-func TestWhatReadsALogAtLengthStaysThereWhenTheWorkingDirectoryChanges(t *testing.T) {
+// The progress callback changes the working directory while each operation is running.
+func TestOfflineOperationsKeepTheirPathWhenTheWorkingDirectoryChanges(t *testing.T) {
 	opts := testkit.Quick
 	opts.SegmentBytes = 200
 	for _, tt := range []struct {
@@ -101,7 +101,7 @@ func TestWhatReadsALogAtLengthStaysThereWhenTheWorkingDirectoryChanges(t *testin
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, there := twoPlaces(t, "log", opts)
+			_, there := twoWorkingDirs(t, "log", opts)
 			require.NoError(t, os.RemoveAll(filepath.Join(there, "log")))
 			left := false
 			tt.run(t, func(int64, int64) {
@@ -116,22 +116,22 @@ func TestWhatReadsALogAtLengthStaysThereWhenTheWorkingDirectoryChanges(t *testin
 	}
 }
 
-// Whoever put it there, it is not one of the log's segments, which it knows.
-func TestARollDoesNotReplaceALogFileThatItDoesNotKnow(t *testing.T) {
+// The file has the name of the next segment, but the log did not create it.
+func TestARollDoesNotOverwriteAnUnknownLogFile(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
 	testkit.WriteLog(t, l.Dir(), 3, testkit.PlainBatch(t, 3, 9))
-	stranger := testkit.ReadFile(t, testkit.SegmentFile(l.Dir(), 3, ".log"))
+	foreignData := testkit.ReadFile(t, testkit.SegmentFile(l.Dir(), 3, ".log"))
 
 	_, err := l.Roll()
 	require.ErrorIs(t, err, fs.ErrExist)
 	var exists *seglog.SegmentExistsError
 	require.ErrorAs(t, err, &exists)
 	require.Equal(t, testkit.SegmentFile(l.Dir(), 3, ".log"), exists.Path)
-	require.Equal(t, stranger, testkit.ReadFile(t, testkit.SegmentFile(l.Dir(), 3, ".log")))
+	require.Equal(t, foreignData, testkit.ReadFile(t, testkit.SegmentFile(l.Dir(), 3, ".log")))
 
 	testkit.AppendEach(t, l, testkit.Many(2, 4)...)
 	_, err = l.Roll()
-	require.NoError(t, err, "the log goes on where there is room")
+	require.NoError(t, err, "a roll at another offset must succeed")
 	require.Len(t, testkit.ReadAll(t, l, 0), 5)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// Systems that do not move a directory with open files in it have no such trouble.
-func TestAMovedLogWritesNothingIntoTheOneThatTookItsPlace(t *testing.T) {
+// These tests need an OS that can rename a directory with open files in it.
+func TestAMovedLogDoesNotWriteToANewLogAtItsOldPath(t *testing.T) {
 	place := t.TempDir()
 	opts := testkit.Quick
 	opts.CleanupPolicy = seglog.CleanupCompactDelete
@@ -24,11 +24,11 @@ func TestAMovedLogWritesNothingIntoTheOneThatTookItsPlace(t *testing.T) {
 	for i := range int64(12) {
 		testkit.AppendEach(t, l, seglog.Record{Timestamp: 1 + i, Key: []byte{byte(i)}, Value: []byte("value")})
 		if i%4 == 3 {
-			_, err := l.Roll() // by hand: no segment is made ahead of time, perhaps after the move
+			_, err := l.Roll() // an automatic roll could precreate a segment after the move
 			require.NoError(t, err)
 		}
 	}
-	require.NoError(t, l.Sync(), "no roll is left that would be synced after the move")
+	require.NoError(t, l.Sync(), "no roll may still need an fsync after the move")
 	require.NoError(t, os.Rename(filepath.Join(place, "log"), filepath.Join(place, "old")))
 	fresh := testkit.OpenLog(t, filepath.Join(place, "log"), opts)
 	for i := range int64(12) {
@@ -38,7 +38,7 @@ func TestAMovedLogWritesNothingIntoTheOneThatTookItsPlace(t *testing.T) {
 	before := testkit.Traces(t, fresh.Dir())
 
 	_, err := l.Append([]seglog.Record{{Timestamp: 200, Key: []byte("k"), Value: []byte("v")}}, nil)
-	require.NoError(t, err, "into a file that is open")
+	require.NoError(t, err, "an append to an open file must still succeed")
 	_, err = l.Roll()
 	require.ErrorIs(t, err, seglog.ErrMoved)
 	require.ErrorIs(t, l.DeleteBefore(4), seglog.ErrMoved)
@@ -51,14 +51,14 @@ func TestAMovedLogWritesNothingIntoTheOneThatTookItsPlace(t *testing.T) {
 	testkit.RequireUntouched(t, fresh.Dir(), before)
 	require.Len(t, valuesOf(t, fresh.Dir()), 12)
 	moved := testkit.OpenLog(t, filepath.Join(place, "old"), opts)
-	require.Len(t, testkit.ReadAll(t, moved, 0), 13, "all that was acknowledged is where the log is")
+	require.Len(t, testkit.ReadAll(t, moved, 0), 13, "the moved log must have every acknowledged record")
 }
 
-// Nor are files removed there that the moved log was about to remove.
-func TestNothingIsRemovedWhereALogWas(t *testing.T) {
+// The log is moved while it is removing segments.
+func TestAMovedLogRemovesNoFilesAtItsOldPath(t *testing.T) {
 	place := t.TempDir()
 	at := filepath.Join(place, "log")
-	// Where all files of the first segment have been removed.
+	// Block the removal at the last file of the first segment.
 	g := testkit.NewGate(vfs.OS, logtest.Remove, "*000.txnindex")
 	defer g.Open()
 	l := testkit.OpenLog(t, at, seglog.Options{})
@@ -84,8 +84,8 @@ func TestNothingIsRemovedWhereALogWas(t *testing.T) {
 	require.Equal(t, testkit.Span(30, 49), testkit.OffsetsOf(testkit.ReadAll(t, moved, 30)))
 }
 
-// Nor do two logs of one Dir whose directories have changed places.
-func TestPartitionsThatChangePlacesWriteNothingIntoEachOther(t *testing.T) {
+// The directories of two open partitions of one Dir are swapped.
+func TestSwappedPartitionsDoNotWriteIntoEachOther(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	at := func(name string) string { return filepath.Join(d.Path(), name) }
 	var logs []*seglog.Log

@@ -49,12 +49,12 @@ func (f meteredFile) Map(length int, writable bool) (vfs.Mapping, error) {
 	return f.File.Map(length, writable)
 }
 
-// K047, decision 7: what opening reads does not depend on how much there is, only
-// on what was written since the last roll.
+// The amount that Open reads depends only on what was written since the last roll, not on the size of the
+// log.
 func TestOpeningReadsNoMoreOfALargeLogThanOfASmallOne(t *testing.T) {
 	effort.Slow(t)
 	opts := seglog.Options{SegmentIndexBytes: 1 << 10, MaxOpenSegments: 8, Sync: seglog.SyncNever}
-	reaches := func(disk *logtest.Disk, point int) {
+	waitForRecoveryPoint := func(disk *logtest.Disk, point int) {
 		testkit.Eventually(t, func() bool {
 			state, err := disk.ReadFile("log/seglog.state")
 			return err == nil && strings.Contains(string(state), fmt.Sprintf("recovery-point %d\n", point))
@@ -75,7 +75,7 @@ func TestOpeningReadsNoMoreOfALargeLogThanOfASmallOne(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.Len(t, testkit.Bases(t, l), segments)
-		reaches(disk, 20*(segments-1))
+		waitForRecoveryPoint(disk, 20*(segments-1))
 		killed = disk.Kill()
 		require.NoError(t, l.Close())
 		return disk, killed
@@ -86,8 +86,8 @@ func TestOpeningReadsNoMoreOfALargeLogThanOfASmallOne(t *testing.T) {
 		o.FS, o.ReadOnly = m, readOnly
 		l, err := seglog.Open("log", o)
 		require.NoError(t, err)
-		if killed && !readOnly { // with what it does in the background
-			reaches(disk, 20*segments-1)
+		if killed && !readOnly { // include the background work that follows recovery
+			waitForRecoveryPoint(disk, 20*segments-1)
 		}
 		opened, read = m.opened.Load(), m.bytes.Load()
 		require.Equal(t, int64(20*segments), l.Offsets().End)

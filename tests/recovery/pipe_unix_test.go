@@ -13,8 +13,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// A pipe in the place of a file must not keep whoever opens the log waiting.
-func TestAPipeInPlaceOfAFileIsNamed(t *testing.T) {
+// A named pipe in place of a segment file must not block Open or Verify.
+func TestANamedPipeInPlaceOfAFileIsReportedAndIgnored(t *testing.T) {
 	golden := testkit.Kafka("4.3.1", "segments-0")
 	for _, name := range []string{"00000000000000000022.timeindex", "00000000000000000022.index", "00000000000000000022.log"} {
 		dir := testkit.CopyDir(t, golden, filepath.Join(t.TempDir(), "segments-0"))

@@ -12,9 +12,9 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
-// Between the removal of all segments and the making of the next one there is none. A
-// writer that stops there, here because it cannot make it, leaves the log so.
-func TestAReadOnlyLogIsEmptyAtTheNewStartWhileAllOfItIsTruncated(t *testing.T) {
+// A full truncation removes all segments before it creates the new one. Here the creation fails, which leaves
+// the log without segments.
+func TestAReadOnlyLogIsEmptyAtTheNewStartDuringAFullTruncation(t *testing.T) {
 	disk := faultfs.New(vfs.OS)
 	opts := testkit.Quick
 	opts.FS = disk
@@ -27,7 +27,7 @@ func TestAReadOnlyLogIsEmptyAtTheNewStartWhileAllOfItIsTruncated(t *testing.T) {
 	require.ErrorIs(t, l.TruncateFullyAndStartAt(70), seglog.ErrFailed)
 	require.NoFileExists(t, testkit.SegmentFile(l.Dir(), 0, ".log"))
 	require.NoError(t, before.Refresh())
-	for name, ro := range map[string]*seglog.Log{"open before": before, "opened there": open()} {
+	for name, ro := range map[string]*seglog.Log{"opened before": before, "opened during": open()} {
 		require.Equal(t, seglog.Offsets{Start: 70, Durable: 70, End: 70}, ro.Offsets(), name)
 		require.Empty(t, testkit.ReadAll(t, ro, 70), name)
 		_, err := ro.Get(70)
@@ -62,7 +62,7 @@ func TestAReadOnlyLogIsEmptyAtTheNewStartWhileAllOfItIsTruncated(t *testing.T) {
 	require.Equal(t, testkit.Span(70, 71), testkit.OffsetsOf(testkit.ReadAll(t, before, 70)))
 }
 
-// The state of a log is what tells that there is one.
+// Without segments, only the state file identifies a directory as a log.
 func TestADirectoryWithoutSegmentsAndStateIsNotALog(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteFile(t, testkit.SegmentFile(dir, 0, ".index"), nil)

@@ -21,8 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// killed returns the directory of a log that was never closed, and the
-// positions where its batches start, and end. It has one segment.
+// killed returns the directory of a one-segment log that was never closed, and the start position of each
+// batch followed by the file size.
 func killed(t testing.TB, records ...seglog.Record) (dir string, positions []int64) {
 	t.Helper()
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
@@ -34,7 +34,6 @@ func killed(t testing.TB, records ...seglog.Record) (dir string, positions []int
 	return dir, append(positions, testkit.FileSize(t, testkit.SegmentFile(dir, 0, ".log")))
 }
 
-// K039
 func TestATornTailIsCutBeforeTheFirstAppend(t *testing.T) {
 	size := 0
 	{
@@ -74,8 +73,8 @@ func TestATornTailIsCutBeforeTheFirstAppend(t *testing.T) {
 	}
 }
 
-// K039: what was closed cleanly is not trusted either when its length differs.
-func TestATornTailIsCutAlsoBehindACleanClose(t *testing.T) {
+// The clean-close state is not trusted if the file size has changed.
+func TestATornTailIsCutEvenAfterACleanClose(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 100)...)
 	testkit.CloseLog(t, l)
@@ -87,8 +86,8 @@ func TestATornTailIsCutAlsoBehindACleanClose(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 1), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
 
-// A size that claims too much makes a durable batch look like one that a crash kept
-// from being written. Its checksum, which does not cover the size, tells.
+// A size field that is too large makes a durable batch look like a torn write. The checksum does not cover
+// the size, so it still shows that the batch is complete.
 func TestADurableBatchWithAWrongSizeIsNotATornTail(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 100)...)
@@ -108,8 +107,7 @@ func TestADurableBatchWithAWrongSizeIsNotATornTail(t *testing.T) {
 	require.Equal(t, seglog.Damage, report.Problems[0].Severity)
 }
 
-// K040
-func TestZerosBehindTheLastBatchAreCut(t *testing.T) {
+func TestZerosAfterTheLastBatchAreTruncated(t *testing.T) {
 	for _, zeros := range []int{1, 5, 16, 17, 61, 4096, 1 << 20} {
 		t.Run(fmt.Sprint(zeros), func(t *testing.T) {
 			dir, positions := killed(t, testkit.Many(3, 100)...)
@@ -133,8 +131,7 @@ func TestZerosBehindTheLastBatchAreCut(t *testing.T) {
 	}
 }
 
-// K041
-func TestOneFlippedBitCostsOneBatchOfASealedSegment(t *testing.T) {
+func TestAFlippedBitInASealedSegmentAffectsOnlyItsBatch(t *testing.T) {
 	effort.Slow(t)
 	dir := testkit.SealedAndActive(t, 1000)
 	path := testkit.SegmentFile(dir, 0, ".log")
@@ -174,14 +171,13 @@ func TestOneFlippedBitCostsOneBatchOfASealedSegment(t *testing.T) {
 			}
 			until = append(until, r.Offset)
 		}
-		require.Equal(t, testkit.Span(0, 4), until, "without leave to skip, damage ends an iteration")
+		require.Equal(t, testkit.Span(0, 4), until, "without SkipDamaged, iteration must stop at the corrupt batch")
 		testkit.CloseLog(t, l)
 		require.Equal(t, damaged, testkit.ReadFile(t, path))
 	}
 }
 
-// K042
-func TestALengthThatClaimsTooMuchIsDamageAndNotTheEnd(t *testing.T) {
+func TestAnOversizedBatchLengthInSyncedDataIsReportedAsCorrupt(t *testing.T) {
 	const batches = 1000
 	build := func(t *testing.T) (dir string, position int64) {
 		l := testkit.OpenSized(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
@@ -207,7 +203,7 @@ func TestALengthThatClaimsTooMuchIsDamageAndNotTheEnd(t *testing.T) {
 			found, damage := testkit.OffsetsFrom(t, l, 0)
 			require.NotEmpty(t, damage)
 			require.Equal(t, position, damage[0].Position)
-			require.Equal(t, size-position, damage[0].Length, "all that is left of the file")
+			require.Equal(t, size-position, damage[0].Length, "the damage must extend to the end of the file")
 			require.ErrorIs(t, damage[0], seglog.ErrCorrupt)
 			require.Equal(t, testkit.Span(0, 9), found[:10])
 			require.Equal(t, testkit.Span(batches, batches+4), found[len(found)-5:])
@@ -254,8 +250,7 @@ func TestALengthThatClaimsTooMuchIsDamageAndNotTheEnd(t *testing.T) {
 	})
 }
 
-// K043, and the claims of "Bad input".
-func TestHeadersThatLieAreErrorsAndCostNoMemory(t *testing.T) {
+func TestInvalidBatchHeadersReturnErrorsWithoutLargeAllocations(t *testing.T) {
 	length := func(v uint32) func([]byte) []byte {
 		return func(b []byte) []byte {
 			binary.BigEndian.PutUint32(b[8:], v)
@@ -282,12 +277,12 @@ func TestHeadersThatLieAreErrorsAndCostNoMemory(t *testing.T) {
 		{"count -1", count(0xffffffff)},
 		{"count 2147483647", count(0x7fffffff)},
 		{"count 0 with records", count(0)},
-		{"count 5 with none", func(b []byte) []byte {
+		{"count 5 without records", func(b []byte) []byte {
 			b = b[:record.HeaderSize]
 			return count(5)(length(uint32(len(b) - 12))(b))
 		}},
-		{"one more than there are", count(4)},
-		{"one less than there are", count(2)},
+		{"count one too high", count(4)},
+		{"count one too low", count(2)},
 		{"magic 3", func(b []byte) []byte { b[16] = 3; return b }},
 		{"magic -1", func(b []byte) []byte { b[16] = 0xff; return b }},
 		{"last offset delta -1", func(b []byte) []byte { binary.BigEndian.PutUint32(b[23:], 0xffffffff); return b }},
@@ -304,7 +299,7 @@ func TestHeadersThatLieAreErrorsAndCostNoMemory(t *testing.T) {
 				var damage []*seglog.CorruptionError
 				testkit.RequireLittleMemory(t, func() {
 					found, damage = testkit.OffsetsFrom(t, l, 0)
-					if r, err := l.Get(4); err == nil { // its records may be sound
+					if r, err := l.Get(4); err == nil { // its records may be intact
 						require.Equal(t, int64(4), r.Offset)
 					}
 					_, _ = l.Read(0, 1<<20, nil)
@@ -340,9 +335,8 @@ func TestHeadersThatLieAreErrorsAndCostNoMemory(t *testing.T) {
 	}
 }
 
-// Bad input: a flipped bit in each header field. Neither the base offset nor the
-// leader epoch is under the checksum; a base offset that does not fit the segment
-// is found all the same, a smaller change of it cannot be.
+// Flips a bit in each header byte. The checksum covers neither the base offset nor the leader epoch. A base
+// offset outside the segment's range is still detected, but a smaller change may not be.
 func TestAFlippedBitAnywhereLeavesTheOtherBatchesReadable(t *testing.T) {
 	effort.Slow(t)
 	for byteAt := range record.HeaderSize {
@@ -370,7 +364,7 @@ func TestAFlippedBitAnywhereLeavesTheOtherBatchesReadable(t *testing.T) {
 				require.NotContains(t, found, int64(4))
 				require.Contains(t, found, int64(9))
 			}
-			// Where the length is right, what follows can be found.
+			// If the length field is intact, the following batches can be read.
 			if covered && byteAt >= 16 || byteAt < 4 {
 				require.Equal(t, testkit.Spans(testkit.Span(0, 2), testkit.Span(6, 9)), found)
 				for _, o := range found {
@@ -393,8 +387,8 @@ func TestAFlippedBitAnywhereLeavesTheOtherBatchesReadable(t *testing.T) {
 	}
 }
 
-// Damage under a follower that skips it is told once, and then it waits.
-func TestAFollowerStepsOverDamageAndWaits(t *testing.T) {
+// With Follow and SkipDamaged, an iterator reports a corrupt batch once and then waits for new records.
+func TestAFollowingIteratorSkipsACorruptBatchAndWaits(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	for _, bad := range []int64{1, 2} { // in the middle, and at the end
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
@@ -435,22 +429,21 @@ func TestAFollowerStepsOverDamageAndWaits(t *testing.T) {
 	}
 }
 
-// K044
-func TestTheCleanCloseStateIsGoneOnceALogIsWrittenTo(t *testing.T) {
+func TestAnAppendClearsTheCleanCloseState(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(5, 100)...)
 	l = testkit.Reopen(t, l, testkit.Quick)
 	require.True(t, testkit.Stats(t, l).Recovery.Clean)
 	testkit.AppendEach(t, l, testkit.Many(1, 200)...)
 
-	// Killed, and damaged without a change of its length.
+	// Kill the log, and corrupt the file without changing its size.
 	dir := testkit.Crash(t, l)
 	testkit.Edit(t, testkit.SegmentFile(dir, 0, ".log"), func(b []byte) []byte {
 		b[len(b)/6*5-2] ^= 1
 		return b
 	})
-	// It was durable, so it is not what a crash leaves behind: the damage is
-	// found, and nothing is cut.
+	// The batch was durable, so this cannot be a torn write. Open reports the corruption and truncates
+	// nothing.
 	_, err := seglog.Open(dir, testkit.Quick)
 	var damage *seglog.CorruptionError
 	require.ErrorAs(t, err, &damage)
@@ -461,8 +454,8 @@ func TestTheCleanCloseStateIsGoneOnceALogIsWrittenTo(t *testing.T) {
 	require.ErrorAs(t, err, &damage)
 }
 
-// K045, with the checkpoint of a broker.
-func TestARecoveryPointAheadOfTheDataIsBoundedByIt(t *testing.T) {
+// The recovery point comes from a broker's checkpoint.
+func TestARecoveryPointPastTheLogEndIsClamped(t *testing.T) {
 	broker := t.TempDir()
 	dir := filepath.Join(broker, "orders-0")
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 49))
@@ -471,8 +464,8 @@ func TestARecoveryPointAheadOfTheDataIsBoundedByIt(t *testing.T) {
 
 	l := testkit.OpenSized(t, dir, testkit.Quick)
 	require.Equal(t, int64(100), l.Offsets().End)
-	// What is appended below the stored point and not synced is scanned by the
-	// next open: damage there is found.
+	// The next Open must scan unsynced appends below the checkpointed recovery point, and detect corruption
+	// there.
 	testkit.AppendEach(t, l, testkit.Many(5, 1000)...)
 	after := testkit.Crash(t, l)
 	testkit.Edit(t, testkit.SegmentFile(after, 50, ".log"), func(b []byte) []byte {
@@ -484,8 +477,6 @@ func TestARecoveryPointAheadOfTheDataIsBoundedByIt(t *testing.T) {
 	require.Len(t, testkit.Stats(t, again).Recovery.Cut, 1)
 }
 
-// K045: every segment from the recovery point on is scanned, and damage in one
-// ends the log there.
 func TestRecoveryScansFromTheRecoveryPointOn(t *testing.T) {
 	tests := []struct {
 		point   int64
@@ -507,15 +498,15 @@ func TestRecoveryScansFromTheRecoveryPointOn(t *testing.T) {
 	}
 }
 
-// 13.7, and decision 10: a cut in the middle sets aside what lies behind.
-func TestDamageBehindTheRecoveryPointEndsTheLogThere(t *testing.T) {
+// The segments after the corruption are renamed to .cut files.
+func TestCorruptionAfterTheRecoveryPointTruncatesTheLog(t *testing.T) {
 	broker := t.TempDir()
 	dir := filepath.Join(broker, "orders-0")
 	for base := int64(0); base < 40; base += 10 {
 		testkit.WriteLog(t, dir, base, testkit.PlainBatch(t, base, base+4), testkit.PlainBatch(t, base+5, base+9))
 	}
 	testkit.WriteFile(t, filepath.Join(broker, "recovery-point-offset-checkpoint"), []byte("0\n1\norders 0 10\n"))
-	behind := testkit.ReadFile(t, testkit.SegmentFile(dir, 20, ".log"))
+	later := testkit.ReadFile(t, testkit.SegmentFile(dir, 20, ".log"))
 	testkit.Edit(t, testkit.SegmentFile(dir, 10, ".log"), func(b []byte) []byte {
 		b[len(b)-2] ^= 1
 		return b
@@ -526,7 +517,7 @@ func TestDamageBehindTheRecoveryPointEndsTheLogThere(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 14), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 	require.Len(t, st.Recovery.Cut, 1)
 	require.ElementsMatch(t, []string{"00000000000000000020.log.cut", "00000000000000000030.log.cut"}, logsOnly(st.Recovery.SetAside))
-	require.Equal(t, behind, testkit.ReadFile(t, testkit.SegmentFile(dir, 20, ".log.cut")))
+	require.Equal(t, later, testkit.ReadFile(t, testkit.SegmentFile(dir, 20, ".log.cut")))
 	testkit.AppendEach(t, l, testkit.Many(10, 500)...)
 	l = testkit.Reopen(t, l, testkit.Quick)
 	require.Equal(t, testkit.Span(0, 24), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
@@ -534,10 +525,10 @@ func TestDamageBehindTheRecoveryPointEndsTheLogThere(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// What was set aside by one recovery is not overwritten by the next, be it cut at the
-// same position or a whole segment of the same name.
-func TestWhatWasSetAsideOnceIsNeverOverwritten(t *testing.T) {
-	t.Run("what was cut off", func(t *testing.T) {
+// A later recovery keeps earlier .cut files, even if it truncates at the same position or sets aside a
+// segment with the same name.
+func TestRecoveryNeverOverwritesACutFile(t *testing.T) {
+	t.Run("truncated tails", func(t *testing.T) {
 		dir := t.TempDir()
 		kept := map[string][]byte{}
 		for round := range 3 {
@@ -546,7 +537,7 @@ func TestWhatWasSetAsideOnceIsNeverOverwritten(t *testing.T) {
 				testkit.AppendEach(t, l, testkit.One(100+i, fmt.Sprint("round ", round)))
 			}
 			testkit.CloseLog(t, l)
-			testkit.RemoveState(t, dir) // a crash, and it is not known what was durable
+			testkit.RemoveState(t, dir) // simulates a crash with an unknown recovery point
 			path := testkit.SegmentFile(dir, 0, ".log")
 			bad := testkit.BatchesOf(t, dir, 0)[5].Position
 			testkit.Edit(t, path, func(b []byte) []byte {
@@ -592,7 +583,6 @@ func logsOnly(names []string) []string {
 	return logs
 }
 
-// K047
 func TestOneBadIndexDoesNotMakeOpeningReadTheWholeLog(t *testing.T) {
 	opts := testkit.Dense
 	opts.SegmentIndexBytes = 1000
@@ -619,18 +609,16 @@ func TestOneBadIndexDoesNotMakeOpeningReadTheWholeLog(t *testing.T) {
 	again := testkit.OpenLog(t, dir, opts)
 	require.Equal(t, 1, testkit.Stats(t, again).Recovery.Scanned)
 	segment := testkit.FileSize(t, testkit.SegmentFile(dir, 0, ".log"))
-	require.Less(t, counted.bytes.Load(), 3*segment, "one to recover, and that again to be written anew")
+	require.Less(t, counted.bytes.Load(), 3*segment, "Open reads one segment twice: to recover it and to rewrite it")
 	r, err := again.Get(7)
 	require.NoError(t, err)
 	require.Equal(t, int64(1007), r.Timestamp)
-	require.Less(t, counted.bytes.Load(), 6*segment, "one for its index, and what is mapped counts, too")
+	require.Less(t, counted.bytes.Load(), 6*segment, "Get reads one more segment to rebuild its index; mmapped bytes count too")
 	require.Equal(t, snapshots, testkit.SnapshotsOf(t, dir))
 	require.Equal(t, testkit.Span(0, 199), testkit.OffsetsOf(testkit.ReadAll(t, again, 0)))
 }
 
-// Decision 7: a clean close lets the next open skip all scanning, wherever the
-// log ends.
-func TestACleanCloseIsRecognised(t *testing.T) {
+func TestOpenScansNothingAfterACleanClose(t *testing.T) {
 	tests := []struct {
 		name  string
 		leave func(t *testing.T, l *seglog.Log)
@@ -646,11 +634,11 @@ func TestACleanCloseIsRecognised(t *testing.T) {
 			testkit.AppendEach(t, l, testkit.Many(5, 1)...)
 			require.NoError(t, l.TruncateTo(3))
 		}},
-		{"truncated to nothing", func(t *testing.T, l *seglog.Log) {
+		{"fully truncated", func(t *testing.T, l *seglog.Log) {
 			testkit.AppendEach(t, l, testkit.Many(5, 1)...)
 			require.NoError(t, l.TruncateFullyAndStartAt(77))
 		}},
-		{"started later", func(t *testing.T, l *seglog.Log) {
+		{"log start advanced", func(t *testing.T, l *seglog.Log) {
 			testkit.AppendEach(t, l, testkit.Many(5, 1)...)
 			require.NoError(t, l.DeleteBefore(2))
 		}},
@@ -669,22 +657,22 @@ func TestACleanCloseIsRecognised(t *testing.T) {
 	}
 }
 
-// A log start inside a segment is in no file but the state's, so that is kept twice.
-func TestALogStartIsNotForgottenWithOneStateFile(t *testing.T) {
-	spoil := map[string]func(t *testing.T, path string){
+// A log start offset inside a segment cannot be derived from the segment files, so the state file has a copy.
+func TestTheLogStartSurvivesTheLossOfOneStateFile(t *testing.T) {
+	corrupt := map[string]func(t *testing.T, path string){
 		"lost": func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) },
 		"one bit": func(t *testing.T, path string) {
 			testkit.Edit(t, path, func(b []byte) []byte { b[len(b)-3] ^= 1; return b })
 		},
 	}
-	for how, spoil := range spoil {
+	for how, corrupt := range corrupt {
 		for _, name := range []string{"seglog.state", "seglog.state.copy"} {
 			t.Run(name+", "+how, func(t *testing.T) {
 				l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 				testkit.AppendEach(t, l, testkit.Many(10, 100)...)
 				require.NoError(t, l.DeleteBefore(8))
 				testkit.CloseLog(t, l)
-				spoil(t, filepath.Join(l.Dir(), name))
+				corrupt(t, filepath.Join(l.Dir(), name))
 				for _, readOnly := range []bool{true, false} {
 					l = testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: readOnly})
 					got := testkit.Stats(t, l)
@@ -699,8 +687,8 @@ func TestALogStartIsNotForgottenWithOneStateFile(t *testing.T) {
 	}
 }
 
-// When both are gone it says so, unless there was nothing to forget, or a broker
-// knows.
+// Recovery.StateLost is set when both state files are gone, unless the log is empty, never had them, or a
+// broker's checkpoint has the log start offset.
 func TestALostStateIsReported(t *testing.T) {
 	build := func(t *testing.T, dir string) {
 		l := testkit.OpenLog(t, dir, testkit.Quick)
@@ -718,7 +706,7 @@ func TestALostStateIsReported(t *testing.T) {
 			testkit.CloseLog(t, l)
 		}
 		l := testkit.OpenLog(t, dir, testkit.Quick)
-		require.False(t, testkit.Stats(t, l).Recovery.StateLost, "once is enough")
+		require.False(t, testkit.Stats(t, l).Recovery.StateLost, "the loss must be reported only once")
 		testkit.CloseLog(t, l)
 	}
 	t.Run("both are gone", func(t *testing.T) {
@@ -732,12 +720,12 @@ func TestALostStateIsReported(t *testing.T) {
 		require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
 		requireLost(t, dir, true, 0)
 	})
-	t.Run("a broker never had one", func(t *testing.T) {
+	t.Run("a broker's log never had a state file", func(t *testing.T) {
 		dir := t.TempDir()
 		testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 9))
 		requireLost(t, dir, false, 0)
 	})
-	t.Run("the broker's checkpoint tells", func(t *testing.T) {
+	t.Run("the broker's checkpoint has the log start", func(t *testing.T) {
 		broker := t.TempDir()
 		dir := filepath.Join(broker, "orders-0")
 		build(t, dir)
@@ -753,10 +741,10 @@ func TestALostStateIsReported(t *testing.T) {
 	})
 }
 
-// twentyInSegments is a closed log of 20 records in segments of a few, all durable, and
-// the base offset of its last segment.
+// twentyInSegments creates a closed log of 20 durable records in small segments. It returns the directory and
+// the base offset of the last segment.
 func twentyInSegments(t *testing.T) (dir string, last int64) {
-	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{SegmentBytes: 300}) // of three or four batches each
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{SegmentBytes: 300}) // three or four batches per segment
 	testkit.AppendEach(t, l, testkit.Many(20, 100)...)
 	all := testkit.Bases(t, l)
 	testkit.CloseLog(t, l)
@@ -769,10 +757,9 @@ func removeSegment(t *testing.T, dir string, base int64) {
 	}
 }
 
-// Where one of two batches has a wrong base offset, and nobody can say which, readers get
-// neither. Nor does what was repaired or recovered have one of them, under an offset that
-// is perhaps not its own.
-func TestOfTwoBatchesThatContradictEachOtherNoneIsKept(t *testing.T) {
+// If two batches have conflicting base offsets and either could be the corrupt one, readers get neither.
+// Repair and Recover also drop both, so that no record is kept at a wrong offset.
+func TestTwoBatchesWithConflictingOffsetsAreBothDropped(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{})
 	for _, offset := range []int64{5, 8, 14, 15, 21, 22, 32, 35} { // as after a compaction
 		_, err := l.AppendReplicated(testkit.BatchAt(t, record.BuilderOptions{BaseOffset: offset}, testkit.At(offset, offset, fmt.Sprint(offset))), nil)
@@ -805,14 +792,14 @@ func TestOfTwoBatchesThatContradictEachOtherNoneIsKept(t *testing.T) {
 	requireRead(fresh)
 	report, err := seglog.Repair(t.Context(), l.Dir(), seglog.RepairOptions{Apply: true})
 	require.NoError(t, err)
-	require.Len(t, report.Removed, 1, "they follow each other")
+	require.Len(t, report.Removed, 1, "adjacent batches are removed as one range")
 	requireRead(l.Dir())
 	testkit.RequireSound(t, l.Dir())
 }
 
-// A failed sync may have left what is seen here in memory only, and nobody would write it
-// again but Repair, which marks it as durable.
-func TestWhatAFailedSyncLeftInMemoryIsWrittenAgainByRepair(t *testing.T) {
+// After a failed fsync, data may exist only in the page cache. Repair marks it as durable, so it must rewrite
+// it first.
+func TestRepairRewritesDataLeftInThePageCacheByAFailedFsync(t *testing.T) {
 	effort.Slow(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS()}
@@ -843,9 +830,9 @@ func TestWhatAFailedSyncLeftInMemoryIsWrittenAgainByRepair(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// All below the log start was synced before it moved there: damage among the deleted
-// records does not end the log before those that are not.
-func TestDamageBelowTheLogStartCostsNothingAboveIt(t *testing.T) {
+// The log is fsynced before its start offset advances. Corruption in deleted records is therefore not a torn
+// write, and must not truncate the records after it.
+func TestCorruptionBelowTheLogStartLosesNoLiveRecords(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{})
 	testkit.AppendEach(t, l, testkit.Many(20, 100)...)
 	require.NoError(t, l.DeleteBefore(10))
@@ -864,44 +851,43 @@ func TestDamageBelowTheLogStartCostsNothingAboveIt(t *testing.T) {
 	require.Equal(t, testkit.Span(10, 20), testkit.OffsetsOf(testkit.ReadAll(t, again, 10)))
 }
 
-// What was durable at the end and is gone without a trace is not taken for the end of
-// the log: its offsets would be given out again.
+// Open must fail if durable records are missing at the end of the log, because it would reuse their offsets.
 func TestALogWhoseEndIsMissingIsRefused(t *testing.T) {
-	harm := map[string]func(t *testing.T) (dir string, end int64){
+	damageLog := map[string]func(t *testing.T) (dir string, end int64){
 		"the last segment is gone": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			removeSegment(t, dir, last)
 			return dir, last
 		},
-		"only its log is gone": func(t *testing.T) (string, int64) {
+		"only the last .log file is gone": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			require.NoError(t, os.Remove(testkit.SegmentFile(dir, last, ".log")))
 			return dir, last
 		},
-		"it is cut between two batches": func(t *testing.T) (string, int64) {
+		"truncated between two batches": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			all := testkit.BatchesOf(t, dir, last)
 			require.NoError(t, os.Truncate(testkit.SegmentFile(dir, last, ".log"), all[1].Position))
 			return dir, all[1].BaseOffset()
 		},
-		"it is cut within a batch, and that was not the last": func(t *testing.T) (string, int64) {
+		"truncated inside a batch that was not the last": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			all := testkit.BatchesOf(t, dir, last)
 			require.NoError(t, os.Truncate(testkit.SegmentFile(dir, last, ".log"), all[1].Position-1))
 			return dir, last
 		},
-		"it is cut within the header of a batch": func(t *testing.T) (string, int64) {
+		"truncated inside a batch header": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			require.NoError(t, os.Truncate(testkit.SegmentFile(dir, last, ".log"), 20))
 			return dir, last
 		},
-		"it ends in zeros": func(t *testing.T) (string, int64) {
+		"the last segment ends in zeros": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			all := testkit.BatchesOf(t, dir, last)
 			testkit.Edit(t, testkit.SegmentFile(dir, last, ".log"), func(b []byte) []byte { clear(b[all[1].Position:]); return b })
 			return dir, all[1].BaseOffset()
 		},
-		"it is empty": func(t *testing.T) (string, int64) {
+		"the last segment is empty": func(t *testing.T) (string, int64) {
 			dir, last := twentyInSegments(t)
 			require.NoError(t, os.Truncate(testkit.SegmentFile(dir, last, ".log"), 0))
 			return dir, last
@@ -911,15 +897,15 @@ func TestALogWhoseEndIsMissingIsRefused(t *testing.T) {
 			testkit.AppendEach(t, l, testkit.Many(100, 100)...)
 			all := testkit.Bases(t, l)
 			last := all[len(all)-1]
-			testkit.WaitForRecoveryPoint(t, l, last+10) // within the active segment, and it is synced
+			testkit.WaitForRecoveryPoint(t, l, last+10) // a synced offset inside the active segment
 			dir := testkit.Crash(t, l)
 			removeSegment(t, dir, last)
 			return dir, last
 		},
 	}
-	for name, harm := range harm {
+	for name, damageLog := range damageLog {
 		t.Run(name, func(t *testing.T) {
-			dir, end := harm(t)
+			dir, end := damageLog(t)
 			for range 2 {
 				_, err := seglog.Open(dir, testkit.Quick)
 				require.ErrorIs(t, err, seglog.ErrCorrupt)
@@ -935,16 +921,16 @@ func TestALogWhoseEndIsMissingIsRefused(t *testing.T) {
 
 			report, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
 			require.NoError(t, err)
-			require.Positive(t, report.Damage, "%v", report.Problems) // indexes may know of what is missing
+			require.Positive(t, report.Damage, "%v", report.Problems) // index entries for the missing batches may add problems
 			require.True(t, slices.ContainsFunc(report.Problems, func(p seglog.Problem) bool {
 				return p.Kind == "missing_end" && p.Offset == end && p.Severity == seglog.Damage
 			}), "%v", report.Problems)
 
 			ro := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
-			require.Equal(t, testkit.Span(0, end-1), testkit.OffsetsOf(testkit.ReadAll(t, ro, 0)), "what is there can be read")
+			require.Equal(t, testkit.Span(0, end-1), testkit.OffsetsOf(testkit.ReadAll(t, ro, 0)), "the remaining records must be readable")
 			testkit.CloseLog(t, ro)
 
-			// One way out: a copy of what is there.
+			// First remedy: Recover copies the remaining records.
 			fresh := filepath.Join(t.TempDir(), "fresh")
 			_, err = seglog.Recover(t.Context(), dir, fresh, seglog.RecoverOptions{})
 			require.NoError(t, err)
@@ -952,15 +938,15 @@ func TestALogWhoseEndIsMissingIsRefused(t *testing.T) {
 			require.Equal(t, testkit.Span(0, end-1), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 			testkit.CloseLog(t, l)
 
-			// The other: to accept the loss. No offset is given out twice.
+			// Second remedy: Repair accepts the loss. No offset is reused.
 			repaired, err := seglog.Repair(t.Context(), dir, seglog.RepairOptions{})
 			require.NoError(t, err)
 			require.True(t, repaired.Needed())
-			if len(repaired.Removed) == 0 { // what is left of a batch tells, too
+			if len(repaired.Removed) == 0 { // otherwise the removed partial batch accounts for some offsets
 				require.Equal(t, seglog.OffsetRange{First: end, Next: want}, repaired.Missing)
 			}
 			_, err = seglog.Open(dir, testkit.Quick)
-			require.ErrorIs(t, err, seglog.ErrCorrupt, "so far it was only said")
+			require.ErrorIs(t, err, seglog.ErrCorrupt, "a dry run must not repair the log")
 			_, err = seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
 			require.NoError(t, err)
 			l = testkit.OpenLog(t, dir, testkit.Quick)
@@ -976,20 +962,20 @@ func TestALogWhoseEndIsMissingIsRefused(t *testing.T) {
 	}
 }
 
-// What is expected at the end follows truncation, also into the middle of a batch.
-func TestATruncatedLogIsNotMissingItsEnd(t *testing.T) {
+// Truncation updates the expected log end offset, even if it splits a batch.
+func TestTruncationIsNotMistakenForAMissingEnd(t *testing.T) {
 	for name, cut := range map[string]func(l *seglog.Log) error{
-		"to an offset":          func(l *seglog.Log) error { return l.TruncateTo(7) },
-		"inside a batch":        func(l *seglog.Log) error { return l.TruncateTo(12) },
-		"to nothing":            func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(4) },
-		"to nothing, and above": func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(400) },
+		"to an offset":                     func(l *seglog.Log) error { return l.TruncateTo(7) },
+		"inside a batch":                   func(l *seglog.Log) error { return l.TruncateTo(12) },
+		"fully":                            func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(4) },
+		"fully, to an offset past the end": func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(400) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 			testkit.AppendEach(t, l, testkit.Many(10, 100)...)
 			_, err := l.Append(testkit.Many(5, 200), nil)
 			require.NoError(t, err)
-			l = testkit.Reopen(t, l, testkit.Quick) // the end is durable, and known to be
+			l = testkit.Reopen(t, l, testkit.Quick) // records the end as durable
 			require.NoError(t, cut(l))
 			want := l.Offsets()
 			again := testkit.OpenLog(t, testkit.Crash(t, l), testkit.Quick)
@@ -999,9 +985,9 @@ func TestATruncatedLogIsNotMissingItsEnd(t *testing.T) {
 	}
 }
 
-// Not only a roll and a close tell what is durable: within a segment the recovery point
-// follows, too. What a killed process had synced is then not taken for a torn end.
-func TestTheRecoveryPointFollowsWithinASegment(t *testing.T) {
+// The recovery point also advances between rolls, so corruption in data that a killed process had synced is
+// not mistaken for a torn write.
+func TestTheRecoveryPointAdvancesWithinASegment(t *testing.T) {
 	opts := seglog.Options{SegmentBytes: 40_000}
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), opts)
 	testkit.AppendEach(t, l, testkit.Many(300, 100)...)
@@ -1023,10 +1009,9 @@ func TestTheRecoveryPointFollowsWithinASegment(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 299), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
 
-// A base offset is not under the checksum. Recovery does not take a batch for good
-// whose base offset was changed upwards, and the ones behind it for bad: the log would
-// give out its records under the offsets of others.
-func TestRecoveryTellsABatchThatWasMovedUp(t *testing.T) {
+// The checksum does not cover the base offset. If corruption increases it, recovery must reject that batch
+// and not only the ones after it. Otherwise its records would be returned at wrong offsets.
+func TestRecoveryDetectsABaseOffsetThatIsTooHigh(t *testing.T) {
 	l := testkit.OpenSized(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)
 	dir := testkit.Crash(t, l)
@@ -1040,12 +1025,11 @@ func TestRecoveryTellsABatchThatWasMovedUp(t *testing.T) {
 	cut := testkit.Stats(t, l).Recovery.Cut
 	require.Len(t, cut, 1)
 	require.ErrorContains(t, cut[0].Reason, "base offset 69, but the next batch begins at 6")
-	require.Len(t, testkit.Stats(t, l).Recovery.SetAside, 1, "the ones behind are good, and kept")
+	require.Len(t, testkit.Stats(t, l).Recovery.SetAside, 1, "the valid batches after it must be set aside")
 }
 
-// What old brokers wrote between batches of today has no leader epoch, and
-// takes none away.
-func TestLeaderEpochsAreFoundAmongOldFormats(t *testing.T) {
+// Legacy messages between magic 2 batches have no leader epoch, and do not end the current one.
+func TestLeaderEpochsAreRebuiltAcrossLegacyMessages(t *testing.T) {
 	batch := func(offset int64, epoch int32) []byte {
 		return testkit.BatchAt(t, record.BuilderOptions{BaseOffset: offset, LeaderEpoch: epoch}, testkit.At(offset, 1, "v"))
 	}
@@ -1066,8 +1050,8 @@ func TestLeaderEpochsAreFoundAmongOldFormats(t *testing.T) {
 	}
 }
 
-// everything is the content of all files of a directory.
-func everything(t *testing.T, dir string) map[string]string {
+// readAllFiles returns the content of each file in dir.
+func readAllFiles(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	entries, err := os.ReadDir(dir)
@@ -1080,8 +1064,7 @@ func everything(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// A log that is refused stays as it is: indexes, leftovers, the record of how it was closed,
-// and the directory around it.
+// A failed Open leaves the indexes, leftover files, the clean-close state and the parent directory unchanged.
 func TestARefusedOpenChangesNothing(t *testing.T) {
 	flip := func(t *testing.T, dir string, base int64) {
 		testkit.Edit(t, testkit.SegmentFile(dir, base, ".log"), func(b []byte) []byte {
@@ -1089,23 +1072,23 @@ func TestARefusedOpenChangesNothing(t *testing.T) {
 			return b
 		})
 	}
-	clutter := func(t *testing.T, dir string) {
+	addLeftovers := func(t *testing.T, dir string) {
 		for _, name := range []string{"00000000000000000001.log.deleted", "00000000000000000077.index", "00000000000000000000.log.cleaned"} {
 			testkit.WriteFile(t, filepath.Join(dir, name), []byte("leftover"))
 		}
 	}
 	tests := map[string]func(t *testing.T) (dir string, opts seglog.Options){
-		"damage of what a killed process had on disk": func(t *testing.T) (string, seglog.Options) {
+		"corrupt durable data after a kill": func(t *testing.T) (string, seglog.Options) {
 			l := testkit.OpenSized(t, filepath.Join(t.TempDir(), "orders-0"), seglog.Options{SegmentBytes: 2000})
 			testkit.AppendEach(t, l, testkit.Many(100, 100)...)
 			all := testkit.Bases(t, l)
 			testkit.WaitForRecoveryPoint(t, l, all[len(all)-1]+15) // above the middle of 25 records
 			dir := testkit.Crash(t, l)
 			flip(t, dir, all[len(all)-1])
-			clutter(t, dir)
+			addLeftovers(t, dir)
 			return dir, testkit.Quick
 		},
-		"damage of a log that was closed and has another size": func(t *testing.T) (string, seglog.Options) {
+		"corrupt data and a changed size after a close": func(t *testing.T) (string, seglog.Options) {
 			l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 			testkit.AppendEach(t, l, testkit.Many(10, 100)...)
 			testkit.CloseLog(t, l)
@@ -1118,7 +1101,7 @@ func TestARefusedOpenChangesNothing(t *testing.T) {
 			testkit.AppendEach(t, l, testkit.Many(10, 100)...)
 			testkit.CloseLog(t, l)
 			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 0, ".log"), func(b []byte) []byte {
-				b[len(b)/2+1] ^= 1 // of the base offset of a batch
+				b[len(b)/2+1] ^= 1 // in the base offset of a batch
 				return append(b, 0)
 			})
 			return l.Dir(), testkit.Quick
@@ -1139,7 +1122,7 @@ func TestARefusedOpenChangesNothing(t *testing.T) {
 			flip(t, dir, 0)
 			return dir, testkit.Quick
 		},
-		"a cut that was not asked for": func(t *testing.T) (string, seglog.Options) {
+		"a truncation that RefuseCut forbids": func(t *testing.T) (string, seglog.Options) {
 			dir := testkit.CopyDir(t, testkit.Kafka("4.3.1-killed", "flipped-0"), filepath.Join(t.TempDir(), "flipped-0"))
 			return dir, seglog.Options{RefuseCut: true}
 		},
@@ -1148,20 +1131,20 @@ func TestARefusedOpenChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir, opts := prepare(t)
 			testkit.WriteFile(t, filepath.Join(dir, "notes"), nil)
-			before, around := everything(t, dir), everything(t, filepath.Dir(dir))
+			before, around := readAllFiles(t, dir), readAllFiles(t, filepath.Dir(dir))
 			for range 2 {
 				_, err := seglog.Open(dir, opts)
 				require.ErrorIs(t, err, seglog.ErrCorrupt)
-				require.Equal(t, before, everything(t, dir))
-				parent := everything(t, filepath.Dir(dir))
-				delete(parent, ".lock") // which a broker always has there
+				require.Equal(t, before, readAllFiles(t, dir))
+				parent := readAllFiles(t, filepath.Dir(dir))
+				delete(parent, ".lock") // a broker's log directory always has this file
 				require.Equal(t, around, parent)
 			}
 		})
 	}
 }
 
-// Good batches that a crash has left behind damage are cut off only if that is wanted.
+// With RefuseCut, Open fails instead of truncating valid batches that follow a corrupt one.
 func TestRefuseCutKeepsGoodBatches(t *testing.T) {
 	killed := testkit.Kafka("4.3.1-killed")
 	dir := testkit.CopyDir(t, filepath.Join(killed, "flipped-0"), filepath.Join(t.TempDir(), "flipped-0"))
@@ -1172,16 +1155,15 @@ func TestRefuseCutKeepsGoodBatches(t *testing.T) {
 	l := testkit.OpenLog(t, dir, seglog.Options{})
 	require.Len(t, testkit.Stats(t, l).Recovery.SetAside, 1)
 
-	// What is merely incomplete is no reason.
+	// A torn tail is still truncated.
 	torn := testkit.CopyDir(t, filepath.Join(killed, "torn-0"), filepath.Join(t.TempDir(), "torn-0"))
 	l = testkit.OpenLog(t, torn, seglog.Options{RefuseCut: true})
 	require.Len(t, testkit.Stats(t, l).Recovery.Cut, 1)
 	require.Empty(t, testkit.Stats(t, l).Recovery.SetAside)
 }
 
-// An open of a log that was closed does not say so on the disk: a kill before the first
-// append costs no recovery.
-func TestALogThatWasOnlyOpenedIsAsItWasClosed(t *testing.T) {
+// Open does not clear the clean-close state, so a kill before the first append needs no recovery.
+func TestAKillBeforeTheFirstAppendNeedsNoRecovery(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(100)

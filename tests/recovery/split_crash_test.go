@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// KIP-263: a segment with more offsets than its indexes can tell is split when it is
-// recovered. The power goes out before every step of it.
+// KIP-263: recovery splits a segment whose offsets overflow its indexes. The power is cut before every step
+// of the split.
 func TestASplitSurvivesAPowerCut(t *testing.T) {
 	effort.Slow(t)
 	const far = math.MaxInt32
@@ -25,11 +25,11 @@ func TestASplitSurvivesAPowerCut(t *testing.T) {
 		split    []int64
 	}{
 		{"the only segment", map[int64][]int64{0: {0, 5, far + 10, far + 11, 2*far + 20}}, []int64{0}},
-		{"with one behind it", map[int64][]int64{0: {3, far, far + 4, far + 5}, 3 * far: {3*far + 1, 3*far + 2}}, []int64{0}},
-		{"between others", map[int64][]int64{0: {0, 1}, 10: {10, far + 12, 2*far + 14, 3*far + 16}, 4 * far: {4 * far}}, []int64{10}},
-		{"two of them", map[int64][]int64{0: {0, far + 1}, 2 * far: {2 * far, 3*far + 2}, 4 * far: {4 * far}}, []int64{0, 2 * far}},
-		{"with nothing below", map[int64][]int64{0: {far + 1, far + 2}, 4 * far: {4 * far}}, []int64{0}},
-		{"with an empty one behind it", map[int64][]int64{0: {0, far + 1}, 2 * far: {}}, []int64{0}},
+		{"followed by another segment", map[int64][]int64{0: {3, far, far + 4, far + 5}, 3 * far: {3*far + 1, 3*far + 2}}, []int64{0}},
+		{"between other segments", map[int64][]int64{0: {0, 1}, 10: {10, far + 12, 2*far + 14, 3*far + 16}, 4 * far: {4 * far}}, []int64{10}},
+		{"two segments overflow", map[int64][]int64{0: {0, far + 1}, 2 * far: {2 * far, 3*far + 2}, 4 * far: {4 * far}}, []int64{0, 2 * far}},
+		{"every offset overflows", map[int64][]int64{0: {far + 1, far + 2}, 4 * far: {4 * far}}, []int64{0}},
+		{"followed by an empty segment", map[int64][]int64{0: {0, far + 1}, 2 * far: {}}, []int64{0}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -54,7 +54,7 @@ func TestASplitSurvivesAPowerCut(t *testing.T) {
 			require.Equal(t, row.split, testkit.Stats(t, l).Recovery.Split)
 			require.NoError(t, l.Close())
 			disk.OnOp(nil)
-			requireSplit(t, disk, want, "undisturbed")
+			requireSplit(t, disk, want, "no crash")
 			t.Logf("%d disk states", states)
 		})
 	}

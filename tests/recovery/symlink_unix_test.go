@@ -14,15 +14,14 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// linkTo makes a link, and the directory that it lies in.
+// linkTo creates a symlink and its parent directory.
 func linkTo(t *testing.T, target, link string) {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(filepath.Dir(link), 0o755))
 	require.NoError(t, os.Symlink(target, link))
 }
 
-// Whoever comes by a link meets the lock of the broker whose partition it is.
-func TestAPartitionBehindALinkIsItsBrokers(t *testing.T) {
+func TestABrokersLockCoversASymlinkedPartition(t *testing.T) {
 	for name, place := range map[string]struct{ partition, link string }{
 		"a link into the log directory":            {"data/orders-0", "elsewhere/p"},
 		"a link to another disk":                   {"disk/orders-0", "data/orders-0"},
@@ -62,8 +61,8 @@ func TestAPartitionBehindALinkIsItsBrokers(t *testing.T) {
 	}
 }
 
-// So do its checkpoints count: here offset 3 is where the log starts.
-func TestALogBehindALinkGoesByItsCheckpoints(t *testing.T) {
+// The checkpoint in the target's log directory sets the log start offset to 3.
+func TestASymlinkedLogUsesTheCheckpointsOfItsTarget(t *testing.T) {
 	root := t.TempDir()
 	partition, link := filepath.Join(root, "data", "orders-0"), filepath.Join(root, "p")
 	testkit.WriteLog(t, partition, 0, testkit.PlainBatch(t, 0, 4))
@@ -73,9 +72,9 @@ func TestALogBehindALinkGoesByItsCheckpoints(t *testing.T) {
 	require.Equal(t, int64(3), testkit.OpenLog(t, link, testkit.Quick).Offsets().Start)
 }
 
-// Kafka follows a link to a partition on another disk. Whoever does not would drop what the
-// checkpoints say of it.
-func TestADirHasPartitionsOnOtherDisks(t *testing.T) {
+// Kafka follows a symlink to a partition on another disk. A Dir that ignored it would drop the partition's
+// checkpoint entries.
+func TestADirFollowsSymlinksToPartitions(t *testing.T) {
 	root := t.TempDir()
 	data, moved := filepath.Join(root, "data"), filepath.Join(root, "disk", "orders-0")
 	d := testkit.OpenDir(t, data, testkit.Manual)
@@ -101,8 +100,7 @@ func TestADirHasPartitionsOnOtherDisks(t *testing.T) {
 	require.Empty(t, testkit.Names(t, moved))
 }
 
-// Where a link leads to a partition of a running broker it is not opened.
-func TestADirLeavesALinkedPartitionToItsBroker(t *testing.T) {
+func TestADirRefusesASymlinkToAPartitionOfARunningBroker(t *testing.T) {
 	root := t.TempDir()
 	data, theirs := filepath.Join(root, "data"), filepath.Join(root, "theirs")
 	testkit.WriteLog(t, filepath.Join(theirs, "orders-0"), 0, testkit.PlainBatch(t, 0, 4))
@@ -117,8 +115,8 @@ func TestADirLeavesALinkedPartitionToItsBroker(t *testing.T) {
 	require.Equal(t, int64(5), testkit.Partition(t, d, "orders", 0).Offsets().End)
 }
 
-// The lock of a Dir says nothing to who opens a partition of it where it really is.
-func TestALinkedPartitionOfADirHasALockOfItsOwn(t *testing.T) {
+// The Dir's lock would not stop a process that opens the partition by its real path.
+func TestASymlinkedPartitionOfADirHasItsOwnLock(t *testing.T) {
 	root := t.TempDir()
 	real := filepath.Join(root, "disk", "orders-0")
 	testkit.WriteLog(t, real, 0, testkit.PlainBatch(t, 0, 4))
@@ -133,7 +131,7 @@ func TestALinkedPartitionOfADirHasALockOfItsOwn(t *testing.T) {
 	require.NoError(t, testkit.OpenLog(t, real, seglog.Options{}).Close())
 }
 
-func TestNoCopyIsMadeInALogThatIsNamedByALink(t *testing.T) {
+func TestRecoverRejectsADestinationSymlinkedIntoItsSource(t *testing.T) {
 	root := t.TempDir()
 	real, link := filepath.Join(root, "data", "orders-0"), filepath.Join(root, "p")
 	testkit.WriteLog(t, real, 0, testkit.PlainBatch(t, 0, 4))

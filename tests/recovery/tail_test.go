@@ -21,8 +21,9 @@ import (
 
 var neverSynced = seglog.Options{Sync: seglog.SyncNever}
 
-// killedLog is the directory of a log of 10 records that were synced, known to be, and 10
-// more that were not, as a killed process leaves it. The recovery point stays one short.
+// killedLog returns the directory of a killed log with 10 records that are recorded as durable, and a tail of
+// 10 unsynced ones. The next Open rewrites and fsyncs that tail in the background, and moves the recovery
+// point to one below the log end offset.
 func killedLog(t *testing.T) string {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), neverSynced)
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)
@@ -31,9 +32,9 @@ func killedLog(t *testing.T) string {
 	return testkit.Crash(t, l)
 }
 
-// heldUp opens a log whose tail cannot be written again before release is called. It
-// returns when that is being tried.
-func heldUp(t *testing.T, dir string) (l *seglog.Log, release func()) {
+// openWithBlockedRewrite opens a log and blocks the rewrite of its tail until release is called. It returns once the rewrite
+// has started.
+func openWithBlockedRewrite(t *testing.T, dir string) (l *seglog.Log, release func()) {
 	fsys := faultfs.New(vfs.OS)
 	begun, proceed := make(chan struct{}), make(chan struct{})
 	fsys.Do(faultfs.Op(faultfs.Write).Name("*.log").Nth(1), func(faultfs.Call) error {
@@ -45,15 +46,15 @@ func heldUp(t *testing.T, dir string) (l *seglog.Log, release func()) {
 	o.FS, o.AheadBytes = fsys, -1
 	l = testkit.OpenLog(t, dir, o)
 	release = sync.OnceFunc(func() { close(proceed) })
-	t.Cleanup(release) // before it is closed
+	t.Cleanup(release) // runs before the log is closed
 	<-begun
 	return l, release
 }
 
-// What was found behind the recovery point is served at once and promised when it is on
-// disk, which it is in the end if nobody asks for it.
-func TestTheTailOfAKilledLogIsPromisedWhenItIsOnDisk(t *testing.T) {
-	l, release := heldUp(t, killedLog(t))
+// Records after the recovery point are readable immediately, but count as durable only after the background
+// rewrite, which needs no call to Sync.
+func TestTheTailOfAKilledLogIsDurableOnlyAfterItsRewrite(t *testing.T) {
+	l, release := openWithBlockedRewrite(t, killedLog(t))
 	require.Equal(t, seglog.Offsets{Durable: 10, End: 20}, l.Offsets())
 	require.Len(t, testkit.ReadAll(t, l, 0), 20)
 	durable := func() int {
@@ -65,7 +66,7 @@ func TestTheTailOfAKilledLogIsPromisedWhenItIsOnDisk(t *testing.T) {
 		return n
 	}
 	require.Equal(t, 10, durable())
-	// Who has read more of it, before the kill, waits.
+	// A durable reader that was already inside the tail before the kill gets no records yet, and no error.
 	res, err := l.Read(15, 1<<20, &seglog.ReadOptions{Durable: true})
 	require.NoError(t, err)
 	require.Equal(t, seglog.ReadResult{NextOffset: 15, Offsets: l.Offsets()}, res)
@@ -84,13 +85,12 @@ func TestTheTailOfAKilledLogIsPromisedWhenItIsOnDisk(t *testing.T) {
 	testkit.RequireSound(t, l.Dir())
 }
 
-// Whoever asks for durability waits for the tail, too.
-func TestNothingIsDurableBeforeTheTailBelowIt(t *testing.T) {
+func TestCallsThatNeedDurabilityWaitForTheTailRewrite(t *testing.T) {
 	always := seglog.SyncAlways
-	for name, promise := range map[string]func(l *seglog.Log) error{
+	for name, call := range map[string]func(l *seglog.Log) error{
 		"Sync":        (*seglog.Log).Sync,
 		"WaitDurable": func(l *seglog.Log) error { return l.WaitDurable(context.Background(), 15) },
-		"WaitDurable, that may be given up": func(l *seglog.Log) error {
+		"WaitDurable with a cancellable context": func(l *seglog.Log) error {
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()
 			return l.WaitDurable(ctx, 15)
@@ -99,13 +99,13 @@ func TestNothingIsDurableBeforeTheTailBelowIt(t *testing.T) {
 			_, err := l.Append(testkit.Many(1, 20), &seglog.AppendOptions{Sync: &always})
 			return err
 		},
-		"the log start": func(l *seglog.Log) error { return l.DeleteBefore(15) },
-		"truncation":    func(l *seglog.Log) error { return l.TruncateTo(15) },
+		"DeleteBefore": func(l *seglog.Log) error { return l.DeleteBefore(15) },
+		"truncation":   func(l *seglog.Log) error { return l.TruncateTo(15) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l, release := heldUp(t, killedLog(t))
+			l, release := openWithBlockedRewrite(t, killedLog(t))
 			done := make(chan error, 1)
-			go func() { done <- promise(l) }()
+			go func() { done <- call(l) }()
 			require.Equal(t, int64(10), l.Offsets().Durable)
 			require.Empty(t, done)
 			release()
@@ -115,10 +115,10 @@ func TestNothingIsDurableBeforeTheTailBelowIt(t *testing.T) {
 	}
 }
 
-// Close waits for it, and nobody stays behind.
-func TestALogIsClosedWhileItsTailIsWritten(t *testing.T) {
+// Close also leaks no goroutine.
+func TestCloseWaitsForTheTailRewrite(t *testing.T) {
 	testkit.RequireNoLeak(t)
-	l, release := heldUp(t, killedLog(t))
+	l, release := openWithBlockedRewrite(t, killedLog(t))
 	done := make(chan error, 1)
 	go func() { done <- l.Close() }()
 	require.Empty(t, done)
@@ -129,8 +129,8 @@ func TestALogIsClosedWhileItsTailIsWritten(t *testing.T) {
 	require.Equal(t, seglog.Offsets{Durable: 20, End: 20}, l.Offsets())
 }
 
-// A disk that does not take the tail, or the sync, fails the log as any failed sync does.
-// Reading goes on, and the next open has it all.
+// If the write or the fsync of the tail fails, the log fails as after any failed fsync. Reads still work, and
+// the next Open finds all records.
 func TestATailThatCannotBeWrittenFailsTheLog(t *testing.T) {
 	for name, calls := range map[string]faultfs.Match{
 		"write": faultfs.Op(faultfs.Write).Name("*.log"),
@@ -164,8 +164,8 @@ func TestATailThatCannotBeWrittenFailsTheLog(t *testing.T) {
 	}
 }
 
-// A full disk does not fail it, and who waits for durability is told.
-func TestWhoWaitsForATailIsToldThatTheDiskIsFull(t *testing.T) {
+// A full disk does not put the log into the failed state.
+func TestWaitDurableReturnsErrNoSpaceFromTheTailRewrite(t *testing.T) {
 	dir := killedLog(t)
 	fsys := faultfs.New(vfs.OS)
 	held := make(chan struct{})
@@ -190,8 +190,8 @@ func TestWhoWaitsForATailIsToldThatTheDiskIsFull(t *testing.T) {
 	require.Equal(t, seglog.Offsets{Durable: 21, End: 21}, l.Offsets())
 }
 
-// An append that is refused for it has appended nothing, whoever finds out first.
-func TestAnAppendThatFindsNoRoomForTheTailAppendsNothing(t *testing.T) {
+// This holds whether the append or the background rewrite gets ENOSPC first.
+func TestAnAppendStoresNothingIfTheDiskIsFullDuringTheTailRewrite(t *testing.T) {
 	always := seglog.SyncAlways
 	for _, row := range []struct {
 		name   string
@@ -202,7 +202,7 @@ func TestAnAppendThatFindsNoRoomForTheTailAppendsNothing(t *testing.T) {
 			_, err := l.Append(testkit.Many(1, 20), &seglog.AppendOptions{Sync: &always})
 			return err
 		}},
-		{"synced each so many messages", 1, func(l *seglog.Log) error {
+		{"synced by FlushMessages", 1, func(l *seglog.Log) error {
 			_, err := l.Append(testkit.Many(1, 20), nil)
 			return err
 		}},
@@ -226,7 +226,7 @@ func TestAnAppendThatFindsNoRoomForTheTailAppendsNothing(t *testing.T) {
 			<-reached
 			done := make(chan error, 1)
 			go func() { done <- row.append(l) }()
-			<-reached // by the append
+			<-reached // the append has reached its write
 			close(held)
 			require.ErrorIs(t, <-done, seglog.ErrNoSpace)
 			require.EqualValues(t, 20, l.Offsets().End)
@@ -239,11 +239,11 @@ func TestAnAppendThatFindsNoRoomForTheTailAppendsNothing(t *testing.T) {
 	}
 }
 
-// Power may be lost, or the process killed again, at any step of what Open left to do, and
-// beside whatever the log is used for meanwhile.
-func TestNothingDurableIsLostWhileATailIsWritten(t *testing.T) {
+// The power is cut, or the process is killed again, at any step of the background rewrite while each workload
+// runs.
+func TestACrashDuringTheTailRewriteLosesNoDurableRecords(t *testing.T) {
 	workloads := map[string]func(d *testkit.Driver){
-		"nothing": func(d *testkit.Driver) { d.Sync() },
+		"only a sync": func(d *testkit.Driver) { d.Sync() },
 		"appends": func(d *testkit.Driver) {
 			for range 4 {
 				d.Append(3, seglog.SyncNever)
@@ -260,12 +260,12 @@ func TestNothingDurableIsLostWhileATailIsWritten(t *testing.T) {
 			d.Replicate(100)
 			d.Append(2, seglog.SyncAlways)
 		},
-		"truncation within it": func(d *testkit.Driver) {
+		"truncation inside the tail": func(d *testkit.Driver) {
 			d.Truncate(17)
 			d.Append(5, seglog.SyncNever)
 			d.Append(1, seglog.SyncAlways)
 		},
-		"truncation below it": func(d *testkit.Driver) {
+		"truncation below the tail": func(d *testkit.Driver) {
 			d.Truncate(5)
 			d.Append(9, seglog.SyncNever)
 			d.Sync()
@@ -274,7 +274,7 @@ func TestNothingDurableIsLostWhileATailIsWritten(t *testing.T) {
 		"a close":         func(d *testkit.Driver) { d.Reopen() },
 	}
 	for name, workload := range workloads {
-		for aheadBytes, way := range map[int64]string{-1: "calls", 4096: "memory"} {
+		for aheadBytes, way := range map[int64]string{-1: "write calls", 4096: "mmap"} {
 			t.Run(name+", by "+way, func(t *testing.T) {
 				t.Parallel()
 				opts := testkit.Small
@@ -285,8 +285,8 @@ func TestNothingDurableIsLostWhileATailIsWritten(t *testing.T) {
 	}
 }
 
-// afterAKill has a process killed that synced some of what it appended, and tries what a
-// crash may leave at any step of the next one.
+// afterAKill kills a log that has an unsynced tail. It then reopens the log, runs workload, and checks the
+// result of a crash at each step.
 func afterAKill(t *testing.T, opts seglog.Options, workload func(d *testkit.Driver)) {
 	d := &testkit.Driver{T: t, Disk: logtest.NewDisk(logtest.DiskOptions{}), Model: &logtest.Model{}, Opts: opts}
 	d.Opts.FS = d.Disk.FS()
