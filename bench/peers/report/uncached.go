@@ -31,7 +31,8 @@ func (r *Run) uncachedTable(w io.Writer) {
 		return
 	}
 	p("\n## Without the position cache\n")
-	p("Windows, 32-bit systems and logs that outgrow `LookupBytes` use the sparse index alone. The ratio is for that column.")
+	p("Windows and 32-bit systems use the sparse index alone, as do look-ups that do not fit in `LookupBytes`.")
+	p("The ratio is for that column.")
 	if r.Lookups != nil {
 		p("These rows are a separate run of %s on %s: `%s`", run.Machine.Commit, run.Machine.line(), run.Settings.Command)
 	}
