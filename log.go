@@ -43,10 +43,11 @@ import (
 // application rarely needs them: [Log.SharesSync], [Log.SyncLocal], [Log.OrderShipment].
 type Log struct {
 	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append, settled. The lock of
-	// append.later is taken before append, and with none of the others. captureAll
-	// holds the lock `settled` of many logs, and takes Dir.mu under them. Every other lock is a leaf: it
-	// is taken last, and no call is made while it is held. If a method's name ends in Locked, the caller
-	// must hold the append lock.
+	// append.later is taken before append, and with none of the others. A truncation locks the partition's
+	// rewound.Tracker before all of these. captureAll holds the lock `settled` of many logs, and takes Dir.mu
+	// under them. notified.damage is held while Events.Damaged runs. Every other lock is a leaf: it is taken
+	// last, and no call is made while it is held. If a method's name ends in Locked, the caller must hold the
+	// append lock.
 
 	files *logfiles.Dir
 	owner dirServices              // nil for a standalone log
