@@ -21,8 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// until runs f again and again, in a goroutine, until done is set or it fails.
-func until(t *testing.T, wg *sync.WaitGroup, done *atomic.Bool, f func() error) {
+// loopUntilDone calls f repeatedly in a goroutine, until done is set or f fails.
+func loopUntilDone(t *testing.T, wg *sync.WaitGroup, done *atomic.Bool, f func() error) {
 	wg.Go(func() {
 		for !done.Load() {
 			if err := f(); err != nil {
@@ -33,7 +33,6 @@ func until(t *testing.T, wg *sync.WaitGroup, done *atomic.Bool, f func() error) 
 	})
 }
 
-// K128
 func TestATailReaderSeesWholeBatchesAndNothingBeyondTheEnd(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
@@ -43,7 +42,7 @@ func TestATailReaderSeesWholeBatchesAndNothingBeyondTheEnd(t *testing.T) {
 	var readers sync.WaitGroup
 	for i := range 8 {
 		last := int64(0)
-		until(t, &readers, &done, func() error {
+		loopUntilDone(t, &readers, &done, func() error {
 			before := l.Offsets().End
 			if before < last {
 				return fmt.Errorf("the end went from %d to %d", last, before)
@@ -70,8 +69,7 @@ func TestATailReaderSeesWholeBatchesAndNothingBeyondTheEnd(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// readTail reads raw bytes at end-1: whole valid batches, all below the end
-// that the answer states.
+// readTail reads raw bytes at end-1, and checks that they are complete, valid batches below the returned end.
 func readTail(l *seglog.Log, end int64) error {
 	res, err := l.Read(end-1, 1<<20, nil)
 	if err != nil {
@@ -96,7 +94,6 @@ func readTail(l *seglog.Log, end int64) error {
 	return nil
 }
 
-// K129
 func TestRollsReadsAndRetentionDoNotBlockEachOther(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	opts := testkit.Dense
@@ -110,10 +107,10 @@ func TestRollsReadsAndRetentionDoNotBlockEachOther(t *testing.T) {
 	var others sync.WaitGroup
 	for i := range 8 {
 		random := rand.New(rand.NewPCG(3, uint64(i)))
-		until(t, &others, &done, func() error { return lookUpAnywhere(l, random) })
+		loopUntilDone(t, &others, &done, func() error { return lookUpAnywhere(l, random) })
 	}
-	until(t, &others, &done, func() error { return scanWithoutGap(l) })
-	until(t, &others, &done, func() error {
+	loopUntilDone(t, &others, &done, func() error { return scanWithoutGap(l) })
+	loopUntilDone(t, &others, &done, func() error {
 		_, err := l.ApplyRetention(context.Background())
 		return err
 	})
@@ -123,7 +120,7 @@ func TestRollsReadsAndRetentionDoNotBlockEachOther(t *testing.T) {
 	}
 	done.Store(true)
 	others.Wait()
-	_, err = l.ApplyRetention(t.Context()) // appends may have been faster than any before
+	_, err = l.ApplyRetention(t.Context()) // the appends may have finished before retention ran
 	require.NoError(t, err)
 	require.Greater(t, l.Offsets().Start, int64(0))
 	testkit.CloseLog(t, l)
@@ -136,8 +133,8 @@ func watchdog(t *testing.T, limit time.Duration) {
 	t.Cleanup(func() { timer.Stop() })
 }
 
-// lookUpAnywhere asks for an offset anywhere, the bases of segments and their
-// neighbours among them. Every answer must be right for some moment of the call.
+// lookUpAnywhere gets a random offset, sometimes at a segment boundary. The result must have been correct at
+// some moment during the call.
 func lookUpAnywhere(l *seglog.Log, random *rand.Rand) error {
 	at := l.Offsets()
 	offset := at.Start + random.Int64N(at.End-at.Start+1)
@@ -163,8 +160,8 @@ func lookUpAnywhere(l *seglog.Log, random *rand.Rand) error {
 	return err
 }
 
-// scanWithoutGap reads from the start for as long as retention lets it: it may
-// be thrown out, but never led past records.
+// scanWithoutGap reads from the log start. Retention may end the scan with an error, but no record may be
+// skipped.
 func scanWithoutGap(l *seglog.Log) error {
 	next := l.Offsets().Start
 	for r, err := range l.Records(context.Background(), next, nil) {
@@ -182,7 +179,7 @@ func scanWithoutGap(l *seglog.Log) error {
 	return nil
 }
 
-// Everything at once.
+// While all of these run concurrently, readers get only valid records, in order.
 func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	opts := testkit.Dense
@@ -198,7 +195,7 @@ func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 	var others sync.WaitGroup
 	for i := range 8 {
 		random := rand.New(rand.NewPCG(5, uint64(i)))
-		until(t, &others, &done, func() error { return scanAnywhere(l, random, i) })
+		loopUntilDone(t, &others, &done, func() error { return scanAnywhere(l, random, i) })
 	}
 	var followed atomic.Int64
 	for range 3 {
@@ -208,19 +205,19 @@ func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 			}
 		})
 	}
-	until(t, &others, &done, func() error {
+	loopUntilDone(t, &others, &done, func() error {
 		_, err := l.ApplyRetention(ctx)
 		if errors.Is(err, context.Canceled) {
 			return nil
 		}
 		return err
 	})
-	until(t, &others, &done, l.Sync)
+	loopUntilDone(t, &others, &done, l.Sync)
 	random := rand.New(rand.NewPCG(7, 7))
 	steps := effort.Size(120, 600)
 	for i := range steps {
 		switch {
-		case i%25 == 24: // the writer's own, so that it knows the end
+		case i%25 == 24: // truncate in the writer's goroutine, so that it knows the log end
 			at := l.Offsets()
 			require.NoError(t, l.TruncateTo(max(at.Start, at.End-random.Int64N(40))))
 		case i%40 == 39:
@@ -234,7 +231,7 @@ func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	testkit.Eventually(t, func() bool { return followed.Load() > 0 }) // appends are quick
+	testkit.Eventually(t, func() bool { return followed.Load() > 0 }) // the appends may finish before a follower starts
 	done.Store(true)
 	cancel()
 	others.Wait()
@@ -250,7 +247,7 @@ func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 	require.Equal(t, at.End, again.Offsets().End)
 }
 
-// scanAnywhere reads from anywhere in one of the four ways there are.
+// scanAnywhere reads from a random offset with one of four read APIs.
 func scanAnywhere(l *seglog.Log, random *rand.Rand, way int) error {
 	at := l.Offsets()
 	if at.End == at.Start {
@@ -279,7 +276,7 @@ func scanAnywhere(l *seglog.Log, random *rand.Rand, way int) error {
 		}
 	}
 	if errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated) {
-		return nil // retention or truncation was faster
+		return nil // retention or truncation removed the offset first
 	}
 	return err
 }
@@ -301,8 +298,7 @@ func scanRecords(l *seglog.Log, from int64) error {
 	return nil
 }
 
-// follow reads as it comes, and begins again where truncation or retention has
-// thrown it out.
+// follow tails the log, and restarts when truncation or retention removes its position.
 func follow(ctx context.Context, l *seglog.Log, seen *atomic.Int64) error {
 	for ctx.Err() == nil {
 		at := l.Offsets()
@@ -328,8 +324,8 @@ func follow(ctx context.Context, l *seglog.Log, seen *atomic.Int64) error {
 	return nil
 }
 
-// Many writers: every record once, the batches whole, the answers right.
-func TestAppendsFromManyGoroutinesGetOffsetsOfTheirOwn(t *testing.T) {
+// Every record is stored once, each batch is contiguous, and Append returns the correct offsets.
+func TestConcurrentAppendsGetDistinctOffsets(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	opts := seglog.Options{SegmentBytes: 20_000}
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -350,7 +346,7 @@ func TestAppendsFromManyGoroutinesGetOffsetsOfTheirOwn(t *testing.T) {
 				}
 				for o := res.BaseOffset; o <= res.LastOffset; o++ {
 					if !owner[o].CompareAndSwap(0, 1+w) {
-						t.Errorf("offset %d was given out twice", o)
+						t.Errorf("offset %d was assigned twice", o)
 					}
 				}
 			}
@@ -364,8 +360,8 @@ func TestAppendsFromManyGoroutinesGetOffsetsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// Wait and following wake on every append, and on nothing else for good.
-func TestWaitReturnsOnceTheOffsetIsThere(t *testing.T) {
+// Wait also returns when its context is cancelled or the log is closed, but not after a truncation.
+func TestWaitReturnsOnceTheOffsetIsAppended(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	require.NoError(t, l.Wait(t.Context(), -1))
@@ -395,8 +391,8 @@ func TestWaitReturnsOnceTheOffsetIsThere(t *testing.T) {
 	require.ErrorIs(t, <-waited, seglog.ErrClosed)
 }
 
-// K096: a reader in another process, beside a writer in the middle of a batch.
-func TestAReaderBesideALiveWriterNeverSeesHalfABatch(t *testing.T) {
+// Simulates a writer in another process that writes each batch in several pieces.
+func TestAReadOnlyLogNeverSeesAPartiallyWrittenBatch(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	dir := t.TempDir()
 	path := testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 0))
@@ -426,7 +422,7 @@ func TestAReaderBesideALiveWriterNeverSeesHalfABatch(t *testing.T) {
 	require.Equal(t, testkit.Span(0, next-1), testkit.OffsetsOf(testkit.ReadAll(t, ro, 0)))
 }
 
-// K096, with a real writer that rolls, truncates and removes.
+// The writer appends, rolls, truncates and deletes.
 func TestRefreshFollowsAWriter(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	opts := testkit.Dense
@@ -476,9 +472,9 @@ func (h *hookedFS) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, 
 	return h.FS.OpenFile(name, flag, perm)
 }
 
-// The state says that a log is closed until its writer first writes. A reader that has read
-// it before, and finds what was written, knows all the same that a transaction is open.
-func TestATransactionThatBeginsWhileAReaderOpensTheLogIsOpen(t *testing.T) {
+// The state file says "closed cleanly" until the writer's first append. A reader that reads the state before
+// that append, and the segment after it, must still see the open transaction.
+func TestAReaderSeesATransactionThatStartsDuringItsOpen(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
 	l = testkit.Reopen(t, l, testkit.Quick)
@@ -493,9 +489,9 @@ func TestATransactionThatBeginsWhileAReaderOpensTheLogIsOpen(t *testing.T) {
 	require.Equal(t, []int64{0, 1, 2}, testkit.Committed(t, view))
 }
 
-// A reader that looked at the segments before a truncation finds other batches, in other
-// places, when it comes to read them. It looks again, and tells of no damage.
-func TestATruncationIsNotTakenForDamage(t *testing.T) {
+// If a truncation replaces batches after a reader has listed the segments, the reader retries instead of
+// reporting corruption.
+func TestAConcurrentTruncationIsNotReportedAsCorruption(t *testing.T) {
 	opts := testkit.Quick
 	disk := &hookedFS{FS: vfs.OS, file: layout.LogName(0)}
 	opts.FS = disk
@@ -514,7 +510,7 @@ func TestATruncationIsNotTakenForDamage(t *testing.T) {
 	disk.hook = func() {
 		require.NoError(t, l.TruncateTo(15))
 		add(5)
-		add(5) // from 20 on, in the segment that ended there
+		add(5) // offsets from 20 on are now in the segment that used to end at 20
 	}
 	require.Equal(t, int64(22), testkit.OffsetForTime(t, l, 1+22))
 	require.Nil(t, disk.hook)

@@ -15,9 +15,8 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// crashAtEveryOperation runs a workload and, before each operation of the file
-// system that changes something, tries states of the disk that a kill and a power
-// loss there may leave.
+// crashAtEveryOperation runs a workload. Before each file system operation that changes something, it checks
+// the disk states that a kill or a power cut could leave.
 func crashAtEveryOperation(t *testing.T, opts seglog.Options, seed uint64, workload func(d *testkit.Driver)) {
 	if opts.AheadBytes == 0 {
 		opts.AheadBytes = *testkit.Ahead
@@ -56,7 +55,7 @@ func TestNothingDurableIsLostInAPowerCut(t *testing.T) {
 			}
 			d.Sync()
 		},
-		"never synced, then once": func(d *testkit.Driver) {
+		"one sync after unsynced appends": func(d *testkit.Driver) {
 			for range 8 {
 				d.Append(3, seglog.SyncNever)
 			}
@@ -96,7 +95,7 @@ func TestNothingDurableIsLostInAPowerCut(t *testing.T) {
 			d.Truncate(3)
 			d.Append(4, seglog.SyncAlways)
 		},
-		"removal of the oldest": func(d *testkit.Driver) {
+		"deleting the oldest records": func(d *testkit.Driver) {
 			for range 8 {
 				d.Append(3, seglog.SyncAlways)
 			}
@@ -123,8 +122,8 @@ func TestNothingDurableIsLostInAPowerCut(t *testing.T) {
 	}
 }
 
-// Of what was stored in memory a disk may have any page, those of later appends too.
-func TestNothingDurableIsLostOfPagesInAnyMix(t *testing.T) {
+// After a power cut, any subset of the pages written through mmap may be on disk, including later ones.
+func TestNothingDurableIsLostWhenMmapPagesPersistInAnyMix(t *testing.T) {
 	effort.Slow(t)
 	opts := seglog.Options{SegmentBytes: 60_000, IndexIntervalBytes: 3000, SegmentIndexBytes: 1 << 10, AheadBytes: 8192}
 	crashAtEveryOperation(t, opts, 1, func(d *testkit.Driver) {
@@ -168,14 +167,13 @@ func TestRandomHistoriesSurviveAPowerCut(t *testing.T) {
 	}
 }
 
-// A truncation below the log start has no crash bring back what was deleted: before the cut
-// the log starts where it did, and behind it has nothing.
-func TestATruncationBelowTheStartBringsNothingBack(t *testing.T) {
+// After a crash during the truncation, the log either still has its old start offset or is already truncated.
+func TestACrashWhileTruncatingBelowTheStartRestoresNoDeletedRecords(t *testing.T) {
 	effort.Slow(t)
 	for name, truncate := range map[string]func(*seglog.Log, int64) error{
 		"TruncateTo": (*seglog.Log).TruncateTo, "TruncateFullyAndStartAt": (*seglog.Log).TruncateFullyAndStartAt,
 	} {
-		for _, second := range []int64{0, 5, 9} { // where a second segment begins, if any does
+		for _, second := range []int64{0, 5, 9} { // base offset of the second segment, or 0 for none
 			t.Run(fmt.Sprint(name, " ", second), func(t *testing.T) {
 				disk, opts := logtest.NewDisk(logtest.DiskOptions{}), testkit.Small
 				opts.FS = disk.FS()

@@ -36,7 +36,8 @@ func crashTieredLog(t *testing.T, seed uint64, workload func(d *testkit.Driver))
 	var points int
 	d := tieredDriver(t, seed)
 	opts := d.Opts
-	// The clock stands still while the disk is copied, so no request that begins later has an effect yet.
+	// The fake clock is stopped while the disk is copied, so this latency keeps later requests out of the
+	// copy.
 	d.Remote.Store.Latency = time.Millisecond
 	d.Disk.OnCrash(effort.Long(1, 3), seed, d.Model, func(c logtest.Crash) {
 		if c.Before.N%effort.Long(effort.Size(41, 7), 1) != 0 {
@@ -54,7 +55,7 @@ func crashTieredLog(t *testing.T, seed uint64, workload func(d *testkit.Driver))
 	t.Logf("%d crash points, %d disk states", points, len(pairs))
 }
 
-// requireTiersSurvived requires that the log has what the model says, and that it goes on tiering.
+// requireTiersSurvived requires that the log matches the model and can continue tiering.
 func requireTiersSurvived(t *testing.T, c logtest.Crash, remote *testkit.Remote, opts seglog.Options) {
 	defer func() {
 		if t.Failed() {
@@ -93,7 +94,7 @@ func offloadSegments(d *testkit.Driver, n int) {
 	}
 }
 
-func TestNoRecordIsInNeitherTierAfterAPowerCut(t *testing.T) {
+func TestATieredLogLosesNoRecordInAPowerCut(t *testing.T) {
 	effort.Slow(t)
 	workloads := map[string]func(d *testkit.Driver){
 		"upload and local removal": func(d *testkit.Driver) {
@@ -172,9 +173,9 @@ func TestNoRecordIsInNeitherTierAfterAPowerCut(t *testing.T) {
 	}
 }
 
-// Each call fails once in every way, which includes a disk that is full from that call on. The process
-// keeps running until the clean-up has passed, and is then killed.
-func TestNoFailingCallLeavesARecordInNeitherTier(t *testing.T) {
+// Each file system call fails in each possible way, including a disk that stays full from that call on. The
+// process keeps running until the cleanup has finished, and is then killed.
+func TestATieredLogLosesNoRecordWhenAFileSystemCallFails(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

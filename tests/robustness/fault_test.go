@@ -28,9 +28,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// clumsy is a workload that goes on whatever fails, as a program does that logs
-// its errors. What it was told it remembers.
-type clumsy struct {
+// faultWorkload continues after any error, like a program that only logs its errors. It records the result of each
+// call.
+type faultWorkload struct {
 	t      *testing.T
 	what   string
 	opts   seglog.Options
@@ -40,19 +40,19 @@ type clumsy struct {
 	next   int
 }
 
-func newClumsy(t *testing.T, what string) *clumsy {
+func newFaultWorkload(t *testing.T, what string) *faultWorkload {
 	opts := testkit.Small
 	opts.AheadBytes = *testkit.Ahead
-	return &clumsy{t: t, what: what, opts: opts, model: &logtest.Model{}}
+	return &faultWorkload{t: t, what: what, opts: opts, model: &logtest.Model{}}
 }
 
-func (c *clumsy) note(err error) {
+func (c *faultWorkload) note(err error) {
 	if err != nil {
 		c.errors = append(c.errors, err)
 	}
 }
 
-func (c *clumsy) run(disk *logtest.Disk) {
+func (c *faultWorkload) run(disk *logtest.Disk) {
 	opts := c.opts
 	opts.FS = disk.FS()
 	l, err := seglog.Open("log", opts)
@@ -92,13 +92,13 @@ func (c *clumsy) run(disk *logtest.Disk) {
 	c.note(l.Close())
 }
 
-func (c *clumsy) append(n int, policy seglog.SyncPolicy) {
+func (c *faultWorkload) append(n int, policy seglog.SyncPolicy) {
 	records := make([]seglog.Record, n)
 	for i := range records {
 		c.next++
 		records[i].Value = fmt.Appendf(nil, "value %d %0*d", c.next, c.next*7%150, 0)
 	}
-	for range 2 { // an append that failed is tried again
+	for range 2 { // retry once after a failure
 		base := c.log.Offsets().End
 		at, err := c.model.Append(c.log, records, &seglog.AppendOptions{Sync: &policy})
 		if err == nil {
@@ -109,8 +109,8 @@ func (c *clumsy) append(n int, policy seglog.SyncPolicy) {
 	}
 }
 
-// read: whatever has failed, what is read is what was written.
-func (c *clumsy) read() {
+// read checks that the log returns what was written, whichever calls have failed.
+func (c *faultWorkload) read() {
 	err := c.model.Check(c.t.Context(), c.log)
 	if !testkit.Known(err) {
 		require.NoError(c.t, err, c.what)
@@ -118,8 +118,7 @@ func (c *clumsy) read() {
 	c.note(err)
 }
 
-// K048, K049, K108, K109, K110: every call of a workload fails once, in every way
-// it can.
+// Each file system call of a workload fails once, in each possible way.
 func TestNoFailureLosesOrInventsARecord(t *testing.T) {
 	for _, opts := range testkit.BothWays(testkit.Small) {
 		t.Run(fmt.Sprint("ahead ", opts.AheadBytes), func(t *testing.T) {
@@ -132,15 +131,15 @@ func TestNoFailureLosesOrInventsARecord(t *testing.T) {
 func everyFault(t *testing.T, opts seglog.Options) {
 	n := 0
 	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), func(disk *logtest.Disk) {
-		c := newClumsy(t, "without a fault")
+		c := newFaultWorkload(t, "without a fault")
 		c.opts = opts
 		c.run(disk)
 		require.Empty(t, c.errors)
 	}) {
 		if n++; n%max(1, *testkit.FaultsEvery/5) != 0 {
-			continue // of these all are tried unless a fraction is asked for
+			continue // -faults.every selects a sample
 		}
-		c := newClumsy(t, disk.String())
+		c := newFaultWorkload(t, disk.String())
 		c.opts = opts
 		c.run(disk)
 		for _, err := range c.errors {
@@ -149,7 +148,7 @@ func everyFault(t *testing.T, opts seglog.Options) {
 		require.Zero(t, disk.Open(), "%s: files left open", disk)
 		require.Zero(t, disk.Mapped(), "%s: mappings left", disk)
 		require.Zero(t, disk.Locked(), "%s: locks left", disk)
-		// As the process left it, and after a power cut on top.
+		// Check the disk after a kill, and then after a power cut.
 		crash := logtest.Crash{Killed: true, Disk: disk.Kill(), Claims: c.model.Claims()}
 		testkit.RequireSurvived(t, crash, testkit.Small, fmt.Sprintf("after %s", disk))
 		crash.Killed = false
@@ -160,9 +159,9 @@ func everyFault(t *testing.T, opts seglog.Options) {
 	t.Logf("%d faults", n)
 }
 
-// The new start is on disk before the old records go. Those that nobody has synced are
-// then below it, and what a power cut makes of them is no damage.
-func TestALogThatWasToBeginAnewOpensWhateverIsLeft(t *testing.T) {
+// A full truncation fsyncs the new start offset before it removes the old records. Unsynced records are then
+// below the log start, so Open must not report them as corrupt after a power cut.
+func TestALogOpensAfterAnInterruptedFullTruncation(t *testing.T) {
 	for _, opts := range testkit.BothWays(seglog.Options{Sync: seglog.SyncNever, SegmentIndexBytes: 4096}) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts.FS = disk.FS()
@@ -190,10 +189,9 @@ func TestALogThatWasToBeginAnewOpensWhateverIsLeft(t *testing.T) {
 	}
 }
 
-// A log is opened on a full disk, however it was left: else nothing could be removed
-// from it. What is there is read, what begins a segment can be removed, and appends
-// begin by themselves when there is room.
-func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
+// A log must open on a full disk after a close or a kill, or no space could be freed. Reads work, whole
+// segments can be deleted, and appends succeed again once there is space.
+func TestALogOpensOnAFullDisk(t *testing.T) {
 	opts := seglog.Options{SegmentBytes: 2000, SegmentIndexBytes: 1200, IndexIntervalBytes: 1, RetentionTime: -1}
 	build := func(t *testing.T, closed bool) (*logtest.Disk, []int64) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -221,7 +219,7 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		closed bool
-		harm   func(t *testing.T, disk *logtest.Disk, bases []int64)
+		damage func(t *testing.T, disk *logtest.Disk, bases []int64)
 	}{
 		{"closed", true, nil},
 		{"killed", false, nil},
@@ -246,8 +244,8 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			disk, bases := build(t, row.closed)
-			if row.harm != nil {
-				row.harm(t, disk, bases)
+			if row.damage != nil {
+				row.damage(t, disk, bases)
 			}
 			disk.SyncAll()
 			full := func() {
@@ -255,7 +253,7 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 				disk.Fail(logtest.Calls{Kind: logtest.Preallocate}, syscall.ENOSPC)
 			}
 			start := int64(0)
-			requireWhole := func(l *seglog.Log) {
+			requireIntact := func(l *seglog.Log) {
 				t.Helper()
 				require.Equal(t, testkit.Span(start, 99), testkit.OffsetsOf(testkit.ReadAll(t, l, start)))
 				for o := start; o < 100; o++ {
@@ -275,7 +273,7 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 				l, err := seglog.Open("log", o)
 				require.NoError(t, err)
 				at := l.Offsets()
-				if !row.closed { // on this kind of disk: what was to be written again is not promised
+				if !row.closed { // this disk rejects the rewrite of the tail, so the tail is not durable
 					require.LessOrEqual(t, at.Durable, int64(100))
 					at.Durable = 100
 				}
@@ -294,22 +292,22 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 
 			full()
 			l := open()
-			requireWhole(l)
+			requireIntact(l)
 			requireFull(l)
-			// Where a segment begins it takes no room to say that the log starts there.
+			// Moving the log start to a segment boundary needs no space.
 			start = bases[1]
 			require.NoError(t, l.DeleteBefore(start))
 			require.Equal(t, start, l.Offsets().Start)
-			requireWhole(l)
-			// Within one it does, and what can be done is.
+			requireIntact(l)
+			// Moving it inside a segment does. The call fails, but still removes the earlier segments.
 			require.ErrorIs(t, l.DeleteBefore(bases[2]+1), seglog.ErrNoSpace)
 			start = bases[2]
 			require.Equal(t, start, l.Offsets().Start)
 			_, err := l.ApplyRetention(t.Context())
 			require.NoError(t, err)
-			requireWhole(l)
+			requireIntact(l)
 
-			// Killed, or closed as well as it can be, and opened again on the full disk.
+			// Kill or close the log, and reopen it on the full disk.
 			killed := disk.Kill()
 			if err := l.Close(); err != nil {
 				require.ErrorIs(t, err, seglog.ErrNoSpace)
@@ -319,10 +317,10 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 				disk.Heal()
 				full()
 				l = open()
-				requireWhole(l)
+				requireIntact(l)
 				requireFull(l)
 
-				disk.Heal() // somebody made room
+				disk.Heal() // space is available again
 				testkit.AppendEach(t, l, testkit.One(200, "record 100"))
 				require.Equal(t, int64(101), l.Offsets().Durable)
 				crashed := disk.Kill()
@@ -346,8 +344,9 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 	}
 }
 
-// And if that open has no room to write it again it promises nothing of it, until it has.
-func TestWhatCouldNotBeWrittenAgainIsNotPromised(t *testing.T) {
+// After a failed fsync, the next Open rewrites the unsynced tail. On a full disk the tail does not count as
+// durable until that rewrite succeeds.
+func TestATailIsNotDurableWhileAFullDiskPreventsItsRewrite(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 4096}
 	l, err := seglog.Open("log", opts)
@@ -362,7 +361,7 @@ func TestWhatCouldNotBeWrittenAgainIsNotPromised(t *testing.T) {
 	require.ErrorIs(t, l.Sync(), seglog.ErrFailed)
 	_ = l.Close()
 	disk.Heal()
-	kept := func(at seglog.Offsets) {
+	requireDurable := func(at seglog.Offsets) {
 		t.Helper()
 		for state := range disk.States(10, 1) {
 			o := opts
@@ -371,11 +370,11 @@ func TestWhatCouldNotBeWrittenAgainIsNotPromised(t *testing.T) {
 			require.NoError(t, err, "%s", state)
 			require.GreaterOrEqual(t, l.Offsets().End, at.Durable, "%s", state)
 			testkit.ReadAll(t, l, 0)
-			_ = l.Close() // on a full disk it cannot do all
+			_ = l.Close() // may fail on a full disk
 		}
 	}
 	disk.SetCapacity(1)
-	for range 2 { // opened on the full disk, closed as well as can be, and once more
+	for range 2 { // open and close twice on the full disk
 		l, err = seglog.Open("log", opts)
 		require.NoError(t, err)
 		require.Len(t, testkit.ReadAll(t, l, 0), 10)
@@ -387,7 +386,7 @@ func TestWhatCouldNotBeWrittenAgainIsNotPromised(t *testing.T) {
 			require.ErrorIs(t, err, seglog.ErrNoSpace)
 		}
 		require.Nil(t, testkit.Stats(t, l).Failed)
-		kept(l.Offsets())
+		requireDurable(l.Offsets())
 		require.ErrorIs(t, l.Close(), seglog.ErrNoSpace)
 	}
 	l, err = seglog.Open("log", opts)
@@ -395,16 +394,15 @@ func TestWhatCouldNotBeWrittenAgainIsNotPromised(t *testing.T) {
 	disk.SetCapacity(1 << 20)
 	require.NoError(t, l.Sync())
 	require.Equal(t, int64(10), l.Offsets().Durable)
-	kept(l.Offsets())
+	requireDurable(l.Offsets())
 	testkit.AppendEach(t, l, testkit.Many(1, 10)...)
 	require.Equal(t, int64(11), l.Offsets().Durable)
-	kept(l.Offsets())
+	requireDurable(l.Offsets())
 	require.NoError(t, l.Close())
 }
 
-// The same of a truncation whose sync fails: the next open sees the log truncated, and
-// makes sure that it is.
-func TestATruncationThatWasNotSyncedIsMadeAgainByTheNextOpen(t *testing.T) {
+// If the fsync of a truncation fails, the next Open sees the shorter file and must make that size durable.
+func TestOpenMakesATruncationDurableAfterAFailedFsync(t *testing.T) {
 	for _, to := range []int64{0, 5} {
 		for _, more := range []int{0, 3} {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -434,12 +432,12 @@ func TestATruncationThatWasNotSyncedIsMadeAgainByTheNextOpen(t *testing.T) {
 	}
 }
 
-// One file of many cannot be removed: the segments that are out of the log are closed,
-// removed when it can be done, and never part of the log again.
-func TestARemovalThatFailsIsMadeUpFor(t *testing.T) {
+// If one file cannot be removed, the deleted segments are still closed and never rejoin the log. A later call
+// removes their files.
+func TestAFailedSegmentRemovalIsRetried(t *testing.T) {
 	remove := map[string]func(l *seglog.Log) error{
 		"by retention":    func(l *seglog.Log) error { _, err := l.ApplyRetention(t.Context()); return err },
-		"by DeleteBefore": func(l *seglog.Log) error { return errors.Join(l.DeleteBefore(6), l.DeleteBefore(6)) }, // and waits
+		"by DeleteBefore": func(l *seglog.Log) error { return errors.Join(l.DeleteBefore(6), l.DeleteBefore(6)) }, // the second call waits for the removal
 	}
 	build := func(t *testing.T) (*logtest.Disk, *seglog.Log, seglog.Options) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -475,7 +473,7 @@ func TestARemovalThatFailsIsMadeUpFor(t *testing.T) {
 			opts.FS = killed.FS()
 			again, err := seglog.Open("log", opts)
 			require.NoError(t, err)
-			require.Equal(t, start, again.Offsets().Start, "it does not come back")
+			require.Equal(t, start, again.Offsets().Start, "deleted segments must not reappear")
 			require.NoError(t, again.Close())
 
 			disk.Heal()
@@ -487,7 +485,7 @@ func TestARemovalThatFailsIsMadeUpFor(t *testing.T) {
 			disk, l, opts = build(t)
 			disk.Fail(logtest.Calls{Kind: logtest.Remove, Name: "*000.log*"}, syscall.EIO)
 			require.Error(t, remove(l))
-			require.ErrorIs(t, l.TruncateFullyAndStartAt(2), syscall.EIO, "where some of them are")
+			require.ErrorIs(t, l.TruncateFullyAndStartAt(2), syscall.EIO, "the new start is among segments that are not removed yet")
 			disk.Heal()
 			require.NoError(t, l.TruncateFullyAndStartAt(2))
 			testkit.AppendEach(t, l, testkit.Many(1, 2)...)
@@ -514,11 +512,10 @@ func TestARemovalThatFailsIsMadeUpFor(t *testing.T) {
 	})
 }
 
-// An append that failed half-way is taken back, and stays so if the log rolls before
-// anything else is synced in its segment.
-func TestAnAppendThatWasTakenBackStaysSoBehindARoll(t *testing.T) {
-	for name, written := range map[string]int{"a part of it was written": 600, "all of it was written": 1 << 20} {
-		for name2, state := range map[string]string{"killed before the recovery point follows": "seglog.state*", "the recovery point follows": ""} {
+// The rollback of a failed append must be durable, even if the log rolls before the segment's next fsync.
+func TestTheRollbackOfAFailedAppendIsDurableAfterARoll(t *testing.T) {
+	for name, written := range map[string]int{"partial write": 600, "complete write": 1 << 20} {
+		for name2, state := range map[string]string{"killed before the recovery point advances": "seglog.state*", "the recovery point advances": ""} {
 			t.Run(name+", "+name2, func(t *testing.T) {
 				disk := logtest.NewDisk(logtest.DiskOptions{})
 				opts := seglog.Options{SegmentBytes: 2000, SegmentIndexBytes: 256, FS: disk.FS()}
@@ -559,9 +556,9 @@ func TestAnAppendThatWasTakenBackStaysSoBehindARoll(t *testing.T) {
 	}
 }
 
-// Recovery sets the size of a file again, to one byte more and back. A crash in between
-// does not end the log at that byte, with a segment behind it.
-func TestACrashWhileRecoveryWritesAgainCostsNothing(t *testing.T) {
+// To make a file's size durable, recovery extends it by one byte and truncates it again. After a crash in
+// between, the extra byte must not cause the later segments to be dropped.
+func TestACrashWhileRecoveryResizesASegmentLosesNoRecords(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{SegmentBytes: 2000, SegmentIndexBytes: 256, FS: disk.FS()}
 	l, err := seglog.Open("log", opts)
@@ -598,12 +595,11 @@ func TestACrashWhileRecoveryWritesAgainCostsNothing(t *testing.T) {
 	}
 }
 
-// A kernel that cannot write a page reports it to one sync, and shows the page as if it
-// had been written as long as it runs. An open that finds it there must not take it for
-// durable: it is written again.
-func TestWhatAFailedSyncLeftInMemoryIsWrittenAgainByTheNextOpen(t *testing.T) {
+// The kernel reports a writeback error to only one fsync, and keeps serving the page from its cache. The next
+// Open must rewrite such data before it counts as durable.
+func TestOpenRewritesDataLeftInThePageCacheByAFailedFsync(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	opts := seglog.Options{FS: disk.FS()} // without rolls: nobody else syncs
+	opts := seglog.Options{FS: disk.FS()} // no rolls, so there is no background fsync
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err)
 	testkit.AppendEach(t, l, testkit.Many(30, 0)...)
@@ -613,9 +609,9 @@ func TestWhatAFailedSyncLeftInMemoryIsWrittenAgainByTheNextOpen(t *testing.T) {
 	_ = l.Close()
 	disk.Heal()
 
-	l, err = seglog.Open("log", opts) // in the same boot
+	l, err = seglog.Open("log", opts) // no reboot, so the page cache is intact
 	require.NoError(t, err)
-	require.Equal(t, int64(35), l.Offsets().End, "what the failed append wrote is seen, and counts")
+	require.Equal(t, int64(35), l.Offsets().End, "the records of the failed append must be recovered")
 	require.NoError(t, l.Sync())
 	end := l.Offsets().Durable
 	require.Equal(t, int64(35), end)
@@ -629,9 +625,9 @@ func TestWhatAFailedSyncLeftInMemoryIsWrittenAgainByTheNextOpen(t *testing.T) {
 	}
 }
 
-// A process that was killed between making the directory and syncing its parent leaves
-// a directory that the next one finds: what that one acknowledges must not go with it.
-func TestADirectoryThatSomeoneElseMadeIsOnDiskBeforeItsRecords(t *testing.T) {
+// A process may be killed after mkdir and before the fsync of the parent. The next process must fsync the
+// parent, or a power cut could lose the directory with its acknowledged records.
+func TestAnExistingDirectoryIsMadeDurableBeforeAppends(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	require.NoError(t, disk.FS().MkdirAll("log", 0o755))
 	opts := seglog.Options{FS: disk.FS()}
@@ -648,9 +644,8 @@ func TestADirectoryThatSomeoneElseMadeIsOnDiskBeforeItsRecords(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// Where the cut of a partial append fails as well, nothing is written behind it until the
-// log is opened again.
-func TestNothingIsWrittenBehindAPartialAppendThatCannotBeCut(t *testing.T) {
+// If a partial append cannot be truncated, nothing is written after it until the log is reopened.
+func TestAFailedRollbackRejectsAppendsUntilReopen(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS()}
 	l, err := seglog.Open("log", opts)
@@ -668,7 +663,7 @@ func TestNothingIsWrittenBehindAPartialAppendThatCannotBeCut(t *testing.T) {
 		for range 4 {
 			all.Go(func() {
 				if _, err := l.Append([]seglog.Record{large}, nil); !errors.Is(err, seglog.ErrFailed) || !errors.Is(err, syscall.ENOSPC) {
-					t.Errorf("the first failure is not what is said: %v", err)
+					t.Errorf("the error does not report the original failure: %v", err)
 				}
 			})
 		}
@@ -692,8 +687,8 @@ func TestNothingIsWrittenBehindAPartialAppendThatCannotBeCut(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// A file system that moves a few bytes at a time makes the same files as one that does
-// as it is told, and all that reads them finds the same.
+// A file system that transfers only a few bytes per call must give the same files and read results as a
+// normal one.
 func TestShortReadsAndWritesMakeNoDifference(t *testing.T) {
 	opts := seglog.Options{SegmentBytes: 4000, SegmentIndexBytes: 512, IndexIntervalBytes: 300, CleanupPolicy: seglog.CleanupCompactDelete,
 		TimestampAfterMax: -1, RetentionTime: -1, ProducerIDExpiration: math.MaxInt64}
@@ -726,7 +721,7 @@ func TestShortReadsAndWritesMakeNoDifference(t *testing.T) {
 		require.NoError(t, l.DeleteBefore(15))
 		require.NoError(t, l.Close())
 
-		// Indexes, and what is known of producers and epochs, are made anew.
+		// Force a rebuild of the indexes, the producer state and the leader epochs.
 		names, err := disk.ReadDir("log")
 		require.NoError(t, err)
 		for _, name := range names {
@@ -756,7 +751,7 @@ func TestShortReadsAndWritesMakeNoDifference(t *testing.T) {
 				data, err := disk.ReadFile(dir + "/" + name)
 				require.NoError(t, err)
 				if s, err := checkpoint.ParseState(data); err == nil {
-					s.Sequence = 0 // what runs behind the rolls changes it as often as it comes to that
+					s.Sequence = 0 // depends on how many background flushes ran
 					data = checkpoint.AppendState(nil, s)
 				}
 				all[dir+"/"+name] = string(data)
@@ -786,13 +781,13 @@ func TestShortReadsAndWritesMakeNoDifference(t *testing.T) {
 	require.Greater(t, short.Failed(), 1000)
 	want, got := files(whole), files(short)
 	for _, name := range []string{"log/seglog.manifest", "copy/seglog.manifest"} {
-		want[name], got[name] = recordedIn(t, whole, name), recordedIn(t, short, name)
+		want[name], got[name] = describeManifest(t, whole, name), describeManifest(t, short, name)
 	}
 	require.Equal(t, want, got)
 	require.Equal(t, found(whole), found(short))
 }
 
-// nameFS counts the names that are made, and how often a directory is synced for them.
+// nameFS counts new directory entries and directory fsyncs.
 type nameFS struct {
 	vfs.FS
 	made, synced atomic.Int64
@@ -817,16 +812,16 @@ func (n *nameFS) SyncDir(name string) error {
 	return n.FS.SyncDir(name)
 }
 
-// That a name is on disk when the first record behind it is acknowledged is shown by
-// TestNothingDurableIsLostInAPowerCut.
-func TestADirectoryIsSyncedForNewNamesAndNotForAppends(t *testing.T) {
+// TestNothingDurableIsLostInAPowerCut checks that a new file's directory entry is durable before its first
+// record is acknowledged.
+func TestTheDirectoryIsFsyncedForNewFilesButNotForAppends(t *testing.T) {
 	counted := &nameFS{FS: logtest.NewDisk(logtest.DiskOptions{}).FS()}
 	l, err := seglog.Open("log", seglog.Options{FS: counted})
 	require.NoError(t, err)
 	testkit.AppendEach(t, l, testkit.Many(1, 0)...)
 	before := counted.synced.Load()
 	testkit.AppendEach(t, l, testkit.Many(50, 10)...)
-	require.Equal(t, before, counted.synced.Load(), "nothing has got a name")
+	require.Equal(t, before, counted.synced.Load(), "no file was created")
 	for range 10 {
 		testkit.Roll(t, l)
 		testkit.AppendEach(t, l, testkit.Many(20, 100)...)
@@ -835,9 +830,8 @@ func TestADirectoryIsSyncedForNewNamesAndNotForAppends(t *testing.T) {
 	require.LessOrEqual(t, counted.synced.Load(), counted.made.Load()+2)
 }
 
-// The first failure of a sync stays: nothing later says that the records are on disk, and
-// what the state says was on disk does not change.
-func TestAFailedSyncIsNotMadeGoodByALaterOne(t *testing.T) {
+// After a failed fsync, no later call reports the records as durable, and the state file does not change.
+func TestAnFsyncErrorIsPermanent(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS(), Sync: seglog.SyncNever}
 	l, err := seglog.Open("log", opts)
@@ -864,7 +858,7 @@ func TestAFailedSyncIsNotMadeGoodByALaterOne(t *testing.T) {
 		}
 		require.Equal(t, int64(3), l.Offsets().Durable)
 	}
-	require.Equal(t, testkit.Span(0, 5), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)), "reading goes on")
+	require.Equal(t, testkit.Span(0, 5), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)), "reads must still work")
 	_ = l.Close()
 	after, err := disk.ReadFile("log/seglog.state")
 	require.NoError(t, err)
@@ -872,7 +866,7 @@ func TestAFailedSyncIsNotMadeGoodByALaterOne(t *testing.T) {
 	requireInAllStates(t, disk, opts, testkit.Span(0, 2))
 }
 
-// requireInAllStates: the records at these offsets are there after a power cut.
+// requireInAllStates requires that the records at these offsets survive a power cut.
 func requireInAllStates(t *testing.T, disk *logtest.Disk, opts seglog.Options, offsets []int64) {
 	for state := range disk.States(20, 1) {
 		opts.FS = state.FS()
@@ -883,9 +877,9 @@ func requireInAllStates(t *testing.T, disk *logtest.Disk, opts seglog.Options, o
 	}
 }
 
-// Behind a roll the room ahead is cut off, and the cut synced: with records that nobody
-// has synced before.
-func TestAFailedSyncOfASealedSegmentIsNotMadeGoodEither(t *testing.T) {
+// After a roll, the preallocated space of the sealed segment is truncated and fsynced in the background. That
+// fsync also covers records that were not synced before.
+func TestAnFsyncErrorOnASealedSegmentIsPermanent(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS(), Sync: seglog.SyncNever, AheadBytes: 4096}
 	l, err := seglog.Open("log", opts)
@@ -907,19 +901,19 @@ func TestAFailedSyncOfASealedSegmentIsNotMadeGoodEither(t *testing.T) {
 	requireInAllStates(t, disk, opts, testkit.Span(0, 2))
 }
 
-// The recovery point moves when the log, its indexes, the snapshot of its producers and
-// the names of all of them are on disk, and not before. A list of aborted transactions of
-// which that is not known is removed instead, and made again from the log.
-func TestTheRecoveryPointWaitsForAllThatItStandsFor(t *testing.T) {
+// The recovery point advances only when the .log file, its indexes, the producer snapshot and their directory
+// entries are durable. A transaction index that may not be durable is instead removed and rebuilt from the
+// log.
+func TestTheRecoveryPointWaitsUntilAllSegmentFilesAreDurable(t *testing.T) {
 	effort.Slow(t)
 	opts := seglog.Options{IndexIntervalBytes: 1, SegmentIndexBytes: 1200, Sync: seglog.SyncNever, TimestampAfterMax: -1}
-	future := time.Now().Add(time.Hour).UnixMilli() // later than what the log gives out
+	future := time.Now().Add(time.Hour).UnixMilli() // later than any timestamp that the log assigns
 	point := func(t *testing.T, disk *logtest.Disk) int64 {
 		state, err := (&checkpoint.StateFiles{FS: disk.FS(), Dir: "log"}).Read()
 		require.NoError(t, err)
 		return state.RecoveryPoint
 	}
-	requireWhole := func(t *testing.T, disk *logtest.Disk, durable int64) {
+	requireIntact := func(t *testing.T, disk *logtest.Disk, durable int64) {
 		o := opts
 		o.FS = disk.FS()
 		l, err := seglog.Open("log", o)
@@ -943,14 +937,14 @@ func TestTheRecoveryPointWaitsForAllThatItStandsFor(t *testing.T) {
 		require.Zero(t, report.Damage, "%s: %v", disk, report.Problems)
 	}
 	for name, calls := range map[string]logtest.Calls{
-		"the log":                {Kind: logtest.Sync, Name: "00000000000000000000.log"},
-		"its index":              {Kind: logtest.Flush, Name: "00000000000000000000.index"},
-		"its time index":         {Kind: logtest.Flush, Name: "00000000000000000000.timeindex"},
-		"the list of aborts":     {Kind: logtest.Sync, Name: "00000000000000000000.txnindex"},
-		"the snapshot":           {Kind: logtest.Sync, Name: "*.snapshot*"},
-		"the directory":          {Kind: logtest.SyncDir},
-		"the cut of the index":   {Kind: logtest.Truncate, Name: "00000000000000000000.index"},
-		"the name of a snapshot": {Kind: logtest.Rename, Name: "*.snapshot"},
+		"the log":               {Kind: logtest.Sync, Name: "00000000000000000000.log"},
+		"its index":             {Kind: logtest.Flush, Name: "00000000000000000000.index"},
+		"its time index":        {Kind: logtest.Flush, Name: "00000000000000000000.timeindex"},
+		"its transaction index": {Kind: logtest.Sync, Name: "00000000000000000000.txnindex"},
+		"the snapshot":          {Kind: logtest.Sync, Name: "*.snapshot*"},
+		"the directory":         {Kind: logtest.SyncDir},
+		"truncating the index":  {Kind: logtest.Truncate, Name: "00000000000000000000.index"},
+		"renaming the snapshot": {Kind: logtest.Rename, Name: "*.snapshot"},
 	} {
 		for _, once := range []bool{false, true} {
 			forget := once && (calls.Kind == logtest.Sync || calls.Kind == logtest.Flush)
@@ -979,8 +973,8 @@ func TestTheRecoveryPointWaitsForAllThatItStandsFor(t *testing.T) {
 				}
 				_, rolled := l.Roll()
 				synced := l.Sync()
-				closed := l.Close() // waits for what runs behind a roll
-				require.Positive(t, disk.Failed(), "it rests on that call")
+				closed := l.Close() // waits for the background flush of the roll
+				require.Positive(t, disk.Failed(), "the injected fault must have been hit")
 				durable := int64(9)
 				if synced == nil {
 					durable = 17
@@ -988,23 +982,23 @@ func TestTheRecoveryPointWaitsForAllThatItStandsFor(t *testing.T) {
 				if _, err := disk.ReadFile("log/00000000000000000000.txnindex"); !once && err == nil {
 					require.Less(t, point(t, disk), int64(17), "%v, %v, %v", rolled, synced, closed)
 				}
-				if forget && calls.Kind == logtest.Flush { // a later one is no proof
+				if forget && calls.Kind == logtest.Flush { // a later successful flush does not prove that the pages were written
 					require.ErrorIs(t, closed, syscall.EIO)
 					require.Less(t, point(t, disk), int64(17))
 				}
 				disk.Heal()
 				for state := range disk.States(30, 1) {
-					requireWhole(t, state, durable)
+					requireIntact(t, state, durable)
 				}
-				requireWhole(t, disk, durable)
+				requireIntact(t, disk, durable)
 			})
 		}
 	}
 }
 
-// What recovery has read is not on disk for that: as long as it could not be synced the
-// next open looks at the same segments again.
-func TestRecoveryDoesNotMoveTheRecoveryPointAheadOfTheDisk(t *testing.T) {
+// Data that recovery can read is not necessarily durable. Until an fsync succeeds, each Open scans the same
+// segments again.
+func TestRecoveryAdvancesTheRecoveryPointOnlyAfterFsync(t *testing.T) {
 	build := func() *logtest.Disk {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		require.NoError(t, disk.WriteFile("logs/meta.properties", []byte("version=1\n")))
@@ -1032,7 +1026,7 @@ func TestRecoveryDoesNotMoveTheRecoveryPointAheadOfTheDisk(t *testing.T) {
 		require.Equal(t, testkit.Span(0, 29), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 		require.NoError(t, l.Close())
 	})
-	t.Run("power is lost meanwhile", func(t *testing.T) {
+	t.Run("power is lost during recovery", func(t *testing.T) {
 		disk := build()
 		disk.OnCrash(*testkit.CrashStates, 1+level.Seed(), nil, func(c logtest.Crash) {
 			l, err := open(c.Disk)
@@ -1058,7 +1052,7 @@ func TestRecoveryDoesNotMoveTheRecoveryPointAheadOfTheDisk(t *testing.T) {
 	})
 }
 
-// A system on which an open or mapped file cannot be renamed, removed or cut.
+// Simulates Windows, where an open or mmapped file cannot be renamed, removed or truncated.
 func TestALogWorksWhereOpenFilesCannotBeMoved(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{WindowsLike: true})
 	opts := testkit.Small
@@ -1101,9 +1095,9 @@ func TestALogWorksWhereOpenFilesCannotBeMoved(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// A system that has no mappings left gives errors that say so, and nothing else: what
-// could not be opened can be tried again.
-func TestWithoutMappingsThereAreErrorsAndNothingIsLost(t *testing.T) {
+// When mmap fails with ENOMEM, calls return that error and do not report corruption. They succeed when
+// retried later.
+func TestMmapErrorsAreReturnedAndLoseNoRecords(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{SegmentBytes: 9000, SegmentIndexBytes: 4096, IndexIntervalBytes: 1} // smaller indexes are not mapped
 	opts.FS = disk.FS()
@@ -1134,7 +1128,7 @@ func TestWithoutMappingsThereAreErrorsAndNothingIsLost(t *testing.T) {
 	}
 	require.Positive(t, failed)
 	end := int64(300)
-	for range 150 { // until a segment is to be begun
+	for range 150 { // until the log has to roll
 		if _, err = l.Append(testkit.Many(1, 1000+end), nil); err != nil {
 			break
 		}
@@ -1156,9 +1150,9 @@ func TestWithoutMappingsThereAreErrorsAndNothingIsLost(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// A roll that fails half-way and cannot remove what it made ends writing: an empty segment
-// in the middle of another would hide the records behind it.
-func TestWhatARollCannotTakeBackEndsWriting(t *testing.T) {
+// If a failed roll cannot remove the new segment, appends must stop. An empty segment inside another's offset
+// range would hide the records after it.
+func TestARollThatCannotBeUndoneFailsTheLog(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS()}
 	l, err := seglog.Open("log", opts)
@@ -1184,8 +1178,8 @@ func TestWhatARollCannotTakeBackEndsWriting(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// recordedIn describes a manifest without its random id. The order of its lines depends on a background flush.
-func recordedIn(t *testing.T, disk *logtest.Disk, path string) string {
+// describeManifest describes a manifest without its random id. The order of its lines depends on a background flush.
+func describeManifest(t *testing.T, disk *logtest.Disk, path string) string {
 	f := manifest.File{FS: disk.FS(), Path: path}
 	require.NoError(t, f.Read(0))
 	m := *f.Manifest()

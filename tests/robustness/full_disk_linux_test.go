@@ -40,9 +40,9 @@ func fill(t *testing.T, l *seglog.Log) error {
 	return nil
 }
 
-// Decision 11, on a disk that is really full: a typed error, nothing half-written,
-// reading and removing go on, and so do appends when there is room again.
-func TestARealFullDisk(t *testing.T) {
+// On a full tmpfs, appends return ErrNoSpace and leave no partial data. Reads and deletions still work, and
+// appends succeed again once there is space.
+func TestALogStaysUsableOnARealFullDisk(t *testing.T) {
 	disk := smallDisk(t)
 	if disk == "" {
 		return
@@ -55,7 +55,7 @@ func TestARealFullDisk(t *testing.T) {
 		before := l.Offsets().End
 		var wg sync.WaitGroup
 		var appended atomic.Int64
-		for range 4 { // and for everyone, but for room that is given back behind them
+		for range 4 { // concurrent appends fail too, unless background work frees some space
 			wg.Go(func() {
 				if _, err := l.Append([]seglog.Record{{Value: testkit.Noise(200_000)}}, nil); err == nil {
 					appended.Add(1)
@@ -68,7 +68,7 @@ func TestARealFullDisk(t *testing.T) {
 		require.Less(t, appended.Load(), int64(4))
 		at := l.Offsets()
 		require.Equal(t, before+appended.Load(), at.End)
-		require.Nil(t, testkit.Stats(t, l).Failed, "round %d: what was cut off leaves nothing in doubt", round)
+		require.Nil(t, testkit.Stats(t, l).Failed, "round %d: a rolled-back append must not fail the log", round)
 		require.Equal(t, testkit.Span(at.Start, at.End-1), testkit.OffsetsOf(testkit.ReadAll(t, l, at.Start)))
 		_, err := l.Get(at.End - 1)
 		require.NoError(t, err)
@@ -80,7 +80,7 @@ func TestARealFullDisk(t *testing.T) {
 			res, err := l.ApplyRetention(t.Context())
 			require.NoError(t, err)
 			require.Positive(t, res.Segments)
-		case 2: // as a killed process finds it
+		case 2: // recovery after a kill
 			dead := testkit.CopyDir(t, dir, filepath.Join(t.TempDir(), "orders-0"))
 			again := testkit.OpenLog(t, dead, opts)
 			require.Equal(t, at.Start, again.Offsets().Start)
@@ -101,13 +101,13 @@ func TestARealFullDisk(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// Someone else fills the disk, and makes room again.
-func TestADiskThatOthersFill(t *testing.T) {
+// Another file fills the disk and is then removed.
+func TestAppendsResumeWhenOtherFilesFreeDiskSpace(t *testing.T) {
 	disk := smallDisk(t)
 	if disk == "" {
 		return
 	}
-	// Three indexes of the usual limit would not fit: they take what they need.
+	// Three indexes at the default size limit would not fit, so they must grow on demand.
 	l := testkit.OpenLog(t, filepath.Join(disk, "orders-0"), seglog.Options{IndexIntervalBytes: 1, SegmentBytes: 400_000})
 	testkit.AppendEach(t, l, testkit.Many(10, 1)...)
 	ballast := filepath.Join(disk, "ballast")
@@ -124,8 +124,8 @@ func TestADiskThatOthersFill(t *testing.T) {
 	testkit.RequireSound(t, l.Dir())
 }
 
-// A short segment has no time entry yet, and no reserved space that could give way to one.
-func TestAShortLogClosesOnADiskThatOthersFilled(t *testing.T) {
+// A short segment has no time index entry yet, and no preallocated space that Close could free to write one.
+func TestAShortLogKeepsItsRecordsWhenClosedOnAFullDisk(t *testing.T) {
 	disk := smallDisk(t)
 	if disk == "" {
 		return

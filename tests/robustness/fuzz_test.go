@@ -15,14 +15,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// FuzzRecover opens a directory whose only log holds arbitrary bytes, with
-// checksums that are put right on request, so that what they hide is reached too.
+// FuzzRecover opens a directory whose only segment holds arbitrary bytes. The checksums are optionally
+// corrected, so that the code after the checksum check is reached too.
 //
-//   - Neither opening nor reading panics, hangs, or fails otherwise than with the
+//   - Opening and reading never panic or hang. They fail only with the
 //     typed errors that say where the damage is.
-//   - Read-only, no byte changes, and what is found is found again.
-//   - Opened for writing, the log is a prefix of what it was and sound; it takes an
-//     append; and a second opening changes nothing.
+//   - A read-only open changes no byte, and repeated reads return the same offsets.
+//   - After an open for writing, the log accepts an append, and reopens cleanly
+//     with the appended records.
 func FuzzRecover(f *testing.F) {
 	add := func(data []byte) {
 		f.Add(data, false)
@@ -41,7 +41,7 @@ func FuzzRecover(f *testing.F) {
 		testkit.LegacyMessage(1, 0, 5, 0, nil, []byte("a")), testkit.LegacyMessage(1, 1, 5, 0, nil, []byte("b"))...))))
 	add(record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: 4, LastOffsetDelta: 3, Attributes: 0x30, ProducerID: 1}))
 	f.Fuzz(func(t *testing.T, data []byte, correct bool) {
-		data = bytes.Clone(data) // it is the fuzzer's
+		data = bytes.Clone(data) // the fuzzer owns the original
 		if correct {
 			correctChecksums(data)
 		}
@@ -66,7 +66,7 @@ func FuzzRecover(f *testing.F) {
 		end := l.Offsets().End
 		res, err := l.Append(testkit.Many(2, 1), nil)
 		if errors.Is(err, seglog.ErrUnexpectedOffset) {
-			return // the bytes have used up all offsets
+			return // the input has reached the maximum offset
 		}
 		require.NoError(t, err)
 		require.Equal(t, end, res.BaseOffset)
@@ -81,7 +81,7 @@ func FuzzRecover(f *testing.F) {
 	})
 }
 
-// correctChecksums goes from batch to batch as far as their sizes make sense.
+// correctChecksums recomputes the checksum of each batch, and stops at the first invalid size.
 func correctChecksums(data []byte) {
 	for len(data) > record.MinFrame {
 		frame, err := record.ParseFrame(data)

@@ -21,9 +21,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// troubled is what happens to a log on a disk that fails, fills up and loses power, also
-// while the log is being opened after it did.
-type troubled struct {
+// faultHistory runs random operations on a log whose disk fails, fills up and loses power, even during recovery.
+type faultHistory struct {
 	t      *testing.T
 	random *rand.Rand
 	disk   *logtest.Disk
@@ -32,20 +31,19 @@ type troubled struct {
 	remote *testkit.Remote // nil without tiers
 	opts   seglog.Options
 	next   int
-	faulty bool // something was made to fail since the disk was last healed
-	said   []string
+	faulty bool // a fault was injected since the last call to heal
+	trace  []string
 
 	undecided bool // a removal has failed since the open, so the disk may have a later log start
 }
 
-// A log does what it promises through any history: what was durable is there, nothing
-// else appears, calls may fail but tell why, and once the disk is sound again the log
-// opens. Nothing stays open.
+// In any history, durable records survive, no unwritten record appears, and no file is leaked. Calls may
+// return errors, but the log opens once the disk works again.
 func TestRandomHistoriesOfFailuresAndCrashes(t *testing.T) {
 	for seed := *testkit.HistorySeeds; seed < *testkit.HistorySeeds+uint64(*testkit.Histories); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			runTroubled(t, seed, nil)
+			runFaultHistory(t, seed, nil)
 		})
 	}
 }
@@ -54,26 +52,26 @@ func TestRandomHistoriesOfFailuresAndCrashesWithTiers(t *testing.T) {
 	for seed := *testkit.HistorySeeds; seed < *testkit.HistorySeeds+uint64(*testkit.Histories/effort.Long(20, 1)); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })
+			synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
 		})
 	}
 }
 
-// In these histories an open has fetched segments that a deletion on a full disk, or a truncation, had removed.
+// With these seeds, Open used to fetch segments that a truncation, or a deletion on a full disk, had removed.
 func TestAnOpenFetchesNothingThatWasRemoved(t *testing.T) {
 	effort.Slow(t)
 	for _, seed := range []uint64{265, 397, 471} {
-		synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })
+		synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
 	}
 
 	// Here a full disk empties the last segment after a truncation that was not shipped.
 	defer func(old int64) { resume.Interval = old }(resume.Interval)
 	resume.Interval = 300
-	synctest.Test(t, func(t *testing.T) { runTroubled(t, 30, testkit.NewRemote(30)) })
+	synctest.Test(t, func(t *testing.T) { runFaultHistory(t, 30, testkit.NewRemote(30)) })
 }
 
-func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
-	h := &troubled{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
+func runFaultHistory(t *testing.T, seed uint64, remote *testkit.Remote) {
+	h := &faultHistory{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
 	h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})
 	h.opts = seglog.Options{
 		RetentionTime: -1, RetentionBytes: 3000 + h.random.Int64N(5000),
@@ -83,14 +81,14 @@ func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
 		h.opts.Tiered, h.opts.LocalRetentionBytes = true, 1+h.random.Int64N(2)*1000
 		t.Cleanup(func() {
 			if h.abandon(); t.Failed() {
-				t.Log(strings.Join(h.said[max(0, len(h.said)-20):], "\n"))
+				t.Log(strings.Join(h.trace[max(0, len(h.trace)-20):], "\n"))
 			}
 		})
 	}
 	h.mustOpen()
 	for range 60 {
 		if h.step(); remote != nil && h.oneIn(3) {
-			h.stepOfTiers()
+			h.tieredStep()
 		}
 		if h.oneIn(12) {
 			h.crash()
@@ -104,15 +102,15 @@ func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
 	h.close()
 }
 
-// stepOfTiers may also crash at any operation of the background work.
-func (h *troubled) stepOfTiers() {
+// tieredStep may also crash at any operation of the background work.
+func (h *faultHistory) tieredStep() {
 	switch h.random.IntN(8) {
 	case 0:
 		_, err := h.log.Pack(h.t.Context(), &seglog.PackOptions{Compression: record.Snappy})
-		h.say("pack: %v", err)
+		h.tracef("pack: %v", err)
 	case 1:
 		testkit.Pass(testkit.RemoteWindow)
-		h.say("a window has passed")
+		h.tracef("a window has passed")
 	case 2:
 		if !h.faulty && !h.undecided {
 			requireNeedsStore(h.t, h.log, h.opts.FS)
@@ -120,21 +118,21 @@ func (h *troubled) stepOfTiers() {
 		}
 	case 3, 4:
 		claims := h.model.Claims()
-		h.goOnAfter(claims, h.crashDuring(60, func(<-chan remains) { h.offload() }))
+		h.restartAfter(claims, h.crashDuring(60, func(<-chan crashState) { h.offload() }))
 	default:
 		h.offload()
 	}
-	h.look()
+	h.checkReads()
 }
 
-func (h *troubled) offload() {
+func (h *faultHistory) offload() {
 	ctx, cancel := context.WithTimeout(h.t.Context(), 20*time.Second) // shipping waits for a failing disk
 	defer cancel()
 	_, err := h.log.Roll()
 	if err == nil {
 		err = h.log.Offload(ctx)
 	}
-	h.say("offload: %v, %+v", err, h.log.Tiers())
+	h.tracef("offload: %v, %+v", err, h.log.Tiers())
 	// After a failed sync of an index, no later segment counts as flushed until the log is opened again.
 	h.require(err == nil || h.faulty || strings.Contains(err.Error(), "trim indexes"), "%v", err)
 	if err == nil && !h.faulty && !h.opts.RemoteCopyDisabled {
@@ -143,28 +141,28 @@ func (h *troubled) offload() {
 }
 
 // abandon ends the background work of a tiered log whose disk is no longer used.
-func (h *troubled) abandon() {
+func (h *faultHistory) abandon() {
 	if h.remote != nil && h.log != nil {
 		h.remote.Disconnect()
 		_ = h.log.Close()
 	}
 }
 
-func (h *troubled) oneIn(n int) bool { return h.random.IntN(n) == 0 }
+func (h *faultHistory) oneIn(n int) bool { return h.random.IntN(n) == 0 }
 
-func (h *troubled) say(format string, args ...any) {
-	h.said = append(h.said, fmt.Sprintf(format, args...))
+func (h *faultHistory) tracef(format string, args ...any) {
+	h.trace = append(h.trace, fmt.Sprintf(format, args...))
 }
 
-// require fails with what happened last.
-func (h *troubled) require(ok bool, what string, args ...any) {
+// require fails the test with the end of the trace unless ok is true.
+func (h *faultHistory) require(ok bool, what string, args ...any) {
 	h.t.Helper()
 	if !ok {
-		h.t.Fatalf("%s, after\n%s", fmt.Sprintf(what, args...), strings.Join(h.said[max(0, len(h.said)-60):], "\n"))
+		h.t.Fatalf("%s, after\n%s", fmt.Sprintf(what, args...), strings.Join(h.trace[max(0, len(h.trace)-60):], "\n"))
 	}
 }
 
-func (h *troubled) record() seglog.Record {
+func (h *faultHistory) record() seglog.Record {
 	h.next++
 	r := seglog.Record{Key: fmt.Appendf(nil, "k%d", h.next), Value: fmt.Appendf(nil, "value %d %0*d", h.next, h.next*37%300, 0), Timestamp: int64(1000 + h.next)}
 	if h.next%11 == 0 {
@@ -173,15 +171,15 @@ func (h *troubled) record() seglog.Record {
 	return r
 }
 
-// fail has some call fail, soon.
-func (h *troubled) fail() {
+// fail injects a fault into one of the next file system calls.
+func (h *faultHistory) fail() {
 	kinds := []logtest.Kind{"", logtest.OpenFile, logtest.Create, logtest.Read, logtest.Write, logtest.Truncate, logtest.Preallocate, logtest.Sync,
 		logtest.Close, logtest.Map, logtest.Flush, logtest.Stat, logtest.ReadDir, logtest.Rename, logtest.Remove, logtest.SyncDir}
 	errs := []error{syscall.EIO, syscall.ENOSPC, syscall.EDQUOT, syscall.EINTR}
 	calls := logtest.Calls{Kind: kinds[h.random.IntN(len(kinds))], Nth: 1 + h.random.IntN(4), Onwards: h.oneIn(4)}
 	err := errs[h.random.IntN(len(errs))]
 	h.faulty = true
-	h.say("from here on %+v fails: %v", calls, err)
+	h.tracef("from here on %+v fails: %v", calls, err)
 	switch {
 	case (calls.Kind == logtest.Write || calls.Kind == logtest.Read) && h.oneIn(2):
 		h.disk.FailAfter(calls, h.random.IntN(200), err)
@@ -194,14 +192,14 @@ func (h *troubled) fail() {
 	}
 }
 
-func (h *troubled) heal() {
+func (h *faultHistory) heal() {
 	h.disk.Heal()
 	h.disk.SetCapacity(1 << 30)
 	h.faulty = false
 }
 
-// open opens the log, with other settings now and then.
-func (h *troubled) open() bool {
+// open opens the log, sometimes with different settings.
+func (h *faultHistory) open() bool {
 	if h.oneIn(3) || h.opts.SegmentBytes == 0 {
 		h.opts.SegmentBytes = 600 + h.random.Int64N(3000)
 		h.opts.SegmentIndexBytes, h.opts.IndexIntervalBytes = 24+h.random.IntN(400), 1+h.random.IntN(400)
@@ -217,16 +215,16 @@ func (h *troubled) open() bool {
 	h.remote.Settle()
 	h.log, h.undecided = l, false
 	if err != nil {
-		h.say("open: %v", err)
+		h.tracef("open: %v", err)
 		h.requireClosed()
 		return false
 	}
-	h.say("opened %+v", l.Offsets())
+	h.tracef("opened %+v", l.Offsets())
 	return true
 }
 
-// mustOpen opens the log, healing the disk if it is for that that it cannot.
-func (h *troubled) mustOpen() {
+// mustOpen opens the log. If an injected fault prevents that, it clears the faults and retries.
+func (h *faultHistory) mustOpen() {
 	for !h.open() {
 		h.require(h.faulty, "the log does not open")
 		h.heal()
@@ -239,18 +237,18 @@ func (h *troubled) mustOpen() {
 	}
 }
 
-func (h *troubled) requireClosed() {
+func (h *faultHistory) requireClosed() {
 	h.require(h.disk.Open()+h.disk.Mapped()+h.disk.Locked() == 0, "%d files, %d mappings and %d locks are left", h.disk.Open(), h.disk.Mapped(), h.disk.Locked())
 }
 
-func (h *troubled) close() error {
+func (h *faultHistory) close() error {
 	err := h.log.Close()
-	h.say("close: %v", err)
+	h.tracef("close: %v", err)
 	h.requireClosed()
 	return err
 }
 
-func (h *troubled) step() {
+func (h *faultHistory) step() {
 	l, at := h.log, h.log.Offsets()
 	if h.oneIn(8) {
 		h.fail()
@@ -266,7 +264,7 @@ func (h *troubled) step() {
 		done := h.model.Truncating(within)
 		err := l.TruncateTo(within)
 		done(err)
-		h.say("truncate to %d: %v", within, err)
+		h.tracef("truncate to %d: %v", within, err)
 	case 1, 2:
 		h.remove("delete", within, func() error { return l.DeleteBefore(within) })
 	case 3:
@@ -276,16 +274,16 @@ func (h *troubled) step() {
 		if err == nil {
 			h.model.Synced()
 		}
-		h.say("sync: %v", err)
+		h.tracef("sync: %v", err)
 	case 5:
 		_, err := l.Roll()
-		h.say("roll: %v", err)
+		h.tracef("roll: %v", err)
 	case 6:
 		if to := max(0, within-5+h.random.Int64N(15)); h.oneIn(4) {
 			done := h.model.Truncating(0)
 			err := l.TruncateFullyAndStartAt(to)
 			done(err)
-			h.say("begin anew at %d: %v", to, err)
+			h.tracef("truncate fully and start at %d: %v", to, err)
 		}
 	case 7, 8:
 		h.replicate(at.End + h.random.Int64N(6))
@@ -301,41 +299,41 @@ func (h *troubled) step() {
 	case 10:
 		h.disk.SetCapacity(h.random.Int64N(30_000))
 		h.faulty = true
-		h.say("the disk is full")
+		h.tracef("the disk is full")
 	default:
 		h.append()
 	}
-	h.look()
+	h.checkReads()
 }
 
-func (h *troubled) remove(what string, to int64, remove func() error) {
+func (h *faultHistory) remove(what string, to int64, remove func() error) {
 	done := h.model.Deleting(to)
 	err := remove()
 	// On a failing disk retention may be unable to record its removal, which the store's copy then undoes.
 	unrecorded := what == "retain" && h.faulty && h.remote != nil
-	if err == nil && !unrecorded { // else it may still be done, by the next open
+	if err == nil && !unrecorded { // otherwise the next Open may still complete it
 		done(h.log.Offsets().Start)
 	}
 	h.undecided = h.undecided || err != nil || unrecorded
-	h.say("%s below %d: %v", what, to, err)
+	h.tracef("%s below %d: %v", what, to, err)
 }
 
-func (h *troubled) append() {
+func (h *faultHistory) append() {
 	records := make([]seglog.Record, 1+h.random.IntN(4))
 	for i := range records {
 		records[i] = h.record()
 	}
 	policy := seglog.SyncPolicy(h.random.IntN(2))
-	for range 1 + h.random.IntN(2) { // the same again, if it failed
+	for range 1 + h.random.IntN(2) { // sometimes retry after a failure
 		at, err := h.model.Append(h.log, records, &seglog.AppendOptions{Sync: &policy})
-		h.say("append %d, sync %v: at %d, %v", len(records), policy, at.BaseOffset, err)
+		h.tracef("append %d, sync %v: at %d, %v", len(records), policy, at.BaseOffset, err)
 		if err == nil || errors.Is(err, seglog.ErrFailed) {
 			return
 		}
 	}
 }
 
-func (h *troubled) replicate(offset int64) {
+func (h *faultHistory) replicate(offset int64) {
 	r := h.record()
 	r.Offset = offset
 	policy := seglog.SyncPolicy(h.random.IntN(2))
@@ -346,16 +344,16 @@ func (h *troubled) replicate(offset int64) {
 	} else {
 		attempt.Failed(err)
 	}
-	h.say("replicate %d, sync %v: %v", offset, policy, err)
+	h.tracef("replicate %d, sync %v: %v", offset, policy, err)
 }
 
-// look compares the log with the model, and opens it again if it failed.
-func (h *troubled) look() {
+// checkReads compares the log with the model, and opens it again if it failed.
+func (h *faultHistory) checkReads() {
 	h.remote.Settle()
 	h.model.Durable(h.log.Offsets().Durable)
 	if h.faulty && h.oneIn(3) {
 		h.heal()
-		h.say("the disk is sound again")
+		h.tracef("the faults are cleared")
 	}
 	st, err := h.log.Stats()
 	switch {
@@ -367,16 +365,15 @@ func (h *troubled) look() {
 		_ = h.close()
 		h.heal()
 		h.mustOpen()
-		h.survived(h.model.Claims(), true)
+		h.requireSurvived(h.model.Claims(), true)
 	case !h.faulty && h.oneIn(4):
 		err := h.model.Check(h.t.Context(), h.log)
 		h.require(err == nil, "%v", err)
 	}
 }
 
-// survived compares the log with what was claimed of it before the process was killed,
-// or the power lost.
-func (h *troubled) survived(claims logtest.Claims, killed bool) {
+// requireSurvived checks the log against the model's claims from before the kill or power cut.
+func (h *faultHistory) requireSurvived(claims logtest.Claims, killed bool) {
 	check := claims.AfterPowerLoss
 	if killed {
 		check = claims.AfterKill
@@ -386,18 +383,18 @@ func (h *troubled) survived(claims logtest.Claims, killed bool) {
 	require.NoError(h.t, h.model.Restart(h.t.Context(), h.log))
 }
 
-// remains is what a crash left, and what the log was doing then.
-type remains struct {
+// crashState holds the disk and the store after a crash, and the operation that was interrupted.
+type crashState struct {
 	disk   *logtest.Disk
 	remote *testkit.Remote
 	killed bool
 	during logtest.Op
 }
 
-// left is a disk as a crash may leave it.
-// The store is copied first, because it must not have what the log did after the copy of the disk.
-func left(disk *logtest.Disk, remote *testkit.Remote, random *rand.Rand) remains {
-	r := remains{remote: remote.Clone()}
+// captureCrash returns a random state that a crash could leave now. The store is copied first, so that it is never
+// newer than the copy of the disk.
+func captureCrash(disk *logtest.Disk, remote *testkit.Remote, random *rand.Rand) crashState {
+	r := crashState{remote: remote.Clone()}
 	if random.IntN(3) == 0 {
 		r.disk, r.killed = disk.Kill(), true
 		return r
@@ -412,10 +409,12 @@ func left(disk *logtest.Disk, remote *testkit.Remote, random *rand.Rand) remains
 	return r
 }
 
-// crash ends the process, and perhaps once more the ones that open the log then.
-func (h *troubled) crash() { h.goOnAfter(h.model.Claims(), left(h.disk, h.remote, h.random)) }
+// crash simulates a crash, and sometimes further crashes during recovery.
+func (h *faultHistory) crash() {
+	h.restartAfter(h.model.Claims(), captureCrash(h.disk, h.remote, h.random))
+}
 
-func (h *troubled) goOnAfter(claims logtest.Claims, crashed remains) {
+func (h *faultHistory) restartAfter(claims logtest.Claims, crashed crashState) {
 	killed := true
 	for {
 		if h.abandon(); h.remote != nil {
@@ -423,20 +422,20 @@ func (h *troubled) goOnAfter(claims logtest.Claims, crashed remains) {
 		}
 		h.disk, killed = crashed.disk, killed && crashed.killed
 		h.heal()
-		h.say("crash at %v, killed %v", crashed.during, crashed.killed)
+		h.tracef("crash at %v, killed %v", crashed.during, crashed.killed)
 		if !h.oneIn(2) {
 			break
 		}
 		crashed = h.crashWhileOpening()
 	}
 	h.mustOpen()
-	h.survived(claims, killed)
+	h.requireSurvived(claims, killed)
 }
 
 // crashWhileOpening ends the process at some operation of an open, or of what the log
 // does in the background right after it.
-func (h *troubled) crashWhileOpening() remains {
-	return h.crashDuring(25, func(crashed <-chan remains) {
+func (h *faultHistory) crashWhileOpening() crashState {
+	return h.crashDuring(25, func(crashed <-chan crashState) {
 		if h.oneIn(4) {
 			h.fail()
 		}
@@ -450,13 +449,13 @@ func (h *troubled) crashWhileOpening() remains {
 
 // crashDuring ends the process at one of the first operations of the function `do`, or after it. The hook
 // shares nothing with the test but a channel.
-func (h *troubled) crashDuring(most int, do func(crashed <-chan remains)) remains {
+func (h *faultHistory) crashDuring(most int, do func(crashed <-chan crashState)) crashState {
 	disk, random, operations := h.disk, rand.New(rand.NewPCG(h.random.Uint64(), 0)), 1+h.random.IntN(most)
 	remote := h.remote
-	crashed := make(chan remains, 1)
+	crashed := make(chan crashState, 1)
 	disk.OnOp(func(op logtest.Op) {
 		if operations--; operations == 0 {
-			r := left(disk, remote, random)
+			r := captureCrash(disk, remote, random)
 			r.during = op
 			crashed <- r
 		}
@@ -468,6 +467,6 @@ func (h *troubled) crashDuring(most int, do func(crashed <-chan remains)) remain
 	case r := <-crashed:
 		return r
 	default:
-		return remains{remote: remote.Clone(), disk: disk.Kill(), killed: true}
+		return crashState{remote: remote.Clone(), disk: disk.Kill(), killed: true}
 	}
 }

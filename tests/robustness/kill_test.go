@@ -17,15 +17,15 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// The child of the test below: it appends until it is killed, and says so of each
-// record whose append has returned.
+// This is the child process of the test below. It appends until it is killed, and prints each acknowledged
+// offset.
 func TestChildThatAppendsUntilKilled(t *testing.T) {
 	dir := os.Getenv("SEGLOG_TEST_KILL")
 	if dir == "" {
 		return // not a child
 	}
 	opts := seglog.Options{SegmentBytes: 8000, IndexIntervalBytes: 500, AheadBytes: -1}
-	if os.Getenv("SEGLOG_TEST_AHEAD") != "" { // and what is not durable survives as well
+	if os.Getenv("SEGLOG_TEST_AHEAD") != "" { // unsynced writes through mmap must survive a kill too
 		opts.AheadBytes, opts.Sync = 4096, seglog.SyncNever
 	}
 	l, err := seglog.Open(dir, opts)
@@ -49,7 +49,7 @@ func valueOf(offset int64) []byte {
 	return fmt.Appendf(nil, "value of %d %0*d", offset, offset*13%400, 0)
 }
 
-// A real process, really killed: what it said was appended is there.
+// Kills a real child process. Every record that it reported as appended must be in the log.
 func TestKillingTheWriterLosesNothingAcknowledged(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	acknowledged := int64(-1)
@@ -62,7 +62,8 @@ func TestKillingTheWriterLosesNothingAcknowledged(t *testing.T) {
 		pipe, err := child.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, child.Start())
-		// The time runs from the first append, because a slow system takes longer than it to start.
+		// The short timer starts at the first append, because on a slow system it would expire during
+		// startup.
 		kill, before := time.AfterFunc(5*time.Minute, func() { child.Process.Kill() }), acknowledged
 		for lines := bufio.NewScanner(pipe); lines.Scan(); {
 			offset, err := strconv.ParseInt(lines.Text(), 10, 64)

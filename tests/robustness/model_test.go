@@ -20,12 +20,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestAnyHistoryIsThatOfASliceOfRecords drives a log and a plain slice of
-// batches through the same random history and compares all that can be asked.
-// Run it for longer by hand:
+// Runs the same random history on a log and on a plain slice of batches, and compares the results of all
+// queries. For a longer run:
 //
 //	go test -run TestAnyHistory -rapid.checks=10000
-func TestAnyHistoryIsThatOfASliceOfRecords(t *testing.T) {
+func TestAnyHistoryMatchesTheModel(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -41,7 +40,7 @@ func TestAnyHistoryIsThatOfASliceOfRecords(t *testing.T) {
 	})
 }
 
-// modelBatch is a batch as it is to be found again.
+// modelBatch is the expected content of a stored batch.
 type modelBatch struct {
 	base, last int64
 	newest     int64 // largest timestamp in the header
@@ -50,7 +49,7 @@ type modelBatch struct {
 	producer   bool
 }
 
-// model is a log and what it has to be.
+// model holds a log and its expected state.
 type model struct {
 	root, dir string
 	opts      seglog.Options
@@ -61,8 +60,8 @@ type model struct {
 	first      int64 // base offset of the first segment
 	batches    []modelBatch
 	replicated seglog.OffsetRange // spans what AppendReplicated has written since the open
-	copies     int                // of the directory so far
-	emptied    bool               // an index was, which is legal and stays so
+	copies     int                // number of directory copies so far
+	emptied    bool               // an index was emptied, which is valid, so it is not rebuilt
 }
 
 func newModel(t *rapid.T, root string, remote *testkit.Remote) *model {
@@ -121,7 +120,7 @@ func (m *model) codec(t *rapid.T) record.Codec {
 	return m.remote.Codec(record.Codec(rapid.IntRange(0, 4).Draw(t, "codec")))
 }
 
-// add notes a batch whose records have their offsets.
+// add adds a batch whose records already have offsets to the model.
 func (m *model) add(base, last, newest int64, list []seglog.Record, control bool) {
 	m.batches = append(m.batches, modelBatch{base, last, newest, list, control, control || len(list) == 0})
 	m.end = last + 1
@@ -177,8 +176,8 @@ func (m *model) AppendBatch(t *rapid.T) {
 	}
 }
 
-// AppendReplicated appends what a compacted log may hold: gaps before and
-// inside, batches without records, markers.
+// AppendReplicated appends what a compacted log may hold: offset gaps before and inside batches, empty
+// batches and markers.
 func (m *model) AppendReplicated(t *rapid.T) {
 	var set []byte
 	var added []modelBatch
@@ -217,7 +216,7 @@ func (m *model) AppendReplicated(t *rapid.T) {
 	}
 }
 
-// sparseBatch is a batch that compaction has been at.
+// sparseBatch returns a batch with offset gaps, as compaction leaves them.
 func sparseBatch(t *rapid.T, base int64, codec record.Codec) (modelBatch, []byte) {
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, Codec: codec})
 	out := modelBatch{base: base, newest: record.NoTimestamp}
@@ -320,14 +319,14 @@ func (m *model) DeleteBefore(t *rapid.T) {
 	require.NoError(t, err)
 	m.start = max(m.start, offset)
 	testkit.DeleteBefore(t, m.log, m.start) // the same history gives the same files each time
-	m.forgetLeading(t)
+	m.dropRemovedSegments(t)
 }
 
-// forgetLeading follows the removal of segments, after requiring that only
-// segments wholly below the start have gone.
-func (m *model) forgetLeading(t *rapid.T) {
+// dropRemovedSegments checks that only segments entirely below the log start were removed, and drops their batches
+// from the model.
+func (m *model) dropRemovedSegments(t *rapid.T) {
 	m.first = m.firstBase(t)
-	if start := m.log.Offsets().Start; m.remote != nil && start != m.start { // by the offsets of an empty segment
+	if start := m.log.Offsets().Start; m.remote != nil && start != m.start { // they may differ by the offsets of an empty segment
 		m.requireNoBatch(t, min(start, m.start), max(start, m.start))
 		m.start = start
 	}
@@ -350,7 +349,7 @@ func (m *model) requireNoBatch(t *rapid.T, from, to int64) {
 	require.False(t, slices.ContainsFunc(m.batches, func(b modelBatch) bool { return b.base < to && b.last >= from }), "in [%d, %d)", from, to)
 }
 
-// Retention follows the three rules over the segments as they are.
+// Retention applies the rules for log start, size and time to the current segments, and compares the result.
 func (m *model) Retention(t *rapid.T) {
 	if m.remote != nil { // retention keeps what is not shipped
 		require.NoError(t, m.log.Ship(t.Context()))
@@ -367,15 +366,15 @@ func (m *model) Retention(t *rapid.T) {
 		total -= all[gone].Size
 		gone++
 	}
-	takeable := func(i int) bool { return i < len(all) && (!last(i) || all[i].Size > 0) }
+	removable := func(i int) bool { return i < len(all) && (!last(i) || all[i].Size > 0) }
 	if m.opts.RetentionBytes >= 0 {
-		for excess = total - m.opts.RetentionBytes; takeable(gone) && excess >= all[gone].Size; gone++ {
+		for excess = total - m.opts.RetentionBytes; removable(gone) && excess >= all[gone].Size; gone++ {
 			excess -= all[gone].Size
 		}
 	}
 	if m.opts.RetentionTime >= 0 { // a week
 		week := time.Now().Add(-7 * testkit.Day).UnixMilli()
-		for takeable(gone) && all[gone].MaxTimestamp >= 0 && all[gone].MaxTimestamp < week {
+		for removable(gone) && all[gone].MaxTimestamp >= 0 && all[gone].MaxTimestamp < week {
 			gone++
 		}
 	}
@@ -387,24 +386,24 @@ func (m *model) Retention(t *rapid.T) {
 	} else if gone > 0 {
 		m.start = max(m.start, all[gone].BaseOffset)
 	}
-	m.forgetLeading(t)
+	m.dropRemovedSegments(t)
 }
 
 // CleanReopen closes and opens.
 func (m *model) CleanReopen(t *rapid.T) {
 	active := m.active(t)
 	require.NoError(t, m.log.Close())
-	m.harmIndexes(t)
+	m.corruptIndex(t)
 	m.open(t)
 	require.Empty(t, testkit.Stats(t, m.log).Recovery.Cut)
 	m.reopened(t, active)
 }
 
-// KilledReopen goes on with what a kill would leave: all that was appended.
+// KilledReopen reopens the log after a kill, which must lose no appended record.
 func (m *model) KilledReopen(t *rapid.T) {
 	active := m.active(t)
 	m.kill(t)
-	m.harmIndexes(t)
+	m.corruptIndex(t)
 	m.open(t)
 	for _, cut := range testkit.Stats(t, m.log).Recovery.Cut {
 		require.True(t, cut.Zeros, "%s", cut)
@@ -413,9 +412,8 @@ func (m *model) KilledReopen(t *rapid.T) {
 	m.reopened(t, active)
 }
 
-// PowerLoss does to the tail what a power loss may do to bytes that were not
-// synced, and opens. All behind the recovery point and the log start is fair game: the
-// log cannot know that it was synced.
+// PowerLoss corrupts the tail as a power cut may corrupt unsynced bytes, and reopens the log. Anything after
+// the recovery point and the log start may be corrupted, because the log cannot know that it was synced.
 func (m *model) PowerLoss(t *rapid.T) {
 	active := m.active(t)
 	m.kill(t)
@@ -446,7 +444,7 @@ func (m *model) PowerLoss(t *rapid.T) {
 	case 5:
 		for _, b := range testkit.BatchesOf(t, m.dir, active) {
 			if at := from - int(b.Position); at >= 0 && at < record.HeaderSize {
-				from = int(b.Position) + max(at, 16) // what comes before is not all under the checksum
+				from = int(b.Position) + max(at, 16) // the checksum does not cover the first 16 bytes
 			}
 		}
 		if from < len(data) {
@@ -454,8 +452,8 @@ func (m *model) PowerLoss(t *rapid.T) {
 		}
 	}
 	testkit.WriteFile(t, path, data)
-	sound := soundPrefix(data, active)
-	m.harmIndexes(t)
+	sound := validPrefix(data, active)
+	m.corruptIndex(t)
 	m.open(t)
 	cut := testkit.Stats(t, m.log).Recovery.Cut
 	if end := m.log.Offsets().End; m.remote != nil && end > sound.next {
@@ -478,9 +476,8 @@ type prefix struct {
 	next  int64
 }
 
-// soundPrefix is the part of a log that holds batches with the right checksums
-// and rising offsets.
-func soundPrefix(data []byte, base int64) prefix {
+// validPrefix returns the longest prefix of data whose batches have valid checksums and increasing offsets.
+func validPrefix(data []byte, base int64) prefix {
 	p := prefix{next: base}
 	for rest := data; len(rest) > 0; {
 		b, err := record.Parse(rest)
@@ -499,9 +496,8 @@ func (m *model) active(t *rapid.T) int64 {
 	return all[len(all)-1].BaseOffset
 }
 
-// kill abandons the log as the end of its process would, and goes on with a
-// copy of its directory. What runs behind a roll ends first, so that the same
-// history gives the same files each time.
+// kill simulates a process kill by continuing with a copy of the directory. It first waits for the background
+// flush, so that the same history gives the same files each time.
 func (m *model) kill(t *rapid.T) {
 	testkit.WaitForRecoveryPoint(t, m.log, m.active(t))
 	m.copies++
@@ -516,10 +512,9 @@ func (m *model) kill(t *rapid.T) {
 	m.dir = next
 }
 
-// harmIndexes does what any index must survive at any time, to a segment or
-// none.
-func (m *model) harmIndexes(t *rapid.T) {
-	suffix := rapid.SampledFrom([]string{"", ".index", ".timeindex"}).Draw(t, "harm")
+// corruptIndex may remove, empty or extend one index file, which a log must always tolerate.
+func (m *model) corruptIndex(t *rapid.T) {
+	suffix := rapid.SampledFrom([]string{"", ".index", ".timeindex"}).Draw(t, "index to corrupt")
 	if suffix == "" {
 		return
 	}
@@ -546,8 +541,8 @@ func (m *model) harmIndexes(t *rapid.T) {
 	}
 }
 
-// reopened takes the end that was found: that of the last batch, unless a
-// truncation had left a gap behind it, which need not be remembered.
+// reopened checks the recovered log end offset and copies it into the model. A gap that a truncation left
+// after the last batch may or may not be preserved.
 func (m *model) reopened(t *rapid.T, active int64) {
 	least := active
 	if n := len(m.batches); n > 0 {
@@ -565,7 +560,7 @@ func (m *model) reopened(t *rapid.T, active int64) {
 	testkit.WaitForTail(t, m.log) // the same history gives the same files each time
 }
 
-// visible are the records from an offset on.
+// visible returns the readable records from an offset on.
 func (m *model) visible(from int64, control bool) []seglog.Record {
 	list := []seglog.Record{}
 	for _, b := range m.batches {
@@ -613,7 +608,7 @@ func (m *model) Records(t *rapid.T) {
 	n := 0
 	for r, err := range m.log.Records(t.Context(), from, &seglog.IterOptions{To: to, Control: control}) {
 		require.NoError(t, err)
-		require.Less(t, n, len(want), "offset %d is too much", r.Offset)
+		require.Less(t, n, len(want), "unexpected extra record at offset %d", r.Offset)
 		if r.Key == nil || len(r.Key) != 4 || !control { // a marker's own bytes are not of interest
 			testkit.RequireSame(t, want[n], r)
 		}
@@ -676,9 +671,8 @@ func (m *model) OffsetForTime(t *rapid.T) {
 	}
 }
 
-// MaxTimestamp goes by what batches say of themselves. Where the newest record
-// is not to be had, because compaction has taken it away or the log start has
-// passed it, there may be no answer.
+// MaxTimestamp checks the lookup that relies on batch headers. It may find nothing if the newest record was
+// compacted away or is below the log start.
 func (m *model) MaxTimestamp(t *rapid.T) {
 	visible := m.visible(m.start, true)
 	newest := record.NoTimestamp
@@ -700,15 +694,15 @@ func (m *model) MaxTimestamp(t *rapid.T) {
 	case found:
 		require.True(t, slices.ContainsFunc(visible, func(r seglog.Record) bool {
 			return r.Offset == at.Offset && r.Timestamp == at.Timestamp
-		}), "%+v is no record", at)
+		}), "%+v matches no record", at)
 	}
 }
 
-// Check is what holds after every step.
+// Check verifies the invariants after every step.
 func (m *model) Check(t *rapid.T) {
 	if m.remote.Settle(); m.remote != nil && m.first < m.firstBase(t) {
 		require.Equal(t, m.start, m.log.Offsets().Start)
-		m.forgetLeading(t) // offloading has removed segments without a record to read
+		m.dropRemovedSegments(t) // offloading has removed segments without a record to read
 	}
 	at := m.log.Offsets()
 	require.Equal(t, m.start, at.Start)

@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// The model is that of a local log: tiers must change no answer.
-func TestAnyHistoryOfATieredLogIsThatOfASliceOfRecords(t *testing.T) {
+// A tiered log must give the same results as the model of a local log.
+func TestAnyHistoryOfATieredLogMatchesTheModel(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -82,7 +82,7 @@ func (m tieredModel) SwitchCopying(t *rapid.T) {
 // DropRemoteSegments turns tiers off and on again.
 func (m tieredModel) DropRemoteSegments(t *rapid.T) {
 	if rapid.Bool().Draw(t, "skip") {
-		t.Skip("not often")
+		t.Skip("this action should be rare")
 	}
 	opts := m.opts
 	m.opts.RemoteCopyDisabled = true
@@ -92,7 +92,7 @@ func (m tieredModel) DropRemoteSegments(t *rapid.T) {
 	m.CleanReopen(t)
 	require.NoError(t, m.log.Offload(t.Context()))
 	require.Equal(t, seglog.Tiers{LocalStart: m.start, RemoteEnd: -1}, m.log.Tiers())
-	m.forgetLeading(t)
+	m.dropRemovedSegments(t)
 	m.opts = opts
 	m.CleanReopen(t)
 }

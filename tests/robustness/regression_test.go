@@ -26,14 +26,14 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Faults that were found in use, each with what is right.
+// Regression tests for bugs that were found in use.
 
-// A replicated batch above the end begins a segment behind a gap. When its write
-// fails the log must go on below it, at its end.
-func TestAFailedAppendBehindAGapLeavesTheLogWhereItWas(t *testing.T) {
+// A replicated batch past the log end starts a new segment after a gap. If the append fails, the log must
+// continue at its previous end offset.
+func TestAFailedAppendAfterAGapKeepsTheLogEndOffset(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		// fail has the append of offset 100 fail.
+		// fail sets up an append at offset 100 that fails.
 		fail func(t *testing.T, dir string) (vfs.FS, func(), []byte)
 	}{
 		{"the batches span more than an index can address", func(t *testing.T, dir string) (vfs.FS, func(), []byte) {
@@ -68,9 +68,9 @@ func TestAFailedAppendBehindAGapLeavesTheLogWhereItWas(t *testing.T) {
 	}
 }
 
-// An index cannot be made anew when the log is cut too. The log fails; it does not
-// bring the process down.
-func TestALogCutUnderItsWriterFails(t *testing.T) {
+// The indexes cannot be rebuilt if the .log file is truncated too. The log fails, but the process does not
+// crash.
+func TestALogFailsWhenItsFilesAreTruncatedExternally(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, seglog.Options{IndexIntervalBytes: 1})
 	testkit.AppendEach(t, l, testkit.Many(10, 1)...)
@@ -83,25 +83,25 @@ func TestALogCutUnderItsWriterFails(t *testing.T) {
 	}
 	_, err := l.Roll()
 	require.ErrorIs(t, err, seglog.ErrFailed)
-	require.ErrorIs(t, testkit.Stats(t, l).Failed, seglog.ErrCorrupt, "the cause is kept, and says which file")
+	require.ErrorIs(t, testkit.Stats(t, l).Failed, seglog.ErrCorrupt, "Stats must report the cause")
 }
 
-// The end being where it was does not mean that what lies below it is.
-func TestAnIterationNoticesThatWhatItReadWasReplaced(t *testing.T) {
+// New appends restore the log end offset, so the iterator cannot rely on it to detect the truncation.
+func TestAnIteratorDetectsThatItsRecordsWereTruncatedAndReplaced(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		cut  func(l *seglog.Log) error
-		want *seglog.TruncationError // nil: the iteration goes on
+		want *seglog.TruncationError // nil if the iteration continues
 	}{
-		{"cut below the place and filled up again", func(l *seglog.Log) error { return l.TruncateTo(5) },
+		{"truncated below the iterator and refilled", func(l *seglog.Log) error { return l.TruncateTo(5) },
 			&seglog.TruncationError{Offset: 8, TruncatedTo: 5, End: 10}},
-		{"cut twice, the second time above the place", func(l *seglog.Log) error {
+		{"truncated below the iterator, then above it", func(l *seglog.Log) error {
 			return errors.Join(l.TruncateTo(6), refill(l, 10), l.TruncateTo(9))
 		}, &seglog.TruncationError{Offset: 8, TruncatedTo: 6, End: 10}},
-		{"emptied and begun anew at the same place", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(8) },
+		{"fully truncated and restarted at the iterator", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(8) },
 			&seglog.TruncationError{Offset: 8, TruncatedTo: 0, End: 10}},
-		{"cut at the place", func(l *seglog.Log) error { return l.TruncateTo(8) }, nil},
-		{"cut a hundred times above the place", func(l *seglog.Log) error {
+		{"truncated at the iterator", func(l *seglog.Log) error { return l.TruncateTo(8) }, nil},
+		{"truncated 100 times above the iterator", func(l *seglog.Log) error {
 			for range 100 {
 				if err := errors.Join(l.TruncateTo(9), refill(l, 10)); err != nil {
 					return err
@@ -149,8 +149,9 @@ func refill(l *seglog.Log, end int64) error {
 	return nil
 }
 
-// More truncations than are remembered may not hide one.
-func TestManyTruncationsFurtherAndFurtherUpHideNone(t *testing.T) {
+// The log remembers a limited number of truncations. Later ones at higher offsets must not hide an earlier
+// one.
+func TestAnIteratorDetectsATruncationFollowedByManyOthers(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)
 	var end error
@@ -193,7 +194,7 @@ func TestMaxOpenSegmentsHoldsAfterRefresh(t *testing.T) {
 	}
 }
 
-func TestStatsBesideRefresh(t *testing.T) {
+func TestStatsIsSafeDuringRefresh(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(1, 0)...)
@@ -212,12 +213,12 @@ func TestStatsBesideRefresh(t *testing.T) {
 	both.Wait()
 }
 
-func TestEventsMayUseTheLog(t *testing.T) {
+func TestEventCallbacksMayCallTheLog(t *testing.T) {
 	var l *seglog.Log
-	told := 0
+	events := 0
 	l = testkit.OpenLog(t, t.TempDir(), seglog.Options{SegmentBytes: 300, Sync: seglog.SyncNever, Events: seglog.Events{
 		Removed: func(seglog.RetentionResult) {
-			if told++; told == 1 {
+			if events++; events == 1 {
 				require.NoError(t, l.DeleteBefore(15))
 				require.NoError(t, l.TruncateTo(18))
 			}
@@ -225,7 +226,7 @@ func TestEventsMayUseTheLog(t *testing.T) {
 	}})
 	testkit.AppendEach(t, l, testkit.Many(20, 0)...)
 	require.NoError(t, l.DeleteBefore(10))
-	require.Equal(t, 2, told)
+	require.Equal(t, 2, events)
 	require.Equal(t, testkit.Span(15, 17), spanOf(testkit.ReadAll(t, l, 15)))
 }
 
@@ -245,14 +246,14 @@ func TestTheStartIsNeverAboveTheDurableOffset(t *testing.T) {
 	require.GreaterOrEqual(t, at.Durable, at.Start)
 }
 
-func TestACompressionLevelThatNoAppendCouldUseIsRefusedAtOpen(t *testing.T) {
+func TestOpenRejectsAnInvalidCompressionLevel(t *testing.T) {
 	_, err := seglog.Open(t.TempDir(), seglog.Options{Compression: record.Gzip, CompressionLevel: 99})
 	require.EqualError(t, errors.Unwrap(err), "option CompressionLevel is 99, want 0 or a level that gzip has")
 	require.ErrorIs(t, err, seglog.ErrOption)
 }
 
 // A reader in another process finds out that files are gone when it opens them.
-func TestAReaderBesideAWriterThatDeletesIsToldSo(t *testing.T) {
+func TestAReaderBesideAWriterGetsOutOfRangeForDeletedRecords(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, seglog.Options{SegmentBytes: 300, Sync: seglog.SyncNever})
 	testkit.AppendEach(t, l, testkit.Many(30, 0)...)
@@ -268,8 +269,8 @@ func TestAReaderBesideAWriterThatDeletesIsToldSo(t *testing.T) {
 	}
 }
 
-// A truncation by another process is what it is, and no damage.
-func TestAReaderBesideAWriterThatTruncatesIsToldSo(t *testing.T) {
+// A truncation by another process is not reported as corruption.
+func TestAReaderBesideAWriterDetectsATruncation(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(10, 100)...)
@@ -295,8 +296,8 @@ func TestAReaderBesideAWriterThatTruncatesIsToldSo(t *testing.T) {
 	require.False(t, found)
 }
 
-// The records that come after a truncation are other ones, and other batches.
-func TestAReaderBesideAWriterThatTruncatesReadsWhatIsThere(t *testing.T) {
+// The records appended after the truncation have different values and batch sizes.
+func TestAReaderBesideAWriterReadsNewRecordsAfterATruncation(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)
@@ -314,8 +315,9 @@ func TestAReaderBesideAWriterThatTruncatesReadsWhatIsThere(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
 }
 
-// A truncation that was written over is known by the leader epoch that begins there.
-func TestAReaderBesideAWriterIsToldOfATruncationThatWasWrittenOver(t *testing.T) {
+// If new records have replaced the truncated ones, the reader detects it from the start of the new leader
+// epoch.
+func TestAReaderBesideAWriterDetectsAnOverwrittenTruncation(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)
@@ -347,12 +349,12 @@ func TestAReaderBesideAWriterIsToldOfATruncationThatWasWrittenOver(t *testing.T)
 	testkit.AppendEach(t, l, testkit.One(200, "goes on"))
 	require.NoError(t, r.Refresh())
 	rec, err, _ = again()
-	require.NoError(t, err, "a new epoch alone is no truncation")
+	require.NoError(t, err, "a new epoch alone is not a truncation")
 	require.Equal(t, "goes on", string(rec.Value))
 }
 
-// Damage that stays damage when the log is looked at again is told, and once.
-func TestDamageBesideAWriterIsToldOnce(t *testing.T) {
+// Corruption that is still there after a refresh is real, and is reported.
+func TestAReadOnlyLogReportsEachCorruptBatchOnce(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenSized(t, dir, testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)
@@ -371,8 +373,8 @@ func TestDamageBesideAWriterIsToldOnce(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
 }
 
-// Where a file was cut is nothing to the records before.
-func TestTheRecordBeforeACutCanBeRead(t *testing.T) {
+// The file is truncated at several positions after the record.
+func TestTheLastCompleteRecordOfATruncatedFileIsReadable(t *testing.T) {
 	for _, more := range []int64{0, 1, 16, 17, 60} {
 		dir := t.TempDir()
 		l := testkit.OpenSized(t, dir, testkit.Quick)
@@ -380,7 +382,7 @@ func TestTheRecordBeforeACutCanBeRead(t *testing.T) {
 		path := testkit.SegmentFile(dir, 0, ".log")
 		require.NoError(t, os.Truncate(path, testkit.FileSize(t, path)/2+more))
 		rec, err := l.Get(4)
-		require.NoError(t, err, "%d bytes behind it", more)
+		require.NoError(t, err, "%d bytes after it", more)
 		require.Equal(t, "value 4", string(rec.Value))
 		found, damage := testkit.OffsetsFrom(t, l, 0)
 		require.Equal(t, testkit.Span(0, 4), found)
@@ -388,13 +390,13 @@ func TestTheRecordBeforeACutCanBeRead(t *testing.T) {
 	}
 }
 
-// listed calls a function once, after a directory was listed.
-type listed struct {
+// readDirHookFS calls a function once, after a directory was listed.
+type readDirHookFS struct {
 	vfs.FS
 	after func()
 }
 
-func (f *listed) ReadDir(name string) ([]fs.DirEntry, error) {
+func (f *readDirHookFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := f.FS.ReadDir(name)
 	if after := f.after; after != nil {
 		f.after = nil
@@ -403,30 +405,29 @@ func (f *listed) ReadDir(name string) ([]fs.DirEntry, error) {
 	return entries, err
 }
 
-// A writer may remove segments after a reader has listed them, and the last of them,
-// too, if it has rolled.
+// A writer may remove segments after a reader has listed them. After a roll, that includes the last listed
+// one.
 func TestALogIsOpenedBesideAWriterThatDeletes(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, seglog.Options{SegmentBytes: 300, Sync: seglog.SyncNever})
 	testkit.AppendEach(t, l, testkit.Many(30, 0)...)
-	leave := func() {
+	appendAndDelete := func() {
 		testkit.AppendEach(t, l, testkit.Many(10, 100)...)
 		testkit.DeleteBefore(t, l, l.Offsets().End-1)
 	}
-	fsys := &listed{FS: vfs.OS, after: leave}
+	fsys := &readDirHookFS{FS: vfs.OS, after: appendAndDelete}
 	r := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true, FS: fsys})
 	require.Equal(t, testkit.Span(39, 39), testkit.OffsetsOf(testkit.ReadAll(t, r, r.Offsets().Start)))
 
-	fsys.after = leave
+	fsys.after = appendAndDelete
 	require.NoError(t, r.Refresh())
 	require.Equal(t, testkit.Span(49, 49), testkit.OffsetsOf(testkit.ReadAll(t, r, r.Offsets().Start)))
 	_, err := seglog.Open(filepath.Join(dir, "nowhere"), seglog.Options{ReadOnly: true})
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-// A truncation beside Get takes the records away that it is looking for: none of them was
-// ever a gap.
-func TestGetBesideATruncationIsNotToldOfAGap(t *testing.T) {
+// If a concurrent truncation removes the record, Get returns an OffsetError and never a GapError.
+func TestGetDuringATruncationNeverReportsAGap(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever})
 	var stop atomic.Bool
 	done := make(chan error)
@@ -450,9 +451,8 @@ func TestGetBesideATruncationIsNotToldOfAGap(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
-// An entry of an index that names another offset, in a neighbouring batch, says nothing of
-// what lies before it.
-func TestAFlippedOffsetOfAnIndexDoesNotChangeWhatATimeFinds(t *testing.T) {
+// A corrupt index entry that points into a neighbouring batch must not make the lookup skip earlier records.
+func TestAFlippedBitInAnIndexOffsetDoesNotChangeOffsetForTime(t *testing.T) {
 	effort.Slow(t)
 	flip := func(t *testing.T, path string, size, at int, from byte) {
 		testkit.Edit(t, path, func(b []byte) []byte {
@@ -472,13 +472,13 @@ func TestAFlippedOffsetOfAnIndexDoesNotChangeWhatATimeFinds(t *testing.T) {
 		flip            func(t *testing.T, dir string)
 		ask, want       int64
 	}{
-		"of offsets": {7, 300, func(i int) int64 {
+		"offset index": {7, 300, func(i int) int64 {
 			if i >= 21 && i < 35 {
 				return 1021
 			}
 			return 1000 + int64(i)
 		}, func(t *testing.T, dir string) { flip(t, testkit.SegmentFile(dir, 0, ".index"), 8, 3, 20) }, 1021, 21},
-		"of timestamps": {1, 1, func(i int) int64 { return 1000 + int64(i/2*2) },
+		"time index": {1, 1, func(i int) int64 { return 1000 + int64(i/2*2) },
 			func(t *testing.T, dir string) { flip(t, testkit.SegmentFile(dir, 0, ".timeindex"), 12, 11, 4) }, 1004, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -507,8 +507,8 @@ func TestAFlippedOffsetOfAnIndexDoesNotChangeWhatATimeFinds(t *testing.T) {
 	}
 }
 
-// The same bytes, in a batch of another time.
-func TestAReaderBesideATruncatingWriterGetsNoOldTimestamps(t *testing.T) {
+// The new batches have the same record bytes as the truncated ones, but a different base timestamp.
+func TestAReadOnlyLogReturnsNoStaleTimestampsAfterATruncation(t *testing.T) {
 	dir := t.TempDir()
 	w := testkit.OpenLog(t, dir, seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 1})
 	fill := func(timestamp int64) {
@@ -536,15 +536,15 @@ func TestAReaderBesideATruncatingWriterGetsNoOldTimestamps(t *testing.T) {
 	}
 }
 
-func TestLookupBytesHaveALimit(t *testing.T) {
+func TestAnExcessiveLookupBytesIsRejected(t *testing.T) {
 	_, err := seglog.Open(t.TempDir(), seglog.Options{LookupBytes: math.MaxInt64})
 	require.ErrorContains(t, err, "LookupBytes")
 	_, err = seglog.OpenDir(t.TempDir(), seglog.DirOptions{LookupBytes: math.MaxInt64})
 	require.ErrorContains(t, err, "LookupBytes")
 }
 
-// Whoever has copied a log has synced its files, perhaps, and not their names.
-func TestALogThatWasCopiedHasItsNamesOnDiskOnceItIsOpen(t *testing.T) {
+// A tool that copies a log may fsync the files but not the directory.
+func TestOpenFsyncsTheDirectoryOfACopiedLog(t *testing.T) {
 	from := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: from.FS()})
 	testkit.AppendEach(t, l, testkit.Many(10, 0)...)

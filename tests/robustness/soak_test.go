@@ -20,7 +20,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// soak is a log that many work on at once, and what is known to be in it.
+// soak holds a log that many goroutines use concurrently, and its acknowledged records.
 type soak struct {
 	t    *testing.T
 	log  *seglog.Log
@@ -28,22 +28,22 @@ type soak struct {
 
 	appended, read, followed, truncated, removed, rolled atomic.Int64
 
-	// truncations counts beginnings and ends of truncations: odd while one is
-	// under way. What was read or appended meanwhile may be gone again.
+	// truncations is incremented before and after each truncation, so it is odd while one is running. Records
+	// read or appended during that time may be gone.
 	truncations atomic.Int64
 	known       struct {
 		sync.Mutex
-		at map[int64]soaked // acknowledged, by offset
+		at map[int64]soakRecord // acknowledged, by offset
 	}
 }
 
-// soaked is what a record says of itself.
-type soaked struct {
-	appender, number int64 // of the batch
-	index, size      int64 // in it, of it
+// soakRecord identifies a record, and is encoded in its value.
+type soakRecord struct {
+	appender, number int64 // the goroutine, and its batch number
+	index, size      int64 // the record's index in the batch, and the batch's record count
 }
 
-func (r soaked) value(padding int) []byte {
+func (r soakRecord) value(padding int) []byte {
 	b := make([]byte, 0, 36+padding)
 	for _, n := range []int64{r.appender, r.number, r.index, r.size} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
@@ -54,18 +54,18 @@ func (r soaked) value(padding int) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-func parseSoaked(b []byte) (soaked, error) {
+func parseSoakRecord(b []byte) (soakRecord, error) {
 	if len(b) < 36 || crc32.ChecksumIEEE(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
-		return soaked{}, fmt.Errorf("%d bytes that nobody wrote", len(b))
+		return soakRecord{}, fmt.Errorf("corrupt value of %d bytes", len(b))
 	}
 	n := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[8*i:])) }
-	return soaked{n(0), n(1), n(2), n(3)}, nil
+	return soakRecord{n(0), n(1), n(2), n(3)}, nil
 }
 
-// check compares a record with what was acknowledged at its offset, if no
-// truncation has come between since then, or since before it was read.
+// check compares a record with the one acknowledged at its offset, unless a truncation overlapped the read.
+// before is the value of s.truncations before the read.
 func (s *soak) check(r seglog.Record, before int64) error {
-	got, err := parseSoaked(r.Value)
+	got, err := parseSoakRecord(r.Value)
 	if err != nil {
 		return fmt.Errorf("offset %d: %w", r.Offset, err)
 	}
@@ -78,7 +78,7 @@ func (s *soak) check(r seglog.Record, before int64) error {
 	return nil
 }
 
-// append appends one batch after the other.
+// append returns a function that appends one batch per call.
 func (s *soak) append(appender int64) func() error {
 	random := rand.New(rand.NewPCG(1+level.Seed(), uint64(appender)))
 	number := int64(0)
@@ -87,7 +87,7 @@ func (s *soak) append(appender int64) func() error {
 		size := 1 + random.Int64N(6)
 		records := make([]seglog.Record, size)
 		for i := range records {
-			records[i].Value = soaked{appender, number, int64(i), size}.value(random.IntN(200))
+			records[i].Value = soakRecord{appender, number, int64(i), size}.value(random.IntN(200))
 		}
 		policy := seglog.SyncNever
 		if random.IntN(8) == 0 {
@@ -102,11 +102,11 @@ func (s *soak) append(appender int64) func() error {
 			return fmt.Errorf("%d records got the offsets %d to %d", size, at.BaseOffset, at.LastOffset)
 		}
 		s.appended.Add(size)
-		return s.acknowledge(at, soaked{appender, number, 0, size}, before)
+		return s.acknowledge(at, soakRecord{appender, number, 0, size}, before)
 	}
 }
 
-func (s *soak) acknowledge(at seglog.AppendResult, first soaked, before int64) error {
+func (s *soak) acknowledge(at seglog.AppendResult, first soakRecord, before int64) error {
 	s.known.Lock()
 	defer s.known.Unlock()
 	if before%2 != 0 || s.truncations.Load() != before {
@@ -122,8 +122,8 @@ func (s *soak) acknowledge(at seglog.AppendResult, first soaked, before int64) e
 	return nil
 }
 
-// look reads from anywhere in one of the ways there are.
-func (s *soak) look(reader int) func() error {
+// checkReads returns a function that reads from a random offset with one of four read APIs.
+func (s *soak) checkReads(reader int) func() error {
 	random := rand.New(rand.NewPCG(2+level.Seed(), uint64(reader)))
 	var buf []byte
 	return func() error {
@@ -149,7 +149,7 @@ func (s *soak) look(reader int) func() error {
 				_, err = s.log.Segments()
 			}
 		}
-		if lost(err) {
+		if wasRemoved(err) {
 			return nil
 		}
 		s.read.Add(1)
@@ -157,8 +157,8 @@ func (s *soak) look(reader int) func() error {
 	}
 }
 
-// lost: retention or truncation was faster.
-func lost(err error) bool {
+// wasRemoved reports whether err means that retention or truncation removed the offset first.
+func wasRemoved(err error) bool {
 	return errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated) || errors.Is(err, seglog.ErrNoRecord)
 }
 
@@ -191,14 +191,13 @@ func (s *soak) readRaw(from int64) error {
 	return err
 }
 
-// follow reads records as they become durable, from the start again whenever it was
-// thrown out.
+// follow reads records as they become durable, and restarts from the log start when its position is removed.
 func (s *soak) follow(ctx context.Context) error {
 	for ctx.Err() == nil {
 		before := s.truncations.Load()
 		last := int64(-1)
 		for r, err := range s.log.Records(ctx, s.log.Offsets().Start, &seglog.IterOptions{Follow: true, Durable: true}) {
-			if errors.Is(err, context.Canceled) || lost(err) {
+			if errors.Is(err, context.Canceled) || wasRemoved(err) {
 				break
 			}
 			if err == nil && r.Offset <= last {
@@ -217,15 +216,15 @@ func (s *soak) follow(ctx context.Context) error {
 	return nil
 }
 
-// followBatches does the same with batches at the log end. A batch is read when it
-// is asked for, so that none that was taken back before may come.
+// followBatches is like follow, but reads batches up to the log end. Each batch is read on demand, so the
+// iterator must never return one that was already truncated.
 func (s *soak) followBatches(ctx context.Context) error {
 	var it record.Iterator
 	defer it.Close()
 	for ctx.Err() == nil {
 		before := s.truncations.Load()
 		for b, err := range s.log.Batches(ctx, s.log.Offsets().Start, &seglog.IterOptions{Follow: true}) {
-			if errors.Is(err, context.Canceled) || lost(err) {
+			if errors.Is(err, context.Canceled) || wasRemoved(err) {
 				break
 			}
 			if err != nil {
@@ -263,7 +262,7 @@ func (s *soak) truncate(random *rand.Rand) error {
 	return err
 }
 
-// forget drops what was removed from the front.
+// forget drops the known records below the log start.
 func (s *soak) forget() {
 	start := s.log.Offsets().Start
 	s.known.Lock()
@@ -275,12 +274,12 @@ func (s *soak) forget() {
 	}
 }
 
-// maintain does something after every few dozen records.
+// maintain returns a function that waits for a few dozen records and then runs a random maintenance call.
 func (s *soak) maintain(ctx context.Context, random *rand.Rand) func() error {
 	return func() error {
 		if err := s.log.Wait(ctx, s.log.Offsets().End+random.Int64N(100)); err != nil {
 			if ctx.Err() != nil {
-				return nil // it is over
+				return nil // the test has ended
 			}
 			return err
 		}
@@ -312,9 +311,8 @@ func (s *soak) maintain(ctx context.Context, random *rand.Rand) func() error {
 	}
 }
 
-// Everything at once, for as long as -soak says: eight appenders, eight readers,
-// followers of the end and of what is durable, and one who rolls, truncates, removes
-// and syncs. Run it under the race detector for minutes:
+// Runs eight appenders, eight readers, two followers, and a goroutine that rolls, truncates, deletes and
+// syncs, for the duration of -soak. Run it under the race detector for minutes:
 //
 //	go test -race -run TestSoak -soak 10m
 func TestSoak(t *testing.T) {
@@ -324,13 +322,13 @@ func TestSoak(t *testing.T) {
 		FlushInterval: 20 * time.Millisecond}
 	l := testkit.OpenLog(t, t.TempDir(), opts)
 	s := &soak{t: t, log: l}
-	s.known.at = map[int64]soaked{}
+	s.known.at = map[int64]soakRecord{}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for i := range 8 {
-		until(t, &all, &s.done, s.append(int64(i)))
-		until(t, &all, &s.done, s.look(i))
+		loopUntilDone(t, &all, &s.done, s.append(int64(i)))
+		loopUntilDone(t, &all, &s.done, s.checkReads(i))
 	}
 	for _, follow := range []func(context.Context) error{s.follow, s.followBatches} {
 		all.Go(func() {
@@ -339,7 +337,7 @@ func TestSoak(t *testing.T) {
 			}
 		})
 	}
-	until(t, &all, &s.done, s.maintain(ctx, rand.New(rand.NewPCG(3+level.Seed(), 3))))
+	loopUntilDone(t, &all, &s.done, s.maintain(ctx, rand.New(rand.NewPCG(3+level.Seed(), 3))))
 	timer := time.AfterFunc(*testkit.SoakTime, func() {
 		s.done.Store(true)
 		cancel()
@@ -358,14 +356,14 @@ func TestSoak(t *testing.T) {
 	testkit.RequireSound(t, l.Dir())
 }
 
-// requireKnown: what was acknowledged and not taken back is there, and nothing that
-// nobody wrote.
+// requireKnown requires that every acknowledged record that was not removed is in the log, and that every
+// record is valid.
 func (s *soak) requireKnown(l *seglog.Log) {
 	start := l.Offsets().Start
-	found := map[int64]soaked{}
+	found := map[int64]soakRecord{}
 	for r, err := range l.Records(s.t.Context(), start, nil) {
 		require.NoError(s.t, err)
-		got, err := parseSoaked(r.Value)
+		got, err := parseSoakRecord(r.Value)
 		require.NoError(s.t, err)
 		found[r.Offset] = got
 	}
