@@ -6,8 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The hot paths hold on to what they need: from the second batch on they
-// allocate nothing, or what is stated here.
+// The hot paths reuse their buffers. After the first batch they allocate nothing, unless a test states a limit.
 
 func TestBuilderAllocatesNothing(t *testing.T) {
 	recs := benchRecords(100, 2)
@@ -68,12 +67,11 @@ func TestReadingABatchAllocatesNothing(t *testing.T) {
 	}))
 }
 
-// The codecs allocate nothing of their own once their state is there. Some of
-// the libraries keep tables in a sync.Pool, from which they can be lost between
-// two batches; the race detector makes sure that some are.
+// Once initialized, the codecs do not allocate. But some libraries keep tables in a sync.Pool, which may drop
+// them between batches. Under the race detector it always drops some.
 const lostToPools = 8
 
-func TestCodecsKeepTheirState(t *testing.T) {
+func TestCodecsReuseTheirState(t *testing.T) {
 	recs := compressibleRecords(100)
 	for codec := Gzip; codec <= Zstd; codec++ {
 		b := new(Builder)

@@ -10,7 +10,7 @@ import (
 
 func annotated(b Batch) string { return string(AppendAnnotated(nil, b)) }
 
-func TestAnnotatedHeaderIsTheStartOfIt(t *testing.T) {
+func TestAnnotatedHeaderIsPrefixOfAnnotatedBatch(t *testing.T) {
 	for _, g := range goldens {
 		b := parse(t, unhex(t, g.hex))
 		require.True(t, strings.HasPrefix(annotated(b), string(AppendAnnotatedHeader(nil, b))), g.name)
@@ -18,7 +18,7 @@ func TestAnnotatedHeaderIsTheStartOfIt(t *testing.T) {
 	require.Equal(t, "before", string(AppendAnnotatedHeader([]byte("before"), rawBatch(0, None, nil))[:6]))
 }
 
-func TestAnnotatedTextSaysWhatIsUnusual(t *testing.T) {
+func TestAnnotatedTextDescribesUnusualFields(t *testing.T) {
 	wrong := rawBatch(0, None, nil)
 	wrong.Bytes()[crcPos]++
 	for _, tt := range []struct {
@@ -40,22 +40,22 @@ func TestAnnotatedTextSaysWhatIsUnusual(t *testing.T) {
 	}
 }
 
-// What cannot be decoded is shown as bytes, from where it cannot.
+// From the first undecodable field on, the text shows raw bytes.
 func TestAnnotatedTextShowsDamagedRecords(t *testing.T) {
 	fine := rawRecord(0, 0, 0, 1, 1, 0)
 	for name, bad := range map[string][]byte{
-		"nothing":            nil,
-		"length cut off":     {0x80},
-		"length too large":   {40, 0, 0, 0, 1, 1, 0},
-		"length 0":           {0},
-		"timestamp":          rawRecord(0, 0x80),
-		"offset":             rawRecord(0, 0, 0x80),
-		"key":                rawRecord(0, 0, 0, 50),
-		"value":              rawRecord(0, 0, 0, 1, 50),
-		"header count":       rawRecord(0, 0, 0, 1, 1, 0x80),
-		"header":             rawRecord(0, 0, 0, 1, 1, 4, 0, 1),
-		"bytes left over":    rawRecord(0, 0, 0, 1, 1, 0, 7),
-		"and more after all": slices.Concat(fine, []byte{1, 2, 3}),
+		"nothing":                     nil,
+		"length cut off":              {0x80},
+		"length too large":            {40, 0, 0, 0, 1, 1, 0},
+		"length 0":                    {0},
+		"timestamp":                   rawRecord(0, 0x80),
+		"offset":                      rawRecord(0, 0, 0x80),
+		"key":                         rawRecord(0, 0, 0, 50),
+		"value":                       rawRecord(0, 0, 0, 1, 50),
+		"header count":                rawRecord(0, 0, 0, 1, 1, 0x80),
+		"header":                      rawRecord(0, 0, 0, 1, 1, 4, 0, 1),
+		"bytes left over":             rawRecord(0, 0, 0, 1, 1, 0, 7),
+		"bytes after the last record": slices.Concat(fine, []byte{1, 2, 3}),
 	} {
 		b := rawBatch(2, None, slices.Concat(fine, bad))
 		text := annotated(b)

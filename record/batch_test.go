@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestParseFrameReadsWhatEveryBatchStartsWith(t *testing.T) {
+func TestParseFrameReadsSizeAndMagic(t *testing.T) {
 	v2, v0 := unhex(t, goldens[0].hex), unhex(t, goldens[1].hex)
 	whole := func(b []byte, size uint32) []byte {
 		b = append([]byte(nil), b...)
@@ -35,7 +35,7 @@ func TestParseFrameReadsWhatEveryBatchStartsWith(t *testing.T) {
 		{name: "smallest size", bytes: whole(v2, 0x80000000), err: ErrCorrupt},
 		{name: "largest size", bytes: whole(v2, 0x7fffffff), err: ErrCorrupt},
 		{name: "size that overflows with the overhead", bytes: whole(v2, 0x7ffffff8), err: ErrCorrupt},
-		{name: "largest size that does not", bytes: whole(v2, math.MaxInt32-12), want: Frame{Size: math.MaxInt32, Magic: 2}},
+		{name: "largest size that does not overflow", bytes: whole(v2, math.MaxInt32-12), want: Frame{Size: math.MaxInt32, Magic: 2}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f, err := ParseFrame(tt.bytes)
@@ -64,7 +64,7 @@ func TestParseTakesOneWholeBatch(t *testing.T) {
 	}
 }
 
-func TestParseRefusesWhatNoBatchIs(t *testing.T) {
+func TestParseRejectsInvalidBatches(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(b []byte)
@@ -151,7 +151,7 @@ func TestChecksumCoversEverythingFromTheAttributesOn(t *testing.T) {
 	}
 }
 
-func TestCheckSaysWhichChecksums(t *testing.T) {
+func TestCheckReportsStoredAndComputedCRC(t *testing.T) {
 	b := unhex(t, goldens[3].hex)
 	b[len(b)-1]++
 	err := parse(t, b).Check()
@@ -162,7 +162,7 @@ func TestCheckSaysWhichChecksums(t *testing.T) {
 	require.Equal(t, "crc", e.Field)
 }
 
-func TestEmptiedBatchKeepsWhatOthersNeed(t *testing.T) {
+func TestEmptyBatchKeepsOffsetsAndProducerState(t *testing.T) {
 	for _, a := range []Attributes{0, appendTimeBit, transactionalBit, controlBit, endTxnAttributes, appendTimeBit | endTxnAttributes} {
 		h := BatchHeader{
 			BaseOffset: 15, LastOffsetDelta: 22, LeaderEpoch: 15, Attributes: a | Attributes(Zstd) | deleteHorizonBit | 0x700,
@@ -188,7 +188,7 @@ func TestEmptiedBatchKeepsWhatOthersNeed(t *testing.T) {
 
 const endTxnAttributes = transactionalBit | controlBit
 
-func TestAppendedBatchesLeaveWhatIsThereAlone(t *testing.T) {
+func TestAppendFunctionsPreserveExistingBytes(t *testing.T) {
 	dst := []byte("before")
 	dst = AppendEmptyBatch(dst, BatchHeader{BaseOffset: 3})
 	dst, err := AppendEndTxnMarker(dst, EndTxnBatch{Offset: 4, Marker: EndTxnMarker{Type: Commit}})
@@ -201,7 +201,7 @@ func TestAppendedBatchesLeaveWhatIsThereAlone(t *testing.T) {
 	require.Len(t, dst, 6+61+78)
 }
 
-func TestOffsetsAndEpochAreStampedOutsideTheChecksum(t *testing.T) {
+func TestSettingOffsetsAndEpochKeepsChecksum(t *testing.T) {
 	b := parse(t, build(t, BuilderOptions{}, Record{Timestamp: 1}, Record{Timestamp: 2}, Record{Timestamp: 3}))
 	crc := b.CRC()
 	b.SetLastOffset(500)
@@ -287,7 +287,7 @@ func TestUnusedAttributeBitsAreIgnoredAndKept(t *testing.T) {
 	require.Len(t, collect(t, b), 1)
 }
 
-func TestVerifyWantsOffsetsThatRiseWithinTheHeader(t *testing.T) {
+func TestVerifyRequiresIncreasingOffsetsWithinBatchRange(t *testing.T) {
 	at := func(deltas ...byte) (b []byte) {
 		for _, d := range deltas {
 			b = append(b, rawRecord(0, 0, d, 1, 1, 0)...)
@@ -302,8 +302,8 @@ func TestVerifyWantsOffsetsThatRiseWithinTheHeader(t *testing.T) {
 	}{
 		{name: "consecutive", batch: rawBatch(3, None, at(0, 2, 4))},
 		{name: "with a gap", batch: rawBatch(2, None, at(0, 4)), change: func(b []byte) { be.PutUint32(b[lastOffsetDeltaPos:], 9) }},
-		{name: "twice the same", batch: rawBatch(3, None, at(0, 2, 2)), text: "offset 100: record 2: offset 101 is not above 101"},
-		{name: "falling", batch: rawBatch(3, None, at(4, 2, 0)), text: "offset 100: record 1: offset 101 is not above 102"},
+		{name: "duplicate", batch: rawBatch(3, None, at(0, 2, 2)), text: "offset 100: record 2: offset 101 is not above 101"},
+		{name: "decreasing", batch: rawBatch(3, None, at(4, 2, 0)), text: "offset 100: record 1: offset 101 is not above 102"},
 		{name: "below the base", batch: rawBatch(1, None, at(1)), text: "offset 100: record 0: offset 99 is outside [100, 100]"},
 		{name: "beyond the last", batch: rawBatch(2, None, at(0, 4)), text: "offset 100: record 1: offset 102 is outside [100, 101]"},
 		{
@@ -351,7 +351,7 @@ func TestFirstOffsetOfMagic2IsTheBase(t *testing.T) {
 	require.Equal(t, int64(10), offset)
 }
 
-func TestRecordsStopsWhenAsked(t *testing.T) {
+func TestRecordsStopsOnBreak(t *testing.T) {
 	b := parse(t, build(t, BuilderOptions{}, Record{}, Record{}, Record{}))
 	n := 0
 	for r, err := range b.Records(nil) {
@@ -384,7 +384,7 @@ func TestRecordsEndsWithTheError(t *testing.T) {
 	require.Equal(t, 1, n)
 }
 
-func TestNamesAreKafkas(t *testing.T) {
+func TestCodecAndTimestampTypeNamesMatchKafka(t *testing.T) {
 	require.Equal(t, "NoTimestampType CreateTime LogAppendTime TimestampType(7)",
 		NoTimestampType.String()+" "+CreateTime.String()+" "+LogAppendTime.String()+" "+TimestampType(7).String())
 	for name, c := range map[string]Codec{"none": None, "gzip": Gzip, "snappy": Snappy, "lz4": LZ4, "zstd": Zstd} {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// benchRecords are n records of a 16-byte key and 128 bytes of value, like
-// those the design was measured with.
+// benchRecords returns `n` records, each with a 16-byte key and a 128-byte value.
 func benchRecords(n, headers int) []Record {
 	recs := make([]Record, n)
 	for i := range recs {
@@ -22,8 +21,7 @@ func benchRecords(n, headers int) []Record {
 	return recs
 }
 
-// compressibleRecords are benchRecords with values a codec can do something
-// about.
+// compressibleRecords is like benchRecords, but with compressible values.
 func compressibleRecords(n int) []Record {
 	recs := benchRecords(n, 0)
 	for i := range recs {
@@ -135,7 +133,7 @@ func perRecord(b *testing.B, records int) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(records), "ns/record")
 }
 
-// The batches of "cold" are more than the caches hold.
+// The batches of "cold" do not fit in the CPU caches.
 func BenchmarkCRC(b *testing.B) {
 	one := build(b, BuilderOptions{}, benchRecords(100, 0)...)
 	for _, bm := range []struct {

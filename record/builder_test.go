@@ -13,11 +13,11 @@ import (
 	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 )
 
-func TestBuilderRefusesOptionsThatContradict(t *testing.T) {
+func TestBuilderRejectsInvalidOptions(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		opts BuilderOptions
-		kind error // nil if they do not
+		kind error // nil if the options are valid
 		text string
 	}{
 		{name: "none", opts: BuilderOptions{}},
@@ -35,7 +35,7 @@ func TestBuilderRefusesOptionsThatContradict(t *testing.T) {
 		{"negative producer", BuilderOptions{Producer: &Producer{ID: -2}}, ErrInvalid, "offset 0: producer id -2 is negative"},
 		{"producer without epoch", BuilderOptions{Producer: &Producer{ID: 7, Epoch: -1}}, ErrInvalid, "offset 0: producer epoch -1 is negative"},
 		{"producer without sequence", BuilderOptions{Producer: &Producer{ID: 7, BaseSequence: -1}}, ErrInvalid, "offset 0: base sequence -1 is negative"},
-		{"horizon in the past of time", BuilderOptions{HasDeleteHorizon: true, DeleteHorizon: -1}, ErrInvalid, "offset 0: delete horizon -1 is negative"},
+		{"negative delete horizon", BuilderOptions{HasDeleteHorizon: true, DeleteHorizon: -1}, ErrInvalid, "offset 0: delete horizon -1 is negative"},
 		{"gzip 10", BuilderOptions{Codec: Gzip, Level: 10}, ErrInvalid, "offset 0: level 10 is not one of gzip"},
 		{"lz4 18", BuilderOptions{Codec: LZ4, Level: 18}, ErrInvalid, "offset 0: level 18 is not one of lz4"},
 		{"zstd 23", BuilderOptions{Codec: Zstd, Level: 23}, ErrInvalid, "offset 0: level 23 is not one of zstd"},
@@ -63,7 +63,7 @@ func TestBuilderRefusesOptionsThatContradict(t *testing.T) {
 	}
 }
 
-func TestBuilderWantsRisingOffsets(t *testing.T) {
+func TestBuilderRequiresIncreasingOffsets(t *testing.T) {
 	b := NewBuilder(BuilderOptions{BaseOffset: 10})
 	require.ErrorIs(t, b.AppendAt(9, Record{}), ErrInvalid)
 	require.NoError(t, b.AppendAt(10, Record{}))
@@ -81,17 +81,17 @@ func TestBuilderWantsRisingOffsets(t *testing.T) {
 	require.Equal(t, []int64{10, 13, 14, 10 + math.MaxInt32}, offsets(collect(t, batch)))
 }
 
-func TestBuilderRefusesABatchBeyond31Bits(t *testing.T) {
+func TestBuilderRejectsBatchOver2GiB(t *testing.T) {
 	b := new(Builder)
 	require.NoError(t, b.Append(Record{Value: []byte("v")}))
 	before := b.Size()
-	// The value is there once, and counted often.
+	// All headers share one value, so the test needs little memory.
 	value := make([]byte, 1<<20)
 	headers := slices.Repeat([]Header{{Value: value}}, 1<<11)
 	err := b.Append(Record{Headers: headers})
 	require.ErrorIs(t, err, ErrTooLarge)
 	require.ErrorContains(t, err, "record 1: length 21")
-	require.Equal(t, before, b.Size(), "the batch is as it was")
+	require.Equal(t, before, b.Size(), "the batch is unchanged")
 	require.NoError(t, b.Append(Record{}))
 	require.Len(t, collect(t, parse(t, built(t, b))), 2)
 }
@@ -121,7 +121,7 @@ func TestZeroBuilderIsReady(t *testing.T) {
 	require.NoError(t, c.AppendAt(8, Record{}))
 }
 
-func TestTimestampsOfABatchAreThoseOfItsRecords(t *testing.T) {
+func TestBatchTimestampsAreDerivedFromRecords(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		times     []int64
@@ -147,7 +147,7 @@ func TestTimestampsOfABatchAreThoseOfItsRecords(t *testing.T) {
 	}
 }
 
-func TestBuildGoesOnAfterBuild(t *testing.T) {
+func TestBuilderAcceptsAppendsAfterBuild(t *testing.T) {
 	for codec := None; codec <= Zstd; codec++ {
 		b := NewBuilder(BuilderOptions{Codec: codec})
 		require.NoError(t, b.Append(Record{Value: []byte("a")}))
@@ -181,10 +181,10 @@ func TestSetLastOffsetOnlyExtends(t *testing.T) {
 	batch := parse(t, built(t, b))
 	require.NoError(t, batch.Verify(nil))
 	require.Equal(t, int64(20), batch.LastOffset())
-	require.ErrorIs(t, b.AppendAt(20, Record{}), ErrInvalid, "offsets go on behind")
+	require.ErrorIs(t, b.AppendAt(20, Record{}), ErrInvalid, "the next offset must be after the last offset")
 }
 
-func TestSizesAreWhatIsWritten(t *testing.T) {
+func TestComputedSizesMatchEncodedSize(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		recs := rapid.SliceOfN(anyRecord(), 1, 20).Draw(t, "records")
 		b := NewBuilder(BuilderOptions{})
@@ -205,7 +205,7 @@ func TestSizesAreWhatIsWritten(t *testing.T) {
 	})
 }
 
-// anyRecord draws records, with the odd ones among them drawn often.
+// anyRecord generates random records, with a bias towards edge cases.
 func anyRecord() *rapid.Generator[Record] {
 	some := rapid.OneOf(
 		rapid.Just([]byte(nil)), rapid.Just([]byte{}),
@@ -224,8 +224,7 @@ func anyRecord() *rapid.Generator[Record] {
 	})
 }
 
-// Whatever goes into a batch comes out again, under every codec and level, and
-// the size is within what was said before.
+// Records survive a round trip with every codec and level, and the batch is no larger than Size predicts.
 func TestRecordsRoundTrip(t *testing.T) {
 	b, it := new(Builder), new(Iterator)
 	defer it.Close()
@@ -264,7 +263,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	})
 }
 
-func TestSizeBoundsWhatCannotBeCompressed(t *testing.T) {
+func TestSizeIsUpperBoundForIncompressibleData(t *testing.T) {
 	for codec := None; codec <= Zstd; codec++ {
 		c := codecs[codec]
 		for _, level := range []int{c.lowest, 0, c.highest} {
@@ -273,13 +272,13 @@ func TestSizeBoundsWhatCannotBeCompressed(t *testing.T) {
 				require.NoError(t, b.Append(Record{Value: noise(uint64(n), n)}))
 				size := b.Size()
 				require.LessOrEqual(t, len(built(t, b)), size, "%s %d, %d bytes", codec, level, n)
-				require.Less(t, size, n+n/100+300, "%s: a bound worth having", codec)
+				require.Less(t, size, n+n/100+300, "%s: the bound is tight", codec)
 			}
 		}
 	}
 }
 
-func TestErrorsOfABuilderSayWhichRecord(t *testing.T) {
+func TestBuilderErrorsIdentifyRecord(t *testing.T) {
 	b := NewBuilder(BuilderOptions{BaseOffset: 4})
 	require.NoError(t, b.Append(Record{}))
 	var e *Error

@@ -73,13 +73,13 @@ func TestKafkasBatchesAreRead(t *testing.T) {
 	}
 }
 
-func TestKafkasBatchIsMadeToTheByte(t *testing.T) {
+func TestBuiltBatchMatchesKafkaByteForByte(t *testing.T) {
 	want, err := os.ReadFile("testdata/kafka/v2-none.batch")
 	require.NoError(t, err)
 	got := build(t, BuilderOptions{BaseOffset: 40, LeaderEpoch: NoLeaderEpoch}, kafkaRecords(2, 3)...)
 	require.Equal(t, want, got)
 
-	// Snappy and LZ4 leave the compressor no choice about where blocks are.
+	// Snappy and LZ4 have fixed block boundaries, so those must match too.
 	for _, name := range []string{"snappy-many", "lz4-9"} {
 		kafka, err := os.ReadFile("testdata/kafka/v2-" + name + ".batch")
 		require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestKafkasBatchIsMadeToTheByte(t *testing.T) {
 	}
 }
 
-// blockSizes is what each block of an xerial stream or an LZ4 frame holds.
+// blockSizes returns the decompressed size of each block of an xerial stream or an LZ4 frame.
 func blockSizes(t *testing.T, codec Codec, b []byte) (sizes []int) {
 	if codec == Snappy {
 		for {
@@ -132,9 +132,9 @@ func decompress(src []byte, codec Codec, limit int) ([]byte, error) {
 	return d.decode(nil, src, codec, 2, limit)
 }
 
-// LZ4 frames of bodies that end at and around a block, parsed by hand and read
-// by an independent decoder of frames. K124.
-func TestLZ4FramesAreWhatStrictReadersExpect(t *testing.T) {
+// The bodies end at or near a block boundary. The test parses each frame itself, and also reads it with an
+// independent decoder.
+func TestLZ4FramesAreAcceptedByStrictReaders(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		body   []byte
@@ -199,7 +199,7 @@ func TestLZ4FramesOfOtherWritersAreRead(t *testing.T) {
 			require.True(t, bytes.Equal(body, got))
 
 			got, err = decompress(append(frame.Bytes(), "and more"...), LZ4, 1<<20)
-			require.NoError(t, err, "what follows the frame is not looked at")
+			require.NoError(t, err, "bytes after the frame are ignored")
 			require.True(t, bytes.Equal(body, got))
 		}
 	}
@@ -231,9 +231,9 @@ func TestDamagedLZ4FramesAreRefused(t *testing.T) {
 		{"block cut off", good[:20], "unexpected EOF"},
 		{"no content checksum", append(header(0x64, 0x40), good[7:]...), "unexpected EOF"},
 		{"wrong block checksum", append(header(0x70, 0x40), append([]byte{1, 0, 0, 0x80, 'x', 0, 0, 0, 0}, 0, 0, 0, 0)...), "lz4 block checksum mismatch"},
-		{"block larger than said", append(header(0x60, 0x40), 1, 0, 1, 0x80), "lz4 block of 65537 bytes is larger than 65536"},
+		{"block larger than the declared maximum", append(header(0x60, 0x40), 1, 0, 1, 0x80), "lz4 block of 65537 bytes is larger than 65536"},
 		{"block of garbage", append(header(0x60, 0x40), 5, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0), "lz4 block is damaged"},
-		{"block that unpacks to more than said", append(header(0x60, 0x40), bomb(70000)...), "lz4 block is damaged"},
+		{"block that decompresses past the declared maximum", append(header(0x60, 0x40), bomb(70000)...), "lz4 block is damaged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := decompress(tt.frame, LZ4, 1<<20)
@@ -245,7 +245,7 @@ func TestDamagedLZ4FramesAreRefused(t *testing.T) {
 // bomb is an LZ4 block of n zeros, with its length before it and a terminator
 // after it.
 func bomb(n int) []byte {
-	b := []byte{0x1f, 0, 1, 0} // a zero, then all that follows copied from it
+	b := []byte{0x1f, 0, 1, 0} // one literal zero, then a match that repeats it
 	for n -= 1 + 19 + 5; n >= 255; n -= 255 {
 		b = append(b, 255)
 	}
@@ -253,7 +253,7 @@ func bomb(n int) []byte {
 	return slices.Concat(binary.LittleEndian.AppendUint32(nil, uint32(len(b))), b, make([]byte, 4))
 }
 
-func TestXXHashIsRight(t *testing.T) {
+func TestXXHashMatchesKnownVectors(t *testing.T) {
 	for _, tt := range []struct {
 		in   string
 		want uint32
@@ -270,9 +270,8 @@ func TestXXHashIsRight(t *testing.T) {
 	require.Equal(t, byte(lz4ChecksumOld), byte(xxHash32(old)>>8))
 }
 
-// In magic 0 the checksum of the frame header has always been the wrong one. It
-// is written so, and read either way (K121); the magics after it know only the right
-// one.
+// In magic 0, Kafka has always computed the frame header checksum incorrectly. We write that checksum too, and
+// accept any when reading. Later magics accept only the correct one.
 func TestLZ4HeaderChecksumDependsOnTheMagic(t *testing.T) {
 	var c lz4Compressor
 	old := c.appendFrame(nil, legacySet(inner(0, 9)...), lz4FastLevel, true)
@@ -311,8 +310,7 @@ func TestLZ4HeaderChecksumDependsOnTheMagic(t *testing.T) {
 	require.ErrorIs(t, err, ErrInvalid)
 }
 
-// Snappy data is framed or it is not, and framing is known by all of its magic
-// and a whole header. K122.
+// Snappy data counts as framed only if it starts with the full magic and a complete header.
 func TestSnappyIsReadFramedAndRaw(t *testing.T) {
 	block := func(b []byte) []byte {
 		e := s2.EncodeSnappy(nil, b)
@@ -335,11 +333,11 @@ func TestSnappyIsReadFramedAndRaw(t *testing.T) {
 		{name: "one large block", src: framed(block(body)), want: body},
 		{name: "raw, 13 bytes", src: s2.EncodeSnappy(nil, small), want: small},
 		{name: "raw, 2000 bytes", src: s2.EncodeSnappy(nil, body[:2000]), want: body[:2000]},
-		{name: "raw, of the magic", src: s2.EncodeSnappy(nil, []byte(snappyHeader)), want: []byte(snappyHeader)},
+		{name: "raw, containing the magic", src: s2.EncodeSnappy(nil, []byte(snappyHeader)), want: []byte(snappyHeader)},
 		{name: "header repeated", src: framed(block(small), []byte(snappyHeader), block(small)), want: slices.Concat(small, small)},
-		{name: "a version to come", src: newer, want: small},
+		{name: "a future version", src: newer, want: small},
 		{name: "header only", src: framed(), want: []byte{}},
-		{name: "a bit of a length, which ends it", src: framed(block(small), []byte{0, 0, 0}), want: small},
+		{name: "a partial length ends the stream", src: framed(block(small), []byte{0, 0, 0}), want: small},
 		{name: "block longer than the rest", src: framed(block(small)[:10]), err: "snappy block is truncated"},
 		{name: "block of negative length", src: framed([]byte{0x80, 0, 0, 0}), err: "snappy block is truncated"},
 		{name: "block of length 0", src: framed([]byte{0, 0, 0, 0}), err: "snappy block is damaged"},
@@ -348,7 +346,7 @@ func TestSnappyIsReadFramedAndRaw(t *testing.T) {
 		{name: "version 0", src: append([]byte(snappyMagic), make([]byte, 8)...), err: "snappy framing of version 0"},
 		{name: "header repeated, cut off", src: framed(block(small), []byte(snappyHeader[:9])), err: "snappy header is damaged"},
 		{name: "nothing", src: nil, err: "snappy block is damaged"},
-		{name: "a copy from where the last one was, which is S2", src: []byte{12, 12, 'a', 'b', 'c', 'd', 1, 4, 1, 0}, err: "snappy block is damaged"},
+		{name: "a repeat offset, which is an S2 extension", src: []byte{12, 12, 'a', 'b', 'c', 'd', 1, 4, 1, 0}, err: "snappy block is damaged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := decompress(tt.src, Snappy, 1<<20)
@@ -391,11 +389,11 @@ func TestGzipIsReadAsJavaReadsIt(t *testing.T) {
 	}{
 		{name: "one member", src: good, want: body},
 		{name: "what we write", src: encode(t, Gzip, 0, body), want: body},
-		{name: "of nothing", src: member(nil), want: []byte{}},
+		{name: "empty member", src: member(nil), want: []byte{}},
 		{name: "two members", src: slices.Concat(good, member([]byte("x"))), want: append(slices.Clone(body), 'x')},
 		{name: "a small one first", src: slices.Concat(member([]byte("x")), good), want: append([]byte("x"), body...)},
 		{name: "padded with zeros", src: append(slices.Clone(good), make([]byte, 100)...), want: body},
-		{name: "and something else", src: append(slices.Clone(good), "large number: \xff\xff\xff\x7f"...), want: body},
+		{name: "trailing garbage", src: append(slices.Clone(good), "large number: \xff\xff\xff\x7f"...), want: body},
 		{name: "nothing", err: true},
 		{name: "cut off", src: good[:len(good)-1], err: true},
 		{name: "cut off in the header", src: good[:9], err: true},
@@ -430,7 +428,7 @@ func TestZstdFramesOfOtherWritersAreRead(t *testing.T) {
 		"streamed, size unknown":    streamed(),
 		"with a checksum":           streamed(zstd.WithEncoderCRC(true)),
 		"with a window of 128 MiB":  streamed(zstd.WithWindowSize(128 << 20)),
-		"behind a skippable frame":  slices.Concat(skippable, ours),
+		"after a skippable frame":   slices.Concat(skippable, ours),
 		"before a skippable frame":  slices.Concat(ours, skippable),
 		"single segment of 450 KiB": streamed(zstd.WithSingleSegment(true)),
 	} {
@@ -440,14 +438,14 @@ func TestZstdFramesOfOtherWritersAreRead(t *testing.T) {
 	}
 	got, err := decompress(slices.Concat(ours, ours), Zstd, 1<<20)
 	require.NoError(t, err)
-	require.True(t, bytes.Equal(slices.Concat(body, body), got), "frames add up")
+	require.True(t, bytes.Equal(slices.Concat(body, body), got), "frames are concatenated")
 	for cut := range []int{0, 1, 5, 9, 20} {
 		_, err = decompress(ours[:len(ours)-cut-1], Zstd, 1<<20)
 		require.Error(t, err)
 	}
 }
 
-// K123: small data that unpacks to much, or says so, costs an error and not memory.
+// Small input that decompresses to a huge size, or declares one, returns an error without a large allocation.
 func TestDecompressionBombsAreRefused(t *testing.T) {
 	if effort.Race {
 		t.Skip("too slow under the race detector; CI runs it with the plain tests")
@@ -488,13 +486,13 @@ func TestDecompressionBombsAreRefused(t *testing.T) {
 		kind  error
 	}{
 		{"zstd with a window of 512 MiB", Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x98, 0x01, 0x00, 0x00}, ErrInvalid},
-		{"zstd that says 64 GiB", Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 16, 0, 0, 0, 1, 0, 0}, ErrTooLarge},
-		{"zstd that says 6 MiB and has 1 byte", Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0x60, 0, 9, 0, 0, 'x'}, ErrInvalid},
+		{"zstd that declares 64 GiB", Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 16, 0, 0, 0, 1, 0, 0}, ErrTooLarge},
+		{"zstd that declares 6 MiB and has 1 byte", Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0x60, 0, 9, 0, 0, 'x'}, ErrInvalid},
 		{"zstd of 625 MiB", Zstd, rle, ErrTooLarge},
 		{"gzip of 24 MiB", Gzip, gz.Bytes(), ErrTooLarge},
-		{"gzip of 24 MiB that says 10 bytes", Gzip, lying, ErrTooLarge},
-		{"raw snappy that says 4 GiB", Snappy, []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0, 'x'}, ErrTooLarge},
-		{"raw snappy that says 6 MiB", Snappy, []byte{0x80, 0x80, 0x80, 0x03, 0, 'x'}, ErrInvalid},
+		{"gzip of 24 MiB that declares 10 bytes", Gzip, lying, ErrTooLarge},
+		{"raw snappy that declares 4 GiB", Snappy, []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0, 'x'}, ErrTooLarge},
+		{"raw snappy that declares 6 MiB", Snappy, []byte{0x80, 0x80, 0x80, 0x03, 0, 'x'}, ErrInvalid},
 		{"framed snappy of 10000 blocks", Snappy, framed, ErrTooLarge},
 		{"lz4 of 80 MiB", LZ4, lz, ErrTooLarge},
 	} {
@@ -510,13 +508,13 @@ func TestDecompressionBombsAreRefused(t *testing.T) {
 			require.ErrorIs(t, err, tt.kind)
 			require.ErrorContains(t, err, "offset 100: records ")
 			require.ErrorContains(t, err, tt.codec.String())
-			// All that was allocated, whether or not it was in use at once.
+			// TotalAlloc also counts memory that was freed again.
 			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(limit+8<<20))
 		})
 	}
 }
 
-func TestLimitIsOnWhatIsThereAfterDecompression(t *testing.T) {
+func TestMaxDecompressedLimitsDecompressedSize(t *testing.T) {
 	for codec := Gzip; codec <= Zstd; codec++ {
 		b := parse(t, build(t, BuilderOptions{Codec: codec}, Record{Value: make([]byte, 100_000)}))
 		recs := RecordSize(Record{Value: make([]byte, 100_000)}, 0, 0)
@@ -526,7 +524,7 @@ func TestLimitIsOnWhatIsThereAfterDecompression(t *testing.T) {
 		require.ErrorIs(t, err, ErrTooLarge, codec)
 		require.EqualError(t, err, fmt.Sprintf("offset 0: records decompress from %s to more than %d bytes (MaxDecompressedBytes)", codec, recs-1))
 
-		// One iterator, whatever its buffer has grown to.
+		// The limit also holds for an iterator whose buffer has already grown.
 		it := NewIterator(DecodeOptions{MaxDecompressed: int64(recs) - 1})
 		require.NoError(t, it.Reset(parse(t, build(t, BuilderOptions{Codec: codec}, Record{Value: make([]byte, 99_000)}))))
 		require.ErrorIs(t, it.Reset(b), ErrTooLarge, codec)
@@ -534,12 +532,11 @@ func TestLimitIsOnWhatIsThereAfterDecompression(t *testing.T) {
 	}
 	b := parse(t, build(t, BuilderOptions{}, Record{Value: make([]byte, 100_000)}))
 	_, err := decode(b, DecodeOptions{MaxDecompressed: 10})
-	require.NoError(t, err, "what is not compressed has its own limit")
+	require.NoError(t, err, "the limit does not apply to uncompressed batches")
 }
 
-// One batch whose body is garbage is an error that says where and what; the
-// batches around it are fine.
-func TestGarbageBodyNamesOffsetAndCodec(t *testing.T) {
+// The batches before and after the corrupt one stay readable.
+func TestDecompressionErrorNamesOffsetAndCodec(t *testing.T) {
 	var log []byte
 	for i := range 5 {
 		b := build(t, BuilderOptions{BaseOffset: int64(10 * i), Codec: Zstd}, Record{Value: []byte("v")})
@@ -581,9 +578,8 @@ func TestUnknownCodecsAreNamed(t *testing.T) {
 	}
 }
 
-// What is stored must be readable, and telling must not cost a decompression of every
-// batch.
-func TestCheckSizeRefusesWhatTheLimitDoesAndNothingElse(t *testing.T) {
+// CheckSize ensures that a stored batch is readable, without decompressing every batch.
+func TestCheckSizeAgreesWithDecompressionLimit(t *testing.T) {
 	for _, codec := range []Codec{None, Gzip, Snappy, LZ4, Zstd} {
 		for _, size := range []int{1, 1000, 100_000, 1 << 20} {
 			b := NewBuilder(BuilderOptions{Codec: codec})

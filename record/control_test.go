@@ -75,7 +75,7 @@ func TestEndMarkersAreReadInAnyVersion(t *testing.T) {
 	}
 }
 
-func TestEndMarkersNeedATransactionToEnd(t *testing.T) {
+func TestAppendEndTxnMarkerValidatesItsFields(t *testing.T) {
 	good := EndTxnBatch{Offset: 5, ProducerID: 1, Marker: EndTxnMarker{Type: Commit}}
 	for name, change := range map[string]func(*EndTxnBatch){
 		"unknown type":  func(e *EndTxnBatch) { e.Marker.Type = UnknownControl },

@@ -23,7 +23,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	batch.SetBaseOffset(40) // whoever appends a batch to a log says where it goes
+	batch.SetBaseOffset(40) // a log assigns the base offset on append
 	if err := batch.Check(); err != nil {
 		panic(err)
 	}

@@ -103,9 +103,8 @@ func checkHeader(t *testing.T, b Batch) {
 	require.Equal(t, b.Bytes(), again)
 }
 
-// checkRecords encodes recs, which are those of b, decodes and encodes them
-// again. The first encoding may be shorter than b, which can have longer
-// varints than it takes; after that nothing changes any more.
+// checkRecords encodes `recs`, the records of `b`, then decodes and encodes them again. Both encodings must be
+// equal. They may be shorter than `b`, which can have non-minimal varints.
 func checkRecords(t *testing.T, b Batch, recs []Record) {
 	h := b.Header()
 	h.Attributes &^= codecMask
@@ -129,8 +128,8 @@ func checkRecords(t *testing.T, b Batch, recs []Record) {
 	require.Equal(t, once, encode(again))
 }
 
-// Whatever a wrapper of magic 0 or 1 holds, nothing panics, and its messages are
-// those at the start of the bytes.
+// For any contents of a magic 0 or 1 wrapper, decoding does not panic, and returns a prefix of the inner
+// messages.
 func FuzzLegacySet(f *testing.F) {
 	f.Add(legacySet(inner(0, 1, 2, 5)...), byte(0), byte(Gzip), int64(5), false)
 	f.Add(legacySet(inner(1, 0, 1, 2)...), byte(1), byte(LZ4), int64(22), true)
@@ -171,8 +170,7 @@ func FuzzLegacySet(f *testing.F) {
 	})
 }
 
-// Whatever the records, they are in the batch that is built of them, and the
-// batch is valid and within the size that was said.
+// Any records survive a round trip, and their batch is valid and no larger than Size predicts.
 func FuzzBuildParse(f *testing.F) {
 	f.Add([]byte("key,value"), byte(0), int64(0), int64(0), int64(0))
 	f.Add([]byte{0, 1, 2, 3, 200, 255, 7, 7, 7, 7}, byte(LZ4), int64(100), int64(1000), int64(99))
@@ -249,8 +247,8 @@ func FuzzSnappy(f *testing.F) {
 	})
 }
 
-// As FuzzSnappy, the library being its reader of frames. That one reads frames
-// behind the first as well, and checks the checksum of the content.
+// Like FuzzSnappy, but compares with the LZ4 library's frame reader. Unlike ours, that reader continues after
+// the first frame and verifies the content checksum.
 func FuzzLZ4(f *testing.F) {
 	f.Add(encode(f, LZ4, 0, nil))
 	f.Add(encode(f, LZ4, 0, noise(1, 100)))
@@ -295,14 +293,13 @@ func FuzzGzipAndZstd(f *testing.F) {
 func checkCodec(t *testing.T, codec Codec, body []byte) {
 	out, err := decompress(encode(t, codec, 0, body), codec, fuzzLimit)
 	if codec == Zstd && len(body) == 0 {
-		return // there is no frame of nothing, nor a batch
+		return // empty input produces no zstd frame, and no batch has an empty body
 	}
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(body, out))
 }
 
-// Whatever the key and value, nothing panics, and what is read as a marker is
-// written as one that reads the same.
+// No key or value causes a panic, and a marker that parses survives a round trip.
 func FuzzParseControl(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 0}, []byte{0, 0, 0, 0, 0, 15})
 	f.Add([]byte{0, 5, 0, 1}, []byte{0, 5, 0, 0, 0, 15, 1, 2})

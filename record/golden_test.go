@@ -219,8 +219,8 @@ func TestVectorsEncode(t *testing.T) {
 	}
 }
 
-// The text files are the byte-by-byte explanation of some vectors. They hold
-// the bytes and are what AppendAnnotated makes of them.
+// The text files explain some vectors byte by byte. Each must contain the vector's bytes, and equal the output
+// of AppendAnnotated.
 func TestVectorsAnnotated(t *testing.T) {
 	for file, name := range map[string]string{
 		"two-records.txt":  "two records, create time",

@@ -8,8 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What is wrong inside a batch with a good checksum is found, named, and is
-// neither a panic nor a record.
+// A malformed record in a batch with a valid checksum returns an error that names the field.
 func TestMalformedRecordsAreInvalid(t *testing.T) {
 	fine := rawRecord(0, 0, 0, 1, 1, 0)
 	batch := func(count int32, records ...[]byte) Batch {
@@ -77,7 +76,7 @@ func TestMalformedRecordsAreInvalid(t *testing.T) {
 	}
 }
 
-func TestBadCountIsFoundBehindAnyCodec(t *testing.T) {
+func TestWrongRecordCountIsDetectedWithEveryCodec(t *testing.T) {
 	for codec := None; codec <= Zstd; codec++ {
 		good := build(t, BuilderOptions{Codec: codec}, Record{}, Record{}, Record{})
 		for _, count := range []uint32{2, 5} {
@@ -89,8 +88,7 @@ func TestBadCountIsFoundBehindAnyCodec(t *testing.T) {
 	}
 }
 
-// One bad batch leaves nothing behind in the iterator.
-func TestIteratorGoesOnBehindABadBatch(t *testing.T) {
+func TestIteratorIsReusableAfterInvalidBatch(t *testing.T) {
 	good := parse(t, build(t, BuilderOptions{Codec: Zstd}, Record{Value: []byte("v")}))
 	it := NewIterator(DecodeOptions{})
 	defer it.Close()
@@ -148,7 +146,7 @@ func TestAnyNegativeLengthIsNull(t *testing.T) {
 	require.Equal(t, []Record{{Offset: 100, Timestamp: 1000, Headers: []Header{{}}}}, recs)
 }
 
-// Header keys are bytes to the format, and come back as they went in.
+// The format treats header keys as raw bytes, so they are returned unchanged.
 func TestHeadersKeepOrderDuplicatesAndBytes(t *testing.T) {
 	headers := []Header{
 		{Key: "a,b:c\nd", Value: []byte{0xff, 0}}, {Key: "tab\t"}, {Key: "same", Value: []byte("1")},
@@ -160,7 +158,7 @@ func TestHeadersKeepOrderDuplicatesAndBytes(t *testing.T) {
 	require.Equal(t, headers[:2], recs[2].Headers)
 }
 
-func TestHeaderKeysAreNeverThoseOfAnotherRecord(t *testing.T) {
+func TestHeaderKeysDoNotLeakBetweenRecords(t *testing.T) {
 	b := parse(t, build(t, BuilderOptions{},
 		Record{Headers: []Header{{Key: "trace"}, {Key: "tenant"}}},
 		Record{Headers: []Header{{Key: "tracf"}, {Key: "tenan"}}},
@@ -191,8 +189,7 @@ func TestUncompressedRecordsShareTheBytesOfTheBatch(t *testing.T) {
 	require.Equal(t, "Key", string(key))
 }
 
-// Batches with their last records removed, and without any, end where they
-// always did.
+// A batch keeps its last offset when compaction removes its last records, or all of them.
 func TestOffsetsComeFromDeltasAndNotFromCounting(t *testing.T) {
 	builder := NewBuilder(BuilderOptions{BaseOffset: 20})
 	require.NoError(t, builder.AppendAt(20, Record{}))
@@ -227,7 +224,7 @@ func TestOffsetsComeFromDeltasAndNotFromCounting(t *testing.T) {
 	}
 }
 
-func TestEmptyControlBatchIsNoRecords(t *testing.T) {
+func TestEmptyControlBatchHasNoRecords(t *testing.T) {
 	b := parse(t, AppendEmptyBatch(nil, BatchHeader{Attributes: endTxnAttributes, ProducerID: 7}))
 	require.True(t, b.IsControl() && b.IsTransactional())
 	require.Equal(t, int32(0), b.Count())
@@ -235,8 +232,8 @@ func TestEmptyControlBatchIsNoRecords(t *testing.T) {
 	require.Empty(t, collect(t, b))
 }
 
-// A codec without anything compressed is what a careless compaction leaves.
-func TestEmptyBatchWithACodecIsNoRecords(t *testing.T) {
+// A cleaner may empty a batch and leave its codec bits set.
+func TestEmptyBatchWithCodecHasNoRecords(t *testing.T) {
 	for codec := None; codec <= Zstd; codec++ {
 		require.Empty(t, collect(t, rawBatch(0, codec, nil)))
 	}
@@ -251,7 +248,7 @@ func TestAppendTimeOverridesTheDeltas(t *testing.T) {
 	}
 }
 
-func TestSkipToIsNextUntilTheOffset(t *testing.T) {
+func TestSkipToAgreesWithNext(t *testing.T) {
 	var recs []Record
 	for i := range 300 {
 		recs = append(recs, Record{Timestamp: int64(i) * 100, Key: noise(1, i%70), Value: noise(2, i), Headers: make([]Header, i%3)})
@@ -280,7 +277,7 @@ func TestSkipToIsNextUntilTheOffset(t *testing.T) {
 	}
 }
 
-func TestSkipToStopsAtWhatItCannotSkip(t *testing.T) {
+func TestSkipToFailsOnMalformedRecord(t *testing.T) {
 	fine := rawRecord(0, 0, 0, 1, 1, 0)
 	for name, bad := range map[string][]byte{
 		"length cut off":   {0x80},
@@ -302,7 +299,7 @@ func TestSkipToStopsAtWhatItCannotSkip(t *testing.T) {
 }
 
 // A header may be two bytes long, and takes twenty times as much when it is decoded.
-func TestHeadersTakeNoMoreMemoryThanRecordsMay(t *testing.T) {
+func TestDecodedHeadersCountAgainstMemoryLimit(t *testing.T) {
 	const limit = 1 << 20
 	for count, want := range map[int32]error{limit / 80: nil, limit / 2: ErrTooLarge} {
 		body := append(appendVarint([]byte{0, 0, 0, 1, 1}, count), make([]byte, 2*count)...)
@@ -323,11 +320,11 @@ func TestIteratorIsReadyAfterClose(t *testing.T) {
 		require.NoError(t, it.Err())
 	}
 	require.ErrorIs(t, it.Reset(parse(t, build(t, BuilderOptions{Codec: Gzip}, Record{Value: make([]byte, 1<<11)}))), ErrTooLarge,
-		"the limits stay")
+		"Close keeps the limits")
 }
 
-func TestARecordOutlivesTheNextOne(t *testing.T) {
-	for _, size := range []int{10, 10_000} { // decoded one way and the other
+func TestRecordStaysValidForOneMoreNext(t *testing.T) {
+	for _, size := range []int{10, 10_000} { // the fast path and the general decoder
 		recs := benchRecords(7, 3)
 		for i := range recs {
 			recs[i].Value = noise(uint64(i), size)
@@ -337,7 +334,7 @@ func TestARecordOutlivesTheNextOne(t *testing.T) {
 			}
 		}
 		it := NewIterator(DecodeOptions{})
-		for range 2 { // an odd number of records, and again
+		for range 2 { // reuse the iterator after an odd number of records
 			require.NoError(t, it.Reset(parse(t, build(t, BuilderOptions{}, recs...))))
 			require.True(t, it.Next())
 			for i := range recs {
@@ -355,7 +352,7 @@ func TestARecordOutlivesTheNextOne(t *testing.T) {
 	}
 }
 
-// A record below the base offset of its batch can only be damage, or not of Kafka's make.
+// Kafka never writes a record below the base offset of its batch. Only corruption or another writer does.
 func TestSkipToStepsOverRecordsBelowTheBaseOffset(t *testing.T) {
 	b := build(t, BuilderOptions{BaseOffset: 100}, benchRecords(3, 0)...)
 	first := parse(t, b)

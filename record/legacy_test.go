@@ -7,8 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// inner is messages of a magic at the given offsets, with timestamps of ten
-// times their place.
+// inner returns messages at the given offsets. Message i has the timestamp 10*i.
 func inner(magic int8, offsets ...int64) (messages []legacyMessage) {
 	for i, o := range offsets {
 		messages = append(messages, legacyMessage{magic: magic, offset: o, timestamp: 10 * int64(i), key: []byte("k"), value: []byte{byte(i)}})
@@ -16,7 +15,7 @@ func inner(magic int8, offsets ...int64) (messages []legacyMessage) {
 	return messages
 }
 
-func TestLegacyWrappersHoldTheOffsetsTheyWereGiven(t *testing.T) {
+func TestLegacyWrapperResolvesInnerOffsets(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		magic   int8
@@ -38,7 +37,7 @@ func TestLegacyWrappersHoldTheOffsetsTheyWereGiven(t *testing.T) {
 				b := parse(t, wrap(t, legacyMessage{magic: tt.magic, offset: tt.wrapper, codec: codec, timestamp: 99}, inner(tt.magic, tt.inner...)...))
 				require.Equal(t, tt.wrapper, b.LastOffset())
 				require.Equal(t, tt.wrapper+1, b.NextOffset())
-				require.Equal(t, tt.wrapper, b.BaseOffset(), "where it starts takes decompression")
+				require.Equal(t, tt.wrapper, b.BaseOffset(), "the first offset is unknown without decompression")
 				require.Equal(t, int32(-1), b.Count())
 				require.Equal(t, codec, b.Codec())
 				first, err := b.FirstOffset(nil)
@@ -71,7 +70,7 @@ func TestLegacyWrappersHoldTheOffsetsTheyWereGiven(t *testing.T) {
 	}
 }
 
-func TestLegacyAppendTimeIsTheWrappers(t *testing.T) {
+func TestLegacyAppendTimeComesFromWrapper(t *testing.T) {
 	b := parse(t, wrap(t, legacyMessage{magic: 1, offset: 2, codec: Gzip, timestamp: 20}, inner(1, 0, 1, 2)...))
 	require.NoError(t, b.SetMaxTimestamp(LogAppendTime, 5000))
 	require.NoError(t, b.Verify(nil))
@@ -84,7 +83,7 @@ func TestLegacyAppendTimeIsTheWrappers(t *testing.T) {
 	require.Equal(t, int64(10), collect(t, b)[1].Timestamp)
 }
 
-func TestLegacyBatchesMoveAsAWhole(t *testing.T) {
+func TestSetLastOffsetShiftsAllLegacyMessages(t *testing.T) {
 	b := parse(t, wrap(t, legacyMessage{magic: 1, offset: 2, codec: Gzip}, inner(1, 0, 1, 2)...))
 	b.SetLastOffset(500)
 	require.True(t, b.IsValid())
@@ -155,8 +154,8 @@ func TestMalformedLegacyBatchesAreRefused(t *testing.T) {
 		{"codec 5", appendLegacy(nil, legacyMessage{offset: 9, codec: 5, value: []byte("v")}), []error{ErrUnsupported}, "offset 9: codec 5"},
 		{"wrapper without value", appendLegacy(nil, legacyMessage{offset: 9, codec: Gzip}), []error{ErrInvalid}, "offset 9: value of a compressed message is null"},
 		{"wrapper of garbage", appendLegacy(nil, legacyMessage{offset: 9, codec: Gzip, value: []byte("garbage")}), []error{ErrInvalid}, "offset 9: records do not decompress from gzip: unexpected EOF"},
-		{"wrapper of nothing", set(v1, nil), []error{ErrInvalid}, "offset 9: value of a compressed message holds no messages"},
-		{"wrapper of a bit", set(v1, one[:20]), []error{ErrInvalid}, "offset 9: value of a compressed message holds no messages"},
+		{"empty wrapper", set(v1, nil), []error{ErrInvalid}, "offset 9: value of a compressed message holds no messages"},
+		{"wrapper of a partial message", set(v1, one[:20]), []error{ErrInvalid}, "offset 9: value of a compressed message holds no messages"},
 		{"size 13 inside", set(v1, patched(one, 8, 0, 0, 0, 13)), []error{ErrCorrupt}, "offset 9: record 0: size 13 is less than 14"},
 		{"size -1 inside", set(v1, patched(one, 8, 0xff, 0xff, 0xff, 0xff)), []error{ErrCorrupt}, "offset 9: record 0: size -1 is less than 14"},
 		{"compressed inside compressed", set(v1, patched(one, legacyAttributesPos, 1)), []error{ErrInvalid}, "offset 9: record 0: codec is set inside a compressed message"},
@@ -179,8 +178,8 @@ func TestMalformedLegacyBatchesAreRefused(t *testing.T) {
 	}
 }
 
-// As at the end of a log, a message that is cut off was never there.
-func TestLegacySetEndsWhereAMessageIsCutOff(t *testing.T) {
+// An incomplete last message is ignored, as it is at the end of a log.
+func TestLegacySetEndsAtTruncatedMessage(t *testing.T) {
 	raw := legacySet(inner(1, 0, 1, 2)...)
 	var c compressor
 	value, err := c.appendEncoded(nil, raw[:len(raw)-1], Snappy, 0)
@@ -189,8 +188,8 @@ func TestLegacySetEndsWhereAMessageIsCutOff(t *testing.T) {
 	require.Equal(t, []int64{10, 11}, offsets(collect(t, b)))
 }
 
-// A reader does not mind; Kafka refuses it only when it is produced.
-func TestLegacyMagicMayDifferInside(t *testing.T) {
+// Kafka rejects this on produce, but accepts it when reading.
+func TestInnerMagicMayDifferFromWrapper(t *testing.T) {
 	for _, tt := range []struct {
 		wrapper, inside int8
 		want            int64
@@ -200,7 +199,7 @@ func TestLegacyMagicMayDifferInside(t *testing.T) {
 	}
 }
 
-func TestVerifyLooksAtTheChecksumsInside(t *testing.T) {
+func TestVerifyChecksInnerChecksums(t *testing.T) {
 	messages := legacySet(inner(1, 0, 1)...)
 	messages[len(messages)-1]++
 	var c compressor
@@ -208,13 +207,13 @@ func TestVerifyLooksAtTheChecksumsInside(t *testing.T) {
 	require.NoError(t, err)
 	b := parse(t, appendLegacy(nil, legacyMessage{magic: 1, offset: 1, codec: Gzip, value: value}))
 	require.NoError(t, b.Check())
-	require.Len(t, collect(t, b), 2, "plain reading does not, nor does Kafka's")
+	require.Len(t, collect(t, b), 2, "as in Kafka, plain reading ignores inner checksums")
 	err = b.Verify(nil)
 	require.ErrorIs(t, err, ErrCorrupt)
 	require.ErrorContains(t, err, "offset 1: record 1: crc mismatch (stored ")
 }
 
-func TestVerifyWantsLegacyOffsetsToRise(t *testing.T) {
+func TestVerifyRequiresIncreasingLegacyOffsets(t *testing.T) {
 	b := parse(t, wrap(t, legacyMessage{offset: 12, codec: Gzip}, inner(0, 11, 11, 12)...))
 	require.EqualError(t, b.Verify(nil), "offset 12: record 1: offset 11 is not above 11")
 }

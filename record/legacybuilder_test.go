@@ -9,13 +9,12 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A wrapper keeps its format when it is made again of some of its messages, and the
-// offsets of these, with their gaps.
-func TestALegacyWrapperIsWrappedAgain(t *testing.T) {
+// A wrapper that is rebuilt from some of its messages keeps its format, and the messages keep their offsets.
+func TestLegacyBuilderKeepsFormatAndOffsets(t *testing.T) {
 	for _, magic := range []int8{record.MagicV0, record.MagicV1} {
 		for _, codec := range []record.Codec{record.Gzip, record.Snappy, record.LZ4} {
 			t.Run(fmt.Sprintf("magic %d %s", magic, codec), func(t *testing.T) {
-				// The format is taken from a wrapper, of which only the header counts.
+				// Reset reads the format from a wrapper's header, and ignores its body.
 				like := make([]byte, 40)
 				copy(like[8:], []byte{0, 0, 0, 28})
 				like[16], like[17] = byte(magic), byte(codec)
@@ -69,7 +68,7 @@ func TestALegacyWrapperIsWrappedAgain(t *testing.T) {
 	require.ErrorIs(t, l.Reset(b), record.ErrUnsupported)
 }
 
-func TestAnIteratorIsRewound(t *testing.T) {
+func TestRewindRestartsIterator(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Zstd} {
 		b := record.NewBuilder(record.BuilderOptions{BaseOffset: 7, Codec: codec})
 		for range 3 {

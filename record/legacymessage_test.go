@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLegacyMessageIsWhatTheRecordWasDecodedFrom(t *testing.T) {
+func TestLegacyMessageReturnsBytesOfCurrentRecord(t *testing.T) {
 	messages := inner(1, 0, 1)
 	b := parse(t, wrap(t, legacyMessage{magic: 1, offset: 8, codec: Gzip}, messages...))
 	var it Iterator
@@ -22,7 +22,7 @@ func TestLegacyMessageIsWhatTheRecordWasDecodedFrom(t *testing.T) {
 	require.Equal(t, plain.Bytes(), it.LegacyMessage())
 }
 
-func TestRecordsOfMagic2WereNoMessage(t *testing.T) {
+func TestLegacyMessageIsNilForMagic2(t *testing.T) {
 	var it Iterator
 	require.NoError(t, it.Reset(parse(t, build(t, BuilderOptions{}, Record{}))))
 	require.True(t, it.Next())

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The short way and the long one say the same of any bytes.
+// The fast path of Next and the general decoder agree on any input.
 func FuzzShort(f *testing.F) {
 	for _, r := range [][]Record{
 		{{Key: []byte("k"), Value: []byte("value")}, {Timestamp: 5, Value: []byte{}}},
@@ -26,12 +26,12 @@ func FuzzShort(f *testing.F) {
 		f.Add(built[HeaderSize:], uint8(len(r)+1), true)
 		f.Add(built[HeaderSize:len(built)-1], uint8(len(r)), false)
 	}
-	// A value of length -1 in two bytes, and nothing behind it; and one byte that is no header count.
+	// A negative two-byte value length, followed by nothing or by an incomplete header count.
 	head := []byte{0x20, 0, 0, 0, 0x14, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}
 	f.Add(append(slices.Clone(head), 0x81, 0x01), uint8(1), false)
 	f.Add(append(slices.Clone(head), 0x81, 0x01, 0x80), uint8(1), false)
-	// Lengths below 64 in two bytes: of a record that is a byte longer than its fields, and of one
-	// with a header.
+	// Record lengths below 64, encoded in two bytes. The first record is a byte longer than its fields, and the
+	// second has a header.
 	f.Add(slices.Concat([]byte{0xb6, 0, 0, 0, 0, 1, 0x28}, make([]byte, 20), []byte{0}), uint8(1), false)
 	f.Add(slices.Concat([]byte{0xa6, 0, 0, 0, 0, 1, 1, 2, 2, 'h', 0x14}, make([]byte, 10)), uint8(1), false)
 	f.Fuzz(func(t *testing.T, in []byte, count uint8, appendTime bool) {

@@ -21,7 +21,7 @@ func largeBatch(t *testing.T, codec Codec) (Batch, [][]byte) {
 	return Batch{data}, values
 }
 
-func TestAStreamedBatchReadsLikeAnyOther(t *testing.T) {
+func TestStreamedBatchReadsLikeBufferedBatch(t *testing.T) {
 	for codec := Gzip; codec <= Zstd; codec++ {
 		b, want := largeBatch(t, codec)
 		var it Iterator

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// parse is Parse of bytes that are known to be a batch.
+// parse calls Parse, and fails the test on an error.
 func parse(t testing.TB, b []byte) Batch {
 	t.Helper()
 	batch, err := Parse(b)
@@ -15,7 +15,7 @@ func parse(t testing.TB, b []byte) Batch {
 	return batch
 }
 
-// built is Build of a builder that is known to be able to.
+// built calls Build, and fails the test on an error.
 func built(t testing.TB, b *Builder) []byte {
 	t.Helper()
 	batch, err := b.Build()
@@ -54,8 +54,7 @@ func decode(b Batch, opts DecodeOptions) (recs []Record, err error) {
 	return recs, nil
 }
 
-// rawBatch is a batch of magic 2 with the given bytes for records, a good
-// checksum, and otherwise as little in its header as can be.
+// rawBatch returns a magic 2 batch with a minimal header, a valid checksum, and `records` as its body.
 func rawBatch(count int32, codec Codec, records []byte) Batch {
 	b := append(make([]byte, HeaderSize), records...)
 	putHeader(b, &BatchHeader{
@@ -66,12 +65,12 @@ func rawBatch(count int32, codec Codec, records []byte) Batch {
 	return Batch{b}
 }
 
-// rawRecord is the encoding of a record with the given body, whatever that is.
+// rawRecord prefixes `body` with its length. The body need not be valid.
 func rawRecord(body ...byte) []byte {
 	return append(appendVarint(nil, int32(len(body))), body...)
 }
 
-// reseal stores the checksum of b as it is now.
+// reseal recomputes the checksum of `b`.
 func reseal(b []byte) []byte {
 	Batch{b}.putCRC()
 	return b

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestVarintsAreThoseOfProtocolBuffers(t *testing.T) {
+func TestVarintsMatchProtocolBuffers(t *testing.T) {
 	for _, tt := range []struct {
 		v    int32
 		want string
@@ -60,7 +60,7 @@ func TestVarintsRoundTrip(t *testing.T) {
 	})
 }
 
-func TestVarintsEndInTime(t *testing.T) {
+func TestVarintsRejectTooLongAndEmptyInput(t *testing.T) {
 	long := []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01}
 	_, p := varint(long, 0)
 	require.Equal(t, -1, p)
@@ -73,8 +73,8 @@ func TestVarintsEndInTime(t *testing.T) {
 	require.Equal(t, -1, p)
 }
 
-// As Kafka's do: longer than needed is fine, and bits beyond the width are lost.
-func TestVarintsAcceptLazyEncodings(t *testing.T) {
+// As in Kafka, an encoding may be longer than needed, and bits beyond the type's width are dropped.
+func TestVarintsAcceptNonMinimalEncodings(t *testing.T) {
 	v, p := varint([]byte{0x82, 0x80, 0x80, 0x80, 0x70}, 0)
 	require.Equal(t, int32(1), v)
 	require.Equal(t, 5, p)
