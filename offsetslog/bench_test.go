@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog"
 )
 
-func benchHouse(b *testing.B, opts Options) (*seglog.Dir, *Store) {
+func benchStore(b *testing.B, opts Options) (*seglog.Dir, *Store) {
 	dir, err := seglog.OpenDir(b.TempDir(), Configure(seglog.DirOptions{ManualMaintenance: true}))
 	require.NoError(b, err)
 	opts.RetentionCheckInterval = -1
@@ -23,14 +23,14 @@ func benchHouse(b *testing.B, opts Options) (*seglog.Dir, *Store) {
 	return dir, s
 }
 
-// BenchmarkCommit commits one offset at a time. All groups lie in one partition, as
-// unlucky as can be, or in as many as there are.
+// BenchmarkCommit commits one offset at a time. The groups share one partition (the worst case), or are spread
+// over 50.
 func BenchmarkCommit(b *testing.B) {
 	for _, policy := range []seglog.SyncPolicy{seglog.SyncAlways, seglog.SyncNever} {
 		for _, partitions := range []int32{1, 50} {
 			for _, committers := range []int{1, 16} {
 				b.Run(fmt.Sprintf("sync=%s/partitions=%d/committers=%d", policy, partitions, committers), func(b *testing.B) {
-					_, s := benchHouse(b, Options{Sync: policy, Partitions: partitions})
+					_, s := benchStore(b, Options{Sync: policy, Partitions: partitions})
 					b.ReportAllocs()
 					commitAtOnce(b, s, committers)
 				})
@@ -66,7 +66,7 @@ func commitAtOnce(b *testing.B, s *Store, committers int) {
 }
 
 func BenchmarkFetch(b *testing.B) {
-	_, s := benchHouse(b, Options{Sync: seglog.SyncNever})
+	_, s := benchStore(b, Options{Sync: seglog.SyncNever})
 	require.NoError(b, s.Commit(ctx, simple("g", orders, 1)))
 	r := FetchRequest{Group: "g", Partitions: []TopicPartition{orders}}
 	b.ReportAllocs()
@@ -80,13 +80,12 @@ func BenchmarkFetch(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "fetches/s")
 }
 
-// BenchmarkLoad loads a million commits: of as many partitions, and of a thousand
-// partitions over and over.
+// BenchmarkLoad loads a million commits, which cover either a million partitions or a thousand.
 func BenchmarkLoad(b *testing.B) {
 	for _, tt := range []struct{ live, perGroup int }{{1_000_000, 100}, {1_000_000, 1}, {1000, 100}} {
 		live, perGroup := tt.live, tt.perGroup
 		b.Run(fmt.Sprintf("live=%d/perGroup=%d", live, perGroup), func(b *testing.B) {
-			dir, s := benchHouse(b, Options{Sync: seglog.SyncNever, Partitions: 1})
+			dir, s := benchStore(b, Options{Sync: seglog.SyncNever, Partitions: 1})
 			for i := 0; i < 1_000_000; i += perGroup {
 				r := CommitRequest{Group: fmt.Sprintf("group-%d", i/perGroup%(live/perGroup))}
 				for n := range int32(perGroup) {

@@ -19,10 +19,10 @@ func groupIn(partition int32) string {
 	}
 }
 
-// cluster is the directory of one broker of several: it has a third of the partitions,
-// and not the last one.
-func cluster(t *testing.T) *house {
-	h := newHouse(t, quiet)
+// cluster returns the directory of one broker in a cluster. It has a third of the partitions, and lacks the last
+// one.
+func cluster(t *testing.T) *harness {
+	h := newHarness(t, quiet)
 	for p := range int32(50) {
 		if p%3 == 0 {
 			h.commit(groupIn(p), orders, int64(p))
@@ -33,7 +33,7 @@ func cluster(t *testing.T) *house {
 	return h
 }
 
-func TestPartitionsThatAreElsewhere(t *testing.T) {
+func TestStoreServesOnlyLocalPartitions(t *testing.T) {
 	h := cluster(t)
 	opts := quiet
 	_, err := Open(h.dir, opts)
@@ -68,10 +68,10 @@ func TestPartitionsThatAreElsewhere(t *testing.T) {
 	for _, p := range []int32{1, 49} {
 		require.ErrorIs(t, h.Commit(ctx, simple(groupIn(p), orders, 1)), ErrNotCoordinator)
 		_, err = h.Fetch(ctx, FetchRequest{Group: groupIn(p)})
-		require.ErrorIs(t, err, ErrNotCoordinator, "not that there is no offset")
+		require.ErrorIs(t, err, ErrNotCoordinator, "must not report that there is no offset")
 		require.ErrorContains(t, err, fmt.Sprintf("%s-%d: the partition is not in this directory", Topic, p))
 	}
-	require.Len(t, h.dir.Partitions(), here, "a broker would take what is made here for a stray")
+	require.Len(t, h.dir.Partitions(), here, "no partition is created: a broker would treat it as a stray")
 	h.reopen()
 	require.EqualValues(t, 1000, h.at(groupIn(48), orders))
 }
@@ -79,7 +79,7 @@ func TestPartitionsThatAreElsewhere(t *testing.T) {
 func TestWrongNumberOfPartitionsIsNoticed(t *testing.T) {
 	h := cluster(t)
 	opts := quiet
-	opts.Partitions = 49 // as many as it looks like
+	opts.Partitions = 49 // the count that the directory suggests
 	s, err := Open(h.dir, opts)
 	require.NoError(t, err)
 	h.Store = s
@@ -94,7 +94,7 @@ func TestWrongNumberOfPartitionsIsNoticed(t *testing.T) {
 	require.ErrorContains(t, err, "__consumer_offsets does not have 49 partitions")
 	require.NoError(t, ro.Close())
 
-	// a group that somebody has put in the wrong place does not cost the others
+	// One group in the wrong partition does not keep the others from loading.
 	opts.Partitions, opts.Elsewhere = 50, true
 	require.NoError(t, s.Close())
 	h.Store, err = Open(h.dir, opts)
@@ -114,13 +114,13 @@ func TestWrongNumberOfPartitionsIsNoticed(t *testing.T) {
 	require.EqualValues(t, 48, h.at(groupIn(48), orders))
 }
 
-// Each row is a log with so many groups, some of which belong elsewhere.
+// Each case is a partition with `groups` groups, of which `misplaced` belong in another partition.
 func TestAQuarterOfTheGroupsMayBeMisplaced(t *testing.T) {
 	for _, tt := range []struct {
 		groups, misplaced int
 		refused           bool
 	}{{1, 0, false}, {1, 1, true}, {3, 1, true}, {4, 1, false}, {5, 2, true}, {8, 2, false}, {8, 3, true}} {
-		h := newHouse(t, quiet)
+		h := newHarness(t, quiet)
 		var records []seglog.Record
 		right, wrong := tt.groups-tt.misplaced, tt.misplaced
 		for i := 0; right+wrong > 0; i++ {
@@ -152,15 +152,14 @@ func modernRecord(kind KeyType, group, member string, value []byte) seglog.Recor
 	return seglog.Record{Key: Key{Type: kind, Group: group, Member: member, Regex: member}.Append(nil), Value: value}
 }
 
-// A broker takes a log for unreadable in which a member goes before what it has been
-// assigned, or a group before its members.
-func TestGroupsGoInTheOrderThatABrokerWants(t *testing.T) {
+// A broker cannot load a log that deletes a member before its assignment, or a group before its members.
+func TestGroupTombstonesAreWrittenInKafkaOrder(t *testing.T) {
 	v := []byte{0, 0, 0, 0, 0, 9, 0}
 	for _, tt := range []struct {
 		kind  GroupType
-		keys  []KeyType // as they are written when a group comes up
+		keys  []KeyType // in the order in which a new group writes them
 		order []KeyType
-		gone  []KeyType // with the members
+		gone  []KeyType // deleted by RemoveMembers
 	}{
 		{
 			ConsumerGroup, []KeyType{3, 5, 16, 4, 6, 7, 8},
@@ -172,7 +171,7 @@ func TestGroupsGoInTheOrderThatABrokerWants(t *testing.T) {
 		t.Run(tt.kind.String(), func(t *testing.T) {
 			opts := quiet
 			opts.Partitions = 1
-			h := newHouse(t, opts)
+			h := newHarness(t, opts)
 			for _, k := range tt.keys {
 				h.raw("g", modernRecord(k, "g", "m", v))
 			}
@@ -207,9 +206,8 @@ func TestGroupsGoInTheOrderThatABrokerWants(t *testing.T) {
 	}
 }
 
-// removedSince lists the kinds of the records in partition 0 from an offset on, which
-// are all tombstones.
-func (h *house) removedSince(offset int64) (kinds []KeyType) {
+// removedSince returns the key types of the records in partition 0 from `offset` on. All must be tombstones.
+func (h *harness) removedSince(offset int64) (kinds []KeyType) {
 	h.t.Helper()
 	log, err := h.dir.Partition(Topic, 0)
 	require.NoError(h.t, err)
@@ -223,14 +221,14 @@ func (h *house) removedSince(offset int64) (kinds []KeyType) {
 	return kinds
 }
 
-func TestMembersThatAreGoneAreRemoved(t *testing.T) {
-	h := newHouse(t, quiet)
+func TestRemoveMembersEmptiesGroup(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.topic(orders, 10)
 	m := h.stable("g", "orders")
 	r := simple("g", orders, 4)
 	r.Member = &m
 	require.NoError(t, h.Commit(ctx, r))
-	h.reopen() // the broker of the member has stopped, and we have its log
+	h.reopen() // as if opening the log of a stopped broker
 	_, err := h.Reset(ctx, ResetRequest{Group: "g", To: ToEarliest(), Execute: true})
 	require.ErrorIs(t, err, ErrNonEmptyGroup)
 	require.ErrorIs(t, h.DeleteOffsets(ctx, "g", nil), nil)
@@ -239,7 +237,7 @@ func TestMembersThatAreGoneAreRemoved(t *testing.T) {
 	require.NoError(t, h.RemoveMembers(ctx, "g"))
 	end := h.end("g")
 	require.NoError(t, h.RemoveMembers(ctx, "g"))
-	require.Equal(t, end, h.end("g"), "once is enough")
+	require.Equal(t, end, h.end("g"), "a second call writes nothing")
 	for range 2 {
 		d, err := h.DescribeGroup(ctx, "g")
 		require.NoError(t, err)
@@ -248,7 +246,7 @@ func TestMembersThatAreGoneAreRemoved(t *testing.T) {
 		require.Equal(t, m.Generation+1, d.Generation)
 		h.reopen()
 	}
-	require.ErrorIs(t, h.Commit(ctx, r), ErrUnknownMember, "who is there after all learns of it")
+	require.ErrorIs(t, h.Commit(ctx, r), ErrUnknownMember, "a removed member that is still alive gets an error")
 	rows, err := h.Reset(ctx, ResetRequest{Group: "g", To: ToEarliest(), Execute: true})
 	require.NoError(t, err)
 	require.EqualValues(t, 0, rows[0].Offset)
@@ -257,8 +255,8 @@ func TestMembersThatAreGoneAreRemoved(t *testing.T) {
 	require.Equal(t, m.Generation+2, again.Generation)
 }
 
-func TestMembersOfABrokerThatHasStoppedAreNotShown(t *testing.T) {
-	h := newHouse(t, quiet)
+func TestMembersGoneOptionHidesMembers(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.topic(orders, 10)
 	h.stable("classic", "orders")
 	h.raw("modern", modernRecord(ConsumerGroupKey, "modern", "", []byte{0, 0, 0, 0, 0, 1, 0}), modernRecord(ConsumerGroupMemberKey, "modern", "m", []byte{0, 0}),

@@ -19,7 +19,7 @@ const (
 	year = 365 * day
 )
 
-// runAt opens the directory in a process whose clock is so far past the year 2000.
+// runAt opens the directory with a fake clock, set to `clock` after the start of the year 2000.
 func runAt(t *testing.T, clock time.Duration, path string, do func(*seglog.Dir)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(clock) // sets the test's own clock
@@ -30,44 +30,45 @@ func runAt(t *testing.T, clock time.Duration, path string, do func(*seglog.Dir))
 	})
 }
 
-func withStore(t *testing.T, dir *seglog.Dir, do func(*house)) {
+func withStore(t *testing.T, dir *seglog.Dir, do func(*harness)) {
 	s, err := Open(dir, quiet)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
-	do(&house{t: t, dir: dir, Store: s})
+	do(&harness{t: t, dir: dir, Store: s})
 }
 
-// requireOffsets looks without changing anything, and then with a store that removes offsets.
+// requireOffsets checks the offsets with a read-only store, and then with a writable one, which applies the
+// deletions.
 func requireOffsets(t *testing.T, dir *seglog.Dir, want map[string]int64) {
-	check := func(h *house) {
+	check := func(h *harness) {
 		for group, offset := range want {
 			require.Equal(t, offset, h.at(group, orders), group)
 		}
 	}
 	looking, err := OpenReadOnly(dir, defaultPartitions, quiet)
 	require.NoError(t, err)
-	check(&house{t: t, Store: looking})
+	check(&harness{t: t, Store: looking})
 	withStore(t, dir, check)
 	require.NoFileExists(t, filepath.Join(dir.Path(), deletions.FileName))
 	withStore(t, dir, check)
 }
 
-// commitAsBroker commits as one who does not know the list of deleted partitions.
+// commitAsBroker commits like a Kafka broker, which ignores the list of deleted partitions.
 func commitAsBroker(t *testing.T, clock time.Duration, path, group string, offset int64) {
 	list := filepath.Join(path, deletions.FileName)
 	require.NoError(t, os.Rename(list, list+".hidden"))
 	runAt(t, clock, path, func(dir *seglog.Dir) {
-		withStore(t, dir, func(h *house) { h.commit(group, orders, offset) })
+		withStore(t, dir, func(h *harness) { h.commit(group, orders, offset) })
 	})
 	require.NoError(t, os.Rename(list+".hidden", list))
 }
 
-func TestCommitsOfADeletedPartitionGoWhateverTheClockSays(t *testing.T) {
+func TestDeletedPartitionLosesCommitsDespiteClockJumps(t *testing.T) {
 	for _, step := range []time.Duration{-2 * time.Second, -30 * year, 0, year} {
 		t.Run(step.String(), func(t *testing.T) {
 			path, clock := t.TempDir(), 70*year
 			runAt(t, clock, path, func(dir *seglog.Dir) {
-				withStore(t, dir, func(h *house) {
+				withStore(t, dir, func(h *harness) {
 					h.topic(orders, 10)
 					h.topic(payments, 10)
 					for _, group := range []string{"old", "other", "moved"} {
@@ -80,14 +81,14 @@ func TestCommitsOfADeletedPartitionGoWhateverTheClockSays(t *testing.T) {
 			runAt(t, clock+step, path, func(dir *seglog.Dir) {
 				for _, tp := range []TopicPartition{orders, payments} {
 					require.NoError(t, dir.DeletePartition(tp.Topic, 0))
-					(&house{t: t, dir: dir}).topic(tp, 30)
+					(&harness{t: t, dir: dir}).topic(tp, 30)
 				}
 			})
 			commitAsBroker(t, clock+2*step, path, "moved", 4)
 			commitAsBroker(t, clock-year, path, "new", 5)
 			runAt(t, clock, path, func(dir *seglog.Dir) {
 				requireOffsets(t, dir, map[string]int64{"old": -1, "other": -1, "moved": 4, "new": 5})
-				withStore(t, dir, func(h *house) {
+				withStore(t, dir, func(h *harness) {
 					require.NoError(t, h.EndTransaction(ctx, "pending", Producer{ID: 1}, seglog.Commit, 0))
 					require.EqualValues(t, -1, h.at("pending", orders))
 				})
@@ -96,10 +97,10 @@ func TestCommitsOfADeletedPartitionGoWhateverTheClockSays(t *testing.T) {
 	}
 }
 
-func TestADeletionThatHasOnlyATimeGoesByIt(t *testing.T) {
+func TestVersion1DeletionEntryRemovesCommitsByTimestamp(t *testing.T) {
 	path := t.TempDir()
 	runAt(t, 0, path, func(dir *seglog.Dir) {
-		withStore(t, dir, func(h *house) {
+		withStore(t, dir, func(h *harness) {
 			h.topic(orders, 30)
 			h.commit("old", orders, 10)
 			line := fmt.Sprintf("version 1\n\"orders\" 0 %d true\n", time.Now().UnixMilli())
@@ -110,7 +111,7 @@ func TestADeletionThatHasOnlyATimeGoesByIt(t *testing.T) {
 	runAt(t, time.Minute, path, func(dir *seglog.Dir) { requireOffsets(t, dir, map[string]int64{"old": -1, "new": 5}) })
 }
 
-func TestByDefaultACommitLastsAsLongAsItsRecords(t *testing.T) {
+func TestDefaultOffsetRetentionFollowsTopicRetention(t *testing.T) {
 	keep := func(d time.Duration) seglog.Options { return seglog.Options{RetentionTime: d} }
 	topics := map[string]seglog.Options{
 		"hour": keep(time.Hour), "month": keep(30 * day), "forever": keep(seglog.Forever),
@@ -128,7 +129,7 @@ func TestByDefaultACommitLastsAsLongAsItsRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := &house{t: t, path: t.TempDir(), opts: Options{Retention: c.retention, RetentionCheckInterval: -1}}
+				h := &harness{t: t, path: t.TempDir(), opts: Options{Retention: c.retention, RetentionCheckInterval: -1}}
 				h.dirs = seglog.DirOptions{ManualMaintenance: true, Log: c.log, Topics: topics}
 				h.open()
 				for _, topic := range all {
@@ -151,11 +152,11 @@ func TestByDefaultACommitLastsAsLongAsItsRecords(t *testing.T) {
 	}
 }
 
-func TestAStepOfTheClockExpiresNoCommitEarly(t *testing.T) {
+func TestClockJumpDoesNotExpireCommitsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, quiet)
+		h := newHarness(t, quiet)
 		h.commit("g", orders, 1)
-		// The store finds the wall clock a year ahead of the time that has passed.
+		// To the store, the wall clock appears to jump ahead by a year.
 		h.clock.began = h.clock.began.Add(year)
 		time.Sleep(year) // on the test's own clock
 		for days := range 8 {

@@ -9,15 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Row 359
-func TestPartitionForIsKafkas(t *testing.T) {
+// Conformance row 359
+func TestPartitionForMatchesKafka(t *testing.T) {
 	for _, tt := range []struct {
 		group string
 		want  int32
 	}{
 		{"", 0}, {"g1", 42}, {"foo", 24}, {"group", 47}, {"test-group", 12}, {"my-group", 12},
 		{"console-consumer-12345", 6}, {"группа", 8}, {"😀", 49},
-		// K081: a bit mask would give other ones
+		// For these, masking the sign bit instead of taking the absolute value could give another partition.
 		{"billing", 9}, {"test-consumer-group", 31}, {"orders-etl", 19}, {"polygenelubricants", 0},
 	} {
 		require.Equal(t, tt.want, PartitionFor(tt.group, 50), tt.group)
@@ -38,7 +38,7 @@ func TestKeyBytes(t *testing.T) {
 	}{
 		{"commit", "0001 0008 6d792d67726f7570 0006 6f7264657273 00000003",
 			Key{Type: OffsetKey, Group: "my-group", TopicPartition: TopicPartition{"orders", 3}}},
-		{"commit of old", "0000 0001 67 0001 74 ffffffff", Key{Type: OffsetKeyV0, Group: "g", TopicPartition: TopicPartition{"t", -1}}},
+		{"commit, version 0", "0000 0001 67 0001 74 ffffffff", Key{Type: OffsetKeyV0, Group: "g", TopicPartition: TopicPartition{"t", -1}}},
 		{"group", "0002 0008 6d792d67726f7570", Key{Type: GroupKey, Group: "my-group"}},
 		{"empty group id", "0002 0000", Key{Type: GroupKey}},
 		{"consumer group", "0003 0001 67", Key{Type: ConsumerGroupKey, Group: "g"}},
@@ -59,20 +59,20 @@ func TestKeyBytes(t *testing.T) {
 	}
 }
 
-func TestKeysThatAreNone(t *testing.T) {
+func TestParseKeyRejectsMalformedKeysButNotUnknownTypes(t *testing.T) {
 	for name, s := range map[string]string{
-		"null":                 "",
-		"one byte":             "00",
-		"no group":             "0001",
-		"group cut short":      "0002 0008 6d79",
-		"group null":           "0002 ffff",
-		"group length below":   "0002 fffe",
-		"no topic":             "0001 0001 67",
-		"no partition":         "0001 0001 67 0001 74",
-		"something left":       "0002 0001 67 00",
-		"member of 5 missing":  "0005 0001 67",
-		"expression missing":   "0010 0001 67",
-		"left behind a commit": "0001 0001 67 0001 74 00000000 00",
+		"null":                      "",
+		"one byte":                  "00",
+		"no group":                  "0001",
+		"group cut short":           "0002 0008 6d79",
+		"group null":                "0002 ffff",
+		"negative group length":     "0002 fffe",
+		"no topic":                  "0001 0001 67",
+		"no partition":              "0001 0001 67 0001 74",
+		"trailing byte":             "0002 0001 67 00",
+		"type 5 without member":     "0005 0001 67",
+		"expression missing":        "0010 0001 67",
+		"commit with trailing byte": "0001 0001 67 0001 74 00000000 00",
 	} {
 		_, err := ParseKey(fromHex(t, s))
 		require.ErrorIs(t, err, ErrUndecodable, name)
@@ -87,7 +87,7 @@ func TestKeysThatAreNone(t *testing.T) {
 	}
 }
 
-// K076, rows 391 and 392
+// Conformance rows 391 and 392
 func TestOffsetValueBytes(t *testing.T) {
 	meta := Committed{Offset: 100, LeaderEpoch: 5, Metadata: "meta", CommitTimestamp: 1700000000000, ExpireTimestamp: -1}
 	plain := Committed{Offset: 100, LeaderEpoch: -1, CommitTimestamp: 1700000000000, ExpireTimestamp: -1}
@@ -141,7 +141,7 @@ func TestOffsetValueBytes(t *testing.T) {
 	}
 }
 
-// Rows 392 and 396
+// Conformance rows 392 and 396
 func TestGroupValueBytes(t *testing.T) {
 	empty := GroupValue{ProtocolType: "consumer", StateTimestamp: 1700000000000}
 	b := fromHex(t, "0003 0008 636f6e73756d6572 00000000 ffff ffff 0000018bcfe56800 00000000")
@@ -257,7 +257,7 @@ func TestConsumerProtocol(t *testing.T) {
 	newer := append([]byte{0, 9}, b[2:]...)
 	got, err = ParseSubscription(append(newer, 1, 2, 3))
 	require.NoError(t, err)
-	require.Equal(t, full, got, "a newer version begins as the newest that is known")
+	require.Equal(t, full, got, "a newer version is parsed as the latest known one")
 
 	old, err := ParseSubscription(fromHex(t, "0000 00000001 0001 61 ffffffff"))
 	require.NoError(t, err)
@@ -274,8 +274,7 @@ func TestConsumerProtocol(t *testing.T) {
 	}
 }
 
-// FuzzDecoders: nothing panics or takes memory for what is merely claimed; what
-// decodes is the same when it is encoded and decoded again.
+// No decoder panics or allocates by a declared length, and every decoded value survives a round trip.
 func FuzzDecoders(f *testing.F) {
 	f.Add(Key{Type: OffsetKey, Group: "g", TopicPartition: orders}.Append(nil))
 	f.Add(Key{Type: ConsumerGroupMemberKey, Group: "g", Member: "m"}.Append(nil))

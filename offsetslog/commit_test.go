@@ -9,7 +9,7 @@ import (
 )
 
 func TestCommitIsServedAndSurvivesRestart(t *testing.T) {
-	h := newHouseOnDisk(t, quiet)
+	h := newHarnessOnDisk(t, quiet)
 	require.EqualValues(t, -1, h.at("g", orders))
 	before := time.Now().UnixMilli()
 	require.NoError(t, h.Commit(ctx, CommitRequest{Group: "g", Offsets: []Commit{
@@ -32,16 +32,16 @@ func TestCommitIsServedAndSurvivesRestart(t *testing.T) {
 	}
 }
 
-// K082, row 375: no offset is not offset 0.
-func TestNoOffsetIsToldFromZero(t *testing.T) {
-	h := newHouse(t, quiet)
+// Conformance row 375
+func TestMissingOffsetIsDistinctFromZero(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 0)
 	for name, f := range map[string]Fetched{
-		"unknown group":    h.fetch("other", orders, false),
-		"another topic":    h.fetch("g", TopicPartition{"other", 0}, false),
-		"another one":      h.fetch("g", TopicPartition{"orders", 1}, true),
-		"the empty group":  h.fetch("", orders, false),
-		"a negative index": h.fetch("g", TopicPartition{"orders", -1}, false),
+		"unknown group":     h.fetch("other", orders, false),
+		"another topic":     h.fetch("g", TopicPartition{"other", 0}, false),
+		"another partition": h.fetch("g", TopicPartition{"orders", 1}, true),
+		"the empty group":   h.fetch("", orders, false),
+		"a negative index":  h.fetch("g", TopicPartition{"orders", -1}, false),
 	} {
 		require.EqualValues(t, -1, f.Offset, name)
 		require.EqualValues(t, -1, f.LeaderEpoch, name)
@@ -51,9 +51,9 @@ func TestNoOffsetIsToldFromZero(t *testing.T) {
 	require.EqualValues(t, 0, h.at("g", orders))
 }
 
-// Row 373
-func TestRefusedOffsetsDoNotKeepOthersBack(t *testing.T) {
-	h := newHouse(t, quiet)
+// Conformance row 373
+func TestInvalidOffsetsDoNotBlockRestOfCommit(t *testing.T) {
+	h := newHarness(t, quiet)
 	other := func(n int32) TopicPartition { return TopicPartition{"t", n} }
 	err := h.Commit(ctx, CommitRequest{Group: "g", Offsets: []Commit{
 		{TopicPartition: other(0), Offset: 1, Metadata: strings.Repeat("é", 4096)},
@@ -77,8 +77,8 @@ func TestRefusedOffsetsDoNotKeepOthersBack(t *testing.T) {
 	require.EqualValues(t, -1, h.at("g", other(1)))
 }
 
-// Rows 360 to 369, K088
-func TestWhoMayCommit(t *testing.T) {
+// Conformance rows 360 to 369
+func TestCommitValidatesMemberAndGeneration(t *testing.T) {
 	as := func(id, instance string, generation int32) *Member { return &Member{id, instance, generation} }
 	group := func(state State) *classic {
 		c := newClassic()
@@ -96,36 +96,36 @@ func TestWhoMayCommit(t *testing.T) {
 		want          Error // 0 is accepted
 		transactional Error
 	}{
-		"unknown group, no member":              {nil, nil, 0, 0, 0},
-		"unknown group, instance id":            {nil, as("", "i", -1), 0, 0, 0},
-		"unknown group, generation, version 9":  {nil, as("", "", 10), 9, ErrGroupNotFound, ErrIllegalGeneration},
-		"unknown group, generation, version 8":  {nil, as("", "", 10), 8, ErrIllegalGeneration, ErrIllegalGeneration},
-		"dead":                                  {group(Dead), nil, 0, ErrNotAvailable, ErrNotAvailable},
-		"empty, no member":                      {group(Empty), nil, 0, 0, 0},
-		"empty, any member, no generation":      {group(Empty), as("x", "", -1), 0, 0, 0},
-		"empty, generation":                     {group(Empty), as("m", "", 7), 0, ErrUnknownMember, ErrUnknownMember},
-		"stable, no member":                     {group(Stable), nil, 0, ErrUnknownMember, 0},
-		"stable, member":                        {group(Stable), as("m", "", 7), 0, 0, 0},
-		"stable, unknown member":                {group(Stable), as("x", "", 7), 0, ErrUnknownMember, ErrUnknownMember},
-		"stable, earlier generation":            {group(Stable), as("m", "", 6), 0, ErrIllegalGeneration, ErrIllegalGeneration},
-		"stable, later generation":              {group(Stable), as("m", "", 8), 0, ErrIllegalGeneration, ErrIllegalGeneration},
-		"stable, member without generation":     {group(Stable), as("m", "", -1), 0, ErrIllegalGeneration, ErrIllegalGeneration},
-		"stable, static member":                 {group(Stable), as("s", "i", 7), 0, 0, 0},
-		"stable, unknown instance":              {group(Stable), as("s", "x", 7), 0, ErrUnknownMember, ErrUnknownMember},
-		"stable, fenced instance":               {group(Stable), as("old", "i", 7), 0, ErrFencedInstance, ErrFencedInstance},
-		"preparing, member":                     {group(PreparingRebalance), as("m", "", 7), 0, 0, 0},
-		"completing, member":                    {group(CompletingRebalance), as("m", "", 7), 0, ErrRebalancing, 0},
-		"completing, member of other times":     {group(CompletingRebalance), as("m", "", 6), 0, ErrIllegalGeneration, ErrIllegalGeneration},
-		"completing, no member":                 {group(CompletingRebalance), nil, 0, ErrUnknownMember, 0},
-		"preparing, no member":                  {group(PreparingRebalance), nil, 0, ErrUnknownMember, 0},
-		"completing, unknown member":            {group(CompletingRebalance), as("x", "", 7), 0, ErrUnknownMember, ErrUnknownMember},
-		"completing, instance of another":       {group(CompletingRebalance), as("m", "i", 7), 0, ErrFencedInstance, ErrFencedInstance},
-		"preparing, member of other times":      {group(PreparingRebalance), as("m", "", 8), 0, ErrIllegalGeneration, ErrIllegalGeneration},
-		"preparing, static member":              {group(PreparingRebalance), as("s", "i", 7), 0, 0, 0},
-		"simple group, instance and generation": {nil, as("", "i", 0), 0, ErrGroupNotFound, ErrIllegalGeneration},
+		"unknown group, no member":                 {nil, nil, 0, 0, 0},
+		"unknown group, instance id":               {nil, as("", "i", -1), 0, 0, 0},
+		"unknown group, generation, version 9":     {nil, as("", "", 10), 9, ErrGroupNotFound, ErrIllegalGeneration},
+		"unknown group, generation, version 8":     {nil, as("", "", 10), 8, ErrIllegalGeneration, ErrIllegalGeneration},
+		"dead":                                     {group(Dead), nil, 0, ErrNotAvailable, ErrNotAvailable},
+		"empty, no member":                         {group(Empty), nil, 0, 0, 0},
+		"empty, any member, no generation":         {group(Empty), as("x", "", -1), 0, 0, 0},
+		"empty, generation":                        {group(Empty), as("m", "", 7), 0, ErrUnknownMember, ErrUnknownMember},
+		"stable, no member":                        {group(Stable), nil, 0, ErrUnknownMember, 0},
+		"stable, member":                           {group(Stable), as("m", "", 7), 0, 0, 0},
+		"stable, unknown member":                   {group(Stable), as("x", "", 7), 0, ErrUnknownMember, ErrUnknownMember},
+		"stable, earlier generation":               {group(Stable), as("m", "", 6), 0, ErrIllegalGeneration, ErrIllegalGeneration},
+		"stable, later generation":                 {group(Stable), as("m", "", 8), 0, ErrIllegalGeneration, ErrIllegalGeneration},
+		"stable, member without generation":        {group(Stable), as("m", "", -1), 0, ErrIllegalGeneration, ErrIllegalGeneration},
+		"stable, static member":                    {group(Stable), as("s", "i", 7), 0, 0, 0},
+		"stable, unknown instance":                 {group(Stable), as("s", "x", 7), 0, ErrUnknownMember, ErrUnknownMember},
+		"stable, fenced instance":                  {group(Stable), as("old", "i", 7), 0, ErrFencedInstance, ErrFencedInstance},
+		"preparing, member":                        {group(PreparingRebalance), as("m", "", 7), 0, 0, 0},
+		"completing, member":                       {group(CompletingRebalance), as("m", "", 7), 0, ErrRebalancing, 0},
+		"completing, member of another generation": {group(CompletingRebalance), as("m", "", 6), 0, ErrIllegalGeneration, ErrIllegalGeneration},
+		"completing, no member":                    {group(CompletingRebalance), nil, 0, ErrUnknownMember, 0},
+		"preparing, no member":                     {group(PreparingRebalance), nil, 0, ErrUnknownMember, 0},
+		"completing, unknown member":               {group(CompletingRebalance), as("x", "", 7), 0, ErrUnknownMember, ErrUnknownMember},
+		"completing, instance of another member":   {group(CompletingRebalance), as("m", "i", 7), 0, ErrFencedInstance, ErrFencedInstance},
+		"preparing, member of another generation":  {group(PreparingRebalance), as("m", "", 8), 0, ErrIllegalGeneration, ErrIllegalGeneration},
+		"preparing, static member":                 {group(PreparingRebalance), as("s", "i", 7), 0, 0, 0},
+		"simple group, instance and generation":    {nil, as("", "i", 0), 0, ErrGroupNotFound, ErrIllegalGeneration},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHouse(t, quiet)
+			h := newHarness(t, quiet)
 			p := h.partitions[PartitionFor("g", h.Partitions())]
 			require.NoError(t, p.ready(ctx, true))
 			if tt.group != nil {
@@ -148,9 +148,9 @@ func TestWhoMayCommit(t *testing.T) {
 	}
 }
 
-// Row 368: a commit of an old client says when it expires.
+// Conformance row 368: old clients send a retention time with each commit.
 func TestRetentionTimeOfOldClients(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		r := simple("g", orders, 5)
 		r.Retention = 1234 * time.Millisecond
 		require.NoError(t, h.Commit(ctx, r))
@@ -169,7 +169,7 @@ func TestRetentionTimeOfOldClients(t *testing.T) {
 }
 
 func TestGroupIDs(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	long := strings.Repeat("g", 32768)
 	require.ErrorIs(t, h.Commit(ctx, simple(long, orders, 1)), ErrInvalidGroupID)
 	h.commit(long[1:], orders, 1)
@@ -182,7 +182,7 @@ func TestGroupIDs(t *testing.T) {
 	require.ErrorIs(t, err, ErrInvalidGroupID)
 }
 
-func TestAuthorizeIsAskedFirst(t *testing.T) {
+func TestAuthorizeRunsBeforeOtherChecks(t *testing.T) {
 	opts := quiet
 	opts.Authorize = func(op Operation, group string) error {
 		if group == "secret" && op != Describe {
@@ -190,7 +190,7 @@ func TestAuthorizeIsAskedFirst(t *testing.T) {
 		}
 		return nil
 	}
-	h := newHouse(t, opts)
+	h := newHarness(t, opts)
 	require.Equal(t, int16(30), KafkaErrorOf(h.Commit(ctx, simple("secret", orders, -1))).Code)
 	require.ErrorIs(t, h.DeleteGroup(ctx, "secret"), ErrGroupAuthorization)
 	require.EqualValues(t, -1, h.at("secret", orders))
@@ -201,9 +201,9 @@ type notAllowed string
 
 func (e notAllowed) Error() string { return string(e) }
 
-// Row 375: a group that is going away has committed nothing.
+// Conformance row 375
 func TestDeadGroupHasNoOffsets(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 5)
 	p := h.partitions[PartitionFor("g", h.Partitions())]
 	p.mu.groups["g"].classic = newClassic()
@@ -214,14 +214,13 @@ func TestDeadGroupHasNoOffsets(t *testing.T) {
 	require.Empty(t, all)
 }
 
-// K088: to go back is legal for who is a member.
 func TestMemberMayCommitALowerOffset(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	m := h.stable("g", "orders")
 	for _, offset := range []int64{5, 3} {
 		r := simple("g", orders, offset)
 		r.Member = &m
 		require.NoError(t, h.Commit(ctx, r))
 	}
-	h.both(func() { require.EqualValues(t, 3, h.at("g", orders)) })
+	h.beforeAndAfterRestart(func() { require.EqualValues(t, 3, h.at("g", orders)) })
 }

@@ -42,9 +42,8 @@ func storedRecords(t *testing.T, log *seglog.Log) (all []stored) {
 	return all
 }
 
-// compacted is what the cleaner leaves below an offset: of each key the last record that
-// is not one of an aborted transaction, and the markers. Without tombstones those are
-// gone as well.
+// compacted models the cleaner below offset `below`. It keeps the markers, and the last non-aborted record of
+// each key. It keeps tombstones only if `tombstones` is true.
 func compacted(all []stored, below int64, tombstones bool) (left []stored) {
 	aborted := map[int64]bool{}   // offsets
 	openOf := map[int64][]int64{} // by producer
@@ -54,7 +53,7 @@ func compacted(all []stored, below int64, tombstones bool) (left []stored) {
 	for _, r := range all {
 		byOffset[r.offset] = r
 		switch {
-		case r.offset >= below && !r.marker: // below it, every transaction has ended somewhere
+		case r.offset >= below && !r.marker: // not compacted; later markers still end earlier transactions
 		case r.marker:
 			for _, o := range openOf[r.producerID] {
 				if aborted[o] = !r.commit; r.commit {
@@ -90,7 +89,7 @@ func replayed(t *testing.T, all []stored) *state {
 	return s
 }
 
-// summary is all that a state can be asked for.
+// summary returns the observable contents of the state.
 func (s *state) summary() map[string]string {
 	all := map[string]string{}
 	for id, g := range s.groups {
@@ -109,17 +108,16 @@ func (s *state) summary() map[string]string {
 	return all
 }
 
-// K079, K080 and K085: a log that was compacted comes to what it came to before, and so
-// it does with what is written afterwards.
-func TestCompactedLogComesToTheSame(t *testing.T) {
+// Uses a model of the cleaner, which compacts up to the last stable offset.
+func TestCompactedLogReplaysToSameState(t *testing.T) {
 	effort.Slow(t)
 	opts := quiet
 	opts.Partitions = 1
 	for seed := range level.Seeds(100) {
-		h := newHouse(t, opts)
+		h := newHarness(t, opts)
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		for range 80 {
-			h.anything(rnd)
+			h.randomOperation(rnd)
 		}
 		log, err := h.dir.Partition(Topic, 0)
 		require.NoError(t, err)
@@ -138,9 +136,9 @@ func TestCompactedLogComesToTheSame(t *testing.T) {
 	}
 }
 
-// The same with the cleaner itself, round after round: what was superseded, aborted and
-// expired goes, tombstones after their time, and what the log comes to stays.
-func TestCleanerLeavesWhatCounts(t *testing.T) {
+// Runs the real cleaner several times. It removes superseded, aborted and expired records and old tombstones,
+// and the log still replays to the same state.
+func TestCleanerPreservesReplayedState(t *testing.T) {
 	effort.Slow(t)
 	opts := quiet
 	opts.Partitions, opts.Retention = 1, time.Hour
@@ -148,7 +146,7 @@ func TestCleanerLeavesWhatCounts(t *testing.T) {
 	var expired Expired
 	for seed := range level.Seeds(25) {
 		synctest.Test(t, func(t *testing.T) {
-			h := &house{t: t, path: "data", opts: opts, dirs: inMemory()}
+			h := &harness{t: t, path: "data", opts: opts, dirs: inMemory()}
 			h.dirs.Topics = map[string]seglog.Options{Topic: {
 				CleanupPolicy: seglog.CleanupCompact, SegmentBytes: 2000, IndexIntervalBytes: 200, SegmentIndexBytes: 4 << 10, DeleteRetention: 10 * time.Minute,
 			}}
@@ -156,8 +154,8 @@ func TestCleanerLeavesWhatCounts(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			for range 5 {
 				for range 40 {
-					h.anything(rnd)
-					h.expiring(rnd)
+					h.randomOperation(rnd)
+					h.maybeCommitWithRetention(rnd)
 				}
 				sleep(time.Duration(rnd.Int64N(int64(90 * time.Minute))))
 				n, err := h.Expire(ctx)
@@ -178,17 +176,16 @@ func TestCleanerLeavesWhatCounts(t *testing.T) {
 	}
 }
 
-// expiring commits for some time only, now and then.
-func (h *house) expiring(rnd *rand.Rand) {
+// maybeCommitWithRetention commits with a random retention time, in one call out of four.
+func (h *harness) maybeCommitWithRetention(rnd *rand.Rand) {
 	r := simple(fmt.Sprint("g", rnd.IntN(3)), TopicPartition{"v", int32(rnd.IntN(3))}, rnd.Int64N(1000))
 	if r.Retention = time.Duration(rnd.Int64N(int64(2 * time.Hour))); rnd.IntN(4) == 0 {
 		_ = h.Commit(ctx, r)
 	}
 }
 
-// clean compacts partition 0, and looks whether that changes what it comes to: at once,
-// and after a restart.
-func (h *house) clean() seglog.CompactResult {
+// clean compacts partition 0, and requires that its state is unchanged, both at once and after a restart.
+func (h *harness) clean() seglog.CompactResult {
 	h.t.Helper()
 	log, err := h.dir.Partition(Topic, 0)
 	require.NoError(h.t, err)
@@ -205,8 +202,8 @@ func (h *house) clean() seglog.CompactResult {
 	return r
 }
 
-// anything does something, which may be refused.
-func (h *house) anything(rnd *rand.Rand) {
+// randomOperation runs one random operation, which the store may reject.
+func (h *harness) randomOperation(rnd *rand.Rand) {
 	group := fmt.Sprint("g", rnd.IntN(3))
 	tp, offset := TopicPartition{"t", int32(rnd.IntN(3))}, rnd.Int64N(1000)
 	producer := Producer{ID: rnd.Int64N(3)}

@@ -12,12 +12,12 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Many committers, transactions, readers, removals and expiry at the same time: each
-// finds what it was told, before and after a restart.
-func TestEveryoneAtOnce(t *testing.T) {
+// Commits, transactions, fetches, deletions and expiry run concurrently. Each committer reads back its
+// acknowledged offset, before and after a restart.
+func TestConcurrentOperationsKeepAcknowledgedCommits(t *testing.T) {
 	opts := quiet
 	opts.Partitions = 2
-	h := newHouseOnDisk(t, opts)
+	h := newHarnessOnDisk(t, opts)
 	const committers, rounds = 8, 40
 	var wg sync.WaitGroup
 	var done atomic.Bool
@@ -74,7 +74,7 @@ func TestEveryoneAtOnce(t *testing.T) {
 	wg.Wait()
 	done.Store(true)
 	other.Wait()
-	h.both(func() {
+	h.beforeAndAfterRestart(func() {
 		for i, n := range last {
 			require.EqualValues(t, rounds-1, n)
 			require.Equal(t, n, h.at(fmt.Sprintf("group-%d", i%3), TopicPartition{"t", int32(i)}))
@@ -82,9 +82,9 @@ func TestEveryoneAtOnce(t *testing.T) {
 	})
 }
 
-// A commit that comes between looking for what has expired and removing it stays.
-func TestExpiryDoesNotTakeAYoungerCommit(t *testing.T) {
-	h := newHouse(t, quiet)
+// The commit arrives between the scan for expired offsets and their removal.
+func TestExpiryKeepsCommitMadeAfterScan(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 1)
 	p := h.partitions[PartitionFor("g", h.Partitions())]
 	e := newEncoder()
@@ -104,17 +104,17 @@ func TestExpiryDoesNotTakeAYoungerCommit(t *testing.T) {
 
 const quietRetention = 7 * 24 * 3600 * 1000
 
-// K085: loading goes on while the cleaner swaps segments, and comes to the same each time.
+// Every load must give the same offsets.
 func TestLoadWhileTheCleanerSwapsSegments(t *testing.T) {
 	opts := quiet
 	opts.Partitions = 1
-	h := &house{t: t, path: "data", opts: opts, dirs: inMemory()}
+	h := &harness{t: t, path: "data", opts: opts, dirs: inMemory()}
 	h.dirs.Topics = map[string]seglog.Options{Topic: {
 		CleanupPolicy: seglog.CleanupCompact, SegmentBytes: 1000, IndexIntervalBytes: 200, SegmentIndexBytes: 4 << 10, DeleteRetention: -1,
 	}}
 	h.open()
 	const groups = 10
-	again := func() { // what was committed already, and the comings and goings of another
+	again := func() { // repeats the same commits, then creates and deletes another group
 		for i := range groups {
 			h.commit(fmt.Sprint("g", i), orders, int64(100+i))
 		}
@@ -165,35 +165,35 @@ func TestLoadWhileTheCleanerSwapsSegments(t *testing.T) {
 	require.NotZero(t, swaps)
 }
 
-// One that is not on disk yet when it is looked for what has expired stays, too.
-func TestExpiryWaitsForCommitsUnderWay(t *testing.T) {
-	h := newHouse(t, quiet)
+// A commit that is not yet on disk during the expiry scan is also kept.
+func TestExpiryWaitsForInFlightCommits(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 1)
 	p := h.partitions[PartitionFor("g", h.Partitions())]
 	now := h.fetch("g", orders, false).CommitTimestamp + quietRetention
 	r := simple("g", orders, 2)
 	e := newEncoder()
 	require.Empty(t, h.encode(e, "g", r.Offsets, now, -1))
-	last, err := p.commit(&r, e) // and nobody has waited for it
+	last, err := p.commit(&r, e) // does not wait for the fsync
 	require.NoError(t, err)
 	require.EqualValues(t, 1, h.at("g", orders))
 	n, err := p.removeExpired([]string{"g"}, now)
 	require.NoError(t, err)
 	require.Zero(t, n)
 	require.NoError(t, p.awaitApplied(ctx, last))
-	h.both(func() { require.EqualValues(t, 2, h.at("g", orders)) })
+	h.beforeAndAfterRestart(func() { require.EqualValues(t, 2, h.at("g", orders)) })
 }
 
-// A broker fetches as of the position that is replicated; here it is what is on disk.
-func TestFetchIsAsOfWhatIsOnDisk_376(t *testing.T) {
-	h := newHouse(t, quiet)
+// Kafka returns only replicated commits. Here the equivalent is commits that are on disk.
+func TestFetchReturnsOnlyDurableCommits_376(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 1)
 	p := h.partitions[PartitionFor("g", h.Partitions())]
 	for offset := int64(2); offset < 5; offset++ {
 		r := simple("g", orders, offset)
 		e := newEncoder()
 		require.Empty(t, h.encode(e, "g", r.Offsets, h.fetch("g", orders, false).CommitTimestamp, -1))
-		last, err := p.commit(&r, e) // and nobody has waited for it
+		last, err := p.commit(&r, e) // does not wait for the fsync
 		require.NoError(t, err)
 		require.Equal(t, offset-1, h.at("g", orders))
 		require.NoError(t, p.awaitApplied(ctx, last))

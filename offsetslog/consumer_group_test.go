@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit/level"
 )
 
-// sizes are topics whose ids are their names.
+// sizes maps topic names to partition counts. A topic's id is its name.
 type sizes map[string]int32
 
 func (s sizes) Names() []string         { return slices.Collect(maps.Keys(s)) }
@@ -27,29 +27,29 @@ func (s sizes) Lookup(name string) (id [16]byte, n int32) {
 	return id, s[name]
 }
 
-func assigning(topics sizes) Options {
+func optionsWithTopics(topics sizes) Options {
 	opts := onePartition
 	opts.Topics = topics
 	return opts
 }
 
-// beater is a client of the consumer protocol in the group "g".
-type beater struct {
-	h *house
+// groupClient is a client of the consumer protocol in the group "g".
+type groupClient struct {
+	h *harness
 	ConsumerHeartbeatRequest
 }
 
-func (h *house) beater(id string, topics ...string) *beater {
-	return &beater{h, ConsumerHeartbeatRequest{Group: "g", Member: Member{ID: id}, RebalanceTimeout: time.Minute, Topics: topics, Owned: []TopicPartitions{}}}
+func (h *harness) groupClient(id string, topics ...string) *groupClient {
+	return &groupClient{h, ConsumerHeartbeatRequest{Group: "g", Member: Member{ID: id}, RebalanceTimeout: time.Minute, Topics: topics, Owned: []TopicPartitions{}}}
 }
 
 // send ignores the response, as if it was lost.
-func (b *beater) send() error {
+func (b *groupClient) send() error {
 	_, err := b.h.ConsumerHeartbeat(ctx, b.ConsumerHeartbeatRequest)
 	return err
 }
 
-func (b *beater) beat() []TopicPartition {
+func (b *groupClient) beat() []TopicPartition {
 	b.h.t.Helper()
 	result, err := b.h.ConsumerHeartbeat(ctx, b.ConsumerHeartbeatRequest)
 	require.NoError(b.h.t, err)
@@ -57,21 +57,21 @@ func (b *beater) beat() []TopicPartition {
 	return b.owns()
 }
 
-func (b *beater) owns() []TopicPartition { return b.h.byNames(setOf(b.Owned)) }
+func (b *groupClient) owns() []TopicPartition { return b.h.byNames(setOf(b.Owned)) }
 
-func (b *beater) leave(epoch int32) {
+func (b *groupClient) leave(epoch int32) {
 	b.Member.Generation = epoch
 	b.beat()
 }
 
-func (h *house) described() GroupDescription {
+func (h *harness) described() GroupDescription {
 	h.t.Helper()
 	d, err := h.DescribeGroup(ctx, "g")
 	require.NoError(h.t, err)
 	return d
 }
 
-func (h *house) restartsTheSame() {
+func (h *harness) requireSameAfterRestart() {
 	h.t.Helper()
 	before := h.described()
 	h.reopen()
@@ -79,21 +79,21 @@ func (h *house) restartsTheSame() {
 	require.Empty(h.t, h.Stats().Problems)
 }
 
-func (h *house) commitAs(m Member, tp TopicPartition) error {
+func (h *harness) commitAs(m Member, tp TopicPartition) error {
 	r := simple("g", tp, 1)
 	r.Member = &m
 	return h.Commit(ctx, r)
 }
 
 func TestAPartitionMovesOnlyAfterItsOwnerGaveItUp(t *testing.T) {
-	h := newHouse(t, assigning(sizes{"orders": 2}))
-	a, b, moving := h.beater("a", "orders"), h.beater("b", "orders"), TopicPartition{"orders", 1}
+	h := newHarness(t, optionsWithTopics(sizes{"orders": 2}))
+	a, b, moving := h.groupClient("a", "orders"), h.groupClient("b", "orders"), TopicPartition{"orders", 1}
 	require.Len(t, a.beat(), 2)
 	old := *a
 	require.Empty(t, b.beat())
 	require.Equal(t, []TopicPartition{orders}, a.beat())
 	require.Equal(t, Reconciling, h.described().State)
-	h.restartsTheSame()
+	h.requireSameAfterRestart()
 	require.Empty(t, b.beat())
 	require.NoError(t, h.commitAs(a.Member, moving))
 	require.NoError(t, a.send())
@@ -101,7 +101,7 @@ func TestAPartitionMovesOnlyAfterItsOwnerGaveItUp(t *testing.T) {
 	require.Len(t, a.beat(), 1, "the previous epoch is good after a lost response")
 	require.ErrorIs(t, old.send(), ErrFencedMemberEpoch)
 
-	h.restartsTheSame()
+	h.requireSameAfterRestart()
 	require.NoError(t, h.commitAs(old.Member, orders))
 	require.ErrorIs(t, h.commitAs(old.Member, moving), ErrStaleMemberEpoch)
 	require.ErrorIs(t, h.commitAs(Member{ID: "b", Generation: 1}, moving), ErrStaleMemberEpoch)
@@ -120,9 +120,9 @@ func TestAPartitionMovesOnlyAfterItsOwnerGaveItUp(t *testing.T) {
 	require.Zero(t, h.Stats().Groups)
 }
 
-func TestSilentAndStubbornMembersAreRemoved(t *testing.T) {
-	turned(t, assigning(sizes{"orders": 2}), func(t *testing.T, h *house) {
-		stubborn, b := h.beater("a", "orders"), h.beater("b", "orders")
+func TestMembersThatMissHeartbeatOrRevocationAreRemoved(t *testing.T) {
+	withFakeClock(t, optionsWithTopics(sizes{"orders": 2}), func(t *testing.T, h *harness) {
+		stubborn, b := h.groupClient("a", "orders"), h.groupClient("b", "orders")
 		stubborn.beat()
 		for range 2 {
 			require.Empty(t, b.beat())
@@ -131,7 +131,7 @@ func TestSilentAndStubbornMembersAreRemoved(t *testing.T) {
 		}
 		require.ErrorIs(t, stubborn.send(), ErrUnknownMember)
 		require.Len(t, b.beat(), 2)
-		h.restartsTheSame()
+		h.requireSameAfterRestart()
 		sleep(44 * time.Second)
 		require.Equal(t, Stable, h.described().State)
 		sleep(time.Second)
@@ -142,16 +142,16 @@ func TestSilentAndStubbornMembersAreRemoved(t *testing.T) {
 	})
 }
 
-func TestAStaticConsumerComesBackUnnoticed(t *testing.T) {
-	h := newHouse(t, assigning(sizes{"orders": 1}))
-	first, second, other := h.beater("x", "orders"), h.beater("y", "orders"), h.beater("a", "orders")
+func TestStaticConsumerRejoinsWithoutRebalance(t *testing.T) {
+	h := newHarness(t, optionsWithTopics(sizes{"orders": 1}))
+	first, second, other := h.groupClient("x", "orders"), h.groupClient("y", "orders"), h.groupClient("a", "orders")
 	first.Member.InstanceID, second.Member.InstanceID = "pod", "pod"
 	first.beat()
 	other.beat()
 	zombie := *first
 	require.ErrorIs(t, second.send(), ErrUnreleasedInstance)
 	first.leave(StaticLeaveEpoch)
-	h.restartsTheSame()
+	h.requireSameAfterRestart()
 	require.Empty(t, other.beat())
 	require.Len(t, second.beat(), 1)
 	require.Equal(t, other.Member.Generation, second.Member.Generation)
@@ -160,10 +160,10 @@ func TestAStaticConsumerComesBackUnnoticed(t *testing.T) {
 	require.Len(t, other.beat(), 1)
 }
 
-func TestAPatternFollowsTheTopicsThatAMemberMaySee(t *testing.T) {
+func TestPatternSubscriptionTracksVisibleTopics(t *testing.T) {
 	topics := sizes{"orders": 1, "reorders": 1, "orders-secret": 1}
-	h := newHouse(t, assigning(topics))
-	a, b := h.beater("a"), h.beater("b")
+	h := newHarness(t, optionsWithTopics(topics))
+	a, b := h.groupClient("a"), h.groupClient("b")
 	a.Pattern, b.Pattern = orNil("orders|orders-.*"), orNil("orders|orders-.*")
 	a.Visible = func(topic string) bool { return topic != "orders-secret" }
 	require.Equal(t, []TopicPartition{orders}, a.beat())
@@ -171,7 +171,7 @@ func TestAPatternFollowsTheTopicsThatAMemberMaySee(t *testing.T) {
 	a.beat()
 	require.Equal(t, Stable, h.described().State)
 	b.leave(LeaveEpoch)
-	h.restartsTheSame()
+	h.requireSameAfterRestart()
 	topics["orders-eu"], topics["orders"] = 1, 2
 	require.Len(t, a.beat(), 3)
 	delete(topics, "orders")
@@ -179,39 +179,39 @@ func TestAPatternFollowsTheTopicsThatAMemberMaySee(t *testing.T) {
 }
 
 func TestARefusedHeartbeatChangesNothing(t *testing.T) {
-	h := newHouse(t, assigning(sizes{"orders": 1}))
+	h := newHarness(t, optionsWithTopics(sizes{"orders": 1}))
 	h.stable("g", "orders")
 	for range 2 { // as a classic group, and as a consumer group
 		before, end := h.described(), h.end("g")
-		for want, spoil := range map[error]func(*beater){
-			ErrInvalidRequest:      func(b *beater) { b.Owned = nil },
-			ErrUnknownMember:       func(b *beater) { b.Member.Generation = 3 },
-			ErrUnsupportedAssignor: func(b *beater) { b.Assignor = "sticky" },
-			ErrInvalidPattern:      func(b *beater) { b.Pattern = orNil("a)(b") },
-			ErrGroupFull: func(b *beater) {
+		for want, spoil := range map[error]func(*groupClient){
+			ErrInvalidRequest:      func(b *groupClient) { b.Owned = nil },
+			ErrUnknownMember:       func(b *groupClient) { b.Member.Generation = 3 },
+			ErrUnsupportedAssignor: func(b *groupClient) { b.Assignor = "sticky" },
+			ErrInvalidPattern:      func(b *groupClient) { b.Pattern = orNil("a)(b") },
+			ErrGroupFull: func(b *groupClient) {
 				for i := range 50 {
 					b.Topics = append(b.Topics, strings.Repeat("x", 30_000+i))
 				}
 			},
 		} {
-			b := h.beater("b", "orders")
+			b := h.groupClient("b", "orders")
 			spoil(b)
 			require.ErrorIs(t, b.send(), want)
 			require.Equal(t, before, h.described())
 			require.Equal(t, end, h.end("g"))
 		}
-		h.beater("a", "orders").beat()
+		h.groupClient("a", "orders").beat()
 	}
 }
 
 func TestLimitsOfGroupsAndMembers(t *testing.T) {
-	opts := assigning(sizes{})
+	opts := optionsWithTopics(sizes{})
 	opts.Partitions, opts.MaxGroups, opts.MaxGroupSize = 3, 2, 1
-	h := newHouse(t, opts)
-	h.beater("a", "orders").beat()
+	h := newHarness(t, opts)
+	h.groupClient("a", "orders").beat()
 	h.commit("second", orders, 1)
 	h.commit("second", orders, 2)
-	b := h.beater("b", "orders")
+	b := h.groupClient("b", "orders")
 	for _, b.Group = range []string{"g", "third"} {
 		require.ErrorIs(t, b.send(), ErrGroupFull)
 		_, err := h.JoinGroup(ctx, JoinRequest{Group: b.Group, Protocols: consumer("orders")})
@@ -223,7 +223,7 @@ func TestLimitsOfGroupsAndMembers(t *testing.T) {
 }
 
 // rejoin joins and syncs as a classic member. As the leader it assigns itself what it owns.
-func (h *house) rejoin(m *Member, owned Assignment) []TopicPartition {
+func (h *harness) rejoin(m *Member, owned Assignment) []TopicPartition {
 	h.t.Helper()
 	metadata := Subscription{Topics: []string{"orders"}, Owned: owned.Partitions}.AppendTo(nil)
 	joined, err := h.JoinGroup(ctx, JoinRequest{Group: "g", MemberID: m.ID, Protocols: []Protocol{{"range", metadata}}})
@@ -237,16 +237,16 @@ func (h *house) rejoin(m *Member, owned Assignment) []TopicPartition {
 }
 
 func TestAGroupChangesItsProtocolBothWays(t *testing.T) {
-	h := newHouse(t, assigning(sizes{"orders": 2}))
+	h := newHarness(t, optionsWithTopics(sizes{"orders": 2}))
 	var old Member
-	b, both := h.beater("b", "orders"), Assignment{Partitions: []TopicPartition{orders, {"orders", 1}}}
+	b, both := h.groupClient("b", "orders"), Assignment{Partitions: []TopicPartition{orders, {"orders", 1}}}
 	h.rejoin(&old, Assignment{UserData: []byte("tasks")})
 	require.ErrorContains(t, b.send(), "uses custom user data")
 	h.rejoin(&old, both)
 
 	require.Empty(t, b.beat())
 	require.Equal(t, ConsumerGroup, h.described().Type)
-	h.restartsTheSame()
+	h.requireSameAfterRestart()
 	require.ErrorIs(t, h.Heartbeat(ctx, "g", old), ErrRebalancing)
 	require.NoError(t, h.commitAs(old, orders))
 	kept := h.rejoin(&old, both)
@@ -263,16 +263,16 @@ func TestAGroupChangesItsProtocolBothWays(t *testing.T) {
 	require.ErrorIs(t, h.Heartbeat(ctx, "g", old), ErrRebalancing, "else nobody would read the partition that b left")
 	require.Len(t, h.rejoin(&old, both), 2)
 	require.Equal(t, old.ID, h.described().Leader)
-	h.restartsTheSame()
+	h.requireSameAfterRestart()
 }
 
-func TestAnUpgradeAnswersAWaitingJoin(t *testing.T) {
-	turned(t, assigning(sizes{"orders": 3}), func(t *testing.T, h *house) {
+func TestProtocolUpgradeCompletesPendingJoin(t *testing.T) {
+	withFakeClock(t, optionsWithTopics(sizes{"orders": 3}), func(t *testing.T, h *harness) {
 		h.rejoin(new(Member), Assignment{})
 		got := make(chan []TopicPartition)
 		go func() { got <- h.rejoin(new(Member), Assignment{}) }()
 		sleep(time.Second)
-		require.Len(t, h.beater("b", "orders").beat(), 1)
+		require.Len(t, h.groupClient("b", "orders").beat(), 1)
 		require.Len(t, <-got, 1)
 	})
 }
@@ -282,20 +282,20 @@ func TestAnUpgradeAnswersAWaitingJoin(t *testing.T) {
 func TestRandomHistoriesOfAConsumerGroup(t *testing.T) {
 	for seed := range level.Seeds(12) {
 		topics := sizes{"a": 1, "b": 4, "c": 7}
-		turned(t, assigning(topics), func(t *testing.T, h *house) { randomHistory(t, h, topics, seed) })
+		withFakeClock(t, optionsWithTopics(topics), func(t *testing.T, h *harness) { randomHistory(t, h, topics, seed) })
 	}
 }
 
-func randomHistory(t *testing.T, h *house, topics sizes, seed uint64) {
+func randomHistory(t *testing.T, h *harness, topics sizes, seed uint64) {
 	random, names := rand.New(rand.NewPCG(seed, 0)), []string{"a", "b", "c"}
-	members := []*beater{h.beater("all", names...)}
+	members := []*groupClient{h.groupClient("all", names...)}
 	members[0].Assignor = []string{"uniform", "range"}[seed%2]
 	members[0].beat()
 	for step := range 200 {
 		i := random.IntN(len(members))
 		switch b, die := members[i], random.IntN(30); {
-		case die < 2, seed%3 == 0 && step < 20: // large groups put off their assignments
-			members = append(members, h.beater(fmt.Sprint(step), names[random.IntN(3):]...))
+		case die < 2, seed%3 == 0 && step < 20: // large groups delay their assignments
+			members = append(members, h.groupClient(fmt.Sprint(step), names[random.IntN(3):]...))
 			members[len(members)-1].beat()
 		case die == 2 && i > 0:
 			b.leave(LeaveEpoch)
@@ -305,7 +305,7 @@ func randomHistory(t *testing.T, h *house, topics sizes, seed uint64) {
 		case die == 4:
 			topics[names[random.IntN(3)]]++
 		case die == 5:
-			h.restartsTheSame()
+			h.requireSameAfterRestart()
 		case die < 9:
 			require.NoError(t, b.send())
 			fallthrough
@@ -323,7 +323,7 @@ func randomHistory(t *testing.T, h *house, topics sizes, seed uint64) {
 	require.EqualValues(t, topics["a"]+topics["b"]+topics["c"], countRead(t, members))
 }
 
-func countRead(t *testing.T, members []*beater) int {
+func countRead(t *testing.T, members []*groupClient) int {
 	read := map[TopicPartition]bool{}
 	for _, b := range members {
 		for _, tp := range b.owns() {

@@ -14,16 +14,16 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// joining is a call of JoinGroup that goes on.
+// joining is a JoinGroup call in progress.
 type joining struct {
 	done   chan struct{}
 	result JoinResult
 	err    error
 }
 
-func (h *house) join(r JoinRequest) *joining { return h.joinCtx(ctx, r) }
+func (h *harness) join(r JoinRequest) *joining { return h.joinCtx(ctx, r) }
 
-func (h *house) joinCtx(ctx context.Context, r JoinRequest) *joining {
+func (h *harness) joinCtx(ctx context.Context, r JoinRequest) *joining {
 	j := &joining{done: make(chan struct{})}
 	if r.Group == "" {
 		r.Group = "g"
@@ -48,7 +48,7 @@ func (j *joining) waits() bool {
 	}
 }
 
-// must returns where the member is.
+// must requires that the join has succeeded, and returns its result.
 func (j *joining) must(t *testing.T) JoinResult {
 	t.Helper()
 	require.False(t, j.waits(), "still joining")
@@ -62,7 +62,7 @@ type syncing struct {
 	err        error
 }
 
-func (h *house) syncs(m Member, assignments map[string][]byte) *syncing {
+func (h *harness) syncs(m Member, assignments map[string][]byte) *syncing {
 	s := &syncing{done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
@@ -82,7 +82,7 @@ func (s *syncing) waits() bool {
 	}
 }
 
-func (h *house) state() State {
+func (h *harness) state() State {
 	d, err := h.DescribeGroup(ctx, "g")
 	if err != nil {
 		return Dead
@@ -90,8 +90,8 @@ func (h *house) state() State {
 	return d.State
 }
 
-// two makes a stable group of two members; the first one leads.
-func (h *house) two() (a, b Member) {
+// twoMembers makes a stable group of two members; the first one leads.
+func (h *harness) twoMembers() (a, b Member) {
 	h.t.Helper()
 	first := h.join(JoinRequest{ClientID: "a"})
 	a = first.must(h.t).Member
@@ -112,9 +112,9 @@ func (h *house) two() (a, b Member) {
 }
 
 func TestGroupLifeCycle(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		require.Equal(t, Dead, h.state())
-		a, b := h.two()
+		a, b := h.twoMembers()
 		require.EqualValues(t, 2, a.Generation)
 		require.NoError(t, h.Heartbeat(ctx, "g", a))
 		r := simple("g", orders, 5)
@@ -131,7 +131,7 @@ func TestGroupLifeCycle(t *testing.T) {
 
 		require.NoError(t, h.LeaveGroup(ctx, "g", a))
 		require.Equal(t, PreparingRebalance, h.state())
-		require.NoError(t, h.Commit(ctx, r), "the last chance before the partitions go")
+		require.NoError(t, h.Commit(ctx, r), "a member may commit before its partitions are revoked")
 		j := h.join(JoinRequest{MemberID: b.ID})
 		b = j.must(t).Member
 		require.True(t, j.result.IsLeader())
@@ -148,14 +148,14 @@ func TestGroupLifeCycle(t *testing.T) {
 		require.Equal(t, Empty, h.state())
 		d, err = h.DescribeGroup(ctx, "g")
 		require.NoError(t, err)
-		require.EqualValues(t, 4, d.Generation, "generations go on")
+		require.EqualValues(t, 4, d.Generation, "the generation survives a restart")
 	})
 }
 
-// Row 370
+// Conformance row 370
 func TestSilentMemberIsRemovedAfterItsSession(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		for range 4 {
 			sleep(44 * time.Second)
 			require.NoError(t, h.Heartbeat(ctx, "g", a))
@@ -173,9 +173,9 @@ func TestSilentMemberIsRemovedAfterItsSession(t *testing.T) {
 	})
 }
 
-func TestMembersOfBeforeARestartHaveASessionLeft(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+func TestMembersSurviveRestartUntilSessionTimeout(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		h.reopen()
 		require.Equal(t, Stable, h.state())
 		require.NoError(t, h.Heartbeat(ctx, "g", a))
@@ -189,9 +189,9 @@ func TestMembersOfBeforeARestartHaveASessionLeft(t *testing.T) {
 	})
 }
 
-func TestWhoDoesNotRejoinIsLeftBehind(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+func TestMemberThatDoesNotRejoinIsRemoved(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		j := h.join(JoinRequest{ClientID: "c", SessionTimeout: 20 * time.Second})
 		for range 8 {
 			require.True(t, j.waits())
@@ -207,8 +207,8 @@ func TestWhoDoesNotRejoinIsLeftBehind(t *testing.T) {
 	})
 }
 
-func TestWhoDoesNotSyncIsRemoved(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+func TestMemberThatDoesNotSyncIsRemoved(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{}).must(t)
 		for range 9 {
 			sleep(5 * time.Second)
@@ -221,7 +221,7 @@ func TestWhoDoesNotSyncIsRemoved(t *testing.T) {
 }
 
 func TestRebalanceCancelsSyncs(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{}).must(t)
 		j := h.join(JoinRequest{})
 		a = h.join(JoinRequest{MemberID: a.ID}).must(t)
@@ -237,9 +237,9 @@ func TestRebalanceCancelsSyncs(t *testing.T) {
 	})
 }
 
-func TestFollowerThatSaysNothingNewDoesNotRebalance(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+func TestFollowerRejoinWithSameMetadataDoesNotRebalance(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		j := h.join(JoinRequest{MemberID: b.ID})
 		require.Equal(t, b, j.must(t).Member)
 		require.Empty(t, j.result.Members)
@@ -253,8 +253,8 @@ func TestFollowerThatSaysNothingNewDoesNotRebalance(t *testing.T) {
 }
 
 func TestLeaderCanRebalance(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		j := h.join(JoinRequest{MemberID: a.ID})
 		require.True(t, j.waits())
 		h.join(JoinRequest{MemberID: b.ID}).must(t)
@@ -262,8 +262,8 @@ func TestLeaderCanRebalance(t *testing.T) {
 	})
 }
 
-func TestStaticMemberComesBack(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+func TestStaticMemberRejoinsWithoutRebalance(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{InstanceID: "one"}).must(t)
 		<-h.syncs(a.Member, map[string][]byte{a.ID: []byte("mine")}).done
 		again := h.join(JoinRequest{InstanceID: "one"}).must(t)
@@ -273,7 +273,7 @@ func TestStaticMemberComesBack(t *testing.T) {
 		require.True(t, again.SkipAssignment)
 		log, err := h.dir.Partition(Topic, PartitionFor("g", h.Partitions()))
 		require.NoError(t, err)
-		require.Equal(t, log.Offsets().End, log.Offsets().Durable, "who it is must not go in a crash")
+		require.Equal(t, log.Offsets().End, log.Offsets().Durable, "the new member id must be durable")
 		s := h.syncs(again.Member, nil)
 		<-s.done
 		require.Equal(t, "mine", s.assignment)
@@ -284,15 +284,15 @@ func TestStaticMemberComesBack(t *testing.T) {
 		r.Member = &again.Member
 		require.NoError(t, h.Commit(ctx, r))
 		h.reopen()
-		require.NoError(t, h.Heartbeat(ctx, "g", again.Member), "the new id was written down")
+		require.NoError(t, h.Heartbeat(ctx, "g", again.Member), "the new id was persisted")
 		require.ErrorIs(t, h.LeaveGroup(ctx, "g", Member{InstanceID: "two"}), ErrUnknownMember)
 		require.NoError(t, h.LeaveGroup(ctx, "g", Member{InstanceID: "one"}))
 		require.Equal(t, Empty, h.state())
 	})
 }
 
-func TestStaticMemberWithSomethingNewRebalances(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+func TestStaticMemberWithNewProtocolRebalances(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		other := []Protocol{{RoundRobinProtocol, nil}}
 		a := h.join(JoinRequest{InstanceID: "one"}).must(t)
 		<-h.syncs(a.Member, nil).done
@@ -302,10 +302,10 @@ func TestStaticMemberWithSomethingNewRebalances(t *testing.T) {
 	})
 }
 
-func TestSecondStaticMemberFencesTheFirstThatWaits(t *testing.T) {
+func TestDuplicateStaticMemberFencesPendingJoin(t *testing.T) {
 	opts := quiet
 	opts.InitialRebalanceDelay = 3 * time.Second
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{InstanceID: "one"})
 		b := h.join(JoinRequest{InstanceID: "one"})
 		require.False(t, a.waits())
@@ -317,12 +317,12 @@ func TestSecondStaticMemberFencesTheFirstThatWaits(t *testing.T) {
 
 func TestEmptyGroupWaitsForMoreMembers(t *testing.T) {
 	opts := Options{RetentionCheckInterval: -1}
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{SessionTimeout: 10 * time.Second})
 		sleep(2 * time.Second)
 		b := h.join(JoinRequest{SessionTimeout: 10 * time.Second})
 		sleep(2 * time.Second)
-		require.True(t, a.waits(), "one more was given time")
+		require.True(t, a.waits(), "the second join extended the delay")
 		sleep(2 * time.Second)
 		require.EqualValues(t, 1, a.must(t).Generation)
 		require.EqualValues(t, 1, b.must(t).Generation)
@@ -332,7 +332,7 @@ func TestEmptyGroupWaitsForMoreMembers(t *testing.T) {
 }
 
 func TestInitialDelayEndsWithTheRebalanceTimeout(t *testing.T) {
-	turned(t, Options{RetentionCheckInterval: -1}, func(t *testing.T, h *house) {
+	withFakeClock(t, Options{RetentionCheckInterval: -1}, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{SessionTimeout: 8 * time.Second})
 		for range 8 {
 			require.True(t, a.waits())
@@ -343,9 +343,9 @@ func TestInitialDelayEndsWithTheRebalanceTimeout(t *testing.T) {
 	})
 }
 
-func TestWhoGivesUpJoiningIsForgotten(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+func TestMemberThatCancelsJoinIsRemoved(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		gone, cancel := context.WithCancel(ctx)
 		j := h.joinCtx(gone, JoinRequest{})
 		cancel()
@@ -357,10 +357,10 @@ func TestWhoGivesUpJoiningIsForgotten(t *testing.T) {
 	})
 }
 
-// A static one is waited for, as if it had been silent from then on.
-func TestStaticMemberThatGivesUpJoiningIsWaitedFor(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		h.two()
+// The session timeout starts when the join is cancelled.
+func TestStaticMemberThatCancelsJoinStaysUntilTimeout(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		h.twoMembers()
 		gone, cancel := context.WithCancel(ctx)
 		j := h.joinCtx(gone, JoinRequest{InstanceID: "i", SessionTimeout: 20 * time.Second})
 		cancel()
@@ -377,9 +377,9 @@ func TestStaticMemberThatGivesUpJoiningIsWaitedFor(t *testing.T) {
 	})
 }
 
-// Row 370: also while the group waits for others to join.
+// Conformance row 370: a commit counts as a heartbeat even while the group waits for members to join.
 func TestCommitInARebalanceKeepsTheSession(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{RebalanceTimeout: 5 * time.Minute}).must(t).Member
 		<-h.syncs(a, nil).done
 		j := h.join(JoinRequest{})
@@ -393,9 +393,9 @@ func TestCommitInARebalanceKeepsTheSession(t *testing.T) {
 	})
 }
 
-// The assignments of a generation are on disk when the next one has begun.
-func TestAssignmentsThatComeLateAreNotGivenOut(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+// A generation's assignments reach the disk only after the next rebalance has begun.
+func TestStaleAssignmentsAreNotDelivered(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		a := h.join(JoinRequest{ClientID: "a"}).must(t).Member
 		p := h.partitions[PartitionFor("g", h.Partitions())]
 		wait, finish, err := p.sync(&SyncRequest{Group: "g", Member: a, Assignments: map[string][]byte{a.ID: []byte("late")}})
@@ -407,7 +407,7 @@ func TestAssignmentsThatComeLateAreNotGivenOut(t *testing.T) {
 		a = h.join(JoinRequest{MemberID: a.ID}).must(t).Member
 		require.Equal(t, CompletingRebalance, h.state())
 		finish(ctx)
-		require.Equal(t, CompletingRebalance, h.state(), "of a later generation")
+		require.Equal(t, CompletingRebalance, h.state(), "the stale sync does not complete a later generation")
 		waiting := h.syncs(b.must(t).Member, nil)
 		<-h.syncs(a, map[string][]byte{b.result.ID: []byte("new")}).done
 		<-waiting.done
@@ -418,24 +418,24 @@ func TestAssignmentsThatComeLateAreNotGivenOut(t *testing.T) {
 func TestRefusedJoins(t *testing.T) {
 	opts := quiet
 	opts.MaxGroupSize = 2
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		for name, tt := range map[string]struct {
 			r    JoinRequest
 			want error
 		}{
-			"session too short":     {JoinRequest{SessionTimeout: time.Second}, ErrInvalidSessionTimeout},
-			"session too long":      {JoinRequest{SessionTimeout: time.Hour}, ErrInvalidSessionTimeout},
-			"no protocols":          {JoinRequest{Protocols: []Protocol{}}, ErrInconsistentProtocol},
-			"member of nowhere":     {JoinRequest{MemberID: "m"}, ErrUnknownMember},
-			"client id of 32768":    {JoinRequest{ClientID: strings.Repeat("c", 32768)}, ErrInvalidRequest},
-			"protocol name of 2^15": {JoinRequest{Protocols: []Protocol{{Name: strings.Repeat("c", 32768)}}}, ErrInvalidRequest},
+			"session too short":          {JoinRequest{SessionTimeout: time.Second}, ErrInvalidSessionTimeout},
+			"session too long":           {JoinRequest{SessionTimeout: time.Hour}, ErrInvalidSessionTimeout},
+			"no protocols":               {JoinRequest{Protocols: []Protocol{}}, ErrInconsistentProtocol},
+			"member of an unknown group": {JoinRequest{MemberID: "m"}, ErrUnknownMember},
+			"client id of 32768":         {JoinRequest{ClientID: strings.Repeat("c", 32768)}, ErrInvalidRequest},
+			"protocol name of 2^15":      {JoinRequest{Protocols: []Protocol{{Name: strings.Repeat("c", 32768)}}}, ErrInvalidRequest},
 		} {
 			j := h.join(tt.r)
 			require.False(t, j.waits(), name)
 			require.ErrorIs(t, j.err, tt.want, name)
-			require.Equal(t, Dead, h.state(), "no group is made of that")
+			require.Equal(t, Dead, h.state(), "a rejected join creates no group")
 		}
-		h.two()
+		h.twoMembers()
 		for name, tt := range map[string]struct {
 			r    JoinRequest
 			want error
@@ -453,7 +453,7 @@ func TestRefusedJoins(t *testing.T) {
 	})
 }
 
-func TestProtocolThatMostLike(t *testing.T) {
+func TestProtocolWithMostVotesIsChosen(t *testing.T) {
 	c := newClassic()
 	p := func(names ...string) (ps []Protocol) {
 		for _, n := range names {
@@ -467,8 +467,8 @@ func TestProtocolThatMostLike(t *testing.T) {
 	require.Equal(t, "b", c.choose())
 }
 
-func TestCloseEndsWaiting(t *testing.T) {
-	turned(t, Options{RetentionCheckInterval: -1}, func(t *testing.T, h *house) {
+func TestCloseFailsPendingJoin(t *testing.T) {
+	withFakeClock(t, Options{RetentionCheckInterval: -1}, func(t *testing.T, h *harness) {
 		j := h.join(JoinRequest{})
 		require.NoError(t, h.Store.Close())
 		<-j.done
@@ -520,8 +520,8 @@ func sortedByID(members []Subscriber) (ids []string) {
 	return ids
 }
 
-// Static members are in the order of their instance ids, which stay when their ids change.
-func TestAssignorsKnowStaticMembersByTheirInstance(t *testing.T) {
+// An instance id stays the same when the member id changes.
+func TestAssignorsSortStaticMembersByInstanceID(t *testing.T) {
 	members := []Subscriber{{"a", "2", []string{"t"}}, {"b", "1", []string{"t"}}, {"0", "", []string{"t"}}}
 	for _, assign := range []Assignor{AssignRange, AssignRoundRobin} {
 		require.Equal(t, map[string][]TopicPartition{"b": {{"t", 0}}, "a": {{"t", 1}}, "0": {{"t", 2}}}, assign(members, map[string]int32{"t": 3}))
@@ -541,8 +541,8 @@ func TestAssignEncodesForEveryMember(t *testing.T) {
 }
 
 func TestLeaderThatDoesNotRejoinIsReplaced(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, b := h.two()
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, b := h.twoMembers()
 		j := h.join(JoinRequest{MemberID: b.ID, Protocols: consumer("other")})
 		for j.waits() {
 			sleep(5 * time.Second)
@@ -555,9 +555,9 @@ func TestLeaderThatDoesNotRejoinIsReplaced(t *testing.T) {
 	})
 }
 
-// Static members stay for as long as their sessions, also if nobody joins again.
+// Static members stay until their sessions expire, even if no member rejoins.
 func TestStaticMembersOutliveARebalanceThatNobodyJoins(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
 		r := JoinRequest{InstanceID: "one", SessionTimeout: 5 * time.Minute, RebalanceTimeout: 10 * time.Second}
 		a := h.join(r).must(t)
 		<-h.syncs(a.Member, nil).done
@@ -578,7 +578,7 @@ func TestStaticMembersOutliveARebalanceThatNobodyJoins(t *testing.T) {
 	})
 }
 
-func TestAssignmentsThatCannotBeWrittenAreNotGivenOut(t *testing.T) {
+func TestSyncGroupFailsIfAssignmentsCannotBePersisted(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	dir, err := seglog.OpenDir("data", onDisk(disk))
 	require.NoError(t, err)
@@ -596,9 +596,9 @@ func TestAssignmentsThatCannotBeWrittenAreNotGivenOut(t *testing.T) {
 	require.NoError(t, dir.Close())
 }
 
-func TestWhoIsNoMemberMayDoNothing(t *testing.T) {
-	turned(t, quiet, func(t *testing.T, h *house) {
-		a, _ := h.two()
+func TestUnknownOrStaleMemberIsRejected(t *testing.T) {
+	withFakeClock(t, quiet, func(t *testing.T, h *harness) {
+		a, _ := h.twoMembers()
 		for want, m := range map[error]Member{
 			ErrUnknownMember: {ID: "x", Generation: 2}, ErrIllegalGeneration: {ID: a.ID, Generation: 1},
 		} {

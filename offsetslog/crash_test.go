@@ -13,27 +13,27 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// told is what callers were told of each committed offset, by group and partition: the
-// values it may have now. There is one if all calls have returned well.
-type told struct {
+// expectations holds the values that each committed offset may have now, by group and partition. If every call
+// succeeded, there is exactly one value.
+type expectations struct {
 	sync.Mutex
-	may map[toldKey][]int64
-	// tried is every value that there was a try for, in order.
+	may map[groupPartition][]int64
+	// tried lists every attempted commit, in order.
 	tried []try
 }
 
 type try struct {
-	toldKey
+	groupPartition
 	offset int64
 }
 
-func newTold() *told { return &told{may: map[toldKey][]int64{}} }
+func newExpectations() *expectations { return &expectations{may: map[groupPartition][]int64{}} }
 
-// copy returns what holds now.
-func (c *told) copy() *told {
+// copy returns a snapshot.
+func (c *expectations) copy() *expectations {
 	c.Lock()
 	defer c.Unlock()
-	then := newTold()
+	then := newExpectations()
 	then.tried = slices.Clone(c.tried)
 	for k, may := range c.may {
 		then.may[k] = slices.Clone(may)
@@ -41,21 +41,21 @@ func (c *told) copy() *told {
 	return then
 }
 
-// until returns what holds of something between c and a later moment.
-func (c *told) until(later *told) *told {
+// until returns the values that are allowed at any time between the snapshots `c` and `later`.
+func (c *expectations) until(later *expectations) *expectations {
 	both := c.copy()
 	for _, t := range later.copy().tried[len(both.tried):] {
-		both.maybe(t.toldKey, t.offset)
+		both.maybe(t.groupPartition, t.offset)
 	}
 	return both
 }
 
-type toldKey struct {
+type groupPartition struct {
 	group string
 	tp    TopicPartition
 }
 
-func (c *told) maybe(k toldKey, offset int64) {
+func (c *expectations) maybe(k groupPartition, offset int64) {
 	c.Lock()
 	defer c.Unlock()
 	c.tried = append(c.tried, try{k, offset})
@@ -67,14 +67,14 @@ func (c *told) maybe(k toldKey, offset int64) {
 	}
 }
 
-func (c *told) surely(k toldKey, offset int64) {
+func (c *expectations) surely(k groupPartition, offset int64) {
 	c.Lock()
 	defer c.Unlock()
 	c.may[k] = []int64{offset}
 }
 
-// check compares a store.
-func (c *told) check(s *Store) error {
+// check returns an error if the store has an offset that is not allowed.
+func (c *expectations) check(s *Store) error {
 	c.Lock()
 	defer c.Unlock()
 	for k, may := range c.may {
@@ -89,10 +89,10 @@ func (c *told) check(s *Store) error {
 	return nil
 }
 
-// driver does things to a store and notes what it was told. It goes on whatever fails.
+// driver runs a workload on a store and records the results. It continues after errors.
 type driver struct {
-	told *told
-	errs []error
+	expected *expectations
+	errs     []error
 }
 
 func (d *driver) store(disk *logtest.Disk, do func(*Store)) {
@@ -111,49 +111,49 @@ func (d *driver) store(disk *logtest.Disk, do func(*Store)) {
 	d.errs = append(d.errs, err, dir.Close())
 }
 
-func (d *driver) try(err error, k toldKey, offset int64) bool {
+func (d *driver) try(err error, k groupPartition, offset int64) bool {
 	if err != nil {
 		d.errs = append(d.errs, err)
 		return false
 	}
-	d.told.surely(k, offset)
+	d.expected.surely(k, offset)
 	return true
 }
 
 func (d *driver) commit(s *Store, group string, tp TopicPartition, offset int64) {
-	k := toldKey{group, tp}
-	d.told.maybe(k, offset)
+	k := groupPartition{group, tp}
+	d.expected.maybe(k, offset)
 	d.try(s.Commit(ctx, simple(group, tp, offset)), k, offset)
 }
 
 func (d *driver) remove(s *Store, group string, tp TopicPartition) {
-	k := toldKey{group, tp}
-	d.told.maybe(k, -1)
+	k := groupPartition{group, tp}
+	d.expected.maybe(k, -1)
 	d.try(s.DeleteOffsets(ctx, group, []TopicPartition{tp}), k, -1)
 }
 
-// transaction commits an offset in one, which must not count when anything has failed
-// before its end.
+// transaction commits an offset in a transaction. After an error the outcome is unknown, so both values are
+// allowed.
 func (d *driver) transaction(s *Store, group string, tp TopicPartition, offset int64, result seglog.TransactionResult) {
-	k, p := toldKey{group, tp}, Producer{ID: 7}
+	k, p := groupPartition{group, tp}, Producer{ID: 7}
 	err := s.CommitTransactional(ctx, TransactionalCommitRequest{Group: group, Producer: p, Offsets: simple(group, tp, offset).Offsets})
 	if err != nil {
 		d.errs = append(d.errs, err)
-		d.told.maybe(k, offset) // it may be there, and be ended with the next one of the producer
+		d.expected.maybe(k, offset) // it may be stored, and commit with the producer's next transaction
 	}
 	if result == seglog.Commit {
-		d.told.maybe(k, offset)
+		d.expected.maybe(k, offset)
 	}
 	if e := s.EndTransaction(ctx, group, p, result, 0); e != nil {
 		d.errs = append(d.errs, e)
-		d.told.maybe(k, offset)
+		d.expected.maybe(k, offset)
 	} else if err == nil && result == seglog.Commit {
-		d.told.surely(k, offset)
+		d.expected.surely(k, offset)
 	}
 }
 
 func (d *driver) work(disk *logtest.Disk) {
-	if d.first(disk); len(d.told.copy().tried) == 0 {
+	if d.first(disk); len(d.expected.copy().tried) == 0 {
 		return // there is no directory
 	}
 	d.store(disk, func(s *Store) {
@@ -172,16 +172,16 @@ func (d *driver) first(disk *logtest.Disk) {
 		d.transaction(s, "b", orders, 5, seglog.Abort)
 		d.remove(s, "a", other)
 		for i := range int64(25) {
-			d.commit(s, "a", other, 10+i) // over the end of a segment
+			d.commit(s, "a", other, 10+i) // enough to roll a segment
 		}
 	})
 }
 
-// At whatever operation the process is killed or the power goes: what was acknowledged
-// is there, and what is there was committed.
+// Simulates a kill or a power loss at each disk operation. Every acknowledged commit survives, and no other
+// offset appears unless its commit was attempted.
 func TestNoAcknowledgedCommitIsLostInACrash(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	c := newTold()
+	c := newExpectations()
 	crashes := 0
 	disk.OnOp(func(op logtest.Op) {
 		before := c.copy()
@@ -189,10 +189,10 @@ func TestNoAcknowledgedCommitIsLostInACrash(t *testing.T) {
 		if op.N%3 == 0 {
 			left = slices.AppendSeq(left, disk.States(3, uint64(op.N)))
 		}
-		holds := before.until(c) // others go on meanwhile
+		holds := before.until(c) // other goroutines keep running
 		for _, left := range left {
 			crashes++
-			d := &driver{told: holds}
+			d := &driver{expected: holds}
 			d.store(left, func(s *Store) { d.errs = append(d.errs, holds.check(s)) })
 			for _, err := range d.errs {
 				if err != nil {
@@ -201,7 +201,7 @@ func TestNoAcknowledgedCommitIsLostInACrash(t *testing.T) {
 			}
 		}
 	})
-	d := &driver{told: c}
+	d := &driver{expected: c}
 	d.work(disk)
 	disk.OnOp(nil)
 	for _, err := range d.errs {
@@ -210,25 +210,25 @@ func TestNoAcknowledgedCommitIsLostInACrash(t *testing.T) {
 	require.Greater(t, crashes, 100)
 }
 
-// Whatever call fails: who was told that an offset is committed finds it, now and after
-// a restart, and nobody finds what was not committed.
+// Fails one file system call per run. After a restart every acknowledged commit is present, and no other offset
+// appears unless its commit was attempted.
 func TestNoFailureLosesAnAcknowledgedCommit(t *testing.T) {
 	empty := logtest.NewDisk(logtest.DiskOptions{})
 	n := 0
-	for disk := range logtest.Faults(empty, func(disk *logtest.Disk) { (&driver{told: newTold()}).work(disk) }) {
+	for disk := range logtest.Faults(empty, func(disk *logtest.Disk) { (&driver{expected: newExpectations()}).work(disk) }) {
 		if n++; n%effort.Size(37, 7) != 0 {
 			continue
 		}
-		d := &driver{told: newTold()}
+		d := &driver{expected: newExpectations()}
 		d.work(disk)
 		require.Zero(t, disk.Open(), disk)
 		disk.Heal()
-		// a disk that forgets what it could not sync does so when the power goes
+		// Data that a failed fsync dropped is only missing after a power loss.
 		left := slices.AppendSeq([]*logtest.Disk{disk}, disk.States(2, 1))
 		for _, left := range left {
-			after := &driver{told: d.told.copy()}
+			after := &driver{expected: d.expected.copy()}
 			after.store(left, func(s *Store) {
-				if err := after.told.check(s); err != nil {
+				if err := after.expected.check(s); err != nil {
 					t.Errorf("%s, %s: %v", disk, left, err)
 				}
 				after.commit(s, "a", orders, 1000)
@@ -243,8 +243,8 @@ func TestNoFailureLosesAnAcknowledgedCommit(t *testing.T) {
 	require.Greater(t, n, 100)
 }
 
-// What Fetch shows is on disk: a reader that goes by it is not taken back by a crash.
-func TestFetchShowsNothingThatACrashTakesBack(t *testing.T) {
+// Fetch returns only offsets that are on disk, so a crash cannot undo an offset that a reader has seen.
+func TestFetchHidesCommitUntilFsync(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	dir, err := seglog.OpenDir("data", onDisk(disk))
 	require.NoError(t, err)
@@ -269,10 +269,9 @@ func TestFetchShowsNothingThatACrashTakesBack(t *testing.T) {
 	require.NoError(t, dir.Close())
 }
 
-// A lost acknowledgement: whoever commits again is no worse off.
-func TestFailedSyncIsNotAcknowledgedAndReadingGoesOn(t *testing.T) {
+func TestFailedFsyncFailsCommitsButNotFetches(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	d := &driver{told: newTold()}
+	d := &driver{expected: newExpectations()}
 	d.store(disk, func(s *Store) {
 		require.NoError(t, s.Commit(ctx, simple("g", orders, 1)))
 		disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Onwards: true, Nth: 1}, fmt.Errorf("no"))

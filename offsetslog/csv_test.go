@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCSVAsSpreadsheetsSaveIt(t *testing.T) {
+func TestReadCSVAcceptsSpreadsheetExports(t *testing.T) {
 	wide := "\xff\xfe"
 	for _, r := range "büro\tt\t0\t10\r\n" {
 		wide += string([]byte{byte(r), 0})

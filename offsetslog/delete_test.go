@@ -10,9 +10,9 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Row 384
+// Conformance row 384
 func TestDeleteOffsets(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	other := TopicPartition{"other", 0}
 	m := h.stable("g", "orders")
 	r := simple("g", orders, 1)
@@ -28,23 +28,23 @@ func TestDeleteOffsets(t *testing.T) {
 	end := h.end("g")
 	require.ErrorIs(t, h.DeleteOffsets(ctx, "g", []TopicPartition{orders}), ErrSubscribed)
 	require.NoError(t, h.DeleteOffsets(ctx, "g", []TopicPartition{other}))
-	require.Equal(t, end, h.end("g"), "nothing is written for what is not there")
-	h.both(func() {
+	require.Equal(t, end, h.end("g"), "nothing is written for a missing offset")
+	h.beforeAndAfterRestart(func() {
 		require.EqualValues(t, 1, h.at("g", orders))
 		require.EqualValues(t, -1, h.at("g", other))
 	})
 }
 
 func TestDeleteOffsetsOfAnActiveGroupOfAnotherKind(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	_, err := h.JoinGroup(ctx, JoinRequest{Group: "g", ProtocolType: "connect", Protocols: []Protocol{{"p", nil}}})
 	require.NoError(t, err)
 	require.ErrorIs(t, h.DeleteOffsets(ctx, "g", []TopicPartition{orders}), ErrNonEmptyGroup)
 }
 
-// Row 385
+// Conformance row 385
 func TestDeleteGroup(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	for n := range int32(3) {
 		h.commit("g", TopicPartition{"t", n}, 5)
 	}
@@ -54,7 +54,7 @@ func TestDeleteGroup(t *testing.T) {
 	require.NoError(t, h.DeleteGroup(ctx, "g"))
 	require.Equal(t, end+5, h.end("g"), "four offsets and the group")
 	h.endTxn("g", Producer{1, 0}, seglog.Commit)
-	h.both(func() {
+	h.beforeAndAfterRestart(func() {
 		all, err := h.Fetch(ctx, FetchRequest{Group: "g"})
 		require.NoError(t, err)
 		require.Empty(t, all)
@@ -68,7 +68,7 @@ func TestDeleteGroup(t *testing.T) {
 }
 
 func TestActiveGroupIsNotDeleted(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	m := h.stable("g", "orders")
 	require.ErrorIs(t, h.DeleteGroup(ctx, "g"), ErrNonEmptyGroup)
 	require.NoError(t, h.LeaveGroup(ctx, "g", m))
@@ -78,7 +78,7 @@ func TestActiveGroupIsNotDeleted(t *testing.T) {
 }
 
 func TestManyOffsetsAreDeletedInSeveralBatches(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	var r CommitRequest
 	r.Group = "g"
 	const n = 12000
@@ -95,9 +95,9 @@ func TestManyOffsetsAreDeletedInSeveralBatches(t *testing.T) {
 	require.Zero(t, h.Stats().Groups)
 }
 
-// Row 397, K084: a topic that is made again does not begin where another has ended.
+// Conformance row 397: a recreated topic does not inherit the offsets of the deleted one.
 func TestDeletedPartitionsAreForgotten(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	groups := []string{"a", "b", "c"}
 	for _, g := range groups {
 		h.commit(g, orders, 100)
@@ -109,7 +109,7 @@ func TestDeletedPartitionsAreForgotten(t *testing.T) {
 		h.endTxn(g, Producer{1, 0}, seglog.Commit)
 	}
 	h.topic(orders, 10)
-	h.both(func() {
+	h.beforeAndAfterRestart(func() {
 		for _, g := range groups {
 			require.EqualValues(t, -1, h.at(g, orders))
 			require.EqualValues(t, -1, h.at(g, TopicPartition{"orders", 1}))
@@ -118,8 +118,8 @@ func TestDeletedPartitionsAreForgotten(t *testing.T) {
 	})
 }
 
-// Rows 386 to 390, K078
-func TestWhatExpires(t *testing.T) {
+// Conformance rows 386 to 390
+func TestOffsetExpiryRules(t *testing.T) {
 	const now, minute = 1_000_000_000, 60_000
 	commit := func(ago, expire int64) Committed {
 		return Committed{CommitTimestamp: now - ago, ExpireTimestamp: expire}
@@ -146,7 +146,7 @@ func TestWhatExpires(t *testing.T) {
 		offset  Committed
 		pending bool
 		expires bool
-		removed bool // the group, too
+		removed bool // whether the group is removed too
 	}{
 		"simple, young":                      {nil, commit(minute-1, -1), false, false, false},
 		"simple, old":                        {nil, commit(minute, -1), false, true, true},
@@ -183,9 +183,9 @@ func TestWhatExpires(t *testing.T) {
 	}
 }
 
-func TestOffsetsExpireOnTheClock(t *testing.T) {
+func TestOffsetsExpireInBackground(t *testing.T) {
 	opts := Options{Retention: time.Hour, RetentionCheckInterval: 10 * time.Minute, InitialRebalanceDelay: -1}
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		h.commit("simple", orders, 1)
 		m := h.stable("g", "orders")
 		heart := func(d time.Duration) {
@@ -205,7 +205,7 @@ func TestOffsetsExpireOnTheClock(t *testing.T) {
 		heart(11 * time.Minute)
 		require.EqualValues(t, -1, h.at("simple", orders))
 		require.EqualValues(t, -1, h.at("g", TopicPartition{"left", 0}))
-		require.EqualValues(t, 1, h.at("g", orders), "the group reads that")
+		require.EqualValues(t, 1, h.at("g", orders), "the group subscribes to this topic")
 		require.NoError(t, h.LeaveGroup(ctx, "g", m))
 		sleep(59 * time.Minute)
 		require.EqualValues(t, 1, h.at("g", orders))
@@ -221,7 +221,7 @@ func TestOffsetsExpireOnTheClock(t *testing.T) {
 func TestNothingExpiresWithRetentionForEver(t *testing.T) {
 	opts := quiet
 	opts.Retention = -1
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		h.commit("g", orders, 1)
 		sleep(10 * 365 * 24 * time.Hour)
 		n, err := h.Expire(ctx)
@@ -231,9 +231,9 @@ func TestNothingExpiresWithRetentionForEver(t *testing.T) {
 	})
 }
 
-// Removals and commits at the same time: what was acknowledged last counts.
+// After concurrent deletions and commits, the state in memory equals the state that a restart loads.
 func TestCommitRacesWithRemoval(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	stop := make(chan struct{})
 	done := make(chan error)
 	go func() {
@@ -265,11 +265,12 @@ func TestCommitRacesWithRemoval(t *testing.T) {
 	require.NotEmpty(t, fmt.Sprint(loaded))
 }
 
-// Row 386: of a group that reads on, what it is not subscribed to, each in its time.
+// Conformance row 386: an active group loses only the offsets of unsubscribed topics, each by its own commit
+// time.
 func TestOffsetsOfAStableGroupExpireOneByOne(t *testing.T) {
 	opts := quiet
 	opts.Retention = time.Minute
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		m := h.stable("g", "first")
 		commit := func(tp TopicPartition) {
 			r := simple("g", tp, 1)
@@ -309,9 +310,8 @@ func TestOffsetsOfAStableGroupExpireOneByOne(t *testing.T) {
 	})
 }
 
-// A member whose subscription cannot be decoded may be subscribed to any topic, whatever
-// the others are.
-func TestOneUnknownSubscriptionMayBeToAnything(t *testing.T) {
+// This holds regardless of the other members' subscriptions.
+func TestUndecodableSubscriptionMatchesEveryTopic(t *testing.T) {
 	protocol := RangeProtocol
 	known := MemberValue{ID: "a", Subscription: Subscription{Topics: []string{"other"}, Generation: -1}.AppendTo(nil)}
 	unknown := MemberValue{ID: "b", Subscription: []byte{1}}
@@ -322,5 +322,5 @@ func TestOneUnknownSubscriptionMayBeToAnything(t *testing.T) {
 	v.Members = append(v.Members, unknown)
 	g.classic = loadedGroup(v)
 	require.True(t, g.isSubscribed("t"))
-	require.Nil(t, g.expiryBase(), "and so nothing expires")
+	require.Nil(t, g.expiryBase(), "no offset expires")
 }

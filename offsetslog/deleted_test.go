@@ -15,17 +15,17 @@ import (
 
 var payments = TopicPartition{"payments", 0}
 
-func houseOn(t *testing.T, disk *logtest.Disk) *house {
-	h := &house{t: t, path: "data", opts: onePartition, dirs: inMemory()}
+func harnessOn(t *testing.T, disk *logtest.Disk) *harness {
+	h := &harness{t: t, path: "data", opts: onePartition, dirs: inMemory()}
 	h.dirs.FS, h.dirs.Log.SegmentIndexBytes, h.dirs.Log.AheadBytes = disk.FS(), 1<<10, -1
 	h.open()
 	return h
 }
 
-// committedHouse has the offset 2 in orders and in payments.
-func committedHouse(t *testing.T) (*house, *logtest.Disk) {
+// harnessWithCommits has the offset 2 in orders and in payments.
+func harnessWithCommits(t *testing.T) (*harness, *logtest.Disk) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	h := houseOn(t, disk)
+	h := harnessOn(t, disk)
 	h.topic(orders, 3)
 	h.commit("g", orders, 2)
 	h.commit("g", payments, 2)
@@ -33,7 +33,7 @@ func committedHouse(t *testing.T) (*house, *logtest.Disk) {
 }
 
 func TestDeletedPartitionLosesItsOffsets(t *testing.T) {
-	h, disk := committedHouse(t)
+	h, disk := harnessWithCommits(t)
 	pending := TransactionalCommitRequest{Group: "other", Producer: Producer{ID: 1}, Offsets: simple("", orders, 3).Offsets}
 	require.NoError(t, h.CommitTransactional(ctx, pending))
 	require.NoError(t, h.dir.DeletePartition("orders", 0))
@@ -52,10 +52,10 @@ func TestDeletedPartitionLosesItsOffsets(t *testing.T) {
 	require.NotContains(t, names, "seglog.deleted-partitions")
 }
 
-func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
+func TestPartitionAndOffsetsAreDeletedAtomicallyAcrossCrashes(t *testing.T) {
 	effort.Slow(t)
 	for _, withStore := range []bool{true, false} {
-		h, disk := committedHouse(t)
+		h, disk := harnessWithCommits(t)
 		if !withStore {
 			require.NoError(t, h.Store.Close())
 		}
@@ -66,7 +66,7 @@ func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
 		disk.OnOp(nil)
 		seen := map[int64]bool{}
 		for _, c := range crashes {
-			after := houseOn(t, c.Disk)
+			after := harnessOn(t, c.Disk)
 			want := int64(-1)
 			if log, err := after.dir.Partition("orders", 0); errors.Is(err, seglog.ErrNoPartition) {
 				after.topic(orders, 0)
@@ -82,11 +82,11 @@ func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
 	}
 }
 
-func TestOffsetsGoWithPartitionsThatAreDeletedTogetherInEveryCrash(t *testing.T) {
+func TestDeletePartitionsKeepsOffsetsConsistentAcrossCrashes(t *testing.T) {
 	effort.Slow(t)
 	both := []TopicPartition{orders, {"orders", 1}}
 	for _, withStore := range []bool{true, false} {
-		h, disk := committedHouse(t)
+		h, disk := harnessWithCommits(t)
 		h.topic(both[1], 3)
 		h.commit("g", both[1], 2)
 		if !withStore {
@@ -103,7 +103,7 @@ func TestOffsetsGoWithPartitionsThatAreDeletedTogetherInEveryCrash(t *testing.T)
 		require.NoError(t, h.dir.CreatePartitions("orders", []int32{0, 1}, nil))
 		disk.OnOp(nil)
 		for _, c := range crashes {
-			after := houseOn(t, c.Disk)
+			after := harnessOn(t, c.Disk)
 			for _, tp := range both {
 				log, err := after.dir.EnsurePartition(tp.Topic, tp.Partition)
 				require.NoError(t, err, "%s", c)
@@ -116,7 +116,7 @@ func TestOffsetsGoWithPartitionsThatAreDeletedTogetherInEveryCrash(t *testing.T)
 }
 
 func TestFailedDeletionKeepsTheOffsets(t *testing.T) {
-	h, disk := committedHouse(t)
+	h, disk := harnessWithCommits(t)
 	disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: "orders-0"}, syscall.EIO)
 	require.ErrorIs(t, h.dir.DeletePartition("orders", 0), syscall.EIO)
 	require.EqualValues(t, 2, h.at("g", orders))
@@ -125,7 +125,7 @@ func TestFailedDeletionKeepsTheOffsets(t *testing.T) {
 }
 
 func TestPartitionIsDeletedOnAFullDisk(t *testing.T) {
-	h, disk := committedHouse(t)
+	h, disk := harnessWithCommits(t)
 	disk.Fail(logtest.Calls{Kind: logtest.Write}, syscall.ENOSPC)
 	require.NoError(t, h.dir.DeletePartition("orders", 0))
 	require.EqualValues(t, -1, h.at("g", orders))
@@ -135,8 +135,8 @@ func TestPartitionIsDeletedOnAFullDisk(t *testing.T) {
 	require.EqualValues(t, -1, h.at("g", orders))
 }
 
-func TestOffsetsGoByTheTopicID(t *testing.T) {
-	h := newHouse(t, onePartition)
+func TestOffsetsOfAnotherTopicIDAreHiddenAndRejected(t *testing.T) {
+	h := newHarness(t, onePartition)
 	commit := func(group string, id byte) error {
 		r := simple(group, orders, 2)
 		r.Offsets[0].TopicID = [16]byte{id}

@@ -14,7 +14,7 @@ import (
 )
 
 // Numbers and names of Errors.java.
-func TestErrorsAreKafkas(t *testing.T) {
+func TestErrorCodesAndNamesMatchKafka(t *testing.T) {
 	for err, name := range map[Error]string{
 		-1: "UNKNOWN_SERVER_ERROR", 1: "OFFSET_OUT_OF_RANGE", 3: "UNKNOWN_TOPIC_OR_PARTITION",
 		12: "OFFSET_METADATA_TOO_LARGE", 14: "COORDINATOR_LOAD_IN_PROGRESS", 15: "COORDINATOR_NOT_AVAILABLE",
@@ -38,7 +38,7 @@ func TestErrorsAreKafkas(t *testing.T) {
 }
 
 // The mapping of CoordinatorOperationExceptionHelper.
-func TestFailuresOfTheLogInKafkasWords(t *testing.T) {
+func TestLogErrorsMapToKafkaErrors(t *testing.T) {
 	for cause, want := range map[error]Error{
 		seglog.ErrMessageTooLarge: ErrUnknownServer, seglog.ErrSetTooLarge: ErrUnknownServer,
 		seglog.ErrClosed: ErrNotAvailable, seglog.ErrFailed: ErrNotCoordinator, seglog.ErrNoSpace: ErrNotCoordinator,
@@ -51,7 +51,7 @@ func TestFailuresOfTheLogInKafkasWords(t *testing.T) {
 }
 
 func TestCommitThatIsTooLargeIsNotWritten(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	var r CommitRequest
 	r.Group = "g"
 	for i := range int32(600) {
@@ -64,7 +64,7 @@ func TestCommitThatIsTooLargeIsNotWritten(t *testing.T) {
 	h.commit("g", orders, 1)
 }
 
-func TestRefusalsInWords(t *testing.T) {
+func TestPartitionsErrorMessageListsFirstThree(t *testing.T) {
 	var r refusals
 	require.NoError(t, r.err())
 	for i := range int32(5) {
@@ -73,10 +73,10 @@ func TestRefusalsInWords(t *testing.T) {
 	require.EqualError(t, r.err(), "t-0: invalid request; t-1: invalid request; t-2: invalid request; and 2 more")
 }
 
-func TestPartitionThatCannotBeReadCostsNoOther(t *testing.T) {
+func TestUnreadablePartitionDoesNotAffectOthers(t *testing.T) {
 	opts := quiet
 	opts.Partitions = 2
-	h := newHouseOnDisk(t, opts)
+	h := newHarnessOnDisk(t, opts)
 	var bad, good string
 	for _, g := range []string{"a", "b", "c"} {
 		if PartitionFor(g, 2) == 0 {
@@ -87,7 +87,7 @@ func TestPartitionThatCannotBeReadCostsNoOther(t *testing.T) {
 		h.commit(g, orders, 1)
 	}
 	h.close()
-	damageRecovered(t, h.path)
+	truncateFirstSegment(t, h.path)
 	h.open()
 	require.ErrorIs(t, h.Commit(ctx, simple(bad, orders, 2)), ErrNotCoordinator)
 	require.EqualValues(t, 1, h.at(good, orders))
@@ -101,18 +101,18 @@ func TestPartitionThatCannotBeReadCostsNoOther(t *testing.T) {
 	require.EqualValues(t, -1, h.at(good, orders))
 }
 
-func TestOptionsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	for name, opts := range map[string]Options{
 		"negative partitions":            {Partitions: -1},
-		"more partitions than there are": {Partitions: maxPartitions + 1},
-		"elsewhere, of how many":         {Elsewhere: true},
+		"too many partitions":            {Partitions: maxPartitions + 1},
+		"Elsewhere without Partitions":   {Elsewhere: true},
 		"sync policy":                    {Sync: 9},
 		"negative metadata":              {MaxMetadata: -1},
 		"metadata that cannot be stored": {MaxMetadata: maxString + 1},
 		"negative group size":            {MaxGroupSize: -1},
 		"negative session":               {MinSessionTimeout: -1},
 		"session that cannot be stored":  {MaxSessionTimeout: maxTimeout + 1},
-		"no session at all":              {MinSessionTimeout: time.Hour, MaxSessionTimeout: time.Minute},
+		"minimum session above maximum":  {MinSessionTimeout: time.Hour, MaxSessionTimeout: time.Minute},
 	} {
 		dir, err := seglog.OpenDir("data", Configure(inMemory()))
 		require.NoError(t, err)
@@ -124,8 +124,8 @@ func TestOptionsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-// A directory may have any name. It takes no memory.
-func TestPartitionThatNoTopicHasIsRefused(t *testing.T) {
+// A directory name may have any partition number. Open must not allocate memory by that number.
+func TestOpenRejectsHugePartitionNumber(t *testing.T) {
 	for _, n := range []int32{maxPartitions, math.MaxInt32 - 1, math.MaxInt32} {
 		dir, err := seglog.OpenDir("data", Configure(inMemory()))
 		require.NoError(t, err)

@@ -32,9 +32,9 @@ func (l *logText) take() string {
 
 func TestRebalancesAndExpelledMembersAreLogged(t *testing.T) {
 	var text logText
-	opts := assigning(sizes{"orders": 2})
+	opts := optionsWithTopics(sizes{"orders": 2})
 	opts.Logger = slog.New(slog.NewTextHandler(&text, nil))
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		logged := func(lines ...string) {
 			t.Helper()
 			require.Regexp(t, "^time=.*"+strings.Join(lines, ".*\ntime=.*")+".*\n$", text.take())
@@ -44,7 +44,7 @@ func TestRebalancesAndExpelledMembersAreLogged(t *testing.T) {
 		sleep(time.Hour)
 		logged(`WARN msg="expelled a member" group=classic member=c-\S+ client=c .*no heartbeat`, `generation=2 members=0 reason="a member was expelled"`)
 
-		first, second := h.beater("first", "orders"), h.beater("second", "orders")
+		first, second := h.groupClient("first", "orders"), h.groupClient("second", "orders")
 		first.RebalanceTimeout = time.Second
 		first.beat()
 		second.beat()

@@ -114,7 +114,7 @@ func ExampleStore_Reset() {
 		To:         offsetslog.ToOffset(1000),
 		Clamp:      true,
 	}
-	rows, err := store.Reset(ctx, reset) // says what it would do
+	rows, err := store.Reset(ctx, reset) // a dry run
 	check(err)
 	fmt.Println(rows[0].Before.Offset, "to", rows[0].Offset, "clamped:", rows[0].Clamped)
 	reset.Execute = true

@@ -12,7 +12,7 @@ import (
 func TestOffsetsExpireAtTheirExpiryTimes(t *testing.T) {
 	opts := onePartition
 	opts.Retention, opts.RetentionCheckInterval = time.Hour, -1
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		read, dropped := TopicPartition{Topic: "read"}, TopicPartition{Topic: "dropped"}
 		h.commit("g", read, 1)
 		h.commit("g", dropped, 1)

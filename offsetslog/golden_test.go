@@ -16,18 +16,18 @@ import (
 
 const golden = "../testdata/kafka/4.3.1"
 
-// brokerHouse is a copy of the offsets of a real broker.
-func brokerHouse(t *testing.T) *house {
+// brokerHarness is a copy of the offsets of a real broker.
+func brokerHarness(t *testing.T) *harness {
 	t.Helper()
-	h := &house{t: t, path: t.TempDir(), opts: quiet, dirs: seglog.DirOptions{ManualMaintenance: true}}
+	h := &harness{t: t, path: t.TempDir(), opts: quiet, dirs: seglog.DirOptions{ManualMaintenance: true}}
 	require.NoError(t, os.CopyFS(filepath.Join(h.path, Topic+"-0"), os.DirFS(filepath.Join(golden, Topic+"-0"))))
 	h.open()
 	return h
 }
 
-// What Kafka's own decoder prints of every record is what we decode.
-func TestRecordsOfABroker(t *testing.T) {
-	h := brokerHouse(t)
+// Compares every record with the output of Kafka's own decoder.
+func TestBrokerRecordsDecodeAsInKafka(t *testing.T) {
+	h := brokerHarness(t)
 	log, err := h.dir.Partition(Topic, 0)
 	require.NoError(t, err)
 	lines := decodedLines(t)
@@ -56,7 +56,7 @@ func TestRecordsOfABroker(t *testing.T) {
 			require.Equal(t, want.Data.CommitTimestamp, c.CommitTimestamp)
 			require.Equal(t, want.Data.TopicID == "", c.TopicID == [16]byte{})
 			if c.TopicID != [16]byte{} {
-				require.Equal(t, r.Value, c.AppendValue(nil), "what a broker writes is what we do")
+				require.Equal(t, r.Value, c.AppendValue(nil), "we encode the same bytes as the broker")
 			}
 		default:
 			g, _, err := ParseGroupValue(r.Value)
@@ -72,14 +72,14 @@ func TestRecordsOfABroker(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, m.Subscription.Topics, s.Topics)
 			}
-			require.Equal(t, r.Value, g.AppendValue(nil), "what a broker writes is what we do")
+			require.Equal(t, r.Value, g.AppendValue(nil), "we encode the same bytes as the broker")
 		}
 	}
 	require.Equal(t, len(lines), n)
 }
 
-func TestGroupsOfABroker(t *testing.T) {
-	h := brokerHouse(t)
+func TestBrokerGroupsAreLoaded(t *testing.T) {
+	h := brokerHarness(t)
 	require.EqualValues(t, 1, h.Partitions())
 	none := TopicPartition{"none", 0}
 	simple := h.fetch("simple", none, true)
@@ -111,7 +111,7 @@ func TestGroupsOfABroker(t *testing.T) {
 	st := h.Stats()
 	require.Zero(t, st.Undecodable+st.Damaged+st.Pending)
 
-	// and the group goes on from there
+	// The loaded groups remain usable.
 	require.ErrorIs(t, h.Commit(ctx, CommitRequest{Group: "members", Offsets: []Commit{{TopicPartition: none, Offset: 1}}}), ErrUnknownMember)
 	h.commit("movers", none, 11)
 	require.NoError(t, h.CommitTransactional(ctx, TransactionalCommitRequest{Group: "movers", Producer: Producer{7, 1}, Offsets: []Commit{{TopicPartition: none, Offset: 12}}}))

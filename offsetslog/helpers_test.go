@@ -16,11 +16,11 @@ import (
 
 var orders = TopicPartition{"orders", 0}
 
-// quiet are the settings of stores whose clock is not part of the test.
+// quiet disables background expiry and the initial rebalance delay.
 var quiet = Options{RetentionCheckInterval: -1, InitialRebalanceDelay: -1}
 
-// house is a Dir with a Store in it.
-type house struct {
+// harness is a Dir with a Store in it.
+type harness struct {
 	t    *testing.T
 	path string
 	dirs seglog.DirOptions
@@ -29,18 +29,18 @@ type house struct {
 	*Store
 }
 
-// newHouse is one in memory.
-func newHouse(t *testing.T, opts Options) *house {
+// newHarness returns a harness on an in-memory disk.
+func newHarness(t *testing.T, opts Options) *harness {
 	t.Helper()
-	h := &house{t: t, path: "data", opts: opts, dirs: inMemory()}
+	h := &harness{t: t, path: "data", opts: opts, dirs: inMemory()}
 	h.open()
 	return h
 }
 
-// newHouseOnDisk is for tests that look at files.
-func newHouseOnDisk(t *testing.T, opts Options) *house {
+// newHarnessOnDisk is for tests that look at files.
+func newHarnessOnDisk(t *testing.T, opts Options) *harness {
 	t.Helper()
-	h := &house{t: t, path: t.TempDir(), opts: opts, dirs: seglog.DirOptions{ManualMaintenance: true}}
+	h := &harness{t: t, path: t.TempDir(), opts: opts, dirs: seglog.DirOptions{ManualMaintenance: true}}
 	h.open()
 	return h
 }
@@ -51,7 +51,7 @@ func inMemory() seglog.DirOptions {
 	return opts
 }
 
-func (h *house) open() {
+func (h *harness) open() {
 	h.t.Helper()
 	var err error
 	h.dir, err = seglog.OpenDir(h.path, Configure(h.dirs))
@@ -61,30 +61,30 @@ func (h *house) open() {
 	h.t.Cleanup(h.close)
 }
 
-func (h *house) close() {
+func (h *harness) close() {
 	require.NoError(h.t, h.Store.Close())
 	require.NoError(h.t, h.dir.Close())
 }
 
 // reopen is a restart.
-func (h *house) reopen() {
+func (h *harness) reopen() {
 	h.t.Helper()
 	h.close()
 	h.open()
 }
 
-func (h *house) commit(group string, tp TopicPartition, offset int64) {
+func (h *harness) commit(group string, tp TopicPartition, offset int64) {
 	h.t.Helper()
 	require.NoError(h.t, h.Commit(ctx, simple(group, tp, offset)))
 }
 
 // at is the committed offset, -1 for none.
-func (h *house) at(group string, tp TopicPartition) int64 {
+func (h *harness) at(group string, tp TopicPartition) int64 {
 	h.t.Helper()
 	return h.fetch(group, tp, false).Offset
 }
 
-func (h *house) fetch(group string, tp TopicPartition, stable bool) Fetched {
+func (h *harness) fetch(group string, tp TopicPartition, stable bool) Fetched {
 	h.t.Helper()
 	f, err := h.Fetch(ctx, FetchRequest{Group: group, Partitions: []TopicPartition{tp}, RequireStable: stable})
 	require.NoError(h.t, err)
@@ -93,7 +93,7 @@ func (h *house) fetch(group string, tp TopicPartition, stable bool) Fetched {
 }
 
 // end is the end of the log of a group's partition.
-func (h *house) end(group string) int64 {
+func (h *harness) end(group string) int64 {
 	h.t.Helper()
 	log, err := h.dir.Partition(Topic, PartitionFor(group, h.Partitions()))
 	if err != nil {
@@ -103,7 +103,7 @@ func (h *house) end(group string) int64 {
 }
 
 // topic makes a log with n records.
-func (h *house) topic(tp TopicPartition, n int) *seglog.Log {
+func (h *harness) topic(tp TopicPartition, n int) *seglog.Log {
 	h.t.Helper()
 	log, err := h.dir.CreatePartition(tp.Topic, tp.Partition, nil)
 	require.NoError(h.t, err)
@@ -123,8 +123,8 @@ func consumer(topics ...string) []Protocol {
 	return []Protocol{{RangeProtocol, Subscription{Topics: topics, Generation: -1}.AppendTo(nil)}}
 }
 
-// stable makes a group with one member, which is subscribed to topics, and returns it.
-func (h *house) stable(group string, topics ...string) Member {
+// stable creates a group with one member that subscribes to `topics`, and returns the member.
+func (h *harness) stable(group string, topics ...string) Member {
 	h.t.Helper()
 	r, err := h.JoinGroup(ctx, JoinRequest{Group: group, ClientID: "c", Protocols: consumer(topics...)})
 	require.NoError(h.t, err)
@@ -135,21 +135,21 @@ func (h *house) stable(group string, topics ...string) Member {
 
 var ctx = context.Background()
 
-// turned runs a test on a clock that it turns itself. The store is closed in it.
-func turned(t *testing.T, opts Options, test func(*testing.T, *house)) {
+// withFakeClock runs `test` in a synctest bubble, with a new harness that is closed inside the bubble.
+func withFakeClock(t *testing.T, opts Options, test func(*testing.T, *harness)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHouse(t, opts)
+		h := newHarness(t, opts)
 		test(t, h)
 	})
 }
 
 func sleep(d time.Duration) {
-	time.Sleep(d) // in a bubble, where it takes no time
+	time.Sleep(d) // advances the fake clock of synctest
 	synctest.Wait()
 }
 
-// damageRecovered takes the records of partition 0 away, which were known to be there.
-func damageRecovered(t *testing.T, path string) {
+// truncateFirstSegment empties the first segment of partition 0, which loses records that were durable.
+func truncateFirstSegment(t *testing.T, path string) {
 	t.Helper()
 	require.NoError(t, os.Truncate(filepath.Join(path, Topic+"-0", "00000000000000000000.log"), 0))
 }

@@ -8,10 +8,9 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// With 30 records in [100, 130) a group has no more than those left to read, however long
-// ago it has read the last one.
-func TestALagIsWhatIsLeftToBeRead(t *testing.T) {
-	h := newHouse(t, quiet)
+// The log holds offsets [100, 130), so the lag is at most 30, however old the committed offset is.
+func TestLagCountsOnlyRemainingRecords(t *testing.T) {
+	h := newHarness(t, quiet)
 	log := h.topic(orders, 130)
 	require.NoError(t, log.DeleteBefore(100))
 	for _, tt := range []struct {
@@ -34,9 +33,8 @@ func TestALagIsWhatIsLeftToBeRead(t *testing.T) {
 	}
 }
 
-// Nothing is left of a log whose records were all removed.
-func TestNothingIsLeftOfAnEmptyLog(t *testing.T) {
-	h := newHouse(t, quiet)
+func TestLagIsZeroAfterAllRecordsAreDeleted(t *testing.T) {
+	h := newHarness(t, quiet)
 	log := h.topic(orders, 10)
 	require.NoError(t, log.DeleteBefore(10))
 	require.Equal(t, seglog.Offsets{Start: 10, Durable: 10, End: 10}, log.Offsets())

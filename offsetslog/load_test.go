@@ -15,9 +15,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// raw appends records to the log of a group's partition, as somebody else would, before
-// the store looks at it.
-func (h *house) raw(group string, records ...seglog.Record) {
+// raw appends records directly to a group's partition, bypassing the store.
+func (h *harness) raw(group string, records ...seglog.Record) {
 	h.t.Helper()
 	n := PartitionFor(group, h.Partitions())
 	log, err := h.dir.Partition(Topic, n)
@@ -42,9 +41,9 @@ func groupRecord(group string, v GroupValue) seglog.Record {
 	return seglog.Record{Key: Key{Type: GroupKey, Group: group}.Append(nil), Value: v.AppendValue(nil)}
 }
 
-// K075, rows 394 and 395
-func TestTombstonesRemove(t *testing.T) {
-	h := newHouse(t, quiet)
+// Conformance rows 394 and 395
+func TestTombstonesRemoveOffsetsAndGroups(t *testing.T) {
+	h := newHarness(t, quiet)
 	committed := commitRecord("g", orders, 5)
 	gone, empty := committed, committed
 	gone.Value, empty.Value = nil, []byte{}
@@ -54,7 +53,7 @@ func TestTombstonesRemove(t *testing.T) {
 	h.raw("z", groupRecord("z", GroupValue{ProtocolType: "consumer"}), seglog.Record{Key: Key{Type: GroupKey, Group: "z"}.Append(nil)})
 	h.reopen()
 	require.EqualValues(t, -1, h.at("g", orders))
-	require.EqualValues(t, 5, h.at("x", orders), "an empty value is none, and no tombstone")
+	require.EqualValues(t, 5, h.at("x", orders), "an empty value is undecodable, not a tombstone")
 	require.EqualValues(t, 6, h.at("y", orders))
 	_, err := h.DescribeGroup(ctx, "z")
 	require.ErrorIs(t, err, ErrGroupNotFound)
@@ -63,9 +62,9 @@ func TestTombstonesRemove(t *testing.T) {
 	require.ErrorIs(t, st.Problems[0], ErrUndecodable)
 }
 
-// A record of the older key outlives the tombstone of the newer one in compaction.
-func TestOffsetOfTheOlderKeyIsRemovedByItsOwnTombstone(t *testing.T) {
-	h := newHouse(t, quiet)
+// Compaction treats the V0 key and the current key as different keys, so each needs a tombstone.
+func TestOffsetWithV0KeyGetsItsOwnTombstone(t *testing.T) {
+	h := newHarness(t, quiet)
 	old := commitRecord("g", orders, 5)
 	old.Key = Key{Type: OffsetKeyV0, Group: "g", TopicPartition: orders}.Append(nil)
 	h.raw("g", old)
@@ -77,11 +76,11 @@ func TestOffsetOfTheOlderKeyIsRemovedByItsOwnTombstone(t *testing.T) {
 	require.Equal(t, end+2, h.end("g"))
 }
 
-// K077, row 393
-func TestUnknownKindsOfRecordsArePassedOver(t *testing.T) {
+// Conformance row 393
+func TestLoadSkipsUnknownRecordTypes(t *testing.T) {
 	opts := quiet
 	opts.Partitions = 1
-	h := newHouse(t, opts)
+	h := newHarness(t, opts)
 	for kind := KeyType(3); kind <= 24; kind++ {
 		key := binary.BigEndian.AppendUint16(nil, uint16(kind))
 		if kind.Known() {
@@ -108,9 +107,9 @@ func TestUnknownKindsOfRecordsArePassedOver(t *testing.T) {
 	require.EqualValues(t, 1, st.Skipped[-1])
 }
 
-// Rows 371 and 372
-func TestGroupsOfTheNewProtocolAreLeftToTheirBroker(t *testing.T) {
-	h := newHouse(t, quiet)
+// Conformance rows 371 and 372
+func TestLoadedConsumerGroupEnforcesItsMembership(t *testing.T) {
+	h := newHarness(t, quiet)
 	epoch := func(n byte) []byte { return []byte{0, 0, 0, 0, 0, n, 0} }
 	rec := func(kind KeyType, value []byte) seglog.Record {
 		return seglog.Record{Key: Key{Type: kind, Group: "g", Member: "m"}.Append(nil), Value: value}
@@ -146,10 +145,10 @@ func TestGroupsOfTheNewProtocolAreLeftToTheirBroker(t *testing.T) {
 	require.ErrorIs(t, err, ErrGroupNotFound)
 }
 
-// K085: after compaction anything may be first.
+// After compaction, any type of record may come first.
 func TestOrderOfLoadedRecordsDoesNotMatter(t *testing.T) {
 	load := func(records ...seglog.Record) []GroupListing {
-		h := newHouse(t, quiet)
+		h := newHarness(t, quiet)
 		h.raw("g", records...)
 		h.reopen()
 		groups, err := h.Groups(ctx)
@@ -167,15 +166,15 @@ func TestOrderOfLoadedRecordsDoesNotMatter(t *testing.T) {
 	ended := seglog.Record{Key: value.Key}
 	want[0].ProtocolType = ""
 	require.Equal(t, want, load(value, ended, commitRecord("g", orders, 1)))
-	require.Equal(t, want, load(commitRecord("g", orders, 1), value, ended), "the same as without the tombstone's victims")
+	require.Equal(t, want, load(commitRecord("g", orders, 1), value, ended), "the same result as after compaction")
 	require.Equal(t, want, load(commitRecord("g", orders, 1)))
 }
 
-// K086: what is left at the end need not be records.
-func TestLoadEndsBehindTheLastRecords(t *testing.T) {
+// The log may end in an offset gap or an empty segment.
+func TestLoadFinishesWhenLogEndsInGap(t *testing.T) {
 	opts := quiet
 	opts.Partitions = 1
-	h := newHouse(t, opts)
+	h := newHarness(t, opts)
 	log, err := h.dir.Partition(Topic, 0)
 	require.NoError(t, err)
 	r := commitRecord("g", orders, 5)
@@ -205,9 +204,8 @@ func TestLoadEndsBehindTheLastRecords(t *testing.T) {
 	require.EqualValues(t, 9, h.at("g", orders))
 }
 
-// K087
 func TestRecordOfAnySizeIsLoaded(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.close()
 	h.dirs.Log.MaxMessageBytes = 16 << 20
 	h.open()
@@ -219,10 +217,10 @@ func TestRecordOfAnySizeIsLoaded(t *testing.T) {
 	require.Zero(t, h.Stats().Undecodable)
 }
 
-func TestDamageIsPassedOverAndCounted(t *testing.T) {
+func TestLoadSkipsAndCountsCorruptBatches(t *testing.T) {
 	opts := quiet
 	opts.Partitions = 1
-	h := newHouseOnDisk(t, opts)
+	h := newHarnessOnDisk(t, opts)
 	for i := range int64(5) {
 		h.commit("g", TopicPartition{"t", int32(i)}, i)
 	}
@@ -245,8 +243,8 @@ func TestDamageIsPassedOverAndCounted(t *testing.T) {
 	}
 }
 
-func TestLoadingIsToldToOthers(t *testing.T) {
-	h := newHouse(t, quiet)
+func TestRequestsDuringLoadReturnErrLoading(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 1)
 	h.reopen()
 	p := h.partitions[PartitionFor("g", h.Partitions())]
@@ -261,7 +259,7 @@ func TestLoadingIsToldToOthers(t *testing.T) {
 	h.commit("g", orders, 1)
 }
 
-func TestTopicIsNotOpenedWithRetention(t *testing.T) {
+func TestOpenRequiresCompactOnlyCleanupPolicy(t *testing.T) {
 	for name, opts := range map[string]seglog.DirOptions{
 		"none":               {Topics: map[string]seglog.Options{Topic: {CleanupPolicy: seglog.CleanupNone}}},
 		"compact and delete": {Topics: map[string]seglog.Options{Topic: {CleanupPolicy: seglog.CleanupCompactDelete}}},
@@ -273,11 +271,11 @@ func TestTopicIsNotOpenedWithRetention(t *testing.T) {
 		require.NoError(t, dir.Close())
 	}
 	own := seglog.DirOptions{Topics: map[string]seglog.Options{Topic: {CleanupPolicy: seglog.CleanupCompact, SegmentBytes: 1 << 20}, "t": {}}}
-	require.Equal(t, own, Configure(own), "settings that are there are kept")
+	require.Equal(t, own, Configure(own), "existing settings are kept")
 }
 
-func TestDirThatIsReadOnlyIsLookedAt(t *testing.T) {
-	h := newHouseOnDisk(t, quiet)
+func TestReadOnlyDirRequiresOpenReadOnly(t *testing.T) {
+	h := newHarnessOnDisk(t, quiet)
 	h.commit("g", orders, 5)
 	h.close()
 	dir, err := seglog.OpenDir(h.path, Configure(seglog.DirOptions{ReadOnly: true}))
@@ -293,8 +291,8 @@ func TestDirThatIsReadOnlyIsLookedAt(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-func TestNumberOfPartitionsStays(t *testing.T) {
-	h := newHouse(t, quiet)
+func TestPartitionCountCannotChange(t *testing.T) {
+	h := newHarness(t, quiet)
 	require.EqualValues(t, 50, h.Partitions())
 	h.commit("g", orders, 1)
 	require.NoError(t, h.Store.Close())
@@ -313,7 +311,7 @@ func TestNumberOfPartitionsStays(t *testing.T) {
 }
 
 func TestClosedStore(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.commit("g", orders, 1)
 	require.NoError(t, h.Store.Close())
 	require.NoError(t, h.Store.Close())
@@ -339,9 +337,8 @@ func (l readOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	return log, err
 }
 
-// K095 and K096 for offsets: a look beside the one who writes, which leaves no trace.
-func TestLookBesideTheWriter(t *testing.T) {
-	h := newHouseOnDisk(t, quiet)
+func TestReadOnlyStoreReadsLiveDirWithoutChangingIt(t *testing.T) {
+	h := newHarnessOnDisk(t, quiet)
 	h.topic(orders, 10)
 	h.commit("g", orders, 4)
 	h.stable("members", "t")
@@ -380,7 +377,7 @@ func TestLookBesideTheWriter(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrOption)
 }
 
-// filesOf is what is in the files of a directory.
+// filesOf returns the contents of the files in a directory, by path.
 func filesOf(t *testing.T, path string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -395,10 +392,10 @@ func filesOf(t *testing.T, path string) map[string]string {
 	return files
 }
 
-// What somebody else has appended and not synced is on disk before it is shown.
-func TestLoadSyncsWhatItShows(t *testing.T) {
+// Records that another writer appended without fsync must be on disk before Fetch returns them.
+func TestLoadFsyncsRecordsBeforeServingThem(t *testing.T) {
 	for policy, synced := range map[seglog.SyncPolicy]bool{seglog.SyncAlways: true, seglog.SyncNever: false} {
-		h := newHouse(t, quiet)
+		h := newHarness(t, quiet)
 		log, err := h.dir.CreatePartition(Topic, PartitionFor("g", 50), nil)
 		require.NoError(t, err)
 		never := seglog.SyncNever

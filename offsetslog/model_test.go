@@ -14,16 +14,16 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// modelStore is what a store should be, in the simplest way.
+// modelStore is a minimal reference implementation of Store.
 type modelStore struct {
-	record int64 // counts what was written
+	record int64 // number of records written
 	groups map[string]*modelGroup
 }
 
 type modelGroup struct {
 	offsets map[TopicPartition]modelOffset
 	pending map[int64]map[TopicPartition]modelOffset
-	// member is the only one there is at a time.
+	// A model group has at most one member.
 	member     *Member
 	generation int32
 	hadMembers bool
@@ -43,7 +43,7 @@ func (m *modelStore) exists(id string) bool {
 	return len(g.offsets) > 0 || len(g.pending) > 0 || g.hadMembers
 }
 
-// mayCommit says what is answered to whom.
+// mayCommit returns the error that a commit by `who` should get.
 func (m *modelStore) mayCommit(id string, who *Member) error {
 	g := m.group(id)
 	switch {
@@ -79,8 +79,8 @@ func (g *modelGroup) isPending(tp TopicPartition) bool {
 	return false
 }
 
-// modelHouse is a store on a disk that can lose power.
-type modelHouse struct {
+// modelHarness is a store on a disk that can lose power.
+type modelHarness struct {
 	disk  *logtest.Disk
 	dir   *seglog.Dir
 	store *Store
@@ -96,7 +96,7 @@ func onDisk(disk *logtest.Disk) seglog.DirOptions {
 	return opts
 }
 
-func (h *modelHouse) open(t require.TestingT) {
+func (h *modelHarness) open(t require.TestingT) {
 	var err error
 	h.dir, err = seglog.OpenDir("data", onDisk(h.disk))
 	require.NoError(t, err)
@@ -106,18 +106,17 @@ func (h *modelHouse) open(t require.TestingT) {
 	require.NoError(t, err)
 }
 
-func (h *modelHouse) close(t require.TestingT) {
+func (h *modelHarness) close(t require.TestingT) {
 	require.NoError(t, h.store.Close())
 	require.NoError(t, h.dir.Close())
 }
 
-// Commits, transactions, memberships, removals, expiry, compaction, restarts and power
-// cuts in any order come to what they come to in the model.
-func TestStoreIsItsModel(t *testing.T) {
+// Runs commits, transactions, joins, deletions, expiry, compaction, restarts and power cuts in random order.
+func TestStoreMatchesModel(t *testing.T) {
 	ids := []string{"a", "b", "c", "дед", ""}
 	rapid.Check(t, func(t *rapid.T) {
 		m := &modelStore{groups: map[string]*modelGroup{}}
-		h := &modelHouse{disk: logtest.NewDisk(logtest.DiskOptions{})}
+		h := &modelHarness{disk: logtest.NewDisk(logtest.DiskOptions{})}
 		h.open(t)
 		defer func() { h.close(t) }()
 
@@ -320,7 +319,7 @@ func TestStoreIsItsModel(t *testing.T) {
 	})
 }
 
-// check compares all that can be asked of a store.
+// check compares the observable state of the store with the model.
 func (m *modelStore) check(t require.TestingT, s *Store, ids []string) {
 	var want []string
 	for _, id := range ids {

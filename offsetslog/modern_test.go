@@ -12,7 +12,7 @@ import (
 var onePartition = Options{RetentionCheckInterval: -1, InitialRebalanceDelay: -1, Partitions: 1}
 
 // brokerGroup writes a record of each kind for the group "g", and restarts.
-func (h *house) brokerGroup(kinds ...KeyType) {
+func (h *harness) brokerGroup(kinds ...KeyType) {
 	for _, k := range kinds {
 		h.raw("g", modernRecord(k, "g", "m", []byte{0, 0, 0, 0, 0, 9, 0}))
 	}
@@ -20,7 +20,7 @@ func (h *house) brokerGroup(kinds ...KeyType) {
 }
 
 func TestShareGroupsNeverExpireAndTakeNoOffsets(t *testing.T) {
-	turned(t, onePartition, func(t *testing.T, h *house) {
+	withFakeClock(t, onePartition, func(t *testing.T, h *harness) {
 		h.topic(orders, 3)
 		h.brokerGroup(ShareGroupKey, ShareGroupStateKey, ShareGroupTargetKey)
 		end := h.end("g")
@@ -42,7 +42,7 @@ func TestShareGroupsNeverExpireAndTakeNoOffsets(t *testing.T) {
 
 func TestClassicMemberConvertsAnEmptyGroup(t *testing.T) {
 	for _, kinds := range [][]KeyType{{ConsumerGroupTargetKey, ConsumerGroupKey}, {StreamsGroupTopologyKey, StreamsGroupKey}} {
-		h := newHouse(t, onePartition)
+		h := newHarness(t, onePartition)
 		h.brokerGroup(kinds...)
 		h.commit("g", orders, 5)
 		from := h.end("g")
@@ -64,7 +64,7 @@ func TestClassicMemberConvertsAnEmptyGroup(t *testing.T) {
 
 func TestTransactionalCommitNeedsNoMemberOfANewerGroup(t *testing.T) {
 	for _, kinds := range [][]KeyType{{ConsumerGroupKey, ConsumerGroupMemberKey}, {StreamsGroupKey, StreamsGroupMemberKey}} {
-		h := newHouse(t, onePartition)
+		h := newHarness(t, onePartition)
 		h.brokerGroup(kinds...)
 		r := TransactionalCommitRequest{Group: "g", Producer: Producer{ID: 7}, Offsets: simple("g", orders, 4).Offsets}
 		require.NoError(t, h.CommitTransactional(ctx, r))

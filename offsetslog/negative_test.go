@@ -14,7 +14,7 @@ import (
 func TestNegativeCommitsAreStoredAndGiveNoPosition(t *testing.T) {
 	tp := TopicPartition{"t", 0}
 	for _, offset := range []int64{-1, -2, math.MinInt64} {
-		h := newHouse(t, quiet)
+		h := newHarness(t, quiet)
 		h.topic(tp, 10)
 		h.commit("g", tp, 5)
 		commits := []Commit{{TopicPartition: tp, Offset: offset, LeaderEpoch: -1, Metadata: "reset"}}
@@ -39,7 +39,7 @@ func TestNegativeCommitsAreStoredAndGiveNoPosition(t *testing.T) {
 }
 
 func TestANegativeCommitOfAnotherTopicIsHidden(t *testing.T) {
-	h, tp := newHouse(t, quiet), TopicPartition{"t", 0}
+	h, tp := newHarness(t, quiet), TopicPartition{"t", 0}
 	require.NoError(t, h.Commit(ctx, CommitRequest{Group: "g", Offsets: []Commit{{TopicPartition: tp, Offset: -2, TopicID: [16]byte{1}}}}))
 	_, err := h.dir.CreatePartition("t", 0, &seglog.CreateOptions{TopicID: [16]byte{2}})
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func TestANegativeCommitOfAnotherTopicIsHidden(t *testing.T) {
 func TestANegativeCommitExpires(t *testing.T) {
 	opts := quiet
 	opts.Retention = time.Hour
-	turned(t, opts, func(t *testing.T, h *house) {
+	withFakeClock(t, opts, func(t *testing.T, h *harness) {
 		tp := TopicPartition{"t", 0}
 		h.commit("g", tp, -2)
 		for _, want := range []int64{-2, -1} {

@@ -17,17 +17,17 @@ import (
 	"github.com/seglog/seglog/internal/testkit/level"
 )
 
-// crowd is a group of members that come and go, fall silent and come back.
-type crowd struct {
-	*house
+// groupSimulation is a group whose members randomly join, leave, time out and rejoin.
+type groupSimulation struct {
+	*harness
 	partitions int32
 	until      time.Time
 
 	mu sync.Mutex
 	// owners says who had a partition in a generation.
 	owners map[ownership]string
-	// work counts the commits of each partition that succeeded. Each is one more than
-	// what its member has found, so it is what must be committed.
+	// work counts the successful commits of each partition. Each commit adds one to the fetched offset, so the count
+	// must equal the committed offset.
 	work        map[TopicPartition]int64
 	generations map[int32]bool
 	fenced      int
@@ -38,15 +38,15 @@ type ownership struct {
 	tp         TopicPartition
 }
 
-// live is the life of one member, until time is up.
-func (c *crowd) live(rnd *rand.Rand, name string) {
+// runMember simulates one member until the deadline.
+func (c *groupSimulation) runMember(rnd *rand.Rand, name string) {
 	var m Member
 	static := ""
 	if rnd.IntN(3) == 0 {
 		static = name
 	}
 	for time.Now().Before(c.until) {
-		time.Sleep(time.Duration(rnd.IntN(5000)) * time.Millisecond) // in a bubble
+		time.Sleep(time.Duration(rnd.IntN(5000)) * time.Millisecond) // on the test's own clock
 		ctx, cancel := context.WithTimeout(ctx, time.Duration(1+rnd.IntN(200))*time.Second)
 		j, err := c.JoinGroup(ctx, JoinRequest{
 			Group: "g", MemberID: m.ID, InstanceID: static, ClientID: name, Protocols: consumer("t"),
@@ -66,14 +66,14 @@ func (c *crowd) live(rnd *rand.Rand, name string) {
 			}
 			m = Member{}
 		case err == nil && rnd.IntN(2) == 0:
-			m = Member{}                                          // is not heard of again, and forgets who it was
-			time.Sleep(time.Duration(rnd.IntN(20)) * time.Second) // in a bubble
+			m = Member{}                                          // crashes without leaving, and loses its member id
+			time.Sleep(time.Duration(rnd.IntN(20)) * time.Second) // on the test's own clock
 		}
 	}
 }
 
-// generation works in one, until it ends or the member has had enough, which is nil.
-func (c *crowd) generation(ctx context.Context, rnd *rand.Rand, j JoinResult) error {
+// generation consumes during one generation. It returns nil if the member stops of its own accord.
+func (c *groupSimulation) generation(ctx context.Context, rnd *rand.Rand, j JoinResult) error {
 	r := SyncRequest{Group: "g", Member: j.Member}
 	if j.IsLeader() {
 		var err error
@@ -91,7 +91,7 @@ func (c *crowd) generation(ctx context.Context, rnd *rand.Rand, j JoinResult) er
 	}
 	c.own(j, a.Partitions)
 	for range rnd.IntN(30) {
-		time.Sleep(time.Duration(rnd.IntN(3000)) * time.Millisecond) // in a bubble
+		time.Sleep(time.Duration(rnd.IntN(3000)) * time.Millisecond) // on the test's own clock
 		if err := c.Heartbeat(ctx, "g", j.Member); err != nil && !errors.Is(err, ErrRebalancing) {
 			return err
 		} else if err != nil && rnd.IntN(2) == 0 {
@@ -106,13 +106,13 @@ func (c *crowd) generation(ctx context.Context, rnd *rand.Rand, j JoinResult) er
 	return nil
 }
 
-func (c *crowd) own(j JoinResult, tps []TopicPartition) {
+func (c *groupSimulation) own(j JoinResult, tps []TopicPartition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.generations[j.Generation] = true
 	for _, tp := range tps {
 		o := ownership{j.Generation, tp}
-		// A static member that has come back has another id, and the same place.
+		// A static member that rejoins has a new id but the same partitions.
 		if who := c.owners[o]; who != "" && who != j.ID && j.InstanceID == "" {
 			c.t.Errorf("%s has %v in generation %d, and so has %s", who, tp, j.Generation, j.ID)
 		}
@@ -120,14 +120,14 @@ func (c *crowd) own(j JoinResult, tps []TopicPartition) {
 	}
 }
 
-// step does one piece of work: what was committed, and one more.
-func (c *crowd) step(ctx context.Context, rnd *rand.Rand, m Member, tp TopicPartition) error {
+// step fetches the committed offset and commits that offset plus one.
+func (c *groupSimulation) step(ctx context.Context, rnd *rand.Rand, m Member, tp TopicPartition) error {
 	f, err := c.Fetch(ctx, FetchRequest{Group: "g", Partitions: []TopicPartition{tp}})
 	if err != nil {
 		return err
 	}
 	if rnd.IntN(4) == 0 {
-		time.Sleep(time.Duration(rnd.IntN(30_000)) * time.Millisecond) // the group may go on without us
+		time.Sleep(time.Duration(rnd.IntN(30_000)) * time.Millisecond) // long enough to miss a rebalance
 	}
 	r := simple("g", tp, max(f[0].Offset, 0)+1)
 	r.Member = &m
@@ -142,20 +142,20 @@ func (c *crowd) step(ctx context.Context, rnd *rand.Rand, m Member, tp TopicPart
 	return err
 }
 
-// However members come, go, sleep and come back: no two have a partition in the same
-// generation, nobody's work is done twice or overwritten, and in the end all have gone.
+// Members randomly join, leave, stall and rejoin. No partition has two owners in one generation, no commit is
+// repeated or overwritten, and the group ends up empty.
 func TestNoTwoMembersDoTheSameWork(t *testing.T) {
 	for seed := range level.Seeds(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				opts := Options{RetentionCheckInterval: -1}
-				c := &crowd{
-					house: newHouse(t, opts), partitions: 7, until: time.Now().Add(20 * time.Minute),
+				c := &groupSimulation{
+					harness: newHarness(t, opts), partitions: 7, until: time.Now().Add(20 * time.Minute),
 					owners: map[ownership]string{}, work: map[TopicPartition]int64{}, generations: map[int32]bool{},
 				}
 				var all sync.WaitGroup
 				for i := range 6 {
-					all.Go(func() { c.live(rand.New(rand.NewPCG(seed, uint64(i))), fmt.Sprintf("m%d", i)) })
+					all.Go(func() { c.runMember(rand.New(rand.NewPCG(seed, uint64(i))), fmt.Sprintf("m%d", i)) })
 				}
 				all.Wait()
 				require.Greater(t, len(c.generations), 5)

@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Rows 413 and 414. That a time without a zone is UTC, row 415, is a matter of logtool.
+// Conformance rows 413 and 414. The tests of logtool cover row 415 (a time without a zone is UTC).
 func TestReset(t *testing.T) {
 	at := func(n int64) time.Time { return time.UnixMilli(1000 * n) }
 	for name, tt := range map[string]struct {
@@ -19,34 +19,34 @@ func TestReset(t *testing.T) {
 		clamp bool
 		want  int64 // -1 is refused
 	}{
-		"to earliest":                    {ToEarliest(), false, 2},
-		"to latest":                      {ToLatest(), false, 10},
-		"to current":                     {ToCurrent(), false, 5},
-		"to offset":                      {ToOffset(7), false, 7},
-		"to the end":                     {ToOffset(10), false, 10},
-		"to offset above the end":        {ToOffset(11), false, -1},
-		"to offset below the start":      {ToOffset(1), false, -1},
-		"to offset above, clamped":       {ToOffset(1000), true, 10},
-		"to offset below, clamped":       {ToOffset(0), true, 2},
-		"shift forward":                  {ShiftBy(3), false, 8},
-		"shift back":                     {ShiftBy(-3), false, 2},
-		"shift too far":                  {ShiftBy(-4), false, -1},
-		"shift too far, clamped":         {ShiftBy(-1 << 63), true, 2},
-		"shift too far up":               {ShiftBy(100), false, -1},
-		"shift too far up, clamped":      {ShiftBy(100), true, 10},
-		"shift over all numbers":         {ShiftBy(1<<63 - 1), false, -1},
-		"shift over all, clamped":        {ShiftBy(1<<63 - 1), true, 10},
-		"to time":                        {ToTime(at(7)), false, 6},
-		"to time between records":        {ToTime(at(7).Add(-time.Millisecond)), false, 6},
-		"to time before the start":       {ToTime(at(1)), false, 2},
-		"to time behind the end":         {ToTime(at(100)), false, 10},
-		"by duration":                    {ByDuration(time.Since(at(4))), false, 3},
-		"by a long duration":             {ByDuration(200 * 365 * 24 * time.Hour), false, 2},
-		"to given offsets":               {ToOffsets(map[TopicPartition]int64{orders: 9}), false, 9},
-		"to given offsets of some other": {ToOffsets(map[TopicPartition]int64{{"orders", 1}: 9}), false, -1},
+		"to earliest":                           {ToEarliest(), false, 2},
+		"to latest":                             {ToLatest(), false, 10},
+		"to current":                            {ToCurrent(), false, 5},
+		"to offset":                             {ToOffset(7), false, 7},
+		"to the end":                            {ToOffset(10), false, 10},
+		"to offset above the end":               {ToOffset(11), false, -1},
+		"to offset below the start":             {ToOffset(1), false, -1},
+		"to offset above, clamped":              {ToOffset(1000), true, 10},
+		"to offset below, clamped":              {ToOffset(0), true, 2},
+		"shift forward":                         {ShiftBy(3), false, 8},
+		"shift back":                            {ShiftBy(-3), false, 2},
+		"shift too far":                         {ShiftBy(-4), false, -1},
+		"shift too far, clamped":                {ShiftBy(-1 << 63), true, 2},
+		"shift too far up":                      {ShiftBy(100), false, -1},
+		"shift too far up, clamped":             {ShiftBy(100), true, 10},
+		"shift overflows":                       {ShiftBy(1<<63 - 1), false, -1},
+		"shift overflows, clamped":              {ShiftBy(1<<63 - 1), true, 10},
+		"to time":                               {ToTime(at(7)), false, 6},
+		"to time between records":               {ToTime(at(7).Add(-time.Millisecond)), false, 6},
+		"to time before the start":              {ToTime(at(1)), false, 2},
+		"to time past the end":                  {ToTime(at(100)), false, 10},
+		"by duration":                           {ByDuration(time.Since(at(4))), false, 3},
+		"by a long duration":                    {ByDuration(200 * 365 * 24 * time.Hour), false, 2},
+		"to given offsets":                      {ToOffsets(map[TopicPartition]int64{orders: 9}), false, 9},
+		"to given offsets of another partition": {ToOffsets(map[TopicPartition]int64{{"orders", 1}: 9}), false, -1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHouse(t, quiet)
+			h := newHarness(t, quiet)
 			log := h.topic(orders, 10)
 			require.NoError(t, log.DeleteBefore(2))
 			h.commit("g", orders, 5)
@@ -58,7 +58,7 @@ func TestReset(t *testing.T) {
 			require.EqualValues(t, 5, rows[0].Before.Lag)
 			require.Equal(t, tt.want, rows[0].Offset)
 			require.Equal(t, tt.want < 0, rows[0].Err != nil, rows[0].Err)
-			require.Equal(t, end, h.end("g"), "only said")
+			require.Equal(t, end, h.end("g"), "a dry run writes nothing")
 			again, err := h.Reset(ctx, ResetRequest{Group: "g", To: tt.to, Clamp: tt.clamp, Execute: true})
 			require.NoError(t, err)
 			require.Equal(t, rows[0].Offset, again[0].Offset)
@@ -75,8 +75,8 @@ func TestReset(t *testing.T) {
 	}
 }
 
-func TestResetOfWhatHasNoOffset(t *testing.T) {
-	h := newHouse(t, quiet)
+func TestResetWithoutCommittedOffset(t *testing.T) {
+	h := newHarness(t, quiet)
 	h.topic(orders, 3)
 	missing := TopicPartition{"missing", 0}
 	for name, tt := range map[string]struct {
@@ -97,9 +97,9 @@ func TestResetOfWhatHasNoOffset(t *testing.T) {
 	require.ErrorIs(t, err, ErrInvalidRequest)
 }
 
-// Row 416
+// Conformance row 416
 func TestActiveGroupIsNotReset(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.topic(orders, 3)
 	m := h.stable("g", "orders")
 	r := ResetRequest{Group: "g", Partitions: []TopicPartition{orders}, To: ToLatest(), Execute: true}
@@ -112,9 +112,9 @@ func TestActiveGroupIsNotReset(t *testing.T) {
 	require.EqualValues(t, 3, h.at("g", orders))
 }
 
-// K083: when all that was read is gone, so is nothing but that.
-func TestResetWhenDataAndOffsetHaveGone(t *testing.T) {
-	h := newHouse(t, quiet)
+// With all records and the commit deleted, every target resolves to the log end offset, not to 0.
+func TestResetAfterRecordsAndOffsetAreDeleted(t *testing.T) {
+	h := newHarness(t, quiet)
 	log := h.topic(orders, 10)
 	h.commit("g", orders, 10)
 	require.NoError(t, log.DeleteBefore(10))
@@ -127,9 +127,9 @@ func TestResetWhenDataAndOffsetHaveGone(t *testing.T) {
 	}
 }
 
-// K084, without notice that the topic was made again
+// A commit can be past the end if the topic was recreated without the store's knowledge.
 func TestLagIsNeverNegative(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.topic(orders, 10)
 	log := h.topic(TopicPartition{"orders", 1}, 10)
 	require.NoError(t, log.DeleteBefore(5))
@@ -142,14 +142,14 @@ func TestLagIsNeverNegative(t *testing.T) {
 	require.EqualValues(t, 0, lags[0].Lag)
 	require.True(t, lags[0].OutOfRange)
 	require.EqualValues(t, 10, lags[0].End)
-	require.EqualValues(t, 5, lags[1].Lag, "what was removed is not left to be read")
+	require.EqualValues(t, 5, lags[1].Lag, "deleted records do not count")
 	require.True(t, lags[1].OutOfRange)
 	require.EqualValues(t, -1, lags[2].Lag)
 	require.ErrorIs(t, lags[2].Err, ErrUnknownPartition)
-	require.EqualValues(t, 100, h.at("g", orders), "and nothing is committed for that")
+	require.EqualValues(t, 100, h.at("g", orders), "Lags does not change the committed offset")
 }
 
-// Row 417
+// Conformance row 417
 func TestCSV(t *testing.T) {
 	one := []GroupOffset{{"g", orders, 5}, {"g", TopicPartition{"with,comma", 2}, 1 << 40}}
 	several := append(one[:2:2], GroupOffset{"h", orders, 6})
@@ -177,44 +177,44 @@ func TestCSV(t *testing.T) {
 	}
 }
 
-// A member that joins when the group was found empty keeps it from being reset.
-func TestGroupThatWakesUpIsNotReset(t *testing.T) {
+// The member joins after Reset has found the group empty, and before it commits.
+func TestResetFailsIfMemberJoinsConcurrently(t *testing.T) {
 	opts := quiet
-	var h *house
+	var h *harness
 	reads := 0
 	opts.Authorize = func(op Operation, _ string) error {
 		if op == Read {
-			if reads++; reads == 2 { // of Reset: to look, and to commit
+			if reads++; reads == 2 { // Reset authorizes twice: to read, and then to commit
 				_, err := h.JoinGroup(ctx, JoinRequest{Group: "g", Protocols: consumer("orders")})
 				require.NoError(t, err)
 			}
 		}
 		return nil
 	}
-	h = newHouse(t, opts)
+	h = newHarness(t, opts)
 	h.topic(orders, 3)
 	_, err := h.Reset(ctx, ResetRequest{Group: "g", Partitions: []TopicPartition{orders}, To: ToLatest(), Execute: true})
 	require.ErrorIs(t, err, ErrNonEmptyGroup)
 	require.EqualValues(t, -1, h.at("g", orders))
 }
 
-// The id of the topic is that of the commit before.
+// Reset copies the topic id from the previous commit.
 func TestResetKeepsTheTopicID(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.topic(orders, 3)
 	r := simple("g", orders, 2)
 	r.Offsets[0].TopicID = [16]byte{1, 2}
 	r.Offsets[0].LeaderEpoch = -7
 	require.NoError(t, h.Commit(ctx, r))
-	require.EqualValues(t, -1, h.fetch("g", orders, false).LeaderEpoch, "there is no such epoch")
+	require.EqualValues(t, -1, h.fetch("g", orders, false).LeaderEpoch, "a negative epoch is stored as -1")
 	_, err := h.Reset(ctx, ResetRequest{Group: "g", To: ToEarliest(), Execute: true})
 	require.NoError(t, err)
 	require.Equal(t, [16]byte{1, 2}, h.fetch("g", orders, false).TopicID)
 }
 
-// What is not replicated cannot be read, and nobody is behind it.
+// Unreplicated records cannot be read, so they do not count as lag.
 func TestLagEndsAtTheHighWatermark(t *testing.T) {
-	h := newHouse(t, quiet)
+	h := newHarness(t, quiet)
 	h.close()
 	replicated := h.dirs.Log
 	replicated.Replicated = true

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A table is a map, whichever way it is kept.
-func TestTableIsAMap(t *testing.T) {
+// Covers both the small and the large representation of a table.
+func TestTableBehavesLikeGoMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var got table
 		want := map[TopicPartition]entry{}

@@ -40,7 +40,7 @@ func TestUniformEvensOutDifferentSubscriptions(t *testing.T) {
 	require.Len(t, only[0].Partitions, 12)
 }
 
-func TestRangeKeepsEqualNumbersTogether(t *testing.T) {
+func TestRangeGivesMemberSamePartitionsOfEachTopic(t *testing.T) {
 	g := New()
 	join(g, Range, "a", "b")
 	join(g, Uniform, "a", "b")
