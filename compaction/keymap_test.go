@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Rows 356 to 358, K001.
-func TestAKeyMapThatIsFullStillAnswers(t *testing.T) {
+// Conformance rows 356 to 358
+func TestFullKeyMapStillGetsAndUpdatesKeys(t *testing.T) {
 	m := NewKeyMap(10)
 	require.Equal(t, 10, m.Cap())
 	require.EqualValues(t, -1, m.Latest())
@@ -27,7 +27,7 @@ func TestAKeyMapThatIsFullStillAnswers(t *testing.T) {
 	require.EqualValues(t, -1, m.Get([]byte("absent")))
 	require.False(t, m.Put([]byte("one more"), 10))
 	require.EqualValues(t, 9, m.Latest())
-	require.True(t, m.Put([]byte("key3"), 11), "a key that is there takes no room")
+	require.True(t, m.Put([]byte("key3"), 11), "an existing key needs no new slot")
 	require.EqualValues(t, 11, m.Get([]byte("key3")))
 	m.SetLatest(20)
 	require.EqualValues(t, 20, m.Latest())
@@ -37,11 +37,11 @@ func TestAKeyMapThatIsFullStillAnswers(t *testing.T) {
 	for i := range 10 {
 		require.EqualValues(t, -1, m.Get(fmt.Append(nil, "key", i)))
 	}
-	require.True(t, m.Put(nil, 0), "no bytes are a key, too, and offset 0 an offset")
+	require.True(t, m.Put(nil, 0), "the empty key and offset 0 are valid")
 	require.EqualValues(t, 0, m.Get([]byte{}))
 }
 
-func TestAKeyMapIsAMap(t *testing.T) {
+func TestKeyMapBehavesLikeGoMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := NewKeyMap(rapid.IntRange(1, 40).Draw(t, "slots"))
 		want := map[string]int64{}
@@ -65,9 +65,9 @@ func TestAKeyMapIsAMap(t *testing.T) {
 	})
 }
 
-// Every size on the way: what grows keeps what it has, also beyond the homes and in
-// memory that was used before.
-func TestAKeyMapGrowsInsideOfItsMemory(t *testing.T) {
+// Growing keeps every entry, including those past the home slots. The second round reuses the memory after
+// Clear.
+func TestKeyMapGrowsInPlace(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		slots := rapid.IntRange(1, 20*fewHomes).Draw(t, "slots")
 		m := NewKeyMap(slots)
@@ -95,9 +95,9 @@ func TestAKeyMapGrowsInsideOfItsMemory(t *testing.T) {
 	})
 }
 
-// The hashes of one cluster, at either end of the table, can need slots that others
-// have not left yet, or that are not there.
-func TestAKeyMapGrowsWhateverTheHashesAre(t *testing.T) {
+// While the map grows, clustered hashes may need slots that are still occupied or that are past the end of the
+// table.
+func TestKeyMapGrowsWithClusteredHashes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		slots := rapid.IntRange(1, 5*fewHomes).Draw(t, "slots")
 		m := NewKeyMap(slots)
@@ -121,7 +121,7 @@ func TestAKeyMapGrowsWhateverTheHashesAre(t *testing.T) {
 	})
 }
 
-func TestASlotTakesAsManyBytesAsKafkas(t *testing.T) { require.EqualValues(t, 24, SlotBytes) }
+func TestSlotSizeMatchesKafka(t *testing.T) { require.EqualValues(t, 24, SlotBytes) }
 
 func BenchmarkKeyMap(b *testing.B) {
 	m := NewKeyMap(1 << 20)

@@ -57,7 +57,7 @@ func TestARoundHasDefaults(t *testing.T) {
 	}
 }
 
-func TestAWrongRoundIsAnError(t *testing.T) {
+func TestCleanRejectsInvalidRound(t *testing.T) {
 	c, err := compaction.New(compaction.Options{})
 	require.NoError(t, err)
 	valid := minimalRound(t)

@@ -23,7 +23,7 @@ type keyed struct {
 	key    string
 }
 
-// stored is a sealed segment that has them.
+// stored returns a sealed segment with the given records.
 func stored(t *testing.T, dir string, base int64, all ...keyed) *segment.Segment {
 	t.Helper()
 	var data []byte
@@ -42,11 +42,11 @@ func stored(t *testing.T, dir string, base int64, all ...keyed) *segment.Segment
 }
 
 func options() segment.Options {
-	// As a reader opens it: an old broker's segment cannot be indexed.
+	// Read-only, because an old broker's segment may have offsets that do not fit in an index.
 	return segment.Options{FS: vfs.OS, IndexIntervalBytes: 4096, ReadOnly: true}
 }
 
-// cleanedInto are the records of the segments that a group became, by base offset.
+// cleanedInto returns the records of a group's cleaned segments, by base offset.
 func cleanedInto(t *testing.T, dir string, g Group) map[int64][]keyed {
 	t.Helper()
 	all := map[int64][]keyed{}
@@ -82,9 +82,9 @@ func cleanedInto(t *testing.T, dir string, g Group) map[int64][]keyed {
 	return all
 }
 
-// Row 336, K013: what is left of a group goes to a second segment where offsets, or
-// bytes, do not fit the first, whether anything else changes or not.
-func TestAGroupThatDoesNotFitOneSegmentBecomesTwo_336(t *testing.T) {
+// Conformance row 336: if a cleaned group's offsets or bytes overflow one segment, the rest goes into another.
+// This happens even if no record is removed.
+func TestGroupThatOverflowsOneSegmentIsSplit_336(t *testing.T) {
 	const far = int64(1) << 31
 	for _, row := range []struct {
 		name    string
@@ -94,15 +94,15 @@ func TestAGroupThatDoesNotFitOneSegmentBecomesTwo_336(t *testing.T) {
 	}{
 		{"offsets, and nothing is dropped", []keyed{{0, "a"}, {5, "b"}, {far + 10, "c"}, {far + 12, "d"}}, segment.MaxBytes,
 			map[int64][]keyed{0: {{0, "a"}, {5, "b"}}, far + 10: {{far + 10, "c"}, {far + 12, "d"}}}},
-		{"offsets, and something is", []keyed{{0, "a"}, {5, "b"}, {far + 10, "a"}, {far + 12, "d"}}, segment.MaxBytes,
+		{"offsets, and something is dropped", []keyed{{0, "a"}, {5, "b"}, {far + 10, "a"}, {far + 12, "d"}}, segment.MaxBytes,
 			map[int64][]keyed{0: {{5, "b"}}, far + 10: {{far + 10, "a"}, {far + 12, "d"}}}},
 		{"the last offset that fits", []keyed{{0, "a"}, {far - 1, "b"}, {far, "c"}}, segment.MaxBytes,
 			map[int64][]keyed{0: {{0, "a"}, {far - 1, "b"}}, far: {{far, "c"}}}},
 		{"nothing is left of the first", []keyed{{0, "a"}, {far + 10, "a"}}, segment.MaxBytes,
 			map[int64][]keyed{0: {}, far + 10: {{far + 10, "a"}}}},
-		{"only what is far is left of the second", []keyed{{0, "a"}, {far + 10, "b"}, {far + 12, "b"}}, segment.MaxBytes,
+		{"the second segment loses its first record", []keyed{{0, "a"}, {far + 10, "b"}, {far + 12, "b"}}, segment.MaxBytes,
 			map[int64][]keyed{0: {{0, "a"}}, far + 12: {{far + 12, "b"}}}},
-		{"three times", []keyed{{0, "a"}, {far, "b"}, {2*far + 5, "c"}}, segment.MaxBytes,
+		{"three segments", []keyed{{0, "a"}, {far, "b"}, {2*far + 5, "c"}}, segment.MaxBytes,
 			map[int64][]keyed{0: {{0, "a"}}, far: {{far, "b"}}, 2*far + 5: {{2*far + 5, "c"}}}},
 		{"bytes", []keyed{{0, "a"}, {1, "b"}, {2, "c"}, {3, "d"}, {4, "e"}}, 170,
 			map[int64][]keyed{0: {{0, "a"}, {1, "b"}}, 2: {{2, "c"}, {3, "d"}}, 4: {{4, "e"}}}},
@@ -131,7 +131,7 @@ func TestAGroupThatDoesNotFitOneSegmentBecomesTwo_336(t *testing.T) {
 				for _, base := range g.Bases {
 					fi, err := os.Stat(filepath.Join(dir, layout.LogName(base)+layout.CleanedSuffix))
 					require.NoError(t, err)
-					require.Equal(t, modified, fi.ModTime(), "it is as old as what it was made of")
+					require.Equal(t, modified, fi.ModTime(), "the cleaned segment keeps the mtime of its source")
 				}
 				return nil
 			})
@@ -142,9 +142,8 @@ func TestAGroupThatDoesNotFitOneSegmentBecomesTwo_336(t *testing.T) {
 	}
 }
 
-// Whatever ends a round leaves nothing of what it has written, also where that was two
-// segments.
-func TestARoundThatFailsLeavesNoPartOfItsSegments(t *testing.T) {
+// The round fails after its output has been split into several segments.
+func TestFailedRoundRemovesItsCleanedFiles(t *testing.T) {
 	dir := t.TempDir()
 	records := []keyed{}
 	for i := range int64(6) {
@@ -155,7 +154,7 @@ func TestARoundThatFailsLeavesNoPartOfItsSegments(t *testing.T) {
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)
 	c, err := New(Options{MapBytes: 1 << 16, Progress: func(p Progress) {
-		if p.Rewriting { // and the last batch is damaged
+		if p.Rewriting { // corrupt the last batch
 			data[len(data)-1] ^= 1
 			require.NoError(t, os.WriteFile(path, data, 0o644))
 		}
@@ -167,7 +166,7 @@ func TestARoundThatFailsLeavesNoPartOfItsSegments(t *testing.T) {
 	_, err = c.Clean(t.Context(), Round{
 		Dir: dir, Segment: o, Sources: []*segment.Segment{s}, Next: 6, FirstUncleanable: 6,
 		SegmentBytes: 1 << 30, IndexBytes: 1 << 20, Now: time.Now(),
-	}, func(Group) error { return errors.New("it is not to be swapped") })
+	}, func(Group) error { return errors.New("unexpected swap") })
 	var damage *segment.CorruptionError
 	require.ErrorAs(t, err, &damage)
 	left, err := filepath.Glob(filepath.Join(dir, "*"+layout.CleanedSuffix))

@@ -154,7 +154,7 @@ func TestMembersShareTheWork(t *testing.T) {
 	})
 }
 
-// K090: what was not done when the partition went is read again by the next.
+// What was not done when the partition went is read again by the next.
 func TestRevokeInMidFlightCommitsOnlyWhatIsDone(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
 		h.write(orders, "0", "1", "2", "3", "4")
@@ -256,7 +256,7 @@ func TestAnswerAboutAFormerMembershipDoesNotEndThePresent(t *testing.T) {
 	})
 }
 
-// K088: a member of an earlier generation commits nothing.
+// A member of an earlier generation commits nothing.
 func TestCommitOfAFormerGenerationIsRefused(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
 		h.writeN(orders, 0, 3)

@@ -252,7 +252,7 @@ func TestOffsetResetOfOtherNamesIsRefused(t *testing.T) {
 	}
 }
 
-// K083: the data and the commit are gone, or the commit is below the start of the log.
+// The data and the commit are gone, or the commit is below the start of the log.
 func TestPositionOutsideOfTheLogIsReset(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -302,7 +302,7 @@ func TestPositionOutsideOfTheLogIsReset(t *testing.T) {
 	}
 }
 
-// K084: a topic that was made again, with fewer records than were committed.
+// A topic that was made again, with fewer records than were committed.
 func TestCommitAboveTheEndIsNotClamped(t *testing.T) {
 	h := newHouse(t)
 	h.writeN(orders, 0, 10)
@@ -451,7 +451,7 @@ func TestAMarkerOfANewLeaderIsNoTruncation(t *testing.T) {
 	require.Equal(t, []string{"b"}, poll(t, c))
 }
 
-// K093: what delivers nothing is passed, up to what may be read.
+// What delivers nothing is passed, up to what may be read.
 func TestReadCommittedStopsAtOpenTransactions(t *testing.T) {
 	h := newHouse(t)
 	h.topic("orders", 1)

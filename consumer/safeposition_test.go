@@ -36,8 +36,8 @@ func TestSafePositionIsTheEarliestUnfinishedRecord(t *testing.T) {
 	}{
 		{"the worked example", 5, 12, []int64{5, 8, 10}, []int64{10, 8, 5}, []int64{5, 5, 12}},
 		{"in order", 5, 12, []int64{5, 8, 10}, []int64{5, 8, 10}, []int64{8, 10, 12}},
-		{"K089: offsets that compaction has removed are not waited for", 10, 16, []int64{10, 12, 15}, []int64{15, 10, 12}, []int64{10, 12, 16}},
-		{"K090: the first of many is not finished", 0, 10, []int64{0, 1, 2, 3}, []int64{1, 2, 3}, []int64{0, 0, 0}},
+		{"offsets that compaction has removed are not waited for", 10, 16, []int64{10, 12, 15}, []int64{15, 10, 12}, []int64{10, 12, 16}},
+		{"the first of many is not finished", 0, 10, []int64{0, 1, 2, 3}, []int64{1, 2, 3}, []int64{0, 0, 0}},
 		{"completed again", 0, 2, []int64{0, 1}, []int64{0, 0, 1, 1, 0}, []int64{1, 1, 2, 2, 2}},
 		{"gap in front of the first", 0, 9, []int64{7}, []int64{7}, []int64{9}},
 	}
@@ -70,7 +70,6 @@ func TestSafePositionCrossesBatches(t *testing.T) {
 	require.EqualValues(t, 13, s.Position(), "a batch without records moves it by itself")
 }
 
-// K094
 func TestSafePositionRefusesWhatWasNotRegistered(t *testing.T) {
 	s, g := tracked(t, 5, []int64{5, 8, 10}, 12)
 	for _, o := range []int64{-1, 4, 6, 9, 11, 12, 99} {
@@ -129,7 +128,7 @@ func TestSafePositionEndsAtTheLargestOffset(t *testing.T) {
 	}
 }
 
-// K091: after a reset nothing of before counts.
+// After a reset nothing of before counts.
 func TestSafePositionResetFencesWhatWasInFlight(t *testing.T) {
 	s, old := tracked(t, 86321, []int64{86321, 86330}, 86400)
 	g := s.Reset(88617)
@@ -145,7 +144,7 @@ func TestSafePositionResetFencesWhatWasInFlight(t *testing.T) {
 	require.EqualValues(t, 10, s.Position(), "a seek may go back")
 }
 
-// K092: intake slows down before memory grows.
+// Intake slows down before memory grows.
 func TestSafePositionHoldsBackWhatHasNoRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewSafePosition(0, 4)
@@ -243,7 +242,7 @@ func TestSafePositionDoesNotPayForGaps(t *testing.T) {
 	require.LessOrEqual(t, cap(s.mu.offsets)+cap(s.mu.done)+cap(s.mu.batches), 64)
 }
 
-// K094: many goroutines, any order.
+// Many goroutines, any order.
 func TestSafePositionNeverGoesDown(t *testing.T) {
 	const records, workers = 100_000, 64
 	s, g := tracked(t, 0, upTo(records), records)

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireFault wants err to be a fault of the index at path.
+// requireFault requires that `err` is an mmap fault of the index at `path`.
 func requireFault(t *testing.T, path string, err error) {
 	t.Helper()
 	require.ErrorIs(t, err, index.ErrFault)
@@ -21,8 +21,7 @@ func requireFault(t *testing.T, path string, err error) {
 	require.Equal(t, path, fault.File)
 }
 
-// requireEmpty wants the answers of an empty index with base 45, and no more
-// changes.
+// requireEmpty requires that `x` reads like an empty index with base 45, and that every change fails.
 func requireEmpty(t *testing.T, x *index.Index, path string) {
 	t.Helper()
 	none := index.Entry{Offset: 45}
@@ -43,7 +42,7 @@ func requireEmpty(t *testing.T, x *index.Index, path string) {
 	}
 }
 
-func TestFaultIsAnErrorOfTheCallOrNoAnswer(t *testing.T) {
+func TestMmapFaultReturnsErrorOrEmptyResult(t *testing.T) {
 	for _, fault := range mappedtest.Faults {
 		for _, row := range []struct {
 			name string
@@ -80,8 +79,8 @@ func TestFaultIsAnErrorOfTheCallOrNoAnswer(t *testing.T) {
 	}
 }
 
-// Inside the last page of a file nothing faults: behind its end there are zeros.
-func TestFileCutInsideAPageMisleadsNobody(t *testing.T) {
+// Reads within the last page of a file do not fault: they return zeros past the end of the file.
+func TestLookupsStaySafeAfterTruncationInsidePage(t *testing.T) {
 	x, path := newIndex(t, 45, index.Options{})
 	for i := range int64(100) {
 		require.NoError(t, x.Append(46+i, 8*i))

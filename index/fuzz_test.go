@@ -67,9 +67,9 @@ func FuzzOpenIndex(f *testing.F) {
 	})
 }
 
-// FuzzOpen opens arbitrary bytes for appending. It never panics; what it refuses
-// is left alone; otherwise entries can be removed and added, and closing leaves
-// the entries and nothing else. A zero key at the end counts as a fault.
+// FuzzOpen opens arbitrary bytes for appending. Open never panics, and leaves a file that it rejects unchanged.
+// Otherwise entries can be removed and added, and after Close the file holds only the entries. A zero key at the
+// end counts as a fault.
 func FuzzOpen(f *testing.F) {
 	seeds(f)
 	const base = 50

@@ -49,7 +49,7 @@ func entriesOf(x *index.Index) []index.Entry {
 	return all
 }
 
-func TestFileFormatIsKafkas(t *testing.T) {
+func TestFileFormatMatchesKafka(t *testing.T) {
 	const golden = `
 		00-04: 00 00 00 09   # relative offset 9, base offset 41000
 		04-08: 00 00 10 7d   # position 4221
@@ -73,7 +73,7 @@ func TestFileFormatIsKafkas(t *testing.T) {
 	require.NoError(t, x.Close())
 }
 
-func TestEmptyIndexSendsEveryLookupToTheBase(t *testing.T) { // row 63
+func TestLookupInEmptyIndexReturnsBaseOffset(t *testing.T) { // conformance row 63
 	x, _ := newIndex(t, 45, index.Options{})
 	for _, offset := range []int64{math.MinInt64, 0, 45, 92, math.MaxInt64} {
 		require.Equal(t, index.Entry{Offset: 45}, x.Lookup(offset))
@@ -87,7 +87,7 @@ func TestEmptyIndexSendsEveryLookupToTheBase(t *testing.T) { // row 63
 	require.False(t, x.Full())
 }
 
-func TestLookupFindsExtremes(t *testing.T) { // row 64
+func TestLookupFindsExtremes(t *testing.T) { // conformance row 64
 	x, _ := newIndex(t, 45, index.Options{MaxBytes: 30 * 8})
 	for i := range int64(30) {
 		require.NoError(t, x.Append(45+i+1, i))
@@ -111,7 +111,7 @@ func TestLookupFindsExtremes(t *testing.T) { // row 64
 	}
 }
 
-func TestAtReturnsEntriesAndPanicsOutside(t *testing.T) { // row 66
+func TestAtReturnsEntriesAndPanicsOutOfRange(t *testing.T) { // conformance row 66
 	x, _ := newIndex(t, 45, index.Options{})
 	require.Panics(t, func() { x.At(0) })
 	for i := range int64(20) {
@@ -124,7 +124,7 @@ func TestAtReturnsEntriesAndPanicsOutside(t *testing.T) { // row 66
 	require.Panics(t, func() { x.At(-1) })
 }
 
-func TestAppendRefusesAndChangesNothing(t *testing.T) { // rows 67 to 69
+func TestInvalidAppendFailsAndChangesNothing(t *testing.T) { // conformance rows 67 to 69
 	const base = 1000
 	for _, row := range []struct {
 		name             string
@@ -134,11 +134,11 @@ func TestAppendRefusesAndChangesNothing(t *testing.T) { // rows 67 to 69
 	}{
 		{"full", []index.Entry{{1001, 0}, {1002, 10}, {1003, 20}}, 1004, 30, index.ErrFull},
 		{"smaller offset", []index.Entry{{1051, 0}}, 1050, 10, index.ErrOrder},
-		{"equal offset_K114", []index.Entry{{1051, 0}}, 1051, 10, index.ErrOrder},
+		{"equal offset", []index.Entry{{1051, 0}}, 1051, 10, index.ErrOrder},
 		{"base again", []index.Entry{{1000, 0}}, 1000, 10, index.ErrOrder},
 		{"smaller position", []index.Entry{{1051, 11}}, 1052, 10, index.ErrOrder},
 		{"below base", nil, 999, 0, index.ErrOverflow},
-		{"2^31 above base_K114", nil, base + math.MaxInt32 + 1, 0, index.ErrOverflow},
+		{"2^31 above base", nil, base + math.MaxInt32 + 1, 0, index.ErrOverflow},
 		{"far above base", nil, math.MaxInt64, 0, index.ErrOverflow},
 		{"negative position", nil, 1000, -1, index.ErrOverflow},
 		{"position 2^31", nil, 1000, math.MaxInt32 + 1, index.ErrOverflow},
@@ -155,7 +155,7 @@ func TestAppendRefusesAndChangesNothing(t *testing.T) { // rows 67 to 69
 	}
 }
 
-func TestRelativeOffsetsReach32Bits_K114(t *testing.T) {
+func TestRelativeOffsetsReach32Bits(t *testing.T) {
 	x, path := newIndex(t, 1000, index.Options{})
 	appendAll(t, x, index.Entry{Offset: 1000 + math.MaxInt32, Position: 5})
 	require.Equal(t, index.Entry{Offset: 1000 + math.MaxInt32, Position: 5}, x.Lookup(math.MaxInt64))
@@ -165,7 +165,7 @@ func TestRelativeOffsetsReach32Bits_K114(t *testing.T) {
 	require.Equal(t, int64(1000+math.MaxInt32), x.LastOffset())
 }
 
-func TestUpperBoundIsBehindTheFetchedRange(t *testing.T) { // rows 70 and 71
+func TestUpperBoundReturnsEntryAtOrAfterPosition(t *testing.T) { // conformance rows 70 and 71
 	entries := []index.Entry{{45, 0}, {46, 10}, {47, 23}, {48, 37}}
 	for _, row := range []struct {
 		name     string
@@ -179,11 +179,11 @@ func TestUpperBoundIsBehindTheFetchedRange(t *testing.T) { // rows 70 and 71
 		{"below an entry", 4, 0 + 22, 2},
 		{"equal to a middle one", 4, 0 + 23, 2},
 		{"from the second", 4, 10 + 24, 3},
-		{"behind the last", 4, 37 + 1, -1},
-		{"far behind", 4, 0 + 200, -1},
+		{"after the last", 4, 37 + 1, -1},
+		{"far past the end", 4, 0 + 200, -1},
 		{"equal to the last", 4, 37, 3},
-		{"equal to the first, the quirk", 4, 0, 1},
-		{"equal to the only one, the quirk", 1, 0, -1},
+		{"equal to the first, which is skipped", 4, 0, 1},
+		{"equal to the only one, which is skipped", 1, 0, -1},
 		{"below the first", 4, -1, 0},
 		{"sum above 32 bits", 4, math.MaxInt32 + 37, -1},
 		{"smallest", 4, math.MinInt64, 0},
@@ -201,9 +201,8 @@ func TestUpperBoundIsBehindTheFetchedRange(t *testing.T) { // rows 70 and 71
 	}
 }
 
-// Kafka's index is full when reopened, until it is resized. Ours has room: it
-// is Trim, on sealing, that makes an index full.
-func TestReopenedIndexKeepsItsEntries(t *testing.T) { // row 72
+// Kafka's index is full after reopening, until it is resized. Ours becomes full only when sealing calls Trim.
+func TestReopenedIndexKeepsItsEntries(t *testing.T) { // conformance row 72
 	o := index.Options{MaxBytes: 30 * 8}
 	x, path := newIndex(t, 45, o)
 	appendAll(t, x, index.Entry{Offset: 51}, index.Entry{Offset: 52, Position: 1})
@@ -227,7 +226,7 @@ func TestReopenedIndexKeepsItsEntries(t *testing.T) { // row 72
 	require.NoError(t, x.Close())
 }
 
-func TestTruncateRemovesFromTheOffsetOn(t *testing.T) { // row 73
+func TestTruncateRemovesEntriesAtOrAfterOffset(t *testing.T) { // conformance row 73
 	x, _ := newIndex(t, 0, index.Options{MaxBytes: 10 * 8})
 	for i := int64(1); i < 10; i++ {
 		require.NoError(t, x.Append(i, i))
@@ -240,7 +239,7 @@ func TestTruncateRemovesFromTheOffsetOn(t *testing.T) { // row 73
 		require.EqualValues(t, row.last, x.Len())
 		require.Equal(t, index.Entry{Offset: row.last, Position: row.last}, x.Lookup(row.last))
 
-		// Appending goes on where it was cut.
+		// Appending continues at the truncation point.
 		require.NoError(t, x.Append(row.last+1, row.last+1))
 		require.NoError(t, x.TruncateTo(row.last+1))
 	}
@@ -252,7 +251,7 @@ func TestTruncateRemovesFromTheOffsetOn(t *testing.T) { // row 73
 	require.Equal(t, 10, x.Cap())
 }
 
-func TestLastOffsetEqualToBaseIsSound_K023(t *testing.T) { // row 74
+func TestLastOffsetEqualToBaseIsValid(t *testing.T) { // conformance row 74
 	x, path := newIndex(t, 2076, index.Options{})
 	appendAll(t, x, index.Entry{Offset: 2076})
 	for range 3 { // restarts
@@ -268,7 +267,7 @@ func TestLastOffsetEqualToBaseIsSound_K023(t *testing.T) { // row 74
 	require.Equal(t, make([]byte, 8), got)
 }
 
-func TestDamagedIndexIsReported_K024(t *testing.T) { // row 75
+func TestDamagedIndexIsReported(t *testing.T) { // conformance row 75
 	for _, row := range []struct {
 		name  string
 		file  string
@@ -315,7 +314,7 @@ func TestDamagedIndexIsReported_K024(t *testing.T) { // row 75
 			require.Equal(t, want, corrupt)
 			got, err := os.ReadFile(path)
 			require.NoError(t, err)
-			require.Equal(t, file, got, "left as it is")
+			require.Equal(t, file, got, "the file is unchanged")
 		})
 	}
 }
@@ -331,7 +330,7 @@ func TestLookupInADamagedIndexFallsBackToTheBeginning(t *testing.T) {
 }
 
 // Kafka preallocates the whole file. Ours has the same capacity and grows.
-func TestCapacityIsWholeEntries(t *testing.T) { // row 76
+func TestCapacityIsWholeEntries(t *testing.T) { // conformance row 76
 	for _, row := range []struct{ maxBytes, entries int }{
 		{0, 1310720}, {10485760, 1310720}, {67, 8}, {8, 1},
 	} {
@@ -342,7 +341,7 @@ func TestCapacityIsWholeEntries(t *testing.T) { // row 76
 	require.Error(t, err)
 }
 
-func TestWarmSectionAgreesWithPlainBinarySearch(t *testing.T) { // rows 65 and 77
+func TestWarmSectionAgreesWithPlainBinarySearch(t *testing.T) { // conformance rows 65 and 77
 	x, _ := newIndex(t, 100, index.Options{})
 	var entries []index.Entry
 	for _, count := range []int{1, 2, 1024, 1025, 1026, 1027, 5000} {
@@ -362,7 +361,7 @@ func TestWarmSectionAgreesWithPlainBinarySearch(t *testing.T) { // rows 65 and 7
 	}
 }
 
-func TestZeroTailIsNotEntries_K022(t *testing.T) {
+func TestTrailingZerosArePadding(t *testing.T) {
 	good := mappedtest.Unhex(t, "0: 00000009 00001000  00000013 00002000  0000001d 00003000")
 	path := filepath.Join(t.TempDir(), "0.index")
 	require.NoError(t, os.WriteFile(path, append(slices.Clone(good), make([]byte, 10485760-24)...), 0o644))
@@ -386,7 +385,7 @@ func TestZeroTailIsNotEntries_K022(t *testing.T) {
 	require.Equal(t, append(good, mappedtest.Unhex(t, "0: 00000027 00004000")...), got)
 }
 
-func TestTruncatedIndexRegainsItsCapacity_K028(t *testing.T) {
+func TestTruncatedIndexRegainsItsCapacity(t *testing.T) {
 	x, path := newIndex(t, 0, index.Options{MaxBytes: 80})
 	for i := range int64(10) {
 		require.NoError(t, x.Append(i+1, i))
@@ -407,7 +406,7 @@ func TestTruncatedIndexRegainsItsCapacity_K028(t *testing.T) {
 	require.NoError(t, x.Append(1, 0))
 }
 
-func TestTinyIndexFillsWithoutPanic_K031(t *testing.T) {
+func TestTinyIndexFillsWithoutPanic(t *testing.T) {
 	x, path := newIndex(t, 0, index.Options{MaxBytes: 16})
 	accepted := 0
 	for i := range int64(10_000) {
@@ -430,7 +429,7 @@ func TestTinyIndexFillsWithoutPanic_K031(t *testing.T) {
 	}
 }
 
-func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
+func TestRebuildAndAppendWriteSameBytes(t *testing.T) {
 	entries := []index.Entry{{1009, 4100}, {1019, 8300}, {1500, 12_500}}
 	x, appended := newIndex(t, 1000, index.Options{})
 	appendAll(t, x, entries...)
@@ -448,7 +447,7 @@ func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
 	x, err = index.Open(rebuilt, 1000, index.Options{MaxBytes: 8})
 	require.NoError(t, err)
 	require.Equal(t, entries, entriesOf(x))
-	require.True(t, x.Full(), "larger than now allowed")
+	require.True(t, x.Full(), "the index exceeds the new MaxBytes")
 	require.NoError(t, x.Close())
 }
 
@@ -481,7 +480,7 @@ func TestRebuildLeavesTheOldFileWhenItFails(t *testing.T) {
 	require.NoError(t, index.Rebuild(path, 0, slices.Values([]index.Entry(nil)), index.Options{}))
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Empty(t, got, "no entries is an index too")
+	require.Empty(t, got, "an index without entries is an empty file")
 }
 
 func TestNegativeBaseIsRefused(t *testing.T) {
@@ -491,10 +490,9 @@ func TestNegativeBaseIsRefused(t *testing.T) {
 	require.NoFileExists(t, path)
 }
 
-// Every answer of a reader is an entry that was there, while one writer appends
-// and truncates. An entry's position is eight times its offset, and offsets
-// differ from round to round.
-func TestReadersRunBesideOneWriter_K029(t *testing.T) {
+// While one writer appends and truncates, readers see only entries that were really written. An entry's position
+// is eight times its offset, and offsets differ from round to round.
+func TestConcurrentReadersSeeNoTornEntries(t *testing.T) {
 	x, path := newIndex(t, 0, index.Options{})
 	var done atomic.Bool
 	var readers sync.WaitGroup

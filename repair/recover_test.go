@@ -100,7 +100,6 @@ func TestWhatABrokerRecoversIsRecovered(t *testing.T) {
 	}
 }
 
-// K041, K042
 func TestRecoverStopsAtTheFirstBadBatchOrSkipsIt(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -234,7 +233,7 @@ func TestRecoverOfARange(t *testing.T) {
 	require.False(t, r.Stopped)
 }
 
-// K099: for a few records of a log the rest of it is not read.
+// For a few records of a log the rest of it is not read.
 func TestRecoverOfARangeReadsTheSegmentsThatItLiesIn(t *testing.T) {
 	v := specimen.New(t, 40, 3, 800)
 	bases := segmentBases(t, vfs.OS, v.Dir)

@@ -19,7 +19,6 @@ import (
 
 var eachBatch = seglog.ReindexOptions{IndexIntervalBytes: 1}
 
-// K025, K024
 func TestReindexMakesIndexesAsOpeningTheLogWould(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

@@ -28,7 +28,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// K101, K041: bytes are taken out when that is asked for, are kept, and good
+// Bytes are taken out when that is asked for, are kept, and good
 // batches are not touched.
 func TestRepairTakesOutWhatIsBadAndKeepsIt(t *testing.T) {
 	v := specimen.New(t, 30, 2, 800)
@@ -88,7 +88,7 @@ func TestOfASoundLogRepairChangesNothing(t *testing.T) {
 	}
 }
 
-// K044: without its marker a broker checks all its logs, and cuts what is damaged in any.
+// Without its marker a broker checks all its logs, and cuts what is damaged in any.
 // So it goes only if something is to be changed.
 func TestTheCleanMarkerStaysUnlessRepairChangesSomething(t *testing.T) {
 	v := specimen.New(t, 30, 2, 800)
@@ -723,7 +723,7 @@ func TestRepairOfWhatAKilledBrokerLeft(t *testing.T) {
 	}
 }
 
-// K101: a power cut at any moment of a repair leaves a log from which it can be
+// A power cut at any moment of a repair leaves a log from which it can be
 // done again, and no bytes that are in neither place.
 func TestAPowerCutDuringRepairLosesNothing(t *testing.T) {
 	t.Parallel()
@@ -759,7 +759,7 @@ func TestAPowerCutDuringRepairLosesNothing(t *testing.T) {
 	require.Greater(t, states, effort.Share(500))
 }
 
-// K101: a log that was repaired half-way can be opened as well, and loses no good
+// A log that was repaired half-way can be opened as well, and loses no good
 // batch by it.
 func TestALogWhoseRepairWasCutShortCanBeOpened(t *testing.T) {
 	t.Parallel()

@@ -13,10 +13,10 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// byCalls is more than a scan reads by calls first.
-const byCalls = 2 * scanChunk
+// preadPrefix is more bytes than a scan reads with pread before it switches to the mmap.
+const preadPrefix = 2 * scanChunk
 
-// newPlaces is NewPlaces on systems with 32 bits, too, where there are none in use.
+// newPlaces is like NewPlaces, but also returns a position cache on 32-bit systems, where NewPlaces returns nil.
 func newPlaces(bytes int64) *Places {
 	if p := NewPlaces(bytes); p != nil || bytes <= 0 {
 		return p
@@ -24,36 +24,37 @@ func newPlaces(bytes int64) *Places {
 	return &Places{budget: bytes}
 }
 
-// copied is a segment with places, whose log is long enough to be copied in part.
-type copied struct {
+// mmapFixture is a segment with a position cache. Its log is long enough for a scan to copy part of it from the
+// mmap.
+type mmapFixture struct {
 	s         *Segment
 	log       []byte
 	positions []int64
 }
 
-func newCopied(t *testing.T) *copied {
+func newMmapFixture(t *testing.T) *mmapFixture {
 	t.Helper()
 	const base = 100
-	log, positions := batches(t, base, (byCalls+4*copyChunk)/120)
-	require.Greater(t, len(log), byCalls+3*copyChunk)
-	return &copied{holding(t, log, base, newPlaces(1<<20)), log, positions}
+	log, positions := batches(t, base, (preadPrefix+4*copyChunk)/120)
+	require.Greater(t, len(log), preadPrefix+3*copyChunk)
+	return &mmapFixture{segmentWith(t, log, base, newPlaces(1<<20)), log, positions}
 }
 
-func (f *copied) write(t *testing.T, at int) {
+func (f *mmapFixture) write(t *testing.T, at int) {
 	t.Helper()
 	_, err := vfs.WriteFull(f.s.open.log, f.log[at:at+1], int64(at))
 	require.NoError(t, err)
 }
 
-func (f *copied) scan() *Scanner {
+func (f *mmapFixture) scan() *Scanner {
 	c := new(Scanner)
 	c.Reset(f.s, 0, int64(len(f.log)))
 	c.Bound(Bound{Upper: 1 << 30, Sealed: true})
 	return c
 }
 
-// read returns what a scan reads before its end or an error, and how much of it was copied.
-func (f *copied) read(c *Scanner) (log []byte, fromCopies int, err error) {
+// read scans until EOF or an error. It returns the bytes read, and how many of them were copied from the mmap.
+func (f *mmapFixture) read(c *Scanner) (log []byte, fromCopies int, err error) {
 	for {
 		b, err := c.Checked()
 		if err != nil {
@@ -67,8 +68,8 @@ func (f *copied) read(c *Scanner) (log []byte, fromCopies int, err error) {
 	}
 }
 
-func TestAScanThatGoesOnCopiesFromTheMapping(t *testing.T) {
-	f := newCopied(t)
+func TestLongScanCopiesFromMmap(t *testing.T) {
+	f := newMmapFixture(t)
 	for _, sealed := range []bool{true, false} {
 		c := f.scan()
 		c.Bound(Bound{Upper: 1 << 30, Sealed: sealed})
@@ -83,10 +84,10 @@ func TestAScanThatGoesOnCopiesFromTheMapping(t *testing.T) {
 	}
 }
 
-// TestAScanAsksAheadForAChunk has a reader that says it has decoded more than there is, as
-// of a compressed batch: no more is asked for than the batch takes in the file.
-func TestAScanAsksAheadForAChunk(t *testing.T) {
-	f := newCopied(t)
+// For a compressed batch, a reader may report more decoded bytes than the batch has on disk. Ahead limits the
+// prefetch to the size on disk.
+func TestScanPrefetchesOneChunkAhead(t *testing.T) {
+	f := newMmapFixture(t)
 	c := f.scan()
 	asked := 0
 	for {
@@ -109,8 +110,8 @@ func TestAScanAsksAheadForAChunk(t *testing.T) {
 	require.Equal(t, vfs.KnowsResident, asked > 0)
 }
 
-func TestALookUpMapsNothing(t *testing.T) {
-	f := newCopied(t)
+func TestShortScanDoesNotMmap(t *testing.T) {
+	f := newMmapFixture(t)
 	c := f.scan()
 	for range 100 {
 		_, err := c.Checked()
@@ -120,15 +121,15 @@ func TestALookUpMapsNothing(t *testing.T) {
 	require.Empty(t, f.s.memory.maps)
 }
 
-func TestNothingIsCopiedWhereThatIsNotWanted(t *testing.T) {
-	for name, change := range map[string]func(f *copied, c *Scanner){
-		"no mappings":                 func(f *copied, c *Scanner) { f.s.opts.Places = nil },
-		"written by another process":  func(f *copied, c *Scanner) { f.s.become(sealed); c.Bound(Unbounded) },
-		"the memory failed before":    func(f *copied, c *Scanner) { f.s.memory.failed.Store(true) },
-		"something was not in memory": func(f *copied, c *Scanner) { c.calls = int64(len(f.log)) },
+func TestScanUsesPreadWhenMmapIsUnsuitable(t *testing.T) {
+	for name, change := range map[string]func(f *mmapFixture, c *Scanner){
+		"no mappings":                func(f *mmapFixture, c *Scanner) { f.s.opts.Places = nil },
+		"written by another process": func(f *mmapFixture, c *Scanner) { f.s.become(sealed); c.Bound(Unbounded) },
+		"the mmap faulted earlier":   func(f *mmapFixture, c *Scanner) { f.s.memory.failed.Store(true) },
+		"a page was not resident":    func(f *mmapFixture, c *Scanner) { c.calls = int64(len(f.log)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newCopied(t)
+			f := newMmapFixture(t)
 			c := f.scan()
 			change(f, c)
 			log, fromCopies, err := f.read(c)
@@ -139,13 +140,13 @@ func TestNothingIsCopiedWhereThatIsNotWanted(t *testing.T) {
 	}
 }
 
-// Whatever byte is wrong of a batch that would be copied, a scan says what one by calls does.
-func TestDamageToWhatIsCopiedIsToldAsEver(t *testing.T) {
+// Corrupts each byte of one batch in turn.
+func TestMmapAndPreadScansReportCorruptionAlike(t *testing.T) {
 	effort.Slow(t)
-	f := newCopied(t)
+	f := newMmapFixture(t)
 	n := 0
-	for _, p := range f.positions { // one in the middle of a copy
-		if p > byCalls+copyChunk/2 {
+	for _, p := range f.positions { // find a batch in the middle of a copied chunk
+		if p > preadPrefix+copyChunk/2 {
 			break
 		}
 		n++
@@ -167,21 +168,21 @@ func TestDamageToWhatIsCopiedIsToldAsEver(t *testing.T) {
 	}
 }
 
-// Someone cuts the file. The rest of its last page is zeros in memory, and what is behind
-// is not there.
-func TestACutFileIsToldByTheCallThatReadsIt(t *testing.T) {
+// Another process truncates the file. In the mmap, the rest of the last page reads as zeros, and later pages
+// fault.
+func TestScanOfTruncatedFileReturnsError(t *testing.T) {
 	for _, beyondPage := range []bool{false, true} {
-		f := newCopied(t)
-		if _, _, err := f.read(f.scan()); vfs.KnowsResident { // so that it is mapped
+		f := newMmapFixture(t)
+		if _, _, err := f.read(f.scan()); vfs.KnowsResident { // the first scan maps the file
 			require.ErrorIs(t, err, io.EOF)
 			require.NotEmpty(t, f.s.memory.maps)
 		}
-		cut := int64(byCalls + copyChunk + 1000)
+		cut := int64(preadPrefix + copyChunk + 1000)
 		if beyondPage {
-			cut = byCalls + copyChunk // nothing of the page is left
+			cut = preadPrefix + copyChunk // nothing of the page is left
 		}
-		if vfs.KnowsResident { // other systems do not cut what is mapped
-			cutBy(t, f.s, cut)
+		if vfs.KnowsResident { // other systems cannot truncate a mapped file
+			truncateExternally(t, f.s, cut)
 		} else {
 			require.NoError(t, f.s.open.log.Truncate(cut))
 		}
@@ -189,11 +190,11 @@ func TestACutFileIsToldByTheCallThatReadsIt(t *testing.T) {
 		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 		require.ErrorIs(t, err, ErrCorrupt)
 		require.Equal(t, f.log[:len(log)], log)
-		require.Greater(t, int64(len(log)), cut-200, "all that is whole was read before")
+		require.Greater(t, int64(len(log)), cut-200, "every complete batch was returned before the error")
 	}
 }
 
-func cutBy(t *testing.T, s *Segment, size int64) {
+func truncateExternally(t *testing.T, s *Segment, size int64) {
 	t.Helper()
 	other, err := vfs.OS.OpenFile(filepath.Join(s.dir, s.Name()), 2, 0)
 	require.NoError(t, err)
@@ -201,19 +202,19 @@ func cutBy(t *testing.T, s *Segment, size int64) {
 	require.NoError(t, other.Close())
 }
 
-// Memory that fails under a copy is left alone from then on.
-func TestAFaultUnderACopyIsReadAround(t *testing.T) {
+// After one fault, the segment stops using the mmap.
+func TestScanFallsBackToPreadAfterMmapFault(t *testing.T) {
 	if !vfs.KnowsResident {
 		return
 	}
-	f := newCopied(t)
+	f := newMmapFixture(t)
 	memory := f.s.mappedTo(int64(len(f.log)))
 	require.NotNil(t, memory)
-	cutBy(t, f.s, 0)
+	truncateExternally(t, f.s, 0)
 	buf := make([]byte, copyChunk)
-	require.False(t, f.s.copyMapped(buf, memory[byCalls:byCalls+copyChunk]))
+	require.False(t, f.s.copyMapped(buf, memory[preadPrefix:preadPrefix+copyChunk]))
 	require.True(t, f.s.memory.failed.Load())
-	cutBy(t, f.s, int64(len(f.log)))
+	truncateExternally(t, f.s, int64(len(f.log)))
 	_, err := vfs.WriteFull(f.s.open.log, f.log, 0)
 	require.NoError(t, err)
 	log, fromCopies, err := f.read(f.scan())
@@ -222,9 +223,9 @@ func TestAFaultUnderACopyIsReadAround(t *testing.T) {
 	require.Zero(t, fromCopies)
 }
 
-// A batch that is larger than a copy is read by a call.
+// A batch that is larger than copyChunk is read with pread.
 func TestALargeBatchAmongSmallOnesIsScanned(t *testing.T) {
-	f := newCopied(t)
+	f := newMmapFixture(t)
 	last := int64(100 + 2*len(f.positions))
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: last})
 	require.NoError(t, b.Append(record.Record{Timestamp: 1, Value: make([]byte, 3*copyChunk)}))
@@ -242,7 +243,7 @@ func TestALargeBatchAmongSmallOnesIsScanned(t *testing.T) {
 }
 
 func TestCopyingAllocatesNothingPerChunk(t *testing.T) {
-	f := newCopied(t)
+	f := newMmapFixture(t)
 	c := f.scan()
 	allocs := testing.AllocsPerRun(5, func() {
 		c.Reset(f.s, 0, int64(len(f.log)))

@@ -11,8 +11,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// layFile puts a file of segment 7 into a new directory.
-func layFile(t *testing.T, name string) (dir, path string) {
+// writeExistingFile puts a file of segment 7 into a new directory.
+func writeExistingFile(t *testing.T, name string) (dir, path string) {
 	t.Helper()
 	dir = t.TempDir()
 	path = filepath.Join(dir, name)
@@ -27,8 +27,8 @@ func requireFile(t *testing.T, path, want string) {
 	require.Equal(t, want, string(got))
 }
 
-func TestASegmentIsNeverMadeOverALogThatIsThere(t *testing.T) {
-	dir, path := layFile(t, "00000000000000000007.log")
+func TestCreateAndAdoptDoNotOverwriteExistingLog(t *testing.T) {
+	dir, path := writeExistingFile(t, "00000000000000000007.log")
 	for name, create := range map[string]func() (*segment.Segment, error){
 		"created": func() (*segment.Segment, error) { return segment.Create(dir, 7, options(segment.Options{})) },
 		"adopted": func() (*segment.Segment, error) {
@@ -49,7 +49,7 @@ func TestASegmentIsNeverMadeOverALogThatIsThere(t *testing.T) {
 	}
 }
 
-func TestASegmentReplacesWhatIsLeftOfAnother(t *testing.T) {
+func TestCreateReplacesLeftoverFiles(t *testing.T) {
 	for _, tt := range []struct{ situation, file, suffix string }{
 		{"an index without a log", "00000000000000000007.index", ""},
 		{"a time index without a log", "00000000000000000007.timeindex", ""},
@@ -57,7 +57,7 @@ func TestASegmentReplacesWhatIsLeftOfAnother(t *testing.T) {
 		{"a log that was being cleaned", "00000000000000000007.log.cleaned", ".cleaned"},
 	} {
 		t.Run(tt.situation, func(t *testing.T) {
-			dir, _ := layFile(t, tt.file)
+			dir, _ := writeExistingFile(t, tt.file)
 			s, err := segment.Create(dir, 7, options(segment.Options{Suffix: tt.suffix}))
 			require.NoError(t, err)
 			require.NoError(t, s.Append(set(t, 1, 7, 8)))

@@ -32,9 +32,9 @@ var indexFiles = []struct {
 	}},
 }
 
-// Someone cuts an index of the active segment short. Memory faults; no append is
-// half done, everything is found, and reopening makes the index anew.
-func TestFaultOfAnIndexLeavesTheLogInItsState(t *testing.T) {
+// Another process truncates an index of the active segment, so its mmap faults. Appends stay atomic, lookups
+// still work, and recovery rebuilds the index.
+func TestActiveSegmentSurvivesIndexFault(t *testing.T) {
 	for _, cut := range indexFiles {
 		t.Run(cut.name, func(t *testing.T) {
 			mappedtest.InChild(t, func(t *testing.T) {
@@ -42,10 +42,9 @@ func TestFaultOfAnIndexLeavesTheLogInItsState(t *testing.T) {
 				put(t, s, 10, span(100, 149)...)
 				require.NoError(t, os.Truncate(cut.path(s), 0))
 
-				// The first append that needs an index entry finds the fault and
-				// makes the indexes anew.
+				// The first append that needs an index entry hits the fault and rebuilds the indexes.
 				put(t, s, 10, 150, 151)
-				require.Equal(t, span(120, 151), found(t, s, 120))
+				require.Equal(t, span(120, 151), offsetsFrom(t, s, 120))
 				require.EqualValues(t, 130, firstAt(t, s, 1300))
 				require.Equal(t, segment.TimestampOffset{Timestamp: 1510, Offset: 151}, largest(t, s))
 				require.NoError(t, s.Seal())
@@ -56,15 +55,15 @@ func TestFaultOfAnIndexLeavesTheLogInItsState(t *testing.T) {
 				_, err := s.Recover(segment.RecoverOptions{})
 				require.NoError(t, err)
 				put(t, s, 10, 152)
-				require.Equal(t, span(120, 152), found(t, s, 120))
+				require.Equal(t, span(120, 152), offsetsFrom(t, s, 120))
 				require.EqualValues(t, 150, firstAt(t, s, 1500))
 			})
 		})
 	}
 }
 
-// Of a sealed segment only speed is lost.
-func TestFaultOfASealedIndexIsReadAround(t *testing.T) {
+// Lookups become slower, but stay correct.
+func TestSealedSegmentIsReadableAfterIndexFault(t *testing.T) {
 	for _, cut := range indexFiles {
 		t.Run(cut.name, func(t *testing.T) {
 			mappedtest.InChild(t, func(t *testing.T) {
@@ -73,7 +72,7 @@ func TestFaultOfASealedIndexIsReadAround(t *testing.T) {
 				require.NoError(t, s.Seal())
 				require.NoError(t, s.Trim())
 				require.NoError(t, os.Truncate(cut.path(s), 0))
-				require.Equal(t, span(120, 149), found(t, s, 120))
+				require.Equal(t, span(120, 149), offsetsFrom(t, s, 120))
 				require.EqualValues(t, 130, firstAt(t, s, 1300))
 				require.Equal(t, segment.TimestampOffset{Timestamp: 1490, Offset: 149}, largest(t, s))
 				require.ErrorIs(t, s.TruncateTo(130), index.ErrFault)
@@ -83,8 +82,8 @@ func TestFaultOfASealedIndexIsReadAround(t *testing.T) {
 	}
 }
 
-// unwritable has files whose room ahead faults when it is written to, as the kernel has it
-// where a page needs a block that a full disk does not have.
+// unwritable is a file system on which writes to the mmap of preallocated space fault. The kernel does this when
+// a page needs a block and the disk is full.
 type unwritable struct{ vfs.FS }
 
 type unwritableFile struct{ vfs.File }
@@ -111,8 +110,8 @@ func (m unwritableMemory) Bytes() []byte { return m }
 func (m unwritableMemory) Flush() error  { return nil }
 func (m unwritableMemory) Unmap() error  { return syscall.Munmap(m) }
 
-// Where memory cannot be written a call tells why, or it can.
-func TestMemoryThatCannotBeWrittenIsLeftToACall(t *testing.T) {
+// The write call then either succeeds or returns the cause of the fault.
+func TestAppendFallsBackToWriteAfterMmapFault(t *testing.T) {
 	mappedtest.InChild(t, func(t *testing.T) {
 		disk := faultfs.New(crashfs.New(crashfs.Options{}))
 		s, err := segment.Create(".", 0, options(segment.Options{FS: unwritable{disk}, AheadBytes: 64 << 10}))
@@ -120,12 +119,12 @@ func TestMemoryThatCannotBeWrittenIsLeftToACall(t *testing.T) {
 		for i := range int64(100) {
 			put(t, s, 1, span(10*i, 10*i+9)...)
 		}
-		require.NotZero(t, ahead(t, s, disk))
+		require.NotZero(t, preallocatedBytes(t, s, disk))
 		disk.Fail(faultfs.Op(faultfs.Write), syscall.ENOSPC)
 		require.ErrorIs(t, s.Append(set(t, 1, 1000)), syscall.ENOSPC)
 		disk.Clear()
 		put(t, s, 1, 1000)
-		require.Equal(t, span(0, 1000), found(t, s, 0))
+		require.Equal(t, span(0, 1000), offsetsFrom(t, s, 0))
 		require.NoError(t, s.Retire())
 	})
 }

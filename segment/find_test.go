@@ -10,12 +10,12 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-func TestASeekReadsNoHeaderBehindALargeBatchTwice(t *testing.T) {
+func TestSeekReadsHeaderAfterLargeBatchOnce(t *testing.T) {
 	fsys := faultfs.New(crashfs.New(crashfs.Options{}))
 	s, err := segment.Create(".", 0, options(segment.Options{FS: fsys}))
 	require.NoError(t, err)
 	defer s.Retire()
-	const records = 10_000 // of a batch
+	const records = 10_000 // per batch
 	for first := int64(0); first < 5*records; first += records {
 		require.NoError(t, s.Append(set(t, 1, span(first, first+records-1)...)))
 	}

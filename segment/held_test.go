@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// holding is an acquired segment that holds log.
-func holding(t *testing.T, log []byte, base int64, p *Places) *Segment {
+// segmentWith returns an acquired segment whose log file contains `log`.
+func segmentWith(t *testing.T, log []byte, base int64, p *Places) *Segment {
 	t.Helper()
 	s, err := Create(t.TempDir(), base, Options{FS: vfs.OS, IndexIntervalBytes: 4096, Places: p})
 	require.NoError(t, err)
@@ -23,9 +23,9 @@ func holding(t *testing.T, log []byte, base int64, p *Places) *Segment {
 	return s
 }
 
-// over returns what begins scans over a segment that holds log.
-func over(t *testing.T, log []byte, base int64) (scan func() *Scanner) {
-	s := holding(t, log, base, nil)
+// scannerFactory returns a function that starts a new scan of a segment that contains `log`.
+func scannerFactory(t *testing.T, log []byte, base int64) (scan func() *Scanner) {
+	s := segmentWith(t, log, base, nil)
 	return func() *Scanner {
 		c := new(Scanner)
 		c.Reset(s, 0, int64(len(log)))
@@ -33,12 +33,12 @@ func over(t *testing.T, log []byte, base int64) (scan func() *Scanner) {
 	}
 }
 
-// Held says of a batch what Checked says without it, or nothing: whatever is wrong with
-// the batch or with what lies behind it, in any byte.
-func TestWhatIsHeldIsWhatCheckedReturns(t *testing.T) {
+// Held is the fast path of Checked. Whichever byte of the log is corrupt, Held returns either the same batch as
+// the slow path or no batch.
+func TestHeldAgreesWithChecked(t *testing.T) {
 	const base, n = 100, 5
 	log, _ := batches(t, base, n)
-	scan := over(t, log, base)
+	scan := scannerFactory(t, log, base)
 	held := 0
 	for at := range log {
 		for _, flip := range []byte{1, 2, 0x80} {
@@ -52,7 +52,7 @@ func TestWhatIsHeldIsWhatCheckedReturns(t *testing.T) {
 				c.Bound(Bound{Upper: base + 2*n, Sealed: true})
 			}
 			for {
-				want, err := slowly(slow)
+				want, err := checkedSlowPath(slow)
 				fast.header() // reads ahead
 				got, ok := fast.Held()
 				if err != nil {
@@ -63,7 +63,7 @@ func TestWhatIsHeldIsWhatCheckedReturns(t *testing.T) {
 					held++
 					require.Equal(t, want.Bytes(), got.Bytes(), "byte %d", at)
 				} else {
-					_, err = slowly(fast)
+					_, err = checkedSlowPath(fast)
 					require.NoError(t, err)
 				}
 				require.Equal(t, slow.head, fast.head, "byte %d", at)
@@ -76,42 +76,42 @@ func TestWhatIsHeldIsWhatCheckedReturns(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	require.Greater(t, held, 3*len(log), "one or two before the damage")
+	require.Greater(t, held, 3*len(log), "the fast path returns one or two batches before the corrupt one")
 }
 
-// slowly is Checked without its shortcut.
-func slowly(c *Scanner) (record.Batch, error) {
-	if _, err := c.Header(); err != nil { // so that it is seen
+// checkedSlowPath calls Checked with its fast path disabled.
+func checkedSlowPath(c *Scanner) (record.Batch, error) {
+	if _, err := c.Header(); err != nil { // sets c.seen, which disables the fast path
 		return record.Batch{}, err
 	}
 	return c.Checked()
 }
 
-func TestNothingIsHeldThatWouldNeedTheFile(t *testing.T) {
+func TestHeldReturnsFalseWhenFileReadIsNeeded(t *testing.T) {
 	log, positions := batches(t, 100, 3)
-	c := over(t, log, 100)()
+	c := scannerFactory(t, log, 100)()
 	_, ok := c.Held()
 	require.False(t, ok, "nothing was read")
 	_, err := c.Header()
 	require.NoError(t, err)
 	_, ok = c.Held()
-	require.False(t, ok, "its header was asked for, and may have been found wrong")
+	require.False(t, ok, "Header was called, and may have rejected the batch")
 	c.seen = false
 	_, ok = c.Held()
 	require.True(t, ok)
 	c.Advance()
 	c.buf = c.buf[:positions[2]+record.MinFrame-1]
 	_, ok = c.Held()
-	require.False(t, ok, "the frame behind it is not there")
+	require.False(t, ok, "the next frame is not buffered")
 	c.buf = c.buf[:positions[2]+record.MinFrame]
 	_, ok = c.Held()
 	require.True(t, ok)
 	c.Advance()
 	c.buf = c.buf[:len(log)]
 	_, ok = c.Held()
-	require.False(t, ok, "nothing is behind the last one: is that the end?")
+	require.False(t, ok, "no frame follows, and the end of the segment is not known")
 	c.suspect = 1
 	c.moveTo(0)
 	_, ok = c.Held()
-	require.False(t, ok, "one is in doubt")
+	require.False(t, ok, "a batch is marked as suspect")
 }

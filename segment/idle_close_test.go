@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// park closes the files, which a first call only finds in use.
+// park closes the segment's files. It calls Park twice, because the first call only clears the recently-used
+// flag.
 func park(t *testing.T, s *segment.Segment) {
 	t.Helper()
 	for range 2 {
@@ -22,37 +23,37 @@ func park(t *testing.T, s *segment.Segment) {
 	}
 }
 
-func TestAParkedSegmentIsReadAndAppendedToAgain(t *testing.T) {
+func TestParkedSegmentReopensForReadsAndAppends(t *testing.T) {
 	var open atomic.Int64
 	fsys := faultfs.New(vfs.OS)
 	s := create(t, 10, segment.Options{FS: fsys, Open: &open, IndexIntervalBytes: 100})
 	put(t, s, 1, span(10, 19)...)
 	require.NoError(t, s.Park())
-	require.EqualValues(t, 1, open.Load(), "it was in use since it was made")
+	require.EqualValues(t, 1, open.Load(), "a recently used segment stays open")
 	park(t, s)
 	require.Zero(t, open.Load()+int64(fsys.Open()+fsys.Mapped()))
 	require.EqualValues(t, 20, s.NextOffset())
 	require.EqualValues(t, 19, s.Newest().Offset)
 
-	require.Equal(t, span(15, 19), found(t, s, 15))
+	require.Equal(t, span(15, 19), offsetsFrom(t, s, 15))
 	require.EqualValues(t, 1, open.Load(), "open for reading")
 	park(t, s)
 	require.Zero(t, open.Load())
 	require.EqualValues(t, 18, firstAt(t, s, 18))
 
-	put(t, s, 1, span(20, 29)...) // over what a reader has opened
+	put(t, s, 1, span(20, 29)...) // while the files are open for reading
 	park(t, s)
-	put(t, s, 1, span(30, 39)...) // and over nothing
+	put(t, s, 1, span(30, 39)...) // while the files are closed
 	require.EqualValues(t, 1, open.Load())
 	park(t, s)
 	require.NoError(t, s.TruncateTo(35))
 	put(t, s, 1, span(35, 39)...)
-	require.Equal(t, span(10, 39), found(t, s, 10))
+	require.Equal(t, span(10, 39), offsetsFrom(t, s, 10))
 	offsets, _ := indexLengths(t, s)
-	require.Greater(t, offsets, 5, "index entries are added as ever")
+	require.Greater(t, offsets, 5, "index entries are still added")
 
 	s = reopen(t, s, segment.Options{IndexIntervalBytes: 100})
-	require.Equal(t, span(10, 39), found(t, s, 10))
+	require.Equal(t, span(10, 39), offsetsFrom(t, s, 10))
 	require.EqualValues(t, 40, s.NextOffset())
 }
 
@@ -68,7 +69,7 @@ func TestAParkedSegmentIsSealedWithoutBeingOpened(t *testing.T) {
 	require.GreaterOrEqual(t, synced, 2, "its indexes are on disk")
 	require.NoError(t, s.Trim())
 	require.Zero(t, fsys.Open()+fsys.Mapped())
-	require.Equal(t, span(5, 19), found(t, s, 5))
+	require.Equal(t, span(5, 19), offsetsFrom(t, s, 5))
 	require.EqualValues(t, 19, largest(t, s).Offset)
 	for range 2 {
 		require.NoError(t, s.CloseIdle())
@@ -76,10 +77,10 @@ func TestAParkedSegmentIsSealedWithoutBeingOpened(t *testing.T) {
 	require.Zero(t, fsys.Open()+fsys.Mapped())
 	require.NoError(t, s.Reactivate())
 	put(t, s, 1, 20)
-	require.Equal(t, span(0, 20), found(t, s, 0))
+	require.Equal(t, span(0, 20), offsetsFrom(t, s, 0))
 }
 
-func TestASegmentThatCannotWakeIsTriedAgain(t *testing.T) {
+func TestFailedReopenOfParkedSegmentCanBeRetried(t *testing.T) {
 	fsys := faultfs.New(vfs.OS)
 	s := create(t, 0, segment.Options{FS: fsys, IndexIntervalBytes: 100})
 	put(t, s, 1, span(0, 9)...)
@@ -95,11 +96,11 @@ func TestASegmentThatCannotWakeIsTriedAgain(t *testing.T) {
 			put(t, s, 1, s.NextOffset())
 		}
 	}
-	require.Equal(t, span(0, 15), found(t, s, 0))
+	require.Equal(t, span(0, 15), offsetsFrom(t, s, 0))
 }
 
-// Whoever writes to a file that we have closed for a while is noticed before we do.
-func TestASegmentThatSomeoneElseHasWrittenToIsNotAppendedTo(t *testing.T) {
+// A change to the file while it was closed is detected before the next write.
+func TestAppendFailsIfParkedSegmentWasModified(t *testing.T) {
 	for name, change := range map[string]func([]byte) []byte{
 		"longer":  func(b []byte) []byte { return append(b, 1) },
 		"shorter": func(b []byte) []byte { return b[:len(b)-1] },
@@ -118,8 +119,7 @@ func TestASegmentThatSomeoneElseHasWrittenToIsNotAppendedTo(t *testing.T) {
 	}
 }
 
-// Indexes that are gone when a parked segment wakes are made anew.
-func TestAParkedSegmentMakesItsIndexesAnew(t *testing.T) {
+func TestParkedSegmentRebuildsMissingIndexes(t *testing.T) {
 	s := create(t, 0, segment.Options{IndexIntervalBytes: 100})
 	put(t, s, 1, span(0, 19)...)
 	before, _ := indexLengths(t, s)
@@ -132,10 +132,10 @@ func TestAParkedSegmentMakesItsIndexesAnew(t *testing.T) {
 	put(t, s, 1, 20)
 	after, _ := indexLengths(t, s)
 	require.GreaterOrEqual(t, after, before)
-	require.Equal(t, span(7, 20), found(t, s, 7))
+	require.Equal(t, span(7, 20), offsetsFrom(t, s, 7))
 }
 
-func TestParkingWaitsForNoReader(t *testing.T) {
+func TestParkDoesNotWaitForReaders(t *testing.T) {
 	s := create(t, 0, segment.Options{IndexIntervalBytes: 100})
 	put(t, s, 1, span(0, 9)...)
 	require.NoError(t, s.Acquire())
@@ -166,5 +166,5 @@ func TestParkingWaitsForNoReader(t *testing.T) {
 	}
 	stop.Store(true)
 	wg.Wait()
-	require.Equal(t, span(0, 299), found(t, s, 0))
+	require.Equal(t, span(0, 299), offsetsFrom(t, s, 0))
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// LogSegment.append: bytesSinceLastIndexEntry > indexIntervalBytes, before the bytes of
-// the batch itself are counted.
-func TestABatchThatFillsTheIntervalExactlyIsNotIndexedYet(t *testing.T) {
+// Kafka's LogSegment.append tests bytesSinceLastIndexEntry > indexIntervalBytes before it counts the new batch.
+func TestIndexEntryIsAddedOnlyAfterIntervalIsExceeded(t *testing.T) {
 	size := int64(len(set(t, 1, 0).Bytes))
 	for _, tt := range []struct {
 		name     string
@@ -33,8 +32,8 @@ func TestABatchThatFillsTheIntervalExactlyIsNotIndexedYet(t *testing.T) {
 	}
 }
 
-// A writer in another process may have cut the log and not yet its index.
-func TestAnIndexAheadOfTheLogDoesNotHideItsEnd(t *testing.T) {
+// A writer in another process may have truncated the log but not yet its index.
+func TestLastOffsetIgnoresIndexEntriesPastEndOfLog(t *testing.T) {
 	s := create(t, 0, segment.Options{IndexIntervalBytes: 1})
 	put(t, s, 1, span(0, 9)...)
 	dir, path := t.TempDir(), s.LogPath()
@@ -46,7 +45,7 @@ func TestAnIndexAheadOfTheLogDoesNotHideItsEnd(t *testing.T) {
 	require.NoError(t, cut.Acquire())
 	defer cut.Retire()
 	defer cut.Release()
-	require.Equal(t, 9, cut.View().Index.Len(), "it is as it was")
+	require.Equal(t, 9, cut.View().Index.Len(), "the index is unchanged")
 	var c segment.Scanner
 	last, err := cut.LastOffset(&c)
 	require.NoError(t, err)

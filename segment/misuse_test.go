@@ -57,7 +57,7 @@ func TestInvalidOptionsAreRefused(t *testing.T) {
 	require.ErrorIs(t, err, segment.ErrReadOnly)
 }
 
-func TestAppendChecksItsSet(t *testing.T) {
+func TestAppendRejectsInvalidSets(t *testing.T) {
 	s := hundredBatches(t, t.TempDir())
 	next := set(t, 1, 100).Bytes
 	require.ErrorIs(t, s.Append(set(t, 1, 99)), segment.ErrOrder)
@@ -71,7 +71,7 @@ func TestAppendChecksItsSet(t *testing.T) {
 	require.Equal(t, segment.TimestampOffset{Timestamp: 100, Offset: 100}, s.Newest())
 	require.NoError(t, s.Seal())
 	require.ErrorIs(t, s.Append(set(t, 1, 101)), segment.ErrNotActive)
-	require.Equal(t, span(0, 100), found(t, s, 0))
+	require.Equal(t, span(0, 100), offsetsFrom(t, s, 0))
 }
 
 func contents(t *testing.T, dir string) map[string]string {
@@ -121,7 +121,7 @@ func TestNoMethodPanicsInTheWrongStateOrChangesAReadOnlySegment(t *testing.T) {
 					defer s.Retire()
 				}
 				if state == "opened" {
-					found(t, s, 0)
+					offsetsFrom(t, s, 0)
 				}
 				before := contents(t, dir)
 				require.NotPanics(t, func() {

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-func TestOfTwoBatchesThatContradictEachOtherTheWrongOneIsFound(t *testing.T) {
+func TestContradictedIdentifiesBatchWithWrongOffset(t *testing.T) {
 	const none = math.MaxInt64
 	at := func(first, last int64) record.Summary {
 		return record.Summary{Magic: record.MagicV2, BaseOffset: first, LastOffset: last}
@@ -28,19 +28,19 @@ func TestOfTwoBatchesThatContradictEachOtherTheWrongOneIsFound(t *testing.T) {
 	}{
 		{"moved far up", 4, at(5+64, 5+64), []record.Summary{at(6, 6), at(7, 7), at(8, 8), at(9, 9)}, none, true, false},
 		{"moved up by one", 3, at(5, 5), []record.Summary{at(5, 5), at(6, 6)}, none, true, false},
-		{"moved up by one, the last but one", 3, at(5, 5), []record.Summary{at(5, 5)}, 6, true, false},
-		{"moved up by a part of its width", 9, at(14, 23), []record.Summary{at(20, 29), at(30, 39)}, none, true, false},
+		{"moved up by one, second to last", 3, at(5, 5), []record.Summary{at(5, 5)}, 6, true, false},
+		{"moved up by less than its offset range", 9, at(14, 23), []record.Summary{at(20, 29), at(30, 39)}, none, true, false},
 		{"next moved below the one before", 4, at(5, 5), []record.Summary{at(2, 2), at(7, 7), at(8, 8), at(9, 9)}, none, false, false},
 		{"next moved down by one", 4, at(5, 5), []record.Summary{at(5, 5), at(7, 7), at(8, 8)}, none, false, false},
 		{"next, the last, moved down", 4, at(5, 5), []record.Summary{at(2, 2)}, 7, false, false},
-		{"next, the last, moved down by a part of its width", 9, at(10, 19), []record.Summary{at(12, 21)}, 30, false, false},
-		{"next moved down into a gap behind the present one", 9, at(10, 19), []record.Summary{at(20, 29), at(40, 49)}, none, false, false},
+		{"next, the last, moved down by less than its offset range", 9, at(10, 19), []record.Summary{at(12, 21)}, 30, false, false},
+		{"next moved down into a gap after the current one", 9, at(10, 19), []record.Summary{at(20, 29), at(40, 49)}, none, false, false},
 		{"next moved beyond the next segment", 4, at(5, 5), []record.Summary{at(6+64, 6+64), at(7, 7)}, 10, false, false},
-		{"all those behind lie below", 100, at(200, 200), []record.Summary{at(6, 6), at(7, 7), at(8, 8), at(9, 9)}, none, true, false},
-		{"room for either", 4, at(7, 7), []record.Summary{at(6, 6), at(20, 20)}, none, true, true},
-		{"room for either, at the end", 2, at(7, 7), []record.Summary{at(4, 4)}, none, true, true},
-		{"room for neither", 4, at(6, 6), []record.Summary{at(5, 5), at(7, 7)}, none, true, false},
-		{"nothing behind", 4, at(7, 7), nil, none, false, false},
+		{"all later batches have lower offsets", 100, at(200, 200), []record.Summary{at(6, 6), at(7, 7), at(8, 8), at(9, 9)}, none, true, false},
+		{"either may be wrong", 4, at(7, 7), []record.Summary{at(6, 6), at(20, 20)}, none, true, true},
+		{"either may be wrong, at the end", 2, at(7, 7), []record.Summary{at(4, 4)}, none, true, true},
+		{"no offset gap fits either", 4, at(6, 6), []record.Summary{at(5, 5), at(7, 7)}, none, true, false},
+		{"no later batch", 4, at(7, 7), nil, none, false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, present, other := contradicted(tt.before, tt.p, tt.behind, tt.upper)
@@ -50,10 +50,10 @@ func TestOfTwoBatchesThatContradictEachOtherTheWrongOneIsFound(t *testing.T) {
 	}
 }
 
-// scanned returns the offsets of the batches that a scan gives, stepping over damage,
-// and how much damage it met.
+// scanned scans `log` and skips corrupt parts. It returns the base offsets of the batches and the number of
+// skips.
 func scanned(t *testing.T, log []byte, base int64, b Bound) (offsets []int64, damage int) {
-	c := over(t, log, base)()
+	c := scannerFactory(t, log, base)()
 	c.Bound(b)
 	for {
 		batch, err := c.Checked()
@@ -76,7 +76,7 @@ func scanned(t *testing.T, log []byte, base int64, b Bound) (offsets []int64, da
 	}
 }
 
-func TestAScanNeverGivesABatchThatItsNeighboursContradict(t *testing.T) {
+func TestScanSkipsBatchWithCorruptBaseOffset(t *testing.T) {
 	const n, base = 8, 100
 	log, positions := batches(t, base, n)
 	for victim := range n {
@@ -86,7 +86,7 @@ func TestAScanNeverGivesABatchThatItsNeighboursContradict(t *testing.T) {
 				want = append(want, base+2*i)
 			}
 		}
-		t.Run(fmt.Sprint("batch ", victim), func(t *testing.T) { // which unmaps all that it has mapped
+		t.Run(fmt.Sprint("batch ", victim), func(t *testing.T) { // a subtest, so that its cleanup releases the mmaps
 			for bit := range 64 {
 				b := log[positions[victim]:]
 				was := binary.BigEndian.Uint64(b)
@@ -100,8 +100,8 @@ func TestAScanNeverGivesABatchThatItsNeighboursContradict(t *testing.T) {
 	}
 }
 
-// Both ways of reading it are possible, and one of them serves wrong offsets.
-func TestOfTwoBatchesOfWhichEitherMayBeWrongNoneIsGiven(t *testing.T) {
+// Either batch may have the corrupt base offset, and a wrong guess would return records at wrong offsets.
+func TestScanSkipsBothBatchesIfEitherOffsetMayBeWrong(t *testing.T) {
 	log, positions := batches(t, 0, 4)
 	for i, offset := range []uint64{0, 14, 10, 40} {
 		binary.BigEndian.PutUint64(log[positions[i]:], offset)
@@ -123,14 +123,14 @@ func (c *counting) ReadAt(b []byte, at int64) (int, error) {
 	return n, err
 }
 
-// A long row of headers that are no batches, in front of bytes that look like none.
-func TestLookingForTheNextBatchReadsBytesOnce(t *testing.T) {
+// The log has 1,000 plausible headers of invalid batches, then garbage, then two valid batches.
+func TestSearchForNextBatchReadsBoundedBytes(t *testing.T) {
 	head := make([]byte, record.HeaderSize)
 	binary.BigEndian.PutUint32(head[8:], record.HeaderSize-record.LogOverhead)
 	head[16] = byte(record.MagicV2)
 	for _, tt := range []struct {
 		name string
-		size uint32 // what every second header claims
+		size uint32 // the size in every second header
 	}{
 		{"small", record.HeaderSize},
 		{"each reaching over all others", 400 * record.HeaderSize},
@@ -140,7 +140,7 @@ func TestLookingForTheNextBatchReadsBytesOnce(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var log []byte
 			for i := range uint64(1000) {
-				binary.BigEndian.PutUint64(head, 5000-i) // none follows the one before
+				binary.BigEndian.PutUint64(head, 5000-i) // descending, so that no header continues the previous one
 				binary.BigEndian.PutUint32(head[8:], record.HeaderSize-record.LogOverhead)
 				if i%2 == 0 {
 					binary.BigEndian.PutUint32(head[8:], tt.size-record.LogOverhead)
@@ -156,7 +156,7 @@ func TestLookingForTheNextBatchReadsBytesOnce(t *testing.T) {
 				r := counting{r: bytes.NewReader(log)}
 				var w Walker
 				w.Reset(&r, 0, 0, int64(len(log)))
-				if !generous { // without what a small log may cost in any case
+				if !generous { // remove the fixed allowance that every log gets
 					w.allowed -= 64 << 20
 					w.budget = w.allowed
 				}
@@ -175,9 +175,8 @@ func TestLookingForTheNextBatchReadsBytesOnce(t *testing.T) {
 	}
 }
 
-// When too much has been read in vain, a batch that is followed by another is still
-// found.
-func TestBatchesAreFoundBehindBytesThatLookLikeMany(t *testing.T) {
+// Even with no search budget left, the walker finds a batch that is followed by another one.
+func TestWalkerFindsBatchesAfterSearchBudgetIsSpent(t *testing.T) {
 	log, positions := batches(t, 0, 6)
 	log[positions[2]+8] ^= 1
 	var w Walker

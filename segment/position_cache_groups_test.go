@@ -9,19 +9,19 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-func TestAFullCacheChangesToEntriesOfWhichMoreFit(t *testing.T) {
+func TestFullPositionCacheSwitchesToGroupedEntries(t *testing.T) {
 	const batches, batch = 100, 100
-	s := placed(t, newPlaces(batches*200), batches*batch, batch) // an entry for each record takes about 500 bytes a batch
-	require.NoError(t, s.Seal())                                 // Windows cannot map an active segment
+	s := cachedSegment(t, newPlaces(batches*200), batches*batch, batch) // an entry for each record takes about 500 bytes a batch
+	require.NoError(t, s.Seal())                                        // Windows cannot map an active segment
 	require.NoError(t, s.Trim())
 	for range 2 {
 		for offset := int64(0); offset < batches*batch; offset += batch {
-			lookAt(t, s, offset)
+			cachedLookup(t, s, offset)
 		}
 	}
 	var it record.Iterator
 	for offset := range int64(batches * batch) {
-		found, _ := lookAt(t, s, offset)
+		found, _ := cachedLookup(t, s, offset)
 		require.True(t, found, "offset %d", offset)
 	}
 

@@ -10,12 +10,13 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// placed is an open segment of n records in batches of the given length.
-func placed(t *testing.T, p *Places, n, batch int64) *Segment {
-	return placedWith(t, p, n, batch, record.None)
+// cachedSegment returns an active segment with position cache `p` and `n` records, in batches of `batch`
+// records.
+func cachedSegment(t *testing.T, p *Places, n, batch int64) *Segment {
+	return cachedSegmentWithCodec(t, p, n, batch, record.None)
 }
 
-func placedWith(t *testing.T, p *Places, n, batch int64, codec record.Codec) *Segment {
+func cachedSegmentWithCodec(t *testing.T, p *Places, n, batch int64, codec record.Codec) *Segment {
 	t.Helper()
 	opts := Options{FS: vfs.OS, IndexIntervalBytes: 400, Places: p}
 	if codec != record.None {
@@ -36,11 +37,11 @@ func placedWith(t *testing.T, p *Places, n, batch int64, codec record.Codec) *Se
 	return s
 }
 
-// boundOf is the bound of a segment that nothing is known of but whether it is sealed.
+// boundOf returns a Bound that has no upper offset and only says whether the segment is sealed.
 func boundOf(s *Segment) Bound { return Bound{Upper: math.MaxInt64, Sealed: !s.is(active)} }
 
-// lookAt asks for the record at offset as a log does.
-func lookAt(t *testing.T, s *Segment, offset int64) (found, unknown bool) {
+// cachedLookup looks up `offset` in the position cache and fills the cache on a miss, as Log does.
+func cachedLookup(t *testing.T, s *Segment, offset int64) (found, unknown bool) {
 	t.Helper()
 	require.NoError(t, s.Acquire())
 	defer s.Release()
@@ -57,53 +58,53 @@ func lookAt(t *testing.T, s *Segment, offset int64) (found, unknown bool) {
 	return found, unknown
 }
 
-func TestAPlaceIsKnownFromTheSecondTimeOn(t *testing.T) {
+func TestPositionCacheHitsOnSecondLookup(t *testing.T) {
 	for _, batch := range []int64{1, 7, 30} {
-		s := placed(t, newPlaces(1<<20), 210, batch)
+		s := cachedSegment(t, newPlaces(1<<20), 210, batch)
 		last := s.open.index.LastOffset()
 		for offset := range int64(210) {
-			lookAt(t, s, offset)
-			found, unknown := lookAt(t, s, offset)
-			// What follows the last index entry is being added to.
+			cachedLookup(t, s, offset)
+			found, unknown := cachedLookup(t, s, offset)
+			// The interval after the last index entry is still growing, so it is not cached.
 			require.Equal(t, offset <= last, found, "offset %d", offset)
 			require.Equal(t, offset > last, unknown, "offset %d", offset)
 		}
 		require.NoError(t, s.Seal())
-		lookAt(t, s, 209)
-		found, _ := lookAt(t, s, 209)
-		require.True(t, found, "the rest of a sealed segment")
+		cachedLookup(t, s, 209)
+		found, _ := cachedLookup(t, s, 209)
+		require.True(t, found, "the last interval is cached once the segment is sealed")
 	}
 }
 
-func TestPlacesAreForgottenWithTheFilesAndWhenTheyAreCut(t *testing.T) {
-	s := placed(t, newPlaces(1<<20), 210, 7)
+func TestPositionCacheIsInvalidatedByTruncateAndClose(t *testing.T) {
+	s := cachedSegment(t, newPlaces(1<<20), 210, 7)
 	known := func() bool {
-		lookAt(t, s, 20)
-		found, _ := lookAt(t, s, 20)
+		cachedLookup(t, s, 20)
+		found, _ := cachedLookup(t, s, 20)
 		return found
 	}
 	require.True(t, known())
 	require.NoError(t, s.TruncateTo(100))
-	_, unknown := lookAt(t, s, 20)
+	_, unknown := cachedLookup(t, s, 20)
 	require.True(t, unknown)
 	require.True(t, known())
 	require.NoError(t, s.Reactivate())
 	require.NoError(t, s.Seal())
 	require.NoError(t, s.Trim())
-	require.NoError(t, s.CloseIdle()) // it was used
+	require.NoError(t, s.CloseIdle()) // the first call only clears the recently-used flag
 	require.NoError(t, s.CloseIdle())
 	require.False(t, s.open.isOpen)
 	require.Empty(t, s.memory.maps)
-	_, unknown = lookAt(t, s, 20)
+	_, unknown = cachedLookup(t, s, 20)
 	require.True(t, unknown)
 }
 
-func TestPlacesKeepToTheirMemory(t *testing.T) {
+func TestPositionCacheStaysWithinBudget(t *testing.T) {
 	p := newPlaces(4000)
-	s := placed(t, p, 2000, 10)
+	s := cachedSegment(t, p, 2000, 10)
 	for range 3 {
 		for offset := range int64(2000) {
-			lookAt(t, s, offset)
+			cachedLookup(t, s, offset)
 			sum := int64(0)
 			slots := p.table.Load().slots
 			for i := range slots {
@@ -115,16 +116,16 @@ func TestPlacesKeepToTheirMemory(t *testing.T) {
 			require.LessOrEqual(t, sum, int64(4000))
 		}
 	}
-	// There is no room left: what is asked for often is remembered all the same, and soon.
+	// The cache is full, but it soon admits an offset that is looked up often.
 	for offset := range int64(100) {
 		found := false
 		for range 100 * crowdedOneOf {
-			if found, _ = lookAt(t, s, 5); found {
+			if found, _ = cachedLookup(t, s, 5); found {
 				break
 			}
 		}
 		require.True(t, found)
-		lookAt(t, s, 10*offset)
+		cachedLookup(t, s, 10*offset)
 	}
 }
 
@@ -148,30 +149,30 @@ func TestDamagedBatchesAndLargeCompressedOnesAreNotCached(t *testing.T) {
 	}
 	require.NoError(t, s.Seal())
 	for _, offset := range []int64{1, 2} {
-		lookAt(t, s, offset)
-		lookAt(t, s, offset)
-		found, unknown := lookAt(t, s, offset)
+		cachedLookup(t, s, offset)
+		cachedLookup(t, s, offset)
+		found, unknown := cachedLookup(t, s, offset)
 		require.False(t, found, "offset %d", offset)
-		require.False(t, unknown, "offset %d: it is not tried again and again", offset)
+		require.False(t, unknown, "offset %d: caching is not retried", offset)
 	}
-	lookAt(t, s, 3)
-	lookAt(t, s, 3)
-	found, _ := lookAt(t, s, 3)
+	cachedLookup(t, s, 3)
+	cachedLookup(t, s, 3)
+	found, _ := cachedLookup(t, s, 3)
 	require.True(t, found)
 }
 
 func TestACompressedBatchIsCachedAtItsSecondMissWithinTheBudget(t *testing.T) {
 	p := newPlaces(20_000)
-	s := placedWith(t, p, 3000, 30, record.Zstd)
+	s := cachedSegmentWithCodec(t, p, 3000, 30, record.Zstd)
 	require.NoError(t, s.Seal())
 	for offset := int64(0); offset < 3000; offset += 300 { // each is in another interval
-		lookAt(t, s, offset)
+		cachedLookup(t, s, offset)
 	}
 	require.Zero(t, p.bytes, "one get does not cache a batch")
 
 	hits := 0
 	for offset := range int64(3000) {
-		if found, _ := lookAt(t, s, offset); found {
+		if found, _ := cachedLookup(t, s, offset); found {
 			hits++
 		}
 		require.LessOrEqual(t, p.bytes, p.budget)
@@ -180,25 +181,25 @@ func TestACompressedBatchIsCachedAtItsSecondMissWithinTheBudget(t *testing.T) {
 	require.Greater(t, p.bytes, p.budget/2, "the copies count against the budget")
 }
 
-func TestALargeCacheTakesCompressedBatchesAtTheirFirstMissUntilItIsNearlyFull(t *testing.T) {
+func TestLargeCacheAdmitsCompressedBatchOnFirstMissUntilNearlyFull(t *testing.T) {
 	const room = 20_000
 	p := newPlaces(spareBytes + room)
-	s := placedWith(t, p, 3000, 30, record.Zstd)
+	s := cachedSegmentWithCodec(t, p, 3000, 30, record.Zstd)
 	require.NoError(t, s.Seal())
 	for offset := int64(0); offset < 3000; offset += 60 { // each is in another interval
-		lookAt(t, s, offset)
+		cachedLookup(t, s, offset)
 	}
 	require.InDelta(t, room, p.bytes, room/4)
-	found, _ := lookAt(t, s, 1)
+	found, _ := cachedLookup(t, s, 1)
 	require.True(t, found)
-	found, _ = lookAt(t, s, 2940)
+	found, _ = cachedLookup(t, s, 2940)
 	require.False(t, found)
 }
 
-// The table begins small, and grows as long as the budget allows; nothing is forgotten for that.
-func TestTheTableOfPlacesGrowsWithWhatItHolds(t *testing.T) {
+// The hash table starts small and grows within the budget. Growing evicts nothing.
+func TestPositionCacheTableGrowsOnDemand(t *testing.T) {
 	if NewPlaces(1) == nil {
-		t.Log("NOT TESTED: nothing is remembered on this system")
+		t.Log("NOT TESTED: this system has no position cache")
 		return
 	}
 	const n = 5000
@@ -225,8 +226,8 @@ func TestTheTableOfPlacesGrowsWithWhatItHolds(t *testing.T) {
 	require.LessOrEqual(t, int64(len(small.table.Load().slots)), int64(10_000/minIntervalBytes*2))
 }
 
-// With a poor hash, segments that were opened one after the other push each other out.
-func TestPlacesOfThousandsOfSegmentsAllFit(t *testing.T) {
+// With a poor hash, segments with consecutive ids would evict each other's entries.
+func TestPositionCacheHoldsThousandsOfSegments(t *testing.T) {
 	for segments, intervals := range map[uint64]int32{12_000: 1, 5000: 14, 16: 4400} {
 		p := &Places{budget: 48 << 20}
 		for owner := range segments {

@@ -10,10 +10,10 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// timed is a sealed segment of batches of ten records, with the timestamps that time
-// gives to offsets; with a marker behind those below marker, if that is not -1.
-// What the time index is told is less by lie.
-func timed(t *testing.T, batches int64, time func(offset int64) int64, marker, lie int64) *Segment {
+// timedSegment returns a sealed segment with batches of ten records. `time` gives the timestamp of each offset.
+// A commit marker is written at offset `marker`, unless that is -1. The timestamps in the time index are too low
+// by `indexSkew`.
+func timedSegment(t *testing.T, batches int64, time func(offset int64) int64, marker, indexSkew int64) *Segment {
 	t.Helper()
 	s, err := Create(t.TempDir(), 0, Options{FS: vfs.OS, IndexIntervalBytes: 1000, Places: newPlaces(1 << 20)})
 	require.NoError(t, err)
@@ -25,7 +25,7 @@ func timed(t *testing.T, batches int64, time func(offset int64) int64, marker, l
 		if batch.MaxTimestamp() > newest.Timestamp {
 			newest = TimestampOffset{batch.MaxTimestamp(), batch.LastOffset()}
 		}
-		require.NoError(t, s.write(&Set{Bytes: b, LastOffset: batch.LastOffset(), MaxTimestamp: newest.Timestamp - lie, OffsetOfMaxTimestamp: newest.Offset}))
+		require.NoError(t, s.write(&Set{Bytes: b, LastOffset: batch.LastOffset(), MaxTimestamp: newest.Timestamp - indexSkew, OffsetOfMaxTimestamp: newest.Offset}))
 	}
 	offset := int64(0)
 	for range batches {
@@ -49,7 +49,7 @@ func timed(t *testing.T, batches int64, time func(offset int64) int64, marker, l
 	return s
 }
 
-// timeAt asks as a log does, and lets be remembered what can be.
+// timeAt looks up a timestamp in the position cache and fills the cache on a miss, as Log does.
 func timeAt(t *testing.T, s *Segment, timestamp, start int64) (TimestampOffset, bool) {
 	t.Helper()
 	require.NoError(t, s.Acquire())
@@ -64,12 +64,12 @@ func timeAt(t *testing.T, s *Segment, timestamp, start int64) (TimestampOffset, 
 		require.False(t, found)
 		s.Remember(&c, &it, unknown, boundOf(s))
 	}
-	t.Fatal("it is never known")
+	t.Fatal("the lookup still misses after the cache was filled")
 	return TimestampOffset{}, false
 }
 
-func TestATimeIsFoundAmongRememberedPlaces(t *testing.T) {
-	s := timed(t, 30, func(offset int64) int64 { return 1000 + offset/3*3 }, -1, 0)
+func TestCachedTimeLookupFindsFirstMatchingRecord(t *testing.T) {
+	s := timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset/3*3 }, -1, 0)
 	found := 0
 	for timestamp := int64(990); timestamp < 1300; timestamp++ {
 		at, ok := timeAt(t, s, timestamp, 0)
@@ -80,18 +80,18 @@ func TestATimeIsFoundAmongRememberedPlaces(t *testing.T) {
 		want := max(1000, (timestamp-1000+2)/3*3+1000)
 		require.Equal(t, TimestampOffset{want, want - 1000}, at, "time %d", timestamp)
 	}
-	require.Greater(t, found, 290, "all but a few at the end, which is not walked over for bisection")
+	require.Greater(t, found, 290, "only a few timestamps at the end of the segment may miss")
 	_, ok := timeAt(t, s, 2000, 0)
 	require.False(t, ok)
 	_, ok = timeAt(t, s, 1100, 150)
-	require.False(t, ok, "what was found is below the start")
+	require.False(t, ok, "the matching record is below the start offset")
 	at, ok := timeAt(t, s, 1200, 150)
 	require.True(t, ok)
 	require.EqualValues(t, 201, at.Offset)
 }
 
-func TestNoRecordBelowTheStartIsFoundByItsTime(t *testing.T) {
-	s := timed(t, 30, func(offset int64) int64 { return 1000 + offset/10 }, -1, 0)
+func TestCachedTimeLookupReturnsNothingBelowStartOffset(t *testing.T) {
+	s := timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset/10 }, -1, 0)
 	found := 0
 	for start := range int64(290) {
 		for timestamp := int64(1000); timestamp < 1030; timestamp++ {
@@ -105,20 +105,20 @@ func TestNoRecordBelowTheStartIsFoundByItsTime(t *testing.T) {
 	require.Greater(t, found, 1000)
 }
 
-func TestTimesThatDoNotRiseAreLookedForInTheFile(t *testing.T) {
+func TestCachedTimeLookupMissesOnIrregularTimestamps(t *testing.T) {
 	for name, s := range map[string]*Segment{
-		"one is older": timed(t, 30, func(offset int64) int64 {
+		"one timestamp out of order": timedSegment(t, 30, func(offset int64) int64 {
 			if offset == 153 {
 				return 1000
 			}
 			return 1000 + offset
 		}, -1, 0),
-		"a marker":            timed(t, 30, func(offset int64) int64 { return 1000 + offset }, 150, 0),
-		"the index says less": timed(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 50),
+		"a marker":           timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset }, 150, 0),
+		"time index too low": timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 50),
 	} {
 		_, ok := timeAt(t, s, 1155, 0)
 		require.False(t, ok, name)
-		if name != "the index says less" {
+		if name != "time index too low" {
 			at, ok := timeAt(t, s, 1250, 0)
 			require.True(t, ok, name)
 			require.EqualValues(t, 250, at.Offset, name)
@@ -126,16 +126,16 @@ func TestTimesThatDoNotRiseAreLookedForInTheFile(t *testing.T) {
 	}
 }
 
-func TestATimeIsNotLookedUpByTheLastPlacesWhereTheIndexIsCut(t *testing.T) {
-	s := timed(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 0)
-	lookAt(t, s, 299) // the last interval is remembered
+func TestCachedTimeLookupMissesAfterIndexIsTruncated(t *testing.T) {
+	s := timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 0)
+	cachedLookup(t, s, 299) // caches the last interval
 	require.NoError(t, os.Truncate(s.indexPath(), 0))
 	_, ok := timeAt(t, s, 0, 0)
-	require.False(t, ok, "it was the first record of the last interval")
+	require.False(t, ok, "must not return the first record of the last interval")
 }
 
-func TestPlacesBehindTheLastIndexEntryWaitUntilTheSegmentIsKnownToBeSealed(t *testing.T) {
-	s := placed(t, newPlaces(1<<20), 210, 1)
+func TestLastIntervalIsCachedOnlyWithSealedBound(t *testing.T) {
+	s := cachedSegment(t, newPlaces(1<<20), 210, 1)
 	bound := boundOf(s) // made before the roll
 	require.NoError(t, s.Seal())
 	require.NoError(t, s.Acquire())
@@ -146,26 +146,26 @@ func TestPlacesBehindTheLastIndexEntryWaitUntilTheSegmentIsKnownToBeSealed(t *te
 	require.True(t, s.Remember(&c, &it, 209, boundOf(s)))
 }
 
-func TestATimeInAFileThatWasChangedIsNotAnswered(t *testing.T) {
+func TestCachedTimeLookupMissesAfterFileIsModified(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, f *os.File, at int64){
-		"cut": func(t *testing.T, f *os.File, at int64) { require.NoError(t, f.Truncate(0)) },
+		"truncated": func(t *testing.T, f *os.File, at int64) { require.NoError(t, f.Truncate(0)) },
 		"zeros": func(t *testing.T, f *os.File, at int64) {
 			_, err := f.WriteAt(make([]byte, 4096), 0)
 			require.NoError(t, err)
 			_, err = f.WriteAt(make([]byte, 4096), 4096)
 			require.NoError(t, err)
 		},
-		"a bit of the value of the record before": func(t *testing.T, f *os.File, at int64) {
+		"bit flip in the previous record's value": func(t *testing.T, f *os.File, at int64) {
 			_, err := f.WriteAt([]byte{1}, at-5)
 			require.NoError(t, err)
 		},
-		"a bit of the value of the record": func(t *testing.T, f *os.File, at int64) {
+		"bit flip in the record's value": func(t *testing.T, f *os.File, at int64) {
 			_, err := f.WriteAt([]byte{1}, at+15)
 			require.NoError(t, err)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := timed(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 0)
+			s := timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 0)
 			_, ok := timeAt(t, s, 1155, 0)
 			require.True(t, ok)
 			slot, first := s.open.index.SlotAbove(155)

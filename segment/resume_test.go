@@ -52,8 +52,8 @@ func TestWalkerFindsEveryBatchBetweenDamagedOnes(t *testing.T) {
 	}
 }
 
-// One damaged length is one part, whichever way it is wrong.
-func TestWalkerTellsADamagedLengthOnce(t *testing.T) {
+// A batch with a corrupt length becomes one Unreadable part, whether the length is too small or too large.
+func TestWalkerReportsCorruptLengthOnce(t *testing.T) {
 	for _, length := range []uint32{60, 90, 110, 200, 300, 1 << 20} {
 		log, positions := batches(t, 0, 5)
 		binary.BigEndian.PutUint32(log[positions[1]+8:], length)
@@ -64,7 +64,7 @@ func TestWalkerTellsADamagedLengthOnce(t *testing.T) {
 	}
 }
 
-func TestWalkerDoesNotTakeAValueForABatchOfTheLog(t *testing.T) {
+func TestWalkerIgnoresBatchEmbeddedInRecordValue(t *testing.T) {
 	inner, _ := batches(t, 4, 1)
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: 2})
 	require.NoError(t, b.Append(record.Record{Value: inner}))
@@ -122,8 +122,7 @@ func TestWalkerFindsLegacyMessages(t *testing.T) {
 	require.EqualValues(t, len(second), parts[1].Size)
 }
 
-// Headers that claim a lot, one at every few bytes, must not make the search
-// checksum the file over and over.
+// Many consecutive headers with large lengths must not make the search checksum the file repeatedly.
 func TestWalkerDoesBoundedWork(t *testing.T) {
 	log, _ := batches(t, 0, 1)
 	const size = 16 << 20
@@ -132,6 +131,6 @@ func TestWalkerDoesBoundedWork(t *testing.T) {
 		binary.BigEndian.PutUint64(trap[at:], uint64(at))
 		binary.BigEndian.PutUint32(trap[at+8:], uint32(len(trap)-at-record.LogOverhead))
 	}
-	trap[16] = 7 // the first one is no batch, so that there is something to search for
+	trap[16] = 7 // invalid magic in the first header starts the search
 	require.Empty(t, whole(walk(t, trap, 0)))
 }

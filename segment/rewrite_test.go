@@ -14,9 +14,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// mixed is a recovered segment of batches of many sizes, up to one that a walk does not
-// keep in memory, and where each begins, and the last one ends.
-func mixed(t *testing.T, fsys vfs.FS) (s *segment.Segment, positions []int64) {
+// mixedSizeSegment returns a recovered segment with batches of many sizes, one of them too large for the
+// walker's buffer. `positions` has the start of each batch and the end of the last.
+func mixedSizeSegment(t *testing.T, fsys vfs.FS) (s *segment.Segment, positions []int64) {
 	t.Helper()
 	s = create(t, 0, segment.Options{FS: fsys})
 	for o, n := range slices.Concat(slices.Repeat([]int{10}, 3000), []int{300_000, 20, 5 << 20, 30, 40}, slices.Repeat([]int{90_000}, 9)) {
@@ -36,15 +36,15 @@ func mixed(t *testing.T, fsys vfs.FS) (s *segment.Segment, positions []int64) {
 	return s, append(positions, end)
 }
 
-// Each byte is written once, as it was, and none before or behind.
-func TestRewriteWritesWhatIsThereOverItself(t *testing.T) {
+// Each byte in the range is written once, and no byte outside it.
+func TestRewriteWritesSameBytesInPlace(t *testing.T) {
 	for name, from := range map[string]int{"all": 0, "from within": 1234, "the last batch": 3013, "nothing": 3014} {
 		t.Run(name, func(t *testing.T) {
 			var s *segment.Segment
 			var at []int64
 			var before []byte
 			calls := faultfs.Record(vfs.OS, func(fsys *faultfs.FS) {
-				s, at = mixed(t, fsys)
+				s, at = mixedSizeSegment(t, fsys)
 				var err error
 				before, err = os.ReadFile(s.LogPath())
 				require.NoError(t, err)
@@ -52,7 +52,7 @@ func TestRewriteWritesWhatIsThereOverItself(t *testing.T) {
 				require.NoError(t, s.Rewrite(at[from], at[len(at)-1]))
 				fsys.Clear()
 			})
-			opened := 0 // of the last opening
+			opened := 0 // index of the last open call
 			for i, c := range calls {
 				if c.Kind == faultfs.Open && c.Name == s.LogPath() {
 					opened = i
@@ -75,12 +75,12 @@ func TestRewriteWritesWhatIsThereOverItself(t *testing.T) {
 	}
 }
 
-// A kernel may drop what it could not write, and then shows what the disk has. That is not
-// made durable.
-func TestRewriteWritesNothingThatWasNotChecked(t *testing.T) {
-	for _, victim := range []int{0, 2999, 3000, 3002, 3013} { // of all sizes
+// After a failed writeback the kernel may drop the dirty pages, and reads then return the old contents of the
+// disk. Rewrite must not make those durable.
+func TestRewriteStopsAtCorruptBatch(t *testing.T) {
+	for _, victim := range []int{0, 2999, 3000, 3002, 3013} { // batches of different sizes
 		fsys := faultfs.New(vfs.OS)
-		s, at := mixed(t, fsys)
+		s, at := mixedSizeSegment(t, fsys)
 		f, err := os.OpenFile(s.LogPath(), os.O_RDWR, 0)
 		require.NoError(t, err)
 		_, err = f.WriteAt([]byte{0}, at[victim+1]-3)
@@ -96,8 +96,8 @@ func TestRewriteWritesNothingThatWasNotChecked(t *testing.T) {
 	}
 }
 
-// What is appended meanwhile lies behind it.
-func TestAppendsGoOnBesideARewrite(t *testing.T) {
+// The concurrent appends land after the rewritten range.
+func TestAppendsContinueDuringRewrite(t *testing.T) {
 	fsys := faultfs.New(vfs.OS)
 	s := create(t, 0, segment.Options{FS: fsys, AheadBytes: 4096})
 	put(t, s, 1, span(0, 99)...)
@@ -118,7 +118,7 @@ func TestAppendsGoOnBesideARewrite(t *testing.T) {
 	close(proceed)
 	put(t, s, 1, span(200, 299)...)
 	require.NoError(t, <-done)
-	require.Equal(t, span(0, 299), found(t, s, 0))
+	require.Equal(t, span(0, 299), offsetsFrom(t, s, 0))
 	require.NoError(t, s.Retire())
 	require.ErrorIs(t, s.Rewrite(0, end), segment.ErrRetired)
 }

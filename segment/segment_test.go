@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Rows of Kafka's LogSegmentTest.java that apply; the numbers in comments are
-// those of our list of them. Those on transactions, leader epochs and
-// preallocation belong to other packages or have no counterpart.
+// These are the scenarios of Kafka's LogSegmentTest.java that apply here. docs/internals/conformance.md explains
+// the row numbers. The scenarios for transactions, leader epochs and preallocation belong to other packages or
+// have no counterpart.
 
 // create makes a segment that is retired when the test ends.
 func create(t *testing.T, base int64, o segment.Options) *segment.Segment {
@@ -51,8 +51,7 @@ func reopen(t *testing.T, s *segment.Segment, o segment.Options) *segment.Segmen
 	return s
 }
 
-// set is one batch of the given offsets, each with the timestamp times its
-// offset.
+// set returns one batch with the given offsets. Each record's timestamp is its offset multiplied by `times`.
 func set(t *testing.T, times int64, offsets ...int64) segment.Set {
 	t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: offsets[0]})
@@ -81,8 +80,8 @@ func span(first, last int64) []int64 {
 	return offsets
 }
 
-// found are the offsets of all records from an offset on.
-func found(t *testing.T, s *segment.Segment, offset int64) []int64 {
+// offsetsFrom returns the offsets of all records, starting at the batch that contains or follows `offset`.
+func offsetsFrom(t *testing.T, s *segment.Segment, offset int64) []int64 {
 	t.Helper()
 	require.NoError(t, s.Acquire())
 	defer s.Release()
@@ -107,7 +106,7 @@ func found(t *testing.T, s *segment.Segment, offset int64) []int64 {
 	}
 }
 
-// firstAt is the first record at or after a timestamp, -1 if there is none.
+// firstAt returns the offset of the first record at or after `timestamp`, or -1.
 func firstAt(t *testing.T, s *segment.Segment, timestamp int64) int64 {
 	t.Helper()
 	require.NoError(t, s.Acquire())
@@ -153,7 +152,7 @@ func fileSize(t *testing.T, path string) int64 {
 	return info.Size()
 }
 
-// 100, and K114
+// Conformance row 100
 func TestOffsetsThatDoNotFitAreRefused(t *testing.T) {
 	tests := []struct {
 		base, last int64
@@ -191,7 +190,7 @@ func TestOffsetsThatDoNotFitAreRefused(t *testing.T) {
 	}
 }
 
-// 101 to 104
+// Conformance rows 101 to 104
 func TestReadingFindsTheFirstBatchThatReachesTheOffset(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -212,25 +211,25 @@ func TestReadingFindsTheFirstBatchThatReachesTheOffset(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, interval %d", tt.name, interval), func(t *testing.T) {
 				s := create(t, 40, segment.Options{IndexIntervalBytes: interval})
 				put(t, s, 1, tt.offsets...)
-				require.Equal(t, tt.want, found(t, s, tt.from))
+				require.Equal(t, tt.want, offsetsFrom(t, s, tt.from))
 				require.NoError(t, s.Seal())
 				require.NoError(t, s.Trim())
-				require.Equal(t, tt.want, found(t, s, tt.from))
+				require.Equal(t, tt.want, offsetsFrom(t, s, tt.from))
 			})
 		}
 	}
 }
 
-// 106
+// Conformance row 106
 func TestTruncatingAndAppendingAgainLeavesOneRecord(t *testing.T) {
 	s := create(t, 40, segment.Options{IndexIntervalBytes: 1})
 	offset := int64(40)
 	put(t, s, 1, offset)
 	for range 30 {
 		put(t, s, 1, offset+1)
-		require.Equal(t, []int64{offset, offset + 1}, found(t, s, offset))
+		require.Equal(t, []int64{offset, offset + 1}, offsetsFrom(t, s, offset))
 		require.NoError(t, s.TruncateTo(offset+1))
-		require.Equal(t, []int64{offset}, found(t, s, offset))
+		require.Equal(t, []int64{offset}, offsetsFrom(t, s, offset))
 		require.Equal(t, offset+1, s.NextOffset())
 		require.NoError(t, s.TruncateTo(offset))
 		offset++
@@ -238,8 +237,7 @@ func TestTruncatingAndAppendingAgainLeavesOneRecord(t *testing.T) {
 	}
 }
 
-// 107, and K028
-// A scanner has seen a batch that is cut off before it is read.
+// The batch is truncated after the scanner has read its header, but before it reads the records.
 func TestAScanEndsWhereTheSegmentWasTruncated(t *testing.T) {
 	s := create(t, 0, segment.Options{})
 	put(t, s, 1, 0, 1)
@@ -259,6 +257,7 @@ func TestAScanEndsWhereTheSegmentWasTruncated(t *testing.T) {
 	require.ErrorIs(t, err, io.EOF)
 }
 
+// Conformance row 107
 func TestTruncatingAnEmptySegmentLeavesRoomInItsIndexes(t *testing.T) {
 	o := segment.Options{IndexIntervalBytes: 1, IndexMaxBytes: 1000}
 	s := reopen(t, create(t, 40, o), o)
@@ -272,8 +271,8 @@ func TestTruncatingAnEmptySegmentLeavesRoomInItsIndexes(t *testing.T) {
 	require.Equal(t, 20, times)
 }
 
-// 108
-func TestTheLargestTimestampIsFoundAgainAfterReopeningAndTruncating(t *testing.T) {
+// Conformance row 108
+func TestLargestTimestampIsCorrectAfterReopenAndTruncate(t *testing.T) {
 	size := int64(len(set(t, 10, 40).Bytes))
 	o := segment.Options{IndexIntervalBytes: 2*size - 1}
 	s := create(t, 40, o)
@@ -292,7 +291,7 @@ func TestTheLargestTimestampIsFoundAgainAfterReopeningAndTruncating(t *testing.T
 	require.Equal(t, int64(41), s.NextOffset())
 }
 
-// 109, 121
+// Conformance rows 109, 121
 func TestTheAgeOfASegmentCountsFromItsFirstBatch(t *testing.T) {
 	s := create(t, 40, segment.Options{})
 	require.Equal(t, int64(-1), s.RollAnchor())
@@ -302,15 +301,15 @@ func TestTheAgeOfASegmentCountsFromItsFirstBatch(t *testing.T) {
 	require.Equal(t, int64(1000), s.RollAnchor())
 	require.NoError(t, s.TruncateTo(0))
 	require.Equal(t, int64(-1), s.RollAnchor())
-	require.Empty(t, found(t, s, 40))
+	require.Empty(t, offsetsFrom(t, s, 40))
 	require.Equal(t, int64(40), s.NextOffset())
 	require.Zero(t, fileSize(t, s.LogPath()))
 	put(t, s, 30, 40)
 	require.Equal(t, int64(1200), s.RollAnchor())
-	require.Equal(t, []int64{40}, found(t, s, 40))
+	require.Equal(t, []int64{40}, offsetsFrom(t, s, 40))
 }
 
-// 110
+// Conformance row 110
 func TestFindingByTimestamp(t *testing.T) {
 	size := int64(len(set(t, 10, 40).Bytes))
 	o := segment.Options{IndexIntervalBytes: 2*size - 1}
@@ -324,7 +323,7 @@ func TestFindingByTimestamp(t *testing.T) {
 	}
 }
 
-// 111
+// Conformance row 111
 func TestTheNextOffsetFollowsTheLastBatch(t *testing.T) {
 	s := create(t, 40, segment.Options{})
 	require.Equal(t, int64(40), s.NextOffset())
@@ -334,8 +333,8 @@ func TestTheNextOffsetFollowsTheLastBatch(t *testing.T) {
 	require.Equal(t, int64(53), s.NextOffset())
 }
 
-// 113, 114
-func TestRecoveryMakesIndexesThatWereOverwrittenAnew(t *testing.T) {
+// Conformance rows 113, 114
+func TestRecoveryRebuildsCorruptIndexes(t *testing.T) {
 	o := segment.Options{IndexIntervalBytes: 100}
 	for _, suffix := range []string{".index", ".timeindex"} {
 		t.Run(suffix, func(t *testing.T) {
@@ -358,7 +357,7 @@ func TestRecoveryMakesIndexesThatWereOverwrittenAnew(t *testing.T) {
 			require.Equal(t, int64(100), r.Batches)
 			require.Zero(t, r.Cut)
 			for i := range int64(100) {
-				require.Equal(t, i, found(t, s, i)[0])
+				require.Equal(t, i, offsetsFrom(t, s, i)[0])
 				require.Equal(t, i, firstAt(t, s, i*10))
 				if i < 99 {
 					require.Equal(t, i+1, firstAt(t, s, i*10+1))
@@ -372,8 +371,8 @@ func TestRecoveryMakesIndexesThatWereOverwrittenAnew(t *testing.T) {
 	}
 }
 
-// 117
-func TestRecoveryCutsFromTheFirstBadBatchOn(t *testing.T) {
+// Conformance row 117
+func TestRecoveryTruncatesAtFirstCorruptBatch(t *testing.T) {
 	for bad := range int64(20) {
 		s := create(t, 0, segment.Options{IndexIntervalBytes: 100})
 		put(t, s, 1, span(0, 19)...)
@@ -398,23 +397,23 @@ func TestRecoveryCutsFromTheFirstBadBatchOn(t *testing.T) {
 		require.ErrorAs(t, r.Reason, &damage)
 		require.Equal(t, int64(position), damage.Position)
 		require.Equal(t, int64(position), fileSize(t, s.LogPath()))
-		require.Len(t, found(t, s, 0), int(bad))
+		require.Len(t, offsetsFrom(t, s, 0), int(bad))
 		put(t, s, 1, 20)
 		require.NoError(t, s.Retire())
 	}
 }
 
-// 119
-func TestTruncatingInAGapKeepsWhatIsBelow(t *testing.T) {
+// Conformance row 119
+func TestTruncateInOffsetGapKeepsEarlierRecords(t *testing.T) {
 	s := create(t, 40, segment.Options{IndexIntervalBytes: 1})
 	put(t, s, 1, 40, 43)
 	require.NoError(t, s.TruncateTo(41))
-	require.Equal(t, []int64{40}, found(t, s, 40))
+	require.Equal(t, []int64{40}, offsetsFrom(t, s, 40))
 	require.Equal(t, int64(41), s.NextOffset())
 }
 
-// A segment under another name, as a swap is read before it is in place.
-func TestASegmentWithASuffixReadsUnderThatName(t *testing.T) {
+// A .swap segment is read this way before it is renamed into place.
+func TestSegmentWithSuffixOpensSuffixedFiles(t *testing.T) {
 	s := create(t, 40, segment.Options{})
 	put(t, s, 1, 40, 41)
 	require.NoError(t, s.Retire())
@@ -423,15 +422,14 @@ func TestASegmentWithASuffixReadsUnderThatName(t *testing.T) {
 		require.NoError(t, os.Rename(path, path+".swap"))
 	}
 	swap := segment.Open(dir, 40, options(segment.Options{ReadOnly: true, Suffix: ".swap"}))
-	require.Equal(t, []int64{40, 41}, found(t, swap, 40))
+	require.Equal(t, []int64{40, 41}, offsetsFrom(t, swap, 40))
 	require.Equal(t, "00000000000000000040.log.swap", swap.Name())
 	require.NoError(t, swap.Retire())
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
-	require.Len(t, entries, 3, "nothing was made under the plain names")
+	require.Len(t, entries, 3, "no file was created without the suffix")
 }
 
-// A retired segment refuses, and whoever held it has finished.
 func TestARetiredSegmentCannotBeAcquired(t *testing.T) {
 	s := create(t, 40, segment.Options{})
 	put(t, s, 1, 40)
@@ -440,10 +438,10 @@ func TestARetiredSegmentCannotBeAcquired(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(s.LogPath()))
 	require.NoError(t, err)
 	require.Empty(t, entries)
-	require.NoError(t, s.Retire(), "again does nothing")
+	require.NoError(t, s.Retire(), "a second call does nothing")
 }
 
-// hooks is the real file system with one hook: what a WriteAt of a log does.
+// hooks wraps a file system, and lets a test replace WriteAt, ReadAt and Truncate of .log files.
 type hooks struct {
 	vfs.FS
 	write    func(f vfs.File, b []byte, at int64) (int, error)
@@ -487,8 +485,7 @@ func (f hooked) Truncate(size int64) error {
 
 var errFull = errors.New("no space left on device")
 
-// K048
-func TestAFailedAppendLeavesNothingBehind(t *testing.T) {
+func TestFailedAppendIsRolledBack(t *testing.T) {
 	h := &hooks{FS: vfs.OS}
 	s := create(t, 0, segment.Options{FS: h, IndexIntervalBytes: 1})
 	put(t, s, 1, span(0, 4)...)
@@ -506,16 +503,16 @@ func TestAFailedAppendLeavesNothingBehind(t *testing.T) {
 			require.Equal(t, newest, s.Newest())
 			o, n := indexLengths(t, s)
 			require.Equal(t, [2]int{offsets, times}, [2]int{o, n})
-			require.Equal(t, span(0, 4), found(t, s, 0))
+			require.Equal(t, span(0, 4), offsetsFrom(t, s, 0))
 		}
 	}
 	h.write = nil
 	put(t, s, 1, 5)
-	require.Equal(t, span(0, 5), found(t, s, 0))
+	require.Equal(t, span(0, 5), offsetsFrom(t, s, 0))
 }
 
-// K048, where the cut fails too.
-func TestAnAppendThatCannotBeUndoneSaysSo(t *testing.T) {
+// The write fails, and so does the truncate that should undo it.
+func TestFailedRollbackReturnsErrAppendNotUndone(t *testing.T) {
 	h := &hooks{FS: vfs.OS}
 	s := create(t, 0, segment.Options{FS: h})
 	put(t, s, 1, span(0, 4)...)
@@ -529,9 +526,9 @@ func TestAnAppendThatCannotBeUndoneSaysSo(t *testing.T) {
 	require.ErrorIs(t, err, segment.ErrAppendNotUndone)
 	require.ErrorIs(t, err, errFull)
 	require.Equal(t, int64(5), s.NextOffset())
-	require.Equal(t, span(0, 4), found(t, s, 0), "what was there can be read")
+	require.Equal(t, span(0, 4), offsetsFrom(t, s, 0), "earlier records are still readable")
 
-	// The next one to open it cuts.
+	// The next recovery truncates the partial write.
 	h.write, h.truncate = nil, nil
 	require.NoError(t, s.Retire())
 	s = segment.Open(filepath.Dir(s.LogPath()), 0, options(segment.Options{}))
@@ -540,11 +537,10 @@ func TestAnAppendThatCannotBeUndoneSaysSo(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, int64(30), r.Cut)
 	require.Equal(t, size, fileSize(t, s.LogPath()))
-	require.Equal(t, span(0, 4), found(t, s, 0))
+	require.Equal(t, span(0, 4), offsetsFrom(t, s, 0))
 }
 
-// K049
-func TestShortReadsAndWritesAreGoneOnWith(t *testing.T) {
+func TestShortReadsAndWritesAreResumed(t *testing.T) {
 	short := &hooks{FS: vfs.OS,
 		read: func(f vfs.File, b []byte, at int64) (int, error) {
 			n, err := f.ReadAt(b[:min(7, len(b))], at)
@@ -562,7 +558,7 @@ func TestShortReadsAndWritesAreGoneOnWith(t *testing.T) {
 	s := create(t, 0, o)
 	put(t, s, 1, span(0, 40)...)
 	for range 2 {
-		require.Equal(t, span(0, 40), found(t, s, 0))
+		require.Equal(t, span(0, 40), offsetsFrom(t, s, 0))
 		require.Equal(t, int64(17), firstAt(t, s, 17))
 		s = reopen(t, s, o)
 	}
@@ -583,8 +579,7 @@ func TestShortReadsAndWritesAreGoneOnWith(t *testing.T) {
 	}
 }
 
-// K049: a file that ends early is an error, never zeros.
-func TestAFileThatBecameShorterIsAnErrorAndNotZeros(t *testing.T) {
+func TestReadOfTruncatedFileReturnsErrorNotZeros(t *testing.T) {
 	s := create(t, 0, segment.Options{})
 	put(t, s, 1, span(0, 9)...)
 	require.NoError(t, os.Truncate(s.LogPath(), fileSize(t, s.LogPath())-20))

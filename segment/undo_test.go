@@ -10,9 +10,9 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// The entry of the offset index comes first. If that of the time index cannot follow
-// neither may stay: the set that they name is cut off.
-func TestAnAppendWhoseTimeEntryIsRefusedLeavesNoOffsetEntry(t *testing.T) {
+// The offset index entry is written first. If the time index entry then fails, both the offset entry and the
+// batch are removed.
+func TestFailedTimeIndexAppendRollsBackOffsetIndex(t *testing.T) {
 	s, err := Create(t.TempDir(), 0, Options{FS: vfs.OS, IndexIntervalBytes: 1})
 	require.NoError(t, err)
 	defer s.Retire()
@@ -26,7 +26,7 @@ func TestAnAppendWhoseTimeEntryIsRefusedLeavesNoOffsetEntry(t *testing.T) {
 	require.NoError(t, s.Append(one(0)))
 	require.NoError(t, s.Append(one(1)))
 	size, entries := s.size.Load(), s.open.index.Len()
-	require.NoError(t, s.open.time.MaybeAppend(3, 1000, false), "as it can only be in a damaged index")
+	require.NoError(t, s.open.time.MaybeAppend(3, 1000, false), "simulates a corrupt time index")
 
 	require.ErrorIs(t, s.Append(one(2)), timeindex.ErrOrder)
 	require.Equal(t, entries, s.open.index.Len())

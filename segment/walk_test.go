@@ -15,8 +15,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// batches returns n batches of two records, from an offset on, and where each
-// begins.
+// batches returns `n` batches of two records, starting at offset `base`, and the position of each batch.
 func batches(t testing.TB, base int64, n int) (log []byte, positions []int64) {
 	b := record.NewBuilder(record.BuilderOptions{})
 	for i := range n {
@@ -68,7 +67,7 @@ func kinds(parts []Part) (kinds []PartKind) {
 	return kinds
 }
 
-func TestWalkerFindsEveryBatchBehindAFlippedBit(t *testing.T) {
+func TestWalkerFindsEveryBatchAfterFlippedBit(t *testing.T) {
 	effort.Slow(t)
 	log, positions := batches(t, 100, 5)
 	bad := positions[2]
@@ -86,7 +85,7 @@ func TestWalkerFindsEveryBatchBehindAFlippedBit(t *testing.T) {
 	}
 }
 
-func TestWalkerTellsWhatTheEndIs(t *testing.T) {
+func TestWalkerClassifiesTailOfLog(t *testing.T) {
 	log, positions := batches(t, 0, 3)
 	noise := make([]byte, 200)
 	for i := range noise {
@@ -103,8 +102,8 @@ func TestWalkerTellsWhatTheEndIs(t *testing.T) {
 		{"whole", log, []PartKind{Whole, Whole, Whole}},
 		{"empty", nil, nil},
 		{"last batch without its last bytes", log[:len(log)-9], []PartKind{Whole, Whole, Torn}},
-		{"last batch with a size that claims more than there is", tooLong, []PartKind{Whole, Whole, Unreadable}},
-		{"such a batch without its last bytes", tooLong[:len(log)-9], []PartKind{Whole, Whole, Torn}},
+		{"last batch with a length past the end of the file", tooLong, []PartKind{Whole, Whole, Unreadable}},
+		{"last batch with such a length and without its last bytes", tooLong[:len(log)-9], []PartKind{Whole, Whole, Torn}},
 		{"part of a header", log[:positions[2]+40], []PartKind{Whole, Whole, Torn}},
 		{"a few bytes", log[:positions[2]+9], []PartKind{Whole, Whole, Torn}},
 		{"zeros", append(bytes.Clone(log), zeros...), []PartKind{Whole, Whole, Whole, Zeros}},
@@ -118,8 +117,8 @@ func TestWalkerTellsWhatTheEndIs(t *testing.T) {
 	}
 }
 
-// A claim of 2 GiB must cost neither 2 GiB nor the batches behind it.
-func TestWalkerDoesNotBelieveASize(t *testing.T) {
+// A corrupt length of 2 GiB must neither allocate 2 GiB nor hide the batches after it.
+func TestWalkerSkipsBatchWithCorruptLength(t *testing.T) {
 	for _, size := range []uint32{0, 13, 1 << 20, 1<<31 - 1, 1 << 31, 1<<32 - 1} {
 		log, positions := batches(t, 0, 3)
 		binary.BigEndian.PutUint32(log[positions[1]+8:], size)
@@ -129,7 +128,7 @@ func TestWalkerDoesNotBelieveASize(t *testing.T) {
 	}
 }
 
-func TestWalkerKeepsNoMoreThanWhatIsWhole(t *testing.T) {
+func TestWalkerDoesNotAllocateByCorruptLength(t *testing.T) {
 	const claim = 64 << 20
 	log := make([]byte, claim+1<<20)
 	one, _ := batches(t, 0, 1)
@@ -143,7 +142,7 @@ func TestWalkerKeepsNoMoreThanWhatIsWhole(t *testing.T) {
 	require.Less(t, cap(w.buf), 8<<20)
 }
 
-func TestWalkerChecksLargeBatchesWithoutKeepingThem(t *testing.T) {
+func TestWalkerChecksLargeBatchesWithoutBufferingThem(t *testing.T) {
 	b := record.NewBuilder(record.BuilderOptions{})
 	require.NoError(t, b.Append(record.Record{Value: make([]byte, loadLimit+1)}))
 	log, err := b.Build()
@@ -153,7 +152,7 @@ func TestWalkerChecksLargeBatchesWithoutKeepingThem(t *testing.T) {
 	require.Equal(t, []PartKind{Damaged}, kinds(walk(t, log, 0)))
 }
 
-func TestWalkerReturnsErrorsOfReading(t *testing.T) {
+func TestWalkerReturnsReadErrors(t *testing.T) {
 	log, _ := batches(t, 0, 3)
 	var w Walker
 	w.Reset(failing{}, 0, 0, int64(len(log)))
@@ -173,8 +172,7 @@ type failing struct{}
 
 func (failing) ReadAt([]byte, int64) (int, error) { return 0, errDisk }
 
-// Properties: never panics, ends, covers every byte once, keeps no more memory
-// than there are bytes.
+// The walker never panics, always terminates, and covers every byte exactly once.
 func FuzzWalker(f *testing.F) {
 	log, _ := batches(f, 7, 2)
 	f.Add(log)

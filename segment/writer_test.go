@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// roomy is an active segment with room ahead, on a disk in memory.
-func roomy(t *testing.T) (s *segment.Segment, fsys *faultfs.FS) {
+// preallocatedSegment returns an active segment with preallocated space, on an in-memory disk.
+func preallocatedSegment(t *testing.T) (s *segment.Segment, fsys *faultfs.FS) {
 	t.Helper()
 	fsys = faultfs.New(crashfs.New(crashfs.Options{}))
 	s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 8192}))
@@ -22,12 +22,12 @@ func roomy(t *testing.T) (s *segment.Segment, fsys *faultfs.FS) {
 	for i := range int64(20) {
 		put(t, s, 1, span(10*i, 10*i+9)...)
 	}
-	require.NotZero(t, ahead(t, s, fsys))
+	require.NotZero(t, preallocatedBytes(t, s, fsys))
 	return s, fsys
 }
 
-// ahead is how much longer the log file is than the log.
-func ahead(t *testing.T, s *segment.Segment, fsys vfs.FS) int64 {
+// preallocatedBytes returns how far the log file extends past its last batch.
+func preallocatedBytes(t *testing.T, s *segment.Segment, fsys vfs.FS) int64 {
 	t.Helper()
 	size, err := s.Size()
 	require.NoError(t, err)
@@ -36,7 +36,7 @@ func ahead(t *testing.T, s *segment.Segment, fsys vfs.FS) int64 {
 	return fi.Size() - size
 }
 
-func TestTheFileEndsWithTheLogWhenNobodyWritesToIt(t *testing.T) {
+func TestPreallocatedSpaceIsTruncatedWhenWritingStops(t *testing.T) {
 	for name, do := range map[string]func(t *testing.T, s *segment.Segment){
 		"sealed": func(t *testing.T, s *segment.Segment) {
 			require.NoError(t, s.Seal())
@@ -56,58 +56,56 @@ func TestTheFileEndsWithTheLogWhenNobodyWritesToIt(t *testing.T) {
 		"unindexed": func(t *testing.T, s *segment.Segment) { require.NoError(t, s.Unindex()) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, fsys := roomy(t)
+			s, fsys := preallocatedSegment(t)
 			do(t, s)
-			require.Zero(t, ahead(t, s, fsys))
+			require.Zero(t, preallocatedBytes(t, s, fsys))
 		})
 	}
 }
 
-func TestASegmentIsWrittenToThroughMemoryAgainAfterWhateverCutIt(t *testing.T) {
-	s, fsys := roomy(t)
+func TestPreallocationResumesAfterTruncateAndPark(t *testing.T) {
+	s, fsys := preallocatedSegment(t)
 	require.NoError(t, s.TruncateTo(55))
 	put(t, s, 1, span(55, 59)...)
-	require.NotZero(t, ahead(t, s, fsys))
+	require.NotZero(t, preallocatedBytes(t, s, fsys))
 	park(t, s)
 	next := int64(60)
 	for range 20 {
 		put(t, s, 1, span(next, next+9)...)
 		next += 10
 	}
-	require.NotZero(t, ahead(t, s, fsys))
-	require.Equal(t, span(0, next-1), found(t, s, 0))
+	require.NotZero(t, preallocatedBytes(t, s, fsys))
+	require.Equal(t, span(0, next-1), offsetsFrom(t, s, 0))
 }
 
-// Where the file cannot be cut parking says so, and the segment is as it was.
-func TestASegmentThatCannotBeCutIsNotParked(t *testing.T) {
-	s, fsys := roomy(t)
+// Park returns the error, and the segment stays usable.
+func TestParkFailsIfTruncateFails(t *testing.T) {
+	s, fsys := preallocatedSegment(t)
 	fsys.Fail(faultfs.Op(faultfs.Truncate).Name("*.log"), errors.New("refused"))
-	require.NoError(t, s.Park()) // it was in use
+	require.NoError(t, s.Park()) // the first call only clears the recently-used flag
 	require.ErrorContains(t, s.Park(), "refused")
 	fsys.Clear()
 	put(t, s, 1, span(200, 209)...)
-	require.Equal(t, span(0, 209), found(t, s, 0))
+	require.Equal(t, span(0, 209), offsetsFrom(t, s, 0))
 	park(t, s)
-	require.Zero(t, ahead(t, s, fsys))
+	require.Zero(t, preallocatedBytes(t, s, fsys))
 }
 
-// A set that is taken back, because its aborted transactions could not be listed, leaves
-// nothing in the room.
-func TestASetThatIsTakenBackLeavesNoBytes(t *testing.T) {
-	s, fsys := roomy(t)
+// The write to the transaction index fails, so the set must not remain in the preallocated space.
+func TestRolledBackSetLeavesNoBytes(t *testing.T) {
+	s, fsys := preallocatedSegment(t)
 	refused := errors.New("refused")
 	fsys.Fail(faultfs.Op(faultfs.Write).Name("*.txnindex"), refused)
 	b := set(t, 1, span(200, 209)...)
 	b.Aborted = []segment.AbortedTxn{{}}
 	require.ErrorIs(t, s.Append(b), refused)
-	require.Zero(t, ahead(t, s, fsys))
+	require.Zero(t, preallocatedBytes(t, s, fsys))
 	fsys.Clear()
 	put(t, s, 1, span(200, 209)...)
-	require.Equal(t, span(0, 209), found(t, s, 0))
+	require.Equal(t, span(0, 209), offsetsFrom(t, s, 0))
 }
 
-// Every call that making room takes may fail.
-func TestAppendsDoNotNeedRoomAhead(t *testing.T) {
+func TestAppendSucceedsIfPreallocateOrMmapFails(t *testing.T) {
 	for _, kind := range []faultfs.Kind{faultfs.Preallocate, faultfs.Map} {
 		t.Run(kind.String(), func(t *testing.T) {
 			fsys := faultfs.New(crashfs.New(crashfs.Options{}))
@@ -117,15 +115,15 @@ func TestAppendsDoNotNeedRoomAhead(t *testing.T) {
 			for i := range int64(50) {
 				put(t, s, 1, span(10*i, 10*i+9)...)
 			}
-			require.Zero(t, ahead(t, s, fsys))
-			require.Equal(t, span(0, 499), found(t, s, 0))
+			require.Zero(t, preallocatedBytes(t, s, fsys))
+			require.Equal(t, span(0, 499), offsetsFrom(t, s, 0))
 			require.NoError(t, s.Retire())
 			require.Zero(t, fsys.Open()+fsys.Mapped())
 		})
 	}
 }
 
-// zeroWrites notes the largest write behind the log's end. They fail with refused.
+// zeroWrites records the size of the largest write past the end of the log. Those writes return `refused`.
 func zeroWrites(t *testing.T, s *segment.Segment, fsys *faultfs.FS, refused error) (largest *int64) {
 	largest = new(int64)
 	fsys.Do(faultfs.Op(faultfs.Write).Name("*.log"), func(c faultfs.Call) error {
@@ -140,21 +138,21 @@ func zeroWrites(t *testing.T, s *segment.Segment, fsys *faultfs.FS, refused erro
 	return largest
 }
 
-// Pages are made ahead, by writing zeros. Where much is written between two syncs they may
-// be large; where each set is synced all of a page is written with it; and with large sets
-// that would be twice as much.
-func TestPagesAreMadeAhead(t *testing.T) {
+// The writer fills the page cache in advance by writing zeros. If fsyncs are rare, these writes may be large. If
+// each set is fsynced, they are 4 KiB, because an fsync writes out whole pages. Large fsynced sets get no zeros,
+// which would double the bytes written.
+func TestZeroFillSizeDependsOnSyncPattern(t *testing.T) {
 	for _, row := range []struct {
 		name    string
-		records int64 // of a set
+		records int64 // per set
 		synced  bool
 		refused error
 		largest int64
 		n       int64
 	}{
 		{"not synced", 10, false, nil, 64 << 10, 10_000},
-		{"not synced, and much", 100, false, nil, 256 << 10, 100_000},
-		{"not synced, the disk refuses", 10, false, errors.New("refused"), 64 << 10, 10_000},
+		{"not synced, many records", 100, false, nil, 256 << 10, 100_000},
+		{"not synced, zero writes fail", 10, false, errors.New("refused"), 64 << 10, 10_000},
 		{"synced", 10, true, nil, 4 << 10, 10_000},
 		{"synced, large sets", 1000, true, nil, 0, 20_000},
 	} {
@@ -170,18 +168,18 @@ func TestPagesAreMadeAhead(t *testing.T) {
 				}
 			}
 			require.Equal(t, row.largest, *largest)
-			require.Equal(t, span(0, row.n-1), found(t, s, 0))
+			require.Equal(t, span(0, row.n-1), offsetsFrom(t, s, 0))
 			require.NoError(t, s.Seal())
 			require.NoError(t, s.Trim())
-			require.Zero(t, ahead(t, s, fsys))
+			require.Zero(t, preallocatedBytes(t, s, fsys))
 			require.NoError(t, s.Retire())
 		})
 	}
 }
 
-func TestSetsOfAPageGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
+func TestPageSizedSetsBypassMmapOnlyWhenSynced(t *testing.T) {
 	for _, c := range []struct {
-		records, least, most int64 // of a set, and its bytes
+		records, least, most int64 // records per set, and bounds of its size in bytes
 		synced               bool
 		calls                int
 	}{
@@ -194,7 +192,7 @@ func TestSetsOfAPageGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
 		fsys := faultfs.New(crashfs.New(crashfs.Options{}))
 		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 1 << 20}))
 		require.NoError(t, err)
-		const warmUp = 40 // sets until there is room ahead
+		const warmUp = 40 // enough sets to start preallocation
 		var size, first int64
 		calls := 0
 		fsys.Do(faultfs.Op(faultfs.Write).Name("*.log"), func(call faultfs.Call) error {
@@ -213,43 +211,43 @@ func TestSetsOfAPageGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
 			}
 		}
 		require.Equal(t, c.calls, calls, "%+v", c)
-		require.Equal(t, span(0, first-1), found(t, s, 0))
+		require.Equal(t, span(0, first-1), offsetsFrom(t, s, 0))
 		require.NoError(t, s.Retire())
 	}
 }
 
-func TestTheFirstRoomHoldsSixteenSetsOrAllThatIsAllowed(t *testing.T) {
+func TestFirstPreallocationIsSixteenSetsUpToAheadBytes(t *testing.T) {
 	for _, allowed := range []int64{1 << 20, 128 << 10} {
 		fsys := crashfs.New(crashfs.Options{})
 		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: allowed}))
 		require.NoError(t, err)
-		const records = 1000 // of a set
+		const records = 1000 // per set
 		var size int64
-		for first := int64(0); ahead(t, s, fsys) == 0; first += records {
-			require.Less(t, first, int64(10*records), "no room was made")
+		for first := int64(0); preallocatedBytes(t, s, fsys) == 0; first += records {
+			require.Less(t, first, int64(10*records), "no space was preallocated")
 			next := set(t, 1, span(first, first+records-1)...)
 			size = int64(len(next.Bytes))
 			require.NoError(t, s.Append(next))
 		}
-		require.Equal(t, min(16*size, allowed), ahead(t, s, fsys))
+		require.Equal(t, min(16*size, allowed), preallocatedBytes(t, s, fsys))
 		require.NoError(t, s.Retire())
 	}
 }
 
-func TestOnlyALargeFirstSetGetsRoom(t *testing.T) {
+func TestFirstAppendPreallocatesOnlyIfLarge(t *testing.T) {
 	for records, want := range map[int64]bool{1: false, 1000: true} {
 		fsys := crashfs.New(crashfs.Options{})
 		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 64 << 10}))
 		require.NoError(t, err)
 		require.NoError(t, s.Append(set(t, 1, span(0, records-1)...)))
-		require.Equal(t, want, ahead(t, s, fsys) > 0, "%d records", records)
-		require.Equal(t, span(0, records-1), found(t, s, 0))
+		require.Equal(t, want, preallocatedBytes(t, s, fsys) > 0, "%d records", records)
+		require.Equal(t, span(0, records-1), offsetsFrom(t, s, 0))
 		require.NoError(t, s.Retire())
 	}
 }
 
-func TestASyncFindsThatTheFileWasCut(t *testing.T) {
-	// Only the first of these tells a size without Stat.
+func TestSyncDetectsTruncatedFile(t *testing.T) {
+	// Only vfs.OS can report a file's size without Stat.
 	for _, fsys := range []vfs.FS{vfs.OS, faultfs.New(vfs.OS)} {
 		s, err := segment.Create(t.TempDir(), 0, options(segment.Options{FS: fsys}))
 		require.NoError(t, err)
@@ -264,11 +262,11 @@ func TestASyncFindsThatTheFileWasCut(t *testing.T) {
 	}
 }
 
-// The room may have taken the last of the disk before the time index got its first block.
-func TestRoomGivesWayToTheClosingEntry(t *testing.T) {
+// Preallocation may fill the disk before the time index has its first block.
+func TestPreallocatedSpaceIsFreedForLastTimeIndexEntry(t *testing.T) {
 	for name, end := range map[string]func(*segment.Segment) error{
 		"sealed": (*segment.Segment).Seal,
-		"parked": func(s *segment.Segment) error { return errors.Join(s.Park(), s.Park()) }, // it was in use
+		"parked": func(s *segment.Segment) error { return errors.Join(s.Park(), s.Park()) }, // the second call parks
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := faultfs.New(crashfs.New(crashfs.Options{}))
@@ -279,7 +277,7 @@ func TestRoomGivesWayToTheClosingEntry(t *testing.T) {
 			for i := range int64(10) {
 				put(t, s, 1, span(10*i, 10*i+9)...)
 			}
-			require.NotZero(t, ahead(t, s, fsys))
+			require.NotZero(t, preallocatedBytes(t, s, fsys))
 			full := true
 			fsys.Do(faultfs.Op(faultfs.Truncate).Name("*.log"), func(faultfs.Call) error { full = false; return nil })
 			fsys.Do(faultfs.Op(faultfs.Preallocate).Name("*.timeindex"), func(faultfs.Call) error {
@@ -289,8 +287,8 @@ func TestRoomGivesWayToTheClosingEntry(t *testing.T) {
 				return nil
 			})
 			require.NoError(t, end(s))
-			require.Zero(t, ahead(t, s, fsys))
-			require.Equal(t, span(0, 99), found(t, s, 0))
+			require.Zero(t, preallocatedBytes(t, s, fsys))
+			require.Equal(t, span(0, 99), offsetsFrom(t, s, 0))
 			require.NoError(t, s.Retire())
 			entries, err := fsys.Stat("00000000000000000000.timeindex")
 			require.NoError(t, err)

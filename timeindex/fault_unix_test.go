@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireFault wants err to be a fault of the index at path.
+// requireFault requires that `err` is an mmap fault of the index at `path`.
 func requireFault(t *testing.T, path string, err error) {
 	t.Helper()
 	require.ErrorIs(t, err, timeindex.ErrFault)
@@ -21,8 +21,7 @@ func requireFault(t *testing.T, path string, err error) {
 	require.Equal(t, path, fault.File)
 }
 
-// requireEmpty wants the answers of an empty index with base 45, and no more
-// changes.
+// requireEmpty requires that `x` reads like an empty index with base 45, and that every change fails.
 func requireEmpty(t *testing.T, x *timeindex.Index, path string) {
 	t.Helper()
 	none := timeindex.Entry{Timestamp: -1, Offset: 45}
@@ -42,7 +41,7 @@ func requireEmpty(t *testing.T, x *timeindex.Index, path string) {
 	}
 }
 
-func TestFaultIsAnErrorOfTheCallOrNoAnswer(t *testing.T) {
+func TestMmapFaultReturnsErrorOrEmptyResult(t *testing.T) {
 	for _, fault := range mappedtest.Faults {
 		for _, row := range []struct {
 			name string
@@ -79,9 +78,9 @@ func TestFaultIsAnErrorOfTheCallOrNoAnswer(t *testing.T) {
 	}
 }
 
-// Inside the last page of a file nothing faults: behind its end there are zeros,
-// which must not make 1970 the newest time of a segment.
-func TestFileCutInsideAPageMisleadsNobody(t *testing.T) {
+// Reads within the last page of a file do not fault: they return zeros past the end of the file. Those zeros
+// must not make 1970 the segment's largest timestamp.
+func TestLookupsStaySafeAfterTruncationInsidePage(t *testing.T) {
 	x, path := newIndex(t, 45, timeindex.Options{})
 	for i := range int64(100) {
 		require.NoError(t, x.MaybeAppend(1_000+8*i, 46+i, false))

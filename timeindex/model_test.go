@@ -91,7 +91,7 @@ func (m *model) truncate(t *rapid.T) {
 		keep++
 	}
 	if m.trimmed && keep < len(m.entries) {
-		// What was cut leaves slots behind that may be used again.
+		// Truncation frees slots, which can be reused.
 		require.NoError(t, m.x.Grow())
 		m.trimmed = false
 	}
@@ -120,13 +120,13 @@ func (m *model) reopen(t *rapid.T) {
 	require.Zero(t, m.x.Padding())
 }
 
-// crash reopens the file with whatever zeros are behind its entries.
+// crash reopens the file with a random amount of zero padding after its entries.
 func (m *model) crash(t *rapid.T) {
 	require.NoError(t, m.x.Drop())
 	zeros := rapid.IntRange(0, 3).Draw(t, "zero slots")
 	length := m.fileLength(t) + int64(zeros)*12
 	require.NoError(t, os.Truncate(m.path, length))
-	// An all-zero entry is one only if it is all there is.
+	// An all-zero slot counts as an entry only if it is the only slot in the file.
 	first := timeindex.Entry{Offset: modelBase}
 	switch {
 	case len(m.entries) == 1 && m.entries[0] == first && length > 12:

@@ -49,7 +49,7 @@ func entriesOf(x *timeindex.Index) []timeindex.Entry {
 	return all
 }
 
-func TestFileFormatIsKafkas(t *testing.T) {
+func TestFileFormatMatchesKafka(t *testing.T) {
 	const golden = `
 		00-08: 00 00 00 00 00 00 00 00   # timestamp 0, 1970
 		08-12: 00 00 00 00               # relative offset 0, base offset 41000
@@ -73,7 +73,7 @@ func TestFileFormatIsKafkas(t *testing.T) {
 	require.NoError(t, x.Close())
 }
 
-func TestEntryIsTimestampThenRelativeOffset(t *testing.T) { // row 87
+func TestEntryIsTimestampThenRelativeOffset(t *testing.T) { // conformance row 87
 	x, path := newIndex(t, 45, timeindex.Options{})
 	appendAll(t, x, timeindex.Entry{Timestamp: 1, Offset: 46})
 	require.NoError(t, x.Close())
@@ -82,7 +82,7 @@ func TestEntryIsTimestampThenRelativeOffset(t *testing.T) { // row 87
 	require.Equal(t, mappedtest.Unhex(t, "0: 0000000000000001 00000001"), got)
 }
 
-func TestEmptyIndexSendsEveryLookupToTheBase(t *testing.T) { // row 78
+func TestLookupInEmptyIndexReturnsBaseOffset(t *testing.T) { // conformance row 78
 	x, _ := newIndex(t, 45, timeindex.Options{})
 	none := timeindex.Entry{Timestamp: -1, Offset: 45}
 	for _, timestamp := range []int64{math.MinInt64, -1, 0, 100, math.MaxInt64} {
@@ -95,9 +95,9 @@ func TestEmptyIndexSendsEveryLookupToTheBase(t *testing.T) { // row 78
 	require.NoError(t, x.Check())
 }
 
-// newRows returns an index of capacity 30 and base 45 with the entries
+// newFilledIndex returns an index of capacity 30 and base 45 with the entries
 // (10i, 45+10i) for i from 1 to 29.
-func newRows(t testing.TB) (*timeindex.Index, string) {
+func newFilledIndex(t testing.TB) (*timeindex.Index, string) {
 	t.Helper()
 	x, path := newIndex(t, 45, timeindex.Options{MaxBytes: 30 * 12})
 	for i := int64(1); i < 30; i++ {
@@ -106,8 +106,8 @@ func newRows(t testing.TB) (*timeindex.Index, string) {
 	return x, path
 }
 
-func TestLookupFindsTheFloor(t *testing.T) { // row 79
-	x, _ := newRows(t)
+func TestLookupFindsTheFloor(t *testing.T) { // conformance row 79
+	x, _ := newFilledIndex(t)
 	for _, row := range []struct {
 		name      string
 		timestamp int64
@@ -128,7 +128,7 @@ func TestLookupFindsTheFloor(t *testing.T) { // row 79
 }
 
 func TestLookupOffsetFindsTheFloor(t *testing.T) {
-	x, _ := newRows(t)
+	x, _ := newFilledIndex(t)
 	for _, row := range []struct {
 		name   string
 		offset int64
@@ -147,8 +147,8 @@ func TestLookupOffsetFindsTheFloor(t *testing.T) {
 	}
 }
 
-func TestLastSlotIsReservedForClosing(t *testing.T) { // row 80
-	x, _ := newRows(t)
+func TestLastSlotIsReservedForClosing(t *testing.T) { // conformance row 80
+	x, _ := newFilledIndex(t)
 	require.Equal(t, 30, x.Cap())
 	require.Equal(t, 29, x.Len())
 	require.True(t, x.Full())
@@ -160,7 +160,7 @@ func TestLastSlotIsReservedForClosing(t *testing.T) { // row 80
 	require.NoError(t, x.MaybeAppend(10000, 1001, true), "nothing to add")
 }
 
-func TestAppendRefusesAndChangesNothing_K114(t *testing.T) { // rows 81 and 82
+func TestInvalidAppendFailsAndChangesNothing(t *testing.T) { // conformance rows 81 and 82
 	const base = 1000
 	for _, row := range []struct {
 		name              string
@@ -187,7 +187,7 @@ func TestAppendRefusesAndChangesNothing_K114(t *testing.T) { // rows 81 and 82
 	}
 }
 
-func TestAppendIgnoresWhatIsNotLater(t *testing.T) { // row 83
+func TestAppendIgnoresTimestampThatDoesNotIncrease(t *testing.T) { // conformance row 83
 	x, _ := newIndex(t, 45, timeindex.Options{})
 	require.NoError(t, x.MaybeAppend(-1, 45, false), "no timestamp")
 	require.NoError(t, x.MaybeAppend(-1, 50, true))
@@ -204,14 +204,14 @@ func TestAppendIgnoresWhatIsNotLater(t *testing.T) { // row 83
 	require.Equal(t, []timeindex.Entry{{0, 45}}, entriesOf(x), "both at 50 are gone")
 }
 
-func TestTruncateRemovesFromTheOffsetOn(t *testing.T) { // row 84
+func TestTruncateRemovesEntriesAtOrAfterOffset(t *testing.T) { // conformance row 84
 	for _, row := range []struct {
 		name   string
 		offset int64
 		want   int
 	}{
 		{"above everything", math.MaxInt64, 29},
-		{"behind the last", 336, 29},
+		{"after the last", 336, 29},
 		{"the last", 335, 28},
 		{"between", 80, 3},
 		{"the first", 55, 0},
@@ -219,7 +219,7 @@ func TestTruncateRemovesFromTheOffsetOn(t *testing.T) { // row 84
 		{"below base", math.MinInt64, 0},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			x, _ := newRows(t)
+			x, _ := newFilledIndex(t)
 			require.NoError(t, x.TruncateTo(row.offset))
 			require.Equal(t, row.want, x.Len())
 			require.Equal(t, 30, x.Cap())
@@ -230,8 +230,8 @@ func TestTruncateRemovesFromTheOffsetOn(t *testing.T) { // row 84
 }
 
 // Kafka resizes to any size. Ours trims to its entries and grows to MaxBytes.
-func TestTrimAndGrowChangeTheCapacity(t *testing.T) { // row 85
-	x, path := newRows(t)
+func TestTrimAndGrowChangeTheCapacity(t *testing.T) { // conformance row 85
+	x, path := newFilledIndex(t)
 	require.NoError(t, x.TruncateTo(45+10*16))
 	require.NoError(t, x.Trim())
 	require.Equal(t, 15, x.Cap())
@@ -260,7 +260,7 @@ func TestCapacityIsWholeEntries(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestDamagedIndexIsReported_K024(t *testing.T) { // row 86
+func TestDamagedIndexIsReported(t *testing.T) { // conformance row 86
 	for _, row := range []struct {
 		name  string
 		file  string
@@ -304,7 +304,7 @@ func TestDamagedIndexIsReported_K024(t *testing.T) { // row 86
 			require.Equal(t, want, corrupt)
 			got, err := os.ReadFile(path)
 			require.NoError(t, err)
-			require.Equal(t, file, got, "left as it is")
+			require.Equal(t, file, got, "the file is unchanged")
 		})
 	}
 }
@@ -320,7 +320,7 @@ func TestLookupInADamagedIndexFallsBackToTheBeginning(t *testing.T) {
 	require.NoError(t, x.Close())
 }
 
-func TestZeroTailIsNotTheNewestTime_K022(t *testing.T) {
+func TestTrailingZerosArePadding(t *testing.T) {
 	good := mappedtest.Unhex(t, "0: 0000019b76daa800 00000009  0000019b76daa801 00000013  0000019b76daa802 0000001d")
 	path := filepath.Join(t.TempDir(), "0.timeindex")
 	require.NoError(t, os.WriteFile(path, append(slices.Clone(good), make([]byte, 10485756-36)...), 0o644))
@@ -346,8 +346,8 @@ func TestZeroTailIsNotTheNewestTime_K022(t *testing.T) {
 	require.Equal(t, good, got, "trimmed")
 }
 
-func TestTruncatedIndexRegainsItsCapacity_K028(t *testing.T) {
-	x, path := newRows(t)
+func TestTruncatedIndexRegainsItsCapacity(t *testing.T) {
+	x, path := newFilledIndex(t)
 	require.NoError(t, x.Trim())
 	require.NoError(t, x.TruncateTo(0))
 	require.NoError(t, x.Grow())
@@ -358,7 +358,7 @@ func TestTruncatedIndexRegainsItsCapacity_K028(t *testing.T) {
 	require.NoError(t, x.MaybeAppend(1, 45, false))
 }
 
-func TestTinyIndexFillsWithoutPanic_K031(t *testing.T) {
+func TestTinyIndexFillsWithoutPanic(t *testing.T) {
 	x, path := newIndex(t, 0, timeindex.Options{MaxBytes: 24})
 	accepted := 0
 	for i := range int64(10_000) {
@@ -384,7 +384,7 @@ func TestTinyIndexFillsWithoutPanic_K031(t *testing.T) {
 }
 
 func TestReadOnlyIndexRefusesChanges(t *testing.T) {
-	x, path := newRows(t)
+	x, path := newFilledIndex(t)
 	require.NoError(t, x.Close())
 	x, err := timeindex.OpenReadOnly(path, 45, timeindex.Options{})
 	require.NoError(t, err)
@@ -398,7 +398,7 @@ func TestReadOnlyIndexRefusesChanges(t *testing.T) {
 	require.ErrorContains(t, err, "negative base offset")
 }
 
-func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
+func TestRebuildAndAppendWriteSameBytes(t *testing.T) {
 	entries := []timeindex.Entry{{-1, 1000}, {5, 1009}, {5, 1019}, {80, 1500}, {80, 1600}}
 	x, appended := newIndex(t, 1000, timeindex.Options{})
 	appendAll(t, x, entries...)
@@ -468,10 +468,9 @@ func TestWarmSectionAgreesWithPlainBinarySearch(t *testing.T) {
 	}
 }
 
-// Every answer of a reader is an entry that was there, while one writer appends
-// and truncates. An entry's timestamp is 2^33 times its offset, so that half a
-// timestamp would show, and offsets differ from round to round.
-func TestReadersRunBesideOneWriter_K029(t *testing.T) {
+// While one writer appends and truncates, readers see only entries that were really written. Both halves of an
+// entry's timestamp are derived from its offset, which exposes a torn read. Offsets differ from round to round.
+func TestConcurrentReadersSeeNoTornEntries(t *testing.T) {
 	x, path := newIndex(t, 0, timeindex.Options{})
 	var done atomic.Bool
 	var readers sync.WaitGroup

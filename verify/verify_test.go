@@ -184,7 +184,6 @@ func TestQuickVerifyFindsDamagedFrames(t *testing.T) {
 	require.Contains(t, specimen.KindsOf(v.Verify(seglog.VerifyOptions{Quick: true})), "bad_header")
 }
 
-// K042
 func TestALengthThatClaimsTooMuchHidesNothingFromVerify(t *testing.T) {
 	for _, length := range []uint32{0x7fffffff, 0x7ffffff0, 1 << 20} {
 		v := specimen.New(t, 1000, 1, 0)
@@ -201,7 +200,6 @@ func TestALengthThatClaimsTooMuchHidesNothingFromVerify(t *testing.T) {
 	}
 }
 
-// K043
 func TestHeadersThatLieAreProblemsAndCostNoMemory(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -244,7 +242,7 @@ func TestHeadersThatLieAreProblemsAndCostNoMemory(t *testing.T) {
 	}
 }
 
-// K127: bits that mean nothing are no fault.
+// Bits that mean nothing are no fault.
 func TestVerifyIgnoresUnusedAttributeBits(t *testing.T) {
 	v := specimen.New(t, 3, 2, 0)
 	v.Edit(specimen.FirstLog, specimen.Put(21, 0xff, 0x80))
@@ -272,7 +270,6 @@ func TestVerifyFindsRecordsThatDoNotBelongIntoTheirBatch(t *testing.T) {
 	require.Equal(t, seglog.Warning, r.Problems[0].Severity)
 }
 
-// K039
 func TestVerifyTellsATornTailFromDamage(t *testing.T) {
 	whole := specimen.New(t, 3, 2, 0)
 	log := whole.Read(specimen.FirstLog)
@@ -303,7 +300,6 @@ func TestVerifyTellsATornTailFromDamage(t *testing.T) {
 	require.Equal(t, seglog.Damage, r.Problems[0].Severity, "a sealed segment has no business being torn")
 }
 
-// K040
 func TestVerifyCountsTheZerosAtTheEnd(t *testing.T) {
 	for _, n := range []int{5, 4096, 1 << 20} {
 		v := specimen.New(t, 3, 2, 0)
@@ -316,7 +312,6 @@ func TestVerifyCountsTheZerosAtTheEnd(t *testing.T) {
 	}
 }
 
-// K041
 func TestOneFlippedBitIsOneBadBatch(t *testing.T) {
 	v := specimen.New(t, 20, 2, 1100)
 	starts := specimen.Positions(t, v.Read(specimen.FirstLog))
@@ -357,7 +352,6 @@ func TestVerifyNamesTheBatchWhoseOffsetIsWrong(t *testing.T) {
 	}
 }
 
-// K027
 func TestVerifyAcceptsEveryIndexThatLeadsToTheRightPlace(t *testing.T) {
 	v := specimen.New(t, 3, 10, 0)
 	starts := specimen.Positions(t, v.Read(specimen.FirstLog))
@@ -373,7 +367,7 @@ func TestVerifyAcceptsEveryIndexThatLeadsToTheRightPlace(t *testing.T) {
 		{"first offsets", slices.Concat(entry(10, starts[1]), entry(20, starts[2]))},
 		{"one entry for two batches", entry(29, starts[1])},
 		{"an entry for the first batch", entry(9, 0)},
-		{"a single entry of zeros", entry(0, 0)}, // K023
+		{"a single entry of zeros", entry(0, 0)},
 		{"empty", nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -403,7 +397,6 @@ func TestVerifyAcceptsEveryIndexThatLeadsToTheRightPlace(t *testing.T) {
 	}
 }
 
-// K024
 func TestVerifyNamesFileRuleAndEntryOfABadIndex(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -483,7 +476,6 @@ func TestTheTimeIndexOfASealedSegmentEndsWithTheLargestTimestamp(t *testing.T) {
 	require.Equal(t, []string{"timeindex_largest"}, specimen.KindsOf(r))
 }
 
-// K022
 func TestVerifyCountsThePaddingOfAnIndex(t *testing.T) {
 	v := specimen.New(t, 20, 2, 1100)
 	last := v.Read(layout.TimeIndexName(20))
@@ -503,7 +495,6 @@ func TestVerifyCountsThePaddingOfAnIndex(t *testing.T) {
 	}, specimen.Lines(r))
 }
 
-// K025
 func TestAMissingOrEmptyIndexIsAWarning(t *testing.T) {
 	v := specimen.New(t, 100, 2, 9000)
 	v.Remove(specimen.FirstIndex)
@@ -522,7 +513,6 @@ func TestAMissingOrEmptyIndexIsAWarning(t *testing.T) {
 	require.Empty(t, empty.Verify(seglog.VerifyOptions{}).Problems, "an empty log needs none")
 }
 
-// K026, K054, K056
 func TestVerifyTellsWhatElseIsInTheDirectory(t *testing.T) {
 	v := specimen.New(t, 10, 2, 400)
 	for _, name := range []string{
@@ -554,7 +544,6 @@ func TestVerifyTellsWhatElseIsInTheDirectory(t *testing.T) {
 	}, specimen.Lines(r))
 }
 
-// K057
 func TestASegmentWithoutBatchesIsAGap(t *testing.T) {
 	v := specimen.New(t, 12, 2, 450) // segments 0, 8, 16
 	v.Write(layout.LogName(24), nil)
@@ -585,7 +574,6 @@ func TestVerifyFindsSegmentsThatOverlap(t *testing.T) {
 	require.Contains(t, specimen.Lines(r)[i], "ends at offset 7, but the next one begins at 6")
 }
 
-// K072
 func TestVerifyComparesTheTransactionIndexWithTheMarkers(t *testing.T) {
 	golden := testkit.Kafka("4.3.1/txn-0")
 	names, err := filepath.Glob(filepath.Join(golden, "*.txnindex"))
@@ -736,7 +724,6 @@ func TestVerifyRefusesWhatIsNoLog(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrOption)
 }
 
-// K095
 func TestVerifyChangesNothing(t *testing.T) {
 	v := specimen.New(t, 20, 2, 1100)
 	v.Edit(specimen.FirstLog, specimen.Grow(100))
@@ -760,7 +747,6 @@ func TestVerifyChangesNothing(t *testing.T) {
 	require.NoError(t, os.Chmod(v.Dir, 0o755))
 }
 
-// K096
 func TestVerifyBesideAWriterTakesAnUnfinishedBatchForTheEnd(t *testing.T) {
 	v := specimen.New(t, 5, 2, 0)
 	log := v.Read(specimen.FirstLog)
@@ -977,7 +963,7 @@ func TestVerifyDoesNotRepeatItselfWithoutEnd(t *testing.T) {
 	require.Equal(t, specimen.FirstIndex+": 899 entries more like these", r.Problems[100].String())
 }
 
-// K103: a batch that cannot be decompressed does not stop the check.
+// A batch that cannot be decompressed does not stop the check.
 func TestVerifyGoesOnBehindABatchThatDoesNotDecompress(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	l, err := seglog.Open(dir, seglog.Options{Compression: record.Zstd, Sync: seglog.SyncNever})

@@ -68,7 +68,7 @@ func requireLocked(t *testing.T, name string, mode LockMode, pid int) {
 	}
 }
 
-func TestLockExcludesASecondOwnerInTheSameProcess_K112(t *testing.T) {
+func TestLockExcludesASecondOwnerInTheSameProcess(t *testing.T) {
 	name := filepath.Join(t.TempDir(), ".lock")
 	lock, err := OS.Lock(name, Exclusive)
 	require.NoError(t, err)
@@ -109,7 +109,7 @@ func TestSharedLockNeedsNoWritableFile(t *testing.T) {
 	require.NoError(t, lock.Close())
 }
 
-func TestLockExcludesOtherProcessesUntilTheyEnd_K112(t *testing.T) {
+func TestLockExcludesOtherProcessesUntilTheyEnd(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		end  func(holder *exec.Cmd, input io.Closer) error

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestPreallocateTakesRealBlocks_K104(t *testing.T) {
+func TestPreallocateTakesRealBlocks(t *testing.T) {
 	f := create(t, filepath.Join(t.TempDir(), "f"))
 	require.NoError(t, f.Truncate(1<<20)) // a hole
 	require.NoError(t, f.Preallocate(2<<20))
@@ -54,7 +54,7 @@ func TestMappingBeyondTheEndBecomesUsableAsTheFileGrows(t *testing.T) {
 	require.Equal(t, byte(1), m.Bytes()[4095], "what is left stays readable")
 }
 
-func TestUnmapReleasesMemoryAtOnce_K106(t *testing.T) {
+func TestUnmapReleasesMemoryAtOnce(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "0.index")
 	f := create(t, name)
 	mappings := func() int {

@@ -287,7 +287,7 @@ func (f stepFile) Close() error {
 	return errors.Join(f.File.Close(), f.fs.step("close"))
 }
 
-func TestFilesSurviveShortReadsAndWrites_K049(t *testing.T) {
+func TestFilesSurviveShortReadsAndWrites(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	data := bytes.Repeat([]byte("0123456789"), 100)
 	short := stepFS{FS: OS, short: true}
@@ -299,7 +299,7 @@ func TestFilesSurviveShortReadsAndWrites_K049(t *testing.T) {
 	}
 }
 
-func TestReadFullTellsTheEndFromTheMiddle_K049(t *testing.T) {
+func TestReadFullTellsTheEndFromTheMiddle(t *testing.T) {
 	f := create(t, filepath.Join(t.TempDir(), "f"))
 	_, err := WriteFull(shortFile{f}, []byte("twenty bytes of data"), 0)
 	require.NoError(t, err)
@@ -403,7 +403,7 @@ func TestReadFileReturnsWhatIsLeftOfAShrinkingFile(t *testing.T) {
 	require.Equal(t, "1234", string(got))
 }
 
-func TestWriteFileAtomicReplacesOrLeavesTheOldFile_K110(t *testing.T) {
+func TestWriteFileAtomicReplacesOrLeavesTheOldFile(t *testing.T) {
 	for _, row := range []struct {
 		fail string
 		want string

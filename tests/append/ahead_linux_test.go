@@ -11,24 +11,23 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// appendedAhead opens a log and appends until there is room ahead; false, with the reason
-// in the test's log, on a file system that is not mapped.
-func appendedAhead(t *testing.T, opts seglog.Options) (l *seglog.Log, file string, ok bool) {
+// openPreallocated opens a log and appends until it has preallocated space. If the file system does not support
+// mmap writes, it logs that and returns false.
+func openPreallocated(t *testing.T, opts seglog.Options) (l *seglog.Log, file string, ok bool) {
 	t.Helper()
 	l = testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), opts)
 	testkit.AppendEach(t, l, testkit.Many(300, 1000)...)
 	file = testkit.SegmentFile(l.Dir(), 0, ".log")
 	if testkit.FileSize(t, file) == testkit.Stats(t, l).Size {
-		t.Logf("NOT TESTED: %s is not on a file system that is written to through memory", l.Dir())
+		t.Logf("NOT TESTED: %s is not on a file system that supports mmap writes", l.Dir())
 		return l, file, false
 	}
 	return l, file, true
 }
 
-// Someone who cuts the file of a log that is being written to takes the memory away
-// beneath it. That is an error of the next append, or of the next sync at the latest; the
-// process goes on, and the log goes on when it was opened again.
-func TestAFileThatIsCutUnderItsWriterIsAnError(t *testing.T) {
+// Another process truncates the file under the writer's mmap. The next append returns an error, or at the latest
+// the next fsync does. The process does not crash, and the log works again after reopening.
+func TestExternalTruncationFailsMmapWriter(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		left func(size int64) int64
@@ -39,7 +38,7 @@ func TestAFileThatIsCutUnderItsWriterIsAnError(t *testing.T) {
 		{"in the last batch", func(size int64) int64 { return size - 3 }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			l, file, ok := appendedAhead(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
+			l, file, ok := openPreallocated(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
 			if !ok {
 				return
 			}
@@ -54,7 +53,7 @@ func TestAFileThatIsCutUnderItsWriterIsAnError(t *testing.T) {
 			_, err = l.Append(testkit.Many(1, 2000), nil)
 			require.ErrorIs(t, err, seglog.ErrFailed)
 			l.Close()
-			require.LessOrEqual(t, testkit.FileSize(t, file), max(left, 1), "it is not made longer")
+			require.LessOrEqual(t, testkit.FileSize(t, file), max(left, 1), "the file is not extended")
 
 			l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
 			end := l.Offsets().End
@@ -67,13 +66,13 @@ func TestAFileThatIsCutUnderItsWriterIsAnError(t *testing.T) {
 	}
 }
 
-func TestSomeoneElsesBytesBehindTheEndAreAnErrorAndStay(t *testing.T) {
+func TestForeignBytesPastEndFailAppendAndAreKept(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		usedUp bool
-	}{{"in the room ahead", false}, {"where the next append makes room", true}} {
+	}{{"in the preallocated space", false}, {"where the next append preallocates", true}} {
 		t.Run(row.name, func(t *testing.T) {
-			l, file, ok := appendedAhead(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
+			l, file, ok := openPreallocated(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
 			if !ok {
 				return
 			}
@@ -97,10 +96,9 @@ func TestSomeoneElsesBytesBehindTheEndAreAnErrorAndStay(t *testing.T) {
 	}
 }
 
-// On a file system that is mapped, what is synced is what was appended through memory:
-// a copy of the files, as another process sees them, has all of it.
-func TestWhatIsAppendedThroughMemoryIsInTheFile(t *testing.T) {
-	l, _, ok := appendedAhead(t, seglog.Options{AheadBytes: 16 << 10, TimestampAfterMax: -1})
+// A read-only log and a copy of the files both have every record that was appended through the mmap.
+func TestMmapAppendsAreVisibleInFile(t *testing.T) {
+	l, _, ok := openPreallocated(t, seglog.Options{AheadBytes: 16 << 10, TimestampAfterMax: -1})
 	if !ok {
 		return
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// room is how many zeros the log file of a segment ends in.
-func room(t *testing.T, disk *logtest.Disk, base int64) int {
+// preallocatedBytes returns the number of bytes after the last batch in a segment's log file.
+func preallocatedBytes(t *testing.T, disk *logtest.Disk, base int64) int {
 	t.Helper()
 	data, err := disk.ReadFile(path.Join("log", layout.LogName(base)))
 	require.NoError(t, err)
@@ -36,86 +36,84 @@ func room(t *testing.T, disk *logtest.Disk, base int64) int {
 	return len(data) - end
 }
 
-func TestAQuietLogHasNoRoomAhead(t *testing.T) {
+func TestPreallocationStartsOnlyAfterEnoughWrites(t *testing.T) {
 	opts := testkit.Roomy
 	opts.AheadBytes = 0 // 4 MiB
 	l := testkit.OpenAhead(t, logtest.NewDisk(logtest.DiskOptions{}), opts)
 	for range 10 {
 		l.Fill(10)
-		require.Zero(t, room(t, l.Disk, 0))
+		require.Zero(t, preallocatedBytes(t, l.Disk, 0))
 	}
 	mapped := l.Disk.Mapped()
 	l.Fill(1000)
 	require.Equal(t, mapped+1, l.Disk.Mapped())
 	size, err := l.Disk.FS().Stat(path.Join("log", layout.LogName(0)))
 	require.NoError(t, err)
-	require.LessOrEqual(t, int64(room(t, l.Disk, 0)), size.Size()/2, "no more than what was written")
-	require.NotZero(t, room(t, l.Disk, 0))
+	require.LessOrEqual(t, int64(preallocatedBytes(t, l.Disk, 0)), size.Size()/2, "no more than what was written")
+	require.NotZero(t, preallocatedBytes(t, l.Disk, 0))
 }
 
-func TestALogThatMustNotBeMappedIsNot(t *testing.T) {
+func TestNegativeAheadBytesDisablesPreallocation(t *testing.T) {
 	opts := testkit.Roomy
 	opts.AheadBytes = -1
 	l := testkit.OpenAhead(t, logtest.NewDisk(logtest.DiskOptions{}), opts)
 	l.Fill(1000)
-	require.Zero(t, room(t, l.Disk, 0))
+	require.Zero(t, preallocatedBytes(t, l.Disk, 0))
 }
 
-// Whoever comes to look at the file of a log that is not being written to finds its
-// batches and nothing else.
-func TestTheRoomAheadIsCutOff(t *testing.T) {
+// A file that is no longer being written contains only its batches.
+func TestPreallocatedSpaceIsTruncated(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		do   func(l *testkit.AheadLog) error
 	}{
 		{"by a roll", func(l *testkit.AheadLog) error {
 			_, err := l.Roll()
-			testkit.Eventually(t, func() bool { return room(t, l.Disk, 0) == 0 })
+			testkit.Eventually(t, func() bool { return preallocatedBytes(t, l.Disk, 0) == 0 })
 			return err
 		}},
 		{"by closing", func(l *testkit.AheadLog) error { return l.Close() }},
 		{"by a truncation", func(l *testkit.AheadLog) error { return l.TruncateTo(17) }},
-		{"by a roll behind a gap", func(l *testkit.AheadLog) error {
+		{"by a roll after a gap", func(l *testkit.AheadLog) error {
 			_, err := l.AppendReplicated(testkit.PlainBatch(t, 5000, 5001), nil)
 			if err == nil {
 				_, err = l.Roll()
 			}
-			testkit.Eventually(t, func() bool { return room(t, l.Disk, 0) == 0 })
+			testkit.Eventually(t, func() bool { return preallocatedBytes(t, l.Disk, 0) == 0 })
 			return err
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			l := testkit.OpenAhead(t, logtest.NewDisk(logtest.DiskOptions{}), testkit.Roomy)
 			l.Fill(100)
-			require.NotZero(t, room(t, l.Disk, 0))
+			require.NotZero(t, preallocatedBytes(t, l.Disk, 0))
 			require.NoError(t, row.do(l))
-			require.Zero(t, room(t, l.Disk, 0))
+			require.Zero(t, preallocatedBytes(t, l.Disk, 0))
 		})
 	}
 }
 
-// What was cut off stays so in a power cut, before anybody relies on it: behind the
-// recovery point nobody looks.
-func TestASealedSegmentHasNoRoomAheadAfterAPowerCut(t *testing.T) {
+// The truncate must be durable before the recovery point passes the segment, because recovery then skips it.
+func TestSealedSegmentHasNoPreallocatedSpaceAfterPowerCut(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(100)
-	require.NoError(t, l.Sync()) // all is durable, but that the file ends there
+	require.NoError(t, l.Sync()) // the records are durable, but the final file size is not
 	_, err := l.Roll()
 	require.NoError(t, err)
 	l.Fill(1)
 	require.NoError(t, l.Close())
 	for state := range disk.States(200, 1) {
-		require.Zero(t, room(t, state, 0), state.String())
+		require.Zero(t, preallocatedBytes(t, state, 0), state.String())
 	}
 }
 
-func TestAKilledWriterLeavesRoomAheadAndNothingIsLost(t *testing.T) {
+func TestKilledWriterLeavesZeroTailAndLosesNothing(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(700)
 	killed := disk.Kill()
-	left := room(t, killed, 0)
+	left := preallocatedBytes(t, killed, 0)
 	require.NotZero(t, left)
 	require.LessOrEqual(t, int64(left), testkit.Roomy.AheadBytes)
 
@@ -142,19 +140,18 @@ func TestAKilledWriterLeavesRoomAheadAndNothingIsLost(t *testing.T) {
 	require.Empty(t, testkit.Stats(t, again.Log).Recovery.SetAside)
 	require.NotContains(t, told.String(), "level=WARN")
 	require.NoError(t, again.Close())
-	require.Zero(t, room(t, killed, 0))
+	require.Zero(t, preallocatedBytes(t, killed, 0))
 }
 
-// Of a set that was being stored when the process was killed there may be all but the
-// lengths of its batches, or those of the first of them too.
-func TestASetThatWasHalfStoredIsNotThere(t *testing.T) {
+// The batch lengths are written last. A kill can leave a set with no lengths, or with only the first ones.
+func TestBatchesWithUnwrittenLengthAreDiscarded(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(100)
 	name := path.Join("log", layout.LogName(0))
 	data, err := disk.ReadFile(name)
 	require.NoError(t, err)
-	end := len(data) - room(t, disk, 0)
+	end := len(data) - preallocatedBytes(t, disk, 0)
 	first, second := testkit.PlainBatch(t, 100, 104), testkit.PlainBatch(t, 105, 109)
 	for _, row := range []struct {
 		name    string
@@ -180,13 +177,12 @@ func TestASetThatWasHalfStoredIsNotThere(t *testing.T) {
 	}
 }
 
-// A disk that fills up between two steps ahead is an error of the append that needs
-// room, and what has room already is taken.
-func TestADiskThatFillsUpBetweenStepsAheadIsAnError(t *testing.T) {
+// The disk fills up between two preallocations. Appends succeed until one needs more space.
+func TestFullDiskFailsAppendAfterPreallocatedSpaceIsUsed(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 600 << 10})
 	l := testkit.OpenAhead(t, disk, seglog.Options{Sync: seglog.SyncNever, AheadBytes: 128 << 10, SegmentIndexBytes: 24 << 10})
 	l.Fill(800)
-	for room(t, disk, 0) < 50_000 {
+	for preallocatedBytes(t, disk, 0) < 50_000 {
 		l.Fill(10)
 	}
 	before := l.Next
@@ -198,7 +194,7 @@ func TestADiskThatFillsUpBetweenStepsAheadIsAnError(t *testing.T) {
 		_, err = l.Append([]seglog.Record{{Timestamp: 5, Value: testkit.Noise(1000)}}, nil)
 	}
 	require.ErrorIs(t, err, seglog.ErrNoSpace)
-	require.Greater(t, n, 10, "the room ahead was used: %v", err)
+	require.Greater(t, n, 10, "the preallocated space was used: %v", err)
 	require.Nil(t, testkit.Stats(t, l.Log).Failed)
 	require.Len(t, testkit.ReadAll(t, l.Log, 0), before+n-1)
 	disk.SetCapacity(1 << 30)
@@ -207,8 +203,8 @@ func TestADiskThatFillsUpBetweenStepsAheadIsAnError(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, testkit.OpenAhead(t, disk, testkit.Roomy).Log, 0), before+2000+n-1)
 }
 
-// Without room ahead, whatever keeps it from being made, an append is a call.
-func TestAppendsGoOnWithoutRoomAhead(t *testing.T) {
+// If fallocate or mmap fails, appends use write calls.
+func TestAppendsContinueWithoutPreallocation(t *testing.T) {
 	for _, kind := range []logtest.Kind{logtest.Preallocate, logtest.Map} {
 		t.Run(string(kind), func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -216,18 +212,17 @@ func TestAppendsGoOnWithoutRoomAhead(t *testing.T) {
 			l.Fill(20)
 			disk.Fail(logtest.Calls{Kind: kind, Name: "*.log", Onwards: true}, segment.ErrFull)
 			l.Fill(500)
-			require.Zero(t, room(t, disk, 0))
+			require.Zero(t, preallocatedBytes(t, disk, 0))
 			disk.Heal()
 			l.Fill(500)
-			require.NotZero(t, room(t, disk, 0), "it is tried again")
+			require.NotZero(t, preallocatedBytes(t, disk, 0), "preallocation is retried")
 			require.Len(t, testkit.ReadAll(t, l.Log, 0), 1020)
 		})
 	}
 }
 
-// One that reads beside a writer meets every record once, and no damage, however far
-// the writer has got with what is behind.
-func TestReadersBesideAWriterTakeRoomAheadForTheEnd(t *testing.T) {
+// While a writer is running, a read-only log sees every record once and reports no corruption.
+func TestReadOnlyLogTreatsPreallocatedSpaceAsEnd(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := testkit.Roomy
 	opts.SegmentBytes = 40_000
@@ -243,8 +238,8 @@ func TestReadersBesideAWriterTakeRoomAheadForTheEnd(t *testing.T) {
 	}
 }
 
-// A segment that another process has sealed and not cut yet ends where its batches do.
-func TestASealedSegmentThatIsNotCutYetIsReadUpToItsEnd(t *testing.T) {
+// Another process has sealed the segment, but has not yet truncated its preallocated space.
+func TestSealedSegmentWithZeroTailIsReadable(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(100)
@@ -262,7 +257,7 @@ func TestASealedSegmentThatIsNotCutYetIsReadUpToItsEnd(t *testing.T) {
 	}
 }
 
-func TestARandomCopyOfALogThatIsWrittenToIsAPrefix(t *testing.T) {
+func TestCrashOfPreallocatedLogLeavesPrefix(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	model := &logtest.Model{}
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
@@ -276,9 +271,9 @@ func TestARandomCopyOfALogThatIsWrittenToIsAPrefix(t *testing.T) {
 	}
 }
 
-// killedBehindARoll is a log of 110 records whose first segment could not be cut yet, and
-// what a kill leaves of it then.
-func killedBehindARoll(t *testing.T) (l *testkit.AheadLog, killed *logtest.Disk) {
+// killedAfterRoll returns a log of 110 records whose sealed segment still has preallocated space, and the disk
+// after a kill at that point.
+func killedAfterRoll(t *testing.T) (l *testkit.AheadLog, killed *logtest.Disk) {
 	t.Helper()
 	l = testkit.OpenAhead(t, logtest.NewDisk(logtest.DiskOptions{}), testkit.Roomy)
 	l.Fill(100)
@@ -287,17 +282,17 @@ func killedBehindARoll(t *testing.T) (l *testkit.AheadLog, killed *logtest.Disk)
 	require.NoError(t, err)
 	l.Fill(10)
 	killed = l.Disk.Kill()
-	require.NotZero(t, room(t, killed, 0))
+	require.NotZero(t, preallocatedBytes(t, killed, 0))
 	return l, killed
 }
 
-// Killed between a roll and the cut that follows it, a sealed segment has its room still.
-// That is no damage, to nobody, and recovery cuts it.
-func TestASealedSegmentThatAKilledProcessDidNotCutIsSound(t *testing.T) {
-	l, killed := killedBehindARoll(t)
+// A kill between a roll and its truncate leaves preallocated space in a sealed segment. Verify and readers
+// accept it, and recovery truncates it.
+func TestZeroTailOfSealedSegmentAfterKillIsNotCorruption(t *testing.T) {
+	l, killed := killedAfterRoll(t)
 	disk := l.Disk
 
-	for what, at := range map[string]*logtest.Disk{"beside its writer": disk, "killed": killed} {
+	for what, at := range map[string]*logtest.Disk{"writer running": disk, "killed": killed} {
 		report, err := seglog.Verify(t.Context(), "log", seglog.VerifyOptions{FS: at.FS()})
 		require.NoError(t, err)
 		require.Zero(t, report.Damage, "%s: %v", what, report.Problems)
@@ -305,28 +300,28 @@ func TestASealedSegmentThatAKilledProcessDidNotCutIsSound(t *testing.T) {
 		require.Len(t, testkit.ReadAll(t, view.Log, 0), 110)
 	}
 	disk.Heal()
-	require.NoError(t, l.Close(), "closing makes up for it")
-	require.Zero(t, room(t, disk, 0))
+	require.NoError(t, l.Close(), "Close retries the truncate")
+	require.Zero(t, preallocatedBytes(t, disk, 0))
 
 	again := testkit.OpenAhead(t, killed, testkit.Roomy)
 	require.Len(t, testkit.ReadAll(t, again.Log, 0), 110)
-	require.Zero(t, room(t, killed, 0))
+	require.Zero(t, preallocatedBytes(t, killed, 0))
 	for _, cut := range testkit.Stats(t, again.Log).Recovery.Cut {
 		require.True(t, cut.Zeros, "%s", cut)
 	}
 }
 
-// Such a set may have batches in its values: a mirror has, or a queue of what failed. They
-// are no records of the log, whatever their offsets, and no damage.
-func TestBatchesInTheValuesOfAHalfStoredSetAreNoRecords(t *testing.T) {
+// Record values may contain encoded batches, as in a mirror or a dead-letter queue. In a half-written set, these
+// count neither as records nor as corruption, whatever their offsets.
+func TestBatchesEmbeddedInHalfWrittenSetAreIgnored(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(100)
 	name := path.Join("log", layout.LogName(0))
 	data, err := disk.ReadFile(name)
 	require.NoError(t, err)
-	data = data[:len(data)-room(t, disk, 0)]
-	for _, first := range []int64{200, 101} { // 101 is due behind the set
+	data = data[:len(data)-preallocatedBytes(t, disk, 0)]
+	for _, first := range []int64{200, 101} { // 101 is the next offset after the set
 		t.Run(fmt.Sprint(first), func(t *testing.T) {
 			inner := append(testkit.PlainBatch(t, first, first+4), testkit.PlainBatch(t, first+5, first+9)...)
 			set := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 100}, testkit.At(100, 5, string(inner)))
@@ -356,16 +351,16 @@ func TestBatchesInTheValuesOfAHalfStoredSetAreNoRecords(t *testing.T) {
 	}
 }
 
-// A set that was stored, and has lost its length since, looks much the same. What is behind
-// it is of the log.
-func TestBatchesBehindALostLengthAreNotTakenForValues(t *testing.T) {
+// A complete set whose length was zeroed later resembles a half-written one. But the batches after it belong to
+// the log.
+func TestBatchesAfterZeroedLengthAreNotMistakenForValues(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(100)
 	name := path.Join("log", layout.LogName(0))
 	data, err := disk.ReadFile(name)
 	require.NoError(t, err)
-	data = data[:len(data)-room(t, disk, 0)]
+	data = data[:len(data)-preallocatedBytes(t, disk, 0)]
 	set := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 100}, testkit.At(100, 5, string(testkit.PlainBatch(t, 101, 104))))
 	clear(set[8:12])
 	damaged := func() *logtest.Disk {
@@ -383,10 +378,10 @@ func TestBatchesBehindALostLengthAreNotTakenForValues(t *testing.T) {
 	require.Len(t, testkit.Stats(t, again.Log).Recovery.SetAside, 1)
 }
 
-// A batch that claims more bytes than there are may have been cut off, or have a bad length: the
-// good ones behind it are not lost, whatever gaps compaction has left between them.
-func TestGoodBatchesBehindOneThatClaimsTooMuchAreNotCut(t *testing.T) {
-	for name, next := range map[string][]byte{"sound": testkit.PlainBatch(t, 9, 9), "damaged as well": flipped(testkit.PlainBatch(t, 9, 9), 70)} {
+// A length past the end of the file means a torn write or a corrupt length. Valid batches after it must not be
+// lost, even if compaction has left offset gaps between them.
+func TestValidBatchesAfterOversizedLengthAreNotDiscarded(t *testing.T) {
+	for name, next := range map[string][]byte{"valid": testkit.PlainBatch(t, 9, 9), "damaged as well": flipped(testkit.PlainBatch(t, 9, 9), 70)} {
 		t.Run(name, func(t *testing.T) {
 			long := flipped(testkit.PlainBatch(t, 5, 5), 8)
 			log := slices.Concat(testkit.PlainBatch(t, 0, 0), long, next, testkit.PlainBatch(t, 12, 12), testkit.PlainBatch(t, 15, 15))
@@ -401,9 +396,9 @@ func TestGoodBatchesBehindOneThatClaimsTooMuchAreNotCut(t *testing.T) {
 	}
 }
 
-// So are those behind one that has lost its length and has a bad value, though there is room
-// behind them, as after a kill; and a read-only log goes on there.
-func TestGoodBatchesBehindOneThatIsBadTwiceAreNotCut(t *testing.T) {
+// The corrupt batch has a zero length and a corrupt body, and the file ends in zeros, as after a kill. A
+// read-only log continues with the batches after it.
+func TestValidBatchesAfterCorruptLengthAndBodyAreNotDiscarded(t *testing.T) {
 	for name, bad := range map[string][]byte{"a value": flipped(testkit.PlainBatch(t, 1, 1), 70), "all of it": make([]byte, len(testkit.PlainBatch(t, 1, 1)))} {
 		t.Run(name, func(t *testing.T) {
 			clear(bad[8:12])
@@ -423,10 +418,10 @@ func flipped(b []byte, at int) []byte {
 	return b
 }
 
-// Nobody has to know where such a log was synced.
-func TestASealedSegmentWithRoomIsCutWithoutAStateToo(t *testing.T) {
-	_, killed := killedBehindARoll(t)
-	left := room(t, killed, 0)
+// Recovery does not need the recovery point for this.
+func TestZeroTailOfSealedSegmentIsTruncatedWithoutStateFile(t *testing.T) {
+	_, killed := killedAfterRoll(t)
+	left := preallocatedBytes(t, killed, 0)
 	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
 		if err := killed.FS().Remove(path.Join("log", name)); !errors.Is(err, fs.ErrNotExist) {
 			require.NoError(t, err)
@@ -435,7 +430,7 @@ func TestASealedSegmentWithRoomIsCutWithoutAStateToo(t *testing.T) {
 
 	again := testkit.OpenAhead(t, killed, testkit.Roomy)
 	require.Len(t, testkit.ReadAll(t, again.Log, 0), 110)
-	require.Zero(t, room(t, killed, 0))
+	require.Zero(t, preallocatedBytes(t, killed, 0))
 	recovery := testkit.Stats(t, again.Log).Recovery
 	require.Empty(t, recovery.Damaged)
 	require.Contains(t, recovery.Cut, seglog.Cut{
@@ -443,9 +438,8 @@ func TestASealedSegmentWithRoomIsCutWithoutAStateToo(t *testing.T) {
 	})
 }
 
-// A look-up by key, which begins anew when a log was compacted meanwhile, does not for room
-// that is cut off.
-func TestALookUpByKeyDoesNotBeginAnewForRoomThatIsCutOff(t *testing.T) {
+// A key lookup restarts after a concurrent compaction. Truncating preallocated space must not look like one.
+func TestKeyLookupDoesNotRestartWhenZeroTailIsTruncated(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenAhead(t, disk, testkit.Roomy)
 	l.Fill(1000)
@@ -462,6 +456,6 @@ func TestALookUpByKeyDoesNotBeginAnewForRoomThatIsCutOff(t *testing.T) {
 	require.Equal(t, calm, look(func() {
 		_, err := l.Roll()
 		require.NoError(t, err)
-		testkit.Eventually(t, func() bool { return room(t, disk, 0) == 0 })
+		testkit.Eventually(t, func() bool { return preallocatedBytes(t, disk, 0) == 0 })
 	}))
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatIsAppendedComesBack(t *testing.T) {
+func TestAppendedRecordsRoundTrip(t *testing.T) {
 	records := []seglog.Record{
 		{Timestamp: 7, Key: nil, Value: nil},
 		{Timestamp: 5, Key: []byte{}, Value: []byte{}},
@@ -51,8 +51,8 @@ func TestWhatIsAppendedComesBack(t *testing.T) {
 	}
 }
 
-// The library keeps nothing of what it is given, and gives away what Get returns.
-func TestNobodyKeepsTheBytesOfOthers(t *testing.T) {
+// The caller may modify both the slices that it passed to Append and those that Get returned.
+func TestAppendAndGetDoNotAliasCallerMemory(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	key, value := []byte("key"), []byte("value")
 	_, err := l.Append([]seglog.Record{{Key: key, Value: value}}, nil)
@@ -68,7 +68,6 @@ func TestNobodyKeepsTheBytesOfOthers(t *testing.T) {
 	require.Equal(t, "value", string(r.Value))
 }
 
-// K113
 func TestASegmentNeverOutgrowsItsLimit(t *testing.T) {
 	opts := testkit.Quick
 	opts.SegmentBytes = 1000
@@ -92,7 +91,6 @@ func TestASegmentNeverOutgrowsItsLimit(t *testing.T) {
 	require.Equal(t, []int64{0, 4, 8, 12}, testkit.Bases(t, l), "a refused append does not roll")
 }
 
-// K114
 func TestASegmentTakesOffsetsUpTo31BitsAboveItsBase(t *testing.T) {
 	const base = 1000
 	tests := []struct {
@@ -132,8 +130,9 @@ func TestASegmentTakesOffsetsUpTo31BitsAboveItsBase(t *testing.T) {
 	}
 }
 
-// K114: a batch that itself spans more than a segment can address.
-func TestABatchThatFitsNoSegmentIsRefused(t *testing.T) {
+// One batch may span the whole offset range of a segment. A set that spans more is stored completely or not at
+// all.
+func TestSetSpanningOver31BitsOfOffsetsIsAtomic(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	wide := testkit.BatchAt(t, record.BuilderOptions{}, testkit.At(0, 1, "a"), testkit.At(math.MaxInt32, 1, "b"))
 	res, err := l.AppendReplicated(wide, nil)
@@ -141,11 +140,11 @@ func TestABatchThatFitsNoSegmentIsRefused(t *testing.T) {
 	require.Equal(t, int64(math.MaxInt32), res.LastOffset)
 	require.Equal(t, []int64{0, math.MaxInt32}, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 
-	// Two batches in one set, further apart than that.
+	// Two batches in one set, more than 2^31-1 offsets apart.
 	end := l.Offsets().End
 	set := append(testkit.PlainBatch(t, end, end), testkit.PlainBatch(t, end+math.MaxInt32+1, end+math.MaxInt32+1)...)
 	_, err = l.AppendReplicated(set, nil)
-	if err == nil { // then it must be all there
+	if err == nil { // then both batches must be stored
 		require.Equal(t, []int64{end, end + math.MaxInt32 + 1}, testkit.OffsetsOf(testkit.ReadAll(t, l, end)))
 		l = testkit.Reopen(t, l, testkit.Quick)
 		require.Equal(t, []int64{end, end + math.MaxInt32 + 1}, testkit.OffsetsOf(testkit.ReadAll(t, l, end)))
@@ -156,7 +155,7 @@ func TestABatchThatFitsNoSegmentIsRefused(t *testing.T) {
 	require.Equal(t, []int64{end}, testkit.OffsetsOf(testkit.ReadAll(t, l, end)))
 }
 
-// The last offset there is.
+// Appends up to the largest possible offset.
 func TestOffsetsDoNotWrapAround(t *testing.T) {
 	opts := testkit.Quick
 	opts.StartOffset = math.MaxInt64 - 2
@@ -173,8 +172,8 @@ func TestOffsetsDoNotWrapAround(t *testing.T) {
 	require.NotEmpty(t, testkit.ReadAll(t, l, opts.StartOffset))
 }
 
-// K119, and rows 213 to 215.
-func TestReplicatedBatchesMustFollow(t *testing.T) {
+// Conformance rows 213 to 215
+func TestReplicatedBatchesRequireIncreasingOffsets(t *testing.T) {
 	join := func(b ...[]byte) []byte { return bytes.Join(b, nil) }
 	tests := []struct {
 		name  string
@@ -229,7 +228,7 @@ func TestReplicatedBatchesMustFollow(t *testing.T) {
 	require.Equal(t, []int64{10}, testkit.Bases(t, l))
 }
 
-// K119 and row 215
+// Conformance row 215
 func TestReplicatedBatchesBelowTheStartOfAnEmptyLogAreRefused(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{StartOffset: 7})
 	_, err := l.AppendReplicated(testkit.PlainBatch(t, 4, 6), nil)
@@ -268,8 +267,7 @@ func TestAReplicatedSetIsStoredByteForByte(t *testing.T) {
 	require.Equal(t, int64(13), got.NextOffset)
 }
 
-// 7.1 and 7.2: what a leader refuses, and 7.3: what it puts right.
-func TestABatchThatMayNotBeStoredIsRefused(t *testing.T) {
+func TestAppendRejectsInvalidBatches(t *testing.T) {
 	put16 := func(at int, v uint16) func([]byte) []byte {
 		return func(b []byte) []byte { binary.BigEndian.PutUint16(b[at:], v); return testkit.SetCRC(b) }
 	}
@@ -289,13 +287,13 @@ func TestABatchThatMayNotBeStoredIsRefused(t *testing.T) {
 		{"no records", func([]byte) []byte {
 			return record.AppendEmptyBatch(nil, record.BatchHeader{MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1})
 		}},
-		{"a count that is not the offsets'", put32(57, 2)},
-		{"a last offset delta that is not the count's", put32(23, 7)},
+		{"a count that contradicts the offsets", put32(57, 2)},
+		{"a last offset delta that contradicts the count", put32(23, 7)},
 		{"a count of -1", put32(57, 0xffffffff)},
 		{"a control batch", put16(21, 0x20)},
 		{"codec 5", put16(21, 5)},
 		{"codec 7", put16(21, 7)},
-		{"a codec that the records are not in", put16(21, 4)},
+		{"a codec set on uncompressed records", put16(21, 4)},
 		{"a producer without a sequence", func(b []byte) []byte {
 			binary.BigEndian.PutUint64(b[43:], 12)
 			return testkit.SetCRC(b)
@@ -327,12 +325,12 @@ func TestABatchThatMayNotBeStoredIsRefused(t *testing.T) {
 	require.Zero(t, testkit.FileSize(t, testkit.SegmentFile(l.Dir(), 0, ".log")))
 }
 
-func TestAnAppendedBatchGetsItsOffsetsAndItsHeaderPutRight(t *testing.T) {
+func TestAppendBatchAssignsOffsetsAndCorrectsHeader(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{LeaderEpoch: 72, Sync: seglog.SyncNever})
 	testkit.AppendEach(t, l, testkit.Many(5, 1)...)
 	b := testkit.BatchAt(t, record.BuilderOptions{Codec: record.Gzip, Producer: &record.Producer{ID: 3, Epoch: 1, BaseSequence: 8}},
 		testkit.At(0, 100, "a"), testkit.At(1, 300, "b"), testkit.At(2, 200, "c"))
-	binary.BigEndian.PutUint64(b[35:], 999) // a producer's wrong idea of the largest timestamp
+	binary.BigEndian.PutUint64(b[35:], 999) // a wrong max timestamp from the producer
 	testkit.SetCRC(b)
 	res, err := l.AppendBatch(b, nil)
 	require.NoError(t, err)
@@ -345,13 +343,13 @@ func TestAnAppendedBatchGetsItsOffsetsAndItsHeaderPutRight(t *testing.T) {
 	require.Equal(t, int64(3), stored.ProducerID())
 	require.Equal(t, int32(8), stored.BaseSequence())
 	for _, b := range testkit.BatchesOf(t, l.Dir(), 0) {
-		require.Equal(t, int32(72), b.LeaderEpoch()) // row 221
+		require.Equal(t, int32(72), b.LeaderEpoch()) // conformance row 221
 	}
 	require.Equal(t, int64(6), testkit.OffsetForTime(t, l, 201))
 }
 
-// Row 204
-func TestABatchOverTheLimitIsRefusedButReplicated(t *testing.T) {
+// Conformance row 204
+func TestMaxMessageBytesAppliesExceptToReplication(t *testing.T) {
 	const limit = 500
 	opts := testkit.Quick
 	opts.MaxMessageBytes = limit
@@ -369,14 +367,14 @@ func TestABatchOverTheLimitIsRefusedButReplicated(t *testing.T) {
 	_, err = l.AppendReplicated(testkit.BatchOfSize(t, limit+1, 1, 1), nil)
 	require.NoError(t, err)
 
-	// The limit is about what is stored.
+	// The limit applies to the compressed size.
 	opts.Compression = record.Zstd
 	c := testkit.OpenLog(t, t.TempDir(), opts)
 	_, err = c.Append([]seglog.Record{{Value: []byte(strings.Repeat("same", 1000))}}, nil)
 	require.NoError(t, err)
 }
 
-// The three offsets, and the two ways to make records durable.
+// Records become durable through Sync or through the policy SyncAlways.
 func TestDurableFollowsTheSyncPolicy(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
@@ -398,8 +396,8 @@ func TestDurableFollowsTheSyncPolicy(t *testing.T) {
 	require.Equal(t, seglog.Offsets{Start: 0, Durable: 2, End: 4}, l.Offsets())
 }
 
-// The clock is not read for records that are old by then; nobody may notice.
-func TestTheTimeOfAnAppendIsThePresent(t *testing.T) {
+// Append does not read the clock for records with old timestamps. That optimization must not change any result.
+func TestAppendStampsAndValidatesWithCurrentTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opts := testkit.Quick
 		opts.TimestampAfterMax = time.Hour
@@ -420,10 +418,10 @@ func TestTheTimeOfAnAppendIsThePresent(t *testing.T) {
 			{"now", 0, 0, at(0)},
 			{"the past", 0, at(-time.Hour), at(-time.Hour)},
 			{"too far ahead", 0, at(61 * time.Minute), 0},
-			{"as far ahead as may be", 0, at(time.Hour), at(time.Hour)},
+			{"at the limit", 0, at(time.Hour), at(time.Hour)},
 			{"the past, later", 3 * time.Hour, at(-time.Hour), at(-time.Hour)},
-			{"past by now", 0, at(2 * time.Hour), at(2 * time.Hour)},
-			{"as far ahead as may be by now", 0, at(4 * time.Hour), at(4 * time.Hour)},
+			{"formerly too far ahead, now in the past", 0, at(2 * time.Hour), at(2 * time.Hour)},
+			{"at the limit after the clock advanced", 0, at(4 * time.Hour), at(4 * time.Hour)},
 			{"the past again", time.Hour, at(time.Hour), at(time.Hour)},
 			{"now, after a record of the past", 0, 0, at(4 * time.Hour)},
 			{"no time", time.Hour, record.NoTimestamp, record.NoTimestamp},

@@ -11,9 +11,9 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// A log that is written to by calls, as each is at first, notices it as one that is mapped does:
-// nothing is acknowledged behind a hole.
-func TestAFileThatIsCutUnderAQuietWriterIsAnError(t *testing.T) {
+// Every log starts with write calls instead of mmap. It must also detect truncation, so that it acknowledges no
+// record after a hole.
+func TestExternalTruncationFailsWriterWithoutMmap(t *testing.T) {
 	for name, ahead := range map[string]int64{"default": 0, "without mappings": -1} {
 		t.Run(name, func(t *testing.T) {
 			opts := testkit.Quick
@@ -27,7 +27,7 @@ func TestAFileThatIsCutUnderAQuietWriterIsAnError(t *testing.T) {
 			require.ErrorIs(t, err, seglog.ErrFailed)
 			require.ErrorIs(t, testkit.Stats(t, l).Failed, seglog.ErrCorrupt)
 			l.Close()
-			require.Equal(t, 2*size+3, testkit.FileSize(t, file), "it is not made longer")
+			require.Equal(t, 2*size+3, testkit.FileSize(t, file), "the file is not extended")
 
 			l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
 			require.EqualValues(t, 2, l.Offsets().End)

@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// slowDisk takes its time to sync the log, and may refuse to.
+// slowDisk delays each fsync of a log file, and can make it fail.
 type slowDisk struct {
 	vfs.FS
 	takes time.Duration
@@ -39,7 +39,7 @@ type slowFile struct {
 }
 
 func (f slowFile) Sync() error {
-	time.Sleep(f.d.takes) // by the clock of synctest: it costs nothing
+	time.Sleep(f.d.takes) // on the test's own clock
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
 	f.d.syncs++
@@ -53,9 +53,9 @@ func onSlowDisk(t *testing.T) (*seglog.Log, *slowDisk) {
 	return l, d
 }
 
-// Most of the 16 are in each, 50 to 85 syncs in all; the limit is far above that, since who
-// runs when is the scheduler's. (Without gather it is nearly 100.)
-func TestAppendersWhoWaitTogetherShareEachSync(t *testing.T) {
+// Most of the 16 appenders share each fsync, which gives 50 to 85 fsyncs (nearly 100 without gather). The limit
+// is much higher because the count depends on the scheduler.
+func TestConcurrentAppendersShareFsyncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, d := onSlowDisk(t)
 		defer l.Close()
@@ -91,8 +91,8 @@ func TestALoneAppenderSyncsOnceForEachAppend(t *testing.T) {
 	})
 }
 
-// All of them, and not only the one whose sync it was.
-func TestAFailedSyncFailsEveryoneWhoWaitsForIt(t *testing.T) {
+// Every waiting appender gets the error, not only the one that called fsync.
+func TestFailedFsyncFailsAllWaitingAppenders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, d := onSlowDisk(t)
 		defer l.Close()
@@ -109,6 +109,6 @@ func TestAFailedSyncFailsEveryoneWhoWaitsForIt(t *testing.T) {
 		}
 		wg.Wait()
 		require.EqualValues(t, 1, l.Offsets().Durable)
-		require.Equal(t, 2, d.syncs, "nobody tries again")
+		require.Equal(t, 2, d.syncs, "the fsync is not retried")
 	})
 }

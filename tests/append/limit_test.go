@@ -15,18 +15,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// K048, on a real file system: a limit on the size of files ends a write in its
-// middle, as a full disk does. The limit is one of the whole process, so it is set
-// in a child.
-func TestNothingIsWrittenBehindAPartialAppend(t *testing.T) {
-	child := exec.Command(os.Args[0], "-test.run=^TestChildThatMeetsALimit$", "-test.count=1", "-test.v")
+// On a real file system, RLIMIT_FSIZE causes a partial write, as a full disk does. The limit applies to the
+// whole process, so a child process sets it.
+func TestPartialAppendIsRolledBack(t *testing.T) {
+	child := exec.Command(os.Args[0], "-test.run=^TestChildAppendsUnderFileSizeLimit$", "-test.count=1", "-test.v")
 	child.Env = append(os.Environ(), "SEGLOG_TEST_LIMIT="+t.TempDir())
 	out, err := child.CombinedOutput()
 	require.NoError(t, err, string(out))
 	require.Contains(t, string(out), "PASS")
 }
 
-func TestChildThatMeetsALimit(t *testing.T) {
+func TestChildAppendsUnderFileSizeLimit(t *testing.T) {
 	dir := os.Getenv("SEGLOG_TEST_LIMIT")
 	if dir == "" {
 		return
@@ -49,7 +48,7 @@ func TestChildThatMeetsALimit(t *testing.T) {
 	require.ErrorIs(t, failure, unix.EFBIG)
 	at := l.Offsets()
 	size := testkit.FileSize(t, path)
-	require.Less(t, size, int64(limit), "the part that was written is cut off again")
+	require.Less(t, size, int64(limit), "the partial write is truncated")
 	require.Equal(t, size, batchesEnd(t, dir))
 
 	var wg sync.WaitGroup
@@ -64,7 +63,7 @@ func TestChildThatMeetsALimit(t *testing.T) {
 	require.Equal(t, at, l.Offsets())
 	require.Equal(t, size, testkit.FileSize(t, path))
 	require.Equal(t, testkit.Span(0, at.End-1), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
-	require.Nil(t, testkit.Stats(t, l).Failed, "what was cut off leaves nothing in doubt")
+	require.Nil(t, testkit.Stats(t, l).Failed, "a successful rollback does not fail the log")
 
 	setLimit(unix.RLIM_INFINITY)
 	for range 5 {

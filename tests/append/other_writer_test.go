@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// In a shared folder, a writer on the other side may not see the lock.
+// On a shared file system, a writer on another host may not see the lock.
 func TestAnAppendDoesNotOverwriteTheBatchOfAnotherWriter(t *testing.T) {
 	dir := t.TempDir()
 	l, err := seglog.Open(dir, seglog.Options{})

@@ -60,7 +60,7 @@ func TestAFollowerStopsAtAHighWatermarkBetweenBatchesOfOneRecord(t *testing.T) {
 	})
 }
 
-// The clock of a bubble is that of the year 2000: to the log it was set back.
+// The fake clock of synctest starts in the year 2000, so the log sees the clock jump back.
 func TestAppendTimesDoNotGoBackWithTheClock(t *testing.T) {
 	opts := testkit.Quick
 	opts.TimestampType = record.LogAppendTime
@@ -81,8 +81,8 @@ func TestAppendTimesDoNotGoBackWithTheClock(t *testing.T) {
 	}
 }
 
-// What a reader knew of aborted transactions is of no use for those that a truncation
-// has put in their place.
+// After a truncation, a reader must not apply its cached aborted transactions to new records at the same
+// offsets.
 func TestAReaderForgetsTheAbortedTransactionsThatWereTruncated(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	transaction := func(id int64, end seglog.TransactionResult) {

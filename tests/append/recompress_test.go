@@ -42,7 +42,7 @@ func TestAppendBatchRecompressesOnlyOnRequest(t *testing.T) {
 	}
 }
 
-func TestRecompressionStoresNothingThatCannotBeRead(t *testing.T) {
+func TestRecompressionEnforcesDecompressionLimits(t *testing.T) {
 	for _, opts := range []seglog.Options{{MaxDecompressedBytes: 1000}, {MaxDecompressedRecordBytes: 1000}} {
 		opts.Compression = record.Gzip
 		l := testkit.OpenLog(t, t.TempDir(), opts)

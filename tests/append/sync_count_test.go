@@ -19,14 +19,14 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// overlaps is a file system that notices whether a file is synced while it is being synced.
+// overlaps is a file system that detects concurrent fsyncs of one file.
 type overlaps struct {
 	vfs.FS
-	name  string // of the file; others are let be
+	name  string // the file to watch
 	armed atomic.Bool
 	calls atomic.Int32
 	first chan struct{} // closed once a sync has begun
-	twice chan struct{} // closed once another one has, beside it
+	twice chan struct{} // closed once a second, concurrent sync has begun
 }
 
 type overlappedFile struct {
@@ -55,7 +55,7 @@ func (f overlappedFile) Sync() error {
 			close(f.o.first)
 			select {
 			case <-f.o.twice:
-			case <-time.After(100 * time.Millisecond): // nobody comes, as it should be
+			case <-time.After(100 * time.Millisecond): // the expected case: no second fsync
 			}
 		case 2:
 			select {
@@ -69,15 +69,14 @@ func (f overlappedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// Of two syncs of a file at once a kernel tells only one that what both are about could
-// not be written, and the other that all is well.
-func TestAFileIsNotSyncedTwiceAtOnce(t *testing.T) {
+// If two fsyncs of a file run concurrently, the kernel reports a writeback error to only one of them.
+func TestFsyncsOfOneFileDoNotOverlap(t *testing.T) {
 	o := &overlaps{
 		FS: logtest.NewDisk(logtest.DiskOptions{}).FS(), name: "00000000000000000000.log",
 		first: make(chan struct{}), twice: make(chan struct{}),
 	}
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: o, AheadBytes: 4096, Sync: seglog.SyncNever})
-	testkit.AppendEach(t, l, testkit.Many(40, 1)...) // until there is room ahead, which the roll cuts off
+	testkit.AppendEach(t, l, testkit.Many(40, 1)...) // enough to preallocate space, which the roll truncates
 	o.armed.Store(true)
 	synced := make(chan error)
 	go func() { synced <- l.Sync() }()
@@ -86,14 +85,14 @@ func TestAFileIsNotSyncedTwiceAtOnce(t *testing.T) {
 	require.NoError(t, <-synced)
 	select {
 	case <-o.twice:
-		t.Fatal("it was")
+		t.Fatal("two fsyncs of the file overlapped")
 	default:
 	}
 	testkit.CloseLog(t, l)
 }
 
-// Close has synced what it could. Nobody is told after it that there is more on disk.
-func TestAClosedLogMakesNothingDurable(t *testing.T) {
+// The durable offset does not advance after Close, even if the disk works again.
+func TestWaitDurableFailsAfterClose(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.Options{FS: disk.FS(), Sync: seglog.SyncNever}
 	l, err := seglog.Open("log", opts)
@@ -114,9 +113,9 @@ func TestAClosedLogMakesNothingDurable(t *testing.T) {
 	require.Zero(t, l.Offsets().Durable)
 }
 
-// A Sync or a Close between a failed append and a power cut has that append stay away,
-// though there is nothing else to be synced.
-func TestWhatWasTakenBackStaysSoBehindASync(t *testing.T) {
+// Sync and Close must fsync the rollback of a failed append, even if nothing else is dirty. Otherwise a power
+// cut could bring the record back.
+func TestSyncAndCloseMakeRollbackDurable(t *testing.T) {
 	for name, settle := range map[string]func(*seglog.Log) error{
 		"sync": (*seglog.Log).Sync, "close": (*seglog.Log).Close,
 	} {
@@ -142,8 +141,7 @@ func TestWhatWasTakenBackStaysSoBehindASync(t *testing.T) {
 	}
 }
 
-// Who is told that a segment was sealed may compact the log.
-func TestCompactWhenASegmentIsSealed(t *testing.T) {
+func TestSealedCallbackMayCallCompact(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	var log atomic.Pointer[seglog.Log]
 	compacted := make(chan error, 100)
@@ -162,11 +160,10 @@ func TestCompactWhenASegmentIsSealed(t *testing.T) {
 	}
 	require.NoError(t, <-compacted)
 	require.NoError(t, l.Close())
-	require.Less(t, len(compacted), 60, "it ends")
+	require.Less(t, len(compacted), 60, "compaction does not trigger itself endlessly")
 }
 
-// Close does not wait for what it can end.
-func TestCloseEndsACompactionThatSomeoneBeganWhoWasTold(t *testing.T) {
+func TestCloseCancelsCompactionStartedBySealedCallback(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	var log atomic.Pointer[seglog.Log]
 	began, ended := make(chan struct{}), make(chan error, 100)
@@ -174,7 +171,7 @@ func TestCloseEndsACompactionThatSomeoneBeganWhoWasTold(t *testing.T) {
 	opts := seglog.Options{FS: logtest.NewDisk(logtest.DiskOptions{}).FS(), SegmentBytes: 2000, CleanupPolicy: seglog.CleanupCompact}
 	opts.Events.Sealed = func(int64) {
 		if l := log.Load(); l != nil {
-			// Half an hour's work.
+			// At one byte per second, this would take half an hour.
 			_, err := l.Compact(context.Background(), &seglog.CompactOptions{BytesPerSecond: 1, Progress: func(seglog.CompactProgress) { began1() }})
 			ended <- err
 		}
@@ -191,8 +188,8 @@ func TestCloseEndsACompactionThatSomeoneBeganWhoWasTold(t *testing.T) {
 	require.ErrorIs(t, <-ended, seglog.ErrClosed)
 }
 
-// Who calls Close beside another is not told that all is on disk before it is.
-func TestCloseBesideCloseWaits(t *testing.T) {
+// Neither call may return before all records are on disk.
+func TestConcurrentCloseCallsBothWait(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	sealed, goOn := make(chan struct{}), make(chan struct{})
 	opts := seglog.Options{FS: disk.FS(), Sync: seglog.SyncNever}
@@ -209,8 +206,8 @@ func TestCloseBesideCloseWaits(t *testing.T) {
 	}
 	select {
 	case <-closed:
-		t.Fatal("one has not waited")
-	case <-time.After(20 * time.Millisecond): // long enough for one that does not
+		t.Fatal("a Close returned before the log was closed")
+	case <-time.After(20 * time.Millisecond): // long enough for a Close that does not wait to return
 	}
 	close(goOn)
 	require.NoError(t, <-closed)
@@ -224,9 +221,9 @@ func TestCloseBesideCloseWaits(t *testing.T) {
 	}
 }
 
-// A partition that was deleted may be back after a power cut if the directory could not be
-// synced. If its log had failed, nobody is to take it for sound.
-func TestNoCleanShutdownFileBesideAFailedLogThatMayComeBack(t *testing.T) {
+// If the fsync of the directory fails, a deleted partition may reappear after a power cut. If its log had
+// failed, it must not count as cleanly closed.
+func TestNoCleanShutdownFileIfFailedLogMayReappear(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.DirOptions{ManualMaintenance: true, FS: disk.FS(), Log: seglog.Options{Sync: seglog.SyncNever}}
 	d, err := seglog.OpenDir("logs", opts)

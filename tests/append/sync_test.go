@@ -42,7 +42,7 @@ func TestTicketBecomesDurable(t *testing.T) {
 	wg.Wait()
 }
 
-func TestFlushMessagesBoundsWhatIsUnsynced(t *testing.T) {
+func TestFlushMessagesLimitsUnsyncedRecords(t *testing.T) {
 	l, err := seglog.Open(t.TempDir(), seglog.Options{Sync: seglog.SyncNever, FlushMessages: 10})
 	require.NoError(t, err)
 	defer l.Close()
@@ -68,7 +68,7 @@ func TestFlushIntervalSyncsInTheBackground(t *testing.T) {
 	})
 }
 
-func TestDurableReadersDoNotSeeWhatIsNotSynced(t *testing.T) {
+func TestDurableReadersDoNotSeeUnsyncedRecords(t *testing.T) {
 	l, err := seglog.Open(t.TempDir(), seglog.Options{Sync: seglog.SyncNever})
 	require.NoError(t, err)
 	defer l.Close()

@@ -12,9 +12,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// More rows of Kafka's own tests; docs/internals/conformance.md lists them all.
+// More scenarios from Kafka's own tests. docs/internals/conformance.md explains the row numbers.
 
-// 193: the high watermark does not depend on where segments begin.
+// Conformance row 193: the high watermark does not depend on where segments begin.
 func TestTheHighWatermarkCrossesARoll(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
@@ -39,8 +39,8 @@ func TestTheHighWatermarkCrossesARoll(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 4), below())
 }
 
-// 171, 172: a follower of a log that was compacted so far that its offsets do not fit
-// one segment rolls by offset, and has a snapshot at each base.
+// Conformance rows 171, 172: compaction can leave offsets too far apart for one segment. A follower then rolls,
+// and writes a producer snapshot at each base offset.
 func TestAnOverCompactedLogRollsByOffset(t *testing.T) {
 	const far = math.MaxInt32
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
@@ -60,8 +60,8 @@ func TestAnOverCompactedLogRollsByOffset(t *testing.T) {
 	testkit.RequireSound(t, l.Dir())
 }
 
-// 285, 286: what the log puts into a client's batch, and that it is not encoded again.
-func TestTheLogPutsTheTimeIntoABatchInPlace(t *testing.T) {
+// Conformance rows 285, 286: the log updates the header of a client's batch, and does not re-encode the records.
+func TestAppendBatchSetsTimestampInPlace(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
 		for _, stamp := range []record.TimestampType{record.CreateTime, record.LogAppendTime} {
 			o := testkit.Quick
@@ -90,7 +90,7 @@ func TestTheLogPutsTheTimeIntoABatchInPlace(t *testing.T) {
 	}
 }
 
-// 292: a marker is not compressed, whatever the topic's codec is.
+// Conformance row 292: a marker is not compressed, whatever the topic's codec is.
 func TestMarkersAreNotCompressed(t *testing.T) {
 	o := testkit.Quick
 	o.Compression = record.Gzip
@@ -104,8 +104,8 @@ func TestMarkersAreNotCompressed(t *testing.T) {
 	require.Equal(t, record.None, all[1].Codec())
 }
 
-// 295, 297, 298: offsets are assigned wherever the log ends, in batches of every codec,
-// which stay as their producers have compressed them.
+// Conformance rows 295, 297, 298: offsets start at the log end offset, and each batch keeps its producer's
+// compression.
 func TestOffsetsAreAssignedToBatchesOfEveryCodec(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
 		o := testkit.Quick

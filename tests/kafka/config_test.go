@@ -80,7 +80,7 @@ func TestTopicPropertiesAreAppliedWithKafkasMeanings(t *testing.T) {
 	}
 }
 
-func TestPropertiesChangeOnlyWhatTheyName(t *testing.T) {
+func TestPropertiesLeaveOtherOptionsUnchanged(t *testing.T) {
 	base := seglog.Options{Compression: record.Gzip, CompressionLevel: 3, SegmentBytes: 100, Sync: seglog.SyncNever}
 	got, err := seglog.OptionsFromProperties(base, map[string]string{"compression.type": "lz4", "compression.lz4.level": "12", "compression.gzip.level": "1"})
 	require.NoError(t, err)
@@ -123,7 +123,7 @@ func TestValuesThatKafkaRefusesAreRefused(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrUnknownProperty)
 }
 
-func TestUnknownPropertiesNameTheirLikes(t *testing.T) {
+func TestUnknownPropertyErrorSuggestsSimilarNames(t *testing.T) {
 	tests := []struct {
 		key  string
 		near []string
@@ -152,7 +152,7 @@ func TestUnknownPropertiesNameTheirLikes(t *testing.T) {
 	}
 }
 
-func TestBrokerPropertiesAreThoseOfADir(t *testing.T) {
+func TestBrokerPropertiesMapToDirOptions(t *testing.T) {
 	got, err := seglog.DirOptionsFromProperties(seglog.DirOptions{MaxOpenSegments: 7}, map[string]string{
 		"log.retention.check.interval.ms":               "1000",
 		"log.initial.task.delay.ms":                     "0",
@@ -206,11 +206,11 @@ func TestBrokerPropertiesAreThoseOfADir(t *testing.T) {
 	got, err = seglog.DirOptionsFromProperties(seglog.DirOptions{}, map[string]string{"log.retention.ms": "-5", "log.retention.hours": "1"})
 	require.NoError(t, err)
 	require.Negative(t, got.Log.RetentionTime)
-	// Kafka's default, the largest number there is.
+	// Kafka's default is the largest float64.
 	got, err = seglog.DirOptionsFromProperties(seglog.DirOptions{}, map[string]string{"log.cleaner.io.max.bytes.per.second": "1.7976931348623157E308", "log.cleaner.enable": "true"})
 	require.NoError(t, err)
 	require.Equal(t, seglog.DirOptions{}, got)
-	// No key fits such a map.
+	// The map is too small for even one key.
 	_, err = seglog.OpenDir(t.TempDir(), seglog.DirOptions{Cleaner: seglog.CleanerOptions{MapBytes: 1}})
 	require.ErrorIs(t, err, seglog.ErrOption)
 }

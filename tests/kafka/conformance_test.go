@@ -15,13 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Rows of Kafka's own tests that apply to a log by itself. The numbers in
-// comments are those of our list of them; in front of each group stands the file
-// of Kafka's that they come from.
+// Scenarios from Kafka's own tests that apply to a single log. docs/internals/conformance.md explains the row
+// numbers. Each group of tests starts with the name of the Kafka file that it comes from.
 
 // LogLoaderTest.scala
 
-// 163, 165
+// Conformance rows 163, 165
 func TestIndexesAreRebuiltAfterAnUncleanStop(t *testing.T) {
 	harm := map[string]func(t *testing.T, path string){
 		"removed": func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) },
@@ -60,7 +59,7 @@ func TestIndexesAreRebuiltAfterAnUncleanStop(t *testing.T) {
 	}
 }
 
-// 164
+// Conformance row 164
 func TestATimeIndexOfRecordsWithoutTimesIsEmpty(t *testing.T) {
 	dir := t.TempDir()
 	for base := int64(0); base < 20; base += 10 {
@@ -80,7 +79,7 @@ func TestATimeIndexOfRecordsWithoutTimesIsEmpty(t *testing.T) {
 	}
 }
 
-// 167
+// Conformance row 167
 func TestALogCanBeTruncatedRightAfterItWasOpened(t *testing.T) {
 	opts := testkit.Dense
 	opts.SegmentBytes = 300
@@ -96,8 +95,8 @@ func TestALogCanBeTruncatedRightAfterItWasOpened(t *testing.T) {
 	testkit.RequireSound(t, l.Dir())
 }
 
-// 169
-func TestAGarbledTailIsCutWhereItBegins(t *testing.T) {
+// Conformance row 169
+func TestRecoveryTruncatesCorruptTail(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Dense)
 	for i := range int64(50) {
 		_, err := l.Append(testkit.Many(int(1+i%3), 1+i), nil)
@@ -127,7 +126,7 @@ func TestAGarbledTailIsCutWhereItBegins(t *testing.T) {
 	}
 }
 
-// 170
+// Conformance row 170
 func TestACleanCloseMovesTheRecoveryPointToTheEnd(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 	for range 4 {
@@ -139,12 +138,12 @@ func TestACleanCloseMovesTheRecoveryPointToTheEnd(t *testing.T) {
 	require.Zero(t, testkit.Stats(t, l).Recovery.Scanned)
 	testkit.AppendEach(t, l, testkit.Many(5, 1)...)
 	again := testkit.OpenLog(t, testkit.Crash(t, l), testkit.Quick)
-	require.Equal(t, 1, testkit.Stats(t, again).Recovery.Scanned, "only what was written since")
+	require.Equal(t, 1, testkit.Stats(t, again).Recovery.Scanned, "only the segment written since the clean close")
 	require.Equal(t, int64(25), again.Offsets().End)
 }
 
-// 173 to 177: a crash at any point of a swap leaves the old or the new.
-func TestASwapThatACrashCutShortIsUndoneOrFinished(t *testing.T) {
+// Conformance rows 173 to 177: a crash at any point of a swap leaves either the old segments or the new ones.
+func TestInterruptedSwapIsRolledBackOrCompleted(t *testing.T) {
 	const (
 		oldLog = iota
 		deleted
@@ -262,8 +261,8 @@ func TestASwapThatACrashCutShortIsUndoneOrFinished(t *testing.T) {
 	}
 }
 
-// 184
-func TestALogThatEndsBelowItsStartBeginsAnewThere(t *testing.T) {
+// Conformance row 184
+func TestLogEndingBelowStartOffsetRestartsAtStartOffset(t *testing.T) {
 	broker := t.TempDir()
 	dir := filepath.Join(broker, "orders-0")
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 0))
@@ -279,15 +278,15 @@ func TestALogThatEndsBelowItsStartBeginsAnewThere(t *testing.T) {
 	require.Equal(t, []int64{4, 5}, testkit.OffsetsOf(testkit.ReadAll(t, l, 4)))
 }
 
-// 189
+// Conformance row 189
 func TestAnEmptyActiveSegmentWithoutIndexesLoads(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Dense)
 	testkit.AppendEach(t, l, testkit.Many(5, 1)...)
 	_, err := l.Roll()
 	require.NoError(t, err)
 	require.NoError(t, l.Sync())
-	require.FileExists(t, testkit.SegmentFile(l.Dir(), 5, ".index"), "230")
-	require.FileExists(t, testkit.SegmentFile(l.Dir(), 5, ".timeindex"), "230")
+	require.FileExists(t, testkit.SegmentFile(l.Dir(), 5, ".index"), "conformance row 230")
+	require.FileExists(t, testkit.SegmentFile(l.Dir(), 5, ".timeindex"), "conformance row 230")
 	testkit.CloseLog(t, l)
 	require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), 5, ".index")))
 	require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), 5, ".timeindex")))
@@ -301,7 +300,7 @@ func TestAnEmptyActiveSegmentWithoutIndexesLoads(t *testing.T) {
 
 // UnifiedLogTest.scala
 
-// 196, 197, 198, 201: in a bubble, where time passes without waiting.
+// Conformance rows 196, 197, 198, 201. Uses the fake clock of synctest.
 func TestSegmentsRollByAge(t *testing.T) {
 	const age = time.Hour
 	none := record.NoTimestamp
@@ -319,7 +318,7 @@ func TestSegmentsRollByAge(t *testing.T) {
 		{"not by the clock with timestamps", []step{{0, 1000, 1}, {10 * age, 1000, 1}, {10 * age, 999, 1}}},
 		{"by the first timestamp", []step{{0, 1000, 1}, {0, 1000 + age.Milliseconds(), 1}, {0, 1000 + age.Milliseconds() + 1, 2},
 			{0, 1000 + 2*age.Milliseconds() + 1, 2}, {0, 1000 + 2*age.Milliseconds() + 2, 3}}},
-		{"older than the first is not older than an hour", []step{{0, 10_000_000, 1}, {0, 1, 1}, {0, 10_000_000 + age.Milliseconds(), 1}}},
+		{"an earlier timestamp does not roll", []step{{0, 10_000_000, 1}, {0, 1, 1}, {0, 10_000_000 + age.Milliseconds(), 1}}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -344,8 +343,7 @@ func TestSegmentsRollByAge(t *testing.T) {
 	}
 }
 
-// 197: the anchor is that of the first batch, also when the log was opened
-// after it was written.
+// Conformance row 197: a segment's age counts from its first batch, even after the log is reopened.
 func TestTheAgeOfASegmentSurvivesReopening(t *testing.T) {
 	opts := testkit.Quick
 	opts.SegmentAge = time.Hour
@@ -364,7 +362,7 @@ func TestTheAgeOfASegmentSurvivesReopening(t *testing.T) {
 	require.Len(t, testkit.Bases(t, l), 2)
 }
 
-// 201
+// Conformance row 201
 func TestJitterRollsEarlierAndNeverLater(t *testing.T) {
 	const age, jitter = time.Hour, 20 * time.Minute
 	opts := testkit.Quick
@@ -384,7 +382,7 @@ func TestJitterRollsEarlierAndNeverLater(t *testing.T) {
 	require.NotEqual(t, 30, early)
 }
 
-// 199
+// Conformance row 199
 func TestRollingAnEmptySegmentChangesNothing(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	for range 3 {
@@ -401,7 +399,7 @@ func TestRollingAnEmptySegmentChangesNothing(t *testing.T) {
 	require.Equal(t, []int64{0, 3}, testkit.Bases(t, l))
 }
 
-// 202, 217
+// Conformance rows 202, 217
 func TestSegmentsRollBySizeAndTheirIndexesAreTrimmed(t *testing.T) {
 	dir := t.TempDir()
 	size := 100
@@ -424,7 +422,7 @@ func TestSegmentsRollBySizeAndTheirIndexesAreTrimmed(t *testing.T) {
 	require.Equal(t, 9, testkit.Segments(t, l)[0].IndexEntries)
 }
 
-// 207
+// Conformance row 207
 func TestReadingOutOfRange(t *testing.T) {
 	opts := testkit.Quick
 	opts.StartOffset = 1024
@@ -439,8 +437,8 @@ func TestReadingOutOfRange(t *testing.T) {
 	}
 }
 
-// 209
-func TestReadingIdsWithGapsGivesTheNextThatExists(t *testing.T) {
+// Conformance row 209
+func TestReadInOffsetGapReturnsNextRecord(t *testing.T) {
 	opts := testkit.Dense
 	opts.SegmentBytes = 1000
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -470,7 +468,7 @@ func TestReadingIdsWithGapsGivesTheNextThatExists(t *testing.T) {
 	}
 }
 
-// 216
+// Conformance row 216
 func TestAFollowersTimeIndexHasAnEntryPerBatch(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
 	for o := range int64(100) {
@@ -482,7 +480,7 @@ func TestAFollowersTimeIndexHasAnEntryPerBatch(t *testing.T) {
 	require.Equal(t, int64(1099), s.MaxTimestamp)
 }
 
-// 218
+// Conformance row 218
 func TestTruncation(t *testing.T) {
 	tests := []struct {
 		name string
@@ -540,8 +538,8 @@ func TestTruncation(t *testing.T) {
 	require.ErrorIs(t, l.TruncateFullyAndStartAt(-1), seglog.ErrOption)
 }
 
-// 5.5: when forced, a producer's batch that holds the offset goes completely, and the end is
-// exactly what was asked for.
+// ForceTruncateTo removes the whole producer batch that contains the offset. The log then ends exactly at that
+// offset.
 func TestTruncationInsideABatchLeavesAGap(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Zstd} {
 		opts := testkit.Dense
@@ -569,8 +567,8 @@ func TestTruncationInsideABatchLeavesAGap(t *testing.T) {
 	}
 }
 
-// An iteration whose place is truncated away ends; one below goes on and never
-// sees the old records.
+// An iterator past the truncation point fails with ErrTruncated. Any other continues, and never returns a
+// truncated record.
 func TestIterationsNoticeTruncation(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -580,9 +578,9 @@ func TestIterationsNoticeTruncation(t *testing.T) {
 		isError bool
 	}{
 		{"far below", 2, false, testkit.Span(0, 4), true},
-		{"right behind", 5, false, testkit.Span(0, 4), false},
+		{"at the next offset", 5, false, testkit.Span(0, 4), false},
 		{"above", 8, false, testkit.Span(0, 7), false},
-		{"right behind, and filled again", 5, true, testkit.Span(0, 9), false},
+		{"at the next offset, and filled again", 5, true, testkit.Span(0, 9), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
@@ -613,7 +611,7 @@ func TestIterationsNoticeTruncation(t *testing.T) {
 			if tt.isError {
 				tt.want = append(tt.want, -1)
 			}
-			if tt.refill { // it may end where the log ended when it was cut
+			if tt.refill { // the iteration may stop at the truncation point
 				require.Subset(t, tt.want, got)
 				require.Subset(t, got, testkit.Span(0, 4))
 				return
@@ -623,7 +621,7 @@ func TestIterationsNoticeTruncation(t *testing.T) {
 	}
 }
 
-// 224
+// Conformance row 224
 func TestTheLargestTimestampIsFoundAmongSegments(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.One(100, "a"), testkit.One(101, "b"), testkit.One(100, "c"))
@@ -633,7 +631,7 @@ func TestTheLargestTimestampIsFoundAmongSegments(t *testing.T) {
 	require.Equal(t, seglog.TimestampOffset{Timestamp: 101, Offset: 1}, got)
 }
 
-// 231
+// Conformance row 231
 func TestTheRecoveryPointFollowsTheRolls(t *testing.T) {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 	for i := range int64(100) {

@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// golden is a partition directory that Kafka has written, with what Kafka said
-// of it. See testdata/kafka/README.md.
+// golden is a partition directory that Kafka wrote, with the results that Kafka returned for it. See
+// testdata/kafka/README.md.
 type golden struct {
 	set, name string
 }
@@ -48,8 +48,8 @@ func (g golden) has(name string) bool {
 	return err == nil
 }
 
-// copy makes a log directory with a writable copy of the partition, in the
-// midst of a copy of the broker's own files.
+// copy copies the partition and the broker's own files into a new log directory, and returns the partition's
+// path.
 func (g golden) copy(t testing.TB) string {
 	t.Helper()
 	broker := testkit.CopyDir(t, filepath.Dir(g.dir()), t.TempDir())
@@ -75,7 +75,7 @@ func (e expectedRecord) record() seglog.Record {
 	return r
 }
 
-// records are what a client of Kafka got.
+// records returns the records that a Kafka client consumed.
 func (g golden) records(t testing.TB) []seglog.Record {
 	t.Helper()
 	var in io.Reader
@@ -110,7 +110,7 @@ type expectedOffsets struct {
 	MaxTime   int64 `json:"max_time"`
 }
 
-// requireGolden compares a log with all that Kafka said of it.
+// requireGolden compares a log with all results recorded from Kafka.
 func requireGolden(t *testing.T, g golden, l *seglog.Log) {
 	t.Helper()
 	want := g.records(t)
@@ -136,9 +136,8 @@ func requireGolden(t *testing.T, g golden, l *seglog.Log) {
 			at = seglog.TimestampOffset{Timestamp: -1, Offset: -1}
 		}
 		if e.Offset < 0 {
-			// Kafka asks no further segment when the first one whose age
-			// reaches the target has nothing, as an empty one, whose age is
-			// that of its file. Here that is no reason to find nothing.
+			// Kafka searches only the first segment whose largest timestamp reaches the target. That may be an empty
+			// segment, which uses its mtime, and then Kafka finds nothing. We continue with the next segment.
 			e = testkit.FirstSince(want, e.Timestamp)
 		}
 		require.Equal(t, seglog.TimestampOffset{Timestamp: e.Found, Offset: e.Offset}, at, "timestamp %d", e.Timestamp)
@@ -153,13 +152,13 @@ func requireGoldenOffsets(t *testing.T, g golden, l *seglog.Log) {
 	require.Equal(t, want.End, l.Offsets().End)
 	at, found, err := l.OffsetForTime(seglog.MaxTimestamp)
 	require.NoError(t, err)
-	if !found { // the offset of no timestamp means nothing
+	if !found { // without a timestamp, Kafka's offset is meaningless
 		at = seglog.TimestampOffset{Timestamp: -1, Offset: want.MaxOffset}
 	}
 	require.Equal(t, seglog.TimestampOffset{Timestamp: want.MaxTime, Offset: want.MaxOffset}, at)
 }
 
-// requireGaps asks for every offset that has no record.
+// requireGaps requires a GapError for every offset that has no record.
 func requireGaps(t *testing.T, l *seglog.Log, records []seglog.Record) {
 	t.Helper()
 	at := l.Offsets()
@@ -182,9 +181,8 @@ func requireGaps(t *testing.T, l *seglog.Log, records []seglog.Record) {
 	}
 }
 
-// wrapperZero is a wrapper whose offset is 0 although it holds three messages,
-// as an old client wrote them. Its header, and so a Kafka log that ends with it,
-// says that the next offset is 1.
+// wrapperZero is a wrapper that holds three messages but has offset 0, as an old client wrote it. Going by its
+// header, Kafka takes the next offset to be 1.
 const wrapperZero = "v1-wrapper-zero-0"
 
 func TestAWrapperWithOffsetZeroKeepsTheOffsetsInsideIt(t *testing.T) {
@@ -235,8 +233,8 @@ func TestKafkasMetadataLogReads(t *testing.T) {
 	require.Empty(t, testkit.Stats(t, l).Recovery.Cut)
 }
 
-// Opening for writing, rebuilding what is derived, and writing on.
-func TestKafkasFilesCanBeWrittenOn(t *testing.T) {
+// Opens each log for writing, rebuilds its indexes, and appends.
+func TestKafkaLogsAcceptAppends(t *testing.T) {
 	for _, set := range goldenSets {
 		for _, g := range goldens(t, set) {
 			t.Run(set+"/"+g.name, func(t *testing.T) {
@@ -246,7 +244,7 @@ func TestKafkasFilesCanBeWrittenOn(t *testing.T) {
 				require.Empty(t, testkit.Stats(t, l).Recovery.Removed)
 				requireGolden(t, g, l)
 
-				// Sealed indexes are Kafka's own still.
+				// The files of sealed segments are unchanged.
 				for _, s := range testkit.Segments(t, l) {
 					if s.Active {
 						continue
@@ -345,11 +343,10 @@ func logBases(t testing.TB, dir string) []int64 {
 	return testkit.Bases(t, l)
 }
 
-// The bit that was flipped is in a base offset, which no checksum covers. Kafka
-// takes the new offset, 2^60 too large, for real and splits the segment there. We
-// ask for less: the log opens, every record before is there, and what was done is
-// said.
-func TestABaseOffsetThatCannotBeIsNamedAndCostsNothingBeforeIt(t *testing.T) {
+// The flipped bit is in a base offset, which no checksum covers. Kafka accepts the offset, which is too large by
+// 2^60, and splits the segment there. We only require that the log opens, keeps all earlier records, and reports
+// the corruption.
+func TestCorruptBaseOffsetIsReportedAndEarlierRecordsSurvive(t *testing.T) {
 	g := golden{"4.3.1-killed", "flipped-0"}
 	want := g.records(t)
 	for len(want) > 0 && want[len(want)-1].Offset > 1<<40 {
@@ -362,7 +359,7 @@ func TestABaseOffsetThatCannotBeIsNamedAndCostsNothingBeforeIt(t *testing.T) {
 		l := testkit.OpenLog(t, dir, opts)
 		found, damage := testkit.OffsetsFrom(t, l, 0)
 		require.Subset(t, found, testkit.OffsetsOf(want))
-		require.NotEmpty(t, append(cutsOf(t, l), damagesOf(damage)...), "nothing is said about it")
+		require.NotEmpty(t, append(cutsOf(t, l), damagesOf(damage)...), "the corruption must be reported")
 		for _, r := range want {
 			got, err := l.Get(r.Offset)
 			require.NoError(t, err)
@@ -388,7 +385,6 @@ func damagesOf(damage []*seglog.CorruptionError) []error {
 	return all
 }
 
-// What is written again, batch by batch, is the same file.
 func TestReplicatingKafkasLogGivesTheSameBytes(t *testing.T) {
 	for _, g := range goldens(t, "4.3.1") {
 		t.Run(g.name, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/txn"
 )
 
-func TestAnEmbeddedPartitionHidesNoField(t *testing.T) {
+func TestStructsEmbeddingTopicPartitionPrintAllFields(t *testing.T) {
 	tp := offsetslog.TopicPartition{Topic: "t"}
 	for _, v := range []any{
 		consumer.Record{TopicPartition: tp}, consumer.Batch{TopicPartition: tp}, &consumer.Job{TopicPartition: tp},

@@ -19,7 +19,7 @@ import (
 
 var ctx = context.Background()
 
-// A history writes a little of everything to a log, mostly in runs that can be joined.
+// A history writes random batches of every kind to a log, mostly in runs that packing can merge.
 type history struct {
 	*seglog.Log
 	t      testing.TB
@@ -140,7 +140,7 @@ func line(r seglog.Record) string {
 	return fmt.Sprintf("%d %d %q %q %t %#v", r.Offset, r.Timestamp, r.Key, r.Value, r.Value == nil, append([]seglog.Header{}, r.Headers...))
 }
 
-// stored lists every record below an offset with what its batch says of it.
+// stored lists every record below an offset, with the metadata of its batch.
 func stored(l *seglog.Log, below int64) (all []string) {
 	var it record.Iterator
 	defer it.Close()
@@ -173,7 +173,7 @@ func committed(l *seglog.Log) (all []string) {
 	return all
 }
 
-// answers is all that packing must not change.
+// answers holds the query results that packing must not change.
 type answers struct {
 	Stored, Committed, Found []string
 	Producers                []seglog.ProducerInfo
@@ -198,7 +198,7 @@ func answersOf(l *seglog.Log) answers {
 	return a
 }
 
-func requireSound(t testing.TB, disk *logtest.Disk, what string) {
+func requireVerified(t testing.TB, disk *logtest.Disk, what string) {
 	t.Helper()
 	report := must(seglog.Verify(ctx, "log", seglog.VerifyOptions{FS: disk.FS(), Jobs: 1}))
 	require.Zero(t, report.Damage, "%s: %v", what, report.Problems)

@@ -20,10 +20,10 @@ import (
 
 var one = []seglog.Record{{Key: []byte("k"), Value: []byte("v")}}
 
-func patient(o *seglog.Options) { o.Linger = time.Hour }
+func longLinger(o *seglog.Options) { o.Linger = time.Hour }
 
 // The sleeps move the fake clock of synctest.
-func TestRecordsLingerForTheirTimeAndAreThenSynced(t *testing.T) {
+func TestRecordsAreWrittenAndSyncedAfterLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHistory(t, 0, func(o *seglog.Options) { o.Sync, o.TimestampType = seglog.SyncAlways, record.LogAppendTime })
 		first := must(h.AppendLater(one))
@@ -41,7 +41,7 @@ func TestRecordsLingerForTheirTimeAndAreThenSynced(t *testing.T) {
 	})
 }
 
-func TestLingeringRecordsComeBeforeWhatFollows(t *testing.T) {
+func TestLingeringRecordsAreWrittenBeforeLaterOperations(t *testing.T) {
 	for name, next := range map[string]func(*history){
 		"Append":      func(h *history) { must(h.Append(one, nil)) },
 		"AppendAsync": func(h *history) { must(h.AppendAsync(one)) },
@@ -51,7 +51,7 @@ func TestLingeringRecordsComeBeforeWhatFollows(t *testing.T) {
 		"Sync":        func(h *history) { must(0, h.Sync()); require.EqualValues(t, 2, h.Offsets().Durable) },
 		"Close":       (*history).reopen,
 	} {
-		h := newHistory(t, 0, patient)
+		h := newHistory(t, 0, longLinger)
 		must(h.AppendLater(one))
 		p := must(h.AppendLater(one))
 		next(h)
@@ -72,8 +72,8 @@ func TestADirWritesLingeringRecordsWhenItCloses(t *testing.T) {
 	require.Equal(t, "[1]", counts(testkit.Partition(t, testkit.OpenDir(t, path, opts), "t", 0)))
 }
 
-func TestABadRecordCostsOthersNothing(t *testing.T) {
-	h := newHistory(t, 0, func(o *seglog.Options) { patient(o); o.CleanupPolicy = seglog.CleanupCompact })
+func TestInvalidRecordDoesNotAffectLingeringRecords(t *testing.T) {
+	h := newHistory(t, 0, func(o *seglog.Options) { longLinger(o); o.CleanupPolicy = seglog.CleanupCompact })
 	must(h.AppendLater(one))
 	key := one[0].Key
 	for _, bad := range [][]seglog.Record{nil, {one[0], {}}, {{Key: key, Timestamp: -1 << 63}}, {{Key: make([]byte, 2<<20)}}, {{Key: make([]byte, 3000)}}} {
@@ -87,7 +87,7 @@ func TestABadRecordCostsOthersNothing(t *testing.T) {
 }
 
 func TestALostBatchIsReportedUntilFlush(t *testing.T) {
-	h := newHistory(t, 0, func(o *seglog.Options) { patient(o); o.MaxBytes = 2000 })
+	h := newHistory(t, 0, func(o *seglog.Options) { longLinger(o); o.MaxBytes = 2000 })
 	var last seglog.Pending
 	p, err := h.AppendLater(one)
 	for ; err == nil; p, err = h.AppendLater(one) {
@@ -103,7 +103,7 @@ func TestALostBatchIsReportedUntilFlush(t *testing.T) {
 	require.NoError(t, h.Close())
 }
 
-func TestAnEventMayUseTheLogWhileABatchWaitsForRoom(t *testing.T) {
+func TestEventCallbackMayUseLogWhileBatchWaitsForSpace(t *testing.T) {
 	var h *history
 	removals := 0
 	h = newHistory(t, 0, func(o *seglog.Options) {

@@ -22,7 +22,7 @@ import (
 )
 
 // The model of a packed log is the same log before it was packed.
-func TestPackingChangesNoAnswerInAnyHistory(t *testing.T) {
+func TestPackingPreservesQueryResultsInRandomHistories(t *testing.T) {
 	t.Parallel()
 	for i := range uint64(max(2, *testkit.Histories/25)) {
 		seed := *testkit.HistorySeeds + i
@@ -49,14 +49,14 @@ func TestPackingChangesNoAnswerInAnyHistory(t *testing.T) {
 			h.requireSameWithoutSnapshots()
 			h.truncateTwice()
 			require.NoError(t, h.Close())
-			requireSound(t, h.disk, "")
+			requireVerified(t, h.disk, "")
 		})
 	}
 }
 
 // The model is a log without tiers that gets the same history. Pack replaces local segments that have a
 // remote copy, and readers then move from the packed segments to that copy.
-func TestPackingATieredLogChangesNoAnswer(t *testing.T) {
+func TestPackingTieredLogPreservesQueryResults(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	for i := range uint64(max(1, *testkit.Histories/100)) {
@@ -170,7 +170,8 @@ func insideBatch(l *seglog.Log) (offset int64) {
 	return offset
 }
 
-// The second cut lies in the active segment.
+// truncateTwice truncates inside a packed batch twice, the second time in the active segment. It then truncates
+// half of the log.
 func (h *history) truncateTwice() {
 	appendSingles(h.Log, 8)
 	offset := insideBatch(h.Log)
@@ -181,7 +182,7 @@ func (h *history) truncateTwice() {
 	}
 }
 
-// crashable is a closed log of three segments, and what it must answer.
+// crashable returns a closed log of three segments, and its expected query results.
 func crashable(t *testing.T) (*history, answers) {
 	h := newHistory(t, 7, nil)
 	h.write(14)
@@ -204,7 +205,7 @@ func requireSurvived(t *testing.T, disk *logtest.Disk, want answers, what string
 	require.NoError(t, l.TruncateTo(offset), what)
 	require.Equal(t, want.Stored[:offset], stored(l, math.MaxInt64), what)
 	require.NoError(t, l.Close(), what)
-	requireSound(t, disk, what)
+	requireVerified(t, disk, what)
 }
 
 func TestPackingSurvivesAPowerCut(t *testing.T) {
@@ -222,7 +223,7 @@ func TestPackingSurvivesAPowerCut(t *testing.T) {
 	t.Logf("%d disk states", states.Load())
 }
 
-func TestACutInsideAPackedBatchSurvivesAPowerCut(t *testing.T) {
+func TestTruncationInsidePackedBatchSurvivesPowerCut(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	h, want := crashable(t)

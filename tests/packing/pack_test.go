@@ -31,7 +31,7 @@ func sendAs(l *seglog.Log, p seglog.Producer) {
 	must(l.Append([]seglog.Record{{Value: []byte("v")}}, &seglog.AppendOptions{Producer: &p}))
 }
 
-// each returns one fact of each batch.
+// each applies `fact` to every batch, and returns the results.
 func each[T any](l *seglog.Log, fact func(record.Batch) T) (facts []T) {
 	for b, err := range l.Batches(ctx, seglog.FromStart, nil) {
 		facts = append(facts, fact(must(b, err)))
@@ -41,7 +41,7 @@ func each[T any](l *seglog.Log, fact func(record.Batch) T) (facts []T) {
 
 func counts(l *seglog.Log) string { return fmt.Sprint(each(l, record.Batch.Count)) }
 
-func TestWhichBatchesAreJoined(t *testing.T) {
+func TestPackMergesOnlyEligibleBatches(t *testing.T) {
 	for name, c := range map[string]struct {
 		write func(*seglog.Log)
 		want  string
@@ -51,19 +51,19 @@ func TestWhichBatchesAreJoined(t *testing.T) {
 				sendAs(l, seglog.Producer{ID: int64(i % 2), Sequence: i / 2})
 			}
 		}, "[6 1 1 1 1 1 1 1 1 1 1]"},
-		"an open transaction keeps its segment": {func(l *seglog.Log) {
+		"an open transaction leaves its segment unpacked": {func(l *seglog.Log) {
 			appendSingles(l, 2)
 			must(l.Roll())
 			appendSingles(l, 2)
 			sendAs(l, seglog.Producer{Transactional: true})
 		}, "[2 1 1 1]"},
-		"an ended one is joined": {func(l *seglog.Log) {
+		"a finished transaction is merged": {func(l *seglog.Log) {
 			for i := range int32(8) {
 				sendAs(l, seglog.Producer{Sequence: i, Transactional: true})
 			}
 			must(l.EndTransaction(seglog.Producer{}, seglog.Abort, nil))
 		}, "[3 1 1 1 1 1 1]"},
-		"deleted records stay out of sight": {func(l *seglog.Log) {
+		"deleted records stay hidden": {func(l *seglog.Log) {
 			appendSingles(l, 10)
 			must(0, l.DeleteBefore(4))
 		}, "[6]"},
@@ -109,7 +109,7 @@ func TestAReaderOfBatchesGetsNoRecordTwice(t *testing.T) {
 	require.Equal(t, [][2]int64{{0, 1}, {1, 1}, {2, 8}}, got)
 }
 
-func TestWhatKafkaWroteIsTheSameWhenPacked(t *testing.T) {
+func TestPackingKafkaLogsPreservesRecords(t *testing.T) {
 	t.Parallel()
 	packed := 0
 	for i, first := range must(filepath.Glob(testkit.SegmentFile(testkit.Kafka("*", "*-0"), 0, ".log"))) {
@@ -126,7 +126,7 @@ func TestWhatKafkaWroteIsTheSameWhenPacked(t *testing.T) {
 	require.Positive(t, packed)
 }
 
-func TestDamageKeepsOnlyItsSegmentFromBeingPacked(t *testing.T) {
+func TestPackSkipsOnlyCorruptSegment(t *testing.T) {
 	h := newHistory(t, 0, nil)
 	appendSingles(h.Log, 50)
 	require.NoError(t, h.Close())
@@ -142,7 +142,7 @@ func TestDamageKeepsOnlyItsSegmentFromBeingPacked(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(h.disk.ReadDir("log")), ".cleaned")
 }
 
-func TestPackRefuses(t *testing.T) {
+func TestPackRejectsInvalidOptionsAndStates(t *testing.T) {
 	refused := func(ctx context.Context, h *history, o *seglog.PackOptions, want error) {
 		t.Helper()
 		_, err := h.Pack(ctx, o)
@@ -169,7 +169,7 @@ func TestPackRefuses(t *testing.T) {
 }
 
 // The sleeps move the fake clock of synctest.
-func TestALogPacksItselfAndReturnsForWhatHadToWait(t *testing.T) {
+func TestBackgroundPackingRevisitsDeferredBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var events atomic.Int64
 		h := newHistory(t, 0, func(o *seglog.Options) {
@@ -196,7 +196,7 @@ func TestALogPacksItselfAndReturnsForWhatHadToWait(t *testing.T) {
 	})
 }
 
-func TestADirPacksTheTopicsThatAskForIt(t *testing.T) {
+func TestDirPacksOnlyTopicsWithPackEnabled(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{Log: seglog.AppOptions(), InitialTaskDelay: time.Millisecond, CleanerBackoff: time.Millisecond})
 	require.NoError(t, d.StoreTopicSettings("dense", map[string]string{"seglog.pack": "true", "compression.type": "snappy"}))
 	other, dense := testkit.Create(t, d, "as-is", 0), testkit.Create(t, d, "dense", 0)

@@ -140,7 +140,7 @@ func TestCheckC_ATruncatedIndexLosesNoRecords(t *testing.T) {
 	}
 }
 
-// On a real file system this is TestNothingIsWrittenBehindAPartialAppend.
+// On a real file system this is TestPartialAppendIsRolledBack.
 func TestCheckD_APartiallyWrittenAppendCanBeRetried(t *testing.T) {
 	for moved := range 90 { // bytes written before it fails
 		disk := logtest.NewDisk(logtest.DiskOptions{})

@@ -15,8 +15,8 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Every category of errors has the code that a broker answers with, or none on
-// purpose: opening, truncating and settings are no requests of clients.
+// Every sentinel error has a Kafka error code, or is listed as having none. Errors of opening, truncating and
+// settings have none, because no client request causes them.
 func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 	t.Chdir(top)
 	rows := map[string]struct {
@@ -63,14 +63,14 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 	}
 	for _, name := range exportedErrors(t) {
 		if _, ok := rows[name]; !ok {
-			require.Contains(t, none, name, "it has neither a code nor a word that it has none")
+			require.Contains(t, none, name, "give the error a Kafka code, or add it to the list of errors without one")
 		}
 	}
 	require.Equal(t, "NONE", seglog.KafkaErrorOf(nil).Name)
 	require.Equal(t, "UNKNOWN_SERVER_ERROR", seglog.KafkaErrorOf(errors.New("something else")).Name)
 	require.Equal(t, "UNKNOWN_SERVER_ERROR", seglog.KafkaErrorOf(seglog.ErrOption).Name)
-	// One bad timestamp decides over whatever else is wrong (row 290), and a failed log
-	// over what it was that it could not do.
+	// An invalid timestamp takes precedence over other record errors (conformance row 290). ErrFailed takes
+	// precedence over its cause.
 	bad := &seglog.RecordsError{Records: []seglog.RecordError{{Index: 0, Err: seglog.ErrInvalidBatch}, {Index: 1, Err: seglog.ErrInvalidTimestamp}}}
 	require.Equal(t, "INVALID_TIMESTAMP", seglog.KafkaErrorOf(bad).Name)
 	require.Equal(t, "KAFKA_STORAGE_ERROR", seglog.KafkaErrorOf(fmt.Errorf("%w: %w", seglog.ErrFailed, seglog.ErrCorrupt)).Name)

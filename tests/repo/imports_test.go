@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// floors lists, for each package of ours, the packages of ours it may import.
-// What is not listed here may not exist: a new package says where it stands.
-var floors = map[string][]string{
+// allowedImports lists, for each of our packages, which of our other packages it may import. Every new package
+// needs an entry.
+var allowedImports = map[string][]string{
 	"offsetslog/internal/consumergroup": {"internal/base/wire"},
 	"offsetslog/internal/rewinds":       {"internal/files/layout", "", "internal/files/brokermeta", "internal/files/deletions"},
 
@@ -121,8 +121,8 @@ const module = "github.com/seglog/seglog"
 // testing libraries, and those that only a test or a command may have
 var notInTheLibrary = []string{"testing", "github.com/stretchr/testify", "pgregory.net/rapid", "github.com/spf13/cobra", "log", "flag"}
 
-// doors are what only internal/vfs may use, besides functions of package os.
-var doors = []string{"syscall", "golang.org/x/sys/unix", "golang.org/x/sys/windows", "github.com/edsrzf/mmap-go"}
+// systemPackages may be imported only by internal/vfs. The same rule applies to the functions of package os.
+var systemPackages = []string{"syscall", "golang.org/x/sys/unix", "golang.org/x/sys/windows", "github.com/edsrzf/mmap-go"}
 
 func TestImportsPointDown(t *testing.T) {
 	t.Chdir(top)
@@ -145,8 +145,8 @@ func TestImportsPointDown(t *testing.T) {
 			strings.HasPrefix(name, "internal/testkit") || name == "packages/pack" || name == "internal/broker/tuning" || len(p.GoFiles) == 0 {
 			continue
 		}
-		allowed, known := floors[name]
-		require.True(t, known, "package %q has no floor: say in floors what it may import", name)
+		allowed, known := allowedImports[name]
+		require.True(t, known, "package %q is not in allowedImports: list what it may import", name)
 		for _, i := range p.Imports {
 			if ours, ok := strings.CutPrefix(i, module+"/"); ok {
 				require.Contains(t, allowed, ours, "%q imports %q", name, ours)
@@ -158,7 +158,7 @@ func TestImportsPointDown(t *testing.T) {
 				require.NotContains(t, notInTheLibrary, i, "%q imports %q", name, i)
 			}
 			if name != "internal/vfs" {
-				require.NotContains(t, doors, i, "%q imports %q", name, i)
+				require.NotContains(t, systemPackages, i, "%q imports %q", name, i)
 			}
 		}
 		if name != "internal/vfs" {
@@ -191,7 +191,7 @@ func requireNoSystemCalls(t *testing.T, path string) {
 	})
 }
 
-// requireNoBareCause finds a cause of a context that is returned without its ctx.Err().
+// requireNoBareCause fails if a file returns context.Cause without ctx.Err().
 func requireNoBareCause(t *testing.T, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -210,7 +210,7 @@ func requireThatOnlyTheS3PackageLinksTheAWSSDK(t *testing.T) {
 	for line := range strings.Lines(string(out)) {
 		path, deps, _ := strings.Cut(line, " ")
 		name := strings.TrimPrefix(strings.TrimPrefix(path, module), "/")
-		if _, library := floors[name]; library && strings.Contains(deps, "github.com/aws/") {
+		if _, library := allowedImports[name]; library && strings.Contains(deps, "github.com/aws/") {
 			linking = append(linking, name)
 		}
 	}

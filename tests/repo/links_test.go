@@ -22,7 +22,7 @@ var (
 	pageInText = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
 )
 
-// anchors are the ends of links that lead to the headings of a page, as GitHub makes them.
+// anchors returns the URL fragments that GitHub generates for the headings of a page.
 func anchors(text string) map[string]bool {
 	found := map[string]bool{}
 	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
@@ -56,7 +56,7 @@ func checkLink(link string) error {
 	return err
 }
 
-func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
+func TestManualHasNoBrokenLinks(t *testing.T) {
 	t.Chdir(top)
 	require.NoError(t, checkLink("README.md#limits"))
 	require.Error(t, checkLink("README.md#limit"))
@@ -73,7 +73,7 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 }
 
 // This covers help texts, error messages, comments, scripts and the files in deploy/.
-func TestPagesThatOtherFilesNameExist(t *testing.T) {
+func TestPagesReferencedByOtherFilesExist(t *testing.T) {
 	t.Chdir(top)
 	links := 0
 	walkFiles(t, func(file string) {

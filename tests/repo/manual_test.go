@@ -30,8 +30,9 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// Go, Python or JavaScript code on a page is a piece of a program that tests run: the line before it says of which.
-func TestCodeOfTheManualIsCodeThatRuns(t *testing.T) {
+// Each code block in the manual is an excerpt of a tested program. The line before the block names the source
+// file.
+func TestManualCodeBlocksMatchTheirSources(t *testing.T) {
 	t.Chdir(top)
 	flat := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	blocks := 0

@@ -28,7 +28,7 @@ func walkFiles(t *testing.T, visit func(path string)) {
 	}))
 }
 
-func TestNoHeaderHidesASideEffect(t *testing.T) {
+func TestIfAndSwitchHeadersHaveNoSideEffects(t *testing.T) {
 	t.Chdir(top)
 	files := 0
 	walkFiles(t, func(path string) {

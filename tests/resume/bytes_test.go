@@ -19,7 +19,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// Here a point comes every 8 KiB instead of every 8 MiB, and an open may read 64 KiB.
+// These tests save a resume point every 8 KiB instead of every 8 MiB, and allow an open to read 64 KiB.
 const (
 	interval = 8 << 10
 	mostRead = 64 << 10
@@ -41,14 +41,14 @@ func metered(fsys vfs.FS, pattern string) (vfs.FS, *atomic.Int64) {
 	}), bytes
 }
 
-// home is how a log is opened.
-type home string
+// openMode is how a log is opened.
+type openMode string
 
-var homes = []home{"alone", "in a Dir", "with a journal"}
+var openModes = []openMode{"alone", "in a Dir", "with a journal"}
 
 const logPath = "data/events-0"
 
-func (h home) open(t testing.TB, fsys vfs.FS, root string, opts seglog.Options) (_ *seglog.Log, end func()) {
+func (h openMode) open(t testing.TB, fsys vfs.FS, root string, opts seglog.Options) (_ *seglog.Log, end func()) {
 	if h == "alone" {
 		opts.FS = fsys
 		l, err := seglog.Open(filepath.Join(root, logPath), opts)
@@ -77,7 +77,7 @@ func asProducer(offset int64) *seglog.AppendOptions {
 var never = seglog.Options{Sync: seglog.SyncNever, SegmentIndexBytes: 4096, AheadBytes: 4096}
 
 // readByOpen counts up to the end of Close, so work in the background counts too.
-func (h home) readByOpen(t *testing.T, disk *logtest.Disk, end int64) int64 {
+func (h openMode) readByOpen(t *testing.T, disk *logtest.Disk, end int64) int64 {
 	fsys, bytes := metered(disk.FS(), "*.log")
 	l, done := h.open(t, fsys, "", never)
 	require.Equal(t, end, l.Offsets().End)
@@ -88,15 +88,15 @@ func (h home) readByOpen(t *testing.T, disk *logtest.Disk, end int64) int64 {
 
 func TestAnOpenAfterAKillReadsLittle(t *testing.T) {
 	setInterval(t, interval)
-	for name, then := range map[string]func(t *testing.T, h home, disk *logtest.Disk, l *seglog.Log) (*logtest.Disk, int64){
-		"at once": func(_ *testing.T, _ home, disk *logtest.Disk, l *seglog.Log) (*logtest.Disk, int64) {
+	for name, then := range map[string]func(t *testing.T, h openMode, disk *logtest.Disk, l *seglog.Log) (*logtest.Disk, int64){
+		"at once": func(_ *testing.T, _ openMode, disk *logtest.Disk, l *seglog.Log) (*logtest.Disk, int64) {
 			return disk.Kill(), l.Offsets().End
 		},
-		"after a truncation": func(t *testing.T, _ home, disk *logtest.Disk, l *seglog.Log) (*logtest.Disk, int64) {
+		"after a truncation": func(t *testing.T, _ openMode, disk *logtest.Disk, l *seglog.Log) (*logtest.Disk, int64) {
 			require.NoError(t, l.TruncateTo(200))
 			return disk.Kill(), 200
 		},
-		"twice": func(t *testing.T, h home, disk *logtest.Disk, _ *seglog.Log) (*logtest.Disk, int64) {
+		"twice": func(t *testing.T, h openMode, disk *logtest.Disk, _ *seglog.Log) (*logtest.Disk, int64) {
 			disk = disk.Kill()
 			l, done := h.open(t, disk.FS(), "", never)
 			defer done()
@@ -104,7 +104,7 @@ func TestAnOpenAfterAKillReadsLittle(t *testing.T) {
 			return disk.Kill(), l.Offsets().End
 		},
 	} {
-		for _, h := range homes {
+		for _, h := range openModes {
 			t.Run(fmt.Sprint(name, ", ", h), func(t *testing.T) {
 				disk := logtest.NewDisk(logtest.DiskOptions{})
 				l, done := h.open(t, disk.FS(), "", never)
@@ -121,7 +121,7 @@ func TestSegmentsThatWaitForTheirFlushAreNotRead(t *testing.T) {
 	setInterval(t, interval)
 	disk, stuck := logtest.NewDisk(logtest.DiskOptions{}), make(chan struct{})
 	slow := faultfs.New(disk.FS())
-	l, done := homes[0].open(t, slow, "", never)
+	l, done := openModes[0].open(t, slow, "", never)
 	defer done()
 	defer close(stuck)
 	slow.Do(faultfs.Op(faultfs.Sync).Name("*.log"), func(faultfs.Call) error {
@@ -134,17 +134,17 @@ func TestSegmentsThatWaitForTheirFlushAreNotRead(t *testing.T) {
 	}
 	fill(t, l, 3*interval)
 	killed := disk.Kill()
-	require.Less(t, homes[0].readByOpen(t, killed, l.Offsets().End), int64(mostRead))
+	require.Less(t, openModes[0].readByOpen(t, killed, l.Offsets().End), int64(mostRead))
 	names, err := killed.ReadDir(logPath)
 	require.NoError(t, err)
 	require.Subset(t, names, []string{"00000000000000000150.snapshot", "00000000000000000300.snapshot"})
 }
 
-func TestAPowerCutSparesTheSyncedPoint(t *testing.T) {
+func TestSyncedResumePointSurvivesPowerCut(t *testing.T) {
 	setInterval(t, interval)
 	disk, opts := logtest.NewDisk(logtest.DiskOptions{}), never
 	opts.SegmentBytes = 2 * logBytes
-	l, done := homes[0].open(t, disk.FS(), "", opts)
+	l, done := openModes[0].open(t, disk.FS(), "", opts)
 	defer done()
 	fill(t, l, logBytes)
 	require.NoError(t, l.Sync())
@@ -153,7 +153,7 @@ func TestAPowerCutSparesTheSyncedPoint(t *testing.T) {
 		return strings.Contains(string(state), "recovery-point 299\n")
 	})
 	for state := range disk.States(4, 1) {
-		require.Less(t, homes[0].readByOpen(t, state, 300), int64(mostRead))
+		require.Less(t, openModes[0].readByOpen(t, state, 300), int64(mostRead))
 	}
 }
 
@@ -161,14 +161,14 @@ func TestAnOpenAfterAKillAcceptsASmallerIndex(t *testing.T) {
 	setInterval(t, interval)
 	disk, opts := logtest.NewDisk(logtest.DiskOptions{}), never
 	opts.RetentionTime = -1
-	l, done := homes[0].open(t, disk.FS(), "", opts)
+	l, done := openModes[0].open(t, disk.FS(), "", opts)
 	defer done()
 	for i := range int64(21) {
 		_, err := l.Append([]seglog.Record{{Timestamp: 1000 + i, Value: make([]byte, 2048)}}, nil)
 		require.NoError(t, err)
 	}
 	for opts.SegmentIndexBytes = 24; opts.SegmentIndexBytes < 200; opts.SegmentIndexBytes += 6 {
-		l, done := homes[0].open(t, disk.Kill().FS(), "", opts)
+		l, done := openModes[0].open(t, disk.Kill().FS(), "", opts)
 		for i := range int64(21) {
 			require.Equal(t, i, testkit.OffsetForTime(t, l, 1000+i))
 		}
@@ -176,14 +176,14 @@ func TestAnOpenAfterAKillAcceptsASmallerIndex(t *testing.T) {
 	}
 }
 
-func TestAPointThatMayBeWrongIsNotUsed(t *testing.T) {
+func TestUnreliableResumePointIsIgnored(t *testing.T) {
 	setInterval(t, interval)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l, err := seglog.Open(logPath, seglog.Options{FS: disk.FS(), Sync: seglog.SyncNever, SegmentIndexBytes: 4096})
 	require.NoError(t, err)
 	fill(t, l, logBytes)
 	readsAll := func(disk *logtest.Disk, why any) {
-		require.Greater(t, homes[0].readByOpen(t, disk, 300), int64(logBytes-interval), "%v", why)
+		require.Greater(t, openModes[0].readByOpen(t, disk, 300), int64(logBytes-interval), "%v", why)
 	}
 	for _, names := range [][]string{
 		{"00000000000000000000.index"}, {"00000000000000000000.timeindex"}, {"seglog.resume.0.deleted", "seglog.resume.1.deleted"},

@@ -25,7 +25,7 @@ func requireVerified(t *testing.T, fsys vfs.FS, path, what string) {
 	require.Zero(t, report.Damage+report.Warnings, "%s: %+v", what, report.Problems)
 }
 
-// answers is all that a recovered log says.
+// answers holds the query results of a recovered log.
 type answers struct {
 	End, Stable       int64
 	Records           []seglog.Record
@@ -36,8 +36,8 @@ type answers struct {
 
 var small = seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 3000, SegmentIndexBytes: 512, IndexIntervalBytes: 150}
 
-// ask also returns whether the recovery has used a point.
-func (h home) ask(t *testing.T, disk *logtest.Disk, what string) (a answers, resumed bool) {
+// ask recovers the log and queries it. It also reports whether recovery used a resume point.
+func (h openMode) ask(t *testing.T, disk *logtest.Disk, what string) (a answers, resumed bool) {
 	var reused atomic.Bool // only a resumed recovery writes an index before it is mapped
 	l, done := h.open(t, faultfs.New(disk.FS()).Do(faultfs.Op(faultfs.Write).Name("*.index"), func(faultfs.Call) error {
 		reused.Store(true)
@@ -87,12 +87,12 @@ func step(t *testing.T, l *seglog.Log, random *rand.Rand) {
 	require.NoError(t, err)
 }
 
-// Before each operation on the disk, also those of a recovery, the process dies or the power fails.
-func TestPointsChangeNoAnswerAfterAKillOrPowerCut(t *testing.T) {
+// Simulates a kill or a power cut before each disk operation, including those of recovery.
+func TestResumedRecoveryMatchesFullRecoveryAfterKillOrPowerCut(t *testing.T) {
 	effort.Slow(t)
 	setInterval(t, 400)
 	for seed := range level.Seeds(max(2, *testkit.CrashSeeds/2)) {
-		h, random := homes[seed%2], rand.New(rand.NewPCG(seed, 1))
+		h, random := openModes[seed%2], rand.New(rand.NewPCG(seed, 1))
 		var crashes []logtest.Crash
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		for life := range 3 {

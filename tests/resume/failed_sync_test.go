@@ -40,11 +40,11 @@ func TestCloseSavesNoPointPastBytesThatNeedARewrite(t *testing.T) {
 				disk.Heal()
 			}
 
-			l, done := homes[0].open(t, disk.FS(), "", opts)
+			l, done := openModes[0].open(t, disk.FS(), "", opts)
 			defer done()
 			require.NoError(t, l.Sync())
 			for state := range disk.States(4, 1) {
-				l, done := homes[0].open(t, state.FS(), "", opts)
+				l, done := openModes[0].open(t, state.FS(), "", opts)
 				require.Equal(t, want, testkit.ReadAll(t, l, 0))
 				done()
 			}

@@ -32,7 +32,7 @@ func TestAnOpenAfterSIGKILLReadsLessThan64MiB(t *testing.T) {
 	const rootEnv = "SEGLOG_KILLED_IN"
 	records, value := int64(16*cmp.Or(*killMiB, 80)), []seglog.Record{{Value: make([]byte, 64<<10)}}
 	for policy, opts := range policies {
-		for _, h := range homes {
+		for _, h := range openModes {
 			if *killMiB == 0 && (policy != "never" || h != "alone") {
 				continue
 			}

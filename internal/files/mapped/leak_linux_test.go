@@ -32,7 +32,7 @@ func requireHeld(t *testing.T, dir string, mappings, files int) {
 	require.Equal(t, files, held, "open files")
 }
 
-func TestTablesThatEndHoldNothing_K106(t *testing.T) {
+func TestTablesThatEndHoldNothing(t *testing.T) {
 	dir := t.TempDir()
 	path, o := filepath.Join(dir, "table"), Options{MaxBytes: 4096}
 	for i := range effort.Size(200, 5000) {
@@ -49,7 +49,7 @@ func TestTablesThatEndHoldNothing_K106(t *testing.T) {
 	requireHeld(t, dir, 0, 0)
 }
 
-func TestReopenedTablesHoldNothingOnceClosed_K106(t *testing.T) {
+func TestReopenedTablesHoldNothingOnceClosed(t *testing.T) {
 	table, path := filled(t, 3, Options{})
 	require.NoError(t, table.Close())
 	for i := range 500 {
@@ -66,7 +66,7 @@ func TestReopenedTablesHoldNothingOnceClosed_K106(t *testing.T) {
 	requireHeld(t, filepath.Dir(path), 0, 0)
 }
 
-func TestResizingHoldsOneMapping_K106(t *testing.T) {
+func TestResizingHoldsOneMapping(t *testing.T) {
 	table, path := filled(t, 0, Options{})
 	for i := range 1000 {
 		fill(t, table, 10*i)
@@ -80,7 +80,7 @@ func TestResizingHoldsOneMapping_K106(t *testing.T) {
 	requireHeld(t, filepath.Dir(path), 0, 0)
 }
 
-func TestFailuresHoldNothing_K106(t *testing.T) {
+func TestFailuresHoldNothing(t *testing.T) {
 	refused := errors.New("refused")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "table")
@@ -111,7 +111,7 @@ func TestFailuresHoldNothing_K106(t *testing.T) {
 	}
 }
 
-func TestFaultedTablesHoldNothingOnceClosed_K106(t *testing.T) {
+func TestFaultedTablesHoldNothingOnceClosed(t *testing.T) {
 	mappedtest.InChild(t, func(t *testing.T) {
 		for range 100 {
 			table, path := filled(t, 3, Options{})

@@ -24,7 +24,7 @@ func unlimited(limit *unix.Rlimit) { limit.Cur = limit.Max }
 
 // A limit on file size stops a file as a full disk does, in the same system
 // calls, and needs no disk.
-func TestFileThatCannotGrowIsAnErrorOfAppend_K104(t *testing.T) {
+func TestFileThatCannotGrowIsAnErrorOfAppend(t *testing.T) {
 	mappedtest.InChild(t, func(t *testing.T) {
 		table, path := filled(t, 0, Options{})
 		limitFiles(t, func(limit *unix.Rlimit) { limit.Cur = 40_000 })
@@ -58,7 +58,7 @@ func TestFileThatCannotGrowIsAnErrorOfAppend_K104(t *testing.T) {
 	})
 }
 
-func TestNewFileWithoutAnyRoom_K104(t *testing.T) {
+func TestNewFileWithoutAnyRoom(t *testing.T) {
 	mappedtest.InChild(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "table")
 		limitFiles(t, func(limit *unix.Rlimit) { limit.Cur = 0 })

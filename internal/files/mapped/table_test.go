@@ -106,7 +106,7 @@ func TestGrowingATrimmedFileEndsOnWholeSteps(t *testing.T) {
 	}
 }
 
-func TestFullDiskIsAnErrorOfAppend_K104(t *testing.T) {
+func TestFullDiskIsAnErrorOfAppend(t *testing.T) {
 	full := errors.New("no space left on device")
 	disk := int64(20_000)
 	hooks := &hookFS{FS: vfs.OS, preallocate: func(size int64) error {
@@ -160,7 +160,7 @@ func TestTrimAndCloseCutTheFileToItsEntries(t *testing.T) {
 	require.EqualValues(t, 1200, fileLength(path))
 }
 
-func TestUnchangedFilesAreNotTouched_K063(t *testing.T) {
+func TestUnchangedFilesAreNotTouched(t *testing.T) {
 	table, path := filled(t, 5, Options{})
 	require.NoError(t, table.Close())
 	old := time.Now().Add(-30 * 24 * time.Hour).Truncate(time.Second)
@@ -184,7 +184,7 @@ func TestUnchangedFilesAreNotTouched_K063(t *testing.T) {
 	}
 }
 
-func TestReadOnlyTableNeverChangesAnything_K095(t *testing.T) {
+func TestReadOnlyTableNeverChangesAnything(t *testing.T) {
 	table, path := filled(t, 5, Options{})
 	require.NoError(t, table.Drop(), "leaving the zeros behind")
 	dir := filepath.Dir(path)
@@ -247,7 +247,7 @@ func slots(keys ...byte) []byte {
 	return b
 }
 
-func TestOpeningTellsEntriesFromPadding_K022(t *testing.T) {
+func TestOpeningTellsEntriesFromPadding(t *testing.T) {
 	valueOnly := slot(0)
 	valueOnly[11] = 9
 	for _, row := range []struct {
@@ -297,7 +297,7 @@ func TestOpeningTellsEntriesFromPadding_K022(t *testing.T) {
 	}
 }
 
-func TestDamageIsNamedAndLeftAlone_K024(t *testing.T) {
+func TestDamageIsNamedAndLeftAlone(t *testing.T) {
 	for _, row := range []struct {
 		name      string
 		file      []byte
@@ -415,7 +415,7 @@ func TestTheOnlyEntryOfATrimmedTableStaysGoneAfterACrash(t *testing.T) {
 	require.NoError(t, table.Close())
 }
 
-func TestResetRestoresTheCapacityOfATrimmedTable_K028(t *testing.T) {
+func TestResetRestoresTheCapacityOfATrimmedTable(t *testing.T) {
 	table, _ := filled(t, 10, Options{MaxBytes: 1200})
 	require.NoError(t, table.Trim())
 	require.NoError(t, table.TruncateTo(0))
@@ -429,7 +429,7 @@ func TestResetRestoresTheCapacityOfATrimmedTable_K028(t *testing.T) {
 	require.NoError(t, table.Close())
 }
 
-func TestMappedFilesThatKeepTheirLengthAreTrimmedByClose_K107(t *testing.T) {
+func TestMappedFilesThatKeepTheirLengthAreTrimmedByClose(t *testing.T) {
 	fixed := newFixedFS()
 	table, path := filled(t, 5, Options{FS: fixed, MaxBytes: 120_000})
 	require.EqualValues(t, 120_000, fileLength(path))
@@ -456,7 +456,7 @@ func TestMappedFilesThatKeepTheirLengthAreTrimmedByClose_K107(t *testing.T) {
 	require.EqualValues(t, 120_000, fileLength(path))
 }
 
-func TestTablesLetGoOfFilesThatCannotMoveWhileInUse_K107(t *testing.T) {
+func TestTablesLetGoOfFilesThatCannotMoveWhileInUse(t *testing.T) {
 	refused := errors.New("refused")
 	noMapping := func(vfs.File, int, bool) (vfs.Mapping, error) { return nil, refused }
 	for _, row := range []struct {

@@ -710,7 +710,7 @@ func (b *bench) snapshotsAt(offsets ...int64) {
 	b.reopen()
 }
 
-func TestDamagedSnapshotIsRemovedAndTheOneBeforeUsed_K046(t *testing.T) { // row 152
+func TestDamagedSnapshotIsRemovedAndTheOneBeforeUsed(t *testing.T) { // row 152
 	snapshot := func(e ...Entry) []byte { return Append(nil, e) }
 	plain := Entry{ProducerID: 1, LastSequence: -1, LastOffset: -1, CoordinatorEpoch: -1, CurrentTxnFirstOffset: -1}
 	negative, beyond, below, open := plain, plain, plain, plain
@@ -763,7 +763,7 @@ func TestLostSnapshotIsNoError(t *testing.T) {
 	b.sequences(1, 0, 0)
 }
 
-func TestSequencesWrap_K066(t *testing.T) {
+func TestSequencesWrap(t *testing.T) {
 	b := newBench(t)
 	b.replicates(data(1, 0, math.MaxInt32, 0, 0))
 	b.refuses(data(1, 0, 1, 1, 1), ErrOutOfOrderSequence, 1, 0)
@@ -776,7 +776,7 @@ func TestSequencesWrap_K066(t *testing.T) {
 	}
 }
 
-func TestTheLastFiveBatchesAreKnown_K067(t *testing.T) {
+func TestTheLastFiveBatchesAreKnown(t *testing.T) {
 	b := newBench(t)
 	batch := func(letter byte) Batch {
 		n := int64(letter - 'A')
@@ -792,7 +792,7 @@ func TestTheLastFiveBatchesAreKnown_K067(t *testing.T) {
 	b.refuses(data(1, 0, 60, 70, 70), ErrOutOfOrderSequence, 60, 70) // begins as G does
 }
 
-func TestProducersOutliveTheirRecords_K068(t *testing.T) {
+func TestProducersOutliveTheirRecords(t *testing.T) {
 	b := newBench(t)
 	b.appends(data(1, 0, 0, 0, 9))
 	b.OnLogStart(10)
@@ -804,14 +804,14 @@ func TestProducersOutliveTheirRecords_K068(t *testing.T) {
 	b.appends(data(1, 0, 20, 11, 11))
 }
 
-func TestFirstSequenceInALogThatNeverHeldARecord_K068(t *testing.T) {
+func TestFirstSequenceInALogThatNeverHeldARecord(t *testing.T) {
 	b := newBench(t)
 	b.refuses(data(1, 0, 17, 0, 4), ErrOutOfOrderSequence, 17, 0) // 0 to 16 are on their way
 	b.appends(data(1, 0, 0, 0, 16), data(1, 0, 17, 17, 21))
 	b.appends(data(2, 0, 17, 22, 22)) // whose first batches may be gone
 }
 
-func TestHangingTransactionIsNamed_K069(t *testing.T) {
+func TestHangingTransactionIsNamed(t *testing.T) {
 	b := newBench(t)
 	b.appends(data(1, 0, 0, 0, 9), txn(data(9, 3, 0, 10, 10).at(2000)), txn(data(9, 3, 1, 11, 11).at(2500)))
 	at := int64(12)
@@ -833,7 +833,7 @@ func TestHangingTransactionIsNamed_K069(t *testing.T) {
 	require.Equal(t, at+1, b.LastStableOffset(at+1))
 }
 
-func TestMarkersWithoutDataCostNothing_K070(t *testing.T) {
+func TestMarkersWithoutDataCostNothing(t *testing.T) {
 	b := newBench(t)
 	for i := range int64(10000) {
 		m := marker(Commit+Kind(i%2), 3, 0, 0, i)
@@ -845,7 +845,7 @@ func TestMarkersWithoutDataCostNothing_K070(t *testing.T) {
 	require.Equal(t, int64(10000), b.LastStableOffset(10000))
 }
 
-func TestOnlyEndMarkersMatter_K073(t *testing.T) {
+func TestOnlyEndMarkersMatter(t *testing.T) {
 	var it record.Iterator
 	control := func(key, value []byte) (Batch, error) {
 		w := record.NewBuilder(record.BuilderOptions{
@@ -887,7 +887,7 @@ func TestOnlyEndMarkersMatter_K073(t *testing.T) {
 	require.Equal(t, Neutral, got.Kind)
 }
 
-func TestExpiryIsDoneInSteps_K074(t *testing.T) {
+func TestExpiryIsDoneInSteps(t *testing.T) {
 	b := newBench(t)
 	const n = 100_000
 	for i := range int64(n) {

@@ -325,7 +325,7 @@ func (f faultFile) Truncate(size int64) error {
 	return f.File.Truncate(size)
 }
 
-func TestShortReadsAndWritesAreGoneOnWith(t *testing.T) {
+func TestShortReadsAndWritesAreResumed(t *testing.T) {
 	faults := &faultFS{FS: vfs.OS, writes: 1000}
 	path := filepath.Join(t.TempDir(), "00000000000000000000.txnindex")
 	x, err := Open(path, 0, Options{FS: faults})

@@ -58,7 +58,7 @@ func both(t *testing.T, test func(t *testing.T, path string, open opener)) {
 	})
 }
 
-func TestZeroByteFileIsAnEmptyIndex_K025(t *testing.T) {
+func TestZeroByteFileIsAnEmptyIndex(t *testing.T) {
 	both(t, func(t *testing.T, path string, open opener) {
 		for _, how := range []int{readOnly, existing} {
 			_, err := open(how, nil)
@@ -76,7 +76,7 @@ func TestZeroByteFileIsAnEmptyIndex_K025(t *testing.T) {
 	})
 }
 
-func TestFullDiskIsAnOrdinaryError_K104(t *testing.T) {
+func TestFullDiskIsAnOrdinaryError(t *testing.T) {
 	both(t, func(t *testing.T, _ string, open opener) {
 		x, err := open(create, mappedtest.FullFS{FS: vfs.OS})
 		require.NoError(t, err)

@@ -198,7 +198,7 @@ func TestPermissionsAreThoseOfAnOrdinaryUser(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrPermission)
 }
 
-func TestModificationTimeIsTheLastChange_K063(t *testing.T) {
+func TestModificationTimeIsTheLastChange(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	s := newScript(t, Options{Now: func() time.Time { return now }})
 	f := s.file("f", 'D', 10)
@@ -226,7 +226,7 @@ func TestModificationTimeIsTheLastChange_K063(t *testing.T) {
 	}
 }
 
-func TestFullDiskRefusesToGrowAndNothingElse_K104(t *testing.T) {
+func TestFullDiskRefusesToGrowAndNothingElse(t *testing.T) {
 	s := newScript(t, Options{Capacity: 6 * pageSize})
 	free := func() int64 {
 		n, err := s.disk.FreeSpace("/")
@@ -296,7 +296,7 @@ func TestHugePositionsAreRefusedWithoutMemory(t *testing.T) {
 	require.Len(t, shown(t, s.disk, 0), 0)
 }
 
-func TestWindowsLikeRefusesWhatIsInUse_K107(t *testing.T) {
+func TestWindowsLikeRefusesWhatIsInUse(t *testing.T) {
 	s := newScript(t, Options{WindowsLike: true})
 	s.mkdir("d")
 	f := s.file("d/f", 'D', 10)

@@ -343,7 +343,7 @@ func TestOlderContentsOfAMappedPageMayBeOnTheDisk(t *testing.T) {
 	require.Equal(t, []string{"f=f1D99"}, shown(t, s.disk, 100))
 }
 
-func TestFileWithoutADurableNameIsLost_K050(t *testing.T) {
+func TestFileWithoutADurableNameIsLost(t *testing.T) {
 	s := newScript(t, Options{})
 	s.mkdir("log")
 	s.disk.SyncAll()
@@ -359,7 +359,7 @@ func TestFileWithoutADurableNameIsLost_K050(t *testing.T) {
 	require.Contains(t, shown(t, s.disk, 100), "log/ log/0.log=D10 log/10.log=A10")
 }
 
-func TestForgottenBytesAreReadButNeverDurable_K108(t *testing.T) {
+func TestForgottenBytesAreReadButNeverDurable(t *testing.T) {
 	s := newScript(t, Options{})
 	f := s.file("f", 'D', 10)
 	s.write(f, 'A', 10, 10)

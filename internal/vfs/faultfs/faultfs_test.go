@@ -264,7 +264,7 @@ func TestTransfersStopWhereTheyAreTold(t *testing.T) {
 	}
 }
 
-func TestShortReadsAndWritesAreComplete_K049(t *testing.T) {
+func TestShortReadsAndWritesAreComplete(t *testing.T) {
 	disk, inner := newDisk()
 	disk.Shorten(Op(Read), 7).Shorten(Op(Write), 13)
 	data := strings.Repeat("0123456789", 100)
@@ -274,7 +274,7 @@ func TestShortReadsAndWritesAreComplete_K049(t *testing.T) {
 	require.Greater(t, disk.Fired(), 200)
 }
 
-func TestFailedSyncForgets_K108(t *testing.T) {
+func TestFailedSyncForgets(t *testing.T) {
 	disk, inner := newDisk()
 	f := create(t, disk, "f", "durable")
 	inner.SyncAll()
@@ -359,7 +359,7 @@ func TestLockedElsewhere(t *testing.T) {
 	require.Zero(t, disk.Locked())
 }
 
-func TestLeaksShow_K106(t *testing.T) {
+func TestLeaksShow(t *testing.T) {
 	disk, _ := newDisk()
 	f := create(t, disk, "f", "x")
 	g, err := disk.OpenFile("f", os.O_RDONLY, 0)
@@ -397,9 +397,9 @@ func newReplaceDisk(t require.TestingT) *crashfs.FS {
 	return inner
 }
 
-// TestCheckpointSurvivesEveryFault_K110 has each call of a workload fail in each
+// TestCheckpointSurvivesEveryFault has each call of a workload fail in each
 // way, with and without the power going out afterwards.
-func TestCheckpointSurvivesEveryFault_K110(t *testing.T) {
+func TestCheckpointSurvivesEveryFault(t *testing.T) {
 	recorded := Record(newReplaceDisk(t), func(disk *FS) { require.NoError(t, replace(disk)) })
 	faults := 0
 	for fault := range Faults(recorded) {

@@ -87,7 +87,7 @@ func objects(t *testing.T, text string) (all []map[string]any) {
 	return all
 }
 
-// Case K008: compaction leaves control batches without a record.
+// Compaction leaves control batches without a record.
 func TestDumpShowsAControlBatchWithoutRecords(t *testing.T) {
 	empty := record.AppendEmptyBatch(nil, record.BatchHeader{
 		BaseOffset: 1, Attributes: 0x30, ProducerID: 7, BaseSequence: record.NoSequence, MaxTimestamp: 5,
@@ -104,7 +104,7 @@ func TestDumpShowsAControlBatchWithoutRecords(t *testing.T) {
 		" isTransactional: true isControl: true")
 }
 
-// Case K013: old brokers let the offsets of a segment span more than 31 bits.
+// Old brokers let the offsets of a segment span more than 31 bits.
 func TestDumpShowsOffsetsBeyondWhatASegmentHolds(t *testing.T) {
 	var batches [][]byte
 	for _, base := range []int64{0, 5, 2147483658, 2147483660} {
@@ -124,7 +124,7 @@ func TestDumpShowsOffsetsBeyondWhatASegmentHolds(t *testing.T) {
 	require.Equal(t, before, after)
 }
 
-// Case K098: null is not empty, and all headers are there, in their order.
+// Null is not empty, and all headers are there, in their order.
 func TestDumpDistinguishesNullFromEmpty(t *testing.T) {
 	path := writeSegment(t, 0, encode(t, record.BuilderOptions{},
 		record.Record{Timestamp: 1, Key: []byte("k")},
@@ -150,7 +150,7 @@ func TestDumpDistinguishesNullFromEmpty(t *testing.T) {
 	}, all[3]["headers"])
 }
 
-// Case K100: no byte of a log breaks a line or is lost in JSON.
+// No byte of a log breaks a line or is lost in JSON.
 func TestDumpKeepsEveryByte(t *testing.T) {
 	binaryValue := make([]byte, 1<<20)
 	for i := range binaryValue {
@@ -182,7 +182,7 @@ func TestDumpKeepsEveryByte(t *testing.T) {
 	require.False(t, strings.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\n' }))
 }
 
-// Case K103: a batch that has a valid checksum but does not decompress is reported and skipped.
+// A batch that has a valid checksum but does not decompress is reported and skipped.
 func TestDumpContinuesAfterABatchThatDoesNotDecompress(t *testing.T) {
 	var batches [][]byte
 	for i := range int64(5) {
@@ -206,7 +206,7 @@ func TestDumpContinuesAfterABatchThatDoesNotDecompress(t *testing.T) {
 	require.Contains(t, r.stderr, `Exception in thread "main" org.apache.kafka.common.KafkaException: offset 2: `)
 }
 
-// Case K127: an undefined codec is reported, and unused attribute bits are ignored.
+// An undefined codec is reported, and unused attribute bits are ignored.
 func TestDumpNamesUnknownCodecs(t *testing.T) {
 	one := func(attributes uint16) []byte {
 		b := encode(t, record.BuilderOptions{}, record.Record{Timestamp: 1, Key: []byte("k")})
@@ -262,7 +262,7 @@ func (f countingFile) ReadAt(b []byte, at int64) (int, error) {
 	return n, err
 }
 
-// Case K099: looking at a few records does not read the log.
+// Looking at a few records does not read the log.
 func TestDumpOfARangeReadsLittle(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	writeLog(t, dir, 20000)
@@ -316,7 +316,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 	require.Empty(t, r.stderr)
 }
 
-// Case K102: memory use is bounded by the largest batch, not by the file size.
+// Memory use is bounded by the largest batch, not by the file size.
 func TestDumpStreams(t *testing.T) {
 	b := record.NewBuilder(record.BuilderOptions{Codec: record.Gzip})
 	path := filepath.Join(t.TempDir(), layout.LogName(0))
@@ -451,7 +451,7 @@ func TestLookingAtALogWhileBatchesAreWrittenFindsNoDamage(t *testing.T) {
 	require.NotContains(t, r.stdout, "being written")
 }
 
-// Case K096: a batch that is being written is never reported as damage.
+// A batch that is being written is never reported as damage.
 func TestDumpBesideAWriterFindsNoDamage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	writeLog(t, dir, 100)

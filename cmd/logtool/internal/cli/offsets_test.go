@@ -81,7 +81,7 @@ func TestDurationsOfResets(t *testing.T) {
 	}
 }
 
-// K077: a record that cannot be decoded is shown raw, with its key type.
+// A record that cannot be decoded is shown raw, with its key type.
 func TestOffsetsDumpShowsEveryKindOfRecord(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), offsetslog.Topic+"-0")
 	log, err := seglog.Open(dir, seglog.Options{})
