@@ -131,7 +131,19 @@ func (m *machine) losses() []step {
 				m.checkPosition(partition{ledger, 0}, log)
 			})
 		}},
-		accident("flipped byte", flip),
+		{"flipped byte", func() {
+			m.loseTail(func(_ *seglog.Log, at int64) {
+				m.whileKilled(func() {
+					flip(ledgerPath + "/" + layout.LogName(at))
+					// The recovery point advances in the background. Recovery does not truncate damage below it.
+					state, err := (&checkpoint.StateFiles{FS: m.disk, Dir: ledgerPath}).Read()
+					m.must(err)
+					if state.RecoveryPoint > at {
+						repair()
+					}
+				})
+			})
+		}},
 		accident("lost segment, repair", func(segment string) {
 			m.must(m.disk.Remove(segment))
 			repair()
