@@ -148,7 +148,9 @@ func TestACountFollowsALostCommitMarker(t *testing.T) {
 			first, second := seglog.Producer{ID: 1, Transactional: true}, seglog.Producer{ID: 2, Transactional: true}
 			succeeds(log.Append(make([]seglog.Record, 3), &seglog.AppendOptions{Producer: &first}))
 			roll()
-			succeeds(log.Append(make([]seglog.Record, 1), &seglog.AppendOptions{Producer: &second}))
+			// The record is newer than any marker, so a repair changes neither the segment's size nor its largest timestamp.
+			newest := []seglog.Record{{Timestamp: time.Now().Add(time.Minute).UnixMilli()}}
+			succeeds(log.Append(newest, &seglog.AppendOptions{Producer: &second}))
 			succeeds(log.EndTransaction(first, seglog.Commit, nil))
 			want := int64(0)
 			if loss == "repair" {

@@ -3,13 +3,17 @@ package browse
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"iter"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -66,6 +70,7 @@ type Counting struct {
 // tally has the counts of one segment.
 type tally struct {
 	of    seglog.SegmentInfo // when the counting began
+	file  fs.FileInfo        // of a sealed segment at that time, or nil
 	spans []span             // without gaps
 	next  int64              // the offset after the last span
 	end   int64              // the partition's end at the latest counting, or 0
@@ -103,7 +108,7 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 	old, kept := c.Cache.tallies[p.Path], map[int64]*tally{}
 	c.Cache.tallies[p.Path] = kept
 	for i, s := range slices.Backward(segments) {
-		if t := old[s.BaseOffset]; t != nil && t.rewritten(s) {
+		if t := old[s.BaseOffset]; t != nil && t.rewritten(s, c.fileOf(p, s)) {
 			for _, earlier := range segments[:i+1] {
 				delete(old, earlier.BaseOffset)
 			}
@@ -119,7 +124,7 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 		}
 		t := old[s.BaseOffset]
 		if t == nil || !t.holds(c.App.Context(), p, s, lastBatches) {
-			t = &tally{of: s, next: max(p.Start, s.BaseOffset)}
+			t = &tally{of: s, file: c.fileOf(p, s), next: max(p.Start, s.BaseOffset)}
 		}
 		kept[s.BaseOffset] = t
 		if first < end {
@@ -129,9 +134,28 @@ func (c *Counting) Count(p *Partition, from int64) (total Count) {
 	return total
 }
 
-// rewritten reports whether compaction, packing, repair or truncation has changed a sealed segment.
-func (t *tally) rewritten(s seglog.SegmentInfo) bool {
-	return !t.of.Active && (s.Active || t.of.Size != s.Size || t.of.NextOffset != s.NextOffset || t.of.MaxTimestamp != s.MaxTimestamp)
+// fileOf describes the file of a sealed segment. It returns nil for a segment that is active or in a store.
+func (c *Counting) fileOf(p *Partition, s seglog.SegmentInfo) fs.FileInfo {
+	if s.Active || s.Offloaded || c.App.InStore(p.Log.Dir()) != nil {
+		return nil
+	}
+	info, err := c.App.FS.Stat(filepath.Join(p.Log.Dir(), layout.LogName(s.BaseOffset)))
+	if err != nil {
+		return nil
+	}
+	return info
+}
+
+// rewritten reports whether compaction, packing, repair or truncation has changed a sealed segment. It compares the
+// files too, because a repair may replace a marker by one of the same size and time.
+func (t *tally) rewritten(s seglog.SegmentInfo, file fs.FileInfo) bool {
+	if t.of.Active {
+		return false
+	}
+	if t.file != nil && file != nil && (!vfs.SameFile(t.file, file) || vfs.ChangeTime(t.file) != vfs.ChangeTime(file)) {
+		return true
+	}
+	return s.Active || t.of.Size != s.Size || t.of.NextOffset != s.NextOffset || t.of.MaxTimestamp != s.MaxTimestamp
 }
 
 // holds reports whether the tally of a segment that was not rewritten is still true. Tallies that were
