@@ -287,7 +287,7 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 	if err := l.reloadProducers(segments, offset, !l.producers.any); err != nil {
 		return err
 	}
-	return l.epochs.Truncate(offset)
+	return l.epochs.Cut(offset) // rewindLocked saves them
 }
 
 // lowerCheckpoints must run before any file is truncated: the checkpoints of a log directory must

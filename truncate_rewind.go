@@ -38,9 +38,13 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	if err := l.storeTruncationLocked(r, fully); err != nil {
 		return err
 	}
+	latest, _ := l.epochs.Latest()
 	err := cut()
 	if err == nil && reusesOffsets {
 		err = l.beginEpoch(0)
+	}
+	if err == nil && latest.StartOffset >= offset { // otherwise a new epoch is saved with its first record
+		err = l.epochs.Save()
 	}
 	if err == nil && offset < l.producers.doubtBelow {
 		err = l.limitDoubtLocked(offset)

@@ -2,6 +2,8 @@ package rewind_test
 
 import (
 	"bytes"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -9,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs"
@@ -90,6 +93,24 @@ func TestEachTruncationOfASingleLogBeginsAnEpoch(t *testing.T) {
 				require.Equal(s, want, s.l.EndOffsetForEpoch(want.Epoch))
 			}
 		})
+	}
+}
+
+func TestATruncationAndTheNextAppendWriteTheEpochCheckpointOnce(t *testing.T) {
+	disk := crashfs.New(crashfs.Options{})
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk})
+	testkit.Put(t, l, "k", "kept")
+	testkit.Put(t, l, "k", "cut")
+	var writes atomic.Int32
+	disk.OnOp(func(op crashfs.Op) {
+		if op.Kind == crashfs.Rename && strings.Contains(op.Name, layout.LeaderEpochCheckpointName) {
+			writes.Add(1)
+		}
+	})
+	for range 3 { // the later truncations remove a whole epoch
+		require.NoError(t, l.TruncateTo(1))
+		testkit.Put(t, l, "k", "cut")
+		require.EqualValues(t, 1, writes.Swap(0))
 	}
 }
 

@@ -84,19 +84,27 @@ func (h *History) Settle(start, end int64) error {
 	return h.Truncate(end)
 }
 
-// Truncate drops the epochs that start at or after the offset `end`, and saves the remaining epochs.
+// Truncate calls Cut and Save.
+func (h *History) Truncate(end int64) error {
+	if err := h.Cut(end); err != nil {
+		return err
+	}
+	return h.Save()
+}
+
+// Cut drops the epochs that start at or after the offset `end`. It does not write the file.
 //
 // An unreplicated log continues its current epoch at `end`. A replica falls back to the last epoch
 // for which it has records, because only the leader's end offset for that epoch shows where the
 // replica must truncate (KIP-101).
-func (h *History) Truncate(end int64) error {
+func (h *History) Cut(end int64) error {
 	h.TruncateFromEnd(end)
 	if h.Replicated {
 		h.fallBack()
-	} else if _, err := h.Assign(h.current, end); err != nil {
-		return err
+		return nil
 	}
-	return h.Save()
+	_, err := h.Assign(h.current, end)
+	return err
 }
 
 // Advance starts a higher epoch at the end of an unreplicated log. The file is written by Save, or before the
