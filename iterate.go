@@ -549,6 +549,11 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 	if w.opts.Isolation != ReadCommitted || !b.IsTransactional() || b.IsControl() {
 		return false, nil
 	}
+	for _, t := range w.log.view.Load().undecided {
+		if t.producer == b.ProducerID() && t.overlaps(b.BaseOffset(), b.NextOffset()) {
+			return false, t.err()
+		}
+	}
 	if !w.aborted.Knows(b) {
 		if err := w.collectAborted(b.BaseOffset()); err != nil {
 			return false, err

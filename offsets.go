@@ -37,6 +37,7 @@ type view struct {
 	generation int64          // counts truncations
 	cuts       truncations    // the lowest offset that each generation truncated
 	point      manifest.Point // the last change of the manifest that the segments reflect
+	undecided  []undecidedTxn // only in a read-only log that has lost segments
 }
 
 func (l *Log) set() *segmentset.Set { return l.view.Load().set }

@@ -238,6 +238,9 @@ func (l *Log) knowProducersLocked() error {
 	if err == nil && from < end {
 		err = l.replay(set.Slice()).Run(from, end, l.producers.Apply)
 	}
+	if err == nil {
+		err = l.findUndecidedLocked()
+	}
 	if err != nil {
 		l.producers.Manager = nil
 		return err

@@ -412,6 +412,11 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	}
 	res.NextOffset = e.Next
 	if opts.Isolation == ReadCommitted && e.Transactional {
+		for _, t := range l.view.Load().undecided {
+			if t.overlaps(offset, res.NextOffset) {
+				return res, t.err()
+			}
+		}
 		txns, err := l.abortedFrom(nil, l.view.Load(), s, offset, res.NextOffset, a)
 		if err != nil {
 			return res, err

@@ -60,6 +60,7 @@ func (l *Log) refresh() error {
 	l.publish(func(v *view) {
 		now := fresh.view.Load()
 		v.set, v.start, v.remote, v.local, v.point = set, now.start, now.remote, now.local, now.point
+		v.undecided = now.undecided
 		if cut < before {
 			v.truncate(cut)
 		}
@@ -120,7 +121,10 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 		fresh.tiers.store, fresh.tiers.cache = l.tiers.store, l.tiers.cache
 		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
 		fresh.files.Ships, fresh.files.Thorough = l.files.Ships, l.files.Thorough
-		if err = fresh.openReadOnly(l.set()); err == nil && producers {
+		if err = fresh.openReadOnly(l.set()); err == nil {
+			fresh.addFileFindings()
+		}
+		if err == nil && producers {
 			err = fresh.knowProducersLocked()
 		}
 		if err != nil {
@@ -131,7 +135,6 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 	if err != nil {
 		return nil, err
 	}
-	fresh.addFileFindings()
 	return fresh, nil
 }
 

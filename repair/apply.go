@@ -41,6 +41,7 @@ func (r *repairing) apply() error {
 		var err error
 		base := r.dir.Bases[i]
 		switch {
+		case out.endsTransactions: // secure has rewritten it
 		case out.rewritten:
 			err = r.rewrite(i)
 		case out.reindexed:
@@ -88,6 +89,9 @@ func (r *repairing) secure() error {
 	if err := r.recordLosses(); err != nil {
 		return err
 	}
+	if err := r.endTransactionsBeforeGaps(); err != nil {
+		return err
+	}
 	last := r.segments[len(r.segments)-1]
 	if r.report.End > last.next {
 		// The last offsets have no batches. Create an empty segment at the log end, because only a
@@ -123,6 +127,20 @@ func (r *repairing) secure() error {
 			st.KnownGaps = r.report.End
 		}
 	})
+}
+
+// endTransactionsBeforeGaps writes the markers that replace those of lost segments. It must precede relist: once the
+// manifest accepts a gap, neither Open nor another repair knows that markers are missing there.
+func (r *repairing) endTransactionsBeforeGaps() error {
+	for i, out := range r.segments {
+		if !out.endsTransactions {
+			continue
+		}
+		if err := r.rewrite(i); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // recordLosses records the offsets that the repair gives up. If the store was not asked, the next open with the

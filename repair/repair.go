@@ -176,6 +176,8 @@ type outline struct {
 	rewritten    bool // the segment is rewritten without the bad ranges, and split if offsets overflow
 	reindexed    bool // the offset and time indexes are rebuilt
 	txnReindexed bool // the transaction index is rebuilt
+	// endsTransactions is true if the segment has rebuilt markers, and the offsets after it are lost.
+	endsTransactions bool
 }
 
 func (r *repairing) run(ctx context.Context, dir string) error {
@@ -361,6 +363,7 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	}
 	if gap {
 		r.markUndecided(txns)
+		out.endsTransactions = len(out.markers) > 0
 	}
 	corrected := keptOf(r.corrected[r.name(i)], out.ranges)
 	r.report.Mended = append(r.report.Mended, corrected...)

@@ -149,6 +149,64 @@ func TestARepairReportsALostEnd(t *testing.T) {
 	})
 }
 
+func TestAnInterruptedRepairDoesNotCommitAnAbortedTransaction(t *testing.T) {
+	for name, lose := range map[string]loss{
+		"flipped byte": (*world).flip,
+		"lost segment": func(w *world, at int64) { w.remove(layout.LogName(at), layout.TxnIndexName(at)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withoutAStore(t, func(w *world) {
+				w.markerInOwnSegment(seglog.Abort)
+				w.stop()
+				lose(w, 1)
+				w.killAtEachStep(w.repair, func() {
+					w.repair()
+					w.start()
+					require.Equal(w, []string{"next"}, w.committed(w.log(debit)))
+				})
+			})
+		})
+	}
+}
+
+func TestAReadOnlyLogRefusesATransactionWhoseMarkerMayBeInALostSegment(t *testing.T) {
+	onEachKind(t, func(w *world) {
+		w.transact("earlier", seglog.Commit)
+		w.markerInOwnSegment(seglog.Abort) // its record has offset 2
+		w.stop()
+		options := w.logOptions()
+		options.ReadOnly = true
+		refreshed := testkit.OpenLog(w, debitPath, options)
+		testkit.Stable(w.T, refreshed)
+		w.remove(layout.LogName(3), layout.TxnIndexName(3))
+		w.must(refreshed.Refresh())
+
+		for _, l := range []*seglog.Log{refreshed, testkit.OpenLog(w, debitPath, options)} {
+			read := func(from int64, isolation seglog.Isolation) (values []string, _ error) {
+				for r, err := range l.Records(w.Context(), from, &seglog.IterOptions{Isolation: isolation}) {
+					if err != nil {
+						return values, err
+					}
+					values = append(values, string(r.Value))
+				}
+				return values, nil
+			}
+			values, err := read(0, seglog.ReadCommitted)
+			require.Equal(w, []string{"earlier"}, values)
+			require.ErrorIs(w, err, seglog.ErrCorrupt)
+			_, err = l.Read(2, 1<<20, &seglog.ReadOptions{Isolation: seglog.ReadCommitted})
+			require.ErrorIs(w, err, seglog.ErrCorrupt)
+
+			values, err = read(4, seglog.ReadCommitted)
+			w.must(err)
+			require.Equal(w, []string{"next"}, values)
+			values, err = read(0, seglog.ReadUncommitted)
+			w.must(err)
+			require.Equal(w, []string{"earlier", "first", "next"}, values)
+		}
+	})
+}
+
 func TestACommittedReaderFailsBeforeARecordWithAnUnknownOutcome(t *testing.T) {
 	for _, position := range []int{8, 16, 43, 65} { // the length, the magic, the producer id, the record
 		onKinds(t, []string{plain}, func(w *world) {
