@@ -43,8 +43,7 @@ func TestTheLastRecordOfEachKeyIsKept(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// K003
-func TestATombstoneGoesWhenItsHorizonHasPassed(t *testing.T) {
+func TestATombstoneIsRemovedAtItsDeleteHorizon(t *testing.T) {
 	dir := t.TempDir()
 	opts := testkit.Compacted
 	opts.DeleteRetention = 10 * time.Second

@@ -16,13 +16,12 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// Another process makes one segment of several that a read-only log knows: whatever it
-// had open of them, and whatever it is asked, that is no damage, and it does not wait for
-// ever.
-func TestAReadOnlyLogGoesOnBesideACompaction(t *testing.T) {
+// The writer merges segments that a read-only log has listed. Whichever of them the reader has open, no call
+// reports corruption or hangs.
+func TestAReadOnlyLogKeepsWorkingAfterACompaction(t *testing.T) {
 	kept := []int64{0, 2, 4, 6, 7}
 	for name, open := range map[string][]int64{"nothing": nil, "the second": {2}, "all": {0, 2, 4, 6}} {
-		for what, ask := range map[string]func(t *testing.T, ro *seglog.Log) error{
+		for what, query := range map[string]func(t *testing.T, ro *seglog.Log) error{
 			"records": func(t *testing.T, ro *seglog.Log) error {
 				all := testkit.Contents(t, ro)
 				require.Subset(t, all, []string{"0 u0=v", "2 u1=v", "4 u2=v", "6 u3=v", "7 k=v"})
@@ -57,11 +56,11 @@ func TestAReadOnlyLogGoesOnBesideACompaction(t *testing.T) {
 				}
 				return nil
 			},
-			"a time": func(_ *testing.T, ro *seglog.Log) error {
+			"offset for time": func(_ *testing.T, ro *seglog.Log) error {
 				_, _, err := ro.OffsetForTime(1000)
 				return err
 			},
-			"how dirty it is": func(_ *testing.T, ro *seglog.Log) error {
+			"dirtiness": func(_ *testing.T, ro *seglog.Log) error {
 				_, err := ro.Dirtiness()
 				return err
 			},
@@ -79,7 +78,7 @@ func TestAReadOnlyLogGoesOnBesideACompaction(t *testing.T) {
 					testkit.Roll(t, l)
 				}
 				opts := testkit.Compacted
-				opts.MinCompactionLag = 1 // a dry run asks each segment how old it is
+				opts.MinCompactionLag = 1 // makes a dry run read the age of each segment
 				ro := testkit.OpenBeside(t, l, opts)
 				for _, o := range open {
 					_, err := ro.Get(o)
@@ -87,14 +86,14 @@ func TestAReadOnlyLogGoesOnBesideACompaction(t *testing.T) {
 				}
 				testkit.Compact(t, l, nil)
 				require.Equal(t, []int64{0, 8}, testkit.Bases(t, l))
-				require.NoError(t, ask(t, ro))
+				require.NoError(t, query(t, ro))
 			})
 		}
 	}
 }
 
-// A read-only log is asked all the time while another compacts what it reads.
-func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
+// Read-only logs are queried continuously while the writer compacts.
+func TestReadOnlyLogsBesideManyCompactionsMissNoKey(t *testing.T) {
 	opts := testkit.Compacted
 	opts.SegmentBytes, opts.IndexIntervalBytes = 1500, 200
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), opts)
@@ -120,8 +119,8 @@ func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
 	//lint:ignore SA1019 The deprecated KeyTable must keep working.
 	table := seglog.NewKeyTable(ro, 1<<20)
 	stop := make(chan struct{})
-	var asking sync.WaitGroup
-	for name, ask := range map[string]func(n int) error{
+	var readers sync.WaitGroup
+	for name, query := range map[string]func(n int) error{
 		"by key": func(n int) error {
 			before := known()
 			if err := ro.Refresh(); err != nil {
@@ -162,14 +161,14 @@ func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
 			return err
 		},
 	} {
-		asking.Go(func() {
+		readers.Go(func() {
 			for n := 0; ; n++ {
 				select {
 				case <-stop:
 					return
 				default:
 				}
-				if err := ask(n); err != nil {
+				if err := query(n); err != nil {
 					t.Errorf("%s: %v", name, err)
 					return
 				}
@@ -188,14 +187,14 @@ func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
 		}
 	}
 	close(stop)
-	asking.Wait()
+	readers.Wait()
 }
 
-// The reader still has the file with the aborted record open. Compaction has removed that record,
-// and then the transaction from the list in the next segment.
+// The reader still has the file with the aborted record open. Compaction has removed that record, and then
+// its entry in the next segment's transaction index.
 func TestAReadOnlyLogShowsNoAbortedRecordOfAReplacedSegment(t *testing.T) {
 	opts := testkit.Compacted
-	opts.SegmentBytes, opts.DeleteRetention = 300, -1 // each segment is a group of its own
+	opts.SegmentBytes, opts.DeleteRetention = 300, -1 // prevents segments from being merged
 	long := strings.Repeat("v", 100)
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), opts)
 	p := seglog.Producer{ID: 1, Transactional: true}
@@ -205,7 +204,7 @@ func TestAReadOnlyLogShowsNoAbortedRecordOfAReplacedSegment(t *testing.T) {
 	testkit.Roll(t, l)
 	_, err = l.EndTransaction(p, seglog.Abort, nil)
 	require.NoError(t, err)
-	p.Sequence++ // else the aborted batch stays, as the producer's last
+	p.Sequence++ // without a newer batch, the aborted one is kept as the producer's last
 	_, err = l.Append([]seglog.Record{testkit.KV("c", "committed")}, &seglog.AppendOptions{Producer: &p})
 	require.NoError(t, err)
 	_, err = l.EndTransaction(p, seglog.Commit, nil)

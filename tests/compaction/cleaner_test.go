@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// dirtyLog has so many clean and dirty segments.
+// dirtyLog writes and compacts clean segments, and then adds dirty segments.
 func dirtyLog(t *testing.T, dir string, opts seglog.Options, clean, dirty int) *seglog.Log {
 	t.Helper()
 	l := testkit.OpenLog(t, dir, opts)
@@ -32,7 +32,7 @@ func dirtyLog(t *testing.T, dir string, opts seglog.Options, clean, dirty int) *
 	return l
 }
 
-// Rows 342, 347: the dirtiest of those that are due is cleaned first.
+// Only logs that are due for compaction are considered. Conformance rows 342, 347.
 func TestTheDirtiestLogIsCleanedFirst(t *testing.T) {
 	root := t.TempDir()
 	opts := testkit.Compacted
@@ -71,8 +71,8 @@ func TestTheDirtiestLogIsCleanedFirst(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// Row 342: a log that is being cleaned by others is passed over.
-func TestALogThatIsBeingCleanedIsPassedOver_342(t *testing.T) {
+// Conformance row 342.
+func TestTheCleanerSkipsALogThatIsAlreadyBeingCompacted(t *testing.T) {
 	root := t.TempDir()
 	a := dirtyLog(t, filepath.Join(root, "a"), testkit.Compacted, 0, 9)
 	b := dirtyLog(t, filepath.Join(root, "b"), testkit.Compacted, 4, 6)
@@ -88,8 +88,8 @@ func TestALogThatIsBeingCleanedIsPassedOver_342(t *testing.T) {
 	require.Equal(t, []*seglog.Log{b, nil}, meanwhile)
 }
 
-// K002: a log that cannot be cleaned does not keep the others dirty.
-func TestALogThatCannotBeCleanedIsSetAside_K002(t *testing.T) {
+// An uncleanable log does not block the compaction of other logs.
+func TestTheCleanerSkipsAnUncleanableLogUntilRetry(t *testing.T) {
 	root := t.TempDir()
 	bad := dirtyLog(t, filepath.Join(root, "bad"), testkit.Compacted, 0, 9)
 	testkit.CloseLog(t, bad)

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-func TestOneCallCompactsAClosedLog(t *testing.T) {
+func TestCompactByPathCompactsAClosedLog(t *testing.T) {
 	l := withDeletedKey(t, seglog.AppOptions())
 	_, err := seglog.Compact(t.Context(), l.Dir(), nil)
 	require.ErrorIs(t, err, seglog.ErrLocked)
@@ -29,7 +29,7 @@ func TestOneCallCompactsAClosedLog(t *testing.T) {
 	requireOffsets(t, testkit.OpenLog(t, l.Dir(), seglog.AppOptions()), 2, 3)
 }
 
-func TestOneCallCompactsSegmentFiles(t *testing.T) {
+func TestCompactByPathCompactsStandaloneSegmentFiles(t *testing.T) {
 	dir := t.TempDir()
 	for base := int64(32); base < 38; base += 2 {
 		f, err := segment.CreateFile(dir, base, nil)
@@ -45,7 +45,7 @@ func TestOneCallCompactsSegmentFiles(t *testing.T) {
 	require.Equal(t, []int64{36, 37}, testkit.OffsetsOf(testkit.ReadAll(t, testkit.OpenLog(t, dir, seglog.Options{}), 32)))
 }
 
-func TestOneCallRefusesALogThatIsNotMeantForCompaction(t *testing.T) {
+func TestCompactByPathRejectsALogThatIsNotMeantForCompaction(t *testing.T) {
 	absent := filepath.Join(t.TempDir(), "absent")
 	_, err := seglog.Compact(t.Context(), absent, nil)
 	require.Error(t, err)
@@ -72,7 +72,7 @@ func TestOneCallRefusesALogThatIsNotMeantForCompaction(t *testing.T) {
 	requireOffsets(t, testkit.Partition(t, d, "__consumer_offsets", 0), 1)
 }
 
-func TestOneCallUsesTheSettingsOfTheDirectorysProgram(t *testing.T) {
+func TestCompactByPathUsesTheSettingsStoredInTheDirectory(t *testing.T) {
 	lagging := seglog.Options{CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: time.Hour}
 	opts := seglog.DirOptions{ManualMaintenance: true, Log: testkit.Compacted, Topics: map[string]seglog.Options{"lagging": lagging}}
 	for topic, want := range map[string]seglog.CompactLimit{"users": seglog.LimitLogEnd, "lagging": seglog.LimitMinLag} {

@@ -16,8 +16,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Rows 301 to 317: LogCleanerTest.scala. Markers count as records. What an active
-// segment holds counts, too, so each history ends in a clean, which rolls.
+// Conformance rows 301 to 317, from Kafka's LogCleanerTest; see docs/internals/conformance.md. The expected
+// offsets include markers and the records of the active segment. The step "clean" rolls and then compacts.
 func TestBatchesAndMarkersStayAsLongAsTheyAreNeeded(t *testing.T) {
 	for _, row := range []struct {
 		name          string
@@ -26,38 +26,38 @@ func TestBatchesAndMarkersStayAsLongAsTheyAreNeeded(t *testing.T) {
 		aborted       int // entries in transaction indexes
 	}{
 		{"301: last sequences", "p1:1,2,3 p2:3,1,4 p3:1,4 clean", []int64{1, 3, 6, 7}, []int64{2, 5, 7}, 0},
-		{"302: and of a batch that is empty", "p1:1,2,3 p2:3,1,4 p3:1,4 clean p4:2 clean", []int64{3, 6, 7, 8}, []int64{2, 5, 7, 8}, 0},
+		{"302: the last sequence of an emptied batch", "p1:1,2,3 p2:3,1,4 p3:1,4 clean p4:2 clean", []int64{3, 6, 7, 8}, []int64{2, 5, 7, 8}, 0},
 		{"304: transactions that interleave", "t1:1,2 t2:2,3 t1:3,4 abort:1 commit:2 t1:2 commit:1 clean",
 			[]int64{3, 6, 7, 8, 9}, []int64{3, 6, 7, 8, 9}, 1},
 		{"305: over two segments, the first cleaned", "t1:1,2 t3:2,3 t2:3,4 | t2:5,6 t3:6,7 t1:7,8 abort:2 t3:8,9 commit:3 t1:9,10 abort:1 sealed",
 			[]int64{2, 3, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18}, []int64{3, 5, 7, 9, 11, 12, 14, 15, 17, 18}, 2},
-		{"305: then the second", "t1:1,2 t3:2,3 t2:3,4 | t2:5,6 t3:6,7 t1:7,8 abort:2 t3:8,9 commit:3 t1:9,10 abort:1 sealed | t2:11 t1:12 sealed",
+		{"305: over two segments, both cleaned", "t1:1,2 t3:2,3 t2:3,4 | t2:5,6 t3:6,7 t1:7,8 abort:2 t3:8,9 commit:3 t1:9,10 abort:1 sealed | t2:11 t1:12 sealed",
 			[]int64{2, 3, 8, 9, 12, 13, 14, 15, 18, 19, 20}, []int64{3, 9, 12, 14, 15, 18, 19, 20}, 2},
-		{"306: a commit marker, its data there", "t1:1 t1:2,3 commit:1 t1:2 commit:1 clean", []int64{0, 2, 3, 4, 5}, []int64{0, 2, 3, 4, 5}, 0},
-		{"306: its data gone", "t1:1 t1:2,3 commit:1 t1:2 commit:1 clean t1:1,3 commit:1 clean", []int64{3, 4, 5, 6, 7, 8}, []int64{3, 4, 5, 7, 8}, 0},
-		{"306: its time come", "t1:1 t1:2,3 commit:1 t1:2 commit:1 clean t1:1,3 commit:1 clean twice", []int64{4, 5, 6, 7, 8}, []int64{4, 5, 7, 8}, 0},
-		{"307: a batch of which nothing is read", "t1:1 abort:1 t1:2 t1:2 commit:1 clean", []int64{1, 3, 4}, []int64{1, 3, 4}, 1},
-		{"307: its marker's time come", "t1:1 abort:1 t1:2 t1:2 commit:1 clean twice", []int64{3, 4}, []int64{3, 4}, 0},
+		{"306: a commit marker whose data remains", "t1:1 t1:2,3 commit:1 t1:2 commit:1 clean", []int64{0, 2, 3, 4, 5}, []int64{0, 2, 3, 4, 5}, 0},
+		{"306: a commit marker whose data was removed", "t1:1 t1:2,3 commit:1 t1:2 commit:1 clean t1:1,3 commit:1 clean", []int64{3, 4, 5, 6, 7, 8}, []int64{3, 4, 5, 7, 8}, 0},
+		{"306: after the delete horizon", "t1:1 t1:2,3 commit:1 t1:2 commit:1 clean t1:1,3 commit:1 clean twice", []int64{4, 5, 6, 7, 8}, []int64{4, 5, 7, 8}, 0},
+		{"307: a batch that is discarded unread", "t1:1 abort:1 t1:2 t1:2 commit:1 clean", []int64{1, 3, 4}, []int64{1, 3, 4}, 1},
+		{"307: after the delete horizon", "t1:1 abort:1 t1:2 t1:2 commit:1 clean twice", []int64{3, 4}, []int64{3, 4}, 0},
 		{"308: a commit marker and an empty batch", "t1:2,3 | t2:2,3 commit:2 | d:2 d:3 commit:1 clean", []int64{4, 5, 6, 7}, []int64{1, 3, 4, 5, 6, 7}, 0},
 		{"308: cleaned again", "t1:2,3 | t2:2,3 commit:2 | d:2 d:3 commit:1 clean clean", []int64{4, 5, 6, 7}, []int64{1, 3, 4, 5, 6, 7}, 0},
 		{"308: after newer data", "t1:2,3 | t2:2,3 commit:2 | d:2 d:3 commit:1 clean t2:1 commit:2 clean",
 			[]int64{4, 5, 6, 7, 8, 9}, []int64{1, 4, 5, 6, 7, 8, 9}, 0},
-		{"308: its time come", "t1:2,3 | t2:2,3 commit:2 | d:2 d:3 commit:1 clean t2:1 commit:2 clean twice",
+		{"308: after the delete horizon", "t1:2,3 | t2:2,3 commit:2 | d:2 d:3 commit:1 clean t2:1 commit:2 clean twice",
 			[]int64{5, 6, 7, 8, 9}, []int64{1, 5, 6, 7, 8, 9}, 0},
-		{"309: a marker of nothing", "commit:1 d:2 d:3 twice", []int64{1, 2}, []int64{0, 1, 2}, 0},
+		{"309: a marker without data", "commit:1 d:2 d:3 twice", []int64{1, 2}, []int64{0, 1, 2}, 0},
 		{"309: an empty marker", "commit:1 d:2 d:3 twice clean", []int64{1, 2}, []int64{0, 1, 2}, 0},
 		{"310: over two segments", "t1:1 | commit:1 twice", []int64{0, 1}, []int64{0, 1}, 0},
 		{"311: aborted over two segments", "t1:1 | abort:1 twice", []int64{1}, []int64{0, 1}, 1},
 		{"312: an abort marker", "t1:1 t1:2,3 abort:1 t1:3 commit:1 clean", []int64{3, 4, 5}, []int64{3, 4, 5}, 1},
-		{"312: its time come", "t1:1 t1:2,3 abort:1 t1:3 commit:1 clean twice", []int64{4, 5}, []int64{4, 5}, 0},
-		{"313: sequences that are used again", "r1:1 commit:1 r1:2 commit:1 d:1 d:2 clean", []int64{1, 3, 4, 5}, []int64{1, 2, 3, 4, 5}, 0},
-		{"313: their time come", "r1:1 commit:1 r1:2 commit:1 d:1 d:2 clean twice", []int64{3, 4, 5}, []int64{2, 3, 4, 5}, 0},
+		{"312: after the delete horizon", "t1:1 t1:2,3 abort:1 t1:3 commit:1 clean twice", []int64{4, 5}, []int64{4, 5}, 0},
+		{"313: reused sequence numbers", "r1:1 commit:1 r1:2 commit:1 d:1 d:2 clean", []int64{1, 3, 4, 5}, []int64{1, 2, 3, 4, 5}, 0},
+		{"313: after the delete horizon", "r1:1 commit:1 r1:2 commit:1 d:1 d:2 clean twice", []int64{3, 4, 5}, []int64{2, 3, 4, 5}, 0},
 		{"314: an abort marker and an empty batch", "t1:2,3 abort:1 clean", []int64{2}, []int64{1, 2}, 1},
 		{"314: after newer data", "t1:2,3 abort:1 clean p1:1 clean", []int64{2, 3}, []int64{2, 3}, 1},
-		{"314: its time come", "t1:2,3 abort:1 clean p1:1 clean twice", []int64{3}, []int64{3}, 0},
-		{"315: last sequences of those who are superseded", "p1:0 p2:0 p3:0 p2:1 d:0 clean", []int64{3, 4}, []int64{0, 2, 3, 4}, 0},
+		{"314: after the delete horizon", "t1:2,3 abort:1 clean p1:1 clean twice", []int64{3}, []int64{3}, 0},
+		{"315: last sequences of superseded batches", "p1:0 p2:0 p3:0 p2:1 d:0 clean", []int64{3, 4}, []int64{0, 2, 3, 4}, 0},
 		{"316: after an abort", "t1:1 t1:2,3 abort:1 clean", []int64{3}, []int64{2, 3}, 1},
-		{"316: and then data", "t1:1 t1:2,3 abort:1 clean p1:1,5 clean", []int64{3, 4, 5}, []int64{3, 5}, 1},
+		{"316: after an abort and newer data", "t1:1 t1:2,3 abort:1 clean p1:1,5 clean", []int64{3, 4, 5}, []int64{3, 5}, 1},
 		{"a tombstone and a value in one batch", "d:1-,2 twice", []int64{1}, []int64{1}, 0},
 		{"321: everything is obsolete", "d:1-,2- twice", []int64{}, []int64{1}, 0},
 		{"321: in three segments", "d:1- | d:2- | d:3- twice", []int64{}, []int64{2}, 0},
@@ -78,8 +78,8 @@ func TestBatchesAndMarkersStayAsLongAsTheyAreNeeded(t *testing.T) {
 	}
 }
 
-// K004, row 317: the key of a marker is no key of a record.
-func TestAKeyLikeAMarkersSupersedesNoMarker(t *testing.T) {
+// The record's key has the same bytes as the key of a commit marker. Conformance row 317.
+func TestARecordWithAMarkersKeyDoesNotSupersedeTheMarker(t *testing.T) {
 	h := testkit.NewTxnHistory(t)
 	h.Run("t7:a commit:7")
 	_, err := h.Log.Append([]seglog.Record{{Key: []byte{0, 0, 0, 1}, Value: []byte("v"), Timestamp: 1}}, nil)
@@ -89,8 +89,8 @@ func TestAKeyLikeAMarkersSupersedesNoMarker(t *testing.T) {
 	require.Equal(t, []int64{0, 1, 2}, records)
 }
 
-// K005: what is known of a transaction is known across groups of segments.
-func TestAMarkerStaysThoughItsDataIsInAnotherGroup(t *testing.T) {
+// The cleaner carries transaction state from one group of segments to the next.
+func TestAMarkerIsKeptWhenItsDataIsInAnotherSegmentGroup(t *testing.T) {
 	h := testkit.NewTxnHistory(t)
 	h.Opts.SegmentBytes = 300
 	h.Log = testkit.Reopen(t, h.Log, h.Opts)
@@ -105,9 +105,8 @@ func TestAMarkerStaysThoughItsDataIsInAnotherGroup(t *testing.T) {
 	require.Contains(t, records, int64(51), "the marker")
 }
 
-// K006, K007: header-only batches keep what a producer needs, and where a segment
-// ends.
-func TestTheLastBatchOfAProducerIsKeptWithoutRecords_K006(t *testing.T) {
+// An empty batch preserves the producer's last sequence and offset.
+func TestTheLastBatchOfAProducerIsKeptWithoutRecords(t *testing.T) {
 	h := testkit.NewTxnHistory(t).Run("p1:a p1:a p2:a p3:a d:a clean")
 	testkit.CloseLog(t, h.Log)
 	stored := testkit.BatchesOf(t, h.Dir, 0)
@@ -133,8 +132,8 @@ func TestTheLastBatchOfAProducerIsKeptWithoutRecords_K006(t *testing.T) {
 	testkit.RequireSoundSegment(t, h.Dir, 0)
 }
 
-// K008: a control batch without records is a marker that was cleaned.
-func TestAnEmptyControlBatchChangesNothing_K008(t *testing.T) {
+// An empty control batch is what compaction leaves of an expired marker.
+func TestALogWithAnEmptyControlBatchCanBeCompacted(t *testing.T) {
 	dir := t.TempDir()
 	empty := record.AppendEmptyBatch(nil, record.BatchHeader{
 		BaseOffset: 1, LeaderEpoch: 0, Attributes: 0x30, MaxTimestamp: 1, ProducerID: 7, ProducerEpoch: 0, BaseSequence: -1,
@@ -148,16 +147,15 @@ func TestAnEmptyControlBatchChangesNothing_K008(t *testing.T) {
 	require.Equal(t, []string{"2 a=w"}, testkit.Contents(t, l))
 }
 
-// keyedBatch is a batch of one record.
+// keyedBatch returns a batch of one record.
 func keyedBatch(t testkit.TB, offset int64, key, value string) []byte {
 	r := testkit.KV(key, value)
 	r.Offset = offset
 	return testkit.BatchAt(t, record.BuilderOptions{BaseOffset: offset}, r)
 }
 
-// K009: where the log ends is known though nothing is left, not even the active
-// segment.
-func TestOffsetsOfALogThatWasCleanedAwayAreNotGivenOutAgain_K009(t *testing.T) {
+// The log end offset survives even if compaction removes every record and the active segment is lost.
+func TestOffsetsAreNotReusedAfterCompactionRemovesAllRecords(t *testing.T) {
 	h := testkit.NewTxnHistory(t)
 	for range 10 {
 		h.Run("d:k")
@@ -180,8 +178,8 @@ func TestOffsetsOfALogThatWasCleanedAwayAreNotGivenOutAgain_K009(t *testing.T) {
 	require.Equal(t, []string{"11 k=v"}, testkit.Contents(t, h.Log))
 }
 
-// K001, rows 318, 319, 333: a map that gets full ends the pass, not the compaction.
-func TestAPassEndsWhereTheMapIsFull_K001(t *testing.T) {
+// A full offset map ends the pass, and the compaction continues with another. Conformance rows 318, 319, 333.
+func TestAPassEndsWhenTheOffsetMapIsFull(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
 	var want []string
 	for i := range 20 {
@@ -199,20 +197,20 @@ func TestAPassEndsWhereTheMapIsFull_K001(t *testing.T) {
 	require.Equal(t, want, testkit.Contents(t, l))
 }
 
-func TestAPartOfASegmentIsCleaned_318(t *testing.T) {
+func TestASegmentIsCleanedInSeveralPasses(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
 	for i := range 5 {
 		testkit.Put(t, l, fmt.Sprint("k", i%2), "v")
 	}
 	testkit.Roll(t, l)
-	// With room for one key each pass goes one key further.
+	// The map holds one key, so each pass advances by one key. Conformance row 318.
 	res := testkit.Compact(t, l, &seglog.CompactOptions{MapBytes: 2 * 24})
 	require.Equal(t, []string{"3 k1=v", "4 k0=v"}, testkit.Contents(t, l))
 	require.Greater(t, res.Passes, 2)
 }
 
-// K010, rows 323, 324: a batch may be larger than anything that is allowed now.
-func TestABatchLargerThanTheLimitIsCleaned_K010(t *testing.T) {
+// A stored batch may exceed the current MaxMessageBytes. Conformance rows 323, 324.
+func TestABatchLargerThanTheLimitIsCleaned(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Compacted)
 	big := strings.Repeat("v", 1<<20)
@@ -229,15 +227,15 @@ func TestABatchLargerThanTheLimitIsCleaned_K010(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// K002, K010, row 325: damage ends a compaction, is named, and stays where it is.
-func TestDamageIsNotCleaned_K002(t *testing.T) {
+// Conformance row 325.
+func TestCompactionReportsCorruptionAndChangesNoSegment(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		damage func(data []byte) []byte
 	}{
 		{"a flipped bit", func(data []byte) []byte { data[len(data)-3] ^= 1; return data }},
 		{"an unknown magic", func(data []byte) []byte { data[len(data)/2/2+16] = 0xff; return data }},
-		{"a size that is not there", func(data []byte) []byte {
+		{"a size past the end of the file", func(data []byte) []byte {
 			copy(data[8:], []byte{0x40, 0, 0, 0})
 			return data
 		}},
@@ -266,9 +264,8 @@ func TestDamageIsNotCleaned_K002(t *testing.T) {
 	}
 }
 
-// A log that lost its transaction index has it made anew before it is cleaned: aborted
-// records would pass for good ones otherwise.
-func TestALogWithoutItsTransactionIndexIsCleanedAllTheSame(t *testing.T) {
+// Without the index, compaction would treat aborted records as committed.
+func TestCompactionRebuildsAMissingTransactionIndex(t *testing.T) {
 	h := testkit.NewTxnHistory(t).Run("d:a t1:a abort:1 d:b |")
 	testkit.CloseLog(t, h.Log)
 	require.NoError(t, os.Remove(testkit.SegmentFile(h.Dir, 0, ".txnindex")))
@@ -278,8 +275,7 @@ func TestALogWithoutItsTransactionIndexIsCleanedAllTheSame(t *testing.T) {
 	require.Equal(t, []string{"0 a=v", "3 b=v"}, testkit.Contents(t, h.Log))
 }
 
-// K012: two segments that are far apart do not become one.
-func TestSegmentsThatAreFarApartStayTwo_K012(t *testing.T) {
+func TestSegmentsAreNotMergedIfRelativeOffsetsWouldOverflow(t *testing.T) {
 	dir := t.TempDir()
 	const far = 1 << 31
 	testkit.WriteLog(t, dir, 0, keyedBatch(t, 0, "a", "v"))
@@ -291,8 +287,8 @@ func TestSegmentsThatAreFarApartStayTwo_K012(t *testing.T) {
 	require.Equal(t, []int64{0, far, far + 10}, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
 
-// K015: a first dirty offset in a gap, and one in the active segment.
-func TestAFirstDirtyOffsetInAGapIsPassed_K015(t *testing.T) {
+// A first dirty offset in the active segment is left unchanged.
+func TestAFirstDirtyOffsetInAGapAdvancesToTheNextSegment(t *testing.T) {
 	for _, row := range []struct {
 		checkpoint int64
 		passes     int
@@ -311,8 +307,8 @@ func TestAFirstDirtyOffsetInAGapIsPassed_K015(t *testing.T) {
 	}
 }
 
-// K018, row 320: records without a key go; a key of no bytes is a key.
-func TestRecordsWithoutAKeyGo_K018(t *testing.T) {
+// An empty key is still a key. Conformance row 320.
+func TestCompactionRemovesRecordsWithoutAKey(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Compacted)
 	_, err := l.Append([]seglog.Record{{Value: []byte("v")}}, nil)
@@ -333,8 +329,8 @@ func TestRecordsWithoutAKeyGo_K018(t *testing.T) {
 	require.EqualValues(t, 5, l.Offsets().End)
 }
 
-// K017: ApplyRetention removes what lies below the log start of a compacted log.
-func TestRetentionOfACompactedLogRemovesWhatLiesBelowTheStart_K017(t *testing.T) {
+// The size and time limits do not apply to a log that is only compacted.
+func TestRetentionOfACompactedLogRemovesOnlySegmentsBelowTheStart(t *testing.T) {
 	opts := testkit.Compacted
 	opts.RetentionBytes, opts.RetentionTime = 1, 1
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -348,9 +344,9 @@ func TestRetentionOfACompactedLogRemovesWhatLiesBelowTheStart_K017(t *testing.T)
 	require.Equal(t, []int64{2, 3, 4}, testkit.Bases(t, l))
 }
 
-// K125, K126, row 338: legacy messages keep their format, and wrappers the offsets of
-// what is left in them.
-func TestLegacyMessagesAreCleaned_K126(t *testing.T) {
+// Legacy messages keep their format, and the remaining messages of a compressed wrapper keep their offsets.
+// Conformance row 338.
+func TestLegacyMessagesAreCleaned(t *testing.T) {
 	inner := func(magic byte, offsets ...int64) []byte {
 		var data []byte
 		for i, o := range offsets {
@@ -379,9 +375,8 @@ func TestLegacyMessagesAreCleaned_K126(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// What is not touched is copied byte for byte, leader epoch and all, and a segment in
-// which there is nothing to do stays the file it is.
-func TestWhatLosesNothingIsCopiedByteForByte(t *testing.T) {
+// The copy includes the leader epoch. A segment with nothing to remove is not rewritten at all.
+func TestUnchangedBatchesAreCopiedByteForByte(t *testing.T) {
 	dir := t.TempDir()
 	gone := keyedBatch(t, 0, "a", "old")
 	stays := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 1, LeaderEpoch: 5, Codec: record.Zstd}, seglog.Record{Offset: 1, Key: []byte("b"), Value: []byte("v")})
@@ -398,11 +393,10 @@ func TestWhatLosesNothingIsCopiedByteForByte(t *testing.T) {
 	after := testkit.Traces(t, dir)
 	first, second := "00000000000000000000.log", "00000000000000000003.log"
 	require.Equal(t, before[first].Info.ModTime().UnixMilli(), after[first].Info.ModTime().UnixMilli())
-	require.True(t, os.SameFile(before[second].Info, after[second].Info), "it was written anew")
+	require.True(t, os.SameFile(before[second].Info, after[second].Info), "the unchanged segment was rewritten")
 }
 
-// K016: a first dirty offset outside of the log is put right, once.
-func TestAFirstDirtyOffsetOutsideOfTheLogIsReset_K016(t *testing.T) {
+func TestAFirstDirtyOffsetOutsideOfTheLogIsReset(t *testing.T) {
 	h := testkit.NewTxnHistory(t).Run("d:a,b,c,d | d:a,b,c,d | d:a clean d:a |")
 	d, err := h.Log.Dirtiness()
 	require.NoError(t, err)
@@ -413,7 +407,7 @@ func TestAFirstDirtyOffsetOutsideOfTheLogIsReset_K016(t *testing.T) {
 	require.EqualValues(t, 10, d.FirstDirty)
 	require.False(t, d.Due)
 	require.Zero(t, testkit.Compact(t, h.Log, nil).Passes)
-	// Truncation takes it along (row 353).
+	// Truncation lowers the first dirty offset. Conformance row 353.
 	h.Run("d:b | d:c clean")
 	require.NoError(t, h.Log.TruncateTo(11))
 	d, err = h.Log.Dirtiness()
@@ -421,7 +415,7 @@ func TestAFirstDirtyOffsetOutsideOfTheLogIsReset_K016(t *testing.T) {
 	require.EqualValues(t, 11, d.FirstDirty)
 }
 
-func TestOnlyACompactedLogIsCompacted(t *testing.T) {
+func TestCompactRejectsANonCompactedOrPausedLog(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	_, err := l.Compact(t.Context(), nil)
 	require.ErrorIs(t, err, seglog.ErrOption)
@@ -435,8 +429,8 @@ func TestOnlyACompactedLogIsCompacted(t *testing.T) {
 	testkit.Compact(t, c, nil)
 }
 
-// On systems that do not rename what is open it works just as well.
-func TestCompactionOnADiskThatKeepsOpenFiles(t *testing.T) {
+// Simulates Windows.
+func TestCompactionWorksWhereOpenFilesCannotBeRenamed(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{WindowsLike: true})
 	opts := compactableOptions(disk)
 	l, err := seglog.Open("log", opts)
@@ -451,7 +445,7 @@ func TestCompactionOnADiskThatKeepsOpenFiles(t *testing.T) {
 	require.Zero(t, disk.Open()+disk.Mapped())
 }
 
-// A batch with append time keeps its flag and its time, whatever is taken out of it.
+// A LogAppendTime batch keeps its timestamp type and timestamp when records are removed from it.
 func TestAppendTimeSurvivesCompaction(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Gzip} {
 		dir := t.TempDir()

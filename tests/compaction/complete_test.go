@@ -21,8 +21,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// readersOf returns the ways to read the log of c beside it. Each fails unless it finds all that
-// the model had before. out is a directory for copies.
+// readersOf returns functions that read the log of c while it is being written. Each fails unless it finds
+// every offset that c.Kept returned before the read. out is a directory for copies.
 func readersOf(t *testing.T, c *testkit.Churn, fsys vfs.FS, out string) map[string]func() error {
 	ctx, dir, opts := context.Background(), c.Log.Dir(), testkit.ChurnOptions()
 	opts.ReadOnly, opts.FS = true, fsys
@@ -95,7 +95,7 @@ func readersOf(t *testing.T, c *testkit.Churn, fsys vfs.FS, out string) map[stri
 			}
 			return nil
 		}),
-		"figures": refreshed(0, func(l *seglog.Log, kept []int64) error {
+		"stats": refreshed(0, func(l *seglog.Log, kept []int64) error {
 			_, sizeErr := l.Size()
 			_, statsErr := l.Stats()
 			_, usageErr := l.DiskUsage()
@@ -140,7 +140,7 @@ func (plainFS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(n
 func (p plainFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(p.FS, name) }
 
 // The directory has 360 or 900 files, and the 8 KiB buffer of os.ReadDir holds about 170.
-func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
+func TestReadersMissNothingDuringACompactionOfManySegments(t *testing.T) {
 	effort.Slow(t)
 	c := testkit.NewChurn(t, testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), testkit.ChurnOptions()), effort.Size(120, 300))
 	var reads []func() error
@@ -154,14 +154,14 @@ func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
 			})
 		}
 	}
-	besideChurn(t, c, effort.Size(1, 6), reads...)
+	readDuringChurn(t, c, effort.Size(1, 6), reads...)
 }
 
-func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
+func TestReadersMissNothingWhileTheWriterNeverPauses(t *testing.T) {
 	effort.Slow(t)
 	for name := range readersOf(t, testkit.NewChurn(t, testkit.OpenLog(t, t.TempDir(), testkit.ChurnOptions()), 0), nil, "") {
 		seeds := effort.Size(1, 15)
-		if name == "figures" {
+		if name == "stats" {
 			seeds = 30 // few seeds make Segments retry until it leaves out the newest segments
 		}
 		for seed := range level.Seeds(seeds) {
@@ -192,9 +192,9 @@ func scanChurn(l *seglog.Log, kept []int64) error {
 	return testkit.Complete(found, kept)
 }
 
-// besideChurn calls the readers round-robin in another goroutine while the writer runs the given number of
+// readDuringChurn calls the readers round-robin in another goroutine while the writer runs the given number of
 // rounds. The writer runs extra rounds if needed, until each reader has been called at least once.
-func besideChurn(t *testing.T, c *testkit.Churn, rounds int, readers ...func() error) {
+func readDuringChurn(t *testing.T, c *testkit.Churn, rounds int, readers ...func() error) {
 	var called atomic.Bool
 	stop, done := make(chan struct{}), make(chan struct{})
 	defer func() { close(stop); <-done }()

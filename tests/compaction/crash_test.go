@@ -17,15 +17,15 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// compactable is a log on a disk that has something of everything to compact: values
-// that are superseded, tombstones, committed and aborted transactions, a producer
-// whose last batch is, and what lies in the active segment.
+// compactable is a log on a simulated disk with every kind of input for compaction: superseded values,
+// tombstones, committed and aborted transactions, a producer whose last batch is superseded, and records in
+// the active segment.
 type compactable struct {
 	disk *logtest.Disk
 	opts seglog.Options
 	// latest is the value of each key; "" if its last record is a tombstone.
 	latest map[string]string
-	// written are all records, as "key=value" by offset.
+	// written maps each offset to its record, as "key=value".
 	written map[int64]string
 	end     int64
 }
@@ -78,8 +78,7 @@ func newCompactable(t testing.TB) *compactable {
 	return c
 }
 
-// compactTwice is the workload: everything, in passes of few keys, and again when the
-// tombstones may go.
+// compactTwice compacts in passes of a few keys, and again after the tombstones have expired.
 func (c *compactable) compactTwice(l *seglog.Log) error {
 	o := &seglog.CompactOptions{MapBytes: 4 * 24, Now: time.UnixMilli(1_000_000)}
 	if _, err := l.Compact(context.Background(), o); err != nil {
@@ -90,9 +89,8 @@ func (c *compactable) compactTwice(l *seglog.Log) error {
 	return err
 }
 
-// requireLatest opens the log: each key has its last value, or none if that was a
-// tombstone; nothing is there that was not written, or aborted, or there twice; and
-// compaction carries on.
+// requireLatest opens the log and checks that each key has its last value, or none after a tombstone. No
+// unwritten, aborted or duplicate record may appear, and another compaction must succeed.
 func (c *compactable) requireLatest(t testing.TB, disk *logtest.Disk, what string) {
 	t.Helper()
 	opts := compactableOptions(disk)
@@ -100,7 +98,7 @@ func (c *compactable) requireLatest(t testing.TB, disk *logtest.Disk, what strin
 	require.NoError(t, err, what)
 	require.Equal(t, c.end, l.Offsets().End, what)
 	c.requireContent(t, l, what)
-	// Producers carry on where they were, transactions are over.
+	// Producers continue at their next sequence, and no transaction is open.
 	for id := range int64(3) {
 		at, err := l.Append([]seglog.Record{testkit.KV("new", "n")}, &seglog.AppendOptions{
 			Producer: &seglog.Producer{ID: id, Sequence: testkit.SequenceOf(t, l, id)}})
@@ -148,8 +146,7 @@ func (c *compactable) requireContent(t testing.TB, l *seglog.Log, what string) {
 	require.LessOrEqual(t, len(found), len(c.latest), what)
 }
 
-// K111, row 337: the power goes out, or the process is killed, before every step of a
-// compaction.
+// The power goes out, or the process is killed, before every step of a compaction. Conformance row 337.
 func TestACompactionSurvivesAPowerCut(t *testing.T) {
 	t.Parallel()
 	c := newCompactable(t)
@@ -166,16 +163,16 @@ func TestACompactionSurvivesAPowerCut(t *testing.T) {
 	require.NoError(t, c.compactTwice(l))
 	require.NoError(t, l.Close())
 	c.disk.OnOp(nil)
-	c.requireLatest(t, c.disk, "undisturbed")
+	c.requireLatest(t, c.disk, "no crash")
 	t.Logf("%d crash points, %d disk states", points, states)
 }
 
-// Every call to the file system of a compaction fails once, in every way it can.
+// Each file system call of a compaction fails once, in each possible way.
 func TestACompactionSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
 	c := newCompactable(t)
 	n := 0
-	// One pass each, or there would be a thousand calls more.
+	// Use one pass per compaction. Several passes would add about a thousand calls.
 	run := func(disk *logtest.Disk) error {
 		l, err := seglog.Open("log", compactableOptions(disk))
 		if err != nil {
@@ -200,7 +197,7 @@ func TestACompactionSurvivesEveryFault(t *testing.T) {
 		}
 		require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked(), "%s", disk)
 		c.requireLatest(t, disk.Kill(), fmt.Sprintf("after %s", disk))
-		if n / *testkit.FaultsEvery % 4 > 0 { // a power cut on top of every fault takes long
+		if n / *testkit.FaultsEvery % 4 > 0 { // testing a power cut after every fault would be too slow
 			continue
 		}
 		for state := range disk.States(1, uint64(n)) {
@@ -210,9 +207,9 @@ func TestACompactionSurvivesEveryFault(t *testing.T) {
 	t.Logf("%d faults", n)
 }
 
-// Row 336: a segment of an old broker that becomes two is the old one or the two, at
-// whichever step the power goes out.
-func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
+// Compaction splits an old broker's segment whose offsets overflow. After a power cut at any step, the log
+// has either the old segment or both new ones. Conformance row 336.
+func TestASegmentSplitByCompactionSurvivesAPowerCut(t *testing.T) {
 	t.Parallel()
 	const far = int64(1) << 31
 	disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -226,7 +223,7 @@ func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
-	// It was not looked at when the log was opened, or it had been split then.
+	// Add the overflowing batches after the clean close, or recovery would split the segment first.
 	write(0, keyedBatch(t, 0, "a", "old"), keyedBatch(t, 5, "b", "v"), keyedBatch(t, far+10, "a", "new"), keyedBatch(t, far+12, "c", "v"))
 	recorded := manifest.File{FS: opts.FS, Path: "log/seglog.manifest"}
 	require.NoError(t, recorded.Read(0))
@@ -263,6 +260,6 @@ func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
 	require.Equal(t, []int64{0, far + 10, far + 20}, testkit.Bases(t, l))
 	require.Equal(t, want, testkit.Contents(t, l))
 	require.NoError(t, l.Close())
-	survived(disk, "undisturbed")
+	survived(disk, "no crash")
 	t.Logf("%d disk states", states)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-func TestTheTombstonesOfAnIdleLogGoOnce(t *testing.T) {
+func TestAnIdleLogIsCleanedOnceWhenItsTombstonesExpire(t *testing.T) {
 	for _, reopen := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			opts := seglog.DirOptions{ManualMaintenance: true, Log: testkit.Compacted}
@@ -28,7 +28,7 @@ func TestTheTombstonesOfAnIdleLogGoOnce(t *testing.T) {
 				runs  int64
 				left  []int64
 			}{{0, 1, []int64{1, 2}}, {23 * time.Hour, 0, []int64{1, 2}}, {2 * time.Hour, 1, []int64{2}}, {2 * testkit.Day, 0, []int64{2}}} {
-				time.Sleep(step.after) // on the test's own clock
+				time.Sleep(step.after) // synctest's fake clock
 				if reopen {
 					require.NoError(t, d.Close())
 					d = testkit.OpenDir(t, d.Path(), opts)
@@ -42,7 +42,7 @@ func TestTheTombstonesOfAnIdleLogGoOnce(t *testing.T) {
 	}
 }
 
-func TestACompactionThatWorksTakesAPartitionBackIn(t *testing.T) {
+func TestASuccessfulCompactionClearsTheUncleanableState(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := seglog.DirOptions{FS: disk.FS(), ManualMaintenance: true, Log: testkit.Compacted}
 	opts.Log.SegmentIndexBytes = 1000

@@ -17,7 +17,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// onePass compacts as far as one pass gets.
+// onePass runs only the first pass of a compaction.
 func onePass(t testkit.TB, l *seglog.Log, o seglog.CompactOptions) seglog.CompactResult {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -34,9 +34,9 @@ func onePass(t testkit.TB, l *seglog.Log, o seglog.CompactOptions) seglog.Compac
 	return res
 }
 
-// cleanBelow has the log begin to compact at an offset, by what a broker leaves that was
-// shut down. The log is closed, and lies in a directory named after a partition.
-func cleanBelow(t testkit.TB, dir string, topic string, end, offset int64) {
+// setFirstDirtyOffset writes the checkpoints of a cleanly stopped broker, so that compaction starts at offset. The log
+// must be closed, and dir must be named after partition 0 of topic.
+func setFirstDirtyOffset(t testkit.TB, dir string, topic string, end, offset int64) {
 	t.Helper()
 	root := filepath.Dir(dir)
 	testkit.WriteFile(t, filepath.Join(root, "recovery-point-offset-checkpoint"), fmt.Appendf(nil, "0\n1\n%s 0 %d\n", topic, end))
@@ -44,8 +44,8 @@ func cleanBelow(t testkit.TB, dir string, topic string, end, offset int64) {
 	testkit.WriteFile(t, filepath.Join(root, ".kafka_cleanshutdown"), []byte(`{"version":0,"brokerEpoch":1}`))
 }
 
-// Row 303: aborted transactions in a segment that takes three passes.
-func TestAbortedTransactionsAreKnownInEveryPass_303(t *testing.T) {
+// Aborted transactions in a segment that takes three passes. Conformance row 303.
+func TestAbortedTransactionsAreTrackedAcrossPasses(t *testing.T) {
 	h := testkit.NewTxnHistory(t).Run("t1:1,2 t2:2,3 t1:3,4 commit:1 commit:2 t1:2,3 abort:1 t2:4,5 t1:5,6 commit:1 abort:2 t2:6,7 commit:2 |")
 	require.EqualValues(t, 20, h.Log.Offsets().End)
 	for _, pass := range []struct {
@@ -69,10 +69,9 @@ func TestAbortedTransactionsAreKnownInEveryPass_303(t *testing.T) {
 	}
 }
 
-// Rows 301 and 302: a batch that is sent again is recognised, and told its offsets, though
-// compaction has taken records out of it, or all; also by who has to find the producers in
-// the log.
-func TestABatchThatWasCleanedIsStillRecognised_301(t *testing.T) {
+// A retry returns the original offsets even if compaction removed some or all of the batch's records, and
+// even if the producer state was rebuilt from the log. Conformance rows 301 and 302.
+func TestARetryOfACompactedBatchIsADuplicate(t *testing.T) {
 	for name, text := range map[string]string{"301": "", "302: the first is empty": "p4:2 clean"} {
 		for _, lost := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, snapshots lost: %v", name, lost), func(t *testing.T) {
@@ -116,9 +115,9 @@ func removeSnapshots(t testkit.TB, dir string) {
 	testkit.RemoveState(t, dir)
 }
 
-// Row 309: of a producer that has written nothing but markers the last one tells its
-// epoch. One of an epoch before goes when its time has come.
-func TestTheLastMarkerOfAProducerTellsItsEpoch_309(t *testing.T) {
+// If a producer has written only markers, the last one is kept as an empty batch. A marker of an earlier
+// epoch is removed after its delete horizon. Conformance row 309.
+func TestTheLastMarkerOfAProducerIsKeptForItsEpoch(t *testing.T) {
 	h := testkit.NewTxnHistory(t)
 	for epoch := range int16(2) {
 		_, err := h.Log.EndTransaction(seglog.Producer{ID: 1, Epoch: epoch}, seglog.Commit, nil)
@@ -130,18 +129,18 @@ func TestTheLastMarkerOfAProducerTellsItsEpoch_309(t *testing.T) {
 	require.Equal(t, []int64{1, 2}, ends)
 }
 
-// A tombstone of magic 0 or 1 has no horizon: it stays as long as its segment is not older,
-// by delete.retention.ms, than the newest that was clean.
-func TestALegacyTombstoneGoesByTheAgeOfItsSegment(t *testing.T) {
+// A tombstone of magic 0 or 1 has no delete horizon. It is removed when its segment is at least
+// delete.retention.ms older than the last clean segment.
+func TestALegacyTombstoneExpiresByTheAgeOfItsSegment(t *testing.T) {
 	clean := time.UnixMilli(1_700_000_000_000)
 	for _, row := range []struct {
 		name  string
-		age   time.Duration // of the tombstone's segment, against the clean one
+		age   time.Duration // of the tombstone's segment, relative to the clean segment
 		clean int64         // the first dirty offset
 		stays bool
 	}{
-		{"a little younger", time.Hour - time.Millisecond, 10, true},
-		{"as old", time.Hour, 10, false},
+		{"just under the retention", time.Hour - time.Millisecond, 10, true},
+		{"exactly the retention", time.Hour, 10, false},
 		{"nothing was clean", 24 * time.Hour, 0, true},
 	} {
 		for _, magic := range []byte{0, 1} {
@@ -153,8 +152,8 @@ func TestALegacyTombstoneGoesByTheAgeOfItsSegment(t *testing.T) {
 				at := clean.Add(-row.age)
 				require.NoError(t, os.Chtimes(first, clean, clean))
 				require.NoError(t, os.Chtimes(second, at, at))
-				cleanBelow(t, dir, "topic", 21, row.clean)
-				if row.clean == 0 { // after a clean stop, the gaps of a log that was never compacted are losses
+				setFirstDirtyOffset(t, dir, "topic", 21, row.clean)
+				if row.clean == 0 { // after a clean shutdown, gaps in a never-compacted log count as lost records
 					require.NoError(t, os.Remove(filepath.Join(dir, "..", ".kafka_cleanshutdown")))
 				}
 				opts := testkit.Compacted
@@ -172,10 +171,10 @@ func TestALegacyTombstoneGoesByTheAgeOfItsSegment(t *testing.T) {
 	}
 }
 
-// Row 338, KAFKA-4298: some brokers have stored wrappers of magic 1 with messages of magic
-// 0 in them. What is left of one has one magic, and its offsets.
-func TestAWrapperOfTwoMagicsBecomesOne_338(t *testing.T) {
-	for name, superseded := range map[string]bool{"nothing goes": false, "something goes": true} {
+// Some brokers stored magic 0 messages in magic 1 wrappers (KAFKA-4298). Compaction rewrites the messages
+// with the wrapper's magic and keeps their offsets. Conformance row 338.
+func TestCompactionRewritesAWrapperWithMixedMagicValues(t *testing.T) {
+	for name, superseded := range map[string]bool{"nothing removed": false, "one record removed": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			var inner []byte
@@ -208,9 +207,8 @@ func TestAWrapperOfTwoMagicsBecomesOne_338(t *testing.T) {
 	}
 }
 
-// However large the segments are and small index.interval.bytes is now: a cleaned one has
-// no more index entries than segment.index.bytes has room for.
-func TestTheIndexesOfACleanedSegmentHaveRoom(t *testing.T) {
+// This holds even for a large segment and a small index.interval.bytes.
+func TestTheIndexesOfACleanedSegmentFitSegmentIndexBytes(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Compacted)
 	value := strings.Repeat("v", 4000)
@@ -229,8 +227,8 @@ func TestTheIndexesOfACleanedSegmentHaveRoom(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// Rows 318, 319 and 333: a pass begins at the first dirty offset, and ends where the map
-// is full, in the middle of a segment.
+// A pass begins at the first dirty offset, and ends where the map is full, in the middle of a segment.
+// Conformance rows 318, 319 and 333.
 func TestAPassBeginsAndEndsInsideASegment(t *testing.T) {
 	open := func(t *testing.T, offset int64, keys int) *seglog.Log {
 		dir := filepath.Join(t.TempDir(), "topic-0")
@@ -240,7 +238,7 @@ func TestAPassBeginsAndEndsInsideASegment(t *testing.T) {
 		}
 		testkit.Roll(t, l)
 		testkit.CloseLog(t, l)
-		cleanBelow(t, dir, "topic", 5, offset)
+		setFirstDirtyOffset(t, dir, "topic", 5, offset)
 		return testkit.OpenLog(t, dir, testkit.Compacted)
 	}
 	t.Run("318: one key at a time", func(t *testing.T) {
@@ -250,7 +248,7 @@ func TestAPassBeginsAndEndsInsideASegment(t *testing.T) {
 			require.Equal(t, want, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 		}
 	})
-	t.Run("319: what was read and written", func(t *testing.T) {
+	t.Run("319: read and kept volumes", func(t *testing.T) {
 		l := open(t, 2, 2)
 		size := testkit.FileSize(t, testkit.SegmentFile(l.Dir(), 0, ".log"))
 		res := testkit.Compact(t, l, &seglog.CompactOptions{MapBytes: 4 * 24})
@@ -260,7 +258,7 @@ func TestAPassBeginsAndEndsInsideASegment(t *testing.T) {
 		require.Zero(t, res.Keyless)
 		require.EqualValues(t, 3, res.Superseded)
 	})
-	t.Run("333: a map of a part", func(t *testing.T) {
+	t.Run("333: a partial offset map", func(t *testing.T) {
 		l := open(t, 2, 5)
 		dry := testkit.Compact(t, l, &seglog.CompactOptions{MapBytes: 3 * 24, DryRun: true})
 		require.Equal(t, 2, dry.Keys)
@@ -269,9 +267,9 @@ func TestAPassBeginsAndEndsInsideASegment(t *testing.T) {
 	})
 }
 
-// Rows 332 and 334: the map has every key of the dirty part and no other, however far
-// apart their offsets are.
-func TestTheMapHasTheKeysOfTheDirtyPart(t *testing.T) {
+// The map has every key of the dirty part and no other, however far apart their offsets are. Conformance rows
+// 332 and 334.
+func TestTheOffsetMapHasAllKeysOfTheDirtyRange(t *testing.T) {
 	t.Run("332: many segments", func(t *testing.T) {
 		opts := testkit.Compacted
 		opts.SegmentBytes = 1 << 20
@@ -300,8 +298,8 @@ func TestTheMapHasTheKeysOfTheDirtyPart(t *testing.T) {
 	})
 }
 
-// Row 335: offsets that nobody has, at the end of segments, are clean too.
-func TestMissingOffsetsArePassed_335(t *testing.T) {
+// An offset gap at the end of a segment counts as clean. Conformance row 335.
+func TestTheFirstDirtyOffsetAdvancesPastOffsetGaps(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		bases []int64
@@ -324,9 +322,8 @@ func TestMissingOffsetsArePassed_335(t *testing.T) {
 	}
 }
 
-// Row 322: a compaction that is cancelled, before or in the middle of what it writes,
-// leaves the log as it was.
-func TestACancelledCompactionChangesNothing_322(t *testing.T) {
+// The compaction is cancelled either before or during the rewrite. Conformance row 322.
+func TestACancelledCompactionChangesNothing(t *testing.T) {
 	for _, rewriting := range []bool{false, true} {
 		t.Run(fmt.Sprintf("rewriting %v", rewriting), func(t *testing.T) {
 			l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
@@ -348,9 +345,8 @@ func TestACancelledCompactionChangesNothing_322(t *testing.T) {
 	}
 }
 
-// Row 327: how long a tombstone stays counts from when it was first cleaned, and not from
-// the times of records.
-func TestATombstoneIsJudgedByItsHorizonAndNotByTimestamps_327(t *testing.T) {
+// A tombstone's retention starts at its first compaction. Conformance row 327.
+func TestATombstoneExpiresByDeleteHorizonNotByTimestamp(t *testing.T) {
 	opts := testkit.Compacted
 	opts.DeleteRetention = time.Hour
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -371,9 +367,9 @@ func TestATombstoneIsJudgedByItsHorizonAndNotByTimestamps_327(t *testing.T) {
 	require.Equal(t, []string{"2 1=1", "3 2=2"}, testkit.Contents(t, l))
 }
 
-// Row 336, K013: a segment of an old broker with offsets that are too far apart is split
-// before it is cleaned, and what is left of it cleaned as any other.
-func TestASegmentThatOverflowsIsSplitAndCleaned_K013(t *testing.T) {
+// An old broker's segment whose relative offsets overflow is split first, and the parts are then cleaned
+// normally. Conformance row 336.
+func TestASegmentThatOverflowsIsSplitAndCleaned(t *testing.T) {
 	const far = int64(1 << 31)
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0, keyedBatch(t, 0, "a", "old"), keyedBatch(t, 5, "b", "v"), keyedBatch(t, far+10, "a", "new"), keyedBatch(t, far+12, "c", "v"))
@@ -388,8 +384,8 @@ func TestASegmentThatOverflowsIsSplitAndCleaned_K013(t *testing.T) {
 	testkit.RequireSound(t, dir)
 }
 
-// K019, row 339: a cleaned segment is as long as its batches, whatever preallocate says.
-func TestACleanedSegmentIsAsLongAsItsBatches_K019(t *testing.T) {
+// The file is exactly as long as its batches, even with preallocate=true. Conformance row 339.
+func TestACleanedSegmentHasNoPreallocatedSpace(t *testing.T) {
 	opts, err := seglog.OptionsFromProperties(testkit.Compacted, map[string]string{"preallocate": "true", "segment.bytes": "1048576"})
 	require.NoError(t, err)
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -406,9 +402,9 @@ func TestACleanedSegmentIsAsLongAsItsBatches_K019(t *testing.T) {
 	require.Equal(t, testkit.Contents(t, l), testkit.Contents(t, again))
 }
 
-// Row 341: what must not be cleaned yet, and all behind it, stays byte for byte, also
-// where it begins in the middle of a segment.
-func TestWhatIsUncleanableStaysAsItIs_341(t *testing.T) {
+// An open transaction starts in the middle of a segment. That segment and all later ones stay byte for byte
+// the same. Conformance row 341.
+func TestUncleanableSegmentsAreNotChanged(t *testing.T) {
 	opts := testkit.Compacted
 	opts.SegmentBytes = 1 << 20
 	l := testkit.OpenSized(t, t.TempDir(), opts)
@@ -448,9 +444,8 @@ func readLogEnd(t testkit.TB, l *seglog.Log) (all []seglog.Record) {
 	return all
 }
 
-// Rows 349 and 352: nothing is cleaned above the high watermark, or of a transaction of
-// which nobody knows how it ends.
-func TestWhatIsNotStableIsNotCleaned(t *testing.T) {
+// Nothing is cleaned above the high watermark or in an undecided transaction. Conformance rows 349 and 352.
+func TestTheCleanableRangeEndsAtTheLastStableOffset(t *testing.T) {
 	opts := testkit.Compacted
 	opts.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -478,14 +473,14 @@ func TestWhatIsNotStableIsNotCleaned(t *testing.T) {
 	_, err = l.EndTransaction(seglog.Producer{ID: 1}, seglog.Commit, nil)
 	require.NoError(t, err)
 	testkit.Roll(t, l)
-	require.EqualValues(t, 6, uncleanable(), "352: how it ends is not known to all")
+	require.EqualValues(t, 6, uncleanable(), "352: the marker is not replicated yet")
 	l.SetHighWatermark(8)
-	require.EqualValues(t, 8, uncleanable(), "352: it is")
+	require.EqualValues(t, 8, uncleanable(), "352: the marker is replicated")
 }
 
-// A compacted log seals its segments when max.compaction.lag.ms has passed, if segment.ms
-// is longer: what is in the active segment is not compacted. One that is not does not.
-func TestACompactedLogRollsByItsLag(t *testing.T) {
+// The active segment is not compacted, so a compacted log rolls after max.compaction.lag.ms if that is
+// shorter than segment.ms. Other logs ignore the lag.
+func TestACompactedLogRollsAfterMaxCompactionLag(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		policy seglog.CleanupPolicy
@@ -495,8 +490,8 @@ func TestACompactedLogRollsByItsLag(t *testing.T) {
 		want   []int64
 	}{
 		{"the lag is shorter", seglog.CleanupCompact, time.Hour, 24 * time.Hour, 0, []int64{0, 2}},
-		{"and things are deleted, too", seglog.CleanupCompactDelete, time.Hour, 24 * time.Hour, 0, []int64{0, 2}},
-		{"less than the jitter", seglog.CleanupCompact, time.Hour, 24 * time.Hour, 24 * time.Hour, nil},
+		{"the policy is compact and delete", seglog.CleanupCompactDelete, time.Hour, 24 * time.Hour, 0, []int64{0, 2}},
+		{"the lag is shorter than the jitter", seglog.CleanupCompact, time.Hour, 24 * time.Hour, 24 * time.Hour, nil},
 		{"the age is shorter", seglog.CleanupCompact, 24 * time.Hour, time.Hour, 0, []int64{0, 2}},
 		{"no lag", seglog.CleanupCompact, 0, 24 * time.Hour, 0, []int64{0}},
 		{"not compacted", seglog.CleanupDelete, time.Hour, 24 * time.Hour, 0, []int64{0}},
@@ -509,7 +504,7 @@ func TestACompactedLogRollsByItsLag(t *testing.T) {
 				_, err := l.Append([]seglog.Record{{Timestamp: 1000 + at.Milliseconds(), Key: []byte("k"), Value: []byte("v")}}, nil)
 				require.NoError(t, err)
 			}
-			if row.want == nil { // when is for the jitter to say, but not at once
+			if row.want == nil { // the jitter is random, but the log must not roll on every append
 				testkit.Put(t, l, "k", "v")
 				require.Less(t, len(testkit.Bases(t, l)), 4)
 				return
@@ -519,8 +514,8 @@ func TestACompactedLogRollsByItsLag(t *testing.T) {
 	}
 }
 
-// K011: aborted batches of any size, of which nothing is mapped, do not stop a pass.
-func TestLargeAbortedBatchesArePassed_K011(t *testing.T) {
+// Aborted batches add no keys to the offset map, and the pass must still advance.
+func TestLargeAbortedBatchesDoNotStallCompaction(t *testing.T) {
 	h := testkit.NewTxnHistory(t)
 	big := make([]byte, 700<<10)
 	for range 3 {
@@ -535,13 +530,13 @@ func TestLargeAbortedBatchesArePassed_K011(t *testing.T) {
 	h.Run("twice")
 	records, ends := h.Offsets()
 	require.Equal(t, []int64{5, 6}, records)
-	require.Equal(t, []int64{4, 5, 6}, ends, "where the producer is is kept")
+	require.Equal(t, []int64{4, 5, 6}, ends, "the producer's last batch must be kept")
 	testkit.CloseLog(t, h.Log)
 	testkit.RequireSound(t, h.Dir)
 }
 
-// A segment without timestamps is as old as its file, for compaction as for retention.
-func TestRecordsWithoutTimestampsWaitForTheLagToo(t *testing.T) {
+// Compaction, like retention, uses the file's modification time for a segment without timestamps.
+func TestMinCompactionLagAppliesToRecordsWithoutTimestamps(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: time.Hour})
 	for _, value := range []string{"1", "2"} {
 		_, err := l.Append([]seglog.Record{{Timestamp: record.NoTimestamp, Key: []byte("k"), Value: []byte(value)}}, nil)

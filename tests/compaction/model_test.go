@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// compactModel is a compacted log, told what was appended to it and nothing else.
+// compactModel holds a compacted log and a list of everything appended to it.
 type compactModel struct {
 	t    *rapid.T
 	dir  string
@@ -28,8 +28,8 @@ type compactModel struct {
 	entries []modelEntry // of records and markers, by offset
 	now     int64
 	passes  int
-	// decided is an offset below which records, markers included, have had their say
-	// about others: to truncate below it would not bring those back.
+	// decided is the log end offset at the last compaction. Records and markers below it may have caused
+	// others to be removed, which a truncation would not undo.
 	decided int64
 }
 
@@ -131,14 +131,14 @@ func (m *compactModel) compact() {
 	m.passes += res.Passes
 	d, err := m.log.Dirtiness()
 	require.NoError(m.t, err)
-	require.GreaterOrEqual(m.t, d.FirstDirty, d.FirstUncleanable, "Compact goes on until all is clean")
+	require.GreaterOrEqual(m.t, d.FirstDirty, d.FirstUncleanable, "Compact must clean the whole cleanable range")
 	m.checkClean(d.FirstDirty)
 	again, err := m.log.Dirtiness()
 	require.NoError(m.t, err)
 	require.Equal(m.t, d, again)
 }
 
-// logFiles are the .log files of a directory, by name.
+// logFiles returns the content of each .log file in dir, by name.
 func logFiles(t testkit.TB, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -161,7 +161,7 @@ func (m *compactModel) truncate() {
 	to := low + int64(m.draw(0, int(at.End-low), "truncate"))
 	err = m.log.TruncateTo(to)
 	refused := errors.Is(err, seglog.ErrCommitted)
-	if refused { // inside a producer's batch, which then goes as a whole
+	if refused { // the offset is inside a producer's batch, so the whole batch is removed
 		err = m.log.ForceTruncateTo(to)
 	}
 	require.NoError(m.t, err)
@@ -183,7 +183,7 @@ func (m *compactModel) deleteBefore() {
 	testkit.DeleteBefore(m.t, m.log, at.Start+int64(m.draw(0, int(at.End-at.Start), "delete")))
 }
 
-// reopen opens the log again, now and then without the producer snapshots.
+// reopen closes the log, verifies its files and opens it again.
 func (m *compactModel) reopen() {
 	require.NoError(m.t, m.log.Close())
 	testkit.RequireSound(m.t, m.dir)
@@ -196,8 +196,7 @@ func (m *compactModel) open() {
 	require.NoError(m.t, err)
 }
 
-// outcomes says of each record whether it is committed, and where the first open
-// transaction begins.
+// outcomes returns whether each record is committed, and the first offset of the earliest open transaction.
 func (m *compactModel) outcomes() (committed map[int64]bool, stable int64) {
 	committed = map[int64]bool{}
 	stable = m.log.Offsets().End
@@ -227,7 +226,7 @@ func (m *compactModel) check() {
 	committed, stable := m.outcomes()
 	lso, err := m.log.LastStableOffset()
 	require.NoError(m.t, err)
-	if stable >= at.Start { // of a transaction below the start the log may know or not
+	if stable >= at.Start { // the log may have forgotten a transaction below its start offset
 		require.Equal(m.t, stable, lso)
 	}
 	stable = lso
@@ -246,7 +245,7 @@ func (m *compactModel) check() {
 	for r, err := range m.log.Records(m.t.Context(), at.Start, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
 		require.NoError(m.t, err)
 		e, ok := by[r.Offset]
-		require.True(m.t, ok, "nobody appended a record at offset %d", r.Offset)
+		require.True(m.t, ok, "no record was appended at offset %d", r.Offset)
 		require.True(m.t, committed[r.Offset], "offset %d was aborted", r.Offset)
 		require.Equal(m.t, e.key, string(r.Key))
 		require.Equal(m.t, e.tombstone, r.Value == nil)
@@ -259,8 +258,8 @@ func (m *compactModel) check() {
 	for key, want := range last {
 		got, ok := seen[key]
 		if !ok && want.tombstone {
-			require.NotZero(m.t, want.seen, "the tombstone of %s at %d went without a compaction", key, want.offset)
-			require.LessOrEqual(m.t, want.seen+modelRetention, m.now, "the tombstone of %s at %d went early", key, want.offset)
+			require.NotZero(m.t, want.seen, "the tombstone of %s at %d was removed without a compaction", key, want.offset)
+			require.LessOrEqual(m.t, want.seen+modelRetention, m.now, "the tombstone of %s at %d was removed too early", key, want.offset)
 			continue
 		}
 		require.True(m.t, ok, "%s at offset %d is lost", key, want.offset)
@@ -269,8 +268,7 @@ func (m *compactModel) check() {
 	m.checkRead(at, committed, stable)
 }
 
-// checkRead reads the stored batches, as a client does that leaves out what was
-// aborted by itself.
+// checkRead reads raw batches like a Kafka client, which filters out aborted transactions itself.
 func (m *compactModel) checkRead(at seglog.Offsets, committed map[int64]bool, stable int64) {
 	for next := at.Start; ; {
 		res, err := m.log.Read(next, 700, &seglog.ReadOptions{Isolation: seglog.ReadCommitted})
@@ -288,7 +286,7 @@ func (m *compactModel) checkRead(at seglog.Offsets, committed map[int64]bool, st
 				require.NoError(m.t, err)
 				if b.IsTransactional() && !b.IsControl() && !committed[r.Offset] {
 					first, ok := aborting[b.ProducerID()]
-					require.True(m.t, ok && first <= r.Offset, "a client would take offset %d for committed", r.Offset)
+					require.True(m.t, ok && first <= r.Offset, "a client would treat offset %d as committed", r.Offset)
 				}
 			}
 		}
@@ -299,7 +297,7 @@ func (m *compactModel) checkRead(at seglog.Offsets, committed map[int64]bool, st
 	}
 }
 
-// checkClean: below first no two records have one key, but where a tombstone waits.
+// checkClean requires that no key appears twice below first.
 func (m *compactModel) checkClean(first int64) {
 	seen := map[string]int64{}
 	for r, err := range m.log.Records(m.t.Context(), m.log.Offsets().Start, &seglog.IterOptions{To: max(first, 1)}) {
@@ -313,10 +311,9 @@ func (m *compactModel) checkClean(first int64) {
 	}
 }
 
-// Whatever is appended and whenever it is compacted, in whatever memory: the last
-// committed record of each key is there, under its offset; no older one is the last
-// again; no tombstone goes before its time.
-func TestCompactionKeepsWhatAPlainModelKeeps(t *testing.T) {
+// For any history and offset map size, the last committed record of each key stays at its offset, no older
+// record becomes the latest again, and no tombstone is removed early.
+func TestCompactionMatchesTheModel(t *testing.T) {
 	t.Parallel()
 	codecs := []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd}
 	rapid.Check(t, func(rt *rapid.T) {

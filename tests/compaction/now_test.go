@@ -44,7 +44,7 @@ func TestANegativeDeleteRetentionDropsTombstonesInOneCall(t *testing.T) {
 	}
 }
 
-func TestDroppingTombstonesInManyPassesBringsNoKeyBack(t *testing.T) {
+func TestDroppingTombstonesInManyPassesRestoresNoDeletedKey(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
 	for _, value := range []string{"old", "new", ""} {
 		for key := range 20 {
@@ -84,7 +84,7 @@ func TestADryRunOfTheActiveSegmentIgnoresLaterAppends(t *testing.T) {
 	require.Len(t, testkit.Bases(t, l), 1)
 }
 
-func TestCompactSaysWhyItWentNoFurther(t *testing.T) {
+func TestCompactReportsWhichLimitStoppedIt(t *testing.T) {
 	opts := testkit.Compacted
 	opts.MinCompactionLag = time.Hour
 	l := testkit.OpenLog(t, t.TempDir(), opts)

@@ -16,9 +16,9 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// K021, row 340: while a log is compacted again and again it is appended to, rolls,
-// and is read in every way there is. Run it with the race detector.
-func TestAppendsAndReadsGoOnBesideACompaction(t *testing.T) {
+// Appends, rolls and all kinds of reads run during repeated compactions. Run it with the race detector.
+// Conformance row 340.
+func TestAppendsAndReadsWorkDuringCompaction(t *testing.T) {
 	opts := testkit.Compacted
 	opts.SegmentBytes, opts.IndexIntervalBytes = 4000, 200
 	opts.MaxOpenSegments = 3
@@ -49,7 +49,7 @@ func TestAppendsAndReadsGoOnBesideACompaction(t *testing.T) {
 			}
 		})
 	}
-	whileCompacting(func(*rand.Rand) error { // whole iterations have the last of each key
+	whileCompacting(func(*rand.Rand) error { // a full scan sees the last record of each key
 		end := appended.Load()
 		seen := map[string]int64{}
 		last := int64(-1)
@@ -58,7 +58,7 @@ func TestAppendsAndReadsGoOnBesideACompaction(t *testing.T) {
 				return err
 			}
 			if r.Offset <= last || !check(r) {
-				return fmt.Errorf("offset %d behind %d: %s=%s", r.Offset, last, r.Key, r.Value)
+				return fmt.Errorf("offset %d after %d: %s=%s", r.Offset, last, r.Key, r.Value)
 			}
 			last = r.Offset
 			seen[string(r.Key)] = r.Offset
@@ -162,8 +162,8 @@ func TestAppendsAndReadsGoOnBesideACompaction(t *testing.T) {
 
 func key(offset int64, keys int64) string { return fmt.Sprint("key ", offset%keys) }
 
-// Truncation, removal and closing do not wait for a compaction to end, and end it.
-func TestTruncationRemovalAndClosingEndACompaction(t *testing.T) {
+// These calls abort a running compaction instead of waiting for it.
+func TestTruncationDeletionAndCloseAbortACompaction(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		do   func(l *seglog.Log) error

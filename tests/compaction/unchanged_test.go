@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
-func TestASegmentThatLosesNothingIsNotCopied(t *testing.T) {
+func TestASegmentWithNothingToRemoveIsNotCopied(t *testing.T) {
 	opts := testkit.Compacted
 	opts.FS = faultfs.New(vfs.OS).Fail(faultfs.Op(faultfs.Write, faultfs.Preallocate).Name("*.cleaned"), syscall.EIO)
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -30,7 +30,7 @@ func TestASegmentThatLosesNothingIsNotCopied(t *testing.T) {
 }
 
 // The second round changes only the end of the segment, where the tombstone has expired.
-func TestAnAbortedTransactionInTheUnchangedStartStaysInTheIndex(t *testing.T) {
+func TestAnAbortedTransactionInAnUnchangedPrefixStaysIndexed(t *testing.T) {
 	h := testkit.NewTxnHistory(t).Run("d:a t1:b abort:1 d:c d:e- twice")
 	records, _ := h.Offsets()
 	require.Equal(t, []int64{0, 2, 3}, records)
