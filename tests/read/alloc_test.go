@@ -12,11 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What the hot paths allocate, beyond what the caller keeps: nothing, or a
-// constant per call that is stated here. Decompression is left to the codecs'
-// libraries.
+// Apart from what they return, the hot paths allocate nothing, or the constant per call that each test
+// states. Allocations inside the decompression libraries are not tested.
 
-// allocLog is a log of 2000 records, in batches of n.
+// allocLog returns a log of 2000 records, in batches of n.
 func allocLog(t *testing.T, n int) *seglog.Log {
 	t.Helper()
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)

@@ -15,15 +15,15 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// damagedPlace stands for a *CorruptionError in the result of yielded.
-const damagedPlace = -1
+// corruptMarker stands for a *CorruptionError in the result of yielded.
+const corruptMarker = -1
 
 // yielded returns the offsets of an iteration, and any error other than damage. It calls `first`, if not nil,
 // after the first record.
 func yielded(records iter.Seq2[seglog.Record, error], first func()) (offsets []int64, _ error) {
 	for r, err := range records {
 		if errors.Is(err, seglog.ErrCorrupt) {
-			r.Offset = damagedPlace
+			r.Offset = corruptMarker
 		} else if err != nil {
 			return offsets, err
 		}
@@ -35,7 +35,7 @@ func yielded(records iter.Seq2[seglog.Record, error], first func()) (offsets []i
 	return offsets, nil
 }
 
-func requireMirrored(t *testing.T, l *seglog.Log, from int64, opts seglog.IterOptions) []int64 {
+func requireBackwardMatchesForward(t *testing.T, l *seglog.Log, from int64, opts seglog.IterOptions) []int64 {
 	t.Helper()
 	want, err := yielded(l.Records(t.Context(), from, &opts), nil)
 	require.NoError(t, err)
@@ -56,10 +56,10 @@ func thousandRecords(t *testing.T) *seglog.Log {
 	return l
 }
 
-func TestBackwardYieldsTheRecordsOfForwardInReverse(t *testing.T) {
+func TestRecordsBackwardIsTheReverseOfRecords(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 4096, StartOffset: 7})
-	require.Empty(t, requireMirrored(t, l, seglog.FromStart, seglog.IterOptions{}))
+	require.Empty(t, requireBackwardMatchesForward(t, l, seglog.FromStart, seglog.IterOptions{}))
 	p := testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	for i := range 60 {
 		p.Send(1 + random.IntN(40))
@@ -69,10 +69,10 @@ func TestBackwardYieldsTheRecordsOfForwardInReverse(t *testing.T) {
 	p.Send(5) // stays open
 	end := l.Offsets().End
 	for _, isolation := range []seglog.Isolation{0, seglog.ReadCommitted, seglog.ReadLogEnd} {
-		require.NotEmpty(t, requireMirrored(t, l, seglog.FromStart, seglog.IterOptions{Isolation: isolation}))
+		require.NotEmpty(t, requireBackwardMatchesForward(t, l, seglog.FromStart, seglog.IterOptions{Isolation: isolation}))
 		for i := range 30 {
 			opts := seglog.IterOptions{Isolation: isolation, To: random.Int64N(2 * end), Control: i%2 == 0}
-			requireMirrored(t, l, 7+random.Int64N(end-6), opts)
+			requireBackwardMatchesForward(t, l, 7+random.Int64N(end-6), opts)
 		}
 	}
 	_, err := yielded(l.RecordsBackward(t.Context(), 6, nil), nil)
@@ -81,7 +81,7 @@ func TestBackwardYieldsTheRecordsOfForwardInReverse(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrOption)
 }
 
-func TestBackwardReportsDamageOnceAndInItsPlace(t *testing.T) {
+func TestRecordsBackwardReportsACorruptBatchOnceAndInOrder(t *testing.T) {
 	for damaged := range 10 {
 		l := thousandRecords(t)
 		testkit.Roll(t, l)
@@ -91,15 +91,15 @@ func TestBackwardReportsDamageOnceAndInItsPlace(t *testing.T) {
 			return b
 		})
 		l = testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
-		all := requireMirrored(t, l, 0, seglog.IterOptions{SkipDamaged: true})
+		all := requireBackwardMatchesForward(t, l, 0, seglog.IterOptions{SkipDamaged: true})
 		require.Len(t, all, 901)
 		got, err := yielded(l.RecordsBackward(t.Context(), 0, nil), nil)
 		require.NoError(t, err)
-		require.Equal(t, all[:slices.Index(all, damagedPlace)+1], got)
+		require.Equal(t, all[:slices.Index(all, corruptMarker)+1], got)
 	}
 }
 
-func TestBackwardNoticesChangesOfTheLog(t *testing.T) {
+func TestRecordsBackwardDetectsChangesToTheLog(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for name, c := range map[string]struct {
@@ -123,7 +123,7 @@ func TestBackwardNoticesChangesOfTheLog(t *testing.T) {
 	}
 }
 
-func TestBackwardHoldsFewLargeRecords(t *testing.T) {
+func TestRecordsBackwardUsesBoundedMemoryForLargeRecords(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	for range 64 {
 		testkit.AppendEach(t, l, seglog.Record{Value: make([]byte, 900<<10)})

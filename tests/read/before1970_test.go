@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-var vostok = time.Date(1961, 4, 12, 6, 7, 0, 0, time.UTC).UnixMilli()
+var april1961 = time.Date(1961, 4, 12, 6, 7, 0, 0, time.UTC).UnixMilli()
 
 // requireTimes compares the records of a log, and look-ups around each of their times, with a model.
 func requireTimes(t *testing.T, l *seglog.Log, want []seglog.Record) {
@@ -38,18 +38,18 @@ func requireTimes(t *testing.T, l *seglog.Log, want []seglog.Record) {
 	}
 }
 
-func TestRecordsBefore1970LiveAsLongAsOthers(t *testing.T) {
+func TestRecordsBefore1970SurviveRecoveryCompactionAndPacking(t *testing.T) {
 	for seed := range uint64(6) {
 		random := rand.New(rand.NewPCG(seed, 1961))
 		opts := testkit.Compacted
 		opts.IndexIntervalBytes, opts.Compression, opts.SegmentAge = 100, record.Codec(seed%2), math.MaxInt64
 		l := testkit.OpenLog(t, t.TempDir(), opts)
 		var model []seglog.Record
-		for segment := range 6 { // the even ones have no later time at all
+		for segment := range 6 { // even segments have only negative timestamps
 			for range 12 {
 				var records []seglog.Record
 				for range 1 + random.IntN(3) {
-					times := []int64{vostok + int64(len(model)), -2, record.NoTimestamp, math.MinInt64 / 2, 1 + int64(len(model)), 1e12}
+					times := []int64{april1961 + int64(len(model)), -2, record.NoTimestamp, math.MinInt64 / 2, 1 + int64(len(model)), 1e12}
 					r := seglog.Record{Offset: int64(len(model)), Timestamp: times[random.IntN(4+2*(segment%2))], Key: fmt.Append(nil, random.IntN(80))}
 					if random.IntN(8) > 0 {
 						r.Value = []byte("v")
@@ -91,11 +91,11 @@ func TestRecordsBefore1970LiveAsLongAsOthers(t *testing.T) {
 	}
 }
 
-// As in Kafka, a batch of such records has no largest timestamp, so the clock counts.
+// As in Kafka, a batch of such records has no max timestamp, so rolling and retention use the wall clock.
 func TestRecordsBefore1970DoNotRollOrExpireAtOnce(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, RetentionTime: time.Hour, SegmentAge: time.Hour})
 	year := int64(365 * 24 * 3600_000)
-	testkit.AppendEach(t, l, testkit.One(vostok, "a"), testkit.One(vostok+year, "b"))
+	testkit.AppendEach(t, l, testkit.One(april1961, "a"), testkit.One(april1961+year, "b"))
 	require.Equal(t, []int64{0}, testkit.Bases(t, l))
 	testkit.Roll(t, l)
 	removed, err := l.ApplyRetention(t.Context())
@@ -106,10 +106,10 @@ func TestRecordsBefore1970DoNotRollOrExpireAtOnce(t *testing.T) {
 	require.False(t, found)
 }
 
-func TestTheLimitOfThePastAppliesBefore1970(t *testing.T) {
-	limit := time.Since(time.UnixMilli(vostok)) + time.Hour
+func TestTimestampBeforeMaxAppliesBefore1970(t *testing.T) {
+	limit := time.Since(time.UnixMilli(april1961)) + time.Hour
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, TimestampBeforeMax: limit})
-	for timestamp, want := range map[int64]error{vostok: nil, vostok - 2*3600_000: seglog.ErrInvalidTimestamp, math.MinInt64: seglog.ErrInvalidTimestamp} {
+	for timestamp, want := range map[int64]error{april1961: nil, april1961 - 2*3600_000: seglog.ErrInvalidTimestamp, math.MinInt64: seglog.ErrInvalidTimestamp} {
 		_, err := l.Append([]seglog.Record{testkit.One(timestamp, "a")}, nil)
 		require.ErrorIs(t, err, want)
 		_, err = l.AppendBatch(testkit.BatchAt(t, record.BuilderOptions{}, testkit.At(0, 5, "a"), testkit.At(1, timestamp, "b")), nil)

@@ -78,7 +78,7 @@ func (f *flippable) tryOpen(disk *logtest.Disk, readOnly bool) (*seglog.Log, err
 	return seglog.Open("log", o)
 }
 
-// files are the names of the log's files that end in a suffix.
+// files returns the names of the log's files that end in suffix.
 func (f *flippable) files(t *testing.T, suffix string) (names []string) {
 	all, err := f.disk.ReadDir("log")
 	require.NoError(t, err)
@@ -91,34 +91,34 @@ func (f *flippable) files(t *testing.T, suffix string) (names []string) {
 	return names
 }
 
-// flip is a log with one bit flipped, and what comes of it.
+// flip describes one flipped bit and its observed effects.
 type flip struct {
-	name    string
-	at, bit int
-	verify  []seglog.Problem // but for notes
-	told    []string         // by errors of reading and by what opening has done
-	cut     bool             // opening for writing has cut something off
-	lost    []string         // records that are not found, and no error says why
-	wrong   []string         // records and answers that are not what was appended
+	name     string
+	at, bit  int
+	verify   []seglog.Problem // excluding notes
+	reported []string         // read errors and recovery reports
+	cut      bool             // opening for writing truncated the log
+	lost     []string         // records missing from a scan, or from Get without ErrCorrupt
+	wrong    []string         // records and lookup results that differ from what was appended
 }
 
 func (p flip) String() string {
-	return fmt.Sprintf("byte %d bit %d of %s: verify %v, told %q, lost %q, wrong %q", p.at, p.bit, p.name, p.verify, p.told, p.lost, p.wrong)
+	return fmt.Sprintf("byte %d bit %d of %s: verify %v, reported %q, lost %q, wrong %q", p.at, p.bit, p.name, p.verify, p.reported, p.lost, p.wrong)
 }
 
-// eachFlip flips every bit of a file, one at a time, and looks what becomes of the
-// log: checked, opened for reading, opened for writing.
-func (f *flippable) eachFlip(t *testing.T, name string, judge func(flip)) {
+// eachFlip flips each bit of a file in turn. It verifies the log, opens it read-only and for writing, and
+// passes the results to check.
+func (f *flippable) eachFlip(t *testing.T, name string, check func(flip)) {
 	f.eachBit(t, name, func(bad *logtest.Disk, at, bit int) {
 		p := flip{name: name, at: at, bit: bit, verify: damageOf(t, bad)}
 		f.read(t, &p, bad, true)
 		f.read(t, &p, bad, false)
-		judge(p)
+		check(p)
 	})
 }
 
-// eachBit makes a disk for every bit of a file on which that bit is flipped. One dot
-// stands for all of the padding.
+// eachBit calls use once for each bit of a file, with a copy of the disk on which that bit is flipped. In
+// padding, which consists of dots, only the first two bytes are flipped.
 func (f *flippable) eachBit(t *testing.T, name string, use func(bad *logtest.Disk, at, bit int)) {
 	content, err := f.disk.ReadFile("log/" + name)
 	require.NoError(t, err)
@@ -127,7 +127,7 @@ func (f *flippable) eachBit(t *testing.T, name string, use func(bad *logtest.Dis
 			continue
 		}
 		for bit := range 8 {
-			// Indexes are small, and their test counts what Verify misses of all flips.
+			// Indexes are not sampled: they are small, and their test counts the flips that Verify misses.
 			if !testkit.InSample(8*at+bit) && !strings.HasSuffix(name, "index") {
 				continue
 			}
@@ -151,24 +151,24 @@ func damageOf(t *testing.T, disk *logtest.Disk) (found []seglog.Problem) {
 	return found
 }
 
-// read asks a log for everything in every way.
+// read reads every record by scan, by offset and by timestamp, and stores the results in p.
 func (f *flippable) read(t *testing.T, p *flip, disk *logtest.Disk, readOnly bool) {
 	l, err := f.tryOpen(disk, readOnly)
 	if err != nil {
 		require.ErrorIs(t, err, seglog.ErrCorrupt, p)
-		p.told = append(p.told, err.Error())
+		p.reported = append(p.reported, err.Error())
 		return
 	}
 	defer l.Close()
 	if r := testkit.Stats(t, l).Recovery; len(r.Cut)+len(r.Damaged)+len(r.SetAside) > 0 {
-		p.told = append(p.told, fmt.Sprint(r.Cut, r.Damaged, r.SetAside))
+		p.reported = append(p.reported, fmt.Sprint(r.Cut, r.Damaged, r.SetAside))
 		p.cut = p.cut || !readOnly && len(r.Cut) > 0
 	}
 	found := map[int64]bool{}
 	for r, err := range l.Records(context.Background(), l.Offsets().Start, &seglog.IterOptions{SkipDamaged: true}) {
 		if err != nil {
 			require.ErrorIs(t, err, seglog.ErrCorrupt, p)
-			p.told = append(p.told, err.Error())
+			p.reported = append(p.reported, err.Error())
 			continue
 		}
 		p.compare(r)
@@ -180,7 +180,7 @@ func (f *flippable) read(t *testing.T, p *flip, disk *logtest.Disk, readOnly boo
 		case err == nil:
 			p.compare(r)
 		case errors.Is(err, seglog.ErrCorrupt):
-			p.told = append(p.told, err.Error())
+			p.reported = append(p.reported, err.Error())
 		default:
 			p.lost = append(p.lost, err.Error())
 		}
@@ -192,11 +192,10 @@ func (f *flippable) read(t *testing.T, p *flip, disk *logtest.Disk, readOnly boo
 		at, ok, err := l.OffsetForTime(flippableRecord(offset).Timestamp - 5)
 		if err != nil {
 			require.ErrorIs(t, err, seglog.ErrCorrupt, p)
-			p.told = append(p.told, err.Error())
+			p.reported = append(p.reported, err.Error())
 			continue
 		}
-		// The first that can be read: a header that lies may have a look-up pass
-		// over the damaged batch.
+		// Expect the first readable record, because a corrupt header may make the lookup skip its batch.
 		want := offset
 		for want < f.end && !found[want] {
 			want++
@@ -225,26 +224,20 @@ func eachState(t *testing.T, test func(t *testing.T, f flippable)) {
 	}
 }
 
-// Every bit of a .log is under a checksum, but for the base offset (bytes 0 to 7 of
-// a batch, each flip of which is found by comparing neighbours and indexes) and the
-// leader epoch (bytes 12 to 15).
+// A checksum protects every bit of a .log file except the base offset (bytes 0 to 7 of a batch) and the
+// leader epoch (bytes 12 to 15). The base offset is checked against the neighbouring batches and the indexes.
 //
-// A flip under the checksum is an error of every read that meets the batch, and no
-// record of it is served. A log that ends with it is cut there only if it was not
-// closed, so that nobody knows whether the batch was durable.
+// After a flip that the checksum detects, every read of the batch returns an error and none of its records.
+// The log is truncated there only after an unclean shutdown, when the batch is not known to be durable.
 //
-// A flip of a base offset costs the records of its batch, and every read that meets
-// it says so, where good batches lie on both sides. The last batch of all may be
-// served under offsets that are not its own; Verify calls that damage, unless nothing
-// contradicts it: then the log was not closed and the batch is moved by less than it
-// has records. Opening a log that was not closed knows less and may take the batch
-// behind for the wrong one. In a log with gaps, a flip that moves a batch within one
-// cannot be told; see TestABaseOffsetThatMovesWithinAGapCannotBeTold.
+// After a flip in a base offset, reads of that batch return an error if it has valid batches on both sides.
+// The last batch of the log may be returned at wrong offsets. Verify reports that as damage, unless the
+// shutdown was unclean and the batch moved by less than its record count. After an unclean shutdown, Open may
+// also blame the following batch. A move within an offset gap is not detected; see
+// TestABaseOffsetChangedWithinAGapIsNotDetected.
 //
-// A flip of a leader epoch is harmless: nothing that is served depends on it. Verify
-// warns of one that is above the next or below the one before. The two that nothing
-// contradicts are a lower epoch of the first batch of all and a higher one of the
-// last.
+// A flip in a leader epoch changes no returned record. Verify warns if an epoch is above the next one or
+// below the previous one. It cannot detect a lower epoch in the first batch or a higher one in the last.
 func TestEveryFlippedBitOfALogIsFound(t *testing.T) {
 	eachState(t, func(t *testing.T, f flippable) {
 		names := f.files(t, ".log")
@@ -263,18 +256,18 @@ func TestEveryFlippedBitOfALogIsFound(t *testing.T) {
 				switch field := p.at - starts[batch]; {
 				case field < 8:
 					if f.killed && batch == len(starts)-1 && field == 7 && p.bit == 0 && len(p.verify) == 0 {
-						break // from offset 6 to 7, of two records
+						break // a batch of two records moved from offset 6 to 7, which is not detectable
 					}
 					requireDamage(t, p)
 					if last := batch == len(starts)-1 && name == "00000000000000000005.log"; !f.killed && !last {
 						b, err := record.Parse(content[starts[batch]:])
 						require.NoError(t, err)
-						require.NotEmpty(t, p.told, p)
+						require.NotEmpty(t, p.reported, p)
 						require.Empty(t, p.wrong, p)
 						require.Len(t, p.lost, 2*int(b.Count()), "%s: other batches are lost", p)
 					}
 				case field >= 12 && field < 16:
-					require.Empty(t, p.told, p)
+					require.Empty(t, p.reported, p)
 					require.Empty(t, p.lost, p)
 					require.Empty(t, p.wrong, p)
 					higher := p.bit+8*(15-field) < 31 && 5&(1<<(p.bit+8*(15-field))) == 0
@@ -283,10 +276,10 @@ func TestEveryFlippedBitOfALogIsFound(t *testing.T) {
 					require.Equal(t, first && !higher && p.bit+8*(15-field) < 31 || last && higher, len(p.verify) == 0, p)
 				default:
 					requireDamage(t, p)
-					require.NotEmpty(t, p.told, p)
+					require.NotEmpty(t, p.reported, p)
 					require.Empty(t, p.wrong, p)
 				}
-				require.False(t, p.cut && !f.killed, "%s: it was durable", p)
+				require.False(t, p.cut && !f.killed, "%s: durable data was truncated", p)
 			})
 		}
 	})
@@ -319,22 +312,20 @@ func startsOf(t *testing.T, content []byte) (starts []int) {
 	return starts
 }
 
-// No bit of an index changes an answer: it is harmless, all of it. Where an entry
-// leads is compared with the batch there, and the log is read from an earlier place
-// if they contradict each other; an index that does not hold together is made anew
-// when a log is opened for writing, and left aside when it is not.
+// A lookup compares each index entry with the batch that it points to, and scans from an earlier position if
+// they disagree. An inconsistent index is rebuilt by a writable log and ignored by a read-only one.
 //
-// Verify tells of every flip but those that leave an entry true: an offset in the
-// index that still lies in the batch at its position or before the next entry's
-// batch, or a timestamp that is still not below any of the records up to its offset,
-// or an offset in the time index that still is of the same batch, or of an older one.
-func TestNoFlippedBitOfAnIndexChangesAnAnswer(t *testing.T) {
+// Verify reports every flip that makes an entry invalid. An offset index entry stays valid if its offset is
+// in the batch at its position, or before the next entry's batch. A time index entry stays valid if its
+// timestamp is not below that of any record up to its offset, or if its offset is in the same batch or an
+// older one.
+func TestNoFlippedBitOfAnIndexChangesALookupResult(t *testing.T) {
 	effort.Slow(t)
 	eachState(t, func(t *testing.T, f flippable) {
 		for _, name := range f.files(t, "index") {
 			flips, silent := 0, 0
 			f.eachFlip(t, name, func(p flip) {
-				require.Empty(t, p.told, p)
+				require.Empty(t, p.reported, p)
 				require.Empty(t, p.lost, p)
 				require.Empty(t, p.wrong, p)
 				flips++
@@ -347,9 +338,9 @@ func TestNoFlippedBitOfAnIndexChangesAnAnswer(t *testing.T) {
 	})
 }
 
-// A flip of the timestamp that stands for a segment has nothing removed for its age,
-// and hides nothing.
-func TestAFlippedTimestampOfAnIndexRemovesNothing(t *testing.T) {
+// A flip in the entry with the segment's largest timestamp must not make retention remove the segment, or
+// change a lookup.
+func TestAFlippedBitInATimeIndexExpiresNoSegment(t *testing.T) {
 	effort.Slow(t)
 	f := flippable{disk: logtest.NewDisk(logtest.DiskOptions{}), opts: seglog.Options{SegmentIndexBytes: 64}}
 	l := f.open(t, f.disk, false)
@@ -372,13 +363,12 @@ func TestAFlippedTimestampOfAnIndexRemovesNothing(t *testing.T) {
 		require.True(t, found)
 		require.Equal(t, seglog.TimestampOffset{Timestamp: now + 1, Offset: 1}, newest, "byte %d bit %d", at, bit)
 		require.NoError(t, l.Close())
-		require.Empty(t, damageOf(t, bad), "byte %d bit %d: it was not made anew", at, bit)
+		require.Empty(t, damageOf(t, bad), "byte %d bit %d: the index was not rebuilt", at, bit)
 	})
 }
 
-// The end of a log that was closed is known. A base offset that contradicts it is
-// not served, and not written behind.
-func TestALogThatEndsElsewhereThanWhenItWasClosedIsRefused(t *testing.T) {
+// A clean close records the log end offset. Open fails if the base offset of the last batch contradicts it.
+func TestOpenRejectsALogWhoseEndOffsetChangedSinceItsClose(t *testing.T) {
 	f := newFlippable(t, false)
 	name := "log/00000000000000000005.log"
 	content, err := f.disk.ReadFile(name)
@@ -402,14 +392,14 @@ func TestALogThatEndsElsewhereThanWhenItWasClosedIsRefused(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// Every bit of the state file is under a checksum, and there is a second one.
-func TestAFlippedBitOfTheStateFileIsFoundAndCostsNothing(t *testing.T) {
+// A checksum covers the whole state file, and the file has a copy.
+func TestAFlippedBitOfTheStateFileIsDetectedAndLosesNothing(t *testing.T) {
 	effort.Slow(t)
 	eachState(t, func(t *testing.T, f flippable) {
 		for _, name := range []string{"seglog.state", "seglog.state.copy"} {
 			f.eachFlip(t, name, func(p flip) {
 				require.Equal(t, []string{"checkpoint_bad"}, kinds(p), p)
-				require.Empty(t, p.told, p)
+				require.Empty(t, p.reported, p)
 				require.Empty(t, p.lost, p)
 				require.Empty(t, p.wrong, p)
 			})
@@ -417,13 +407,11 @@ func TestAFlippedBitOfTheStateFileIsFoundAndCostsNothing(t *testing.T) {
 	})
 }
 
-// The files a broker keeps for transactions, as it wrote them. No record that is
-// served depends on them. Every bit of a snapshot is under a checksum. An index entry
-// is compared with the batches and the marker of its transaction, but for two fields:
-// the first offset where compaction has taken the batches away (bytes 10 to 17), and
-// the last stable offset (bytes 26 to 33), which tells a broker when to stop looking
-// for more entries. Within bounds neither is contradicted by anything in the log.
-func TestFlippedBitsOfTransactionFiles(t *testing.T) {
+// The files were written by a broker. A checksum covers the whole snapshot. Verify compares each transaction
+// index entry with the transaction's batches and marker, but can only check the bounds of two fields: the
+// first offset, if compaction removed the batches (bytes 10 to 17), and the last stable offset (bytes 26 to
+// 33).
+func TestVerifyDetectsFlippedBitsInTransactionIndexesAndSnapshots(t *testing.T) {
 	effort.Slow(t)
 	f := flippable{disk: logtest.NewDisk(logtest.DiskOptions{})}
 	dir := testkit.Kafka("4.3.1", "compacted-txn-0")
@@ -444,9 +432,9 @@ func TestFlippedBitsOfTransactionFiles(t *testing.T) {
 	}
 }
 
-// An empty last segment with which the log was closed is not what a failed roll has left,
-// whatever the one before says of its end.
-func TestAnEmptySegmentThatWasClosedTellsOfABaseOffsetThatMoved(t *testing.T) {
+// The log was closed with an empty active segment. That segment is not mistaken for the leftover of a failed
+// roll, even though the previous segment now appears to end after it.
+func TestAnEmptyActiveSegmentRevealsACorruptBaseOffsetBeforeIt(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, seglog.Options{})
 	for range 5 {

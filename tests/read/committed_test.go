@@ -10,8 +10,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// A reader of committed records goes on behind a sealed segment that holds nothing
-// for it, and a follower does not step over what is not committed yet.
+// A read-committed reader continues past a sealed segment that has only aborted records, and a following
+// iterator does not skip records that are not committed yet.
 func TestReadersOfCommittedRecordsCrossSegments(t *testing.T) {
 	h := testkit.NewTxnHistory(t).Run("d:before t1:aborted | t1:aborted | t1:aborted abort:1 | d:after |")
 	committed := func() []string {
@@ -24,7 +24,7 @@ func TestReadersOfCommittedRecordsCrossSegments(t *testing.T) {
 	}
 	require.Equal(t, []string{"before", "after"}, committed())
 
-	// The last stable offset lies in a sealed segment; its records come when they may.
+	// The last stable offset is in a sealed segment. The records from there on appear after the commit.
 	h.Run("d:early t2:late d:behind | d:active")
 	require.Equal(t, []string{"before", "after", "early"}, committed())
 	ctx, cancel := context.WithCancel(t.Context())
@@ -35,7 +35,7 @@ func TestReadersOfCommittedRecordsCrossSegments(t *testing.T) {
 		followed = append(followed, string(r.Key))
 		switch string(r.Key) {
 		case "early":
-			go func() { // when it waits, or not yet: both must do
+			go func() { // the iterator may or may not be waiting yet
 				_, err := h.Log.EndTransaction(seglog.Producer{ID: 2}, seglog.Commit, nil)
 				if err != nil {
 					cancel()

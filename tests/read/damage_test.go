@@ -19,10 +19,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// One bit of a last offset delta is flipped, and compaction has taken the record that
-// is asked for from the last place of the batch behind: Get steps over the damage, and
-// must not come back to it.
-func TestALookUpThatSteppedOverDamageGoesOn(t *testing.T) {
+// A bit is flipped in a batch's last offset delta, and compaction has removed the last record of the next
+// batch. A Get for that record skips the corrupt batch, and must not loop back to it.
+func TestGetDoesNotLoopAfterSkippingACorruptBatch(t *testing.T) {
 	dir := testkit.CopyDir(t, testkit.Kafka("4.3.1", "compacted-txn-0"), filepath.Join(t.TempDir(), "compacted-txn-0"))
 	name := testkit.SegmentFile(dir, 60, ".log")
 	content := testkit.ReadFile(t, name)
@@ -41,8 +40,8 @@ func TestALookUpThatSteppedOverDamageGoesOn(t *testing.T) {
 	}
 }
 
-// offsetLog is a closed log of twenty records, a batch each, in a sealed segment,
-// and one more in an active one.
+// offsetLog creates a closed log with 20 single-record batches in a sealed segment, and one in the active
+// segment.
 func offsetLog(t *testing.T) (dir string, sealed []byte) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	for i := range 20 {
@@ -55,9 +54,9 @@ func offsetLog(t *testing.T) (dir string, sealed []byte) {
 	return l.Dir(), testkit.ReadFile(t, testkit.SegmentFile(l.Dir(), 0, ".log"))
 }
 
-// The base offset is not under the checksum. Every way of reading tells of one that
-// its neighbours contradict, and loses no more than that batch.
-func TestAChangedBaseOffsetIsToldByEveryRead(t *testing.T) {
+// The checksum does not cover the base offset. Each read API reports one that conflicts with the neighbouring
+// batches, and loses only that batch.
+func TestEveryReadReportsACorruptBaseOffset(t *testing.T) {
 	effort.Slow(t)
 	dir, content := offsetLog(t)
 	size := len(content) / 20
@@ -85,11 +84,11 @@ func checkChanged(t *testing.T, l *seglog.Log, victim, position int, what string
 	}
 	skip := &seglog.IterOptions{SkipDamaged: true}
 	var records, batches []int64
-	told := 0
+	reported := 0
 	for r, err := range l.Records(t.Context(), 0, skip) {
 		if err != nil {
 			requireDamageAt(err)
-			told++
+			reported++
 			continue
 		}
 		require.Equal(t, fmt.Sprintf("v%02d", r.Offset), string(r.Value), what)
@@ -98,7 +97,7 @@ func checkChanged(t *testing.T, l *seglog.Log, victim, position int, what string
 	for b, err := range l.Batches(t.Context(), 0, skip) {
 		if err != nil {
 			requireDamageAt(err)
-			told++
+			reported++
 			continue
 		}
 		batches = append(batches, b.BaseOffset())
@@ -106,7 +105,7 @@ func checkChanged(t *testing.T, l *seglog.Log, victim, position int, what string
 	want := testkit.Spans(testkit.Span(0, int64(victim)-1), testkit.Span(int64(victim)+1, 20))
 	require.Equal(t, want, records, what)
 	require.Equal(t, want, batches, what)
-	require.Equal(t, 2, told, what)
+	require.Equal(t, 2, reported, what)
 	var buf []byte
 	for offset := range int64(21) {
 		r, grown, err := l.GetBuffer(offset, buf)
@@ -116,7 +115,7 @@ func checkChanged(t *testing.T, l *seglog.Log, victim, position int, what string
 		if offset == int64(victim) {
 			requireDamageAt(err)
 			requireDamageAt(readErr)
-			// Headers before it may have been all that was read.
+			// The lookup by time may succeed if it read only batch headers.
 			if timeErr == nil {
 				require.Equal(t, seglog.TimestampOffset{Timestamp: 101 + offset, Offset: offset + 1}, at, what)
 			}
@@ -144,8 +143,8 @@ func checkChanged(t *testing.T, l *seglog.Log, victim, position int, what string
 	requireDamageAt(err)
 }
 
-// Compaction leaves gaps, and a batch that is moved within one contradicts nothing.
-func TestABaseOffsetThatMovesWithinAGapCannotBeTold(t *testing.T) {
+// Compaction leaves offset gaps, and a batch that moves within one conflicts with neither neighbour.
+func TestABaseOffsetChangedWithinAGapIsNotDetected(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 0), testkit.PlainBatch(t, 9, 9), testkit.PlainBatch(t, 20, 20))
 	testkit.WriteLog(t, dir, 30, testkit.PlainBatch(t, 30, 30))
@@ -161,7 +160,7 @@ func TestABaseOffsetThatMovesWithinAGapCannotBeTold(t *testing.T) {
 
 // Whatever bits are flipped, no read hangs, and none gives a record that is not what
 // was appended under that offset.
-func TestNoReadOfADamagedLogGivesAWrongRecordOrNeverEnds(t *testing.T) {
+func TestNoReadOfADamagedLogHangsOrReturnsAWrongRecord(t *testing.T) {
 	effort.Slow(t)
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 2000, IndexIntervalBytes: 150})
 	const end = 150
@@ -179,7 +178,7 @@ func TestNoReadOfADamagedLogGivesAWrongRecordOrNeverEnds(t *testing.T) {
 	logs, err := filepath.Glob(filepath.Join(l.Dir(), "*.log"))
 	require.NoError(t, err)
 	require.Greater(t, len(logs), 3)
-	logs = logs[:len(logs)-1] // nothing is behind the last one
+	logs = logs[:len(logs)-1] // the last segment has no successor to check its offsets against
 	for seed := range level.Seeds(effort.Size(40, 300)) {
 		rd := rand.New(rand.NewPCG(seed, 7))
 		name := logs[rd.IntN(len(logs))]
@@ -221,8 +220,8 @@ func readDamaged(t *testing.T, dir string, value func(int64) string, what string
 	testkit.CloseLog(t, l)
 }
 
-// A legacy wrapper says only where it ends.
-func TestAnIterationEndsWithinALegacyWrapper(t *testing.T) {
+// A legacy wrapper's header has only its last offset.
+func TestAnIterationCanEndInsideALegacyWrapper(t *testing.T) {
 	dirs, err := filepath.Glob(testkit.Kafka("legacy", "*-0"))
 	require.NoError(t, err)
 	require.NotEmpty(t, dirs)
@@ -257,9 +256,9 @@ func TestAnIterationEndsWithinALegacyWrapper(t *testing.T) {
 	}
 }
 
-// The offset of a legacy wrapper is where its last record is: moved down it may still
-// be above the batch before, and its first records are not.
-func TestALegacyWrapperThatReachesIntoTheBatchBeforeIsDamage(t *testing.T) {
+// A legacy wrapper stores the offset of its last record. If corruption lowers it, it may still be above the
+// previous batch while the wrapper's first records overlap that batch.
+func TestALegacyWrapperThatOverlapsThePreviousBatchIsCorrupt(t *testing.T) {
 	dir := testkit.CopyDir(t, testkit.Kafka("legacy", "v1-gzip-0"), filepath.Join(t.TempDir(), "v1-gzip-0"))
 	l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
 	name := testkit.SegmentFile(dir, 0, ".log")
@@ -292,9 +291,8 @@ func TestALegacyWrapperThatReachesIntoTheBatchBeforeIsDamage(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
 }
 
-// What is damaged in the last segment of a log that was not closed is not the end of
-// it: sound batches follow.
-func TestAReadOnlyLogGoesOnBehindDamage(t *testing.T) {
+// A corrupt batch in the active segment of an unclosed log is not the log end if valid batches follow.
+func TestAReadOnlyLogReadsPastACorruptBatch(t *testing.T) {
 	l := testkit.OpenSized(t, filepath.Join(t.TempDir(), "orders-0"), seglog.Options{})
 	testkit.AppendEach(t, l, testkit.Many(10, 100)...)
 	size := testkit.FileSize(t, testkit.SegmentFile(l.Dir(), 0, ".log")) / 10
@@ -308,7 +306,7 @@ func TestAReadOnlyLogGoesOnBehindDamage(t *testing.T) {
 	flip(killed)
 	flip(l.Dir())
 	require.NoError(t, os.WriteFile(testkit.SegmentFile(killed, 0, ".log"), append(testkit.ReadFile(t, testkit.SegmentFile(killed, 0, ".log")), "torn"...), 0o644))
-	for what, dir := range map[string]string{"beside a writer": l.Dir(), "after a crash, with a torn tail": killed} {
+	for what, dir := range map[string]string{"with an open writer": l.Dir(), "after a crash, with a torn tail": killed} {
 		t.Run(what, func(t *testing.T) {
 			ro := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
 			for range 2 {
@@ -332,21 +330,20 @@ func TestAReadOnlyLogGoesOnBehindDamage(t *testing.T) {
 			}
 		})
 	}
-	// The writer takes no notice of it.
+	// The writer does not notice the corruption and keeps appending.
 	ro := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
 	testkit.AppendEach(t, l, testkit.Many(5, 200)...)
 	require.NoError(t, ro.Refresh())
 	require.Equal(t, int64(15), ro.Offsets().End)
 }
 
-// A batch that is being written may hold whole batches in its records. They are not
-// the log's, however sound they are.
-func TestWhatIsInATornBatchIsNotRead(t *testing.T) {
+// The record values of a partially written batch may contain valid batches. They are not part of the log.
+func TestBatchesEmbeddedInATornBatchAreNotRead(t *testing.T) {
 	inside := string(testkit.PlainBatch(t, 50, 54)) + string(testkit.PlainBatch(t, 55, 59))
 	whole := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 5}, testkit.At(5, 100, "begin"+inside+inside))
-	for _, behind := range []int{1, 20, len(inside) - 10} {
+	for _, missing := range []int{1, 20, len(inside) - 10} {
 		dir := t.TempDir()
-		testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 4), whole[:len(whole)-behind])
+		testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 4), whole[:len(whole)-missing])
 		l := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
 		require.Equal(t, int64(5), l.Offsets().End)
 		require.Equal(t, testkit.Span(0, 4), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
@@ -360,8 +357,8 @@ func TestWhatIsInATornBatchIsNotRead(t *testing.T) {
 	}
 }
 
-// A size that claims too much is no torn batch if the next one follows where it should.
-func TestAReadOnlyLogGoesOnBehindASizeThatClaimsTooMuch(t *testing.T) {
+// A batch whose size field is too large is not a torn write if the next batch starts at its real end.
+func TestAReadOnlyLogReadsPastAnOversizedBatchLength(t *testing.T) {
 	dir := t.TempDir()
 	bad := testkit.PlainBatch(t, 5, 9)
 	bad[8] |= 0x40
@@ -372,18 +369,17 @@ func TestAReadOnlyLogGoesOnBehindASizeThatClaimsTooMuch(t *testing.T) {
 	require.Len(t, damage, 1)
 }
 
-// Damage at the end of what was on disk hides nothing either: the log ends where it
-// was known to end.
-func TestDamageOfTheLastBatchIsToldByAReadOnlyLog(t *testing.T) {
-	for name, harm := range map[string]func([]byte) []byte{
+// The log keeps the end offset that was recorded at its close.
+func TestAReadOnlyLogReportsACorruptLastBatch(t *testing.T) {
+	for name, corrupt := range map[string]func([]byte) []byte{
 		"a flipped bit in a record": func(b []byte) []byte { b[len(b)-2] ^= 1; return b },
-		"a header that is none":     func(b []byte) []byte { copy(b[8*len(b)/9:], "nonsense, all of the header of the last one"); return b },
+		"an overwritten header":     func(b []byte) []byte { copy(b[8*len(b)/9:], "nonsense, all of the header of the last one"); return b },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 			testkit.AppendEach(t, l, testkit.Many(9, 100)...)
 			testkit.CloseLog(t, l)
-			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 0, ".log"), harm)
+			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 0, ".log"), corrupt)
 			ro := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
 			require.Equal(t, int64(9), ro.Offsets().End)
 			found, damage := testkit.OffsetsFrom(t, ro, 0)

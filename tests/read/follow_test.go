@@ -13,19 +13,19 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// asked counts how often a context is asked whether it has ended.
-type asked struct {
+// countingContext counts the calls to Err.
+type countingContext struct {
 	context.Context
 	times *atomic.Int64
 }
 
-func (a asked) Err() error {
+func (a countingContext) Err() error {
 	a.times.Add(1)
 	return a.Context.Err()
 }
 
-// An end of what can be read may lie above the last record that can: inside a batch.
-func TestAFollowerRestsWhereNothingCanBeReadBelowTheEnd(t *testing.T) {
+// If the readable range ends inside a batch, there are offsets below its end that have no readable record.
+func TestAFollowingIteratorDoesNotSpinWhenTheEndIsInsideABatch(t *testing.T) {
 	leaveGap := func(l *seglog.Log) error { // a producer's batch is not split
 		cut := l.TruncateTo(10)
 		_, err := l.Append(testkit.Many(10, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 1}})
@@ -37,11 +37,11 @@ func TestAFollowerRestsWhereNothingCanBeReadBelowTheEnd(t *testing.T) {
 		free func(l *seglog.Log) error
 		want error
 	}{
-		"a log cut inside a batch": {
+		"truncated inside a batch": {
 			hold: leaveGap,
 			free: func(l *seglog.Log) error { _, err := testkit.AppendStamped(l, 1); return err },
 		},
-		"a log cut inside a batch, of which the rest is deleted": {
+		"truncated inside a batch, then deleted up to the end": {
 			hold: leaveGap,
 			free: func(l *seglog.Log) error { return l.DeleteBefore(15) },
 			want: seglog.ErrOffsetOutOfRange,
@@ -60,22 +60,22 @@ func TestAFollowerRestsWhereNothingCanBeReadBelowTheEnd(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.NoError(t, tt.hold(l))
-			ctx := asked{t.Context(), new(atomic.Int64)}
-			came := make(chan error, 1)
+			ctx := countingContext{t.Context(), new(atomic.Int64)}
+			result := make(chan error, 1)
 			go func() {
 				for r, err := range l.Records(ctx, 10, &seglog.IterOptions{Follow: true}) {
 					if err == nil {
 						err = testkit.StampedError(r)
 					}
-					came <- err
+					result <- err
 					return
 				}
 			}()
-			time.Sleep(100 * time.Millisecond) // a follower that does not rest asks thousands of times
+			time.Sleep(100 * time.Millisecond) // a spinning iterator would call Err thousands of times
 			require.Less(t, ctx.times.Load(), int64(100))
-			require.Empty(t, came)
+			require.Empty(t, result)
 			require.NoError(t, tt.free(l))
-			require.ErrorIs(t, <-came, tt.want)
+			require.ErrorIs(t, <-result, tt.want)
 			require.NoError(t, l.Close())
 		})
 	}

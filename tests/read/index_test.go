@@ -14,8 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// K022
-func TestZeroPaddingOfAnIndexIsNoEntry(t *testing.T) {
+func TestZeroPaddingInAnIndexIsIgnored(t *testing.T) {
 	fresh := time.Now().Add(-time.Minute).UnixMilli()
 	for _, padded := range [][]string{{".index", ".timeindex"}, {".index"}, {".timeindex"}} {
 		for _, base := range []int64{0, 10} {
@@ -48,7 +47,6 @@ func TestZeroPaddingOfAnIndexIsNoEntry(t *testing.T) {
 	}
 }
 
-// K023
 func TestAnIndexEntryAtTheBaseOffsetIsValid(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, seglog.Options{StartOffset: 2076})
@@ -71,8 +69,7 @@ func TestAnIndexEntryAtTheBaseOffsetIsValid(t *testing.T) {
 	}
 }
 
-// K024
-func TestADamagedIndexIsRebuiltAndNothingElse(t *testing.T) {
+func TestACorruptIndexIsRebuiltWithoutChangingOtherFiles(t *testing.T) {
 	tests := []struct {
 		name   string
 		suffix string
@@ -142,17 +139,15 @@ func TestADamagedIndexIsRebuiltAndNothingElse(t *testing.T) {
 	}
 }
 
-// The transaction index of a log without transactions. With them it is
-// TestALostListOfAbortedTransactionsIsMadeAgain.
-func TestADamagedTransactionIndexDoesNotKeepALogFromOpening(t *testing.T) {
+// This log has no transactions. TestALostOrCorruptTransactionIndexIsRebuilt covers logs that have some.
+func TestALogOpensWithACorruptTransactionIndex(t *testing.T) {
 	dir := testkit.SealedAndActive(t, 1000)
 	testkit.WriteFile(t, testkit.SegmentFile(dir, 0, ".txnindex"), make([]byte, 34+20))
 	l := testkit.OpenLog(t, dir, testkit.Dense)
 	testkit.RequireTwenty(t, l, 1000)
 }
 
-// K025
-func TestAMissingOrEmptyIndexIsNoObstacle(t *testing.T) {
+func TestLookupsWorkWithAMissingOrEmptyIndex(t *testing.T) {
 	const batches = 500
 	build := func(t *testing.T) string {
 		dir := filepath.Join(t.TempDir(), "big-0")
@@ -189,9 +184,9 @@ func TestAMissingOrEmptyIndexIsNoObstacle(t *testing.T) {
 		}
 	}
 	tests := []struct {
-		name  string
-		harm  func(t *testing.T, dir string)
-		files []string // that are rebuilt
+		name    string
+		corrupt func(t *testing.T, dir string)
+		files   []string // the files that must be rebuilt
 	}{
 		{"no index", remove(".index"), []string{".index"}},
 		{"no time index", remove(".timeindex"), []string{".timeindex"}},
@@ -208,7 +203,7 @@ func TestAMissingOrEmptyIndexIsNoObstacle(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := testkit.CopyDir(t, whole, filepath.Join(t.TempDir(), "big-0"))
-			tt.harm(t, dir)
+			tt.corrupt(t, dir)
 
 			before := testkit.Traces(t, dir)
 			ro := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
@@ -228,11 +223,10 @@ func TestAMissingOrEmptyIndexIsNoObstacle(t *testing.T) {
 	}
 }
 
-// K026
-func TestAnIndexWithoutALogGoesAndOnlyFromItsOwnDirectory(t *testing.T) {
+func TestOpenRemovesOrphanedIndexesOnlyFromItsOwnDirectory(t *testing.T) {
 	elsewhere := t.TempDir()
-	stranger := filepath.Join(elsewhere, "00000000000000000500.index")
-	testkit.WriteFile(t, stranger, []byte("not yours"))
+	unrelated := filepath.Join(elsewhere, "00000000000000000500.index")
+	testkit.WriteFile(t, unrelated, []byte("not yours"))
 	t.Chdir(elsewhere)
 
 	dir := testkit.SealedAndActive(t, 1000)
@@ -252,10 +246,9 @@ func TestAnIndexWithoutALogGoesAndOnlyFromItsOwnDirectory(t *testing.T) {
 	for _, name := range orphans {
 		require.NoFileExists(t, filepath.Join(dir, name))
 	}
-	require.Equal(t, "not yours", string(testkit.ReadFile(t, stranger)))
+	require.Equal(t, "not yours", string(testkit.ReadFile(t, unrelated)))
 }
 
-// K027
 func TestAnIndexEntryMayNameAnyOffsetOfItsBatch(t *testing.T) {
 	batches := [][]byte{testkit.PlainBatch(t, 0, 9), testkit.PlainBatch(t, 10, 19), testkit.PlainBatch(t, 20, 29)}
 	p, q := int64(len(batches[0])), int64(len(batches[0])+len(batches[1]))
@@ -287,12 +280,11 @@ func TestAnIndexEntryMayNameAnyOffsetOfItsBatch(t *testing.T) {
 				require.Equal(t, o, testkit.OffsetForTime(t, l, o))
 			}
 			testkit.CloseLog(t, l)
-			require.Equal(t, index, testkit.ReadFile(t, testkit.SegmentFile(dir, 0, ".index")), "it was right as it was")
+			require.Equal(t, index, testkit.ReadFile(t, testkit.SegmentFile(dir, 0, ".index")), "a valid index must not be rebuilt")
 		})
 	}
 }
 
-// K028
 func TestTruncatingToAnEmptySegmentLeavesRoomInItsIndexes(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
 	testkit.AppendEach(t, l, testkit.Many(10, 100)...)
@@ -306,8 +298,7 @@ func TestTruncatingToAnEmptySegmentLeavesRoomInItsIndexes(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 4), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
 
-// K028, the variant
-func TestRollingAnEmptySegmentOntoItselfIsNoError(t *testing.T) {
+func TestRollingAnEmptySegmentWithAnEmptyIndexIsANoOp(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0)
 	testkit.WriteFile(t, testkit.SegmentFile(dir, 0, ".index"), nil)
@@ -320,11 +311,11 @@ func TestRollingAnEmptySegmentOntoItselfIsNoError(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 2), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
 
-// The age of an empty segment is no reason to roll, whatever was in it before.
+// This holds even if the segment had old records before a truncation.
 func TestAnEmptySegmentDoesNotRollByAge(t *testing.T) {
 	aged := testkit.Quick
 	aged.SegmentAge = time.Millisecond
-	t.Run("with an index of 0 bytes from before", func(t *testing.T) {
+	t.Run("with an existing index of 0 bytes", func(t *testing.T) {
 		dir := t.TempDir()
 		testkit.WriteLog(t, dir, 0)
 		testkit.WriteFile(t, testkit.SegmentFile(dir, 0, ".index"), nil)
@@ -347,8 +338,7 @@ func TestAnEmptySegmentDoesNotRollByAge(t *testing.T) {
 	})
 }
 
-// K029
-func TestFirstLookupsAtOnceOpenAnIndexOnce(t *testing.T) {
+func TestConcurrentFirstLookupsLeaveAValidIndex(t *testing.T) {
 	whole := testkit.SealedAndActive(t, 1000)
 	for round := range 10 * *testkit.RaceRounds {
 		dir := testkit.CopyDir(t, whole, filepath.Join(t.TempDir(), "orders-0"))
@@ -382,12 +372,11 @@ func TestFirstLookupsAtOnceOpenAnIndexOnce(t *testing.T) {
 		wg.Wait()
 		testkit.CloseLog(t, l)
 		testkit.RequireSound(t, dir)
-		requireRebuiltAlike(t, dir, 0, testkit.Dense)
+		requireIndexesMatchRebuild(t, dir, 0, testkit.Dense)
 	}
 }
 
-// K030
-func TestIndexesWrittenLiveEqualThoseRebuilt(t *testing.T) {
+func TestIndexesWrittenByAppendsEqualRebuiltIndexes(t *testing.T) {
 	tests := []struct {
 		name     string
 		interval int
@@ -397,8 +386,8 @@ func TestIndexesWrittenLiveEqualThoseRebuilt(t *testing.T) {
 	}{
 		{"an entry when more than the interval was written", 4096, 2000, 10,
 			[]testkit.IndexEntry{{Offset: 3, Position: 6000}, {Offset: 6, Position: 12000}, {Offset: 9, Position: 18000}}},
-		{"exactly the interval is not more", 4000, 2000, 7, []testkit.IndexEntry{{Offset: 3, Position: 6000}, {Offset: 6, Position: 12000}}},
-		{"one byte less than the interval is not more", 3999, 2000, 7, []testkit.IndexEntry{{Offset: 2, Position: 4000}, {Offset: 4, Position: 8000}, {Offset: 6, Position: 12000}}},
+		{"no entry at exactly the interval", 4000, 2000, 7, []testkit.IndexEntry{{Offset: 3, Position: 6000}, {Offset: 6, Position: 12000}}},
+		{"an entry at one byte over the interval", 3999, 2000, 7, []testkit.IndexEntry{{Offset: 2, Position: 4000}, {Offset: 4, Position: 8000}, {Offset: 6, Position: 12000}}},
 		{"Kafka's own example", 4096, 1500, 10, []testkit.IndexEntry{{Offset: 3, Position: 4500}, {Offset: 6, Position: 9000}, {Offset: 9, Position: 13500}}},
 		{"each batch larger than the interval", 1, 100, 4, []testkit.IndexEntry{{Offset: 1, Position: 100}, {Offset: 2, Position: 200}, {Offset: 3, Position: 300}}},
 		{"never the first batch", 1, 100, 1, []testkit.IndexEntry{}},
@@ -423,12 +412,12 @@ func TestIndexesWrittenLiveEqualThoseRebuilt(t *testing.T) {
 			}
 			require.Equal(t, wantTimes, testkit.TimeEntries(t, dir, 0))
 			testkit.RequireSound(t, dir)
-			requireRebuiltAlike(t, dir, 0, opts)
+			requireIndexesMatchRebuild(t, dir, 0, opts)
 		})
 	}
 }
 
-// K030: a set of batches appended at once is indexed once.
+// The batches are appended in one call.
 func TestASetOfBatchesGetsOneIndexEntry(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Dense)
@@ -443,7 +432,6 @@ func TestASetOfBatchesGetsOneIndexEntry(t *testing.T) {
 	require.Equal(t, []testkit.TimeEntry{{Timestamp: 9, Offset: 9}}, testkit.TimeEntries(t, dir, 0))
 }
 
-// K031
 func TestAFullIndexRollsTheSegment(t *testing.T) {
 	for _, indexBytes := range []int{24, 36, 100} {
 		t.Run(fmt.Sprint(indexBytes), func(t *testing.T) {
@@ -476,9 +464,9 @@ func TestAFullIndexRollsTheSegment(t *testing.T) {
 	}
 }
 
-// Kafka's OffsetIndex promises that a scan from an entry reaches every offset
-// at or above it; one that lies wins no trust.
-func TestAnIndexThatPointsNowhereIsNotBelieved(t *testing.T) {
+// In Kafka's OffsetIndex, a scan from an entry's position reaches every offset at or above the entry's. An
+// entry that breaks this rule must be ignored.
+func TestAnIndexEntryWithAWrongPositionIsIgnored(t *testing.T) {
 	batches := [][]byte{testkit.PlainBatch(t, 0, 9), testkit.PlainBatch(t, 10, 19), testkit.PlainBatch(t, 20, 29)}
 	p, q := int64(len(batches[0])), int64(len(batches[0])+len(batches[1]))
 	for _, tt := range []struct {
@@ -487,7 +475,7 @@ func TestAnIndexThatPointsNowhereIsNotBelieved(t *testing.T) {
 	}{
 		{"into the middle of a batch", []testkit.IndexEntry{{Offset: 19, Position: p + 7}}},
 		{"beyond the end of the log", []testkit.IndexEntry{{Offset: 19, Position: 1 << 20}}},
-		{"behind the offset it claims", []testkit.IndexEntry{{Offset: 12, Position: q}}},
+		{"past the batch of its offset", []testkit.IndexEntry{{Offset: 12, Position: q}}},
 		{"at the very end", []testkit.IndexEntry{{Offset: 29, Position: q + int64(len(batches[2]))}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -511,8 +499,8 @@ func TestAnIndexThatPointsNowhereIsNotBelieved(t *testing.T) {
 	}
 }
 
-// An index entry may name the first offset of its batch, as very old brokers made them:
-// it goes with the batch.
+// Very old brokers indexed the first offset of a batch. A truncation inside that batch must leave a valid
+// index.
 func TestTruncatingWithinABatchRemovesAnEntryOfItsFirstOffset(t *testing.T) {
 	dir := t.TempDir()
 	opts := testkit.Quick
@@ -548,9 +536,9 @@ func writeIndex(t testkit.TB, dir string, base int64, entries ...testkit.IndexEn
 	testkit.WriteFile(t, testkit.SegmentFile(dir, base, ".index"), data)
 }
 
-// requireRebuiltAlike requires that rebuilding the indexes of a closed log's segment would produce
+// requireIndexesMatchRebuild requires that rebuilding the indexes of a closed log's segment would produce
 // identical files.
-func requireRebuiltAlike(t testing.TB, dir string, base int64, opts seglog.Options) {
+func requireIndexesMatchRebuild(t testing.TB, dir string, base int64, opts seglog.Options) {
 	t.Helper()
 	index, timeIndex := rebuilt(t, dir, base, opts)
 	require.Equal(t, index, testkit.ReadFile(t, testkit.SegmentFile(dir, base, ".index")))

@@ -12,8 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// What was read ahead does not count any more when the log has changed since.
-func TestAnIterationIsNotFedFromWhatItHasReadAhead(t *testing.T) {
+func TestAnIteratorDiscardsItsReadAheadWhenTheLogChanges(t *testing.T) {
 	begin := func(t *testing.T, rollAt int) (*seglog.Log, func() (seglog.Record, error)) {
 		l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "log"), testkit.Quick)
 		for i := range 20 {
@@ -37,8 +36,8 @@ func TestAnIterationIsNotFedFromWhatItHasReadAhead(t *testing.T) {
 		}
 		return l, next
 	}
-	for _, rollAt := range []int{9, -1} { // with and without a segment that goes
-		t.Run("truncated and written anew", func(t *testing.T) {
+	for _, rollAt := range []int{9, -1} { // with and without a segment for the truncation to remove
+		t.Run("truncated and rewritten", func(t *testing.T) {
 			l, next := begin(t, rollAt)
 			require.NoError(t, l.TruncateTo(4))
 			for i := range 3 {

@@ -67,7 +67,7 @@ func TestAGetReadsItsFileOnce(t *testing.T) {
 	}
 }
 
-func TestAReadTakesOneSmallCallForEachLargeBatch(t *testing.T) {
+func TestReadIssuesOneHeaderReadPerLargeBatch(t *testing.T) {
 	const batches, records = 50, 100
 	disk := faultfs.New(crashfs.New(crashfs.Options{}))
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk, Sync: seglog.SyncNever})
@@ -82,7 +82,7 @@ func TestAReadTakesOneSmallCallForEachLargeBatch(t *testing.T) {
 	res, err := l.Read(0, 1<<20, nil)
 	require.NoError(t, err)
 	require.EqualValues(t, batches*records, res.NextOffset)
-	// The first call has two headers, and the last one copies the batches.
+	// The first call reads two headers, and the last one copies the batches.
 	require.Equal(t, slices.Repeat([]int64{record.HeaderSize}, batches-2), sizes[1:len(sizes)-1])
 }
 
@@ -107,7 +107,7 @@ func TestAReadStopsAtAWrongOffsetAmongLargeBatches(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
 }
 
-func TestGetsAmongLargeAndSmallBatches(t *testing.T) {
+func TestGetFindsEveryRecordInLargeAndSmallBatches(t *testing.T) {
 	for _, lookup := range []int64{0, 2000, -1} {
 		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, LookupBytes: lookup, SegmentBytes: 200_000})
 		random := rand.New(rand.NewPCG(1, 1))
@@ -120,10 +120,10 @@ func TestGetsAmongLargeAndSmallBatches(t *testing.T) {
 	}
 }
 
-// manySegments are more than keep their files open by default.
+// manySegments exceeds the default limit of open segments.
 const manySegments = 1200
 
-// writeManySegments gives each segment two records. Every tenth has a list of aborted transactions.
+// writeManySegments gives each segment two records, and every tenth a transaction index.
 func writeManySegments(t *testing.T) string {
 	dir := t.TempDir()
 	for base := int64(0); base < 2*manySegments; base += 2 {
@@ -146,12 +146,12 @@ func getAll(t *testing.T, l *seglog.Log) {
 	}
 }
 
-func TestGetsInMoreSegmentsThanStayOpen(t *testing.T) {
+func TestGetWithMoreSegmentsThanMaxOpenSegments(t *testing.T) {
 	effort.Slow(t)
 	dir, disk := writeManySegments(t), faultfs.New(vfs.OS)
 	maps := segment.NewPlaces(1) != nil // not on Windows, nor with 32 bits
 
-	t.Run("need no call, and no more descriptors", func(t *testing.T) {
+	t.Run("needs no system calls or extra descriptors", func(t *testing.T) {
 		for _, readOnly := range []bool{false, true} {
 			l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, ReadOnly: readOnly, LookupBytes: 48 << 20})
 			getAll(t, l)
@@ -166,19 +166,19 @@ func TestGetsInMoreSegmentsThanStayOpen(t *testing.T) {
 			require.Zero(t, disk.Open()+disk.Mapped())
 		}
 	})
-	t.Run("keep mappings by LookupBytes", func(t *testing.T) {
-		const resting = 50
-		l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, LookupBytes: resting * 6 << 10})
+	t.Run("limits mappings by LookupBytes", func(t *testing.T) {
+		const extraMappings = 50
+		l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, LookupBytes: extraMappings * 6 << 10})
 		var readers sync.WaitGroup
 		for range 3 {
 			readers.Go(func() { getAll(t, l) })
 		}
 		readers.Wait()
 		getAll(t, l)
-		require.LessOrEqual(t, disk.Mapped(), 1030+resting) // the indexes are too small to be mapped
+		require.LessOrEqual(t, disk.Mapped(), 1030+extraMappings) // the indexes are too small to be mapped
 		testkit.CloseLog(t, l)
 	})
-	t.Run("notice a file that was cut", func(t *testing.T) {
+	t.Run("detects a truncated file", func(t *testing.T) {
 		l := testkit.OpenLog(t, dir, seglog.Options{})
 		getAll(t, l)
 		require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 8, ".log"), 0))

@@ -11,9 +11,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// A key that is superseded, and compacted away before the table has come to it, is found
-// all the same.
-func TestAKeyTableMissesNoKeyThatIsCompactedMeanwhile(t *testing.T) {
+// The key is overwritten and its old record is compacted away before the table's scan reaches it.
+func TestAKeyTableFindsAKeyThatIsCompactedDuringItsScan(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
 	for _, key := range []string{"a", "b", "k"} {
 		testkit.Put(t, l, key, "first")
@@ -30,19 +29,18 @@ func TestAKeyTableMissesNoKeyThatIsCompactedMeanwhile(t *testing.T) {
 	require.Equal(t, "second", string(r.Value))
 }
 
-// What a read-only log looks up by key was the last record of it at some time since it
-// was last refreshed, though another process has compacted it: neither one that had been
-// superseded before, nor none.
-func TestALookUpByKeyIsRightBesideACompaction(t *testing.T) {
+// A lookup by key in a read-only log returns a record that was the key's latest at some time since the last
+// refresh. A compaction by the writer must not make it return an older record, or none.
+func TestAReadOnlyLookupByKeyIsCorrectAfterACompaction(t *testing.T) {
 	opts := testkit.Compacted
-	opts.SegmentBytes = 150 // each is a group of its own
+	opts.SegmentBytes = 150 // prevents segments from being merged
 	for _, row := range []struct {
 		name string
-		held int64 // an offset whose segment is open before
+		held int64 // an offset whose segment the reader opens before the compaction
 		keys []string
 	}{
-		{"an older record is held open", 0, []string{"k", "a", "b", "k"}},
-		{"there is no older one", -1, []string{"a", "b", "c", "k"}},
+		{"the segment of an older record is open", 0, []string{"k", "a", "b", "k"}},
+		{"there is no older record", -1, []string{"a", "b", "c", "k"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), opts)

@@ -89,7 +89,7 @@ func TestTheLatestRecordOfAKeyIsFound(t *testing.T) {
 	})
 }
 
-func TestALookUpByKeyIsCancelled(t *testing.T) {
+func TestALookupByKeyStopsWhenItsContextIsCancelled(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Compacted)
 	testkit.Put(t, l, "k", "v")
 	ctx, cancel := context.WithCancel(t.Context())

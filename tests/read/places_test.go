@@ -16,21 +16,21 @@ import (
 	"pgregory.net/rapid"
 )
 
-// requireSameAnswers asks two logs of one directory for each offset, in any order and
-// twice: the second time the place is known.
-func requireSameAnswers(t testkit.TB, remembering, plain *seglog.Log, random *rand.Rand) {
+// requireSameLookups looks up every offset in two logs of one directory, in random order. It does so twice,
+// so that the second round hits the position cache.
+func requireSameLookups(t testkit.TB, cached, plain *seglog.Log, random *rand.Rand) {
 	t.Helper()
-	at := remembering.Offsets()
+	at := cached.Offsets()
 	for range 2 {
 		for _, i := range random.Perm(int(at.End-at.Start) + 1) {
 			offset := at.Start + int64(i)
 			want, wantErr := plain.Get(offset)
-			got, err := remembering.Get(offset)
+			got, err := cached.Get(offset)
 			require.Equal(t, wantErr, err, "offset %d", offset)
 			require.Equal(t, want, got, "offset %d", offset)
 			timestamp := 1000 + offset + int64(random.IntN(3)) - 1
 			wantAt, wantFound, wantErr := plain.OffsetForTime(timestamp)
-			gotAt, found, err := remembering.OffsetForTime(timestamp)
+			gotAt, found, err := cached.OffsetForTime(timestamp)
 			require.Equal(t, wantErr, err, "time %d", timestamp)
 			require.Equal(t, wantFound, found, "time %d", timestamp)
 			require.Equal(t, wantAt, gotAt, "time %d", timestamp)
@@ -38,9 +38,8 @@ func requireSameAnswers(t testkit.TB, remembering, plain *seglog.Log, random *ra
 	}
 }
 
-// Whatever a log is made of, a record is the same whether its place is remembered or
-// the batches before it are walked over.
-func TestARememberedPlaceHoldsTheRecordThatWalkingFinds(t *testing.T) {
+// For any mix of batches, a lookup returns the same record with the position cache as with a scan.
+func TestLookupsAreTheSameWithAndWithoutThePositionCache(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	root := t.TempDir()
@@ -71,13 +70,13 @@ func TestARememberedPlaceHoldsTheRecordThatWalkingFinds(t *testing.T) {
 			plain, err := seglog.Open(dir, seglog.Options{ReadOnly: true, LookupBytes: -1})
 			require.NoError(t, err)
 			defer plain.Close()
-			requireSameAnswers(t, l, plain, random)
+			requireSameLookups(t, l, plain, random)
 		}
 		fill()
 		compare()
 		at := l.Offsets()
 		require.NoError(t, l.ForceTruncateTo(rapid.Int64Range(at.Start, at.End).Draw(t, "truncate")))
-		fill() // others where some were remembered
+		fill() // new records at positions that were cached
 		compare()
 		l = testkit.Reopen(t, l, opts)
 		compare()
@@ -85,7 +84,7 @@ func TestARememberedPlaceHoldsTheRecordThatWalkingFinds(t *testing.T) {
 	})
 }
 
-// anyBatch is a batch of any kind that replication may bring.
+// anyBatch returns a random batch of a kind that a follower may receive.
 func anyBatch(t testkit.TB, random *rand.Rand, next int64) (b []byte, last int64) {
 	base := next + int64([]int{0, 0, 0, 1, 7}[random.IntN(5)])
 	o := record.BuilderOptions{BaseOffset: base}
@@ -99,11 +98,11 @@ func anyBatch(t testkit.TB, random *rand.Rand, next int64) (b []byte, last int64
 	offset := base
 	for range []int{1, 1, 2, 9, 40}[random.IntN(5)] {
 		if random.IntN(10) == 0 {
-			offset += 3 // as compaction leaves it, at the beginning too
+			offset += 3 // a compaction gap, possibly before the first record
 		}
 		timestamp := 1000 + offset
 		switch random.IntN(12) {
-		case 0: // as the one before, or before that
+		case 0: // an equal or out-of-order timestamp
 			timestamp -= int64(1 + random.IntN(60))
 		case 1:
 			timestamp += int64(random.IntN(20))
@@ -119,9 +118,8 @@ func anyBatch(t testkit.TB, random *rand.Rand, next int64) (b []byte, last int64
 	return testkit.BatchAt(t, o, records...), offset - 1
 }
 
-// A file that is cut under a log that has it mapped is an error, not the end of the
-// process, and what is before the cut is still found.
-func TestAFileThatIsCutUnderRememberedPlacesIsAnError(t *testing.T) {
+// Truncating an mmapped file must not crash the process. Records before the new end stay readable.
+func TestGetReturnsAnErrorWhenAMappedFileIsTruncated(t *testing.T) {
 	for _, batch := range []int64{1, 10} {
 		t.Run(fmt.Sprint("batches of ", batch), func(t *testing.T) {
 			dir := t.TempDir()
@@ -161,8 +159,8 @@ func TestAFileThatIsCutUnderRememberedPlacesIsAnError(t *testing.T) {
 	}
 }
 
-// Look-ups go on, and stay right, while the log is truncated and written anew.
-func TestPlacesAreForgottenWhenALogIsTruncated(t *testing.T) {
+// Lookups stay correct while the log is repeatedly truncated and rewritten.
+func TestTruncationInvalidatesThePositionCache(t *testing.T) {
 	opts := testkit.Quick
 	opts.SegmentBytes, opts.IndexIntervalBytes = 4000, 100
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -185,9 +183,8 @@ func TestPlacesAreForgottenWhenALogIsTruncated(t *testing.T) {
 	}
 }
 
-// Where the memory for places is too small for a log, most look-ups remember nothing, and
-// find the same.
-func TestLookUpsBeyondTheMemoryForPlacesFindTheSame(t *testing.T) {
+// The cache is too small for the log, so most lookups cache nothing.
+func TestLookupsAreCorrectWhenThePositionCacheIsFull(t *testing.T) {
 	opts := testkit.Quick
 	opts.LookupBytes = 4096
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -235,7 +232,7 @@ func TestAReaderDoesNotServeACachedBatchThatAnotherProcessHasReplaced(t *testing
 	require.Equal(t, strings.Repeat("b", 200), string(r.Value))
 }
 
-func TestRepeatedGetsKeepTheLimitOfDecompression(t *testing.T) {
+func TestRepeatedGetsEnforceMaxDecompressedBytes(t *testing.T) {
 	value := strings.Repeat("a", 5000)
 	limited := testkit.OpenLog(t, compressedLog(t, value), seglog.Options{MaxDecompressedBytes: 1000})
 	unlimited := testkit.OpenLog(t, compressedLog(t, value), seglog.Options{LookupBytes: -1})
@@ -247,8 +244,8 @@ func TestRepeatedGetsKeepTheLimitOfDecompression(t *testing.T) {
 	}
 }
 
-// With more batches than the cache has room for, it keeps the positions of groups of records.
-func TestLookUpsInGroupsFindTheSame(t *testing.T) {
+// When the cache is too small for the log, it stores one position for each group of records.
+func TestLookupsAreCorrectWhenPositionsAreCachedPerGroup(t *testing.T) {
 	effort.Slow(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 1, SegmentBytes: 200_000, LookupBytes: 9000})
@@ -261,5 +258,5 @@ func TestLookUpsInGroupsFindTheSame(t *testing.T) {
 		_, err := l.Append(records, nil)
 		require.NoError(t, err)
 	}
-	requireSameAnswers(t, l, testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true, LookupBytes: -1}), random)
+	requireSameLookups(t, l, testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true, LookupBytes: -1}), random)
 }

@@ -18,10 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The offset beyond the end, below the start and in a gap each have their own
-// answer.
-func TestEveryOffsetThatHasNoRecordHasAClearAnswer(t *testing.T) {
-	l := gappyLog(t)
+// An offset outside the log returns an OffsetError, and one in a gap returns a GapError.
+func TestAnOffsetWithoutARecordReturnsATypedError(t *testing.T) {
+	l := logWithGaps(t)
 	require.NoError(t, l.DeleteBefore(2))
 	tests := []struct {
 		name   string
@@ -34,7 +33,7 @@ func TestEveryOffsetThatHasNoRecordHasAClearAnswer(t *testing.T) {
 		{"the last before a gap", 4, nil},
 		{"first of a gap", 5, &seglog.GapError{Offset: 5, Next: 9}},
 		{"last of a gap", 8, &seglog.GapError{Offset: 8, Next: 9}},
-		{"first behind a gap", 9, nil},
+		{"first after a gap", 9, nil},
 		{"in a gap at the end of a segment", 13, &seglog.GapError{Offset: 13, Next: 21}},
 		{"last of that gap", 20, &seglog.GapError{Offset: 20, Next: 21}},
 		{"the last record", 23, nil},
@@ -77,9 +76,8 @@ func TestEveryOffsetThatHasNoRecordHasAClearAnswer(t *testing.T) {
 	require.Empty(t, testkit.ReadAll(t, l, 24))
 }
 
-// gappyLog is what compaction has left: 0..4 and 9..12 in segment 0, 21..23 in
-// segment 21.
-func gappyLog(t testing.TB) *seglog.Log {
+// logWithGaps returns a log with compaction gaps: 0..4 and 9..12 in segment 0, and 21..23 in segment 21.
+func logWithGaps(t testing.TB) *seglog.Log {
 	t.Helper()
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0, testkit.PlainBatch(t, 0, 4), testkit.PlainBatch(t, 9, 12))
@@ -87,9 +85,9 @@ func gappyLog(t testing.TB) *seglog.Log {
 	return testkit.OpenLog(t, dir, testkit.Dense)
 }
 
-// K115, and row 208
-func TestReadingInAGapGoesOnWithTheNextBatch(t *testing.T) {
-	l := gappyLog(t)
+// Conformance row 208.
+func TestReadingInAGapReturnsTheNextBatch(t *testing.T) {
+	l := logWithGaps(t)
 	tests := []struct {
 		offset int64
 		first  int64 // base offset of the batch that is returned, -1 for none
@@ -116,14 +114,13 @@ func TestReadingInAGapGoesOnWithTheNextBatch(t *testing.T) {
 			require.Equal(t, max(tt.offset, tt.first), got[0])
 		})
 	}
-	require.NoError(t, l.DeleteBefore(8), "a start that no batch holds")
+	require.NoError(t, l.DeleteBefore(8), "the log start may be in a gap")
 	_, err := l.Read(7, 1, nil)
 	require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
 	require.Equal(t, testkit.Spans(testkit.Span(9, 12), testkit.Span(21, 23)), testkit.OffsetsOf(testkit.ReadAll(t, l, 8)))
 }
 
-// K116
-func TestBatchesWithoutRecordsOrWithFewAreSteppedOverByTheirLastOffset(t *testing.T) {
+func TestReadsAdvancePastEmptyAndSparseBatchesByTheirLastOffset(t *testing.T) {
 	header := record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: 10, LastOffsetDelta: 9, BaseTimestamp: -1, MaxTimestamp: 50,
 		ProducerID: 7, ProducerEpoch: 0, BaseSequence: 1})
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: 20})
@@ -161,8 +158,7 @@ func TestBatchesWithoutRecordsOrWithFewAreSteppedOverByTheirLastOffset(t *testin
 	require.Equal(t, []int64{0, 2, 1}, empty)
 }
 
-// K008, as far as reading goes.
-func TestAControlBatchWithoutARecordIsSteppedOver(t *testing.T) {
+func TestReadsSkipAnEmptyControlBatch(t *testing.T) {
 	cleaned := record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: 5, Attributes: 0x30, BaseTimestamp: -1, MaxTimestamp: 9,
 		ProducerID: 7, ProducerEpoch: 0, BaseSequence: -1})
 	dir := t.TempDir()
@@ -183,8 +179,7 @@ func TestAControlBatchWithoutARecordIsSteppedOver(t *testing.T) {
 	}
 }
 
-// K117
-func TestAReadInTheMiddleOfABatch(t *testing.T) {
+func TestReadsCanStartInTheMiddleOfABatch(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Gzip} {
 		t.Run(codec.String(), func(t *testing.T) {
 			opts := testkit.Quick
@@ -213,7 +208,7 @@ func TestAReadInTheMiddleOfABatch(t *testing.T) {
 	}
 }
 
-// K118, and row 206
+// Conformance row 206.
 func TestABatchLargerThanTheLimitDoesNotBlockAReader(t *testing.T) {
 	small, large := testkit.PlainBatch(t, 9, 9), testkit.BatchOfSize(t, 5<<20, 10, 10)
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{StartOffset: 9, Sync: seglog.SyncNever})
@@ -259,8 +254,7 @@ func TestABatchLargerThanTheLimitDoesNotBlockAReader(t *testing.T) {
 	require.Same(t, &buf[:1][0], &res.Batches[0], "the caller's buffer was large enough")
 }
 
-// Reading the log in chunks gives its files, byte for byte.
-func TestReadingOnAndOnGivesTheWholeLog(t *testing.T) {
+func TestReadingInChunksReturnsTheLogFilesByteForByte(t *testing.T) {
 	opts := testkit.Dense
 	opts.SegmentBytes = 2000
 	l := testkit.OpenSized(t, t.TempDir(), opts)
@@ -284,15 +278,14 @@ func TestReadingOnAndOnGivesTheWholeLog(t *testing.T) {
 		require.True(t, bytes.Equal(want, got), "limit %d", limit)
 	}
 	_, err := l.Read(0, -1, nil)
-	if err == nil { // then it is taken for 0
+	if err == nil { // a negative limit is then treated as 0
 		res, err := l.Read(0, -1, &seglog.ReadOptions{HardLimit: true})
 		require.NoError(t, err)
 		require.Empty(t, res.Batches)
 	}
 }
 
-// K125
-func TestOffsetsInsideOldWrappersAreThoseThatWereStored(t *testing.T) {
+func TestRecordsInLegacyWrappersKeepTheirStoredOffsets(t *testing.T) {
 	inner := func(magic byte, offsets ...int64) []byte {
 		var b []byte
 		for _, o := range offsets {
@@ -322,7 +315,6 @@ func TestOffsetsInsideOldWrappersAreThoseThatWereStored(t *testing.T) {
 	}
 }
 
-// K126
 func TestFormatsMayAlternateWithinASegment(t *testing.T) {
 	pieces := [][]byte{
 		testkit.LegacyMessage(0, 0, 0, 0, []byte("k"), []byte("0")),
@@ -331,7 +323,7 @@ func TestFormatsMayAlternateWithinASegment(t *testing.T) {
 		testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 3}, testkit.At(3, 300, "3"), testkit.At(4, 150, "4")),
 		testkit.LegacyMessage(1, 5, 400, 0, nil, []byte("5")),
 		testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 6, Codec: record.Zstd}, testkit.At(6, 500, "6")),
-		// The shortest there is: magic 0, null key and value.
+		// The shortest possible message: magic 0, with a null key and value.
 		testkit.LegacyMessage(0, 7, 0, 0, nil, nil),
 	}
 	dir := t.TempDir()
@@ -378,8 +370,7 @@ func TestFormatsMayAlternateWithinASegment(t *testing.T) {
 	require.Equal(t, int64(2), l.Offsets().End)
 }
 
-// K127
-func TestCodesOfTheFutureAreErrorsAndUnusedBitsAreNot(t *testing.T) {
+func TestUnknownCodecsAreErrorsAndUnusedAttributeBitsAreIgnored(t *testing.T) {
 	attributes := func(v uint16) []byte {
 		b := testkit.PlainBatch(t, 1, 1)
 		binary.BigEndian.PutUint16(b[21:], v)
@@ -421,8 +412,8 @@ func TestCodesOfTheFutureAreErrorsAndUnusedBitsAreNot(t *testing.T) {
 	})
 }
 
-// K103, K120, and the rest of "Bad input": what a checksum does not find.
-func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
+// These batches have valid checksums but invalid records.
+func TestUndecodableRecordsAffectOnlyTheirBatch(t *testing.T) {
 	body := func(codec uint16, records []byte) []byte {
 		b := record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: 5, LastOffsetDelta: 1, MaxTimestamp: 9, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1})
 		b = append(b, records...)
@@ -432,7 +423,7 @@ func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
 		return testkit.SetCRC(b)
 	}
 	twice := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 5}, testkit.At(5, 1, "a"), testkit.At(6, 1, "b"))
-	twice[record.HeaderSize+8+3] = 0 // the offset delta of the second, behind length, attributes and timestamp delta
+	twice[record.HeaderSize+8+3] = 0 // the second record's offset delta, after its length, attributes and timestamp delta
 	outside := testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 5}, testkit.At(5, 1, "a"), testkit.At(6, 1, "b"))
 	outside[record.HeaderSize+8+3] = 10
 	nested := testkit.Gzipped(t, testkit.LegacyMessage(1, 0, 1, 1, nil, testkit.Gzipped(t, testkit.LegacyMessage(1, 0, 1, 0, nil, []byte("deep")))))
@@ -443,14 +434,14 @@ func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
 		"garbage for gzip":           body(1, testkit.Noise(100)),
 		"garbage for lz4":            body(3, testkit.Noise(100)),
 		"garbage for snappy":         body(2, testkit.Noise(100)),
-		"nothing for zstd":           body(4, nil),
+		"empty zstd data":            body(4, nil),
 		"the same offset twice":      testkit.SetCRC(twice),
 		"an offset beyond the last":  testkit.SetCRC(outside),
 		"zstd that claims 64 GiB":    body(4, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 0x10, 0, 0, 0, 1, 0, 0}),
 		"zstd with a 512 MiB window": body(4, []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x98, 0x01, 0x00, 0x00}),
 		"snappy that claims 4 GiB":   body(2, []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0}),
 		"nested wrappers":            testkit.LegacyMessage(1, 6, 9, 1, nil, nested),
-		"a wrapper of nothing":       testkit.LegacyMessage(1, 6, 9, 1, nil, testkit.Gzipped(t, nil)),
+		"an empty wrapper":           testkit.LegacyMessage(1, 6, 9, 1, nil, testkit.Gzipped(t, nil)),
 		"a wrapper without a value":  testkit.LegacyMessage(1, 6, 9, 1, nil, nil),
 		"a wrapper of garbage":       testkit.LegacyMessage(0, 6, 9, 1, nil, testkit.Gzipped(t, testkit.Noise(100))),
 	}
@@ -463,26 +454,25 @@ func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
 				l := testkit.OpenLog(t, dir, testkit.Quick)
 				_, err := l.Get(6)
 				var damage *seglog.CorruptionError
-				if !errors.Is(err, seglog.ErrNoRecord) { // it was asked for one that is not there
+				if !errors.Is(err, seglog.ErrNoRecord) { // ErrNoRecord is valid if the batch has no record at offset 6
 					require.ErrorIs(t, err, seglog.ErrCorrupt)
 					require.ErrorAs(t, err, &damage)
 					require.Equal(t, filepath.Base(path), damage.File)
 					require.Equal(t, int64(len(testkit.PlainBatch(t, 0, 4))), damage.Position)
 				}
 				found, all := testkit.OffsetsFrom(t, l, 0)
-				// What stands in the batch before the damage may be given.
+				// The batch's first record precedes the corruption, and may be returned.
 				found = slices.DeleteFunc(found, func(o int64) bool { return o == 5 })
 				require.Equal(t, testkit.Spans(testkit.Span(0, 4), testkit.Span(7, 11)), found)
 				require.Len(t, all, 1)
 				require.Equal(t, filepath.Base(path), all[0].File)
-				require.Equal(t, int64(10), testkit.OffsetForTime(t, l, 10), "not in the way of what comes later")
+				require.Equal(t, int64(10), testkit.OffsetForTime(t, l, 10), "the corrupt batch must not affect lookups after it")
 			})
 		})
 	}
 }
 
-// Bad input: a decompression bomb. At full size, 260 MiB of zeros in one batch, which is more
-// than the codec's default limit.
+// At full size the batch holds 260 MiB of zeros, which exceeds the default decompression limit.
 func TestADecompressionBombIsRefused(t *testing.T) {
 	if effort.Race {
 		t.Skip("too slow under the race detector; CI runs it with the plain tests")
@@ -508,7 +498,7 @@ func TestADecompressionBombIsRefused(t *testing.T) {
 	require.Equal(t, []int64{5, 6}, found)
 	require.Len(t, damage, 1)
 
-	// Nobody is told that it was appended.
+	// Every append method rejects such a batch too.
 	opts.Compression = record.Zstd
 	l = testkit.OpenLog(t, t.TempDir(), opts)
 	records := []seglog.Record{{Value: zeros}, {Value: zeros}, {Value: zeros}, {Value: zeros}, {Value: zeros}}
@@ -527,8 +517,7 @@ func TestADecompressionBombIsRefused(t *testing.T) {
 	require.Zero(t, l.Offsets().End)
 }
 
-// K059
-func TestReturnedRecordsStayAsTheyWere(t *testing.T) {
+func TestReturnedRecordsAreNotOverwrittenByLaterReads(t *testing.T) {
 	effort.Slow(t)
 	for _, codec := range []record.Codec{record.None, record.LZ4, record.Zstd} {
 		t.Run(codec.String(), func(t *testing.T) {
@@ -545,7 +534,7 @@ func TestReturnedRecordsStayAsTheyWere(t *testing.T) {
 			require.NoError(t, err)
 			testkit.CloseLog(t, l)
 			require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), 0, ".index")))
-			l = testkit.OpenLog(t, l.Dir(), opts) // the first one to read makes it anew
+			l = testkit.OpenLog(t, l.Dir(), opts) // the first read rebuilds the index
 			kept, err := l.Get(0)
 			require.NoError(t, err)
 			var cloned seglog.Record
@@ -581,7 +570,6 @@ func TestReturnedRecordsStayAsTheyWere(t *testing.T) {
 	}
 }
 
-// GetBuffer places a record in what it is given.
 func TestGetBufferUsesTheCallersMemory(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, seglog.Record{Key: []byte("key"), Value: []byte("value")}, seglog.Record{Value: testkit.Noise(1000)})
@@ -598,8 +586,7 @@ func TestGetBufferUsesTheCallersMemory(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
 }
 
-// Iterations: where they begin and end.
-func TestIterationsKeepToTheirBounds(t *testing.T) {
+func TestIteratorsStayWithinTheirBounds(t *testing.T) {
 	opts := testkit.Quick
 	opts.SegmentBytes = 500
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -624,14 +611,14 @@ func TestIterationsKeepToTheirBounds(t *testing.T) {
 	require.Empty(t, collect(4, &seglog.IterOptions{To: 4}))
 	require.Empty(t, collect(4, &seglog.IterOptions{To: 2}))
 	require.Empty(t, collect(30, nil))
-	require.Equal(t, testkit.Span(7, 24), collect(7, &seglog.IterOptions{To: 25, Follow: true}), "following, too, ends there")
+	require.Equal(t, testkit.Span(7, 24), collect(7, &seglog.IterOptions{To: 25, Follow: true}), "To must also end a following iterator")
 	var first []int64
 	for b, err := range l.Batches(t.Context(), 4, &seglog.IterOptions{To: 10}) {
 		require.NoError(t, err)
 		first = append(first, b.BaseOffset())
 	}
 	require.Equal(t, []int64{3, 6, 9}, first)
-	// An iteration ends where the log ended when it began, and can be run again.
+	// An iteration stops at the log end offset from when it started, and can be run again.
 	seq := l.Records(t.Context(), 28, nil)
 	for range 2 {
 		end, n := l.Offsets().End, 0

@@ -81,7 +81,7 @@ func TestAScanReportsDamageInAClosedSegment(t *testing.T) {
 }
 
 // Records has a fast path for batches of one record, which Batches does not have.
-func TestRecordsAreThoseOfTheBatches(t *testing.T) {
+func TestRecordsAndBatchesReturnTheSameRecords(t *testing.T) {
 	effort.Slow(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	opts := seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 600_000}
@@ -122,7 +122,7 @@ func TestRecordsAreThoseOfTheBatches(t *testing.T) {
 	}
 }
 
-func TestAScanOfSingleRecordsEndsWithItsContext(t *testing.T) {
+func TestAScanOfSingleRecordsStopsWhenItsContextIsCancelled(t *testing.T) {
 	l := testkit.OpenLog(t, smallSegments(t), seglog.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

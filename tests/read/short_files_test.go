@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
-// threeSegments makes a closed log with segments at 0, 100 and 200, of one record a batch.
+// threeSegments creates a closed log with segments at 0, 100 and 200, and one record per batch.
 func threeSegments(t *testing.T, valueBytes int) string {
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), testkit.Quick)
 	for i := range int64(300) {
@@ -28,9 +28,9 @@ func threeSegments(t *testing.T, valueBytes int) string {
 	return l.Dir()
 }
 
-func TestASealedSegmentCutBetweenBatchesIsAnError(t *testing.T) {
+func TestASealedSegmentTruncatedBetweenBatchesIsAnError(t *testing.T) {
 	whole := threeSegments(t, 100)
-	for _, kept := range []int64{1, 50, 99} { // of the last batch only the time index knows
+	for _, kept := range []int64{1, 50, 99} { // the last batch is in the time index, but not in the offset index
 		for _, state := range []bool{true, false} {
 			dir := testkit.CopyDir(t, whole, t.TempDir())
 			size := int64(testkit.BatchesOf(t, dir, 100)[0].Size())
@@ -66,7 +66,7 @@ func requireLostUpTo199(t *testing.T, l *seglog.Log, first int64) {
 	require.NoError(t, err)
 }
 
-func TestShortIndexesAreMadeWhole(t *testing.T) {
+func TestTruncatedIndexesAreRebuilt(t *testing.T) {
 	whole := threeSegments(t, 1000)
 	for _, base := range []int64{100, 200} {
 		for _, suffixes := range [][]string{{".index"}, {".timeindex"}, {".index", ".timeindex"}} {
@@ -85,7 +85,7 @@ func TestShortIndexesAreMadeWhole(t *testing.T) {
 	}
 }
 
-func TestIndexesThatAFullDiskLeftShortAreMadeWhole(t *testing.T) {
+func TestIndexesLeftIncompleteByAFullDiskAreRebuilt(t *testing.T) {
 	dir := threeSegments(t, 1000)
 	want := testkit.IndexEntries(t, dir, 200)
 	testkit.RemoveState(t, dir)

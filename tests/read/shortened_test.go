@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// Nothing on disk shows the loss, but the open log has seen the files as they were.
-func TestAReadOnlyLogReportsRecordsThatASealedSegmentLoses(t *testing.T) {
+// The indexes are emptied too, so they do not show the loss. The log was opened while the files were intact.
+func TestAReadOnlyLogReportsRecordsLostFromASealedSegment(t *testing.T) {
 	shorten := func(batches int64) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
 			path := testkit.SegmentFile(dir, 10, ".log")
@@ -70,7 +70,7 @@ func TestAReadOnlyLogReportsRecordsThatASealedSegmentLoses(t *testing.T) {
 						require.ErrorIs(t, err, seglog.ErrCorrupt)
 						_, err = ro.Read(17, 1000, nil)
 						require.ErrorIs(t, err, seglog.ErrCorrupt)
-						_, _, err = ro.OffsetForTime(18) // that of offset 17
+						_, _, err = ro.OffsetForTime(18) // the timestamp of offset 17
 						require.ErrorIs(t, err, seglog.ErrCorrupt)
 					}
 				})

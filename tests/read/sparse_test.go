@@ -14,9 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// K113: a segment of nearly 2 GiB, whose batches are holes in a sparse file.
-// Only their headers take space: their checksum is that of zeros, and since it
-// does not cover the base offset it is the same for all.
+// The segment is a sparse file of nearly 2 GiB. Only the batch headers take disk space, and the bodies are
+// holes. The checksum does not cover the base offset, so batches of equal size can share it.
 func TestASegmentOfTwoGiBIsReadRecoveredAndRolled(t *testing.T) {
 	if effort.Race {
 		t.Skip("too slow under the race detector; CI runs it with the plain tests")
@@ -49,7 +48,7 @@ func TestASegmentOfTwoGiBIsReadRecoveredAndRolled(t *testing.T) {
 
 	opts := testkit.Quick
 	opts.SegmentBytes = math.MaxInt32
-	l := testkit.OpenLog(t, dir, opts) // recovers: nobody knows how it was closed
+	l := testkit.OpenLog(t, dir, opts) // runs recovery, because there is no clean-close state
 	require.Equal(t, lastOffset+1, l.Offsets().End)
 	require.Empty(t, testkit.Stats(t, l).Recovery.Cut)
 	r, err := l.Get(lastOffset)
@@ -75,8 +74,8 @@ func TestASegmentOfTwoGiBIsReadRecoveredAndRolled(t *testing.T) {
 	require.Equal(t, testkit.IndexEntry{Offset: lastOffset, Position: lastPosition}, written[len(written)-1])
 }
 
-// zerosBatch is the header of a batch of the given size whose records are
-// zeros: nothing decodes them here.
+// zerosBatch returns the header of a batch of the given size whose body is all zeros. The test never decodes
+// it.
 func zerosBatch(size int) []byte {
 	b := make([]byte, size)
 	copy(b, record.AppendEmptyBatch(nil, record.BatchHeader{MaxTimestamp: 1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}))

@@ -61,7 +61,7 @@ func requireEveryTimeFound(t *testing.T, l *seglog.Log, times []int64) {
 	}
 }
 
-func TestNoFlippedBitOfAnIndexHidesARecordInARun(t *testing.T) {
+func TestNoFlippedIndexBitHidesARecordAmongEqualTimestamps(t *testing.T) {
 	times := slices.Concat(runOf(10, 70), runOf(20, 1), runOf(10, 60), runOf(20, 70), runOf(25, 1), runOf(30, 90), runOf(40, 40))
 	l := logOfTimes(t, seglog.Options{IndexIntervalBytes: 1000}, times)
 	testkit.Roll(t, l)
@@ -81,7 +81,7 @@ func TestNoFlippedBitOfAnIndexHidesARecordInARun(t *testing.T) {
 	}
 }
 
-func TestRunsWithNewerRecordsAmongThemAreSearchedExactly(t *testing.T) {
+func TestALookupByTimeFindsNewerRecordsAmongEqualTimestamps(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 30 {
 		var times []int64

@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// K032
 func TestALookupByTimeFindsTheFirstRecordAtOrAfter(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	for _, ts := range []int64{0, 5, math.MaxInt64} {
@@ -34,11 +33,10 @@ func TestALookupByTimeFindsTheFirstRecordAtOrAfter(t *testing.T) {
 	require.Equal(t, int64(3), testkit.OffsetForTime(t, l, seglog.MaxTimestamp))
 	for _, ts := range []int64{-7, -8, math.MinInt64} {
 		_, _, err := l.OffsetForTime(ts)
-		require.ErrorIs(t, err, seglog.ErrOption, "timestamp %d means nothing here", ts)
+		require.ErrorIs(t, err, seglog.ErrOption, "timestamp %d is not a valid special value", ts)
 	}
 }
 
-// K033
 func TestALookupByTimeFindsTheLowestOffsetAmongUnorderedTimes(t *testing.T) {
 	times := []int64{10, 5, 20, 15, 30}
 	want := map[int64]int64{1: 0, 6: 0, 10: 0, 11: 2, 16: 2, 20: 2, 21: 4, 30: 4, 31: -1}
@@ -84,7 +82,7 @@ func TestALookupByTimeFindsTheLowestOffsetAmongUnorderedTimes(t *testing.T) {
 	}
 }
 
-// A newest record below the log start does not hide what is above it.
+// The largest timestamp is below the log start, and must not hide the records above the start.
 func TestALookupByTimeLooksOnlyAtOrAboveTheLogStart(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
 	testkit.AppendEach(t, l, testkit.One(10, "0"), testkit.One(90, "1"), testkit.One(20, "2"), testkit.One(30, "3"))
@@ -101,8 +99,7 @@ func TestALookupByTimeLooksOnlyAtOrAboveTheLogStart(t *testing.T) {
 	require.Equal(t, seglog.TimestampOffset{Timestamp: 80, Offset: 4}, at)
 }
 
-// K034
-func TestTheNewestTimestampIsThatOfTheRecordThatHasIt(t *testing.T) {
+func TestMaxTimestampFindsTheExactRecordInABatch(t *testing.T) {
 	times := func(ts ...int64) []seglog.Record {
 		var records []seglog.Record
 		for i, ts := range ts {
@@ -115,7 +112,7 @@ func TestTheNewestTimestampIsThatOfTheRecordThatHasIt(t *testing.T) {
 		opts    record.BuilderOptions
 		records []seglog.Record
 		want    seglog.TimestampOffset
-		shallow int64 // in the time index
+		shallow int64 // the offset in the time index
 	}{
 		{"in the middle", record.BuilderOptions{}, times(1, 9, 3), seglog.TimestampOffset{Timestamp: 9, Offset: 1}, 2},
 		{"in the middle, gzip", record.BuilderOptions{Codec: record.Gzip}, times(1, 9, 3), seglog.TimestampOffset{Timestamp: 9, Offset: 1}, 2},
@@ -143,8 +140,8 @@ func TestTheNewestTimestampIsThatOfTheRecordThatHasIt(t *testing.T) {
 	}
 }
 
-// K034, across batches and segments: the earliest of equals.
-func TestTheEarlierOfEqualTimestampsIsTheNewest(t *testing.T) {
+// The equal timestamps are in different batches and segments.
+func TestMaxTimestampFindsTheFirstOfEqualTimestamps(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Dense)
 	testkit.AppendEach(t, l, testkit.One(1, "0"), testkit.One(7, "1"), testkit.One(7, "2"))
 	_, err := l.Roll()
@@ -156,8 +153,7 @@ func TestTheEarlierOfEqualTimestampsIsTheNewest(t *testing.T) {
 	}
 }
 
-// K035
-func TestASegmentWithoutTimestampsIsAsOldAsItsFile(t *testing.T) {
+func TestASegmentWithoutTimestampsExpiresByItsModificationTime(t *testing.T) {
 	build := func(t *testing.T) string {
 		dir := t.TempDir()
 		old := testkit.WriteLog(t, dir, 0,
@@ -202,13 +198,12 @@ func TestASegmentWithoutTimestampsIsAsOldAsItsFile(t *testing.T) {
 	}
 }
 
-// K036
-func TestOneRecordInTheFutureHoldsItsSegmentAndAllBehindIt(t *testing.T) {
+func TestAFutureTimestampBlocksRetentionFromItsSegmentOn(t *testing.T) {
 	now := time.Now()
 	old, future := now.Add(-30*testkit.Day).UnixMilli(), now.AddDate(10, 0, 0).UnixMilli()
-	var told bytes.Buffer
+	var reported bytes.Buffer
 	opts := seglog.Options{RetentionTime: 7 * testkit.Day, SegmentAge: 100 * 365 * testkit.Day, Sync: seglog.SyncNever, TimestampAfterMax: -1,
-		Logger: slog.New(slog.NewTextHandler(&told, nil))}
+		Logger: slog.New(slog.NewTextHandler(&reported, nil))}
 	l := testkit.OpenLog(t, t.TempDir(), opts)
 	for o := range int64(300) {
 		ts := old + o
@@ -228,10 +223,11 @@ func TestOneRecordInTheFutureHoldsItsSegmentAndAllBehindIt(t *testing.T) {
 		require.Equal(t, []int64{100, 200}, testkit.Bases(t, l))
 		require.Equal(t, &seglog.TimestampOffset{Timestamp: future, Offset: 150}, gone.HeldBy)
 	}
-	require.Equal(t, 1, strings.Count(told.String(), "a timestamp in the future"), "%s", &told)
-	require.Contains(t, told.String(), "offset=150")
+	require.Equal(t, 1, strings.Count(reported.String(), "a timestamp in the future"), "%s", &reported)
+	require.Contains(t, reported.String(), "offset=150")
 
-	// With the cap the files count, which are new, and then old.
+	// RetentionCapsTime caps the timestamp at the file's modification time, so the segment expires once the
+	// file is old.
 	opts.RetentionCapsTime = true
 	l = testkit.Reopen(t, l, opts)
 	gone, err := l.ApplyRetention(t.Context())
@@ -245,8 +241,8 @@ func TestOneRecordInTheFutureHoldsItsSegmentAndAllBehindIt(t *testing.T) {
 	require.Nil(t, gone.HeldBy)
 }
 
-// A clock that is a little slow is no reason to tell of the future.
-func TestAnHourAheadIsNotTheFuture(t *testing.T) {
+// Clock skew of less than an hour is not reported as a future timestamp.
+func TestRetentionDoesNotReportASlightlyFutureTimestamp(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{RetentionTime: testkit.Day, Sync: seglog.SyncNever})
 	testkit.AppendEach(t, l, testkit.One(time.Now().Add(50*time.Minute).UnixMilli(), "r"))
 	gone, err := l.ApplyRetention(t.Context())
@@ -254,7 +250,6 @@ func TestAnHourAheadIsNotTheFuture(t *testing.T) {
 	require.Equal(t, seglog.RetentionResult{}, gone)
 }
 
-// K037
 func TestAppendTimeOverridesTheTimesOfRecords(t *testing.T) {
 	inner := append(testkit.LegacyMessage(1, 0, 10, 0, nil, []byte("a")), testkit.LegacyMessage(1, 1, 20, 0, nil, []byte("b"))...)
 	tests := []struct {
@@ -286,7 +281,7 @@ func TestAppendTimeOverridesTheTimesOfRecords(t *testing.T) {
 	}
 }
 
-// A log with append times stamps what is appended, and never goes back.
+// With LogAppendTime, the log assigns the timestamps, and they never decrease.
 func TestALogWithAppendTimeStampsEveryBatch(t *testing.T) {
 	opts := testkit.Quick
 	opts.TimestampType = record.LogAppendTime
@@ -305,8 +300,7 @@ func TestALogWithAppendTimeStampsEveryBatch(t *testing.T) {
 		[]int64{all[0].Timestamp, all[1].Timestamp, all[2].Timestamp, all[3].Timestamp})
 }
 
-// K038
-func TestTheNewestTimestampIsAlwaysAPairThatExists(t *testing.T) {
+func TestMaxTimestampMatchesARecordDuringConcurrentAppends(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	opts := testkit.Dense
 	opts.SegmentBytes = 4000
@@ -338,9 +332,9 @@ func TestTheNewestTimestampIsAlwaysAPairThatExists(t *testing.T) {
 	readers.Wait()
 }
 
-// A time index that was cut between two entries, or is an older copy, looks whole. It
-// must neither hide records from look-ups by time nor make a segment look old.
-func TestATimeIndexThatLostItsEndChangesNoAnswer(t *testing.T) {
+// A time index that was truncated between two entries, or is an older copy, looks valid. It must neither hide
+// records from lookups by time nor make a segment look old.
+func TestATruncatedTimeIndexAffectsNeitherLookupsNorRetention(t *testing.T) {
 	now := time.Now().UnixMilli()
 	old := now - (48 * time.Hour).Milliseconds()
 	opts := seglog.Options{IndexIntervalBytes: 300, RetentionTime: 24 * time.Hour, Sync: seglog.SyncNever}

@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-func TestATraceFollowsTheSearchThatRuns(t *testing.T) {
+func TestATraceReportsTheStepsOfTheActualLookup(t *testing.T) {
 	open := func(lookupBytes int64) *seglog.Log {
 		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{LookupBytes: lookupBytes, IndexIntervalBytes: 100})
 		for i := range int64(10) {
