@@ -144,8 +144,8 @@ func last(before, after []sent, killed bool) map[int64]sent {
 	return last
 }
 
-// requireRetriesAreDuplicates resends the last acknowledged batches and requires that they are reported as duplicates. If the
-// log has a later batch of the producer, the retry may fail instead, but it is never stored twice.
+// requireRetriesAreDuplicates resends the last acknowledged batches. If the log has a later batch of the
+// producer, the retry may fail instead of being reported as a duplicate, but it is never stored twice.
 func requireRetriesAreDuplicates(t testing.TB, l *seglog.Log, last map[int64]sent, what string) {
 	infos, err := l.Producers()
 	require.NoError(t, err, what)

@@ -32,8 +32,8 @@ func killedLog(t *testing.T) string {
 	return testkit.Crash(t, l)
 }
 
-// openWithBlockedRewrite opens a log and blocks the rewrite of its tail until release is called. It returns once the rewrite
-// has started.
+// openWithBlockedRewrite opens a log and blocks the rewrite of its tail until release is called.
+// It returns once the rewrite has started.
 func openWithBlockedRewrite(t *testing.T, dir string) (l *seglog.Log, release func()) {
 	fsys := faultfs.New(vfs.OS)
 	begun, proceed := make(chan struct{}), make(chan struct{})

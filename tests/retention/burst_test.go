@@ -16,8 +16,8 @@ import (
 
 const burstSegment, burstLimit, burstRecords = 4 << 10, 20 << 10, 1000
 
-// burst appends ten times the limit while the clock stands still. check gets the largest size of
-// the log after an append, and that of its files.
+// burst appends ten times the retention limit without advancing the fake clock. It passes check the peak size
+// of the log and the peak size of its files.
 func burst(t *testing.T, change func(*seglog.DirOptions), check func(l *seglog.Log, peak, onDisk int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -39,7 +39,7 @@ func burst(t *testing.T, change func(*seglog.DirOptions), check func(l *seglog.L
 	})
 }
 
-// logBytes is the size of the segments of a log on disk, with those that are marked as deleted.
+// logBytes returns the total size of a log's .log files, including those marked as deleted.
 func logBytes(t *testing.T, disk *logtest.Disk, dir string) (total int64) {
 	names, err := disk.ReadDir(dir)
 	require.NoError(t, err)
@@ -51,7 +51,7 @@ func logBytes(t *testing.T, disk *logtest.Disk, dir string) (total int64) {
 	return total
 }
 
-func TestRetentionBytesHoldsDuringABurst(t *testing.T) {
+func TestRetentionBytesIsEnforcedDuringABurst(t *testing.T) {
 	for _, delay := range []time.Duration{0, -1} {
 		burst(t, func(o *seglog.DirOptions) { o.Log.FileDeleteDelay = delay }, func(l *seglog.Log, _, onDisk int64) {
 			require.LessOrEqual(t, onDisk, int64(burstLimit+3*burstSegment))
@@ -60,7 +60,7 @@ func TestRetentionBytesHoldsDuringABurst(t *testing.T) {
 	}
 }
 
-func TestABurstKeepsFilesForTheDelayThatWasSet(t *testing.T) {
+func TestAnExplicitFileDeleteDelayAppliesDuringABurst(t *testing.T) {
 	burst(t, func(o *seglog.DirOptions) { o.Log.FileDeleteDelay = time.Hour }, func(l *seglog.Log, peak, onDisk int64) {
 		require.LessOrEqual(t, peak, int64(burstLimit+3*burstSegment))
 		require.Greater(t, onDisk, int64(9*burstLimit))

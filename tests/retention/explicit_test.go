@@ -22,15 +22,15 @@ func TestEachExplicitLimitAppliesInEachKindOfDirectory(t *testing.T) {
 		identity *seglog.Identity
 		first    start
 	}{
-		"new":                    {},
-		"with an identity":       {identity: &seglog.Identity{ClusterID: "ours", NodeID: 3}},
-		"kept all":               {first: keepsAll},
-		"had no policy":          {first: inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone})},
-		"had an entry":           {first: forTopic(seglog.Options{}, seglog.Options{})},
-		"broker's":               {prepare: broker},
-		"broker's, kept all":     {prepare: broker, first: keepsAll},
-		"broker's, no policy":    {prepare: broker, first: inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone})},
-		"broker's, had an entry": {prepare: broker, first: forTopic(seglog.Options{}, seglog.Options{})},
+		"new":                         {},
+		"with an identity":            {identity: &seglog.Identity{ClusterID: "ours", NodeID: 3}},
+		"kept all":                    {first: keepsAll},
+		"had no policy":               {first: inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone})},
+		"had topic options":           {first: forTopic(seglog.Options{}, seglog.Options{})},
+		"broker's":                    {prepare: broker},
+		"broker's, kept all":          {prepare: broker, first: keepsAll},
+		"broker's, no policy":         {prepare: broker, first: inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone})},
+		"broker's, had topic options": {prepare: broker, first: forTopic(seglog.Options{}, seglog.Options{})},
 		"broker's second disk": {prepare: func(t *testing.T, path string) {
 			broker(t, path)
 			require.NoError(t, os.RemoveAll(filepath.Join(path, "__cluster_metadata-0")))
@@ -76,7 +76,7 @@ func TestEachExplicitLimitAppliesInEachKindOfDirectory(t *testing.T) {
 	}
 }
 
-func TestABrokersDirectoryForgetsALimitThatAStartOmits(t *testing.T) {
+func TestABrokersDirectoryDoesNotPersistRetentionLimits(t *testing.T) {
 	path := t.TempDir()
 	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path))
 	d := inCode(seglog.Options{RetentionTime: time.Hour, RetentionBytes: 1 << 20}).open(t, path)

@@ -24,10 +24,10 @@ func appendUntilFull(t *testing.T, l *seglog.Log) {
 	require.Fail(t, "the disk does not fill up")
 }
 
-func TestAFullDiskFreesWhatNobodyCanRead(t *testing.T) {
+func TestDeleteBeforeFreesSpaceImmediatelyOnAFullDisk(t *testing.T) {
 	for _, segmentBytes := range []int64{50_000, 0} {
 		for _, inDir := range []bool{false, true} {
-			for _, brim := range []bool{false, true} {
+			for _, fillCompletely := range []bool{false, true} {
 				disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 400_000})
 				opts := seglog.Options{FS: disk.FS(), SegmentBytes: segmentBytes, SegmentIndexBytes: 1000}
 				l := testkit.OpenLog(t, "log", opts)
@@ -35,7 +35,7 @@ func TestAFullDiskFreesWhatNobodyCanRead(t *testing.T) {
 					l = testkit.Create(t, testkit.OpenDir(t, "dir", seglog.DirOptions{FS: disk.FS(), Log: opts}), "orders", 0)
 				}
 				appendUntilFull(t, l)
-				for i := 0; brim && disk.WriteFile(fmt.Sprint("other", i), make([]byte, 100)) == nil; i++ {
+				for i := 0; fillCompletely && disk.WriteFile(fmt.Sprint("other", i), make([]byte, 100)) == nil; i++ {
 				}
 				require.NoError(t, l.DeleteBefore(l.Offsets().End))
 				require.NoError(t, disk.WriteFile("free", make([]byte, 100_000)), "the space is free at once")
@@ -45,7 +45,7 @@ func TestAFullDiskFreesWhatNobodyCanRead(t *testing.T) {
 	}
 }
 
-func TestAnAppendOnAFullDiskFreesWhatOtherPartitionsHaveDeleted(t *testing.T) {
+func TestAnAppendOnAFullDiskReclaimsDeletedFilesOfOtherPartitions(t *testing.T) {
 	for _, whole := range []bool{false, true} {
 		disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 480_000})
 		d := testkit.OpenDir(t, "dir", seglog.DirOptions{FS: disk.FS(), Log: seglog.Options{SegmentIndexBytes: 1000, AheadBytes: -1}})
@@ -60,7 +60,7 @@ func TestAnAppendOnAFullDiskFreesWhatOtherPartitionsHaveDeleted(t *testing.T) {
 	}
 }
 
-func TestReadingGoesOnAfterAFailedFullTruncation(t *testing.T) {
+func TestReadsWorkAfterAFailedFullTruncation(t *testing.T) {
 	for name, end := range map[string]int64{"*20.log": 30, "*20.index": 20, "*10.log": 20, "*00.log": 10, "*00.index": 500} {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 1000}
@@ -80,7 +80,8 @@ func TestReadingGoesOnAfterAFailedFullTruncation(t *testing.T) {
 	}
 }
 
-// Removing the active segment takes a roll, for which only the removal of the others makes space.
+// Removing the active segment requires a roll, which has disk space only after the other segments are
+// removed.
 func TestRetentionEmptiesALogOnAFullDisk(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 400_000})
 	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 1000, AheadBytes: -1, RetentionTime: time.Hour}

@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// K105: handles are bounded, however many segments there are.
+// The number of open file descriptors is bounded, however many segments there are.
 func TestSegmentsThatAreNotUsedAreClosed(t *testing.T) {
 	opts := seglog.Options{SegmentBytes: 200, Sync: seglog.SyncNever, MaxOpenSegments: 8}
 	l, err := seglog.Open(filepath.Join(t.TempDir(), "orders-0"), opts)
@@ -42,7 +42,7 @@ func TestSegmentsThatAreNotUsedAreClosed(t *testing.T) {
 }
 
 // A writer that is faster than the disk does not run out of descriptors.
-func TestAWriterWaitsForSegmentsToBeFlushedWhenFarTooManyAreOpen(t *testing.T) {
+func TestAWriterWaitsForFlushesWhenTooManyFilesAreOpen(t *testing.T) {
 	opts := testkit.Quick
 	opts.SegmentBytes, opts.MaxOpenSegments = 200, 8
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -52,11 +52,11 @@ func TestAWriterWaitsForSegmentsToBeFlushedWhenFarTooManyAreOpen(t *testing.T) {
 		require.NoError(t, err)
 		most = max(most, openFiles(t))
 	}
-	require.LessOrEqual(t, most, before+3*(8+1+2), "with the next segment, which is made ahead")
+	require.LessOrEqual(t, most, before+3*(8+1+2), "the limit includes the precreated next segment")
 }
 
-// Nor does an open that finds thousands of segments that were never flushed.
-func TestRecoveryClosesEachSegmentAgain(t *testing.T) {
+// Recovery of many unflushed segments does not run out of descriptors either.
+func TestRecoveryClosesEachSegmentAfterScanningIt(t *testing.T) {
 	stuck := make(chan struct{})
 	l := testkit.OpenLog(t, t.TempDir(), testkit.StuckFlush(stuck))
 	testkit.RollOften(t, l, 0, 100)
@@ -74,7 +74,7 @@ func TestRecoveryClosesEachSegmentAgain(t *testing.T) {
 	require.EqualValues(t, 100, l.Offsets().End)
 }
 
-// openHook is called before each file is opened.
+// openHook calls hook before each file is opened.
 type openHook struct {
 	vfs.FS
 	hook func()
@@ -85,7 +85,7 @@ func (h *openHook) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, 
 	return h.FS.OpenFile(name, flag, perm)
 }
 
-// openFiles counts this process's descriptors, where the system tells.
+// openFiles returns the number of file descriptors of this process, or 0 if the OS does not list them.
 func openFiles(t *testing.T) int {
 	t.Helper()
 	if runtime.GOOS != "linux" { // Wine shows /proc too, very slowly

@@ -10,7 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// tenSegments is a log of ten segments of ten records each, all of them old.
+// tenSegments returns a log of ten segments with ten old records each.
 func tenSegments(t *testing.T, opts seglog.Options) *seglog.Log {
 	t.Helper()
 	opts.Sync = seglog.SyncNever
@@ -23,14 +23,14 @@ func tenSegments(t *testing.T, opts seglog.Options) *seglog.Log {
 	return l
 }
 
-func retained(t *testing.T, l *seglog.Log) int64 {
+func startAfterRetention(t *testing.T, l *seglog.Log) int64 {
 	t.Helper()
 	res, err := l.ApplyRetention(t.Context())
 	require.NoError(t, err)
 	return res.Start
 }
 
-func TestRetentionLeavesWhatAReaderHolds(t *testing.T) {
+func TestRetentionKeepsSegmentsUnderAHold(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		opts seglog.Options
@@ -45,17 +45,17 @@ func TestRetentionLeavesWhatAReaderHolds(t *testing.T) {
 			require.NoError(t, err)
 			other, err := l.Hold("another", 70, 0)
 			require.NoError(t, err)
-			require.Equal(t, int64(30), retained(t, l), "the segment that holds offset 35 stays")
+			require.Equal(t, int64(30), startAfterRetention(t, l), "the segment that holds offset 35 stays")
 			require.Equal(t, testkit.Span(35, 99), testkit.OffsetsOf(testkit.ReadAll(t, l, 35)))
 			h.Advance(50)
-			require.Equal(t, int64(50), retained(t, l))
+			require.Equal(t, int64(50), startAfterRetention(t, l))
 			h.Advance(10)
-			require.Equal(t, []seglog.HoldInfo{{Name: "slow reader", Offset: 50}, {Name: "another", Offset: 70}}, l.Holds(), "never back")
+			require.Equal(t, []seglog.HoldInfo{{Name: "slow reader", Offset: 50}, {Name: "another", Offset: 70}}, l.Holds(), "a hold must not move backwards")
 			h.Release()
 			h.Release()
-			require.Equal(t, int64(70), retained(t, l))
+			require.Equal(t, int64(70), startAfterRetention(t, l))
 			other.Release()
-			require.Equal(t, c.last, retained(t, l))
+			require.Equal(t, c.last, startAfterRetention(t, l))
 			require.Empty(t, l.Holds())
 		})
 	}
@@ -69,14 +69,14 @@ func TestAHoldKeepsNoMoreThanItsLimit(t *testing.T) {
 	require.NoError(t, err)
 	fits, err := l.Hold("fits", 85, size*3/10)
 	require.NoError(t, err)
-	require.Equal(t, int64(70), retained(t, l), "three tenths of the log stay, for the one that is lost too")
+	require.Equal(t, int64(70), startAfterRetention(t, l), "even a lost hold keeps data up to its limit")
 	require.True(t, small.Info().Lost)
 	require.False(t, fits.Info().Lost)
 	small.Release()
-	require.Equal(t, int64(80), retained(t, l))
+	require.Equal(t, int64(80), startAfterRetention(t, l))
 }
 
-// Retention that ends before it removes anything has taken nothing from a hold.
+// A retention run that is cancelled before it removes anything must not mark a hold as lost.
 func TestAHoldIsLostOnlyWhenSomethingWasRemoved(t *testing.T) {
 	l := tenSegments(t, seglog.Options{})
 	h, err := l.Hold("small", 5, 1)
@@ -85,11 +85,11 @@ func TestAHoldIsLostOnlyWhenSomethingWasRemoved(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	require.Zero(t, l.Offsets().Start)
 	require.False(t, h.Info().Lost)
-	require.Positive(t, retained(t, l))
+	require.Positive(t, startAfterRetention(t, l))
 	require.True(t, h.Info().Lost)
 }
 
-// countdown is canceled when it has been asked n times.
+// countdown is a context that is cancelled after n calls to Err.
 type countdown struct {
 	context.Context
 	n int
@@ -102,7 +102,7 @@ func (c *countdown) Err() error {
 	return nil
 }
 
-func TestAHoldStandsInNobodysWayButRetentions(t *testing.T) {
+func TestAHoldDoesNotBlockDeleteBeforeOrTruncateTo(t *testing.T) {
 	l := tenSegments(t, seglog.Options{})
 	_, err := l.Hold("reader", 35, 0)
 	require.NoError(t, err)
@@ -138,7 +138,7 @@ func TestTheLimitOfAHoldCountsFromItsOffset(t *testing.T) {
 		require.NoError(t, err)
 		h, err := l.Hold("reader", 45, size/60*15+c.spare)
 		require.NoError(t, err)
-		require.Equal(t, c.start, retained(t, l))
+		require.Equal(t, c.start, startAfterRetention(t, l))
 		require.Equal(t, c.start > 45, h.Info().Lost)
 	}
 }

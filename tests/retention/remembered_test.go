@@ -18,7 +18,7 @@ import (
 
 const month = 30 * 24 * time.Hour
 
-// start is one OpenDir, and what the program does after it.
+// start describes one startup of a program: its OpenDir options, and an optional call after the open.
 type start struct {
 	opts seglog.DirOptions
 	then func(*seglog.Dir) error
@@ -49,7 +49,7 @@ func (s start) open(t *testing.T, path string) *seglog.Dir {
 	return d
 }
 
-// appendOld appends four records with one key that are ten days old, each in a segment of its own.
+// appendOld appends four ten-day-old records with the same key, each in its own segment.
 func appendOld(t *testing.T, d *seglog.Dir) {
 	l := testkit.Create(t, d, "audit", 0)
 	for range 4 {
@@ -83,31 +83,31 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 		starts []start
 		left   int
 	}{
-		"never set":                     {[]start{omits, omits}, 0},
-		"forever":                       {[]start{flags(t, "log.retention.ms", "-1"), flags(t), flags(t)}, 4},
-		"a month":                       {[]start{inCode(seglog.Options{RetentionTime: month}), omits}, 4},
-		"the default, given":            {[]start{inCode(forever), flags(t, "log.retention.hours", "168")}, 0},
-		"shortened, then omitted":       {[]start{inCode(forever), inCode(hour), omits}, 0},
-		"a tool in between":             {[]start{inCode(forever), tool, omits}, 4},
-		"no policy":                     {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone}), omits, omits}, 4},
-		"compacted":                     {[]start{inCode(compact), omits}, 4},
-		"the policy, given":             {[]start{inCode(compact), flags(t, "log.cleanup.policy", "delete")}, 0},
-		"a limit that did not apply":    {[]start{flags(t, "log.cleanup.policy", "", "log.retention.ms", "5"), flags(t, "log.retention.ms", "5"), flags(t, "log.retention.ms", "5")}, 4},
-		"a new limit":                   {[]start{flags(t, "log.cleanup.policy", ""), flags(t, "log.retention.ms", "5"), flags(t, "log.retention.ms", "5")}, 0},
-		"the lag of compaction":         {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: month}), inCode(compact)}, 4},
-		"the lag, given":                {[]start{inCode(seglog.Options{MinCompactionLag: month}), flags(t, "log.cleanup.policy", "compact", "log.cleaner.min.compaction.lag.ms", "0")}, 1},
-		"a topic":                       {[]start{forTopic(seglog.Options{}, forever), omits, omits}, 4},
-		"a topic beside a time":         {[]start{forTopic(hour, forever), inCode(hour), omits, inCode(hour)}, 4},
-		"a topic beside a size":         {[]start{forTopic(tiny, forever), inCode(tiny)}, 4},
-		"a topic beside compaction":     {[]start{forTopic(compact, forever), inCode(compact)}, 4},
-		"a topic and a new default":     {[]start{forTopic(seglog.Options{}, forever), inCode(hour), inCode(hour)}, 4},
-		"an entry and a new default":    {[]start{forTopic(forever, seglog.Options{}), inCode(hour)}, 0},
-		"a topic that gets an entry":    {[]start{inCode(forever), forTopic(forever, seglog.Options{SegmentBytes: 1 << 20})}, 4},
-		"an entry that never had it":    {[]start{forTopic(forever, seglog.Options{}), forTopic(forever, seglog.Options{})}, 0},
-		"an entry over stored settings": {[]start{stores("retention.ms", "-1"), forTopic(seglog.Options{}, seglog.Options{})}, 4},
-		"another stored setting":        {[]start{forTopic(seglog.Options{}, forever), stores("segment.bytes", "1048576"), omits}, 4},
-		"a stored limit":                {[]start{forTopic(seglog.Options{}, forever), stores("retention.ms", "5")}, 0},
-		"changed at run time":           {[]start{altered, omits}, 4},
+		"never set":                       {[]start{omits, omits}, 0},
+		"forever":                         {[]start{flags(t, "log.retention.ms", "-1"), flags(t), flags(t)}, 4},
+		"a month":                         {[]start{inCode(seglog.Options{RetentionTime: month}), omits}, 4},
+		"the default, set explicitly":     {[]start{inCode(forever), flags(t, "log.retention.hours", "168")}, 0},
+		"shortened, then omitted":         {[]start{inCode(forever), inCode(hour), omits}, 0},
+		"transient settings in between":   {[]start{inCode(forever), tool, omits}, 4},
+		"no policy":                       {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone}), omits, omits}, 4},
+		"compacted":                       {[]start{inCode(compact), omits}, 4},
+		"the policy, set explicitly":      {[]start{inCode(compact), flags(t, "log.cleanup.policy", "delete")}, 0},
+		"a limit that did not apply":      {[]start{flags(t, "log.cleanup.policy", "", "log.retention.ms", "5"), flags(t, "log.retention.ms", "5"), flags(t, "log.retention.ms", "5")}, 4},
+		"a new limit":                     {[]start{flags(t, "log.cleanup.policy", ""), flags(t, "log.retention.ms", "5"), flags(t, "log.retention.ms", "5")}, 0},
+		"compaction lag, omitted":         {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: month}), inCode(compact)}, 4},
+		"compaction lag, set explicitly":  {[]start{inCode(seglog.Options{MinCompactionLag: month}), flags(t, "log.cleanup.policy", "compact", "log.cleaner.min.compaction.lag.ms", "0")}, 1},
+		"topic override":                  {[]start{forTopic(seglog.Options{}, forever), omits, omits}, 4},
+		"topic override, default time":    {[]start{forTopic(hour, forever), inCode(hour), omits, inCode(hour)}, 4},
+		"topic override, default size":    {[]start{forTopic(tiny, forever), inCode(tiny)}, 4},
+		"topic override, default compact": {[]start{forTopic(compact, forever), inCode(compact)}, 4},
+		"topic override, new default":     {[]start{forTopic(seglog.Options{}, forever), inCode(hour), inCode(hour)}, 4},
+		"empty override, new default":     {[]start{forTopic(forever, seglog.Options{}), inCode(hour)}, 0},
+		"override added later":            {[]start{inCode(forever), forTopic(forever, seglog.Options{SegmentBytes: 1 << 20})}, 4},
+		"override always empty":           {[]start{forTopic(forever, seglog.Options{}), forTopic(forever, seglog.Options{})}, 0},
+		"override after stored settings":  {[]start{stores("retention.ms", "-1"), forTopic(seglog.Options{}, seglog.Options{})}, 4},
+		"another stored setting":          {[]start{forTopic(seglog.Options{}, forever), stores("segment.bytes", "1048576"), omits}, 4},
+		"a stored limit":                  {[]start{forTopic(seglog.Options{}, forever), stores("retention.ms", "5")}, 0},
+		"changed at run time":             {[]start{altered, omits}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := t.TempDir()
@@ -122,7 +122,7 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 	}
 }
 
-func TestTheDefaultsOfAnEarlierReleasesServerAreRemembered(t *testing.T) {
+func TestServerDefaultsFromAnEarlierReleaseAreKept(t *testing.T) {
 	path := t.TempDir()
 	d := start{}.open(t, path)
 	appendOld(t, d)
@@ -142,7 +142,7 @@ func offsetsRetention(t *testing.T, d *seglog.Dir, given time.Duration) time.Dur
 	return store.Options().Retention
 }
 
-func TestARestoredDirectoryRemembersItsTiersAndOffsetsRetention(t *testing.T) {
+func TestARestoredDirectoryKeepsItsTieringAndOffsetsRetention(t *testing.T) {
 	store, err := remote.NewDirectory(t.TempDir(), nil)
 	require.NoError(t, err)
 	first := forTopic(seglog.Options{}, seglog.Options{Tiered: true, LocalRetentionBytes: 1, RetentionTime: seglog.Forever})

@@ -20,7 +20,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// onDisk are the bases of the .log files, with what follows .log in their names.
+// onDisk returns the base offset of each .log file, followed by any suffix such as ".deleted".
 func onDisk(t *testing.T, disk *logtest.Disk) []string {
 	t.Helper()
 	names, err := disk.ReadDir("log")
@@ -34,9 +34,9 @@ func onDisk(t *testing.T, disk *logtest.Disk) []string {
 	return found
 }
 
-// What is deleted is gone at once, for whoever asks, though the disk is slow to give its
-// room back: the files are still there when DeleteBefore has returned.
-func TestWhatIsDeletedIsGoneBeforeItsFilesAre(t *testing.T) {
+// Deleted records are immediately out of range for every reader, although their files are still being removed
+// when DeleteBefore returns.
+func TestDeletedRecordsAreUnreadableBeforeTheirFilesAreRemoved(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log*")
@@ -63,17 +63,17 @@ func TestWhatIsDeletedIsGoneBeforeItsFilesAre(t *testing.T) {
 	require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, l.Offsets())
 	for _, offset := range []int64{0, 5, 13, 14, 29, 30, 34} {
 		_, err := l.Get(offset)
-		requireOutside(t, err, offset)
+		requireOutOfRange(t, err, offset)
 		_, err = l.Read(offset, 1<<20, nil)
-		requireOutside(t, err, offset)
+		requireOutOfRange(t, err, offset)
 		for _, err := range l.Records(t.Context(), offset, nil) {
-			requireOutside(t, err, offset)
+			requireOutOfRange(t, err, offset)
 		}
 	}
 	_, err, _ = next()
-	requireOutside(t, err, 14)
+	requireOutOfRange(t, err, 14)
 	_, err, _ = raw()
-	requireOutside(t, err, 6)
+	requireOutOfRange(t, err, 6)
 	require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, l, 35)))
 	require.EqualValues(t, 35, testkit.OffsetForTime(t, l, 0))
 
@@ -84,7 +84,7 @@ func TestWhatIsDeletedIsGoneBeforeItsFilesAre(t *testing.T) {
 	require.Equal(t, 2, now.Segments)
 	require.Equal(t, []int64{30, 40}, testkit.Bases(t, l))
 
-	// Nor does it come back, whatever happens now.
+	// The records do not reappear after a power cut.
 	for state := range disk.States(20, 1) {
 		again := testkit.OpenLog(t, "log", seglog.Options{FS: state.FS(), SegmentIndexBytes: 4096})
 		require.NoError(t, again.Sync())
@@ -95,20 +95,19 @@ func TestWhatIsDeletedIsGoneBeforeItsFilesAre(t *testing.T) {
 
 	g.Open()
 	testkit.CloseLog(t, l)
-	require.Equal(t, []string{"30", "40"}, onDisk(t, disk), "after Close no file is left")
+	require.Equal(t, []string{"30", "40"}, onDisk(t, disk), "Close must finish removing the files")
 	require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked())
 }
 
-func requireOutside(t *testing.T, err error, offset int64) {
+func requireOutOfRange(t *testing.T, err error, offset int64) {
 	t.Helper()
 	var outside *seglog.OffsetError
 	require.ErrorAs(t, err, &outside)
 	require.Equal(t, seglog.OffsetError{Offset: offset, Start: 35, End: 50}, *outside)
 }
 
-// Appends, reads and more deletions do not wait for files either, but whoever wants their
-// room does.
-func TestALogGoesOnWhileFilesAreRemoved(t *testing.T) {
+// Appends, reads and further deletions do not wait for the file removal. The calls in the table do.
+func TestAppendsAndReadsDoNotWaitForFileRemoval(t *testing.T) {
 	wait := map[string]func(l *seglog.Log) error{
 		"DeleteBefore again": func(l *seglog.Log) error { return l.DeleteBefore(20) },
 		"DeleteBefore below": func(l *seglog.Log) error { return l.DeleteBefore(0) },
@@ -137,7 +136,7 @@ func TestALogGoesOnWhileFilesAreRemoved(t *testing.T) {
 			go func() { done <- wait(l) }()
 			select {
 			case err := <-done:
-				require.Fail(t, "it did not wait", "%v", err)
+				require.Fail(t, "the call returned before the files were removed", "%v", err)
 			default:
 			}
 			g.Open()
@@ -148,7 +147,7 @@ func TestALogGoesOnWhileFilesAreRemoved(t *testing.T) {
 	}
 }
 
-// A segment that is being read is removed when that ends, and nobody waits for it.
+// A segment that is being read is removed after the read finishes.
 func TestADeletionDoesNotWaitForReaders(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -166,19 +165,19 @@ func TestADeletionDoesNotWaitForReaders(t *testing.T) {
 	<-g.Reached
 	require.NoError(t, l.DeleteBefore(35))
 	_, err := l.Get(5)
-	requireOutside(t, err, 5)
+	requireOutOfRange(t, err, 5)
 	g.Open()
-	requireOutside(t, <-got, 5)
+	requireOutOfRange(t, <-got, 5)
 	testkit.CloseLog(t, l)
 	require.Equal(t, []string{"30", "40"}, onDisk(t, disk))
 }
 
-// A crash may find the files still there.
-func TestARemovalThatACrashCutShortDoesNotComeBack(t *testing.T) {
+// The files of the deleted segments are still on disk at the crash.
+func TestDeletedRecordsStayDeletedAfterACrashDuringRemoval(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		file  string
-		found []string // on disk, when it crashes and when it was opened again
+		found []string // the files on disk at the crash and after reopening
 	}{
 		{"before the first was removed", "*000.log", []string{"0", "10", "20", "30", "40"}},
 		{"before the second was removed", "*010.log", []string{"10", "20", "30", "40"}},
@@ -201,9 +200,9 @@ func TestARemovalThatACrashCutShortDoesNotComeBack(t *testing.T) {
 			require.NoError(t, again.Sync())
 			require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, again.Offsets())
 			_, err := again.Get(34)
-			requireOutside(t, err, 34)
+			requireOutOfRange(t, err, 34)
 			require.NoError(t, again.DeleteBefore(35))
-			require.Equal(t, []string{"30", "40"}, onDisk(t, killed), "the same call again does what is left")
+			require.Equal(t, []string{"30", "40"}, onDisk(t, killed), "repeating the call must finish the removal")
 			require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, again, 35)))
 			testkit.CloseLog(t, again)
 			report, err := seglog.Verify(t.Context(), "log", seglog.VerifyOptions{FS: killed.FS(), Jobs: 1})
@@ -213,29 +212,28 @@ func TestARemovalThatACrashCutShortDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// What keeps files on the disk is told at once, given to the next caller whom it concerns,
-// and loses nothing.
-func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
+// The error is logged immediately and returned by the next DeleteBefore. No record is lost.
+func TestAFailedBackgroundRemovalIsReported(t *testing.T) {
 	for _, kind := range []logtest.Kind{logtest.Remove, logtest.SyncDir} {
 		t.Run(string(kind), func(t *testing.T) {
 			testkit.RequireNoLeak(t)
 			disk := logtest.NewDisk(logtest.DiskOptions{})
-			told := make(chan string, 10)
-			logger := slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
+			logged := make(chan string, 10)
+			logger := slog.New(slog.NewTextHandler(lines(logged), &slog.HandlerOptions{Level: slog.LevelError}))
 			g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 			defer g.Open()
 			flushed := make(chan int64, 4)
 			events := seglog.Events{Sealed: func(next int64) { flushed <- next }}
 			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, Logger: logger, Events: events})
 			testkit.FiveSegments(t, l)
-			for <-flushed != 40 { // removing unflushed segments syncs the log, and that failure would end it
+			for <-flushed != 40 { // removing unflushed segments needs an fsync, whose failure would fail the log
 			}
 			require.NoError(t, l.DeleteBefore(20))
 			<-g.Reached
 			name := map[logtest.Kind]string{logtest.Remove: "*.index", logtest.SyncDir: "log"}[kind]
 			disk.Fail(logtest.Calls{Kind: kind, Name: name}, syscall.EIO)
 			g.Open()
-			text := <-told
+			text := <-logged
 			require.Contains(t, text, "cannot delete the files of removed segments")
 			require.Contains(t, text, syscall.EIO.Error())
 			require.Equal(t, seglog.Offsets{Start: 20, Durable: 50, End: 50}, l.Offsets())
@@ -243,9 +241,9 @@ func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
 			testkit.AppendEach(t, l, testkit.Many(1, 50)...)
 			require.Equal(t, testkit.Span(20, 50), testkit.OffsetsOf(testkit.ReadAll(t, l, 20)))
 
-			if kind != logtest.SyncDir { // without which no log start gets to the disk
-				require.ErrorIs(t, l.DeleteBefore(35), syscall.EIO, "it is tried again, and waited for")
-				require.EqualValues(t, 35, l.Offsets().Start, "and done as far as it can be")
+			if kind != logtest.SyncDir { // a new log start cannot be persisted without SyncDir
+				require.ErrorIs(t, l.DeleteBefore(35), syscall.EIO, "DeleteBefore must retry the removal and wait for it")
+				require.EqualValues(t, 35, l.Offsets().Start, "the log start must still advance")
 			}
 			require.ErrorIs(t, l.DeleteBefore(0), syscall.EIO)
 			killed := disk.Kill()
@@ -265,7 +263,7 @@ func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
 	}
 }
 
-// lines is a writer of which each line goes to a channel.
+// lines is an io.Writer that sends each line to a channel.
 type lines chan<- string
 
 func (l lines) Write(p []byte) (int, error) {
@@ -273,9 +271,9 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Close tries again, too, and says so if it was in vain. The log is closed all the same,
-// and the next removal sweeps up.
-func TestCloseTellsOfFilesThatItCouldNotRemove(t *testing.T) {
+// Close retries the removal and returns the error if it fails again. The log is still closed cleanly, and the
+// next DeleteBefore removes the files.
+func TestCloseReportsFilesThatItCouldNotRemove(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
@@ -283,7 +281,7 @@ func TestCloseTellsOfFilesThatItCouldNotRemove(t *testing.T) {
 	disk.Fail(logtest.Calls{Kind: logtest.Remove, Name: "*.log"}, syscall.EIO)
 	require.NoError(t, l.DeleteBefore(20))
 	require.ErrorIs(t, l.Close(), syscall.EIO)
-	require.ErrorIs(t, l.Close(), syscall.EIO, "again says it again")
+	require.ErrorIs(t, l.Close(), syscall.EIO, "a second Close must return the same error")
 	require.Equal(t, []string{"0", "10", "20", "30", "40"}, onDisk(t, disk))
 	require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked())
 	disk.Heal()
@@ -295,8 +293,8 @@ func TestCloseTellsOfFilesThatItCouldNotRemove(t *testing.T) {
 	testkit.CloseLog(t, l)
 }
 
-// Who deletes because an append found no room has it when the call returns.
-func TestADeletionOnAFullDiskMakesRoomBeforeItReturns(t *testing.T) {
+// After an append has failed with ErrNoSpace, DeleteBefore removes the files synchronously.
+func TestADeletionOnAFullDiskFreesSpaceBeforeItReturns(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS(), AheadBytes: -1})
 	testkit.FiveSegments(t, l)
@@ -312,8 +310,8 @@ func TestADeletionOnAFullDiskMakesRoomBeforeItReturns(t *testing.T) {
 	testkit.CloseLog(t, l)
 }
 
-// A Dir keeps the files for file.delete.delay.ms from when they got their names.
-func TestADirRemovesWhatWasDeletedInItsTime(t *testing.T) {
+// A Dir keeps files for file.delete.delay.ms after it renames them to .deleted.
+func TestDirMaintenanceRemovesTheFilesOfDeletedSegments(t *testing.T) {
 	opts := testkit.Manual
 	opts.Log.FileDeleteDelay = -1
 	d := testkit.OpenDir(t, t.TempDir(), opts)
@@ -336,15 +334,14 @@ func TestADirRemovesWhatWasDeletedInItsTime(t *testing.T) {
 	require.NoError(t, d.Close())
 }
 
-// Their files are open: a caller who deletes faster than a disk does would have no
-// descriptors left.
-func TestWhoDeletesFasterThanTheDiskWaitsForIt(t *testing.T) {
+// Segments that await removal have open files, so an unbounded backlog would exhaust the file descriptors.
+func TestDeleteBeforeBlocksWhenTooManyRemovalsArePending(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log*")
 	defer g.Open()
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, Sync: seglog.SyncNever})
-	const left = 17 // by calls that do not wait
+	const left = 17 // the number of calls that return without waiting
 	for i := range int64(left + 2) {
 		if i > 0 {
 			testkit.Roll(t, l)
@@ -358,22 +355,22 @@ func TestWhoDeletesFasterThanTheDiskWaitsForIt(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- l.DeleteBefore(left + 1) }()
 	require.Eventually(t, func() bool { return l.Offsets().Start == left+1 }, time.Minute, time.Millisecond,
-		"then it has seen how many there are")
+		"the call has checked the backlog once the log start moves")
 	g.Open()
 	require.NoError(t, <-done)
 	require.Equal(t, []string{fmt.Sprint(left + 1)}, onDisk(t, disk))
 	testkit.CloseLog(t, l)
 }
 
-// An append takes what retention is removing for synced. It is kept, whatever a power cut
-// brings back of that.
-func TestAnAppendBesideRetentionSurvivesAPowerCut(t *testing.T) {
+// A synced append treats the segments that retention is removing as already synced. The append must survive
+// even if a power cut brings back part of them.
+func TestAnAppendDuringRetentionSurvivesAPowerCut(t *testing.T) {
 	effort.Slow(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 	defer g.Open()
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, AheadBytes: -1, RetentionTime: time.Millisecond, SegmentIndexBytes: 4096})
-	disk.Fail(logtest.Calls{Kind: logtest.Flush, Onwards: true}, syscall.EIO) // what the roll leaves to do stays undone
+	disk.Fail(logtest.Calls{Kind: logtest.Flush, Onwards: true}, syscall.EIO) // the background flush after the roll fails
 	never := seglog.SyncNever
 	_, err := l.Append([]seglog.Record{{Timestamp: 1, Value: testkit.Noise(9000)}}, &seglog.AppendOptions{Sync: &never})
 	require.NoError(t, err)

@@ -21,15 +21,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// seg is a segment to be made: records as old as age, in so many bytes of log.
+// seg describes a segment to create.
 type seg struct {
 	records int64
-	size    int // of the log; 0 means whatever it takes
+	size    int // of the .log file; 0 means any size
 	age     time.Duration
 }
 
-// logOf is a log of the given segments, the last of which is the active one.
-// Where a size is asked for there is one batch of one record.
+// logOf returns a log with the given segments, the last of which is active. A segment with a size gets a
+// single batch of one record.
 func logOf(t testing.TB, opts seglog.Options, segs ...seg) *seglog.Log {
 	t.Helper()
 	opts.Sync = seglog.SyncNever
@@ -62,22 +62,21 @@ func retain(t testing.TB, l *seglog.Log) seglog.RetentionResult {
 	return res
 }
 
-// K060
 func TestRetentionRunTwiceRemovesNothingMore(t *testing.T) {
 	tests := []struct {
 		name  string
 		opts  seglog.Options
 		segs  []seg
-		start int64 // DeleteBefore first, as far as it goes
+		start int64 // passed to DeleteBefore before retention runs
 		want  int64 // log start afterwards
 	}{
-		{"the log start uncovers what is old",
+		{"the log start exposes expired segments",
 			seglog.Options{RetentionTime: testkit.Day},
 			[]seg{{records: 5}, {records: 5, age: 2 * testkit.Day}, {records: 5, age: 2 * testkit.Day}, {records: 5}}, 5, 15},
-		{"size uncovers what is old",
+		{"removal by size exposes an expired segment",
 			seglog.Options{RetentionTime: testkit.Day, RetentionBytes: 1000},
 			[]seg{{size: 400}, {size: 400, age: 2 * testkit.Day}, {size: 400}, {size: 300}}, 0, 2},
-		{"age makes room",
+		{"removal by age satisfies the size limit",
 			seglog.Options{RetentionTime: testkit.Day, RetentionBytes: 1000},
 			[]seg{{size: 400, age: 2 * testkit.Day}, {size: 400, age: 2 * testkit.Day}, {size: 400}, {size: 300}}, 0, 2},
 		{"nothing to do",
@@ -87,8 +86,7 @@ func TestRetentionRunTwiceRemovesNothingMore(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			l := logOf(t, tt.opts, tt.segs...)
-			// Below the start, but with its segment still there: the next base
-			// is what counts.
+			// A segment is below the log start if the next segment's base offset is at or below it.
 			require.NoError(t, l.DeleteBefore(tt.start))
 			require.Equal(t, tt.want, retain(t, l).Start)
 			second := retain(t, l)
@@ -98,20 +96,19 @@ func TestRetentionRunTwiceRemovesNothingMore(t *testing.T) {
 	}
 }
 
-// K061
-func TestRetentionBySizeLeavesAtLeastTheSizeAskedFor(t *testing.T) {
+func TestRetentionBySizeKeepsAtLeastRetentionBytes(t *testing.T) {
 	tests := []struct {
 		name  string
 		limit int64
 		sizes []int
 		want  []int64
 	}{
-		{"only what is wholly in excess", 1000, []int{400, 400, 400, 300}, []int64{1, 2, 3}},
+		{"only whole segments over the limit", 1000, []int{400, 400, 400, 300}, []int64{1, 2, 3}},
 		{"exactly the limit", 1000, []int{400, 300, 300}, []int64{0, 1, 2}},
-		{"exactly a segment too much", 1000, []int{400, 400, 600}, []int64{1, 2}},
-		{"one byte less than a segment too much", 1000, []int{400, 400, 599}, []int64{0, 1, 2}},
+		{"exactly one segment over the limit", 1000, []int{400, 400, 600}, []int64{1, 2}},
+		{"one byte less than a segment over the limit", 1000, []int{400, 400, 599}, []int64{0, 1, 2}},
 		{"no limit", -1, []int{400, 400, 400}, []int64{0, 1, 2}},
-		{"far below", 1, []int{400, 400, 400}, []int64{2}},
+		{"a limit of one byte", 1, []int{400, 400, 400}, []int64{2}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -132,7 +129,7 @@ func TestRetentionBySizeLeavesAtLeastTheSizeAskedFor(t *testing.T) {
 	}
 }
 
-// Rows 250, 251, 254, 255 and 261 of UnifiedLogTest.scala and LogManagerTest.scala.
+// Conformance rows 250, 251, 254, 255 and 261, from Kafka's UnifiedLogTest and LogManagerTest.
 func TestRetentionFollowsKafka(t *testing.T) {
 	const batch = 61 + 7 + 1 // bytes: header, record, value
 	old := 2 * testkit.Day
@@ -157,7 +154,7 @@ func TestRetentionFollowsKafka(t *testing.T) {
 			[]seg{{records: 5, age: 3000 * testkit.Day}, {records: 5}}, 0, []int64{0, 5}},
 		{"the default is a week", seglog.Options{},
 			[]seg{{records: 5, age: 8 * testkit.Day}, {records: 5, age: 6 * testkit.Day}, {records: 5}}, 0, []int64{5, 10}},
-		{"expired behind one that is not", seglog.Options{RetentionTime: testkit.Day},
+		{"an expired segment after an unexpired one", seglog.Options{RetentionTime: testkit.Day},
 			[]seg{{records: 5}, {records: 5, age: old}, {records: 5}}, 0, []int64{0, 5, 10}},
 		{"254: log start 1", seglog.Options{}, []seg{{records: 5}, {records: 5}, {records: 5}}, 1, []int64{0, 5, 10}},
 		{"254: log start 6", seglog.Options{}, []seg{{records: 5}, {records: 5}, {records: 5}}, 6, []int64{5, 10}},
@@ -190,8 +187,8 @@ func TestRetentionFollowsKafka(t *testing.T) {
 	}
 }
 
-// Row 260, and 9.4.
-func TestDeleteBeforeStaysInsideTheLog(t *testing.T) {
+// Conformance row 260.
+func TestDeleteBeforeMovesTheStartOnlyForwardAndWithinTheLog(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	_, err := l.Append(testkit.Many(25, 1), nil)
 	require.NoError(t, err)
@@ -203,10 +200,11 @@ func TestDeleteBeforeStaysInsideTheLog(t *testing.T) {
 		require.Equal(t, seglog.OffsetError{Offset: o, Start: 0, End: 25}, *out)
 	}
 	require.NoError(t, l.DeleteBefore(10))
-	require.NoError(t, l.DeleteBefore(5), "below the start is nothing to do")
+	require.NoError(t, l.DeleteBefore(5), "an offset below the log start is a no-op")
 	require.Equal(t, int64(10), l.Offsets().Start)
 
-	// The start lies inside a batch: raw reading gives it whole, records do not.
+	// The log start is inside a batch. Read returns the whole batch, but Records and Get omit the deleted
+	// records.
 	require.Equal(t, testkit.Span(10, 24), testkit.OffsetsOf(testkit.ReadAll(t, l, 10)))
 	_, err = l.Get(9)
 	require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
@@ -214,7 +212,7 @@ func TestDeleteBeforeStaysInsideTheLog(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, testkit.BatchesOf(t, l.Dir(), 0)[0].Bytes(), res.Batches)
 
-	// It survives a crash and a clean close.
+	// The log start survives a crash and a clean close.
 	again := testkit.OpenLog(t, testkit.Crash(t, l), testkit.Quick)
 	require.Equal(t, int64(10), again.Offsets().Start)
 	l = testkit.Reopen(t, l, testkit.Quick)
@@ -225,8 +223,7 @@ func TestDeleteBeforeStaysInsideTheLog(t *testing.T) {
 	require.Equal(t, int64(-1), testkit.OffsetForTime(t, l, seglog.MaxTimestamp))
 }
 
-// K064
-func TestAReaderInARemovedSegmentEndsWithAClearAnswer(t *testing.T) {
+func TestAnIteratorInARemovedSegmentGetsErrOffsetOutOfRange(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	l := logOf(t, seglog.Options{RetentionTime: testkit.Day}, seg{records: 500, age: 2 * testkit.Day}, seg{records: 5})
 	n := int64(0)
@@ -250,7 +247,6 @@ func TestAReaderInARemovedSegmentEndsWithAClearAnswer(t *testing.T) {
 	require.Equal(t, testkit.Span(500, 504), testkit.OffsetsOf(testkit.ReadAll(t, l, 500)))
 }
 
-// K064
 func TestCloseReturnsWhileAnIterationIsOpen(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	l := logOf(t, seglog.Options{RetentionTime: testkit.Day}, seg{records: 5, age: 2 * testkit.Day}, seg{records: 5})
@@ -263,7 +259,7 @@ func TestCloseReturnsWhileAnIterationIsOpen(t *testing.T) {
 		}
 		if n++; n == 2 {
 			testkit.CloseLog(t, l)
-			testkit.CloseLog(t, l) // again does nothing
+			testkit.CloseLog(t, l) // a second Close does nothing
 		}
 	}
 	require.Equal(t, -1, n)
@@ -291,7 +287,7 @@ func TestCloseReturnsWhileAnIterationIsOpen(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrClosed)
 }
 
-func TestRetentionEndsWithItsContext(t *testing.T) {
+func TestRetentionStopsWhenItsContextIsCancelled(t *testing.T) {
 	l := logOf(t, seglog.Options{RetentionTime: testkit.Day}, seg{records: 5, age: 2 * testkit.Day}, seg{records: 5})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -300,8 +296,7 @@ func TestRetentionEndsWithItsContext(t *testing.T) {
 	require.Equal(t, []int64{0, 5}, testkit.Bases(t, l))
 }
 
-// K065
-func TestDeletingUpToTheEndLosesNothingThatIsAppendedMeanwhile(t *testing.T) {
+func TestDeletingUpToTheEndLosesNoConcurrentAppend(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	opts := testkit.Quick
 	opts.SegmentAge = 7 * time.Millisecond
@@ -325,7 +320,7 @@ func TestDeletingUpToTheEndLosesNothingThatIsAppendedMeanwhile(t *testing.T) {
 	})
 	last := int64(-1)
 	for round := range int64(rounds) {
-		res, err := l.Append(testkit.Many(5, round*5+1), nil) // and rolls by the time of records
+		res, err := l.Append(testkit.Many(5, round*5+1), nil) // the timestamps also trigger rolls by age
 		require.NoError(t, err)
 		require.Equal(t, last+1, res.BaseOffset)
 		last = res.LastOffset
@@ -354,14 +349,13 @@ func TestDeletingUpToTheEndLosesNothingThatIsAppendedMeanwhile(t *testing.T) {
 	require.Len(t, files, len(testkit.Bases(t, l)), "%q", files)
 }
 
-// Leftovers of a removal that was cut short are swept by the next open; the
-// segment files come in any state of the removal.
-func TestARemovalThatACrashCutShortIsFinished(t *testing.T) {
+// The crash may happen after any number of the segment's files were renamed to .deleted.
+func TestOpenFinishesARemovalThatACrashInterrupted(t *testing.T) {
 	suffixes := []string{".log", ".index", ".timeindex"}
 	for renamed := range len(suffixes) + 1 {
 		t.Run(fmt.Sprint(renamed), func(t *testing.T) {
 			dir := testkit.SealedAndActive(t, 1000)
-			testkit.RemoveState(t, dir) // a broker renames first, and seglog records first
+			testkit.RemoveState(t, dir) // imitate a broker, because seglog records a removal before it renames files
 			require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
 			for _, s := range suffixes[:renamed] {
 				path := testkit.SegmentFile(dir, 0, s)
@@ -383,9 +377,9 @@ func TestARemovalThatACrashCutShortIsFinished(t *testing.T) {
 	}
 }
 
-// LogTest: a segment is as old as its newest record, and goes when it is older than
-// retention.ms, not when it is just as old (UnifiedLog.deleteRetentionMsBreachedSegments).
-func TestASegmentGoesAMillisecondAfterItsTime(t *testing.T) {
+// A segment's age is that of its newest record. It expires when the age exceeds retention.ms, not when it
+// equals it (Kafka's UnifiedLog.deleteRetentionMsBreachedSegments).
+func TestASegmentExpiresOneMillisecondAfterTheRetentionTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keep = time.Hour
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -394,11 +388,11 @@ func TestASegmentGoesAMillisecondAfterItsTime(t *testing.T) {
 		_, err := l.Roll()
 		require.NoError(t, err)
 		testkit.AppendEach(t, l, testkit.One(time.Now().Add(2*keep).UnixMilli(), "new"))
-		time.Sleep(keep) // on the test's own clock
+		time.Sleep(keep) // synctest's fake clock
 		res, err := l.ApplyRetention(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, res.Segments)
-		time.Sleep(time.Millisecond) // on the test's own clock
+		time.Sleep(time.Millisecond) // synctest's fake clock
 		res, err = l.ApplyRetention(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, 1, res.Segments)

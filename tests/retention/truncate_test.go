@@ -133,7 +133,7 @@ func TestABatchThatCannotBeSplitLosesNoCommittedRecord(t *testing.T) {
 	}
 }
 
-func TestASplitOnAFullDiskLosesNothingAndCanBeRepeated(t *testing.T) {
+func TestABatchSplitOnAFullDiskLosesNothingAndCanBeRetried(t *testing.T) {
 	disk, opts := logtest.NewDisk(logtest.DiskOptions{}), testkit.Small
 	opts.FS = disk.FS()
 	l := testkit.OpenLog(t, "log", opts)
