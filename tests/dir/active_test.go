@@ -29,9 +29,9 @@ func (c *reopenCounter) OpenFile(name string, flag int, perm fs.FileMode) (vfs.F
 	return c.FS.OpenFile(name, flag, perm)
 }
 
-// shareOfReopens appends to each of n partitions in turn, and returns the share of appends that
-// had to open files.
-func shareOfReopens(t *testing.T, n, limit int) float64 {
+// reopenRatio appends to each of n partitions in turn, and returns the fraction of appends that had to
+// reopen files.
+func reopenRatio(t *testing.T, n, limit int) float64 {
 	const rounds = 6
 	fsys := &reopenCounter{FS: logtest.NewDisk(logtest.DiskOptions{}).FS()}
 	d := testkit.OpenDir(t, "/data", seglog.DirOptions{
@@ -57,7 +57,7 @@ func shareOfReopens(t *testing.T, n, limit int) float64 {
 func TestAppendsDegradeGraduallyAboveTheLimitOfOpenSegments(t *testing.T) {
 	effort.Slow(t)
 	limit := effort.Size(120, 400) // each call of the simulated disk compares all mapped files
-	require.Zero(t, shareOfReopens(t, limit, limit))
-	require.Less(t, shareOfReopens(t, limit+limit/40, limit), 0.15)
-	require.Less(t, shareOfReopens(t, limit+limit/4, limit), 0.5)
+	require.Zero(t, reopenRatio(t, limit, limit))
+	require.Less(t, reopenRatio(t, limit+limit/40, limit), 0.15)
+	require.Less(t, reopenRatio(t, limit+limit/4, limit), 0.5)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
 )
 
-// stoppedBroker is a broker's directory in which each of the topics holds a record of
-// eight days ago, in a sealed segment.
+// stoppedBroker returns a broker's directory in which each topic has an eight-day-old record in a sealed
+// segment.
 func stoppedBroker(t *testing.T, topics ...string) string {
 	path := t.TempDir()
 	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path))
@@ -51,24 +51,24 @@ func TestRetentionInABrokersDirectory(t *testing.T) {
 		opts             seglog.DirOptions
 		emptied, unknown []string
 	}{
-		"nothing is said":         {unknown: both},
-		"no metadata":             {edit: secondDisk, unknown: both},
-		"no metadata, identity":   {edit: secondDisk, opts: seglog.DirOptions{Identity: &seglog.Identity{ClusterID: "c2VnbG9nLWludGVyb3AtMQ", NodeID: 1}}, unknown: both},
-		"Log spares internal":     {edit: secondDisk, opts: aDay, emptied: both},
-		"Log has only a size":     {opts: seglog.DirOptions{Log: seglog.Options{RetentionBytes: 1 << 30}}},
-		"the topic's retention":   {metadata: changes{set("retention.ms", day)}, emptied: events, unknown: users},
-		"the topic has a size":    {metadata: changes{set("retention.bytes", "1000000")}, unknown: users},
-		"the cluster's default":   {metadata: changes{brokerdir.SetBroker("", "log.retention.ms", day)}, emptied: events, unknown: users},
-		"another node's default":  {metadata: changes{brokerdir.SetBroker("2", "log.retention.ms", day)}, unknown: both},
-		"the node beats all":      {metadata: changes{brokerdir.SetBroker("1", "log.retention.ms", "-1"), brokerdir.SetBroker("", "log.retention.ms", day)}, unknown: users},
-		"the metadata beats Log":  {metadata: changes{set("cleanup.policy", "compact")}, opts: aDay, emptied: users},
-		"Topics beats metadata":   {metadata: changes{set("cleanup.policy", "compact")}, opts: seglog.DirOptions{Topics: map[string]seglog.Options{"events": {}}}, emptied: events, unknown: users},
-		"tiered storage":          {metadata: changes{set("retention.ms", day), set("remote.storage.enable", "true")}, unknown: both},
-		"an open transaction":     {metadata: changes{brokerdir.Raw(1, 23, 0, 0), set("retention.ms", day)}, unknown: both},
-		"an aborted transaction":  {metadata: changes{brokerdir.Raw(1, 23, 0, 0), set("retention.ms", day), brokerdir.Raw(1, 25, 0, 0)}, unknown: both},
-		"compacted by a default":  {metadata: changes{set("retention.ms", day)}, edit: write("cleaner-offset-checkpoint", "0\n1\nevents 0 1\n"), unknown: both},
-		"an older topic's folder": {metadata: changes{set("retention.ms", day)}, edit: write("events-0/partition.metadata", "version: 0\ntopic_id: Vk_0bb575XMYsRQWmee-Bw"), unknown: both},
-		"damaged metadata":        {edit: write("__cluster_metadata-0/00000000000000000000.log", "x"), opts: aDay, unknown: both},
+		"no retention is set":       {unknown: both},
+		"no metadata":               {edit: secondDisk, unknown: both},
+		"no metadata, identity":     {edit: secondDisk, opts: seglog.DirOptions{Identity: &seglog.Identity{ClusterID: "c2VnbG9nLWludGVyb3AtMQ", NodeID: 1}}, unknown: both},
+		"Log skips internal topics": {edit: secondDisk, opts: aDay, emptied: both},
+		"Log has only a size":       {opts: seglog.DirOptions{Log: seglog.Options{RetentionBytes: 1 << 30}}},
+		"the topic's retention":     {metadata: changes{set("retention.ms", day)}, emptied: events, unknown: users},
+		"the topic has a size":      {metadata: changes{set("retention.bytes", "1000000")}, unknown: users},
+		"the cluster's default":     {metadata: changes{brokerdir.SetBroker("", "log.retention.ms", day)}, emptied: events, unknown: users},
+		"another node's default":    {metadata: changes{brokerdir.SetBroker("2", "log.retention.ms", day)}, unknown: both},
+		"node overrides cluster":    {metadata: changes{brokerdir.SetBroker("1", "log.retention.ms", "-1"), brokerdir.SetBroker("", "log.retention.ms", day)}, unknown: users},
+		"metadata overrides Log":    {metadata: changes{set("cleanup.policy", "compact")}, opts: aDay, emptied: users},
+		"Topics overrides metadata": {metadata: changes{set("cleanup.policy", "compact")}, opts: seglog.DirOptions{Topics: map[string]seglog.Options{"events": {}}}, emptied: events, unknown: users},
+		"tiered storage":            {metadata: changes{set("retention.ms", day), set("remote.storage.enable", "true")}, unknown: both},
+		"an open transaction":       {metadata: changes{brokerdir.Raw(1, 23, 0, 0), set("retention.ms", day)}, unknown: both},
+		"an aborted transaction":    {metadata: changes{brokerdir.Raw(1, 23, 0, 0), set("retention.ms", day), brokerdir.Raw(1, 25, 0, 0)}, unknown: both},
+		"compacted by a default":    {metadata: changes{set("retention.ms", day)}, edit: write("cleaner-offset-checkpoint", "0\n1\nevents 0 1\n"), unknown: both},
+		"an older topic's ID":       {metadata: changes{set("retention.ms", day)}, edit: write("events-0/partition.metadata", "version: 0\ntopic_id: Vk_0bb575XMYsRQWmee-Bw"), unknown: both},
+		"damaged metadata":          {edit: write("__cluster_metadata-0/00000000000000000000.log", "x"), opts: aDay, unknown: both},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,7 +96,7 @@ func TestRetentionInABrokersDirectory(t *testing.T) {
 	}
 }
 
-func TestADirWithItsOwnIdentityKeepsSevenDays(t *testing.T) {
+func TestDirWithItsOwnIdentityDefaultsToSevenDaysOfRetention(t *testing.T) {
 	path := t.TempDir()
 	for range 2 {
 		d := testkit.OpenDir(t, path, seglog.DirOptions{Identity: &seglog.Identity{ClusterID: "ours", NodeID: 3}})
@@ -128,18 +128,18 @@ func TestUnknownSettingsOfABrokerAreKept(t *testing.T) {
 func TestWritingToOneOfSeveralReplicasRaisesAnEvent(t *testing.T) {
 	path := stoppedBroker(t)
 	require.NoError(t, brokerdir.Apply(path, brokerdir.Replicas("events", 3, 1, 2)))
-	var told []any
+	var reported []any
 	d := testkit.OpenDir(t, path, seglog.DirOptions{Events: seglog.DirEvents{
-		ReplicaChanged: func(topic string, _ int32, others []int32) { told = append(told, topic, others) },
+		ReplicaChanged: func(topic string, _ int32, others []int32) { reported = append(reported, topic, others) },
 	}})
 	for _, topic := range []string{"payments", "events", "events"} {
 		testkit.Put(t, testkit.Partition(t, d, topic, 0), "k", "v")
 	}
 	require.NoError(t, d.Close())
 	alone := testkit.OpenLog(t, filepath.Join(path, "events-0"), seglog.Options{Events: seglog.Events{
-		ReplicaChanged: func(others []int32) { told = append(told, "alone", others) },
+		ReplicaChanged: func(others []int32) { reported = append(reported, "alone", others) },
 	}})
-	require.Len(t, told, 2)
+	require.Len(t, reported, 2)
 	testkit.Put(t, alone, "k", "v")
-	require.Equal(t, []any{"events", []int32{2, 3}, "alone", []int32{2, 3}}, told)
+	require.Equal(t, []any{"events", []int32{2, 3}, "alone", []int32{2, 3}}, reported)
 }

@@ -15,15 +15,15 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// cleanedDir does things to a Dir with a compacted log, and notes what it was told.
-type cleanedDir struct {
+// compactionDriver runs operations on a Dir with a compacted log and records which were acknowledged.
+type compactionDriver struct {
 	t    testing.TB
 	errs []error
 
-	mu   sync.Mutex
-	told map[int64]keptRecord // by offset
+	mu    sync.Mutex
+	acked map[int64]keptRecord // by offset
 	maybe,
-	gone []keptRecord // what a truncation is about to take, and has taken
+	gone []keptRecord // records with an unknown outcome, and truncated records
 }
 
 type keptRecord struct {
@@ -31,21 +31,21 @@ type keptRecord struct {
 	key, value string
 }
 
-func (d *cleanedDir) note(err error) bool {
+func (d *compactionDriver) succeeded(err error) bool {
 	if err != nil {
 		d.errs = append(d.errs, err)
 	}
 	return err == nil
 }
 
-func cleanedDirOptions(disk *logtest.Disk) seglog.DirOptions {
+func compactionDriverOptions(disk *logtest.Disk) seglog.DirOptions {
 	return seglog.DirOptions{FS: disk.FS(), ManualMaintenance: true, Log: seglog.Options{
 		CleanupPolicy: seglog.CleanupCompact, MinCleanableDirtyRatio: -1, RetentionTime: -1, FileDeleteDelay: -1,
 		SegmentBytes: 300, SegmentIndexBytes: 96, IndexIntervalBytes: 100, TimestampAfterMax: -1,
 	}}
 }
 
-func (d *cleanedDir) append(l *seglog.Log, n int) {
+func (d *compactionDriver) append(l *seglog.Log, n int) {
 	for i := range n {
 		key, value := fmt.Sprint("k", i%3), fmt.Sprintf("value %d of %d", i, n)
 		next := keptRecord{l.Offsets().End, key, value}
@@ -53,39 +53,38 @@ func (d *cleanedDir) append(l *seglog.Log, n int) {
 		d.maybe = append(d.maybe, next)
 		d.mu.Unlock()
 		at, err := l.Append([]seglog.Record{testkit.KV(key, value)}, nil)
-		if d.note(err) {
+		if d.succeeded(err) {
 			next.offset = at.BaseOffset
 			d.mu.Lock()
-			d.told[at.BaseOffset] = next
+			d.acked[at.BaseOffset] = next
 			d.mu.Unlock()
 		}
 	}
 }
 
-func (d *cleanedDir) truncate(l *seglog.Log, offset int64) {
+func (d *compactionDriver) truncate(l *seglog.Log, offset int64) {
 	d.mu.Lock()
 	var taken []keptRecord
-	for o, r := range d.told {
+	for o, r := range d.acked {
 		if o >= offset {
 			taken = append(taken, r)
-			delete(d.told, o)
+			delete(d.acked, o)
 		}
 	}
 	d.maybe = append(d.maybe, taken...)
 	d.mu.Unlock()
-	if d.note(l.TruncateTo(offset)) {
+	if d.succeeded(l.TruncateTo(offset)) {
 		d.mu.Lock()
 		d.gone, d.maybe = append(d.gone, taken...), nil
 		d.mu.Unlock()
 	}
 }
 
-// run compacts, truncates what was compacted, appends there, and compacts again; then
-// all of it once more in a directory that was closed.
-func (d *cleanedDir) run(disk *logtest.Disk) {
+// run compacts, truncates, appends and compacts again. It then reopens the directory and repeats this.
+func (d *compactionDriver) run(disk *logtest.Disk) {
 	for round := range 2 {
-		dir, err := seglog.OpenDir("logs", cleanedDirOptions(disk))
-		if !d.note(err) {
+		dir, err := seglog.OpenDir("logs", compactionDriverOptions(disk))
+		if !d.succeeded(err) {
 			return
 		}
 		var l *seglog.Log
@@ -94,37 +93,37 @@ func (d *cleanedDir) run(disk *logtest.Disk) {
 		} else {
 			l, err = dir.Partition("topic", 0)
 		}
-		if d.note(err) {
+		if d.succeeded(err) {
 			d.append(l, 8)
-			d.note(dir.Clean(d.t.Context()))
-			// Of what lies above, compaction has not taken anything for something below.
+			d.succeeded(dir.Clean(d.t.Context()))
+			// The truncated record has not caused compaction to remove an earlier one.
 			d.truncate(l, l.Offsets().End-1)
 			d.append(l, 5)
-			d.note(dir.Clean(d.t.Context()))
+			d.succeeded(dir.Clean(d.t.Context()))
 		}
-		d.note(dir.Close())
+		d.succeeded(dir.Close())
 		if errors.Is(errors.Join(d.errs...), seglog.ErrFailed) {
 			return
 		}
 	}
 }
 
-func (d *cleanedDir) copy() *cleanedDir {
+func (d *compactionDriver) copy() *compactionDriver {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return &cleanedDir{told: maps.Clone(d.told), maybe: append([]keptRecord{}, d.maybe...), gone: append([]keptRecord{}, d.gone...)}
+	return &compactionDriver{acked: maps.Clone(d.acked), maybe: append([]keptRecord{}, d.maybe...), gone: append([]keptRecord{}, d.gone...)}
 }
 
-// requireSurvived opens what is left: of each key the last record is there, nothing that
-// nobody appended, and below the first dirty offset nothing that is superseded there.
-func (d *cleanedDir) requireSurvived(t testing.TB, disk *logtest.Disk, what string) {
+// requireSurvived opens the disk and checks that the last record of each key exists, that every record
+// was appended by the driver, and that no key occurs twice below the first dirty offset.
+func (d *compactionDriver) requireSurvived(t testing.TB, disk *logtest.Disk, what string) {
 	t.Helper()
-	dir, err := seglog.OpenDir("logs", cleanedDirOptions(disk))
+	dir, err := seglog.OpenDir("logs", compactionDriverOptions(disk))
 	require.NoError(t, err, what)
 	l, err := dir.Partition("topic", 0)
 	if err != nil {
 		require.ErrorIs(t, err, seglog.ErrNoPartition, what)
-		require.Empty(t, d.told, what)
+		require.Empty(t, d.acked, what)
 		require.NoError(t, dir.Close(), what)
 		return
 	}
@@ -135,13 +134,13 @@ func (d *cleanedDir) requireSurvived(t testing.TB, disk *logtest.Disk, what stri
 		for r, err := range l.Records(t.Context(), l.Offsets().Start, nil) {
 			require.NoError(t, err, what)
 			got := keptRecord{r.Offset, string(r.Key), string(r.Value)}
-			require.True(t, d.told[r.Offset] == got || contains(d.maybe, got), "%s: %v was not appended", what, got)
+			require.True(t, d.acked[r.Offset] == got || contains(d.maybe, got), "%s: %v was not appended", what, got)
 			if before, twice := found[got.key]; twice && clean.FirstDirty > 0 {
 				require.GreaterOrEqual(t, r.Offset, clean.FirstDirty, "%s: %v is also at %d", what, got, before)
 			}
 			found[got.key] = r.Offset
 		}
-		for _, must := range d.told {
+		for _, must := range d.acked {
 			last, there := found[must.key]
 			require.True(t, there && last >= must.offset, "%s: %v is missing, found %v", what, must, found)
 		}
@@ -161,13 +160,13 @@ func contains(all []keptRecord, one keptRecord) bool {
 	return false
 }
 
-// The power goes out, or the process is killed, at every step of a Dir that compacts and
-// truncates in turns.
-func TestADirsCompactionSurvivesAPowerCut(t *testing.T) {
+// Simulates a power cut and a process kill at every step of a Dir that alternates between compaction and
+// truncation.
+func TestDirCompactionSurvivesAPowerCut(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	d := &cleanedDir{t: t, told: map[int64]keptRecord{}}
+	d := &compactionDriver{t: t, acked: map[int64]keptRecord{}}
 	points, states := 0, 0
 	var one sync.Mutex
 	disk.OnOp(func(op logtest.Op) {
@@ -176,12 +175,12 @@ func TestADirsCompactionSurvivesAPowerCut(t *testing.T) {
 		if !effort.Tries(int(op.N)) {
 			return
 		}
-		told := d.copy()
+		acked := d.copy()
 		points++
-		told.requireSurvived(t, disk.Kill(), fmt.Sprintf("killed before %s", op))
+		acked.requireSurvived(t, disk.Kill(), fmt.Sprintf("killed before %s", op))
 		for state := range disk.States(max(1, *testkit.CrashStates/6), uint64(op.N)) {
 			states++
-			told.requireSurvived(t, state, fmt.Sprintf("crash before %s, %s", op, state))
+			acked.requireSurvived(t, state, fmt.Sprintf("crash before %s, %s", op, state))
 		}
 	})
 	d.run(disk)
@@ -191,20 +190,20 @@ func TestADirsCompactionSurvivesAPowerCut(t *testing.T) {
 	t.Logf("%d crash points, %d disk states", points, states)
 }
 
-// Every call of it fails once, in every way it can.
-func TestADirsCompactionSurvivesEveryFault(t *testing.T) {
+// Every file system call fails once, in each possible way.
+func TestDirCompactionSurvivesEveryFault(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	n := 0
 	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), func(disk *logtest.Disk) {
-		d := &cleanedDir{t: t, told: map[int64]keptRecord{}}
+		d := &compactionDriver{t: t, acked: map[int64]keptRecord{}}
 		d.run(disk)
 		require.Empty(t, d.errs)
 	}) {
 		if n++; n%*testkit.FaultsEvery != 0 {
 			continue
 		}
-		d := &cleanedDir{t: t, told: map[int64]keptRecord{}}
+		d := &compactionDriver{t: t, acked: map[int64]keptRecord{}}
 		d.run(disk)
 		require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked(), "%s: something is left open", disk)
 		d.requireSurvived(t, disk.Kill(), fmt.Sprintf("after %s (%v)", disk, d.errs))

@@ -23,26 +23,24 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// compactedDir are options of a directory in which everything is compacted and nothing
-// happens on its own.
+// compactedDir configures a directory with compacted topics and no background maintenance.
 var compactedDir = seglog.DirOptions{ManualMaintenance: true, Log: testkit.Compacted}
 
-// onItsOwn are the same, with a Dir that does what it does.
-func onItsOwn() seglog.DirOptions {
+// autoCompactedDir is like compactedDir, but with background maintenance.
+func autoCompactedDir() seglog.DirOptions {
 	o := seglog.DirOptions{Log: testkit.Compacted}
 	o.Log.SegmentAge, o.Log.RetentionTime = 365*24*time.Hour, -1
 	return o
 }
 
-func cleanedLines(t testkit.TB, dir string) string {
+func readCleanerCheckpoint(t testkit.TB, dir string) string {
 	t.Helper()
 	return string(testkit.ReadFile(t, filepath.Join(dir, "cleaner-offset-checkpoint")))
 }
 
-// What is due is compacted after the first delay, the dirtiest first, and then again
-// whenever it is due after the backoff; what is not compacted by its policy, or is not
-// dirty enough, is not.
-func TestADirCompactsWhatIsDue(t *testing.T) {
+// Logs that are due are compacted after the initial delay, dirtiest first, and are checked again after
+// each backoff. A log is skipped if its policy is not compact or it is not dirty enough.
+func TestDirCompactsLogsThatAreDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		var mu sync.Mutex
@@ -52,7 +50,7 @@ func TestADirCompactsWhatIsDue(t *testing.T) {
 			defer mu.Unlock()
 			return list
 		}
-		opts := onItsOwn()
+		opts := autoCompactedDir()
 		opts.Topics = map[string]seglog.Options{"plain": {Sync: seglog.SyncNever, RetentionTime: -1}}
 		opts.Events.Cleaned = func(topic string, n int32, r seglog.CompactResult) {
 			mu.Lock()
@@ -75,12 +73,12 @@ func TestADirCompactsWhatIsDue(t *testing.T) {
 		require.Empty(t, cleaned())
 		testkit.Maintain(2 * time.Second)
 		require.Equal(t, []string{"more-1 to 12", "some-1 to 8"}, cleaned())
-		require.Equal(t, "0\n3\nsome 1 8\nmore 1 12\nlittle 0 18\n", cleanedLines(t, dir))
+		require.Equal(t, "0\n3\nsome 1 8\nmore 1 12\nlittle 0 18\n", readCleanerCheckpoint(t, dir))
 		require.Len(t, testkit.ReadAll(t, testkit.Partition(t, d, "plain", 0), 0), 18)
 		s := d.CleanerStats()
 		require.EqualValues(t, 2, s.Runs)
 		require.Empty(t, s.Uncleanable)
-		require.InDelta(t, 0.1, s.DirtiestRatio, 0.09, "that of the one that is not due")
+		require.InDelta(t, 0.1, s.DirtiestRatio, 0.09, "the ratio of the log that is not due")
 		require.WithinDuration(t, time.Now(), s.Cleaned, 2*time.Second)
 
 		testkit.Dirty(t, testkit.Partition(t, d, "some", 1), 7)
@@ -93,9 +91,9 @@ func TestADirCompactsWhatIsDue(t *testing.T) {
 	})
 }
 
-func TestADirCompactsNothingIfItIsToldNotTo(t *testing.T) {
+func TestDisabledCleanerCompactsOnlyOnRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opts, err := seglog.DirOptionsFromProperties(onItsOwn(), map[string]string{"log.cleaner.enable": "FALSE"})
+		opts, err := seglog.DirOptionsFromProperties(autoCompactedDir(), map[string]string{"log.cleaner.enable": "FALSE"})
 		require.NoError(t, err)
 		d := testkit.OpenDir(t, t.TempDir(), opts)
 		l := testkit.Create(t, d, "topic", 0)
@@ -103,21 +101,21 @@ func TestADirCompactsNothingIfItIsToldNotTo(t *testing.T) {
 		testkit.Maintain(time.Hour)
 		require.NoError(t, d.Maintain(t.Context()))
 		require.Zero(t, testkit.FirstDirty(t, l))
-		require.NoError(t, d.Clean(t.Context()), "but when it is asked to")
+		require.NoError(t, d.Clean(t.Context()), "an explicit Clean still compacts")
 		require.EqualValues(t, 10, testkit.FirstDirty(t, l))
 		require.NoError(t, d.Close())
 	})
 }
 
-// max.compaction.lag.ms: a log that is hardly dirty is due when it has been for long; and
-// min.compaction.lag.ms: one that is very dirty is not, as long as it is young. It is
-// all the same for a log that was not opened, which is left alone until it is due.
+// With max.compaction.lag.ms, a log below the dirty ratio becomes due once its records are old enough.
+// With min.compaction.lag.ms, a very dirty log is not due while its records are recent. The same applies
+// to a log that was not opened.
 func TestLagsDecideWhenALogIsCompacted(t *testing.T) {
 	for _, open := range []bool{true, false} {
 		t.Run(fmt.Sprintf("opened %v", open), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dir := t.TempDir()
-				opts := onItsOwn()
+				opts := autoCompactedDir()
 				late, early := opts.Log, opts.Log
 				late.MinCompactionLag = time.Hour
 				early.MaxCompactionLag, early.MinCleanableDirtyRatio = time.Hour, 0.99
@@ -149,7 +147,7 @@ func TestLagsDecideWhenALogIsCompacted(t *testing.T) {
 	}
 }
 
-// A log that nobody has asked for is compacted if it is due, and only then.
+// A log that the application never opened is compacted only if it is due.
 func TestLogsThatWereNotOpenedAreCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -166,12 +164,12 @@ func TestLogsThatWereNotOpenedAreCompacted(t *testing.T) {
 		testkit.Create(t, d, "empty", 0)
 		require.NoError(t, d.Maintain(t.Context())) // no file is left to be removed
 		require.NoError(t, d.Close())
-		opts := onItsOwn()
+		opts := autoCompactedDir()
 		opts.Topics = map[string]seglog.Options{"plain": {RetentionTime: -1}}
 		d = testkit.OpenDir(t, dir, opts)
 		testkit.Maintain(time.Hour)
 		require.EqualValues(t, 1, d.CleanerStats().Runs)
-		require.Equal(t, "0\n2\nclean 0 10\ndue 0 10\n", cleanedLines(t, dir))
+		require.Equal(t, "0\n2\nclean 0 10\ndue 0 10\n", readCleanerCheckpoint(t, dir))
 		require.NoError(t, d.Close())
 		require.FileExists(t, filepath.Join(dir, ".kafka_cleanshutdown"))
 	})
@@ -187,9 +185,9 @@ func TestALogThatWasNotOpenedIsCompactedOnlyIfDue(t *testing.T) {
 		{"nothing is due", func(*testing.T, string) {}, false, 0},
 		{"the checkpoint is above the end", func(t *testing.T, dir string) {
 			testkit.WriteFile(t, filepath.Join(dir, "cleaner-offset-checkpoint"), []byte("0\n1\ntopic 0 200\n"))
-			loadByBroker(t, filepath.Join(dir, "topic-0"))
+			simulateBrokerLoad(t, filepath.Join(dir, "topic-0"))
 		}, false, 1},
-		{"a swap was cut short", func(t *testing.T, dir string) {
+		{"a swap was interrupted", func(t *testing.T, dir string) {
 			testkit.WriteFile(t, testkit.SegmentFile(filepath.Join(dir, "topic-0"), 0, ".log.cleaned"), nil)
 		}, false, 0},
 		{"the topic is given a lag", func(*testing.T, string) {}, true, 1},
@@ -221,12 +219,12 @@ func TestALogThatWasNotOpenedIsCompactedOnlyIfDue(t *testing.T) {
 	}
 }
 
-// K002: a log that cannot be compacted is set aside, told of once, and costs the others
-// nothing. A disk that was sick is tried again; damage is not.
-func TestADirSetsALogAsideThatCannotBeCompacted_K002(t *testing.T) {
+// A log that cannot be compacted is marked uncleanable and reported once, and other logs are unaffected.
+// Compaction is retried after an I/O error, but not after corruption.
+func TestLogThatCannotBeCompactedIsMarkedUncleanable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
-		opts := onItsOwn()
+		opts := autoCompactedDir()
 		opts.FS = disk.FS()
 		opts.ManualMaintenance = true
 		d := testkit.OpenDir(t, "logs", opts)
@@ -241,15 +239,15 @@ func TestADirSetsALogAsideThatCannotBeCompacted_K002(t *testing.T) {
 		require.NoError(t, disk.WriteFile(name, data))
 		disk.Fail(logtest.Calls{Kind: logtest.OpenFile, Name: "logs/sick-0/*.cleaned"}, syscall.EIO)
 
-		var told []string
+		var reported []string
 		opts.ManualMaintenance = false
 		opts.Events.Uncleanable = func(topic string, n int32, cause error) {
-			told = append(told, fmt.Sprintf("%s-%d", topic, n))
+			reported = append(reported, fmt.Sprintf("%s-%d", topic, n))
 			require.Error(t, cause)
 		}
 		d = testkit.OpenDir(t, "logs", opts)
 		testkit.Maintain(time.Hour)
-		require.ElementsMatch(t, []string{"bad-0", "sick-0"}, told)
+		require.ElementsMatch(t, []string{"bad-0", "sick-0"}, reported)
 		require.EqualValues(t, 6, testkit.FirstDirty(t, testkit.Partition(t, d, "good", 0)))
 		s := d.CleanerStats()
 		require.Len(t, s.Uncleanable, 2)
@@ -257,7 +255,7 @@ func TestADirSetsALogAsideThatCannotBeCompacted_K002(t *testing.T) {
 		var damage *seglog.CorruptionError
 		require.ErrorAs(t, s.Uncleanable["bad-0"], &damage)
 		require.EqualValues(t, 0, damage.FirstOffset)
-		require.Greater(t, s.Failed, int64(5), "it was tried again")
+		require.Greater(t, s.Failed, int64(5), "compaction is retried")
 		after, err := disk.ReadFile(name)
 		require.NoError(t, err)
 		require.Equal(t, data, after)
@@ -269,16 +267,16 @@ func TestADirSetsALogAsideThatCannotBeCompacted_K002(t *testing.T) {
 		require.Contains(t, s.Uncleanable, "bad-0")
 		require.Len(t, s.Uncleanable, 1)
 		testkit.Maintain(time.Hour)
-		require.Equal(t, s.Failed, d.CleanerStats().Failed, "damage does not go away")
-		// What is deleted is no longer in the way.
+		require.Equal(t, s.Failed, d.CleanerStats().Failed, "a corrupt log is not retried")
+		// A deleted partition is no longer listed as uncleanable.
 		require.NoError(t, d.DeletePartition("bad", 0))
 		require.Empty(t, d.CleanerStats().Uncleanable)
 		require.NoError(t, d.Close())
 	})
 }
 
-// Deleting, truncating and closing do not wait for a compaction to come to its end.
-func TestARoundOfADirIsInterrupted(t *testing.T) {
+// Deleting, truncating and closing do not wait for a compaction to finish.
+func TestRunningCompactionIsInterrupted(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		do   func(d *seglog.Dir, l *seglog.Log) error
@@ -301,7 +299,7 @@ func TestARoundOfADirIsInterrupted(t *testing.T) {
 				result, began := make(chan error, 1), time.Now()
 				go func() { result <- d.Clean(t.Context()) }()
 				synctest.Wait()
-				require.Empty(t, result, "it waits for the bytes that it may read")
+				require.Empty(t, result, "the compaction is throttled")
 				require.NoError(t, row.do(d, l))
 				err := <-result
 				require.Less(t, time.Since(began), time.Minute)
@@ -317,10 +315,10 @@ func TestARoundOfADirIsInterrupted(t *testing.T) {
 	}
 }
 
-// Row 355: a round that is called off when its last segment has just taken its place
-// leaves what it has done, and neither the log nor the checkpoint says that it is clean.
-// It is not set aside for that, and the next round moves both.
-func TestARoundThatIsCalledOffAtItsEndMovesNoCheckpoint_355(t *testing.T) {
+// A compaction that is canceled just after its last segment swap keeps its result, but advances neither
+// the log's first dirty offset nor the checkpoint. The log is not marked uncleanable, and the next
+// compaction advances both.
+func TestCompactionCanceledAfterLastSwapKeepsTheCheckpoint(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		do   func(d *seglog.Dir, cancel func()) error
@@ -328,15 +326,15 @@ func TestARoundThatIsCalledOffAtItsEndMovesNoCheckpoint_355(t *testing.T) {
 	}{
 		{"the topic is no longer compacted", func(d *seglog.Dir, _ func()) error { return d.SetTopicOptions("topic", testkit.Quick) },
 			func(d *seglog.Dir) error { return d.SetTopicOptions("topic", testkit.Compacted) }},
-		{"by its caller", func(_ *seglog.Dir, cancel func()) error { cancel(); return nil }, func(*seglog.Dir) error { return nil }},
-		{"not at all", nil, nil},
+		{"canceled by the caller", func(_ *seglog.Dir, cancel func()) error { cancel(); return nil }, func(*seglog.Dir) error { return nil }},
+		{"not canceled", nil, nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
 			opts := compactedDir
 			opts.FS = disk.FS()
 			opts.TransientSettings = true // the hook below must not write to the disk
-			opts.Events.Uncleanable = func(topic string, _ int32, cause error) { t.Errorf("%s is set aside: %v", topic, cause) }
+			opts.Events.Uncleanable = func(topic string, _ int32, cause error) { t.Errorf("%s is uncleanable: %v", topic, cause) }
 			d := testkit.OpenDir(t, "logs", opts)
 			l := testkit.Create(t, d, "topic", 0)
 			testkit.Dirty(t, l, 3)
@@ -376,15 +374,15 @@ func TestARoundThatIsCalledOffAtItsEndMovesNoCheckpoint_355(t *testing.T) {
 	}
 }
 
-// A directory goes on where it was: after a clean stop with the checkpoint, as a broker
-// would; after an unclean one with the lower of it and what the log says itself.
-func TestCompactionGoesOnWhereItWas(t *testing.T) {
+// After a clean shutdown, compaction resumes from the checkpoint, as on a broker. After an unclean one,
+// it resumes from the checkpoint or the log's own state, whichever is lower.
+func TestCompactionResumesAfterReopen(t *testing.T) {
 	dir := t.TempDir()
 	d := testkit.OpenDir(t, dir, compactedDir)
 	l := testkit.Create(t, d, "topic", 0)
 	testkit.Dirty(t, l, 5)
 	testkit.Compact(t, l, nil)
-	require.Equal(t, "0\n1\ntopic 0 10\n", cleanedLines(t, dir), "at once")
+	require.Equal(t, "0\n1\ntopic 0 10\n", readCleanerCheckpoint(t, dir), "the checkpoint is written immediately")
 	testkit.Dirty(t, l, 1)
 
 	// Closed by its user and opened again by the same Dir.
@@ -396,22 +394,22 @@ func TestCompactionGoesOnWhereItWas(t *testing.T) {
 	killed := killDir(t, d)
 	require.EqualValues(t, 10, testkit.FirstDirty(t, testkit.Partition(t, testkit.OpenDir(t, killed, compactedDir), "topic", 0)))
 
-	// A checkpoint that a broker has raised or lowered counts after a clean stop.
+	// After a clean shutdown, a checkpoint that a broker has raised or lowered is used.
 	require.NoError(t, d.Close())
 	for _, at := range []int64{12, 7} {
 		path := filepath.Join(dir, "cleaner-offset-checkpoint")
 		testkit.WriteFile(t, path, fmt.Appendf(nil, "0\n1\ntopic 0 %d\n", at))
-		loadByBroker(t, filepath.Join(dir, "topic-0"))
+		simulateBrokerLoad(t, filepath.Join(dir, "topic-0"))
 		d = testkit.OpenDir(t, dir, compactedDir)
 		require.EqualValues(t, at, testkit.FirstDirty(t, testkit.Partition(t, d, "topic", 0)))
 		require.NoError(t, d.Close())
-		require.Equal(t, fmt.Sprintf("0\n1\ntopic 0 %d\n", at), cleanedLines(t, dir))
+		require.Equal(t, fmt.Sprintf("0\n1\ntopic 0 %d\n", at), readCleanerCheckpoint(t, dir))
 	}
-	// After an unclean one only the lower.
+	// After an unclean shutdown, the lower offset is used.
 	for _, row := range []struct{ checkpoint, want int64 }{{12, 7}, {5, 5}, {0, 0}} {
 		testkit.WriteFile(t, filepath.Join(dir, "cleaner-offset-checkpoint"), fmt.Appendf(nil, "0\n1\ntopic 0 %d\n", row.checkpoint))
 		require.NoError(t, os.Remove(filepath.Join(dir, ".kafka_cleanshutdown")))
-		loadByBroker(t, filepath.Join(dir, "topic-0"))
+		simulateBrokerLoad(t, filepath.Join(dir, "topic-0"))
 		d = testkit.OpenDir(t, dir, compactedDir)
 		require.EqualValues(t, row.want, testkit.FirstDirty(t, testkit.Partition(t, d, "topic", 0)))
 		require.NoError(t, d.Close())
@@ -421,8 +419,8 @@ func TestCompactionGoesOnWhereItWas(t *testing.T) {
 	}
 }
 
-// What real brokers have compacted is known, and so is by them what we have.
-func TestADirectoryOfABrokerIsCompactedFromWhereItWas(t *testing.T) {
+// seglog reads the cleaner checkpoint of a real broker, and updates it in the same format.
+func TestCompactionResumesFromABrokersCheckpoint(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	want := map[string]int64{"compacted": 59, "compacted-purged": 50, "compacted-zstd": 51, "compacted-txn": 76}
 	opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}}
@@ -441,23 +439,23 @@ func TestADirectoryOfABrokerIsCompactedFromWhereItWas(t *testing.T) {
 	end := testkit.Partition(t, d, "compacted", 0).Offsets().End
 	require.NoError(t, d.Clean(t.Context()))
 	require.NoError(t, d.Close())
-	require.Equal(t, fmt.Sprintf("0\n4\ncompacted-txn 0 76\ncompacted-zstd 0 51\ncompacted-purged 0 50\ncompacted 0 %d\n", end), cleanedLines(t, dir))
+	require.Equal(t, fmt.Sprintf("0\n4\ncompacted-txn 0 76\ncompacted-zstd 0 51\ncompacted-purged 0 50\ncompacted 0 %d\n", end), readCleanerCheckpoint(t, dir))
 	for topic := range want {
 		testkit.RequireSound(t, filepath.Join(dir, topic+"-0"))
 	}
 }
 
-// Rows 343, 344, 350, K016: a checkpoint outside of the log is reset to the log start, on
-// disk, once; also that of a log that was not opened.
-func TestACheckpointOutsideOfTheLogIsReset_K016(t *testing.T) {
+// A cleaner checkpoint outside the log's offset range is reset to the log start offset. The reset is
+// written to disk and logged once.
+func TestOutOfRangeCleanerCheckpointIsReset(t *testing.T) {
 	for _, row := range []struct {
 		name       string
 		checkpoint string
-		want       int64 // of a log from 4 to 12
+		want       int64 // the log starts at 4 and ends at 12
 	}{
-		{"343: above the log end", "200", 4}, {"344: below the log start", "1", 4},
-		{"350: it holds", "7", 7}, {"350: at the log end", "12", 12}, {"350: at the log start", "4", 4},
-		{"K016: negative", "-1", 4},
+		{"past the log end", "200", 4}, {"below the log start", "1", 4},
+		{"inside the log", "7", 7}, {"at the log end", "12", 12}, {"at the log start", "4", 4},
+		{"negative", "-1", 4},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -469,7 +467,7 @@ func TestACheckpointOutsideOfTheLogIsReset_K016(t *testing.T) {
 			require.NoError(t, l.DeleteBefore(4))
 			require.NoError(t, d.Close())
 			testkit.WriteFile(t, filepath.Join(dir, "cleaner-offset-checkpoint"), []byte("0\n1\ntopic 0 "+row.checkpoint+"\n"))
-			loadByBroker(t, filepath.Join(dir, "topic-0"))
+			simulateBrokerLoad(t, filepath.Join(dir, "topic-0"))
 			var text bytes.Buffer
 			opts.Logger = slog.New(slog.NewTextHandler(&text, nil))
 			d = testkit.OpenDir(t, dir, opts)
@@ -480,7 +478,7 @@ func TestACheckpointOutsideOfTheLogIsReset_K016(t *testing.T) {
 			require.Equal(t, row.want, testkit.FirstDirty(t, testkit.Partition(t, d, "topic", 0)))
 			switch row.checkpoint {
 			case "200", "1":
-				require.Equal(t, fmt.Sprintf("0\n1\ntopic 0 %d\n", row.want), cleanedLines(t, dir))
+				require.Equal(t, fmt.Sprintf("0\n1\ntopic 0 %d\n", row.want), readCleanerCheckpoint(t, dir))
 				require.Equal(t, 1, strings.Count(text.String(), "first dirty offset"))
 			default:
 				require.NotContains(t, text.String(), "first dirty offset")
@@ -489,8 +487,8 @@ func TestACheckpointOutsideOfTheLogIsReset_K016(t *testing.T) {
 	}
 }
 
-// Row 353: truncation lowers the checkpoint, before it cuts anything.
-func TestTruncationLowersTheCleanerCheckpoint_353(t *testing.T) {
+// Truncation lowers the checkpoint before it removes any data.
+func TestTruncationLowersTheCleanerCheckpoint(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := compactedDir
 	opts.FS = disk.FS()
@@ -511,7 +509,7 @@ func TestTruncationLowersTheCleanerCheckpoint_353(t *testing.T) {
 	require.Equal(t, "0\n2\nother 0 10\ntopic 0 10\n", line(disk))
 	testkit.Put(t, l, "k", "v")
 	require.NoError(t, l.TruncateTo(10))
-	require.Equal(t, "0\n2\nother 0 10\ntopic 0 10\n", line(disk), "it is not above")
+	require.Equal(t, "0\n2\nother 0 10\ntopic 0 10\n", line(disk), "the checkpoint is not past the new end")
 	before := segmentsIn(t, disk, "logs/topic-0")
 	disk.OnCrash(4, 1, nil, func(c logtest.Crash) {
 		if segmentsIn(t, c.Disk, "logs/topic-0") < before {
@@ -523,13 +521,13 @@ func TestTruncationLowersTheCleanerCheckpoint_353(t *testing.T) {
 	require.Equal(t, "0\n2\nother 0 10\ntopic 0 1\n", line(disk))
 	require.NoError(t, other.TruncateFullyAndStartAt(100))
 	require.NoError(t, d.DeletePartition("topic", 0))
-	require.Equal(t, "0\n1\nother 0 0\n", line(disk), "lines of partitions that are deleted go")
+	require.Equal(t, "0\n1\nother 0 0\n", line(disk), "the deleted partition's line is removed")
 	require.NoError(t, d.Close())
 }
 
-// A tombstone must not go before what it deletes: after a truncation below what was
-// clean, what is appended there is dirty, in whatever way the log is opened next.
-func TestWhatIsAppendedAfterATruncationIsDirty(t *testing.T) {
+// After a truncation below the first dirty offset, new records are dirty, however the log is reopened.
+// Otherwise a tombstone could be removed before the record that it deletes.
+func TestRecordsAppendedAfterATruncationAreDirty(t *testing.T) {
 	for _, how := range []string{"closed", "killed"} {
 		t.Run(how, func(t *testing.T) {
 			dir := t.TempDir()
@@ -551,20 +549,20 @@ func TestWhatIsAppendedAfterATruncationIsDirty(t *testing.T) {
 	}
 }
 
-// A cleaner checkpoint that cannot be written costs a log nothing.
-func TestACleanerCheckpointThatCannotBeWrittenIsTold(t *testing.T) {
+// A failed write of the cleaner checkpoint does not affect the log.
+func TestFailedCleanerCheckpointWriteIsReported(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := compactedDir
 	opts.FS = disk.FS()
-	var told []error
-	opts.Events.MaintenanceFailed = func(cause error) { told = append(told, cause) }
+	var reported []error
+	opts.Events.MaintenanceFailed = func(cause error) { reported = append(reported, cause) }
 	d := testkit.OpenDir(t, "logs", opts)
 	l := testkit.Create(t, d, "topic", 0)
 	testkit.Dirty(t, l, 3)
 	disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: "logs/cleaner-offset-checkpoint*"}, syscall.EIO)
 	require.NoError(t, d.Clean(t.Context()))
-	require.NotEmpty(t, told)
-	require.ErrorIs(t, told[0], syscall.EIO)
+	require.NotEmpty(t, reported)
+	require.ErrorIs(t, reported[0], syscall.EIO)
 	require.EqualValues(t, 6, testkit.FirstDirty(t, l))
 	disk.Heal()
 	require.NoError(t, d.Maintain(t.Context()))
@@ -576,10 +574,10 @@ func TestACleanerCheckpointThatCannotBeWrittenIsTold(t *testing.T) {
 
 // Many logs are appended to, read and deleted while the directory compacts them. Run it
 // with the race detector.
-func TestADirCompactsBesideItsUsers(t *testing.T) {
+func TestDirCompactsDuringConcurrentUse(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	dir := t.TempDir()
-	opts := onItsOwn()
+	opts := autoCompactedDir()
 	opts.Log.SegmentBytes, opts.Log.MinCleanableDirtyRatio = 2000, -1
 	opts.Log.FileDeleteDelay = -1
 	opts.InitialTaskDelay, opts.CleanerBackoff = time.Millisecond, time.Millisecond
@@ -648,7 +646,7 @@ func TestADirCompactsBesideItsUsers(t *testing.T) {
 			got[string(r.Key)] = string(r.Value)
 		}
 		if i == 0 {
-			continue // what truncation took may have superseded what was there before
+			continue // a truncated record may have superseded an earlier one
 		}
 		require.Equal(t, want, got)
 	}
@@ -658,8 +656,9 @@ func TestADirCompactsBesideItsUsers(t *testing.T) {
 	}
 }
 
-// What cannot be noted as durable cannot be cleaned yet, and is not tried without end.
-func TestALogWhoseStateCannotBeWrittenIsNotCleanedOverAndOver(t *testing.T) {
+// Records cannot be compacted until the state file marks them as durable. The cleaner must not loop on
+// them.
+func TestCleanerSkipsALogWhoseStateCannotBeWritten(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := compactedDir
 	opts.FS = disk.FS()

@@ -19,8 +19,8 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// claims are what a user of a Dir was told, by partition. They are read while a crash is
-// tried, in the middle of a call.
+// claims holds, by partition, what a Dir has acknowledged to its caller. Simulated crashes read it in
+// the middle of a call.
 type claims struct {
 	sync.Mutex
 	partitions map[string]*claim
@@ -28,8 +28,8 @@ type claims struct {
 
 type claim struct {
 	appended []appended
-	exists   bool // it must be there
-	absent   bool // it must not be there
+	exists   bool // the partition must exist
+	absent   bool // the partition must not exist
 }
 
 // appended is a value that was appended, in order; offset is -1 until it is known to be
@@ -37,8 +37,8 @@ type claim struct {
 type appended struct {
 	value  string
 	offset int64
-	must   bool // be there
-	gone   bool // must not
+	must   bool // the record must exist
+	gone   bool // the record must not exist
 }
 
 func (c *claims) set(name string, change func(*claim)) {
@@ -60,8 +60,7 @@ func (c *claims) copy() map[string]claim {
 	return all
 }
 
-// dirDriver does things to a Dir and notes what it was told. With faults it goes on
-// whatever fails.
+// dirDriver runs operations on a Dir and records which were acknowledged. It continues after errors.
 type dirDriver struct {
 	t      testing.TB
 	dir    *seglog.Dir
@@ -70,7 +69,7 @@ type dirDriver struct {
 	next   int
 }
 
-func (d *dirDriver) note(err error) bool {
+func (d *dirDriver) succeeded(err error) bool {
 	if err != nil {
 		d.errs = append(d.errs, err)
 	}
@@ -79,12 +78,12 @@ func (d *dirDriver) note(err error) bool {
 
 func (d *dirDriver) create(topic string) {
 	d.claims.set(topic, func(c *claim) { c.absent = false })
-	if _, err := d.dir.CreatePartition(topic, 0, nil); d.note(err) {
+	if _, err := d.dir.CreatePartition(topic, 0, nil); d.succeeded(err) {
 		d.claims.set(topic, func(c *claim) { c.exists = true })
 	}
 }
 
-func (c *claim) mayGo() {
+func (c *claim) allowDeletion() {
 	c.exists = false
 	for i := range c.appended {
 		c.appended[i].must = false
@@ -92,8 +91,8 @@ func (c *claim) mayGo() {
 }
 
 func (d *dirDriver) delete(topic string) {
-	d.claims.set(topic, (*claim).mayGo)
-	if d.note(d.dir.DeletePartition(topic, 0)) {
+	d.claims.set(topic, (*claim).allowDeletion)
+	if d.succeeded(d.dir.DeletePartition(topic, 0)) {
 		d.claims.set(topic, func(c *claim) { *c = claim{absent: true} })
 	}
 }
@@ -116,21 +115,21 @@ func (d *dirDriver) claimWide(change func(*claim)) {
 
 func (d *dirDriver) createWide() {
 	d.claimWide(func(c *claim) { c.absent = false })
-	if d.note(d.dir.CreatePartitions("m", numbersBelow(int32(len(wide))), &seglog.CreateOptions{TopicID: [16]byte{1}})) {
+	if d.succeeded(d.dir.CreatePartitions("m", numbersBelow(int32(len(wide))), &seglog.CreateOptions{TopicID: [16]byte{1}})) {
 		d.claimWide(func(c *claim) { c.exists = true })
 	}
 }
 
 func (d *dirDriver) deleteWide() {
-	d.claimWide((*claim).mayGo)
-	if d.note(d.dir.DeletePartitions("m", numbersBelow(int32(len(wide))))) {
+	d.claimWide((*claim).allowDeletion)
+	if d.succeeded(d.dir.DeletePartitions("m", numbersBelow(int32(len(wide))))) {
 		d.claimWide(func(c *claim) { *c = claim{absent: true} })
 	}
 }
 
 func (d *dirDriver) log(topic string) *seglog.Log {
 	l, err := d.dir.Partition(partitionOf(topic))
-	d.note(err)
+	d.succeeded(err)
 	return l
 }
 
@@ -146,7 +145,7 @@ func (d *dirDriver) append(topic string, n int) {
 		at, err := l.Append([]seglog.Record{{Value: []byte(value), Timestamp: int64(1000 + d.next)}}, nil)
 		d.claims.set(topic, func(c *claim) {
 			last := &c.appended[len(c.appended)-1]
-			if d.note(err) {
+			if d.succeeded(err) {
 				last.offset, last.must = at.BaseOffset, true
 			} else if !errors.Is(err, seglog.ErrFailed) {
 				last.gone = true
@@ -165,7 +164,7 @@ func (d *dirDriver) deleteBefore(topic string, offset int64) {
 			c.appended[i].must = c.appended[i].must && c.appended[i].offset >= offset
 		}
 	})
-	d.note(l.DeleteBefore(offset))
+	d.succeeded(l.DeleteBefore(offset))
 }
 
 func (d *dirDriver) truncate(topic string, offset int64) {
@@ -178,7 +177,7 @@ func (d *dirDriver) truncate(topic string, offset int64) {
 			c.appended[i].must = c.appended[i].must && c.appended[i].offset < offset
 		}
 	})
-	if d.note(l.TruncateTo(offset)) {
+	if d.succeeded(l.TruncateTo(offset)) {
 		d.claims.set(topic, func(c *claim) {
 			for i := range c.appended {
 				c.appended[i].gone = c.appended[i].gone || c.appended[i].offset >= offset
@@ -195,7 +194,7 @@ func (d *dirDriver) run(t testing.TB, disk *logtest.Disk) {
 	opts.FS = disk.FS()
 	for round := range 2 {
 		dir, err := seglog.OpenDir("logs", opts)
-		if !d.note(err) {
+		if !d.succeeded(err) {
 			return
 		}
 		d.dir = dir
@@ -207,9 +206,9 @@ func (d *dirDriver) run(t testing.TB, disk *logtest.Disk) {
 		}
 		d.append("a", 5)
 		d.append("b", 4)
-		d.note(dir.Maintain(t.Context()))
+		d.succeeded(dir.Maintain(t.Context()))
 		d.deleteBefore("a", 3)
-		d.note(dir.Maintain(t.Context()))
+		d.succeeded(dir.Maintain(t.Context()))
 		d.truncate("a", 2)
 		d.append("a", 2)
 		if round == 0 {
@@ -222,24 +221,24 @@ func (d *dirDriver) run(t testing.TB, disk *logtest.Disk) {
 			d.deleteWide()
 			d.createWide()
 			d.append("m-1", 1)
-			d.note(dir.Maintain(t.Context()))
+			d.succeeded(dir.Maintain(t.Context()))
 		}
 		d.append("b", 3)
-		d.note(dir.Close())
+		d.succeeded(dir.Close())
 		if errors.Is(errors.Join(d.errs...), seglog.ErrFailed) {
-			return // until the machine is started anew nobody can see what its disk has lost
+			return // the page cache hides lost writes until a reboot
 		}
 	}
 }
 
-// requireDirSurvived opens what a crash has left.
-func requireDirSurvived(t testing.TB, disk *logtest.Disk, told map[string]claim, what string) {
+// requireDirSurvived opens the directory after a crash and checks it against the claims.
+func requireDirSurvived(t testing.TB, disk *logtest.Disk, acked map[string]claim, what string) {
 	opts := dirOptions
 	opts.FS = disk.FS()
-	requireDirReadable(t, disk, told, what)
+	requireDirReadable(t, disk, acked, what)
 	d, err := seglog.OpenDir("logs", opts)
 	require.NoError(t, err, what)
-	for topic, c := range told {
+	for topic, c := range acked {
 		l, err := d.Partition(partitionOf(topic))
 		if err != nil {
 			require.ErrorIs(t, err, seglog.ErrNoPartition, "%s: %s", what, topic)
@@ -261,9 +260,9 @@ func requireDirSurvived(t testing.TB, disk *logtest.Disk, told map[string]claim,
 	require.NoError(t, d.Close(), what)
 }
 
-// requireDirReadable looks at what a crash has left without repairing it. What a user
-// was told is there for a reader as well, and no reader changes a byte.
-func requireDirReadable(t testing.TB, disk *logtest.Disk, told map[string]claim, what string) {
+// requireDirReadable opens the directory read-only after a crash. The reader must see all acknowledged
+// records and must write nothing.
+func requireDirReadable(t testing.TB, disk *logtest.Disk, acked map[string]claim, what string) {
 	var ops atomic.Int64
 	disk.OnOp(func(logtest.Op) { ops.Add(1) })
 	defer disk.OnOp(nil)
@@ -272,30 +271,31 @@ func requireDirReadable(t testing.TB, disk *logtest.Disk, told map[string]claim,
 		return // a crash of the first OpenDir
 	}
 	require.NoError(t, err, what)
-	for topic, c := range told {
+	for topic, c := range acked {
 		l, err := d.Partition(partitionOf(topic))
-		if err != nil { // where nothing was begun yet there is nothing to read
+		if err != nil { // the partition may not have been created yet
 			require.False(t, c.exists, "%s: %s cannot be read: %v", what, topic, err)
 			continue
 		}
 		require.False(t, c.absent, "%s: %s has come back", what, topic)
-		requireHeld(t, l, c, what+": read-only: "+topic)
+		requireRecordsMatch(t, l, c, what+": read-only: "+topic)
 	}
 	require.NoError(t, d.Refresh(), what)
 	require.NoError(t, d.Close(), what)
 	require.Zero(t, ops.Load(), "%s: a reader has changed something", what)
 }
 
-// requireClaimed: what must be there is, and nothing else than what may be, in order.
+// requireClaimed checks that the log has all required records, in order, and no unexpected ones, and
+// that it accepts an append.
 func requireClaimed(t testing.TB, l *seglog.Log, c claim, what string) {
-	requireHeld(t, l, c, what)
+	requireRecordsMatch(t, l, c, what)
 	end := l.Offsets().End
 	at, err := l.Append([]seglog.Record{{Value: []byte("after the crash")}}, nil)
 	require.NoError(t, err, what)
 	require.Equal(t, end, at.BaseOffset, what)
 }
 
-func requireHeld(t testing.TB, l *seglog.Log, c claim, what string) {
+func requireRecordsMatch(t testing.TB, l *seglog.Log, c claim, what string) {
 	rest := c.appended
 	for r, err := range l.Records(t.Context(), l.Offsets().Start, nil) {
 		require.NoError(t, err, what)
@@ -316,7 +316,7 @@ func requireHeld(t testing.TB, l *seglog.Log, c claim, what string) {
 	}
 }
 
-// A crash at any operation of a Dir leaves what its user was told, of every partition.
+// After a crash at any operation, every partition still has everything that was acknowledged.
 func TestADirSurvivesACrashAtEveryOperation(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
@@ -330,12 +330,12 @@ func TestADirSurvivesACrashAtEveryOperation(t *testing.T) {
 		if !effort.Tries(int(op.N)) {
 			return
 		}
-		told := d.claims.copy()
+		acked := d.claims.copy()
 		points.Add(1)
-		requireDirSurvived(t, disk.Kill(), told, fmt.Sprintf("killed before %s", op))
+		requireDirSurvived(t, disk.Kill(), acked, fmt.Sprintf("killed before %s", op))
 		for state := range disk.States(max(1, *testkit.CrashStates/10), uint64(op.N)) {
 			states.Add(1)
-			requireDirSurvived(t, state, told, fmt.Sprintf("crash before %s, %s", op, state))
+			requireDirSurvived(t, state, acked, fmt.Sprintf("crash before %s, %s", op, state))
 		}
 	})
 	d.run(t, disk)
@@ -345,9 +345,9 @@ func TestADirSurvivesACrashAtEveryOperation(t *testing.T) {
 	t.Logf("%d crash points, %d disk states", points.Load(), states.Load())
 }
 
-// K108, K110: every call fails once, in every way it can. What was promised holds, and
-// nothing stays open.
-func TestNoFailureCostsADirWhatItHolds(t *testing.T) {
+// Every file system call fails once, in each possible way. Acknowledged data survives, and no file stays
+// open.
+func TestDirSurvivesEveryFault(t *testing.T) {
 	effort.Slow(t)
 	t.Parallel()
 	n := 0
@@ -361,28 +361,27 @@ func TestNoFailureCostsADirWhatItHolds(t *testing.T) {
 		}
 		d := &dirDriver{t: t, claims: &claims{partitions: map[string]*claim{}}}
 		d.run(t, disk)
-		told := d.claims.copy()
+		acked := d.claims.copy()
 		require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked(), "%s: something is left open", disk)
-		requireDirSurvived(t, disk.Kill(), told, fmt.Sprintf("after %s (%v)", disk, d.errs))
+		requireDirSurvived(t, disk.Kill(), acked, fmt.Sprintf("after %s (%v)", disk, d.errs))
 		for state := range disk.States(2, uint64(n)) {
-			requireDirSurvived(t, state, told, fmt.Sprintf("after %s, %s", disk, state))
+			requireDirSurvived(t, state, acked, fmt.Sprintf("after %s, %s", disk, state))
 		}
 	}
 	t.Logf("%d faults", n)
 }
 
-// K107: nothing is renamed or removed while it is open.
+// Nothing is renamed or removed while it is open.
 func TestADirWorksWhereOpenFilesCannotBeMoved(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{WindowsLike: true})
 	d := &dirDriver{t: t, claims: &claims{partitions: map[string]*claim{}}}
 	d.run(t, disk)
 	require.Empty(t, d.errs)
-	requireDirSurvived(t, disk, d.claims.copy(), "on such a disk")
+	requireDirSurvived(t, disk, d.claims.copy(), "on a Windows-like disk")
 }
 
-// A full disk is a state: what is there is read, a partition can be deleted, and then
-// there is room again.
-func TestADirOnAFullDiskMakesRoom(t *testing.T) {
+// A full disk is not a permanent failure: reads still work, and writes resume once there is space.
+func TestDirRecoversFromAFullDisk(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := dirOptions
 	opts.FS = disk.FS()
@@ -411,7 +410,7 @@ func TestADirOnAFullDiskMakesRoom(t *testing.T) {
 	require.ErrorIs(t, d.Maintain(t.Context()), seglog.ErrNoSpace)
 	after, err := disk.ReadFile("logs/recovery-point-offset-checkpoint")
 	require.NoError(t, err)
-	require.Equal(t, string(before), string(after), "a checkpoint that cannot be written is as it was")
+	require.Equal(t, string(before), string(after), "a checkpoint that cannot be written is unchanged")
 
 	disk.SetCapacity(1 << 20)
 	require.NoError(t, d.DeletePartition("b", 0))

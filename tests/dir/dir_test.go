@@ -49,8 +49,8 @@ func rootFiles(t testkit.TB, dir string) map[string]string {
 	return files
 }
 
-// A stopped broker's directory opens in place, and goes back as it was.
-func TestADirectoryOfABrokerGoesBackAsItCame(t *testing.T) {
+// A stopped broker's directory opens in place. After Close, the broker's top-level files are unchanged.
+func TestOpenAndClosePreserveABrokersDirectory(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	for _, version := range []string{"4.3.1", "4.3.1-recovered"} {
 		t.Run(version, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestADirectoryOfABrokerGoesBackAsItCame(t *testing.T) {
 				testkit.OffsetsFrom(t, l, l.Offsets().Start)
 			}
 			require.NoError(t, d.Close())
-			if version == "4.3.1-recovered" { // from which this partition was left out
+			if version == "4.3.1-recovered" { // this fixture omits the partition
 				for name, line := range map[string]string{"recovery-point": "__transaction_state 0 8\n", "replication": "__transaction_state 0 8\n"} {
 					name += "-offset-checkpoint"
 					before[name] = strings.Replace(strings.Replace(before[name], line, "", 1), "0\n8\n", "0\n7\n", 1)
@@ -81,7 +81,7 @@ func TestADirectoryOfABrokerGoesBackAsItCame(t *testing.T) {
 			for _, p := range d.Partitions() {
 				testkit.RequireSound(t, filepath.Join(dir, p.Name))
 			}
-			// Not one of the logs needs to be looked at again.
+			// No log needs recovery.
 			d = testkit.OpenDir(t, dir, testkit.Manual)
 			for _, p := range d.Partitions() {
 				require.True(t, testkit.Stats(t, testkit.Partition(t, d, p.Topic, p.Partition)).Recovery.Clean, p.Name)
@@ -140,13 +140,13 @@ func TestAPartitionIsCreatedFoundAndDeleted(t *testing.T) {
 	require.Equal(t, seglog.PartitionDeleted, left[0].State)
 	require.Regexp(t, `^orders-0\.[0-9a-f]{32}-delete$`, left[0].Name)
 
-	// One of the same name begins anew.
+	// A new partition with the same name starts empty.
 	l = testkit.Create(t, d, "orders", 0)
 	require.Equal(t, seglog.Offsets{}, l.Offsets())
 	testkit.AppendEach(t, l, testkit.One(1, "new"))
 	require.NoError(t, d.Close())
 
-	// What was to be removed is, once the directory was opened again.
+	// The pending removal completes after the directory is reopened.
 	d = testkit.OpenDir(t, dir, testkit.Manual)
 	require.Len(t, d.Leftovers(), 1)
 	require.NoError(t, d.Maintain(t.Context()))
@@ -155,8 +155,8 @@ func TestAPartitionIsCreatedFoundAndDeleted(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, d, "orders", 0), 0), 1)
 }
 
-// K055: names are split at the last dash; what is not a partition is left alone.
-func TestDirectoriesThatAreNoPartitionsAreListedAndLeftAlone(t *testing.T) {
+// Names are split at the last dash. Directories that are not partitions are left alone.
+func TestNonPartitionDirectoriesAreListedAndLeftAlone(t *testing.T) {
 	const id = "0123456789abcdef0123456789abcdef"
 	dir := t.TempDir()
 	for _, name := range []string{"a.b-0", "a-b-c-12", "-lead-0", "foo.bar-3." + id + "-delete", "foo-1." + id + "-future",
@@ -190,21 +190,21 @@ func TestDirectoriesThatAreNoPartitionsAreListedAndLeftAlone(t *testing.T) {
 	require.Len(t, names, 14, "only the deleted one is gone: %v", names)
 }
 
-// Row 162: one partition that cannot be opened costs no other.
-func TestOnePartitionThatIsDamagedIsSetAside(t *testing.T) {
+// A partition that cannot be opened does not affect the others.
+func TestOnlyTheCorruptPartitionIsSetAside(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	bad := filepath.Join(dir, "none-0")
 	testkit.Edit(t, testkit.SegmentFile(bad, 0, ".log"), func(b []byte) []byte { b[16] = 99; return b }) // the magic of the first batch
 	before := rootFiles(t, dir)
-	var told []string
+	var reported []string
 	opts := testkit.Manual
-	opts.Events.SetAside = func(topic string, n int32, cause error) { told = append(told, fmt.Sprint(topic, n)) }
+	opts.Events.SetAside = func(topic string, n int32, cause error) { reported = append(reported, fmt.Sprint(topic, n)) }
 	d := testkit.OpenDir(t, dir, opts)
 	var progress []seglog.LoadProgress
 	require.NoError(t, d.Load(t.Context(), func(p seglog.LoadProgress) { progress = append(progress, p) }))
 	require.Len(t, progress, 27)
 	require.Equal(t, 27, progress[26].Done)
-	require.Equal(t, []string{"none0"}, told)
+	require.Equal(t, []string{"none0"}, reported)
 	_, err := d.Partition("none", 0)
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
 	require.Equal(t, 1, d.Stats().SetAside)
@@ -219,10 +219,10 @@ func TestOnePartitionThatIsDamagedIsSetAside(t *testing.T) {
 	require.NoError(t, d.Close())
 	after := rootFiles(t, dir)
 	require.Contains(t, after["recovery-point-offset-checkpoint"], "\nnone 0 60\n", "its line is kept")
-	require.NotContains(t, after, ".kafka_cleanshutdown", "a broker must look for itself")
+	require.NotContains(t, after, ".kafka_cleanshutdown", "a broker must run recovery")
 	require.Contains(t, before, ".kafka_cleanshutdown")
 
-	// It can be deleted, and then all is well.
+	// After the partition is deleted, the shutdown is clean again.
 	d = testkit.OpenDir(t, dir, testkit.Manual)
 	require.NoError(t, d.Load(t.Context(), nil))
 	require.NoError(t, d.DeletePartition("none", 0))

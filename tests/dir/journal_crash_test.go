@@ -20,12 +20,13 @@ func newJournalDriver(t testing.TB) *dirDriver {
 	return &dirDriver{t: t, claims: &claims{partitions: map[string]*claim{}}}
 }
 
-// runJournaled goes round a small journal several times, and does all that makes entries void.
+// runJournaled wraps around a small journal several times, and runs every operation that invalidates
+// journal entries.
 func (d *dirDriver) runJournaled(disk *logtest.Disk) {
 	opts := journalOptions(disk)
 	opts.JournalBytes, opts.Log.SegmentBytes = 1<<10, 600
 	dir, err := seglog.OpenDir("logs", opts)
-	if !d.note(err) {
+	if !d.succeeded(err) {
 		return
 	}
 	d.dir = dir
@@ -45,13 +46,13 @@ func (d *dirDriver) runJournaled(disk *logtest.Disk) {
 	d.append("a", 2)
 	d.truncate("a", 1)
 	d.append("a", 3)
-	d.note(dir.Close())
+	d.succeeded(dir.Close())
 }
 
 // requireReplayed returns how many appends only the journal had. A reader must find them before the replay.
-func requireReplayed(t testing.TB, disk *logtest.Disk, told map[string]claim, what string) (restored int64) {
+func requireReplayed(t testing.TB, disk *logtest.Disk, acked map[string]claim, what string) (restored int64) {
 	if journal.Exists(disk.FS(), "logs") {
-		requireDirReadable(t, disk, told, what+", before the replay")
+		requireDirReadable(t, disk, acked, what+", before the replay")
 	}
 	logs, err := journal.Replay(disk.FS(), "logs", false)
 	require.NoError(t, err, what)
@@ -60,7 +61,7 @@ func requireReplayed(t testing.TB, disk *logtest.Disk, told map[string]claim, wh
 		restored += l.Writes
 	}
 	require.False(t, journal.Exists(disk.FS(), "logs"), what)
-	requireDirSurvived(t, disk, told, what)
+	requireDirSurvived(t, disk, acked, what)
 	return restored
 }
 
@@ -73,9 +74,9 @@ func TestAJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
 func requireEveryPowerCutSurvived(t *testing.T, run func(*dirDriver, *logtest.Disk)) {
 	disk, d := logtest.NewDisk(logtest.DiskOptions{}), newJournalDriver(t)
 	type crash struct {
-		disk *logtest.Disk
-		told map[string]claim
-		op   logtest.Op
+		disk  *logtest.Disk
+		acked map[string]claim
+		op    logtest.Op
 	}
 	var crashes []crash
 	disk.OnOp(func(op logtest.Op) {
@@ -93,15 +94,15 @@ func requireEveryPowerCutSurvived(t *testing.T, run func(*dirDriver, *logtest.Di
 		}
 		for state := range c.disk.States(max(2, *testkit.CrashStates/4), uint64(i)) {
 			states++
-			restored += requireReplayed(t, state, c.told, fmt.Sprintf("crash before %s, %s", c.op, state))
+			restored += requireReplayed(t, state, c.acked, fmt.Sprintf("crash before %s, %s", c.op, state))
 		}
-		requireReplayed(t, c.disk, c.told, fmt.Sprintf("killed before %s", c.op))
+		requireReplayed(t, c.disk, c.acked, fmt.Sprintf("killed before %s", c.op))
 	}
 	require.Positive(t, restored)
-	t.Logf("%d disk states, %d appends put back", states, restored)
+	t.Logf("%d disk states, %d appends replayed", states, restored)
 }
 
-func TestNoFailureCostsAJournalWhatItHolds(t *testing.T) {
+func TestJournalSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
 	requireEveryFailureSurvived(t, (*dirDriver).runJournaled)
 }
@@ -139,8 +140,8 @@ func TestAReplaySurvivesAPowerCutAtEveryOperation(t *testing.T) {
 	}
 }
 
-// Writers of small and large batches share partitions that roll, while the journal goes round.
-func TestAPowerCutAmongManyWritersTakesNothingDurable(t *testing.T) {
+// Writers of small and large batches share partitions that roll, while the journal wraps around.
+func TestPowerCutWithConcurrentWritersLosesNoDurableRecord(t *testing.T) {
 	t.Parallel()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := journalOptions(disk)

@@ -30,7 +30,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// slowFS can hold the syncs of the topics whose names begin with "slow". Its tests run in a synctest
+// slowFS can block the fsyncs of topics whose names begin with "slow". Its tests run in a synctest
 // bubble.
 type slowFS struct {
 	vfs.FS
@@ -64,7 +64,7 @@ func (f *slowFile) Truncate(size int64) error {
 	return f.File.Truncate(size)
 }
 
-// Sync does not hold the sync of a failed append's rollback, which runs under the log's append lock.
+// Sync does not block the fsync of a failed append's rollback, which runs under the log's append lock.
 func (f *slowFile) Sync() error {
 	appended := f.appended.Swap(false)
 	if gate := f.fsys.gate.Load(); gate != nil && appended {
@@ -87,14 +87,14 @@ func openOnDemand(d *dirDriver, fsys vfs.FS, path string, change ...func(*seglog
 		f(&opts)
 	}
 	var err error
-	if d.dir, err = seglog.OpenDir(path, opts); !d.note(err) {
+	if d.dir, err = seglog.OpenDir(path, opts); !d.succeeded(err) {
 		return o, false
 	}
 	d.create("a")
 	d.create("b")
 	for _, topic := range []string{"slow1", "slow2"} { // without claims
 		_, err := d.dir.CreatePartition(topic, 0, nil)
-		d.note(err)
+		d.succeeded(err)
 	}
 	return o, true
 }
@@ -107,8 +107,8 @@ func newOnDemand(t *testing.T, change ...func(*seglog.DirOptions)) (*logtest.Dis
 	return disk, o
 }
 
-// beside runs work while that many other partitions wait for their syncs.
-func (o onDemand) beside(others int, work func()) {
+// withBlockedSyncs runs work while the given number of other partitions are blocked in fsync.
+func (o onDemand) withBlockedSyncs(others int, work func()) {
 	gate := make(chan struct{})
 	var logs []*seglog.Log
 	for n := range others {
@@ -136,10 +136,10 @@ func (o onDemand) beside(others int, work func()) {
 }
 
 // engage leaves the journal engaged, with a tag in topic a.
-func (o onDemand) engage() { o.beside(2, func() { o.append("a", 36) }) }
+func (o onDemand) engage() { o.withBlockedSyncs(2, func() { o.append("a", 36) }) }
 
-// rest lets the bubble's clock run until an unused journal must be gone.
-func rest() {
+// waitForRetirement advances the synctest clock until an idle journal must have been removed.
+func waitForRetirement() {
 	time.Sleep(2 * time.Second) // the promise of docs/reference/journal.md
 	synctest.Wait()
 }
@@ -155,13 +155,13 @@ func TestTheJournalEngagesUnderLoadAndIsRetiredAfterIt(t *testing.T) {
 		disk, o := newOnDemand(t)
 		for range 2 {
 			o.engage()
-			for range 3 { // the load keeps it
+			for range 3 { // the load keeps the journal engaged
 				time.Sleep(time.Second) // on the bubble's clock
 				require.Equal(t, []string{".journal"}, syncsDuring(disk, func() { o.append("a", 1) }))
-				o.beside(2, func() { o.append("a", 10) })
+				o.withBlockedSyncs(2, func() { o.append("a", 10) })
 			}
 			require.Positive(t, requireReplayed(t, powerCut(disk), o.claims.copy(), "engaged"))
-			rest()
+			waitForRetirement()
 			cut := powerCut(disk)
 			require.False(t, journal.Exists(cut.FS(), "logs"))
 			require.False(t, hasTag(t, cut.FS(), "logs/a-0"))
@@ -179,14 +179,14 @@ func TestEngagingAndRetiringAreLogged(t *testing.T) {
 			o.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		})
 		o.engage()
-		rest()
+		waitForRetirement()
 		require.Equal(t, []string{`DEBUG msg="the journal engaged"`, `DEBUG msg="the journal was retired"`},
 			regexp.MustCompile(`\w+ msg="the journal.*"`).FindAllString(logged.String(), -1))
 	})
 }
 
 // The server waits like this for the partitions of a request.
-func TestWaitingInTurnKeepsTheJournal(t *testing.T) {
+func TestSequentialSyncsKeepTheJournalEngaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, o := newOnDemand(t)
 		o.engage()
@@ -211,8 +211,8 @@ func TestWaitingInTurnKeepsTheJournal(t *testing.T) {
 	})
 }
 
-// Of two processors, one is in an fsync. The syncs of the other never block, like short fsyncs. A
-// transaction and a produce request start such a goroutine for each partition.
+// Simulates two processors, one of which is blocked in fsync. The fsyncs on the other never block, like
+// short real ones. Each partition gets its own goroutine, as in a transaction or a produce request.
 func TestTheJournalEngagesWithTwoProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
@@ -221,7 +221,7 @@ func TestTheJournalEngagesWithTwoProcessors(t *testing.T) {
 		for n := range int32(10) {
 			logs = append(logs, testkit.Create(t, o.dir, "t", n))
 		}
-		o.beside(1, func() {
+		o.withBlockedSyncs(1, func() {
 			for range 10 {
 				var syncs sync.WaitGroup
 				for _, l := range logs {
@@ -237,7 +237,7 @@ func TestTheJournalEngagesWithTwoProcessors(t *testing.T) {
 	})
 }
 
-func TestOtherLoadsGetNoJournal(t *testing.T) {
+func TestJournalStaysOffForOtherLoadsAndConfigurations(t *testing.T) {
 	for name, c := range map[string]struct {
 		load   func(onDemand)
 		change func(*seglog.DirOptions)
@@ -249,9 +249,9 @@ func TestOtherLoadsGetNoJournal(t *testing.T) {
 				o.append("slow1", 1)
 			}
 		}},
-		"two partitions": {load: func(o onDemand) { o.beside(1, func() { o.append("a", 40) }) }},
+		"two partitions": {load: func(o onDemand) { o.withBlockedSyncs(1, func() { o.append("a", 40) }) }},
 		"a low rate": {load: func(o onDemand) {
-			o.beside(2, func() {
+			o.withBlockedSyncs(2, func() {
 				for range 40 {
 					o.append("a", 1)
 					time.Sleep(100 * time.Millisecond) // on the bubble's clock
@@ -259,7 +259,7 @@ func TestOtherLoadsGetNoJournal(t *testing.T) {
 			})
 		}},
 		"one round over many partitions": {load: func(o onDemand) {
-			o.beside(2, func() {
+			o.withBlockedSyncs(2, func() {
 				for n := range 40 {
 					o.create(fmt.Sprint("t", n))
 					o.append(fmt.Sprint("t", n), 1)
@@ -267,10 +267,10 @@ func TestOtherLoadsGetNoJournal(t *testing.T) {
 			})
 		}},
 		"large batches": {load: func(o onDemand) {
-			o.beside(2, func() {
+			o.withBlockedSyncs(2, func() {
 				for range 40 {
 					_, err := o.log("a").Append([]seglog.Record{{Value: make([]byte, 33<<10)}}, nil)
-					o.note(err)
+					o.succeeded(err)
 				}
 			})
 		}},
@@ -323,14 +323,14 @@ func TestAJournalIsNotRetiredWhileAFailedLogNeedsIt(t *testing.T) {
 		o.engage()
 		o.append("b", 3)
 		disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Name: "logs/a-0/*.log", Nth: 1}, syscall.EIO)
-		rest()
+		waitForRetirement()
 		require.False(t, hasTag(t, disk.FS(), "logs/b-0"))
 		require.ErrorIs(t, o.log("a").Close(), seglog.ErrFailed)
-		rest()
+		waitForRetirement()
 		require.Positive(t, requireReplayed(t, powerCut(disk), o.claims.copy(), "while the log is failed"))
 
-		require.Equal(t, 36, recordsOf(t, o.dir, "a"))
-		rest()
+		require.Equal(t, 36, countRecords(t, o.dir, "a"))
+		waitForRetirement()
 		require.False(t, journal.Exists(disk.FS(), "logs"))
 		requireDirSurvived(t, powerCut(disk), o.claims.copy(), "after it was opened again")
 	})
@@ -347,11 +347,11 @@ func runOnDemand(t *testing.T) func(*dirDriver, *logtest.Disk) {
 			o.engage()
 			d.append("b", 4)
 			d.append("a", 2)
-			rest()
+			waitForRetirement()
 			d.truncate("a", 35)
 			o.engage()
 			d.append("b", 3)
-			d.note(d.dir.Close())
+			d.succeeded(d.dir.Close())
 		})
 	}
 }
@@ -388,7 +388,7 @@ func TestAppendsDuringARetirementAreDurable(t *testing.T) {
 			writers.Wait()
 			after := testkit.OpenDir(t, "logs", journalOptions(powerCut(disk)))
 			for _, topic := range []string{"a", "b"} {
-				require.EqualValues(t, o.log(topic).Offsets().End, recordsOf(t, after, topic))
+				require.EqualValues(t, o.log(topic).Offsets().End, countRecords(t, after, topic))
 			}
 			require.NoError(t, after.Close())
 			synctest.Wait()

@@ -39,10 +39,10 @@ func withoutB(t *testing.T) *logtest.Disk {
 	return cut
 }
 
-func requireBComesBackWhole(t *testing.T, disk *logtest.Disk) {
+func requireBRecoversAllRecords(t *testing.T, disk *logtest.Disk) {
 	require.NoError(t, disk.FS().Rename("out", "logs/b-0"))
 	dir := testkit.OpenDir(t, "logs", journalOptions(disk))
-	require.Equal(t, 5, recordsOf(t, dir, "b"))
+	require.Equal(t, 5, countRecords(t, dir, "b"))
 	require.False(t, journal.Exists(disk.FS(), "logs"))
 	require.NoError(t, dir.Close())
 }
@@ -55,7 +55,7 @@ func TestTheJournalIsKeptForAMissingPartition(t *testing.T) {
 		opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 		dir := testkit.OpenDir(t, "logs", opts)
 		require.Regexp(t, `level=WARN msg="the journal is kept .* topic=b partition=0`, logged.String())
-		require.Equal(t, 5+3*round, recordsOf(t, dir, "a"))
+		require.Equal(t, 5+3*round, countRecords(t, dir, "a"))
 		testkit.AppendEach(t, testkit.Partition(t, dir, "a", 0), testkit.Recent(3)...)
 		if round > 0 {
 			disk = powerCut(disk)
@@ -66,7 +66,7 @@ func TestTheJournalIsKeptForAMissingPartition(t *testing.T) {
 	_, err := journal.Replay(disk.FS(), "logs", false)
 	require.NoError(t, err)
 	journalFile(t, disk) // the journals of the later crashes are not kept
-	requireBComesBackWhole(t, disk)
+	requireBRecoversAllRecords(t, disk)
 }
 
 func TestAKeptJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
@@ -79,7 +79,7 @@ func TestAKeptJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
 	require.NotEmpty(t, cuts)
 	for _, cut := range cuts {
 		require.NoError(t, testkit.OpenDir(t, "logs", journalOptions(cut)).Close())
-		requireBComesBackWhole(t, cut)
+		requireBRecoversAllRecords(t, cut)
 	}
 }
 

@@ -32,7 +32,7 @@ func TestAReaderFindsTheJournalsRecordsAndFollowsTheNextWriter(t *testing.T) {
 	require.Equal(t, testkit.ReadAll(t, writer, 0), testkit.ReadAll(t, reader, 0), "the journal's old records hide the new ones")
 }
 
-func TestAReaderLeavesTheJournalOfARunningWriterUnread(t *testing.T) {
+func TestReaderDoesNotReadTheJournalOfARunningWriter(t *testing.T) {
 	disk, _ := journaled(t, "a")
 	disk.Fail(logtest.Calls{Kind: logtest.Read, Name: "*.journal"}, vfs.ErrTooLarge)
 	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: disk.FS(), ReadOnly: true}), 0), 4)
@@ -43,7 +43,7 @@ func TestAReaderLeavesTheJournalOfARunningWriterUnread(t *testing.T) {
 	require.ErrorContains(t, err, "journal", "after a crash an unreadable journal is an error")
 }
 
-func TestRecoverAndAPreviewOfARepairSeeTheJournalsRecords(t *testing.T) {
+func TestRecoverAndRepairDryRunSeeJournaledRecords(t *testing.T) {
 	effort.Slow(t)
 	disk, _ := journaled(t, "a")
 	cut := powerCut(disk)
@@ -55,7 +55,7 @@ func TestRecoverAndAPreviewOfARepairSeeTheJournalsRecords(t *testing.T) {
 	require.EqualValues(t, 4, preview.End)
 }
 
-func TestALogSaysThatItsJournalIsMissing(t *testing.T) {
+func TestLogReportsAMissingJournal(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
 		disk, _ := journaled(t, "a")
 		cut := powerCut(disk)
@@ -70,7 +70,7 @@ func TestALogSaysThatItsJournalIsMissing(t *testing.T) {
 	}
 }
 
-func TestEveryReaderSaysThatTheJournalIsMissing(t *testing.T) {
+func TestEveryReaderReportsAMissingJournal(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
 		disk, _ := journaled(t, "a")
 		crashed := func() vfs.FS { // with replayed records, unless the journal is deleted
@@ -112,7 +112,7 @@ func TestEveryReaderSaysThatTheJournalIsMissing(t *testing.T) {
 	}
 }
 
-func TestAReaderCallsOnlyAClosedLogClean(t *testing.T) {
+func TestReaderReportsCleanOnlyForAClosedLog(t *testing.T) {
 	disk, d := journaled(t, "a")
 	clean := func(disk *logtest.Disk) bool {
 		alone := testkit.Stats(t, testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: disk.FS(), ReadOnly: true})).Recovery.Clean

@@ -65,7 +65,7 @@ func syncsDuring(disk *logtest.Disk, work func()) (synced []string) {
 	return synced
 }
 
-func recordsOf(t *testing.T, d *seglog.Dir, topic string) int {
+func countRecords(t *testing.T, d *seglog.Dir, topic string) int {
 	return len(testkit.ReadAll(t, testkit.Partition(t, d, topic, 0), 0))
 }
 
@@ -88,7 +88,7 @@ func TestPartitionsShareOneSync(t *testing.T) {
 	opts.Journal = false
 	after := testkit.OpenDir(t, "logs", opts)
 	for _, topic := range topics {
-		require.Equal(t, 5, recordsOf(t, after, topic))
+		require.Equal(t, 5, countRecords(t, after, topic))
 	}
 	require.False(t, journal.Exists(opts.FS, "logs"))
 }
@@ -98,11 +98,11 @@ func TestALargeBatchIsWrittenOnce(t *testing.T) {
 	require.Equal(t, []string{".log", ".journal"}, syncsDuring(disk, func() {
 		_, err := d.log("a").AppendAsync([]seglog.Record{{Timestamp: 1000, Value: make([]byte, 200<<10)}})
 		require.NoError(t, err)
-		d.append("a", 2) // the first is safe only with the large batch before it
+		d.append("a", 2) // the first is durable only once the large batch is
 	}))
 }
 
-func TestCloseLeavesNothingOfTheJournal(t *testing.T) {
+func TestCloseRemovesAllJournalFiles(t *testing.T) {
 	disk, d := journaled(t, "a")
 	require.NoError(t, d.dir.Close())
 	cut := powerCut(disk)
@@ -123,8 +123,8 @@ func TestALogOpenedAloneGetsItsRecordsFromTheJournal(t *testing.T) {
 	require.NoError(t, l.TruncateTo(2))
 	require.NoError(t, l.Close())
 	after := testkit.OpenDir(t, "logs", journalOptions(cut))
-	require.Equal(t, 2, recordsOf(t, after, "a"), "no second replay undoes the truncation")
-	require.Equal(t, 4, recordsOf(t, after, "b"))
+	require.Equal(t, 2, countRecords(t, after, "a"), "no second replay undoes the truncation")
+	require.Equal(t, 4, countRecords(t, after, "b"))
 }
 
 func TestAReplayLeavesACompactedSegmentAlone(t *testing.T) {
@@ -140,7 +140,7 @@ func TestAReplayLeavesACompactedSegmentAlone(t *testing.T) {
 	require.Equal(t, []int64{3}, testkit.OffsetsOf(testkit.ReadAll(t, testkit.Partition(t, after, "a", 0), 0)))
 }
 
-func TestTheJournalKeepsWhatAFailedSyncHasLost(t *testing.T) {
+func TestJournalKeepsRecordsLostByAFailedFsync(t *testing.T) {
 	disk, d := logtest.NewDisk(logtest.DiskOptions{}), newJournalDriver(t)
 	opts := journalOptions(disk)
 	opts.JournalBytes = 1 << 10
@@ -151,21 +151,21 @@ func TestTheJournalKeepsWhatAFailedSyncHasLost(t *testing.T) {
 	disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Name: "logs/a-0/*.log", Nth: 1}, syscall.EIO)
 	d.append("b", 6)
 	testkit.Eventually(t, func() bool { return disk.Failed() == 1 })
-	d.append("b", 30) // enough to go round twice
+	d.append("b", 30) // enough to wrap around the journal twice
 	require.Empty(t, d.errs)
 	require.ErrorIs(t, d.log("a").Close(), seglog.ErrFailed)
 	requireReplayed(t, powerCut(disk), d.claims.copy(), "while the log is failed")
 
-	require.Equal(t, 4, recordsOf(t, d.dir, "a"))
+	require.Equal(t, 4, countRecords(t, d.dir, "a"))
 	require.NoError(t, d.dir.Close())
 	require.False(t, journal.Exists(disk.FS(), "logs"))
 	requireDirSurvived(t, powerCut(disk), d.claims.copy(), "after it was opened again")
 }
 
-func TestAppendsGoOnWhenTheJournalFails(t *testing.T) {
+func TestAppendsContinueWhenTheJournalFails(t *testing.T) {
 	disk, d := logtest.NewDisk(logtest.DiskOptions{}), newJournalDriver(t)
-	opts, told := journalOptions(disk), make(chan error, 10)
-	opts.Events.MaintenanceFailed = func(err error) { told <- err }
+	opts, reported := journalOptions(disk), make(chan error, 10)
+	opts.Events.MaintenanceFailed = func(err error) { reported <- err }
 	d.dir = testkit.OpenDir(t, "logs", opts)
 	d.create("a")
 	disk.FailAndForget(logtest.Calls{Kind: logtest.Sync, Name: "*.journal", Nth: 2}, syscall.EIO)
@@ -174,11 +174,11 @@ func TestAppendsGoOnWhenTheJournalFails(t *testing.T) {
 		requireReplayed(t, powerCut(disk), d.claims.copy(), "with a failed journal")
 	}
 	require.Empty(t, d.errs)
-	require.ErrorIs(t, <-told, syscall.EIO)
-	require.Empty(t, told)
+	require.ErrorIs(t, <-reported, syscall.EIO)
+	require.Empty(t, reported)
 }
 
-func TestAPartitionThatCannotBeReplayedStopsNoOther(t *testing.T) {
+func TestFailedReplayOfOnePartitionDoesNotAffectOthers(t *testing.T) {
 	disk, _ := journaled(t, "a", "b")
 	cut := powerCut(disk)
 	cut.Fail(logtest.Calls{Kind: logtest.Write, Name: "logs/a-0/*.log"}, syscall.EIO)
@@ -189,25 +189,25 @@ func TestAPartitionThatCannotBeReplayedStopsNoOther(t *testing.T) {
 	require.NoError(t, d.Close())
 	cut.Heal()
 	d = testkit.OpenDir(t, "logs", journalOptions(cut))
-	require.Equal(t, []int{4, 7}, []int{recordsOf(t, d, "a"), recordsOf(t, d, "b")})
+	require.Equal(t, []int{4, 7}, []int{countRecords(t, d, "a"), countRecords(t, d, "b")})
 }
 
-func TestDamageInTheJournalCostsOnlyOnePartition(t *testing.T) {
+func TestCorruptJournalEntryAffectsOnlyOnePartition(t *testing.T) {
 	disk, _ := journaled(t, "a", "b")
 	cut := powerCut(disk)
 	content, err := cut.ReadFile(journalFile(t, cut))
 	require.NoError(t, err)
 	require.NoError(t, cut.WriteFile(journalFile(t, cut), bytes.ReplaceAll(content, []byte("a 3"), []byte("a ?"))))
 	d := testkit.OpenDir(t, "logs", journalOptions(cut))
-	require.Equal(t, []int{2, 4}, []int{recordsOf(t, d, "a"), recordsOf(t, d, "b")})
+	require.Equal(t, []int{2, 4}, []int{countRecords(t, d, "a"), countRecords(t, d, "b")})
 }
 
-func TestAReplayLeavesALogAloneThatABrokerHasLoaded(t *testing.T) {
+func TestReplaySkipsALogThatABrokerHasLoaded(t *testing.T) {
 	disk, _ := journaled(t, "a")
 	cut := powerCut(disk)
 	require.NoError(t, cut.FS().Remove("logs/a-0/"+layout.UntouchedName))
 	d := testkit.OpenDir(t, "logs", journalOptions(cut))
-	require.Equal(t, 1, recordsOf(t, d, "a"))
+	require.Equal(t, 1, countRecords(t, d, "a"))
 	require.ErrorContains(t, errors.Join(d.Stats().Findings...), "has lost 3 appends")
 }
 
@@ -220,7 +220,7 @@ func TestAJournalOfANewerVersionIsRefused(t *testing.T) {
 	require.Equal(t, journalDir+"/v2-0.journal", journalFile(t, cut))
 }
 
-func TestTheLogSyncsItselfAfterAWriteWasTakenBack(t *testing.T) {
+func TestSegmentIsFsyncedAfterAWriteIsRolledBack(t *testing.T) {
 	disk, d := journaled(t, "a")
 	disk.FailAfter(logtest.Calls{Kind: logtest.Write, Name: "*.log", Nth: 1}, 30, syscall.EIO)
 	d.append("a", 1)

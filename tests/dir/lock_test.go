@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// K112: a directory has one owner: a broker, a Dir, or those who open single logs of
-// it; readers are always let in.
+// A directory is owned by a broker, by a Dir, or by writers that opened individual logs in it. Readers
+// are always allowed.
 func TestALogDirectoryHasOneOwner(t *testing.T) {
 	dir := t.TempDir()
 	d := testkit.OpenDir(t, dir, testkit.Manual)
@@ -27,13 +27,13 @@ func TestALogDirectoryHasOneOwner(t *testing.T) {
 	_, err = seglog.Open(l.Dir(), testkit.Quick)
 	require.ErrorIs(t, err, seglog.ErrLocked, "it is in a Dir that is open")
 	_, err = seglog.Open(filepath.Join(dir, "orders-1"), testkit.Quick)
-	require.ErrorIs(t, err, seglog.ErrLocked, "and so would a new one be")
+	require.ErrorIs(t, err, seglog.ErrLocked, "a new log would also be in the open Dir")
 	_, err = seglog.Repair(t.Context(), l.Dir(), seglog.RepairOptions{})
 	require.ErrorIs(t, err, seglog.ErrLocked)
 	ro := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
 	require.Len(t, testkit.ReadAll(t, ro, 0), 3)
 	testkit.CloseLog(t, ro)
-	require.NoFileExists(t, filepath.Join(l.Dir(), ".lock"), "one lock for all")
+	require.NoFileExists(t, filepath.Join(l.Dir(), ".lock"), "the Dir's lock covers all logs")
 	require.NoError(t, d.Close())
 
 	l = testkit.OpenLog(t, filepath.Join(dir, "orders-0"), testkit.Quick)
@@ -54,7 +54,7 @@ func TestALogDirectoryHasOneOwner(t *testing.T) {
 	require.Len(t, d.Partitions(), 2)
 }
 
-// A log that was opened alone before there was a Dir around it has its own lock only.
+// A log that was opened standalone, before its parent became a Dir, holds only its own lock.
 func TestALogThatIsOpenElsewhereIsNotOpenedTwice(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, filepath.Join(dir, "orders-0"), testkit.Quick)
@@ -63,37 +63,37 @@ func TestALogThatIsOpenElsewhereIsNotOpenedTwice(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrLocked)
 	testkit.AppendEach(t, l, testkit.One(1, "mine"))
 	testkit.CloseLog(t, l)
-	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, d, "orders", 0), 0), 1, "the next try finds it free")
+	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, d, "orders", 0), 0), 1, "the retry gets the lock")
 }
 
-// locking is a file system that calls a function before a lock is taken.
-type locking struct {
+// lockHookFS is a file system that calls a function before a lock is taken.
+type lockHookFS struct {
 	vfs.FS
 	before func()
 }
 
-func (f locking) Lock(name string, mode vfs.LockMode) (io.Closer, error) {
+func (f lockHookFS) Lock(name string, mode vfs.LockMode) (io.Closer, error) {
 	f.before()
 	return f.FS.Lock(name, mode)
 }
 
-// The first Dir around a log may come while the log is being opened alone, and have looked
-// for its lock already.
-func TestALogIsNotOpenedTwiceWhileADirComes(t *testing.T) {
+// The parent directory is first opened as a Dir during a standalone Open of the log. The Dir checks the
+// log's lock before Open has taken it.
+func TestLogIsNotOpenedTwiceWhenOpenRacesWithOpenDir(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "orders-0")
 	testkit.CloseLog(t, testkit.OpenLog(t, path, testkit.Quick))
 	var l *seglog.Log
 	opts := testkit.Quick
-	opts.FS = locking{vfs.OS, sync.OnceFunc(func() { l = testkit.Partition(t, testkit.OpenDir(t, dir, testkit.Manual), "orders", 0) })}
+	opts.FS = lockHookFS{vfs.OS, sync.OnceFunc(func() { l = testkit.Partition(t, testkit.OpenDir(t, dir, testkit.Manual), "orders", 0) })}
 	_, err := seglog.Open(path, opts)
 	require.ErrorIs(t, err, seglog.ErrLocked)
 	testkit.AppendEach(t, l, testkit.One(1, "mine"))
 }
 
-// K044: a log that is opened alone takes the marker of a clean shutdown away. A crash of
-// its process would leave what a broker does not look for.
-func TestALogOpenedAloneTakesTheCleanMarkerAway(t *testing.T) {
+// Opening a log standalone removes the clean shutdown marker. Otherwise a broker would skip recovery
+// after this process crashed.
+func TestStandaloneOpenRemovesTheCleanShutdownMarker(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	ro := testkit.OpenLog(t, filepath.Join(dir, "none-0"), seglog.Options{ReadOnly: true})
 	require.FileExists(t, filepath.Join(dir, ".kafka_cleanshutdown"))
@@ -102,7 +102,7 @@ func TestALogOpenedAloneTakesTheCleanMarkerAway(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(dir, ".kafka_cleanshutdown"))
 }
 
-func TestThePartOfOnePartitionIsNotADir(t *testing.T) {
+func TestOpenDirRejectsAPartitionDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	testkit.CloseLog(t, testkit.OpenLog(t, dir, testkit.Quick))
 	_, err := seglog.OpenDir(dir, testkit.Manual)
@@ -165,7 +165,7 @@ node.id=1\ndirectory.id=DfEy367j32duxogDB0otsA\nversion=1\ncluster.id=c2VnbG9nLW
 	}
 }
 
-func TestDirOptionsThatCannotWorkAreRefused(t *testing.T) {
+func TestOpenDirRejectsInvalidOptions(t *testing.T) {
 	for name, opts := range map[string]seglog.DirOptions{
 		"limit": {MaxOpenSegments: -1}, "threads": {RecoveryThreads: -1}, "interval": {RetentionCheckInterval: -1},
 		"budget": {RemovalBytesPerSecond: -1}, "default": {Log: seglog.Options{SegmentBytes: 1}},

@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// aged are records of so long ago.
+// aged returns n records of the given age.
 func aged(n int, ago time.Duration) []seglog.Record {
 	return testkit.Many(n, time.Now().Add(-ago).UnixMilli())
 }
@@ -37,9 +37,9 @@ func deletedFiles(t testkit.TB, dir string) (n int) {
 	return len(matches)
 }
 
-// Rows 251, 252, 253, 256: what has expired goes after the first delay and then at each
-// interval; its files a while later.
-func TestRetentionIsAppliedOnItsOwn(t *testing.T) {
+// Expired segments are deleted after the initial delay and then at each interval. Their files are
+// removed after FileDeleteDelay.
+func TestRetentionRunsInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		policies := map[string]seglog.CleanupPolicy{
@@ -72,7 +72,8 @@ func TestRetentionIsAppliedOnItsOwn(t *testing.T) {
 		testkit.Maintain(time.Second)
 		require.Zero(t, deletedFiles(t, dir))
 
-		// The active segment goes too when all of it has expired; the end stays.
+		// The active segment is deleted too once all its records have expired. The end offset is
+		// unchanged.
 		testkit.Maintain(4 * time.Minute)
 		require.Equal(t, [3]int64{6, 0, 6}, starts())
 		require.Equal(t, int64(6), testkit.Partition(t, d, "delete", 0).Offsets().End)
@@ -98,8 +99,8 @@ func TestPausedRetentionWaitsForEveryResume(t *testing.T) {
 	})
 }
 
-// A log that nobody has asked for is retained as well.
-func TestLogsThatWereNotOpenedAreRetained(t *testing.T) {
+// Retention also applies to a log that the application never opened.
+func TestRetentionAppliesToUnopenedLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		d := testkit.OpenDir(t, dir, testkit.Manual)
@@ -125,15 +126,15 @@ func TestLogsThatWereNotOpenedAreRetained(t *testing.T) {
 		}
 		require.NoError(t, d.Close())
 
-		// They age all the same.
+		// Records that expire later are deleted too.
 		d = testkit.OpenDir(t, dir, opts)
 		testkit.Maintain(2 * time.Hour)
 		require.Equal(t, int64(6), testkit.Partition(t, d, "young", 0).Offsets().Start)
 	})
 }
 
-// Nor does a time in the future keep the records of such a log, if it is not to.
-func TestALogThatWasNotOpenedIsRetainedByTheTimeOfItsFiles(t *testing.T) {
+// With RetentionCapsTime, future timestamps do not prevent the deletion of an unopened log's records.
+func TestRetentionOfAnUnopenedLogCanUseFileTimes(t *testing.T) {
 	dir := t.TempDir()
 	for _, caps := range []bool{false, true} {
 		o := testkit.Manual
@@ -156,7 +157,7 @@ func TestALogThatWasNotOpenedIsRetainedByTheTimeOfItsFiles(t *testing.T) {
 	}
 }
 
-func TestRemovalKeepsToItsBudget(t *testing.T) {
+func TestFileRemovalRespectsItsRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		opts := seglog.DirOptions{RemovalBytesPerSecond: 1000, Log: testkit.Quick}
@@ -182,7 +183,7 @@ func TestRemovalKeepsToItsBudget(t *testing.T) {
 		for left := 3; left > 0; left-- {
 			testkit.Maintain(2500 * time.Millisecond)
 			require.Equal(t, left+1, logs())
-			testkit.Maintain(2550 * time.Millisecond) // the indexes are not for nothing either
+			testkit.Maintain(2550 * time.Millisecond) // index files count toward the limit too
 			require.Equal(t, left, logs())
 		}
 		testkit.Maintain(15 * time.Second)
@@ -231,7 +232,7 @@ func TestLogsAreFlushedAtTheirIntervals(t *testing.T) {
 		for topic := range opts.Topics {
 			testkit.Create(t, d, topic, 0)
 		}
-		testkit.Maintain(1150 * time.Millisecond) // where a flush of each has just been
+		testkit.Maintain(1150 * time.Millisecond) // just after a periodic flush
 		for topic := range opts.Topics {
 			testkit.AppendEach(t, testkit.Partition(t, d, topic, 0), aged(1, 0)...)
 		}
@@ -245,13 +246,13 @@ func TestLogsAreFlushedAtTheirIntervals(t *testing.T) {
 	})
 }
 
-// A removal that fails is told of and tried again, and keeps nothing else waiting.
-func TestARemovalThatFailsIsTriedAgain(t *testing.T) {
+// A failed removal is reported and retried later.
+func TestFailedRemovalIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
-		var told []string
+		var reported []string
 		opts := seglog.DirOptions{FS: disk.FS(), Log: testkit.Quick, Events: seglog.DirEvents{
-			MaintenanceFailed: func(cause error) { told = append(told, cause.Error()) }}}
+			MaintenanceFailed: func(cause error) { reported = append(reported, cause.Error()) }}}
 		opts.Log.FileDeleteDelay = -1
 		d := testkit.OpenDir(t, "logs", opts)
 		testkit.Create(t, d, "a", 0)
@@ -259,9 +260,9 @@ func TestARemovalThatFailsIsTriedAgain(t *testing.T) {
 		disk.Fail(logtest.Calls{Kind: logtest.Remove, Name: "*.index"}, syscall.EIO)
 		require.NoError(t, d.DeletePartition("a", 0))
 		testkit.Maintain(time.Second)
-		require.NotEmpty(t, told)
-		require.Less(t, len(told), 4, "it is not tried without end")
-		require.Contains(t, told[0], "removal: ")
+		require.NotEmpty(t, reported)
+		require.Less(t, len(reported), 4, "the removal is not retried in a busy loop")
+		require.Contains(t, reported[0], "removal: ")
 		require.Len(t, d.Leftovers(), 1)
 		disk.Heal()
 		testkit.Maintain(5 * time.Minute)
@@ -271,7 +272,7 @@ func TestARemovalThatFailsIsTriedAgain(t *testing.T) {
 	})
 }
 
-// What comes to be in the directory of a deleted partition while it is removed goes too.
+// A file that appears in a deleted partition's directory during its removal is removed too.
 func TestADeletedPartitionIsListedAgainUntilItIsEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -291,17 +292,17 @@ func TestADeletedPartitionIsListedAgainUntilItIsEmpty(t *testing.T) {
 	})
 }
 
-// A partition that could not be opened, for want of descriptors say, is maintained when it can
-// be, though nobody asks for it.
+// If a partition cannot be opened, for example with EMFILE, maintenance retries it later, even if the
+// application never requests it.
 func TestAPartitionThatCouldNotBeOpenedIsMaintainedLater(t *testing.T) {
 	expires := seglog.DirOptions{Log: seglog.Options{RetentionTime: time.Hour, Sync: seglog.SyncNever}}
-	for name, opts := range map[string]seglog.DirOptions{"retention": expires, "compaction": onItsOwn()} {
+	for name, opts := range map[string]seglog.DirOptions{"retention": expires, "compaction": autoCompactedDir()} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := logtest.NewDisk(logtest.DiskOptions{})
 				opts.FS = disk.FS()
 				manual := opts
-				manual.ManualMaintenance = true // or Close does the work
+				manual.ManualMaintenance = true // otherwise Close would run the maintenance
 				d := testkit.OpenDir(t, "logs", manual)
 				l := testkit.Create(t, d, "topic", 0)
 				for range 5 {
@@ -325,8 +326,8 @@ func TestAPartitionThatCouldNotBeOpenedIsMaintainedLater(t *testing.T) {
 	}
 }
 
-// Nothing runs on its own in a Dir that its user maintains.
-func TestMaintainDoesAllThatIsDue(t *testing.T) {
+// With ManualMaintenance, nothing runs until Maintain is called.
+func TestMaintainRunsAllDueTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		opts := seglog.DirOptions{ManualMaintenance: true, RemovalBytesPerSecond: 100,
@@ -345,12 +346,12 @@ func TestMaintainDoesAllThatIsDue(t *testing.T) {
 		began := time.Now()
 		require.NoError(t, d.Maintain(t.Context()))
 		require.Zero(t, deletedFiles(t, dir))
-		require.Greater(t, time.Since(began), time.Second, "within the budget")
+		require.Greater(t, time.Since(began), time.Second, "removal is rate-limited")
 	})
 }
 
-// While a call of Maintain waits for the budget of removal, logs are flushed on time.
-func TestMaintainKeepsNoFlushWaiting(t *testing.T) {
+// Logs are still flushed while Maintain waits on the removal rate limit.
+func TestMaintainDoesNotBlockFlushes(t *testing.T) {
 	opts := seglog.DirOptions{RemovalBytesPerSecond: 1, Log: seglog.Options{Sync: seglog.SyncNever, FlushInterval: 5 * time.Millisecond, FileDeleteDelay: -1}}
 	d := testkit.OpenDir(t, t.TempDir(), opts)
 	l := testkit.Create(t, d, "kept", 0)
@@ -364,12 +365,12 @@ func TestMaintainKeepsNoFlushWaiting(t *testing.T) {
 		testkit.AppendEach(t, l, testkit.Many(1, 1)...)
 		testkit.Eventually(t, func() bool { at := l.Offsets(); return at.Durable == at.End })
 	}
-	require.Empty(t, ended, "it waits for the budget")
+	require.Empty(t, ended, "Maintain is still waiting on the rate limit")
 	cancel()
 	require.ErrorIs(t, <-ended, context.Canceled)
 }
 
-func TestADirThatIsBusyCloses(t *testing.T) {
+func TestDirClosesDuringAThrottledRemoval(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	dir := t.TempDir()
 	opts := seglog.DirOptions{RemovalBytesPerSecond: 1, Log: testkit.Quick}
@@ -391,14 +392,14 @@ func TestADirThatIsBusyCloses(t *testing.T) {
 	require.LessOrEqual(t, left, 1)
 }
 
-// K023: what fails in one log does not keep the others from being maintained.
-func TestOneLogThatFailsDoesNotKeepOthersFromBeingMaintained(t *testing.T) {
+// A failure in one log does not stop the maintenance of the others.
+func TestMaintenanceContinuesAfterOneLogFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
-		var told []string
+		var reported []string
 		d := testkit.OpenDir(t, "logs", seglog.DirOptions{FS: disk.FS(),
 			Log:    seglog.Options{RetentionTime: time.Hour, Sync: seglog.SyncNever},
-			Events: seglog.DirEvents{MaintenanceFailed: func(cause error) { told = append(told, cause.Error()) }}})
+			Events: seglog.DirEvents{MaintenanceFailed: func(cause error) { reported = append(reported, cause.Error()) }}})
 		for _, topic := range []string{"a", "b", "c"} {
 			l := testkit.Create(t, d, topic, 0)
 			testkit.AppendEach(t, l, aged(3, 2*time.Hour)...)
@@ -408,8 +409,8 @@ func TestOneLogThatFailsDoesNotKeepOthersFromBeingMaintained(t *testing.T) {
 		}
 		disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: "logs/b-0/00000000000000000000.log"}, syscall.EIO)
 		testkit.Maintain(time.Minute)
-		require.Len(t, told, 1)
-		require.Contains(t, told[0], "partition b-0")
+		require.Len(t, reported, 1)
+		require.Contains(t, reported[0], "partition b-0")
 		require.Equal(t, int64(3), testkit.Partition(t, d, "a", 0).Offsets().Start)
 		require.Equal(t, int64(3), testkit.Partition(t, d, "c", 0).Offsets().Start)
 		disk.Heal()
@@ -439,9 +440,9 @@ func TestADirWithAFailedLogIsNotMarkedClean(t *testing.T) {
 	require.True(t, testkit.Stats(t, testkit.Partition(t, d, "b", 0)).Recovery.Clean)
 }
 
-// Files that were still to be removed when a Dir was closed go although nobody asks for
-// their log.
-func TestFilesLeftToBeRemovedGoAfterTheNextOpen(t *testing.T) {
+// Files still awaiting removal at Close are removed after the next OpenDir, even if the application
+// never requests their log.
+func TestPendingFileRemovalsCompleteAfterReopen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		opts := seglog.DirOptions{Log: seglog.Options{RetentionTime: time.Hour}}
@@ -461,10 +462,9 @@ func TestFilesLeftToBeRemovedGoAfterTheNextOpen(t *testing.T) {
 	})
 }
 
-// A reader in a segment that retention removes, whose files stay for a while or not, gets
-// to the end of it or is told that it was removed; and Close waits neither for it nor for
-// the files.
-func TestAReaderOfASegmentThatIsRemovedDoesNotKeepADirFromClosing(t *testing.T) {
+// When retention deletes a segment, with or without FileDeleteDelay, its reader either finishes it or
+// gets an OffsetError. Close waits neither for the reader nor for the file removal.
+func TestReaderOfADeletedSegmentDoesNotBlockClose(t *testing.T) {
 	for _, delay := range []time.Duration{time.Minute, -1} {
 		t.Run(delay.String(), func(t *testing.T) {
 			testkit.RequireNoLeak(t)
@@ -502,7 +502,7 @@ func TestAReaderOfASegmentThatIsRemovedDoesNotKeepADirFromClosing(t *testing.T) 
 				require.GreaterOrEqual(t, next, int64(3))
 				began := time.Now()
 				require.NoError(t, d.Close())
-				require.Less(t, time.Since(began), time.Second, "the clock stands still unless someone waits for it")
+				require.Less(t, time.Since(began), time.Second, "Close must not wait on a timer")
 
 				d = testkit.OpenDir(t, dir, opts)
 				require.Equal(t, testkit.Span(300, 302), testkit.OffsetsOf(testkit.ReadAll(t, testkit.Partition(t, d, "topic", 0), 300)))

@@ -117,7 +117,7 @@ func TestDeletingManyPartitionsWritesTheSharedFilesOnce(t *testing.T) {
 	require.Less(t, bytes, int64(60*150), "a tombstone and a note for each partition")
 }
 
-func TestAChangeOfSeveralPartitionsIsRefusedAsAWhole(t *testing.T) {
+func TestInvalidMultiPartitionChangeIsRejectedEntirely(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := dirOptions
 	opts.FS = disk.FS()
@@ -140,7 +140,7 @@ func TestAChangeOfSeveralPartitionsIsRefusedAsAWhole(t *testing.T) {
 
 	disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: "m-2"}, syscall.EIO)
 	require.ErrorIs(t, d.DeletePartitions("m", []int32{3, 1, 2, 1}), syscall.EIO)
-	require.Equal(t, "12", names(), "a failure leaves no hole")
+	require.Equal(t, "12", names(), "a failure leaves no gap in the partition numbers")
 	testkit.AppendEach(t, testkit.Partition(t, d, "m", 2), testkit.Many(1, 1)...)
 	require.NoError(t, d.Close())
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-func TestAStartNamesAPartitionWhoseDirectoryWasRemoved(t *testing.T) {
+func TestOpenDirWarnsAboutAMissingPartitionDirectory(t *testing.T) {
 	path := t.TempDir()
 	d := testkit.OpenDir(t, path, testkit.Manual)
 	for n := range int32(4) {

@@ -21,7 +21,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// openMappings counts this process's mappings of files in dir, where the system tells.
+// openMappings counts this process's mmaps of files in dir. It returns 0 on systems without /proc.
 func openMappings(t testing.TB, dir string) int {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/maps")
@@ -50,7 +50,7 @@ func descriptorsIn(t testing.TB, dir string) int {
 	return n
 }
 
-// K105: the limit is one for all logs, and holds for active segments too.
+// All logs share one limit, which includes active segments.
 func TestOpenFilesAreBoundedAcrossAllLogs(t *testing.T) {
 	const logs, limit = 60, 16
 	for _, policy := range []seglog.SyncPolicy{seglog.SyncAlways, seglog.SyncNever} {
@@ -62,7 +62,7 @@ func TestOpenFilesAreBoundedAcrossAllLogs(t *testing.T) {
 			requireBounded := func() {
 				t.Helper()
 				require.LessOrEqual(t, d.Stats().OpenSegments, limit+limit/8+1)
-				require.LessOrEqual(t, descriptorsIn(t, dir), 3*(limit+limit/8+1)+32) // and files that the background is writing
+				require.LessOrEqual(t, descriptorsIn(t, dir), 3*(limit+limit/8+1)+32) // plus background tasks' files
 				require.LessOrEqual(t, openMappings(t, dir), 3*(limit+limit/8+1))
 			}
 			want := make([]int, logs)
@@ -92,7 +92,7 @@ func TestOpenFilesAreBoundedAcrossAllLogs(t *testing.T) {
 				}
 				requireBounded()
 			}
-			for i := range logs / 2 { // what truncates and rolls opens them too
+			for i := range logs / 2 { // Roll and TruncateTo open segments too
 				l := testkit.Partition(t, d, "topic", int32(i))
 				_, err := l.Roll()
 				require.NoError(t, err)
@@ -116,8 +116,8 @@ func TestOpenFilesAreBoundedAcrossAllLogs(t *testing.T) {
 	}
 }
 
-// However many segments there are, opening their logs opens none of them but the
-// last ones, and reading each leaves no more open than the limit.
+// Opening a log opens only its last segment, and reading all segments stays within the limit of open
+// files.
 func TestReadingManySegmentsOfManyLogsLeavesFewOpen(t *testing.T) {
 	const limit = 8
 	logs, segments := *testkit.HandleLogs, *testkit.HandleSegments
@@ -162,9 +162,9 @@ func TestReadingManySegmentsOfManyLogsLeavesFewOpen(t *testing.T) {
 	require.Zero(t, openMappings(t, dir)+descriptorsIn(t, dir))
 }
 
-// What is removed is let go of at once. Descriptors and mappings of removed files
-// count here.
-func TestSegmentsThatComeAndGoLeaveNothingOpen(t *testing.T) {
+// Deleted segments are closed and unmapped immediately. The counts include descriptors and mmaps of
+// unlinked files.
+func TestDeletedSegmentsLeakNoDescriptorsOrMappings(t *testing.T) {
 	dir := t.TempDir()
 	opts := testkit.Quick
 	opts.SegmentIndexBytes, opts.IndexIntervalBytes = 256, 1
@@ -178,13 +178,13 @@ func TestSegmentsThatComeAndGoLeaveNothingOpen(t *testing.T) {
 			require.NoError(t, l.TruncateTo(l.Offsets().End-2))
 		}
 		testkit.Roll(t, l)
-		testkit.WaitForRecoveryPoint(t, l, l.Offsets().End) // until what runs behind a roll has ended
+		testkit.WaitForRecoveryPoint(t, l, l.Offsets().End) // wait for the roll's background work
 		testkit.DeleteBefore(t, l, l.Offsets().End)
 		if i == 10 {
 			files, mappings = descriptorsIn(t, dir), openMappings(t, dir)
 		}
 		if i > 10 {
-			require.LessOrEqual(t, descriptorsIn(t, dir), files+6) // and what the background is at
+			require.LessOrEqual(t, descriptorsIn(t, dir), files+6) // plus background tasks' files
 			require.LessOrEqual(t, openMappings(t, dir), mappings+2)
 		}
 	}
@@ -192,9 +192,9 @@ func TestSegmentsThatComeAndGoLeaveNothingOpen(t *testing.T) {
 	require.Zero(t, descriptorsIn(t, dir)+openMappings(t, dir))
 }
 
-// Whoever makes room may have to sync a log, and waits for readers and locks then: who
-// waits for room has neither in hand.
-func TestNobodyWaitsForRoomWithASegmentOrALockInHand(t *testing.T) {
+// Evicting a segment at the MaxOpenSegments limit may need an fsync, and waits for readers and locks. A
+// goroutine that waits for an eviction must therefore hold neither a segment nor a lock.
+func TestWaitingForEvictionHoldsNoSegmentOrLock(t *testing.T) {
 	const limit = 8
 	for name, use := range map[string]func(read, other *seglog.Log) error{
 		"a segment": func(read, _ *seglog.Log) error {
@@ -239,7 +239,7 @@ func TestNobodyWaitsForRoomWithASegmentOrALockInHand(t *testing.T) {
 			case err := <-used:
 				require.NoError(t, err)
 			case <-time.After(time.Minute):
-				require.Fail(t, "it waits for the one who syncs")
+				require.Fail(t, "the call is blocked by another goroutine's fsync")
 			}
 			g.Open()
 			<-read
@@ -248,9 +248,8 @@ func TestNobodyWaitsForRoomWithASegmentOrALockInHand(t *testing.T) {
 	}
 }
 
-// A log that was closed because it was idle leaves the same indexes as one that was
-// not.
-func TestALogThatWasIdleLeavesTheSameFiles(t *testing.T) {
+// A log whose files were closed while it was idle writes the same indexes as a log that stayed open.
+func TestEvictedLogWritesTheSameFiles(t *testing.T) {
 	write := func(dir string, limit int) {
 		opts := testkit.Manual
 		opts.MaxOpenSegments, opts.Log.IndexIntervalBytes, opts.Log.SegmentBytes = limit, 300, 4000
@@ -272,14 +271,14 @@ func TestALogThatWasIdleLeavesTheSameFiles(t *testing.T) {
 		require.Equal(t, testkit.Names(t, busy+topic), testkit.Names(t, idle+topic))
 		for _, name := range testkit.Names(t, busy+topic) {
 			if strings.HasSuffix(name, ".timeindex") || name == "seglog.manifest" {
-				continue // the closing entry of each time it was closed, and a random id
+				continue // each close adds a time index entry, and the manifest has a random ID
 			}
 			require.Equal(t, testkit.ReadFile(t, busy+topic+"/"+name), testkit.ReadFile(t, idle+topic+"/"+name), name)
 		}
 	}
 }
 
-func TestManyUsersOfADirAtATime(t *testing.T) {
+func TestDirIsSafeForConcurrentUse(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	dir := t.TempDir()
 	opts := seglog.DirOptions{MaxOpenSegments: 8, InitialTaskDelay: 1, RetentionCheckInterval: 1e6,
@@ -337,8 +336,8 @@ func TestManyUsersOfADirAtATime(t *testing.T) {
 	require.FileExists(t, dir+"/.kafka_cleanshutdown")
 }
 
-// Close may come at any moment.
-func TestADirClosesUnderItsUsers(t *testing.T) {
+// Close may be called at any time.
+func TestDirClosesCleanlyDuringAppends(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	dir := t.TempDir()
 	d := testkit.OpenDir(t, dir, seglog.DirOptions{MaxOpenSegments: 4, Log: testkit.Quick})

@@ -18,7 +18,7 @@ import (
 
 var readOnly = seglog.DirOptions{ReadOnly: true}
 
-// treeOf is every file below dir, with what a write to it would change.
+// treeOf returns the contents and metadata of every file under dir.
 func treeOf(t *testing.T, dir string) map[string]testkit.Trace {
 	t.Helper()
 	files := map[string]testkit.Trace{}
@@ -48,8 +48,7 @@ func requireTreeUntouched(t *testing.T, dir string, before map[string]testkit.Tr
 	}
 }
 
-// A Dir with ReadOnly changes nothing, whatever is asked of it, of a directory that was
-// closed, killed or damaged.
+// No call on a read-only Dir changes the directory, whether it was closed cleanly, killed or corrupted.
 func TestAReadOnlyDirChangesNothing(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	closed := brokerDir(t, "4.3.1")
@@ -59,7 +58,7 @@ func TestAReadOnlyDirChangesNothing(t *testing.T) {
 	bare := t.TempDir()
 	copyTree(t, filepath.Join(closed, "none-0"), mkdir(t, filepath.Join(bare, "none-0")))
 	copyTree(t, filepath.Join(closed, "lz4-0"), mkdir(t, filepath.Join(bare, "lz4-0.0123456789abcdef0123456789abcdef-delete")))
-	for name, dir := range map[string]string{"of a broker": closed, "killed": killed, "without a file of its own": bare} {
+	for name, dir := range map[string]string{"of a broker": closed, "killed": killed, "without top-level files": bare} {
 		t.Run(name, func(t *testing.T) {
 			before := treeOf(t, dir)
 			d := testkit.OpenDir(t, dir, readOnly)
@@ -106,7 +105,7 @@ func mkdir(t *testing.T, path string) string {
 	return path
 }
 
-// It is open beside a Dir that writes, and sees what that has done at each Refresh.
+// A read-only Dir can be open at the same time as a writer, and sees its changes after each Refresh.
 func TestAReadOnlyDirFollowsAWriter(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	l := testkit.Create(t, d, "orders", 0)
@@ -123,7 +122,7 @@ func TestAReadOnlyDirFollowsAWriter(t *testing.T) {
 	require.NoError(t, l.DeleteBefore(4))
 	testkit.AppendEach(t, testkit.Create(t, d, "new", 3), testkit.Many(2, 1)...)
 	require.NoError(t, d.DeletePartition("short-lived", 0))
-	require.Len(t, testkit.ReadAll(t, rl, 0), 10, "as it was")
+	require.Len(t, testkit.ReadAll(t, rl, 0), 10, "unchanged before Refresh")
 	_, err := r.Partition("new", 3)
 	require.ErrorIs(t, err, seglog.ErrNoPartition)
 
@@ -144,8 +143,8 @@ func TestAReadOnlyDirFollowsAWriter(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, rl, 4), 11)
 }
 
-// One that could not be opened is looked at again: who writes may not have been done.
-func TestAReadOnlyDirTriesAgain(t *testing.T) {
+// A partition that failed to open is retried, because the writer may have been creating it.
+func TestReadOnlyDirRetriesAPartitionThatFailedToOpen(t *testing.T) {
 	dir := t.TempDir()
 	mkdir(t, filepath.Join(dir, "orders-0"))
 	d := testkit.OpenDir(t, dir, readOnly)
@@ -157,8 +156,8 @@ func TestAReadOnlyDirTriesAgain(t *testing.T) {
 	require.Zero(t, d.Stats().SetAside)
 }
 
-// A Dir and its logs may be refreshed at once, while a broker replaces its checkpoints.
-func TestAReadOnlyDirIsRefreshedBesideItsLogs(t *testing.T) {
+// A Dir and its logs may be refreshed concurrently, while a broker replaces its checkpoints.
+func TestReadOnlyDirAndItsLogsRefreshConcurrently(t *testing.T) {
 	dir := t.TempDir()
 	testkit.WriteLog(t, filepath.Join(dir, "orders-0"), 0, testkit.PlainBatch(t, 0, 4))
 	path := filepath.Join(dir, "recovery-point-offset-checkpoint")
@@ -190,7 +189,7 @@ func TestAReadOnlyDirIsRefreshedBesideItsLogs(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, l, 0), 5)
 }
 
-// The limit of open files holds for logs that are only read.
+// The limit on open files also applies to read-only logs.
 func TestAReadOnlyDirBoundsOpenFiles(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	for i := range 40 {

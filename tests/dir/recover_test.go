@@ -19,7 +19,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// killDir returns a copy of a directory as it is while it is open.
+// killDir simulates a process kill by copying a directory while it is open. It returns the copy's path.
 func killDir(t testkit.TB, d *seglog.Dir) string {
 	t.Helper()
 	to, err := os.MkdirTemp("", "")
@@ -29,9 +29,8 @@ func killDir(t testkit.TB, d *seglog.Dir) string {
 	return to
 }
 
-// Row 161, K044: the marker is good for one load, and a crash at any time after makes
-// the next one unclean.
-func TestTheCleanMarkerIsGoodForOneLoad(t *testing.T) {
+// OpenDir removes the clean shutdown marker, so any later crash makes the next load unclean.
+func TestCleanShutdownMarkerIsValidForOneLoad(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	d := testkit.OpenDir(t, dir, testkit.Manual)
 	require.True(t, d.Stats().Clean)
@@ -43,7 +42,7 @@ func TestTheCleanMarkerIsGoodForOneLoad(t *testing.T) {
 	require.Len(t, testkit.Stats(t, l).Recovery.Cut, 1)
 	require.Equal(t, int64(60), l.Offsets().End)
 
-	// Not every log was looked at: neither is the next load a clean one.
+	// Some logs were not recovered, so the next load is unclean too.
 	require.NoError(t, d.Close())
 	require.NoFileExists(t, filepath.Join(killed, ".kafka_cleanshutdown"))
 	d = testkit.OpenDir(t, killed, testkit.Manual)
@@ -53,9 +52,8 @@ func TestTheCleanMarkerIsGoodForOneLoad(t *testing.T) {
 	require.FileExists(t, filepath.Join(killed, ".kafka_cleanshutdown"))
 }
 
-// Row 170: where a broker was shut down properly its log is as its checkpoint says; if it
-// is not, it is looked at.
-func TestALogThatIsNotAsTheBrokerLeftItIsRecovered(t *testing.T) {
+// After a broker's clean shutdown, a log should match its checkpoint. If it does not, it is recovered.
+func TestLogChangedAfterABrokersCleanShutdownIsRecovered(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	log := testkit.SegmentFile(filepath.Join(dir, "none-0"), 0, ".log")
 	whole := testkit.ReadFile(t, log)
@@ -81,7 +79,7 @@ func TestLogsAreRecoveredInTheBackgroundAfterACrash(t *testing.T) {
 		opts := testkit.Manual
 		opts.ManualMaintenance = false
 		d := testkit.OpenDir(t, killed, opts)
-		first := testkit.Partition(t, d, "topic", 19) // who asks does not wait for the others
+		first := testkit.Partition(t, d, "topic", 19) // does not wait for the other partitions
 		require.Equal(t, int64(5), first.Offsets().End)
 		synctest.Wait()
 		require.Equal(t, 20, d.Stats().Open)
@@ -93,9 +91,9 @@ func TestLogsAreRecoveredInTheBackgroundAfterACrash(t *testing.T) {
 	}
 }
 
-// K053: what a damaged checkpoint still says counts, and the rest is unknown; it is
-// written anew.
-func TestDamagedCheckpointsCostOnlyWhatTheySaid(t *testing.T) {
+// The valid lines of a corrupt checkpoint are used, the other offsets are treated as unknown, and the
+// file is rewritten.
+func TestCorruptCheckpointsArePartlyUsedAndRewritten(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty": "", "text": "abc", "one bad line": "0\n3\nnone 0 60\nother 1 x\nthird 2 30\n", "zeros": "\x00\x00\x00\x00",
 	} {
@@ -123,8 +121,8 @@ func TestDamagedCheckpointsCostOnlyWhatTheySaid(t *testing.T) {
 	}
 }
 
-// A stale line must not pass for one of a log that has its name.
-func TestAnEarlierLogsCheckpointsAreNotALaterOnes(t *testing.T) {
+// A stale checkpoint line must not be applied to a new log with the same name.
+func TestNewPartitionDoesNotInheritStaleCheckpoints(t *testing.T) {
 	dir := t.TempDir()
 	for _, file := range []string{"recovery-point", "log-start", "cleaner", "replication"} {
 		testkit.WriteFile(t, filepath.Join(dir, file+"-offset-checkpoint"), []byte("0\n1\norders 0 500\n"))
@@ -135,13 +133,13 @@ func TestAnEarlierLogsCheckpointsAreNotALaterOnes(t *testing.T) {
 	require.NoError(t, l.Sync())
 	killed := killDir(t, d)
 	for file, content := range rootFiles(t, killed) {
-		require.NotContains(t, content, "orders 0 500", "%s, by which a broker goes", file)
+		require.NotContains(t, content, "orders 0 500", "%s, which a broker relies on", file)
 	}
 	d = testkit.OpenDir(t, killed, testkit.Manual)
 	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, d, "orders", 0), 0), 3)
 }
 
-// A log start that a truncation took back does not hide what is appended later.
+// After a truncation lowers the log start offset, the old start offset must not hide new records.
 func TestATruncationLowersTheCheckpointsFirst(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	l := testkit.Create(t, d, "orders", 0)
@@ -156,7 +154,7 @@ func TestATruncationLowersTheCheckpointsFirst(t *testing.T) {
 	testkit.AppendEach(t, l, testkit.Many(10, 1)...)
 	require.NoError(t, l.Sync())
 	killed := killDir(t, d)
-	// A broker goes by them, and would remove a log that ends below its start.
+	// A broker relies on the checkpoints, and would remove a log that ends below its start offset.
 	require.NotContains(t, rootFiles(t, killed)["log-start-offset-checkpoint"], "orders 0 60\n")
 	require.Regexp(t, `orders 0 ([12]?\d|30)\n`, rootFiles(t, killed)["recovery-point-offset-checkpoint"])
 	d = testkit.OpenDir(t, killed, testkit.Manual)
@@ -165,8 +163,8 @@ func TestATruncationLowersTheCheckpointsFirst(t *testing.T) {
 	require.Equal(t, testkit.Span(30, 39), testkit.OffsetsOf(testkit.ReadAll(t, l, 30)))
 }
 
-// K058: a log whose segments are gone goes on above what is known of it.
-func TestALogWithoutItsFilesGoesOnWhereItWas(t *testing.T) {
+// A log whose segments are missing continues at its last known end offset.
+func TestLogWithoutSegmentsContinuesAtItsKnownEndOffset(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	for _, topic := range []string{"none", "deleted"} {
 		files, err := filepath.Glob(filepath.Join(dir, topic+"-0", "0*"))
@@ -183,8 +181,8 @@ func TestALogWithoutItsFilesGoesOnWhereItWas(t *testing.T) {
 	}
 }
 
-// Row 278: that the marker is there says all; what an older broker wrote has no epoch.
-func TestAnEmptyCleanMarkerIsOne(t *testing.T) {
+// Only the marker's existence matters. Older brokers write it without an epoch.
+func TestEmptyCleanShutdownMarkerIsAccepted(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	testkit.WriteFile(t, filepath.Join(dir, ".kafka_cleanshutdown"), nil)
 	d := testkit.OpenDir(t, dir, testkit.Manual)
@@ -193,7 +191,7 @@ func TestAnEmptyCleanMarkerIsOne(t *testing.T) {
 	require.Equal(t, `{"version":0,"brokerEpoch":-1}`, rootFiles(t, dir)[".kafka_cleanshutdown"])
 }
 
-func TestALogThatItsUserHasClosedIsOpenedAgain(t *testing.T) {
+func TestPartitionReopensAClosedLog(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	l := testkit.Create(t, d, "orders", 0)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
@@ -205,8 +203,8 @@ func TestALogThatItsUserHasClosedIsOpenedAgain(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, again, 0), 3)
 }
 
-// 300 logs, most of which nobody asks for.
-func TestManyPartitionsOpenAtOnce(t *testing.T) {
+// Of 300 logs, only the requested one opens a segment.
+func TestPartitionsAreOpenedLazily(t *testing.T) {
 	dir := t.TempDir()
 	opts := testkit.Manual
 	opts.MaxOpenSegments = 32
@@ -229,13 +227,12 @@ func TestManyPartitionsOpenAtOnce(t *testing.T) {
 	require.Contains(t, after, ".kafka_cleanshutdown")
 }
 
-// The marker of a clean shutdown goes, durably, before any log is touched: wherever a
-// load is cut short, either all logs are as they were closed, or the next load looks for
-// what the crash has left.
-func TestTheCleanMarkerGoesBeforeAnyLogIsTouched(t *testing.T) {
+// The clean shutdown marker is durably removed before any log is modified. After a crash at any point of
+// a load, either all logs are unchanged or the next load runs recovery.
+func TestCleanShutdownMarkerIsRemovedBeforeAnyLogChanges(t *testing.T) {
 	const marker = "logs/.kafka_cleanshutdown"
 	for _, alone := range []bool{false, true} {
-		t.Run(fmt.Sprint("a log alone: ", alone), func(t *testing.T) {
+		t.Run(fmt.Sprint("standalone log: ", alone), func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
 			opts := testkit.Manual
 			opts.FS, opts.Log.SegmentIndexBytes = disk.FS(), 256
@@ -301,26 +298,25 @@ func TestTheCleanMarkerGoesBeforeAnyLogIsTouched(t *testing.T) {
 	}
 }
 
-// A segment that compaction has emptied ends below the next one. After a crash that is
-// not taken for a lost tail, though the checkpoint, which says less than the log does
-// itself, has everything scanned from before it.
-func TestWhatCompactionHasEmptiedIsNotTakenForLost(t *testing.T) {
+// A segment that compaction has emptied ends below the next segment's base offset. Recovery must not
+// mistake that gap for lost records, even if an outdated checkpoint makes it scan the segment.
+func TestSegmentsEmptiedByCompactionAreNotTreatedAsLost(t *testing.T) {
 	for _, row := range []struct {
 		name       string
 		checkpoint int64
-		stale      bool // the state is of before the log was compacted by somebody else
+		stale      bool // the state file predates a compaction by a broker
 	}{
-		{"the checkpoint is that of an empty log", 0, false},
-		{"it is at the beginning of an emptied segment", 3, false},
-		{"it is inside of one", 4, false},
-		{"it is inside of the next", 7, false},
-		{"a broker has compacted it since", 12, true},
-		{"and has not written all of its checkpoints", 0, true},
+		{"checkpoint of an empty log", 0, false},
+		{"checkpoint at the start of an emptied segment", 3, false},
+		{"checkpoint inside an emptied segment", 4, false},
+		{"checkpoint inside the next segment", 7, false},
+		{"compacted by a broker", 12, true},
+		{"compacted by a broker, outdated checkpoint", 0, true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			dir := t.TempDir()
 			opts := compactedDir
-			opts.Log.SegmentBytes = 250 // three records, which lets no two segments become one
+			opts.Log.SegmentBytes = 250 // three records, so that no segments are merged
 			d := testkit.OpenDir(t, dir, opts)
 			l := testkit.Create(t, d, "topic", 0)
 			for i := range 12 {
@@ -339,7 +335,7 @@ func TestWhatCompactionHasEmptiedIsNotTakenForLost(t *testing.T) {
 				}
 			}
 			testkit.WriteFile(t, filepath.Join(dir, "recovery-point-offset-checkpoint"), fmt.Appendf(nil, "0\n1\ntopic 0 %d\n", row.checkpoint))
-			loadByBroker(t, filepath.Join(dir, "topic-0")) // else the log's own state says all
+			simulateBrokerLoad(t, filepath.Join(dir, "topic-0")) // otherwise the checkpoint is ignored
 			d = testkit.OpenDir(t, dir, opts)
 			l = testkit.Partition(t, d, "topic", 0)
 			require.Equal(t, []string{"9 k0=value 9", "10 k1=value 10", "11 k2=value 11"}, testkit.Contents(t, l))
@@ -349,9 +345,9 @@ func TestWhatCompactionHasEmptiedIsNotTakenForLost(t *testing.T) {
 	}
 }
 
-// A broker that finds a log directory marked as cleanly shut down, and in a log not a
-// single snapshot, takes it that there are no producers: it would not know a batch that is
-// sent again, and show what belongs to an open transaction.
+// If a directory has the clean shutdown marker and a log has no producer snapshot, a broker assumes that
+// the log has no producers. It would then accept duplicate batches and expose records of open
+// transactions.
 func TestADirIsNotMarkedCleanIfABrokerWouldForgetProducers(t *testing.T) {
 	closed := func(t *testing.T, disk *logtest.Disk, use func(l *seglog.Log)) (clean bool) {
 		o := testkit.Manual
@@ -383,7 +379,7 @@ func TestADirIsNotMarkedCleanIfABrokerWouldForgetProducers(t *testing.T) {
 		_, err := disk.FS().Stat("logs/.kafka_cleanshutdown")
 		require.NoError(t, err)
 	})
-	t.Run("an older one is there", func(t *testing.T) {
+	t.Run("an older snapshot exists", func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		require.True(t, closed(t, disk, func(l *seglog.Log) {
 			testkit.Roll(t, l)
@@ -402,8 +398,8 @@ func TestADirIsNotMarkedCleanIfABrokerWouldForgetProducers(t *testing.T) {
 	})
 }
 
-// The high watermark of a replica is where the checkpoint has it, as on a broker.
-func TestAReplicaFindsItsHighWatermark(t *testing.T) {
+// A replica reads its high watermark from the checkpoint, as a broker does.
+func TestReplicaLoadsItsHighWatermarkFromTheCheckpoint(t *testing.T) {
 	o := testkit.Manual
 	o.Log.Replicated = true
 	dir := t.TempDir()
@@ -418,9 +414,9 @@ func TestAReplicaFindsItsHighWatermark(t *testing.T) {
 	require.NoError(t, d.Close())
 	testkit.WriteFile(t, filepath.Join(dir, "replication-offset-checkpoint"), []byte("0\n1\na 0 900\n"))
 	d = testkit.OpenDir(t, dir, o)
-	require.Equal(t, int64(5), testkit.Partition(t, d, "a", 0).HighWatermark(), "no further than the log")
+	require.Equal(t, int64(5), testkit.Partition(t, d, "a", 0).HighWatermark(), "capped at the log end")
 	require.NoError(t, d.Close())
 	testkit.WriteFile(t, filepath.Join(dir, "replication-offset-checkpoint"), []byte("0\n2\na 0 1\na 0 4\n"))
 	d = testkit.OpenDir(t, dir, o)
-	require.Equal(t, int64(4), testkit.Partition(t, d, "a", 0).HighWatermark(), "of two lines the last")
+	require.Equal(t, int64(4), testkit.Partition(t, d, "a", 0).HighWatermark(), "the last line wins")
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/seglog/seglog/txn"
 )
 
-// All sleeps in this file are on the test's own clock.
+// All sleeps in this file use the synctest clock.
 
 const reserveBytes = 1 << 20
 
@@ -58,8 +58,8 @@ func (r *reserved) append() error {
 	return err
 }
 
-// takeRest fills the disk as another program does.
-func (r *reserved) takeRest(name string) {
+// fillDisk uses up all free space, as another program might.
+func (r *reserved) fillDisk(name string) {
 	f, err := r.disk.FS().OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 	require.NoError(r.t, err)
 	free, err := r.disk.FS().FreeSpace("logs")
@@ -81,7 +81,7 @@ func (r *reserved) requireOnlyAppendsRefused(group string) {
 	require.ErrorIs(t, r.append(), seglog.ErrNoSpace)
 }
 
-func TestAReserveKeepsAllButAppendsWorking(t *testing.T) {
+func TestReserveKeepsEverythingExceptAppendsWorking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openReserved(t, logtest.NewDisk(logtest.DiskOptions{}))
 		require.NoError(t, r.CheckSpace())
@@ -92,11 +92,11 @@ func TestAReserveKeepsAllButAppendsWorking(t *testing.T) {
 		free, err := r.disk.FS().FreeSpace("logs")
 		require.NoError(t, err)
 		require.InDelta(t, reserveBytes/4, free, reserveBytes/8, "appends stop near the margin")
-		r.takeRest("a")
+		r.fillDisk("a")
 		r.requireOnlyAppendsRefused("first") // this creates __consumer_offsets
 
 		r.close()
-		r.takeRest("b")
+		r.fillDisk("b")
 		r = openReserved(t, r.disk)
 		r.requireOnlyAppendsRefused("second")
 		require.Len(t, testkit.ReadAll(t, testkit.Partition(t, r.Dir, "bulk", 0), 0), appended)
@@ -111,7 +111,7 @@ func TestAReserveKeepsAllButAppendsWorking(t *testing.T) {
 	})
 }
 
-func TestRetentionWaitsForItsRoundWhileThereIsSpace(t *testing.T) {
+func TestRetentionDoesNotRunEarlyWhileThereIsSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openReserved(t, logtest.NewDisk(logtest.DiskOptions{}))
 		for range 30 {
@@ -123,8 +123,8 @@ func TestRetentionWaitsForItsRoundWhileThereIsSpace(t *testing.T) {
 	})
 }
 
-// A commit finds the disk without a free byte, before anything has noticed that.
-func TestACommitDrawsOnTheReserve(t *testing.T) {
+// An offset commit is the first write to hit the full disk.
+func TestOffsetCommitUsesTheReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openReserved(t, logtest.NewDisk(logtest.DiskOptions{}))
 		require.NoError(t, r.append())
@@ -132,7 +132,7 @@ func TestACommitDrawsOnTheReserve(t *testing.T) {
 		commit[0].Metadata = strings.Repeat("m", 4096) // so that each commit needs a block
 		for _, name := range []string{"a", "b", "c"} {
 			require.NoError(t, r.groups.Commit(t.Context(), offsetslog.CommitRequest{Group: "g", Offsets: commit}))
-			r.takeRest(name)
+			r.fillDisk(name)
 		}
 		for _, name := range []string{"a", "b", "c"} {
 			require.ErrorIs(t, r.append(), seglog.ErrNoSpace)
@@ -144,7 +144,7 @@ func TestACommitDrawsOnTheReserve(t *testing.T) {
 }
 
 // A quota fails writes although the file system has free space.
-func TestAnExhaustedQuotaIsAFullDisk(t *testing.T) {
+func TestExhaustedQuotaIsTreatedAsAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openReserved(t, logtest.NewDisk(logtest.DiskOptions{}))
 		require.NoError(t, r.append())
@@ -171,7 +171,7 @@ func TestOnlyANegativeReserveRemovesTheFile(t *testing.T) {
 	}
 }
 
-func TestEveryMarkerDrawsOnTheReserve(t *testing.T) {
+func TestTransactionMarkersUseTheReserve(t *testing.T) {
 	for name, write := range map[string]func(*seglog.Log) (seglog.AppendResult, error){
 		"EndTransaction": func(l *seglog.Log) (seglog.AppendResult, error) {
 			return l.EndTransaction(seglog.Producer{ID: 7}, seglog.Abort, nil)
@@ -185,7 +185,7 @@ func TestEveryMarkerDrawsOnTheReserve(t *testing.T) {
 				(&testkit.Producer{T: t, Log: l, ID: 7, Txn: true}).Send(1)
 				testkit.Roll(t, l) // so that the write needs a block
 				synctest.Wait()
-				r.takeRest("a")
+				r.fillDisk("a")
 				_, err := write(l)
 				require.NoError(t, err)
 			})
@@ -193,7 +193,7 @@ func TestEveryMarkerDrawsOnTheReserve(t *testing.T) {
 	}
 }
 
-func TestEveryAppendTreatsTheReserveAlike(t *testing.T) {
+func TestAppendMethodsUseTheReserveOnlyForInternalTopics(t *testing.T) {
 	records := []seglog.Record{{Key: []byte("key"), Value: testkit.Noise(5000)}}
 	var b record.Builder
 	b.Reset(record.BuilderOptions{})
@@ -220,7 +220,7 @@ func TestEveryAppendTreatsTheReserveAlike(t *testing.T) {
 				ordinary := testkit.Create(t, r.Dir, "bulk", 0)
 				internal := testkit.Create(t, r.Dir, "__share_group_state", 0)
 				synctest.Wait()
-				r.takeRest("a")
+				r.fillDisk("a")
 				require.NoError(t, write(internal))
 				require.ErrorIs(t, write(ordinary), seglog.ErrNoSpace)
 			})

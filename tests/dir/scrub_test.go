@@ -74,13 +74,13 @@ func TestTheScrubFindsDamageThatARepairClears(t *testing.T) {
 		}},
 		{"the offset index", ".index", 20, "entry 2", func(t *testing.T, file string) { overwrite(t, file, 23, []byte{1}) }},
 		{"the time index", ".timeindex", 20, "entry", func(t *testing.T, file string) { overwrite(t, file, 24+6, []byte{0}) }},
-		{"a lost end", ".log", 10, "10.", func(t *testing.T, file string) { require.NoError(t, os.Truncate(file, testkit.FileSize(t, file)/2)) }},
+		{"a truncated file", ".log", 10, "10.", func(t *testing.T, file string) { require.NoError(t, os.Truncate(file, testkit.FileSize(t, file)/2)) }},
 		{"a lost file", ".log", 10, "missing", func(t *testing.T, file string) { require.NoError(t, os.Remove(file)) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path, partition := scrubbedDir(t)
-			opts, told := scrubOptions(true), 0
-			opts.Events.Damaged = func(seglog.SegmentDamage) { told++ }
+			opts, reported := scrubOptions(true), 0
+			opts.Events.Damaged = func(seglog.SegmentDamage) { reported++ }
 			d := testkit.OpenDir(t, path, opts)
 			_, err := testkit.Partition(t, d, "orders", 0).Get(20) // the first use of a segment would rebuild a malformed index
 			require.NoError(t, err)
@@ -88,7 +88,7 @@ func TestTheScrubFindsDamageThatARepairClears(t *testing.T) {
 			require.NoError(t, d.Scrub(t.Context()))
 			require.NoError(t, d.Scrub(t.Context()))
 			require.Equal(t, []int64{c.base}, damagedBases(d))
-			require.Equal(t, 1, told)
+			require.Equal(t, 1, reported)
 			require.Contains(t, d.Damage()[0].Problem, c.problem)
 			require.Regexp(t, `^logtool repair .*orders-0'? --yes$`, d.Damage()[0].Command)
 			require.NoError(t, d.Close())
@@ -167,7 +167,7 @@ func TestDamageIsListedUntilItIsRepairedOrGone(t *testing.T) {
 	}
 }
 
-func TestTheScrubIsWeeklyKeepsItsRateAndResumes(t *testing.T) {
+func TestScrubRunsWeeklyIsThrottledAndResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path, _ := scrubbedDir(t)
 		opts := scrubOptions(false)
@@ -199,7 +199,7 @@ func TestTheScrubIsWeeklyKeepsItsRateAndResumes(t *testing.T) {
 	})
 }
 
-func TestTheScrubStartsAgainAfterAStateThatItCannotRead(t *testing.T) {
+func TestScrubRestartsIfItsStateFileIsUnreadable(t *testing.T) {
 	path, _ := scrubbedDir(t)
 	for content, cause := range map[string]string{
 		"": "unexpected end", `{"version":2,"next":7}`: "has version 2", `{"version":1,"next":{"topic":"orders","offset":-1}}`: "want 0 or more",
@@ -216,7 +216,7 @@ func TestTheScrubStartsAgainAfterAStateThatItCannotRead(t *testing.T) {
 	}
 }
 
-func TestTheScrubLeavesAnIdleBackupIdle(t *testing.T) {
+func TestScrubCausesNoBackupUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path, _ := scrubbedDir(t)
 		opts := scrubOptions(false)

@@ -15,11 +15,10 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// A log that lies in a log directory and was opened alone lowers its lines in the
-// checkpoints there when it is truncated, before it cuts anything: for a broker, or a Dir
-// that knows nothing else, what is appended then is neither clean nor durable. That of its
-// start comes down behind the cut.
-func TestATruncationOfALoneLogLowersTheCheckpoints(t *testing.T) {
+// When a log in a log directory is opened standalone and truncated, it lowers its checkpoint entries
+// before it removes data. Otherwise a broker or Dir would treat new records as already compacted and
+// durable. Only the log start offset is lowered after the data is removed.
+func TestTruncatingAStandaloneLogLowersTheCheckpoints(t *testing.T) {
 	effort.Slow(t)
 	names := []string{"cleaner-offset-checkpoint", "recovery-point-offset-checkpoint", "log-start-offset-checkpoint"}
 	for _, row := range []struct {
@@ -27,11 +26,11 @@ func TestATruncationOfALoneLogLowersTheCheckpoints(t *testing.T) {
 		truncate func(l *seglog.Log) error
 		want     [3]int64
 	}{
-		{"below", func(l *seglog.Log) error { return l.TruncateTo(5) }, [3]int64{5, 5, 3}},
+		{"below the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(5) }, [3]int64{5, 5, 3}},
 		{"below the start", func(l *seglog.Log) error { return l.TruncateTo(1) }, [3]int64{1, 1, 1}},
-		{"above", func(l *seglog.Log) error { return l.TruncateTo(11) }, [3]int64{10, 10, 3}},
+		{"above the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(11) }, [3]int64{10, 10, 3}},
 		{"completely", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(2) }, [3]int64{2, 2, 2}},
-		{"completely, to go on above", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(50) }, [3]int64{10, 10, 3}},
+		{"completely, to a higher start", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(50) }, [3]int64{10, 10, 3}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -99,10 +98,9 @@ func TestATruncationOfALoneLogLowersTheCheckpoints(t *testing.T) {
 	}
 }
 
-// Logs of one log directory that are truncated at the same time, each opened alone, do
-// not lose each other's lines; a checkpoint that is damaged stays as it is if there is
-// nothing to lower.
-func TestLoneLogsLowerTheirLinesAtOnce(t *testing.T) {
+// Standalone logs in one log directory that are truncated concurrently do not overwrite each other's
+// checkpoint entries. A corrupt checkpoint is left unchanged if there is nothing to lower.
+func TestStandaloneLogsLowerTheirCheckpointsConcurrently(t *testing.T) {
 	dir := t.TempDir()
 	d := testkit.OpenDir(t, dir, compactedDir)
 	const logs = 6
@@ -126,7 +124,7 @@ func TestLoneLogsLowerTheirLinesAtOnce(t *testing.T) {
 		})
 	}
 	users.Wait()
-	lines := cleanedLines(t, dir)
+	lines := readCleanerCheckpoint(t, dir)
 	for i := range logs {
 		require.Contains(t, lines, fmt.Sprintf("topic %d %d\n", i, i%3))
 	}
@@ -137,5 +135,5 @@ func TestLoneLogsLowerTheirLinesAtOnce(t *testing.T) {
 	testkit.Put(t, l, "k", "v")
 	testkit.Put(t, l, "k", "v")
 	require.NoError(t, l.TruncateTo(1))
-	require.Equal(t, "0\n7\ntopic 0 0\nno line\n", cleanedLines(t, dir))
+	require.Equal(t, "0\n7\ntopic 0 0\nno line\n", readCleanerCheckpoint(t, dir))
 }

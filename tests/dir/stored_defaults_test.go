@@ -28,8 +28,9 @@ func openWithDefaults(t *testing.T, path string, opts seglog.DirOptions) *seglog
 	return d
 }
 
-// The order is AlterTopic, the settings of the topic, of the node, of the cluster, and of the program.
-func TestEachTopicHasItsStrongestSetting(t *testing.T) {
+// The precedence, highest first, is AlterTopic, then the settings of the topic, node, cluster and
+// program.
+func TestTopicSettingsFollowTheOrderOfPrecedence(t *testing.T) {
 	r, path := rand.New(rand.NewPCG(1, 1)), t.TempDir()
 	opts := seglog.DirOptions{Log: seglog.Options{SegmentAge: time.Second}, Topics: map[string]seglog.Options{"fixed": {SegmentAge: 2 * time.Second}}}
 	d := openWithDefaults(t, path, opts)
@@ -81,10 +82,10 @@ func TestStoredDefaultsDecideWhatRetentionDeletes(t *testing.T) {
 		stored   settings
 		emptied  bool
 	}{
-		"a stored limit":            {stored: settings{"log.retention.ms": day}, emptied: true},
-		"over the program's limit":  {given: time.Hour, stored: settings{"log.retention.ms": "-1"}},
-		"under the topic's setting": {metadata: []brokerdir.Change{brokerdir.SetTopic("events", "retention.ms", "-1")}, stored: settings{"log.retention.ms": day}},
-		"unreadable metadata":       {damaged: true, stored: settings{"log.retention.ms": day, "log.cleanup.policy": "delete"}},
+		"a stored limit":          {stored: settings{"log.retention.ms": day}, emptied: true},
+		"overrides the program":   {given: time.Hour, stored: settings{"log.retention.ms": "-1"}},
+		"overridden by the topic": {metadata: []brokerdir.Change{brokerdir.SetTopic("events", "retention.ms", "-1")}, stored: settings{"log.retention.ms": day}},
+		"unreadable metadata":     {damaged: true, stored: settings{"log.retention.ms": day, "log.cleanup.policy": "delete"}},
 	} {
 		for _, reopen := range []bool{false, true} {
 			path, opts := stoppedBroker(t, "events"), seglog.DirOptions{Log: seglog.Options{RetentionTime: c.given}}
@@ -142,7 +143,7 @@ func TestAChangedByteInTheStoredSettingsStopsAWriter(t *testing.T) {
 	require.Equal(t, "11", openWithDefaults(t, d.Path(), seglog.DirOptions{}).TopicSettings("t")["retention.ms"])
 }
 
-func TestStoredDefaultsThatCannotApplyAllowOnlyReading(t *testing.T) {
+func TestInvalidStoredDefaultsAllowOnlyReading(t *testing.T) {
 	path := t.TempDir()
 	store := func(broker string) {
 		testkit.WriteFile(t, filepath.Join(path, "seglog.topics"), []byte(`{"version":2,"topics":{},"broker":{"node":{`+broker+`}}}`))

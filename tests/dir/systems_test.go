@@ -29,7 +29,7 @@ func TestTopicsThatDifferInCaseNeverShareADirectory(t *testing.T) {
 	testkit.Create(t, d, "orders", 1)
 }
 
-func TestATopicIsNoDevice(t *testing.T) {
+func TestTopicNamedLikeADeviceIsRejectedOnlyOnWindows(t *testing.T) {
 	_, err := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{}).CreatePartition("aux.events", 0, nil)
 	if runtime.GOOS == "windows" && err != nil { // Windows 11 allows the name
 		require.ErrorContains(t, err, "for a device")
@@ -38,7 +38,8 @@ func TestATopicIsNoDevice(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Windows renames no directory that holds an open file. Wine does, so this disk stands in.
+// Windows cannot rename a directory that contains an open file. Wine can, so the test uses a simulated
+// disk.
 func TestDirectoriesAreRenamedWithNothingOpenInThem(t *testing.T) {
 	fsys := logtest.NewDisk(logtest.DiskOptions{WindowsLike: true}).FS()
 	opts := seglog.DirOptions{FS: fsys, Journal: true, JournalBytes: 8 << 10, Log: seglog.Options{KeyIndex: true, SegmentBytes: 500}}
@@ -58,7 +59,7 @@ func TestDirectoriesAreRenamedWithNothingOpenInThem(t *testing.T) {
 	require.ErrorContains(t, d.DeletePartition("a", 0), "in use")
 	l = testkit.Partition(t, d, "a", 0)
 	testkit.Put(t, l, "k", "v")
-	require.Len(t, testkit.ReadAll(t, l, 0), 31, "a refused deletion costs nothing")
+	require.Len(t, testkit.ReadAll(t, l, 0), 31, "a refused deletion loses no records")
 	require.NoError(t, reader.Close())
 	require.NoError(t, d.DeletePartition("a", 0))
 

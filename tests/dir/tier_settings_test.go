@@ -30,12 +30,12 @@ func withStore(store *simstore.Store) seglog.DirOptions {
 	return seglog.DirOptions{ManualMaintenance: true, Remote: seglog.RemoteOptions{Store: store.Client(), Interval: time.Hour}}
 }
 
-func TestTheSettingsOfTiersAreCheckedAsByKafka(t *testing.T) {
+func TestTierSettingsAreValidatedAsInKafka(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), withStore(simstore.New()))
 	testkit.Create(t, d, "t", 0)
 	const off = "remote.storage.enable=false "
 	for _, c := range []struct{ settings, refusal string }{
-		{"local.retention.ms=9 retention.ms=5 remote.log.copy.disable=true", ""}, // without tiers they mean nothing
+		{"local.retention.ms=9 retention.ms=5 remote.log.copy.disable=true", ""}, // ignored without tiering
 		{tiered + "cleanup.policy=compact", "only supports topics with cleanup.policy=delete"},
 		{tiered + "cleanup.policy=delete,compact", "only supports topics with cleanup.policy=delete"},
 		{tiered + "cleanup.policy=", ""},
@@ -73,7 +73,7 @@ func TestTheSettingsOfTiersAreCheckedAsByKafka(t *testing.T) {
 	require.NoError(t, d.StoreTopicSettings("t", nil))
 }
 
-func TestTiersAsADefaultSpareInternalAndCompactedTopics(t *testing.T) {
+func TestDefaultTieringSkipsInternalAndCompactedTopics(t *testing.T) {
 	opts := withStore(simstore.New())
 	opts.Log.Tiered = true
 	opts.Topics = map[string]seglog.Options{"__transaction_state": opts.Log}
@@ -89,7 +89,7 @@ func TestTiersAsADefaultSpareInternalAndCompactedTopics(t *testing.T) {
 	require.ErrorContains(t, d.AlterTopic("__share_group_state", settingsIn(tiered)), "internal topic")
 }
 
-func TestTiersNeedAStoreAndOutlastItsAbsence(t *testing.T) {
+func TestTierSettingsNeedAStoreButSurviveAStartWithoutOne(t *testing.T) {
 	path, store := t.TempDir(), simstore.New()
 	_, err := seglog.OpenDir(path, seglog.DirOptions{Log: seglog.Options{Tiered: true}})
 	require.ErrorIs(t, err, seglog.ErrOption)
@@ -122,7 +122,7 @@ func TestTiersNeedAStoreAndOutlastItsAbsence(t *testing.T) {
 	require.Equal(t, []any{true, seglog.CleanupDelete, time.Duration(0), 99999 * time.Millisecond}, []any{o.Tiered, o.CleanupPolicy, o.LocalRetentionTime, o.SegmentAge})
 }
 
-func TestATopicThatABrokerTiersKeepsAllItsSegments(t *testing.T) {
+func TestTopicTieredByABrokerKeepsAllItsSegments(t *testing.T) {
 	path := stoppedBroker(t, "events")
 	require.NoError(t, brokerdir.Apply(path, brokerdir.SetTopic("events", "remote.storage.enable", "true"),
 		brokerdir.SetTopic("events", "local.retention.ms", "1"), brokerdir.SetTopic("events", "retention.ms", "5")))

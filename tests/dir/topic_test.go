@@ -37,20 +37,20 @@ func TestSettingsOfATopicChangeAtRunTime(t *testing.T) {
 	require.Greater(t, testkit.Stats(t, l).Segments, 1)
 	testkit.AppendEach(t, testkit.Create(t, d, "orders", 1), testkit.Many(1, 1)...)
 	_, err = testkit.Partition(t, d, "orders", 1).Append([]seglog.Record{big}, nil)
-	require.ErrorIs(t, err, seglog.ErrMessageTooLarge, "one that is opened later has them, too")
+	require.ErrorIs(t, err, seglog.ErrMessageTooLarge, "a partition opened later has the new settings too")
 
 	require.NoError(t, d.AlterTopic("orders", nil, "max.message.bytes"))
 	testkit.AppendEach(t, l, big)
-	require.EqualValues(t, 3000, d.TopicOptions("orders").SegmentBytes, "what was not named stays")
+	require.EqualValues(t, 3000, d.TopicOptions("orders").SegmentBytes, "other settings are unchanged")
 
-	// What DirOptions.Topics says of a topic goes as well.
+	// A setting from DirOptions.Topics can be unset too.
 	require.NoError(t, d.AlterTopic("special", map[string]string{"min.insync.replicas": "2"}, "segment.bytes"))
 	require.EqualValues(t, 1<<30, d.TopicOptions("special").SegmentBytes)
 	require.Equal(t, "2", d.TopicProperties("special")["min.insync.replicas"])
 }
 
-// A level counts for its codec, also if that is set later.
-func TestALevelWaitsForItsCodec(t *testing.T) {
+// A compression level applies only to its own codec, even if the codec is set later.
+func TestCompressionLevelAppliesOnceItsCodecIsSet(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	require.NoError(t, d.AlterTopic("orders", map[string]string{"compression.gzip.level": "9"}))
 	require.NoError(t, d.AlterTopic("orders", map[string]string{"compression.type": "gzip"}))
@@ -59,7 +59,7 @@ func TestALevelWaitsForItsCodec(t *testing.T) {
 	require.Equal(t, 0, d.TopicOptions("orders").CompressionLevel)
 }
 
-func TestAChangeOfSettingsThatCannotWorkChangesNothing(t *testing.T) {
+func TestInvalidSettingsChangeHasNoEffect(t *testing.T) {
 	opts := testkit.Manual
 	opts.Log.MaxCompactionLag = time.Hour
 	d := testkit.OpenDir(t, t.TempDir(), opts)
@@ -69,8 +69,8 @@ func TestAChangeOfSettingsThatCannotWorkChangesNothing(t *testing.T) {
 		"unknown":            {"segment.bytes": "3000", "segment.byte": "1"},
 		"out of range":       {"segment.bytes": "3000", "segment.ms": "0"},
 		"remote":             {"segment.bytes": "3000", "remote.storage.enable": "true"},
-		"above another":      {"segment.bytes": "3000", "min.compaction.lag.ms": "3600001"},
-		"set and taken back": {"segment.bytes": "3000", "retention.ms": "5"},
+		"min above max":      {"segment.bytes": "3000", "min.compaction.lag.ms": "3600001"},
+		"both set and unset": {"segment.bytes": "3000", "retention.ms": "5"},
 	} {
 		err := d.AlterTopic("orders", set, "retention.ms")
 		require.ErrorIs(t, err, seglog.ErrOption, name)
@@ -108,8 +108,8 @@ func TestAChangeOfSettingsThatCannotWorkChangesNothing(t *testing.T) {
 	require.ErrorIs(t, d.SetTopicOptions("orders", o), seglog.ErrClosed)
 }
 
-// What is read as properties makes the same options again.
-func TestPropertiesOfATopicAreItsOptions(t *testing.T) {
+// Converting options to properties and back gives the same options.
+func TestTopicOptionsRoundTripThroughProperties(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	base := d.TopicOptions("any")
 	ms := func(low int64) *rapid.Generator[time.Duration] {
@@ -153,8 +153,8 @@ func TestPropertiesOfATopicAreItsOptions(t *testing.T) {
 	}
 }
 
-// flush.ms and retention.ms count from the change on.
-func TestChangedSettingsRuleMaintenance(t *testing.T) {
+// Changes to flush.ms and retention.ms take effect without a restart.
+func TestChangedSettingsApplyToMaintenance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opts := seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, RetentionTime: -1}}
 		d := testkit.OpenDir(t, t.TempDir(), opts)
@@ -172,9 +172,9 @@ func TestChangedSettingsRuleMaintenance(t *testing.T) {
 	})
 }
 
-// Appends go on while settings change, each by the old ones or the new ones, and a time
-// that a producer has given is never taken for the log's.
-func TestSettingsChangeBesideAppends(t *testing.T) {
+// Appends continue while settings change, and each uses either the old or the new settings. A producer's
+// timestamp is never used as the log append time.
+func TestSettingsChangeDuringAppends(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	var logs []*seglog.Log
 	for i := range 3 {
@@ -214,19 +214,19 @@ func TestSettingsChangeBesideAppends(t *testing.T) {
 	for _, l := range logs {
 		at, err := l.Append([]seglog.Record{{Value: []byte("last"), Timestamp: future}}, nil)
 		require.NoError(t, err)
-		require.Less(t, at.Timestamp, future, "the time of the append, not one of the future")
+		require.Less(t, at.Timestamp, future, "want the append time, not the producer's future timestamp")
 		require.NoError(t, l.Close())
 		testkit.RequireSound(t, l.Dir())
 	}
 }
 
-// DirEvents.LateTransaction: nobody appends, and it is told all the same, once.
-func TestADirFindsTransactionsThatNobodyEnds(t *testing.T) {
+// DirEvents.LateTransaction fires once, even if nothing more is appended.
+func TestDirReportsTransactionsThatStayOpenTooLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []string
+		var reported []string
 		opts := seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, RetentionTime: -1}}
 		opts.Events.LateTransaction = func(topic string, n int32, tx seglog.Transaction) {
-			told = append(told, fmt.Sprintf("%s-%d producer %d at %d", topic, n, tx.ProducerID, tx.FirstOffset))
+			reported = append(reported, fmt.Sprintf("%s-%d producer %d at %d", topic, n, tx.ProducerID, tx.FirstOffset))
 		}
 		d := testkit.OpenDir(t, t.TempDir(), opts)
 		l := testkit.Create(t, d, "orders", 0)
@@ -235,13 +235,13 @@ func TestADirFindsTransactionsThatNobodyEnds(t *testing.T) {
 		_, err := l.Append([]seglog.Record{{Value: []byte("v")}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 7, Transactional: true}})
 		require.NoError(t, err)
 		testkit.Maintain(19 * time.Minute)
-		require.Empty(t, told)
+		require.Empty(t, reported)
 		require.Zero(t, d.Stats().LateTransactions)
 		testkit.Maintain(2 * time.Minute)
-		require.Equal(t, []string{"orders-0 producer 7 at 1"}, told)
+		require.Equal(t, []string{"orders-0 producer 7 at 1"}, reported)
 		require.Equal(t, 1, d.Stats().LateTransactions)
 		testkit.Maintain(time.Hour)
-		require.Len(t, told, 1)
+		require.Len(t, reported, 1)
 		_, err = l.AbortTransaction(7, nil)
 		require.NoError(t, err)
 		require.Zero(t, d.Stats().LateTransactions)
@@ -249,9 +249,8 @@ func TestADirFindsTransactionsThatNobodyEnds(t *testing.T) {
 	})
 }
 
-// cleanup.policy decides at each round whether a log is compacted, also for one that is
-// not open and was looked at before.
-func TestChangedSettingsRuleCompaction(t *testing.T) {
+// Each cleaner run uses the current cleanup.policy, even for a closed log that an earlier run checked.
+func TestChangedSettingsApplyToCompaction(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	l := testkit.Create(t, d, "orders", 0)
 	fill := func() {
@@ -266,9 +265,9 @@ func TestChangedSettingsRuleCompaction(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, l, 0), 50)
 	require.NoError(t, d.AlterTopic("orders", map[string]string{"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"}))
 	_, err := l.Append(testkit.Recent(1), nil)
-	require.ErrorIs(t, err, seglog.ErrInvalidBatch, "it wants keys from now on")
+	require.ErrorIs(t, err, seglog.ErrInvalidBatch, "a compacted topic requires keys")
 	require.NoError(t, d.Clean(t.Context()))
-	require.Len(t, testkit.ReadAll(t, l, 0), 50, "they are too young")
+	require.Len(t, testkit.ReadAll(t, l, 0), 50, "the records are newer than min.compaction.lag.ms")
 	testkit.CloseLog(t, l)
 	require.NoError(t, d.Clean(t.Context()))
 	require.NoError(t, d.AlterTopic("orders", nil, "min.compaction.lag.ms"))

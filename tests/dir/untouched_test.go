@@ -14,9 +14,9 @@ import (
 
 const untouched = "seglog.untouched.deleted"
 
-// killedBehindCheckpoints is a directory of a Dir that was killed. The checkpoints of
-// the directory know nothing of most of what was durable in orders-0, of offsets 0 to 99.
-func killedBehindCheckpoints(t *testing.T) string {
+// killedWithStaleCheckpoints returns the directory of a killed Dir. Offsets 0 to 99 of orders-0 are
+// durable, but the directory's checkpoints do not cover most of them.
+func killedWithStaleCheckpoints(t *testing.T) string {
 	t.Helper()
 	opts := testkit.Manual
 	opts.Log = seglog.Options{SegmentBytes: 1000, RetentionTime: -1}
@@ -32,18 +32,18 @@ func killedBehindCheckpoints(t *testing.T) string {
 	return killDir(t, d)
 }
 
-// What was known to be durable is not up to a minute old: a log in a Dir is refused when
-// its end is gone, or damaged, as one that was opened alone.
-func TestALogInADirKnowsWhatWasDurableItself(t *testing.T) {
-	dir := killedBehindCheckpoints(t)
+// A log in a Dir records its own durable offset, because the checkpoints can be a minute old. Like a
+// standalone log, it fails to open if durable records at its end are missing or corrupt.
+func TestLogInADirTracksItsOwnDurableOffset(t *testing.T) {
+	dir := killedWithStaleCheckpoints(t)
 	logDir := filepath.Join(dir, "orders-0")
 	require.FileExists(t, filepath.Join(logDir, untouched))
 	logs, err := filepath.Glob(filepath.Join(logDir, "*.log"))
 	require.NoError(t, err)
-	last := logs[len(logs)-2] // the one behind is empty
+	last := logs[len(logs)-2] // the segment after it is empty
 
-	t.Run("its end is gone", func(t *testing.T) {
-		dir := killedBehindCheckpoints(t)
+	t.Run("missing last segments are an error", func(t *testing.T) {
+		dir := killedWithStaleCheckpoints(t)
 		for _, path := range logs[len(logs)-2:] {
 			require.NoError(t, os.Remove(filepath.Join(dir, "orders-0", filepath.Base(path))))
 		}
@@ -56,22 +56,22 @@ func TestALogInADirKnowsWhatWasDurableItself(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, slices.ContainsFunc(report.Problems, func(p seglog.Problem) bool { return p.Kind == "missing_end" }), "%v", report.Problems)
 	})
-	t.Run("the checkpoints' part is not scanned again", func(t *testing.T) {
+	t.Run("durable segments are not scanned again", func(t *testing.T) {
 		l := testkit.Partition(t, testkit.OpenDir(t, copyDirTree(t, dir), testkit.Manual), "orders", 0)
 		require.LessOrEqual(t, testkit.Stats(t, l).Recovery.Scanned, 2)
 		require.Equal(t, int64(100), l.Offsets().End)
 	})
-	t.Run("what a broker has had since is its own", func(t *testing.T) {
+	t.Run("a later truncation by a broker is accepted", func(t *testing.T) {
 		dir := copyDirTree(t, dir)
-		loadByBroker(t, filepath.Join(dir, "orders-0"))
-		for _, path := range []string{last, logs[len(logs)-1]} { // and then truncates
+		simulateBrokerLoad(t, filepath.Join(dir, "orders-0"))
+		for _, path := range []string{last, logs[len(logs)-1]} { // the broker truncates the log
 			require.NoError(t, os.Remove(filepath.Join(dir, "orders-0", filepath.Base(path))))
 		}
 		l := testkit.Partition(t, testkit.OpenDir(t, dir, testkit.Manual), "orders", 0)
 		require.Less(t, l.Offsets().End, int64(100))
-		require.FileExists(t, filepath.Join(dir, "orders-0", untouched), "from now on it is ours")
+		require.FileExists(t, filepath.Join(dir, "orders-0", untouched), "seglog owns the log again")
 	})
-	t.Run("a checkpoint that says more does not count", func(t *testing.T) {
+	t.Run("a higher log start checkpoint is ignored", func(t *testing.T) {
 		dir := copyDirTree(t, dir)
 		testkit.WriteFile(t, filepath.Join(dir, "log-start-offset-checkpoint"), []byte("0\n1\norders 0 50\n"))
 		l := testkit.Partition(t, testkit.OpenDir(t, dir, testkit.Manual), "orders", 0)
@@ -86,9 +86,9 @@ func copyDirTree(t *testing.T, from string) string {
 	return to
 }
 
-// A log in a Dir has no lock of its own that would tell that seglog had it; the "untouched"
-// file does. A broker leaves neither that file nor a state, and nothing is lost.
-func TestALostStateInADirIsTold(t *testing.T) {
+// A log in a Dir has no lock file of its own, so the "untouched" file shows that seglog wrote it. A
+// broker's log has neither that file nor a state file, which is not reported as a loss.
+func TestLostStateFileInADirIsReported(t *testing.T) {
 	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
 	l := testkit.Create(t, d, "orders", 0)
 	testkit.AppendEach(t, l, testkit.Many(20, 1)...)
@@ -98,12 +98,12 @@ func TestALostStateInADirIsTold(t *testing.T) {
 		lost   bool
 		start  int64
 	}{
-		"both copies are there":        {func(*testing.T, string) {}, false, 7},
-		"the manifest remains":         {func(t *testing.T, dir string) { testkit.RemoveState(t, dir) }, true, 7},
-		"both copies are gone":         {removeStateOf, true, 0},
-		"they are gone, checkpoint":    {func(t *testing.T, dir string) { removeStateOf(t, dir); startCheckpoint(t, dir) }, true, 5},
-		"a broker had it, they remain": {func(t *testing.T, dir string) { removeUntouchedFile(t, dir) }, false, 7},
-		"a broker had it, not ours":    {func(t *testing.T, dir string) { removeUntouchedFile(t, dir); removeStateOf(t, dir) }, false, 0},
+		"both copies are there":          {func(*testing.T, string) {}, false, 7},
+		"the manifest remains":           {func(t *testing.T, dir string) { testkit.RemoveState(t, dir) }, true, 7},
+		"both copies are gone":           {removeStateOf, true, 0},
+		"only a checkpoint remains":      {func(t *testing.T, dir string) { removeStateOf(t, dir); writeStartCheckpoint(t, dir) }, true, 5},
+		"loaded by a broker, with state": {func(t *testing.T, dir string) { removeUntouchedFile(t, dir) }, false, 7},
+		"loaded by a broker, no state":   {func(t *testing.T, dir string) { removeUntouchedFile(t, dir); removeStateOf(t, dir) }, false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := killDir(t, d)
@@ -125,19 +125,18 @@ func removeUntouchedFile(t *testing.T, dir string) {
 	require.NoError(t, os.Remove(filepath.Join(dir, untouched)))
 }
 
-// loadByBroker leaves the traces of a broker that has loaded the log in dir.
-func loadByBroker(t *testing.T, dir string) {
+// simulateBrokerLoad changes the files as if a broker had loaded the log in dir.
+func simulateBrokerLoad(t *testing.T, dir string) {
 	removeUntouchedFile(t, dir)
 	testkit.WriteFile(t, filepath.Join(filepath.Dir(dir), "bootstrap.checkpoint"), nil)
 }
 
-func startCheckpoint(t *testing.T, dir string) {
+func writeStartCheckpoint(t *testing.T, dir string) {
 	testkit.WriteFile(t, filepath.Join(filepath.Dir(dir), "log-start-offset-checkpoint"), []byte("0\n1\norders 0 5\n"))
 }
 
-// A log that is opened alone, outside of a log directory, has no checkpoints around it,
-// and no use for the "untouched" file.
-func TestOnlyLogsOfALogDirectoryAreMarked(t *testing.T) {
+// A standalone log outside a log directory has no checkpoints, so it needs no "untouched" file.
+func TestOnlyLogsInALogDirectoryGetTheUntouchedFile(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, filepath.Join(dir, "orders-0"), testkit.Quick)
 	require.NoFileExists(t, filepath.Join(l.Dir(), untouched))
