@@ -52,7 +52,7 @@ func TestBackupIsIncrementalAndRestoresTheSameLog(t *testing.T) {
 	}
 }
 
-func TestBackupOfADirShowsOneMoment(t *testing.T) {
+func TestDirBackupIsConsistentAcrossPartitions(t *testing.T) {
 	opts := seglog.DirOptions{Log: inMemory(), ManualMaintenance: true}
 	opts.FS, opts.Log.FS = opts.Log.FS, nil
 	opts.Log.SegmentBytes, opts.Log.CleanupPolicy, opts.Log.FileDeleteDelay = 4000, seglog.CleanupCompact, -1
@@ -89,7 +89,7 @@ func TestBackupOfADirShowsOneMoment(t *testing.T) {
 	}
 }
 
-func TestAPowerLossDuringABackupLeavesAWholeOne(t *testing.T) {
+func TestPowerLossDuringABackupLeavesTheOldOrNewBackup(t *testing.T) {
 	disk, opts := logtest.NewDisk(logtest.DiskOptions{}), inMemory()
 	opts.FS = disk.FS()
 	l := testkit.OpenLog(t, "log", opts)
@@ -106,7 +106,7 @@ func TestAPowerLossDuringABackupLeavesAWholeOne(t *testing.T) {
 	require.Equal(t, map[int64]bool{1: true, 2: true}, ends)
 }
 
-func TestBackupOfKafkasLogAndItsRefusals(t *testing.T) {
+func TestBackupAndRestoreCopyAKafkaLogAndRejectBadInput(t *testing.T) {
 	ctx, backup, target := t.Context(), t.TempDir(), t.TempDir()
 	l := testkit.OpenLog(t, testkit.CopyDir(t, testkit.Kafka("4.3.1", "txn-0"), t.TempDir()), seglog.Options{})
 	_, err := seglog.Restore(ctx, backup, target, nil)

@@ -27,7 +27,7 @@ func firstError[T any](all iter.Seq2[T, error]) error {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// loadingStore answers every commit with an error that asks for another try.
+// loadingStore fails every commit with a retriable error.
 type loadingStore struct{ *offsetslog.Store }
 
 func (loadingStore) Commit(context.Context, offsetslog.CommitRequest) error {
@@ -117,7 +117,7 @@ func callsWithContext(t *testing.T) map[string]func(context.Context) error {
 	}
 }
 
-func TestTheErrorOfAContextMatchesItsErrAndItsCause(t *testing.T) {
+func TestContextErrorsMatchBothErrAndCause(t *testing.T) {
 	cause := errors.New("shutting down")
 	canceled, cancel := context.WithCancelCause(t.Context())
 	cancel(cause)
@@ -134,7 +134,7 @@ func TestTheErrorOfAContextMatchesItsErrAndItsCause(t *testing.T) {
 	}
 }
 
-func TestAContextWithoutACauseGivesItsOwnErr(t *testing.T) {
+func TestContextErrorWithoutACauseIsNotWrapped(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	calls := callsWithContext(t)

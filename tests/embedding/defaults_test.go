@@ -31,7 +31,7 @@ func TestFromStartAndDiskUsageAfterARemoval(t *testing.T) {
 	require.Equal(t, usage.Total, usage.Records+usage.Removed+usage.Other)
 }
 
-func TestRecordForTimeNamesNoMarker(t *testing.T) {
+func TestRecordForTimeSkipsTransactionMarkers(t *testing.T) {
 	l, p := testkit.OpenLog(t, "log", inMemory()), seglog.Producer{ID: 1, Transactional: true}
 	ok(t)(l.Append([]seglog.Record{{Timestamp: 1000}}, &seglog.AppendOptions{Producer: &p}))
 	ok(t)(l.EndTransaction(p, seglog.Commit, nil))
@@ -80,7 +80,7 @@ func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
 	}
 }
 
-func TestADirSealsWhatCleaningWaitsFor(t *testing.T) {
+func TestDirRollsTheActiveSegmentToCompactIt(t *testing.T) {
 	for _, when := range []string{"running", "closing", "not open", "overdue"} {
 		synctest.Test(t, func(t *testing.T) {
 			opts := seglog.DirOptions{Log: inMemory(), ManualCleaning: when == "not open"}
@@ -96,7 +96,7 @@ func TestADirSealsWhatCleaningWaitsFor(t *testing.T) {
 				opts.ManualCleaning = when == "closing"
 				d = testkit.OpenDir(t, "data", opts)
 			}
-			time.Sleep(time.Minute) // on the test's own clock
+			time.Sleep(time.Minute) // on the synctest clock
 			require.EqualValues(t, 199, testkit.Stats(t, testkit.Partition(t, d, "t", 0)).Size, when)
 		})
 	}

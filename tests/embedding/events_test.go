@@ -17,8 +17,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
-// heard collects what a log tells.
-type heard struct {
+// eventRecorder collects a log's events.
+type eventRecorder struct {
 	mu      sync.Mutex
 	opened  []seglog.Recovery
 	sealed  []int64
@@ -27,7 +27,7 @@ type heard struct {
 	damaged []*seglog.CorruptionError
 }
 
-func (h *heard) events() seglog.Events {
+func (h *eventRecorder) events() seglog.Events {
 	return seglog.Events{
 		Opened:  func(r seglog.Recovery) { h.mu.Lock(); defer h.mu.Unlock(); h.opened = append(h.opened, r) },
 		Sealed:  func(next int64) { h.mu.Lock(); defer h.mu.Unlock(); h.sealed = append(h.sealed, next) },
@@ -37,8 +37,8 @@ func (h *heard) events() seglog.Events {
 	}
 }
 
-func TestALogTellsWhatHappens(t *testing.T) {
-	var h heard
+func TestLogEmitsEvents(t *testing.T) {
+	var h eventRecorder
 	var text bytes.Buffer
 	opts := testkit.Quick
 	opts.Events = h.events()
@@ -70,8 +70,8 @@ func TestALogTellsWhatHappens(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-func TestALogTellsOnceThatItFailed(t *testing.T) {
-	var h heard
+func TestFailedEventFiresOnce(t *testing.T) {
+	var h eventRecorder
 	disk := faultfs.New(crashfs.New(crashfs.Options{}))
 	l, err := seglog.Open("log", seglog.Options{FS: disk, Events: h.events(), SegmentIndexBytes: 1000})
 	require.NoError(t, err)

@@ -21,8 +21,8 @@ func smallDir(disk *logtest.Disk) seglog.DirOptions {
 	}
 }
 
-// FuzzDirectory writes any bytes to any file of a log directory and its backup, or to a new one.
-// Everything may fail, but not panic, hang, take much memory or give a wrong answer by key.
+// FuzzDirectory writes arbitrary bytes to an existing or new file of a log directory or its backup.
+// Calls may return errors, but must not panic, hang, use much memory or return a wrong record for a key.
 func FuzzDirectory(f *testing.F) {
 	testkit.CapMemory(f)
 	sound := logtest.NewDisk(logtest.DiskOptions{})
@@ -53,7 +53,7 @@ func FuzzDirectory(f *testing.F) {
 	f.Fuzz(func(t *testing.T, file uint8, suffix string, data []byte) {
 		disk, name := sound.Kill(), names[int(file)%len(names)]+strings.ReplaceAll(suffix, "/", "")
 		if disk.WriteFile(name, data) != nil {
-			return // a directory, or no name
+			return // a directory or an invalid name
 		}
 		if top, _, _ := strings.Cut(name, "/"); top != "data" {
 			_, _ = seglog.Restore(t.Context(), top, "restored", &seglog.RestoreOptions{FS: disk.FS()})
@@ -69,7 +69,7 @@ func FuzzDirectory(f *testing.F) {
 			if l, err := d.Partition("t", 0); err == nil {
 				last, _, _ = l.LatestByKey(t.Context(), []byte("k"))
 				if strings.Contains(name, ".keyindex") {
-					requireKeyAsScanned(t, l, "k")
+					requireLookupMatchesScan(t, l, "k")
 				}
 			}
 			require.Contains(t, []string{"", "k"}, string(last.Key))
@@ -77,7 +77,7 @@ func FuzzDirectory(f *testing.F) {
 	})
 }
 
-// FuzzText feeds the parsers of what people type, and repeats the input to make it long.
+// FuzzText fuzzes the parsers of CSV and properties. It repeats the input to make it long.
 func FuzzText(f *testing.F) {
 	testkit.CapMemory(f)
 	for _, seed := range []string{"g,t,0,5\n", "\ufeffGROUP;TOPIC\r\n", "\"", "\x00", "log.retention.hours=1", "cleanup.policy=compact,"} {

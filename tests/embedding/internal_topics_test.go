@@ -35,7 +35,7 @@ func afterEightDays(t *testing.T, use func(t *testing.T, path string, topics []s
 			require.NoError(t, errorOf(log.Roll()))
 		}
 		require.NoError(t, dir.Close())
-		time.Sleep(eightDays) // on the test's own clock
+		time.Sleep(eightDays) // on the synctest clock
 		use(t, path, topics)
 		for _, topic := range topics {
 			log, err := seglog.Open(filepath.Join(path, topic+"-0"), seglog.Options{ReadOnly: true})
@@ -49,7 +49,7 @@ func afterEightDays(t *testing.T, use func(t *testing.T, path string, topics []s
 	return lost
 }
 
-func TestRetentionSparesInternalTopicsWhoeverOpensThem(t *testing.T) {
+func TestRetentionSkipsInternalTopicsHoweverTheyAreOpened(t *testing.T) {
 	brokerWide, err := seglog.DirOptionsFromProperties(seglog.DirOptions{}, map[string]string{
 		"log.retention.hours": "1", "log.retention.bytes": "1", "log.cleanup.policy": "compact,delete",
 	})
@@ -116,7 +116,7 @@ func TestCoordinatorsOpenInADirWithAnyDefaults(t *testing.T) {
 	require.NoError(t, coordinator.Close())
 }
 
-func TestEightDaysWithoutAConsumerRepeatNothing(t *testing.T) {
+func TestExactlyOnceRepeatsNothingAfterEightIdleDays(t *testing.T) {
 	forever, err := server.ConfigFromProperties(map[string]string{"log.retention.ms": "-1"})
 	require.NoError(t, err)
 	for name, config := range map[string]server.Config{"AppDirOptions": {Dir: seglog.AppDirOptions()}, "properties": forever} {
@@ -156,7 +156,7 @@ func TestEightDaysWithoutAConsumerRepeatNothing(t *testing.T) {
 					require.NoError(t, srv.Shutdown(t.Context()))
 					require.NoError(t, dir.Close())
 					require.Equal(t, want, got)
-					time.Sleep(eightDays) // on the test's own clock
+					time.Sleep(eightDays) // on the synctest clock
 				}
 			})
 		})

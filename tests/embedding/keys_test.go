@@ -1,5 +1,5 @@
-// Package embedding_test tests what applications build on: keys, conditions, room, backups
-// and defaults.
+// Package embedding_test tests what applications build on: keys, conditional appends, size limits,
+// backups and defaults.
 package embedding_test
 
 import (
@@ -52,8 +52,8 @@ func byKey(t *testing.T, l *seglog.Log, key string, opts *seglog.KeyOptions) (of
 	return offsets
 }
 
-// requireKeyAsScanned compares look-ups with a plain scan of the log.
-func requireKeyAsScanned(t *testing.T, l *seglog.Log, key string) {
+// requireLookupMatchesScan compares look-ups with a plain scan of the log.
+func requireLookupMatchesScan(t *testing.T, l *seglog.Log, key string) {
 	t.Helper()
 	var want []int64
 	for r, err := range l.Records(t.Context(), seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
@@ -96,8 +96,8 @@ func TestRecordsByKeyFollowsEveryChangeOfTheLog(t *testing.T) {
 				ok(t)(l.Append(kv(key(), value), &seglog.AppendOptions{Producer: &p}))
 				ok(t)(l.EndTransaction(p, seglog.TransactionResult(rng.IntN(2)), nil))
 			case 5, 6, 7:
-				requireKeyAsScanned(t, l, key())
-				open, err := l.Transactions() // a truncation may have cut a marker
+				requireLookupMatchesScan(t, l, key())
+				open, err := l.Transactions() // a truncation may have removed a marker
 				require.NoError(t, err)
 				for _, o := range open {
 					ok(t)(l.AbortTransaction(o.ProducerID, nil))
@@ -133,7 +133,7 @@ func (c countingFile) ReadAt(b []byte, at int64) (int, error) {
 	return c.File.ReadAt(b, at)
 }
 
-func TestKeyIndexSavesReadingAndIsDisposable(t *testing.T) {
+func TestKeyIndexReducesReadsAndIsRebuiltIfLostOrCorrupt(t *testing.T) {
 	effort.Slow(t)
 	var read atomic.Int64
 	opts := seglog.Options{KeyIndex: true, Sync: seglog.SyncNever, LookupBytes: -1, FS: countingFS{seglog.OSFS(), &read}}
@@ -148,7 +148,7 @@ func TestKeyIndexSavesReadingAndIsDisposable(t *testing.T) {
 		}
 	}
 	want := []int64{70_077, 170_077, 270_077}
-	requireKeyAsScanned(t, l, "hot")
+	requireLookupMatchesScan(t, l, "hot")
 	for name, spoil := range map[string]func(string){
 		"whole":   func(string) {},
 		"removed": func(f string) { require.NoError(t, os.Remove(f)) },
@@ -180,7 +180,7 @@ func TestKeyIndexSavesReadingAndIsDisposable(t *testing.T) {
 	require.Equal(t, append(want, 279_900), byKey(t, reader, "70077", nil))
 }
 
-func TestConditionsSayWhatIsThere(t *testing.T) {
+func TestConflictErrorReportsTheActualOffset(t *testing.T) {
 	l := testkit.OpenLog(t, "log", inMemory())
 	a := []byte("a")
 	try := func(c seglog.Condition, p *seglog.Producer) (conflict *seglog.ConflictError) {
@@ -200,7 +200,7 @@ func TestConditionsSayWhatIsThere(t *testing.T) {
 	require.Nil(t, try(seglog.KeyAt(a, 0), &p), "a retry is a duplicate, not a conflict")
 	require.EqualValues(t, 1, try(seglog.KeyAt(a, 0), nil).Actual, "an open transaction counts")
 	ok(t)(l.EndTransaction(p, seglog.Abort, nil))
-	require.Nil(t, try(seglog.KeyAt(a, 0), nil), "an aborted one does not")
+	require.Nil(t, try(seglog.KeyAt(a, 0), nil), "an aborted transaction does not count")
 	require.EqualValues(t, 4, l.Offsets().End)
 
 	_, err := l.AppendBatch(testkit.PlainBatch(t, 0, 0), &seglog.AppendOptions{If: seglog.EndsAt(3)})

@@ -32,7 +32,7 @@ func TestTheWrongKindOfDirectoryIsLeftAlone(t *testing.T) {
 	require.Equal(t, before, append(testkit.Names(t, data), testkit.Names(t, backup)...))
 }
 
-func TestMistakesNameTheirRemedy(t *testing.T) {
+func TestUsageErrorsExplainTheFix(t *testing.T) {
 	ctx := t.Context()
 	plain := testkit.OpenDir(t, t.TempDir(), seglog.AppDirOptions())
 	d := testkit.OpenDir(t, t.TempDir(), txn.Configure(seglog.AppDirOptions()))

@@ -96,7 +96,7 @@ func TestWritersAndAReaderShareASmallLog(t *testing.T) {
 	require.LessOrEqual(t, testkit.Stats(t, l).Size, opts.MaxBytes)
 }
 
-func TestAppendsGoOnBesideASlowRemovalUpToHalfTheLimit(t *testing.T) {
+func TestAppendsContinueUntilPendingRemovalsExceedHalfOfMaxBytes(t *testing.T) {
 	opts := inMemory()
 	gate := testkit.NewGate(opts.FS, logtest.Remove, "*.log")
 	opts.FS, opts.MaxBytes = gate, 10_000
@@ -108,7 +108,7 @@ func TestAppendsGoOnBesideASlowRemovalUpToHalfTheLimit(t *testing.T) {
 	require.NoError(t, err)
 	<-gate.Reached
 
-	// A segment has 7 batches, and the fourth that waits passes half the limit.
+	// A segment has 7 batches. Four segments awaiting removal exceed half of MaxBytes.
 	for l.Offsets().End < 50+4*7 {
 		_, err := l.Append(filler, nil)
 		require.NoError(t, err)

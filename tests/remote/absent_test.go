@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// withCold returns a closed directory in which most records of cold-0 are only in the store.
-func withCold(t *testing.T) (*world, picture) {
+// withOffloadedTopic returns a closed directory in which most records of cold-0 are only in the store.
+func withOffloadedTopic(t *testing.T) (*world, view) {
 	w := started(t, nil)
 	w.write(w.log("other", 0), 3)
 	l := w.log("cold", 0)
@@ -23,7 +23,7 @@ func withCold(t *testing.T) (*world, picture) {
 	w.write(l, 100)
 	require.NoError(t, l.Offload(t.Context()))
 	require.Positive(t, l.Tiers().OffloadedSegments)
-	want := pictureOf(t, w.Dir)
+	want := viewOf(t, w.Dir)
 	require.NoError(t, w.Close())
 	return w, want
 }
@@ -42,27 +42,27 @@ func (w *world) remove(paths ...string) {
 func (w *world) outliveWindow() {
 	for range 12 {
 		w.write(w.log("other", 0), 1)
-		pass(window / 4)
+		advanceClock(window / 4)
 	}
 }
 
 func (w *world) problems() string { return fmt.Sprint(w.HealthProblems()) }
 
-func TestAnAbsentPartitionKeepsItsCopy(t *testing.T) {
+func TestAbsentPartitionKeepsItsCopyInTheStore(t *testing.T) {
 	effort.Slow(t)
 	for name, change := range map[string]func(*world){
 		"moved away":        func(*world) {},
 		"empty mount point": func(w *world) { require.NoError(w, vfs.MakeDirectory(w.disk.FS(), "data/cold-0")) },
-		"without the list":  func(w *world) { w.remove("data/seglog.partitions") },
-		"store away":        func(w *world) { w.client.SetFaults(away) },
-		"without the list, store away": func(w *world) {
+		"no partition list": func(w *world) { w.remove("data/seglog.partitions") },
+		"store down":        func(w *world) { w.client.SetFaults(storeDown) },
+		"no partition list, store down": func(w *world) {
 			w.remove("data/seglog.partitions")
-			w.client.SetFaults(away)
+			w.client.SetFaults(storeDown)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, want := withCold(t)
+				w, want := withOffloadedTopic(t)
 				w.move("data/cold-0", "unmounted")
 				change(w)
 				for range 2 {
@@ -84,12 +84,12 @@ func TestAnAbsentPartitionKeepsItsCopy(t *testing.T) {
 				require.NoError(t, w.open())
 				w.remove("data/cold-0")
 				w.move("unmounted", "data/cold-0")
-				require.Equal(t, want["cold-0"], pictureOf(t, w.Dir)["cold-0"])
+				require.Equal(t, want["cold-0"], viewOf(t, w.Dir)["cold-0"])
 				w.write(w.log("cold", 0), 5)
 				w.ship()
 				require.NoError(t, w.RemoteStats().Err)
 				require.Empty(t, w.HealthProblems())
-				require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+				require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 			})
 		})
 	}
@@ -97,12 +97,12 @@ func TestAnAbsentPartitionKeepsItsCopy(t *testing.T) {
 
 func TestTheJournalIsKeptForAnEmptyMountPoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := withCold(t)
+		w, _ := withOffloadedTopic(t)
 		w.change = func(o *seglog.DirOptions) { o.Journal, o.Log.Sync, o.Log.SegmentBytes = true, seglog.SyncAlways, 1<<20 }
 		require.NoError(t, w.open())
 		w.write(w.log("cold", 0), 5)
-		want := pictureOf(t, w.Dir)
-		w.abandon()
+		want := viewOf(t, w.Dir)
+		w.killProcess()
 		for disk := range w.disk.States(1, 1) {
 			w.disk = disk
 		}
@@ -115,14 +115,14 @@ func TestTheJournalIsKeptForAnEmptyMountPoint(t *testing.T) {
 		w.remove("data/cold-0")
 		w.move("unmounted", "data/cold-0")
 		require.NoError(t, w.open())
-		require.Equal(t, want, pictureOf(t, w.Dir))
+		require.Equal(t, want, viewOf(t, w.Dir))
 	})
 }
 
 func TestARepairFetchesAnAbsentPartition(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
-		w, want := withCold(t)
+		w, want := withOffloadedTopic(t)
 		w.remove("data/cold-0")
 		require.NoError(t, w.open())
 		for _, apply := range []bool{false, true} {
@@ -132,7 +132,7 @@ func TestARepairFetchesAnAbsentPartition(t *testing.T) {
 			_, err = w.Partition("cold", 0)
 			require.Equal(t, apply, err == nil, "%v", err)
 		}
-		require.Equal(t, want, pictureOf(t, w.Dir))
+		require.Equal(t, want, viewOf(t, w.Dir))
 		require.Empty(t, w.HealthProblems())
 	})
 }
@@ -145,9 +145,9 @@ func TestARecordedDeletionReachesTheStore(t *testing.T) {
 	}
 	for name, remove := range map[string]func(*world){
 		"during an outage, before a kill": func(w *world) {
-			w.client.SetFaults(away)
+			w.client.SetFaults(storeDown)
 			deleteCold(w)
-			w.abandon()
+			w.killProcess()
 		},
 		"without shipping": func(w *world) {
 			w.change = func(o *seglog.DirOptions) { o.Remote.NoShipping = true }
@@ -164,7 +164,7 @@ func TestARecordedDeletionReachesTheStore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, _ := withCold(t)
+				w, _ := withOffloadedTopic(t)
 				remove(w)
 				require.NoError(t, w.open())
 				w.outliveWindow()
@@ -177,25 +177,25 @@ func TestARecordedDeletionReachesTheStore(t *testing.T) {
 	}
 }
 
-func TestANewPartitionFetchesNothingOfItsPredecessor(t *testing.T) {
+func TestRecreatedPartitionFetchesNoRecordsOfTheDeletedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) { o.Remote.Interval = time.Hour })
 		w.write(testkit.Create(t, w.Dir, "orders", 0), 60)
 		w.ship()
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		require.NoError(t, w.DeletePartition("orders", 0))
 		testkit.Plain(t, testkit.Create(t, w.Dir, "orders", 0), 1)
-		want := pictureOf(t, w.Dir)
-		w.abandon()
+		want := viewOf(t, w.Dir)
+		w.killProcess()
 		require.NoError(t, w.open())
 		require.EqualValues(t, 1, want["orders-0"].End)
-		require.Equal(t, want, pictureOf(t, w.Dir))
+		require.Equal(t, want, viewOf(t, w.Dir))
 		w.ship()
 		require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 	})
 }
 
-func TestAPartitionOfADeletedTopicDoesNotOpenInItsSuccessor(t *testing.T) {
+func TestPartitionOfADeletedTopicIsRejectedByTheRecreatedTopic(t *testing.T) {
 	for _, ships := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := started(t, func(o *seglog.DirOptions) {
@@ -206,9 +206,9 @@ func TestAPartitionOfADeletedTopicDoesNotOpenInItsSuccessor(t *testing.T) {
 			w.write(w.log("orders", 0), 3)
 			require.NoError(t, w.DeletePartition("orders", 0))
 			w.move("data/"+w.Leftovers()[0].Name, "deleted")
-			pass(time.Second) // for another topic id
+			advanceClock(time.Second) // for another topic id
 			w.write(w.log("orders", 0), 5)
-			want := pictureOf(t, w.Dir)
+			want := viewOf(t, w.Dir)
 			require.NoError(t, w.Close())
 
 			w.move("data/orders-0", "current")
@@ -226,26 +226,26 @@ func TestAPartitionOfADeletedTopicDoesNotOpenInItsSuccessor(t *testing.T) {
 			w.remove("data/orders-0")
 			w.move("current", "data/orders-0")
 			require.NoError(t, w.open())
-			require.Equal(t, want, pictureOf(t, w.Dir))
+			require.Equal(t, want, viewOf(t, w.Dir))
 		})
 	}
 }
 
 func TestAbsentSettingsAreFetched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, want := withCold(t)
+		w, want := withOffloadedTopic(t)
 		w.remove("data/seglog.topics")
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		require.ErrorContains(t, w.open(), "seglog.topics is absent")
 		w.client.SetFaults(nil)
 		require.NoError(t, w.open())
-		require.Equal(t, want, pictureOf(t, w.Dir))
+		require.Equal(t, want, viewOf(t, w.Dir))
 	})
 }
 
-func TestAPartitionThatWasDeletedWhileAbsentStaysOffline(t *testing.T) {
+func TestPartitionDeletedWhileAbsentStaysOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := withCold(t)
+		w, _ := withOffloadedTopic(t)
 		w.move("data/cold-0", "unmounted")
 		require.NoError(t, w.open())
 		require.NoError(t, w.DeletePartition("cold", 0))
@@ -271,6 +271,6 @@ func TestAPartitionThatWasDeletedWhileAbsentStaysOffline(t *testing.T) {
 		w.write(w.log("cold", 0), 3)
 		w.ship()
 		require.NoError(t, w.RemoteStats().Err)
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 	})
 }

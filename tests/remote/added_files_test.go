@@ -76,7 +76,8 @@ func withoutAStore(t *testing.T) *world {
 	return w
 }
 
-// addedFiles returns the paths of each kind of file. It fails for a file that is neither Kafka's nor in the table.
+// addedFiles returns the paths of each kind of file. It fails the test for a file that is neither
+// Kafka's nor in layout.AddedFiles.
 func (w *world) addedFiles(dir string, where int, found map[layout.Added][]string) map[layout.Added][]string {
 	entries, err := w.disk.FS().ReadDir(dir)
 	require.NoError(w, err)
@@ -104,32 +105,32 @@ func (w *world) repairAlone(dir string) {
 	require.NoError(w, err)
 }
 
-func TestTheTableHasEveryFileThatAWorkloadLeaves(t *testing.T) {
+func TestAddedFilesListsEveryFileThatAWorkloadCreates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withAllFeatures(t)
-		w.look()
+		w.view()
 		found := w.addedFiles("data", layout.InDir, map[layout.Added][]string{})
-		w.abandon()
+		w.killProcess()
 		require.NoError(t, w.open())
-		w.look()
+		w.view()
 		require.NoError(t, w.Close())
 		require.GreaterOrEqual(t, len(w.addedFiles("data", layout.InDir, found)), 15)
 	})
 }
 
-func TestTheRemovalOfEachAddedFile(t *testing.T) {
+func TestRemovingAnyAddedFileIsHarmlessOrReported(t *testing.T) {
 	effort.Slow(t)
 	t.Run("shipping", func(t *testing.T) { removeEachAddedFile(t, withAllFeatures, 15) })
 	t.Run("embedded", func(t *testing.T) { removeEachAddedFile(t, withoutAStore, 10) })
 }
 
 func removeEachAddedFile(t *testing.T, workload func(*testing.T) *world, kinds int) {
-	// seglog removes these itself when it has acted on them, so their absence says nothing.
+	// seglog removes these markers after processing them, so their absence does not indicate a loss.
 	markers := []string{layout.SyncedName, layout.RewoundName, layout.RestoringName, "seglog.deleted-partitions"}
 	var left map[layout.Added][]string // what the workload leaves after a clean stop and a repair
 	synctest.Test(t, func(t *testing.T) {
 		w := workload(t)
-		w.look()
+		w.view()
 		require.NoError(t, w.Close())
 		w.repairAlone("data/plain-0")
 		left = w.addedFiles("data", layout.InDir, map[layout.Added][]string{})
@@ -140,7 +141,7 @@ func removeEachAddedFile(t *testing.T, workload func(*testing.T) *world, kinds i
 		t.Run(kind.Pattern, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := workload(t)
-				want := w.look()
+				want := w.view()
 				settings := w.TopicProperties("plain")
 				require.NoError(t, w.Close())
 				if kind.Pattern == layout.LockFileName || kind.Owner == "repair" {
@@ -157,7 +158,7 @@ func removeEachAddedFile(t *testing.T, workload func(*testing.T) *world, kinds i
 					return // refused or reported
 				}
 				require.NoError(t, err)
-				require.Equal(t, want, w.look())
+				require.Equal(t, want, w.view())
 				require.Equal(t, settings, w.TopicProperties("plain"))
 				require.Empty(t, w.HealthProblems())
 				require.NoError(t, w.Close())

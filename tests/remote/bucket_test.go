@@ -45,7 +45,7 @@ func appendAtRandom(t *testing.T, slowEvery int64, minInterval time.Duration) (p
 		before, began := bucket.Requests.Load(), time.Now()
 		var appends sync.WaitGroup
 		for i := range took {
-			pass(time.Duration(w.rand.ExpFloat64() * float64(5*time.Millisecond)))
+			advanceClock(time.Duration(w.rand.ExpFloat64() * float64(5*time.Millisecond)))
 			appends.Go(func() {
 				began := time.Now()
 				_, err := l.Append(oneRecord("value"), nil)
@@ -135,7 +135,7 @@ func TestBucketWithLargeShipments(t *testing.T) {
 			rate := megabytes / time.Since(began).Seconds()
 			t.Logf("%d partitions: %.0f MB/s", partitions, rate)
 			require.GreaterOrEqual(t, rate, 200.0)
-			requireSound(t, w.store)
+			requireValidBackup(t, w.store)
 		})
 	}
 }

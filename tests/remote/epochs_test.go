@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
-// Each record is read with its offset and leader epoch. Whatever happens, no other record may get the same
-// pair, and no epoch may fall.
+// Clients identify a record by its offset and leader epoch. No two records may ever share that pair, and
+// the epoch must never decrease.
 func TestNoLeaderEpochIsUsedTwice(t *testing.T) {
 	effort.Slow(t)
 	for seed := range level.Seeds(12) {
@@ -45,8 +45,8 @@ func TestNoLeaderEpochIsUsedTwice(t *testing.T) {
 			}
 			seen := map[int32]place{}
 			for step := range 12 {
-				w.abandon()
-				pass(time.Second)
+				w.killProcess()
+				advanceClock(time.Second)
 				action := random.IntN(5)
 				if action > 1 {
 					w = w.other()
@@ -84,18 +84,18 @@ func TestNoLeaderEpochIsUsedTwice(t *testing.T) {
 	}
 }
 
-// No time passes here, so only the claims tell the directories apart.
-func TestTakeOversNeedNoClockToPassTheirEpochs(t *testing.T) {
+// No time passes here, so the epochs can be derived only from the claims in the store.
+func TestEachTakeOverRaisesTheLeaderEpochWithoutAClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.write(w.log("orders", 0), 1)
 		w.ship()
 		for _, want := range []int32{10_000, 20_000, 30_000} {
-			w.abandon()
+			w.killProcess()
 			w = w.other()
 			w.change = func(o *seglog.DirOptions) { o.Remote = seglog.RemoteOptions{} }
 			require.NoError(t, w.takeOver())
-			require.Equal(t, want+1, w.log("orders", 0).LeaderEpoch(), "the restore has recovered it")
+			require.Equal(t, want+1, w.log("orders", 0).LeaderEpoch(), "the recovery after the restore adds one")
 			require.Equal(t, want, w.log("new", 0).LeaderEpoch())
 		}
 	})
@@ -116,13 +116,13 @@ func TestAProgramKeepsItsOwnLeaderEpochsAfterARestore(t *testing.T) {
 		require.NoError(t, later.SetLeaderEpoch(2))
 		require.ErrorIs(t, later.SetLeaderEpoch(1), seglog.ErrFencedLeaderEpoch)
 		require.Equal(t, seglog.EpochEnd{Epoch: 0, EndOffset: end}, later.EndOffsetForEpoch(0))
-		w.abandon()
+		w.killProcess()
 		require.NoError(t, w.open())
 		require.EqualValues(t, 2, w.log("later", 0).LeaderEpoch())
 	})
 }
 
-func TestATruncationOfAServedLogBeginsAnEpoch(t *testing.T) {
+func TestTruncatingAServedLogStartsANewLeaderEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) { o.Served = true })
 		l := w.log("orders", 0)

@@ -20,9 +20,10 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// runHistory changes and ships a directory for longer than the window. After a kill it goes on,
-// with the same disk or with an empty one. At the end it checks every promised point, and that the
-// clean-up leaves only what the last one needs. It returns the number of the first process's requests.
+// runHistory changes and ships a directory for longer than the window. After a kill it restarts with the
+// same disk or an empty one. At the end it checks every confirmed point, and that the clean-up leaves
+// only the objects that the last one needs. It returns the number of requests that the first process
+// made.
 func runHistory(t *testing.T, seed uint64, steps int, tiered, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
 	return runHistoryOf(newWorld(t, seed, nil), steps, tiered, losesDisk, faults)
 }
@@ -32,19 +33,19 @@ func runHistoryOf(w *world, steps int, tiered, losesDisk bool, faults func(simst
 	w.store.Page, w.tiered = 3, tiered
 	first := w.client
 	first.SetFaults(faults)
-	var promises []promise
-	var tried picture // of the last call of Ship, whether it returned or not
+	var confirmed []confirmedPoint
+	var tried view // the view at the last call of Ship, even if that call failed
 	restart := func() {
-		w.abandon()
-		requireKept(t, w.store, promises)
+		w.killProcess()
+		requireRestorable(t, w.store, confirmed)
 		if losesDisk {
 			w.disk = logtest.NewDisk(logtest.DiskOptions{})
 		}
 		require.NoError(t, w.takeOver())
-		if got := w.look(); len(promises) > 0 {
-			require.Contains(t, []picture{promises[len(promises)-1].want, tried}, got)
+		if got := w.view(); len(confirmed) > 0 {
+			require.Contains(t, []view{confirmed[len(confirmed)-1].want, tried}, got)
 		}
-		tried = w.look()
+		tried = w.view()
 	}
 	if err := w.open(); err != nil {
 		require.True(t, first.Killed(), err)
@@ -52,17 +53,17 @@ func runHistoryOf(w *world, steps int, tiered, losesDisk bool, faults func(simst
 	}
 	for range steps {
 		w.step()
-		tried = w.look()
+		tried = w.view()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		err := w.Ship(ctx)
 		cancel()
 		if err == nil {
-			promises = append(promises, promise{time.Now(), tried})
+			confirmed = append(confirmed, confirmedPoint{time.Now(), tried})
 		} else {
 			require.True(t, w.client.Killed(), err)
 		}
-		if pass(5*time.Second + time.Millisecond); tiered {
-			require.Equal(t, tried, w.look(), "tiering changes nothing that a program sees")
+		if advanceClock(5*time.Second + time.Millisecond); tiered {
+			require.Equal(t, tried, w.view(), "tiering changes nothing that a program sees")
 		}
 		if w.client.Killed() {
 			restart()
@@ -74,24 +75,24 @@ func runHistoryOf(w *world, steps int, tiered, losesDisk bool, faults func(simst
 		restart()
 	}
 	w.ship()
-	promises = append(promises, promise{time.Now(), w.look()})
-	requireKept(t, w.store, promises)
-	requireSound(t, w.store)
+	confirmed = append(confirmed, confirmedPoint{time.Now(), w.view()})
+	requireRestorable(t, w.store, confirmed)
+	requireValidBackup(t, w.store)
 
-	w.write(w.log("last", 0), 1) // an upload that failed after the last change goes with the next one
-	last := w.look()
-	pass(4 * window)
-	w.requireTidy(last)
+	w.write(w.log("last", 0), 1) // a failed upload is cleaned up only after another change
+	last := w.view()
+	advanceClock(4 * window)
+	w.requireCleanedUp(last)
 	return requests
 }
 
-// requireTidy requires that the Dir and the only point that is left have the picture `want`.
-func (w *world) requireTidy(want picture) {
+// requireCleanedUp checks that only one point remains, and that both it and the Dir match want.
+func (w *world) requireCleanedUp(want view) {
 	w.Helper()
 	stats := w.RemoteStats()
 	require.NoError(w, cmp.Or(stats.Err, stats.CleanupErr, stats.TierErr))
-	require.Equal(w, want, w.look())
-	requireKept(w.T, w.store, []promise{{want: want}})
+	require.Equal(w, want, w.view())
+	requireRestorable(w.T, w.store, []confirmedPoint{{want: want}})
 	requireOnlyNeeded(w.T, w.store)
 }
 
@@ -99,7 +100,7 @@ func (w *world) requireTidy(want picture) {
 // from the small entries that fence a killed writer.
 func requireOnlyNeeded(t *testing.T, store *simstore.Store) {
 	t.Helper()
-	require.EqualValues(t, 1, requireSound(t, store).Points)
+	require.EqualValues(t, 1, requireValidBackup(t, store).Points)
 	reader, unread := store.Client(), store.Objects()
 	restored(t, reader, time.Time{})
 	for _, r := range reader.Requests() {
@@ -115,12 +116,12 @@ func requireOnlyNeeded(t *testing.T, store *simstore.Store) {
 	}
 }
 
-func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
+func TestConfirmedPointsSurviveAFaultAtAnyRequest(t *testing.T) {
 	effort.Slow(t)
 	failEachRequest(t, 14, false, effort.Size(211, 1))
 }
 
-func TestEveryPromisedPointOfTieredTopicsSurvivesAFaultAtAnyRequest(t *testing.T) {
+func TestConfirmedPointsOfTieredTopicsSurviveAFaultAtAnyRequest(t *testing.T) {
 	effort.Slow(t)
 	failEachRequest(t, 8, true, effort.Size(601, 3)) // two or three kinds of faults at each request
 }
@@ -145,20 +146,20 @@ func failEachRequest(t *testing.T, steps int, tiered bool, every int) {
 	}
 }
 
-// Here faults come in runs that outlast the retries, so that the writer gives an entry up while it
-// may still succeed.
-func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
+// Faults come in bursts that exhaust the retries, so the writer gives up on an entry whose upload may
+// still succeed.
+func TestConfirmedPointsSurviveRandomFaults(t *testing.T) {
 	effort.Slow(t)
 	failRandomly(t, false, effort.Size(2, 200))
 }
 
-func TestEveryPromisedPointOfTieredTopicsSurvivesRandomFaults(t *testing.T) {
+func TestConfirmedPointsOfTieredTopicsSurviveRandomFaults(t *testing.T) {
 	effort.Slow(t)
 	failRandomly(t, true, effort.Size(1, 40))
 }
 
 // With Remote.Sync, slow writes are hedged, so two copies of an entry are in flight when a fault comes.
-func TestEveryPromisedPointSurvivesSlowAndDoubledRequests(t *testing.T) {
+func TestConfirmedPointsSurviveSlowAndDuplicatedRequests(t *testing.T) {
 	kinds := []simstore.Fault{simstore.Slow, simstore.SlowAnswer, simstore.Doubled, simstore.Fail, simstore.FailAfter}
 	for seed := range level.Seeds(effort.Size(2, 100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -214,11 +215,11 @@ func TestARestoreSurvivesAFaultAtAnyRequest(t *testing.T) {
 		w := started(t, nil)
 		for range 25 {
 			w.step()
-			pass(700 * time.Millisecond)
+			advanceClock(700 * time.Millisecond)
 		}
 		w.ship()
-		want, counting := pictureOf(t, w.Dir), w.store.Client()
-		w.abandon()
+		want, counting := viewOf(t, w.Dir), w.store.Client()
+		w.killProcess()
 		require.Equal(t, want, restored(t, counting, time.Time{}))
 		for at := range counting.Requests() {
 			for _, kind := range []simstore.Fault{simstore.Fail, simstore.FailAfter, simstore.Hang, simstore.Kill} {
@@ -238,13 +239,14 @@ func TestARestoreSurvivesAFaultAtAnyRequest(t *testing.T) {
 					_, err = seglog.RestoreFrom(t.Context(), w.store.Client(), "copy", opts)
 				}
 				require.NoError(t, err)
-				require.Equal(t, want, pictureAt(t, disk, "copy"), "request %d, fault %d", at, kind)
+				require.Equal(t, want, viewAt(t, disk, "copy"), "request %d, fault %d", at, kind)
 			}
 		}
 	})
 }
 
-// A power loss leaves a directory that does not open, or the whole copy. A second restore completes it.
+// After a power loss, the restored directory is either complete or fails to open. A second restore
+// completes it.
 func TestARestoreSurvivesAPowerLoss(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -253,7 +255,7 @@ func TestARestoreSurvivesAPowerLoss(t *testing.T) {
 			w.step()
 		}
 		w.ship()
-		want, disk := pictureOf(t, w.Dir), logtest.NewDisk(logtest.DiskOptions{})
+		want, disk := viewOf(t, w.Dir), logtest.NewDisk(logtest.DiskOptions{})
 		var mu sync.Mutex
 		var crashes []*logtest.Disk
 		disk.OnCrash(1, 1, nil, func(c logtest.Crash) {
@@ -264,7 +266,7 @@ func TestARestoreSurvivesAPowerLoss(t *testing.T) {
 		_, err := seglog.RestoreFrom(t.Context(), w.store.Client(), "copy", seglog.RestoreFromOptions{FS: disk.FS()})
 		require.NoError(t, err)
 		for state := range disk.States(3, 1) {
-			require.Equal(t, want, pictureAt(t, state, "copy"))
+			require.Equal(t, want, viewAt(t, state, "copy"))
 		}
 		require.Greater(t, len(crashes), 50)
 		for i, crashed := range crashes {
@@ -274,7 +276,7 @@ func TestARestoreSurvivesAPowerLoss(t *testing.T) {
 			if names, _ := crashed.ReadDir("copy"); len(names) > 0 {
 				d, err := seglog.OpenDir("copy", dirOptions(crashed, nil))
 				if err == nil {
-					require.Equal(t, want, pictureOf(t, d))
+					require.Equal(t, want, viewOf(t, d))
 					require.NoError(t, d.Close())
 					continue
 				}
@@ -282,35 +284,35 @@ func TestARestoreSurvivesAPowerLoss(t *testing.T) {
 			}
 			_, err := seglog.RestoreFrom(t.Context(), w.store.Client(), "copy", seglog.RestoreFromOptions{FS: crashed.FS()})
 			require.NoError(t, err)
-			require.Equal(t, want, pictureAt(t, crashed, "copy"))
+			require.Equal(t, want, viewAt(t, crashed, "copy"))
 		}
 	})
 }
 
-// After a power loss the store may have more than the disk, and the offsets are given out again.
+// After a power loss the store may have more records than the disk, and their offsets are reused.
 func TestShippingFollowsTheDirectoryAfterAPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
-		var promises []promise
+		var confirmed []confirmedPoint
 		for range effort.Size(4, 20) {
 			for range 4 {
 				w.step()
 				w.ship()
-				promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
-				pass(time.Second)
+				confirmed = append(confirmed, confirmedPoint{time.Now(), viewOf(t, w.Dir)})
+				advanceClock(time.Second)
 			}
 			var after *logtest.Disk
 			for state := range w.disk.States(3, w.rand.Uint64()) {
 				after = state
 			}
-			w.abandon()
+			w.killProcess()
 			w.disk = after
 			w.client.SetFaults(func(simstore.Request) simstore.Fault { return simstore.Fail })
 			require.NoError(t, w.open())
 			w.step()
 			w.client.SetFaults(nil)
 		}
-		requireKept(t, w.store, promises)
-		requireSound(t, w.store)
+		requireRestorable(t, w.store, confirmed)
+		requireValidBackup(t, w.store)
 	})
 }

@@ -54,28 +54,28 @@ func oneBatch() []byte {
 	return data
 }
 
-func soundChanges() string {
+func validChanges() string {
 	batch := oneBatch()
 	return fmt.Sprintf(`[{"path": "orders-0", "log": {"start": 0, "end": 1, "high_watermark": 1}, "splices": [{"name": "00000000000000000000.log",
 		"from": 0, "to": 0, "extents": [{"at": 0, "size": %d, "crc": %d}]}]}]`, len(batch), crc32.Checksum(batch, castagnoli))
 }
 
-func TestAStoreThatFollowsTheFormatPageRestores(t *testing.T) {
-	store := handMade(soundChanges())
+func TestStoreBuiltFromTheFormatDocumentationRestores(t *testing.T) {
+	store := handMade(validChanges())
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	_, err := seglog.RestoreFrom(t.Context(), store.Client(), "copy", seglog.RestoreFromOptions{FS: disk.FS()})
 	require.NoError(t, err)
-	require.Equal(t, "by hand", string(pictureAt(t, disk, "copy")["orders-0"].Records[0].Value))
+	require.Equal(t, "by hand", string(viewAt(t, disk, "copy")["orders-0"].Records[0].Value))
 
 	store.Set("entries/00000000000000000003", header(3, `{}`))
 	_, err = seglog.RestoreFrom(t.Context(), store.Client(), "", seglog.RestoreFromOptions{DryRun: true})
 	require.ErrorContains(t, err, "has version 3, and this seglog reads version 2")
 }
 
-// FuzzEntry gives a restore and a verify any changes under a correct checksum.
+// FuzzEntry runs a restore and a verification on an entry with arbitrary changes and a valid checksum.
 func FuzzEntry(f *testing.F) {
 	testkit.CapMemory(f)
-	sound := soundChanges()
+	sound := validChanges()
 	f.Add(sound)
 	for _, change := range [][2]string{
 		{"orders-0", "../outside"}, {"orders-0", "/outside"}, {"orders-0", "seglog.restoring"}, {"orders-0", "."},

@@ -17,7 +17,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// failOnce gives the fault to the next matching request.
+// failOnce injects the fault into the next matching request.
 func failOnce(c *simstore.Client, verb, prefix string, fault simstore.Fault) (fired *atomic.Bool) {
 	fired = new(atomic.Bool)
 	c.SetFaults(func(r simstore.Request) simstore.Fault {
@@ -51,10 +51,10 @@ func TestParallelUploadSurvivesAFaultOfOnePack(t *testing.T) {
 				w.ship()
 				require.True(t, fired.Load())
 				require.Less(t, time.Since(began), 200*time.Millisecond)
-				want := w.look()
-				requireKept(t, w.store, []promise{{want: want}})
-				pass(4 * window)
-				w.requireTidy(want)
+				want := w.view()
+				requireRestorable(t, w.store, []confirmedPoint{{want: want}})
+				advanceClock(4 * window)
+				w.requireCleanedUp(want)
 			})
 		})
 	}
@@ -76,18 +76,18 @@ func TestEntryThatArrivesAfterItsCleanUpChangesNothing(t *testing.T) {
 			}
 		}
 		require.Contains(t, w.store.Objects(), key)
-		pass(4 * window)
+		advanceClock(4 * window)
 		require.NotContains(t, w.store.Objects(), key)
-		pass(2 * window)
+		advanceClock(2 * window)
 		w.write(w.log("t", 0), 3)
 		w.ship()
 		require.Contains(t, w.store.Objects(), key)
-		requireSound(t, w.store)
+		requireValidBackup(t, w.store)
 
 		next := w.other()
 		require.NoError(t, next.takeOver())
-		require.Equal(t, w.look(), next.look())
-		pass(4 * window)
+		require.Equal(t, w.view(), next.view())
+		advanceClock(4 * window)
 		require.NotContains(t, w.store.Objects(), key)
 	})
 }
@@ -105,7 +105,7 @@ func TestHedgedEntryOfAReplacedWriterIsNotAcknowledged(t *testing.T) {
 		_, err := l.Append(oneRecord("value"), &seglog.AppendOptions{Sync: &always})
 		require.ErrorIs(t, err, seglog.ErrTakenOver)
 		require.ErrorIs(t, err, seglog.ErrUnconfirmed)
-		pass(2 * time.Second)
+		advanceClock(2 * time.Second)
 		require.Zero(t, restored(t, w.store.Client(), time.Time{})["t-0"].End)
 	})
 }
@@ -115,16 +115,16 @@ func TestSlowHeartbeatsKeepTheWriterConfirmed(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := firstWriter(t, 1)
 			s := m.standby()
-			pass(2 * timeout)
+			advanceClock(2 * timeout)
 			for range 4 { // one request of each heartbeat hangs
 				fired := failOnce(m.client, verb, prefix, simstore.Hang)
 				for range heartbeat / poll {
-					pass(poll)
+					advanceClock(poll)
 					require.True(t, m.Heartbeat().Confirmed, verb)
 				}
 				require.True(t, fired.Load())
 			}
-			require.False(t, s.writes())
+			require.False(t, s.isWriter())
 		})
 	}
 }

@@ -25,8 +25,8 @@ import (
 	"github.com/seglog/seglog/txn"
 )
 
-// stalling is a file system that can block one kind of call in the directory of slow-0.
-type stalling struct {
+// stallingFS is a file system that can block one kind of call in the directory of slow-0.
+type stallingFS struct {
 	vfs.FS
 	call    atomic.Pointer[string]
 	reached chan struct{}
@@ -34,14 +34,14 @@ type stalling struct {
 	once    sync.Once
 }
 
-func (s *stalling) wait(call, name string) {
+func (s *stallingFS) wait(call, name string) {
 	if c := s.call.Load(); c != nil && *c == call && strings.Contains(name, "slow-0") {
 		s.once.Do(func() { close(s.reached) })
 		<-s.resume
 	}
 }
 
-func (s *stalling) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+func (s *stallingFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	if flag&os.O_CREATE != 0 && strings.HasSuffix(name, ".log") {
 		s.wait("create", name)
 	} else if flag&os.O_RDWR != 0 && strings.HasSuffix(name, ".log") {
@@ -56,7 +56,7 @@ func (s *stalling) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, 
 
 type stallingFile struct {
 	vfs.File
-	fs *stalling
+	fs *stallingFS
 }
 
 func (f stallingFile) WriteAt(p []byte, position int64) (int, error) {
@@ -71,7 +71,7 @@ func (f stallingFile) Truncate(size int64) error {
 	return f.File.Truncate(size)
 }
 
-func TestASlowPartitionDelaysNoOther(t *testing.T) {
+func TestSlowPartitionDoesNotDelayOthers(t *testing.T) {
 	for name, c := range map[string]struct {
 		call string
 		do   func(*world, *seglog.Log) error
@@ -99,7 +99,7 @@ func TestASlowPartitionDelaysNoOther(t *testing.T) {
 	} {
 		for _, journal := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				disk := &stalling{reached: make(chan struct{}), resume: make(chan struct{})}
+				disk := &stallingFS{reached: make(chan struct{}), resume: make(chan struct{})}
 				w := started(t, func(o *seglog.DirOptions) {
 					disk.FS, o.FS = o.FS, disk
 					o.Remote.Sync, o.Remote.Timeout, o.Journal, o.JournalBytes = true, 10*time.Second, journal, 1<<20
@@ -131,7 +131,7 @@ func TestASlowPartitionDelaysNoOther(t *testing.T) {
 				resume()
 				require.NoError(t, <-done)
 				w.ship()
-				require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+				require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 			})
 		}
 	}
@@ -162,12 +162,12 @@ func TestAnUnreadablePartitionIsLeftOutOfShipments(t *testing.T) {
 					w := started(t, func(o *seglog.DirOptions) { o.Remote.Sync = sync })
 					bad, healthy := w.log("bad", 0), w.log("healthy", 0)
 					w.write(bad, 40)
-					pass(5 * time.Second)
+					advanceClock(5 * time.Second)
 					testkit.Roll(t, bad)
 					w.write(bad, 1)
 					w.ship()
-					before := pictureOf(t, w.Dir)["bad-0"]
-					synctest.Wait() // the sync that follows the roll must not meet the fault, or it would fail the log
+					before := viewOf(t, w.Dir)["bad-0"]
+					synctest.Wait() // the sync that follows the roll must not hit the fault, or it would fail the log
 					fault(w)
 					w.write(bad, 1)
 					for range 3 { // long enough for the clean-up to remove what no point needs
@@ -175,7 +175,7 @@ func TestAnUnreadablePartitionIsLeftOutOfShipments(t *testing.T) {
 						w.write(healthy, 30)
 						require.NoError(t, healthy.Sync())
 						require.Less(t, time.Since(began), 100*time.Millisecond, "on the fake clock")
-						pass(window)
+						advanceClock(window)
 					}
 					require.True(t, w.reportsBad())
 					require.ErrorContains(t, w.RemoteStats().Err, "partition bad-0 is not shipped")
@@ -208,7 +208,7 @@ func TestAnUnreadablePartitionIsLeftOutOfShipments(t *testing.T) {
 					require.False(t, w.reportsBad())
 					require.NoError(t, w.RemoteStats().Err)
 					require.Empty(t, leftOut())
-					require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+					require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 				})
 			})
 		}
@@ -228,7 +228,7 @@ func TestCloseReportsRecordsThatCouldNotBeShipped(t *testing.T) {
 	})
 }
 
-func TestNoPointHasHalfATransactionOfAnUnreadablePartition(t *testing.T) {
+func TestTransactionStaysAtomicInTheStoreIfAPartitionIsUnreadable(t *testing.T) {
 	effort.Slow(t)
 	open := func(w *world, policy seglog.SyncPolicy) *txn.Coordinator {
 		groups, err := offsetslog.Open(w.Dir, offsetslog.Options{Partitions: 1})
@@ -280,9 +280,9 @@ func TestNoPointHasHalfATransactionOfAnUnreadablePartition(t *testing.T) {
 						o.client = o.store.Client()
 						require.NoError(t, o.takeOver())
 						require.NoError(t, open(o, policy).Maintain(ctx))
-						got := pictureOf(t, o.Dir)
+						got := viewOf(t, o.Dir)
 						require.Equal(t, w.log("plain", 0).Offsets().End, got["plain-0"].End)
-						has := func(p partitionPicture) bool {
+						has := func(p partitionView) bool {
 							return slices.ContainsFunc(p.Records, func(r seglog.Record) bool {
 								return string(r.Value) == "transfer" && slices.Contains(p.Committed, r.Offset)
 							})

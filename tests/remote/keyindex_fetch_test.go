@@ -11,7 +11,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// An index file is checked only against its last batch, which the fetch of an earlier segment leaves as it is.
+// A key index file is validated only against its last batch, which does not change when an earlier
+// segment is fetched.
 func TestAKeyIndexFindsFetchedRecords(t *testing.T) {
 	const keys, lostFrom, lostTo = 12, 3, 6
 	key := func(offset int64) []byte { return fmt.Append(nil, "key ", offset) }

@@ -21,7 +21,7 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// switchable is a store that can be away.
+// switchable is a store whose uploads can be made to fail.
 type switchable struct {
 	remote.Store
 	away atomic.Bool
@@ -34,7 +34,7 @@ func (s *switchable) Create(ctx context.Context, key string, body io.Reader, siz
 	return s.Store.Create(ctx, key, body, size)
 }
 
-// The backlog is larger than an entry and than a pack, and lies in more files than a shipment keeps open.
+// The backlog fits in neither one entry nor one pack, and spans more files than a shipment keeps open.
 func TestALargeBacklogCatchesUpInLittleMemory(t *testing.T) {
 	effort.Slow(t)
 	root := t.TempDir()
@@ -87,12 +87,12 @@ func TestALargeBacklogCatchesUpInLittleMemory(t *testing.T) {
 	}
 }
 
-// With the default settings, a burst of entries, then one a second, and then a change every few minutes.
+// The workload is a burst of entries, then one per second, and then one every 20 minutes.
 func TestTheDefaultWindowKeepsADay(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) {
-			defaults(o)
+			defaultSizes(o)
 			o.Remote.Interval = effort.Size(10*time.Second, 0)
 		})
 		l := w.log("orders", 0)
@@ -105,12 +105,12 @@ func TestTheDefaultWindowKeepsADay(t *testing.T) {
 			w.write(l, 1)
 			w.ship()
 			points = append(points, point{time.Now(), l.Offsets().End})
-			pass(pause)
+			advanceClock(pause)
 		}
 		for range 1040 {
 			change(time.Millisecond)
 		}
-		pass(15 * time.Second)
+		advanceClock(15 * time.Second)
 		snapshots, _ := storeBytes(w.store, "snapshots/")
 		require.Equal(t, 2, snapshots, "the first one, and one after 1,000 entries")
 		for range 260 {
@@ -131,6 +131,6 @@ func TestTheDefaultWindowKeepsADay(t *testing.T) {
 				require.ErrorIs(t, err, seglog.ErrNoPoint)
 			}
 		}
-		requireSound(t, w.store)
+		requireValidBackup(t, w.store)
 	})
 }

@@ -17,7 +17,7 @@ import (
 
 func TestAnIntactDirectoryShipsAgainAfterAnyBadObject(t *testing.T) {
 	build := func(t *testing.T) (*world, []string) {
-		w := started(t, defaults)
+		w := started(t, defaultSizes)
 		for range 3 {
 			w.write(w.log("orders", 0), 3)
 			w.write(w.log("other", 0), 1)
@@ -51,7 +51,7 @@ func TestAnIntactDirectoryShipsAgainAfterAnyBadObject(t *testing.T) {
 					require.NoError(t, w.open())
 					w.write(w.log("orders", 0), 1)
 					w.ship()
-					require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+					require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 					require.Empty(t, w.HealthProblems())
 					require.NoError(t, w.Close())
 				}
@@ -62,7 +62,7 @@ func TestAnIntactDirectoryShipsAgainAfterAnyBadObject(t *testing.T) {
 
 func TestALostEntryDoesNotLetAnOutdatedDirectoryShip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := started(t, defaults)
+		w := started(t, defaultSizes)
 		w.write(w.log("orders", 0), 3)
 		require.NoError(t, w.Close())
 		before := w.store.Objects()
@@ -114,7 +114,7 @@ func TestALostEntryIsFoundWhileShipping(t *testing.T) {
 			}
 		}
 		w.outliveWindow()
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 		require.Empty(t, w.HealthProblems())
 	})
 }
@@ -133,7 +133,7 @@ func TestATakeOverNeedsNoIndexesObject(t *testing.T) {
 				}
 			}
 			require.NoError(t, l.Offload(t.Context()))
-			want := pictureOf(t, w.Dir)
+			want := viewOf(t, w.Dir)
 			require.NoError(t, w.Close())
 			for key := range w.store.Objects() {
 				if strings.HasSuffix(key, ".indexes") {
@@ -143,12 +143,12 @@ func TestATakeOverNeedsNoIndexesObject(t *testing.T) {
 			require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 			successor := w.other()
 			require.NoError(t, successor.takeOver())
-			got := pictureOf(t, successor.Dir)
+			got := viewOf(t, successor.Dir)
 			require.Equal(t, want["cold-0"].Committed, got["cold-0"].Committed, "seed %d", seed)
 			require.Equal(t, want["cold-0"].Producers, got["cold-0"].Producers, "seed %d", seed)
 			require.Equal(t, want, got)
 			successor.outliveWindow()
-			requireSound(t, w.store)
+			requireValidBackup(t, w.store)
 		})
 	}
 }
@@ -156,7 +156,7 @@ func TestATakeOverNeedsNoIndexesObject(t *testing.T) {
 func TestALostEntryLosesNoOffloadedSegment(t *testing.T) {
 	for _, suffix := range []string{"2", "3", "4", "5", "6", ""} { // the last case loses all entries
 		synctest.Test(t, func(t *testing.T) {
-			w, want := withCold(t)
+			w, want := withOffloadedTopic(t)
 			for key := range w.store.Objects() {
 				if strings.HasPrefix(key, "entries/") && strings.HasSuffix(key, suffix) {
 					w.store.Set(key, nil)
@@ -164,17 +164,17 @@ func TestALostEntryLosesNoOffloadedSegment(t *testing.T) {
 			}
 			require.NoError(t, w.open(), suffix)
 			w.outliveWindow()
-			require.Equal(t, want["cold-0"], pictureOf(t, w.Dir)["cold-0"], suffix)
-			require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}), suffix)
+			require.Equal(t, want["cold-0"], viewOf(t, w.Dir)["cold-0"], suffix)
+			require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}), suffix)
 			require.Empty(t, w.HealthProblems(), suffix)
-			requireSound(t, w.store)
+			requireValidBackup(t, w.store)
 		})
 	}
 }
 
-func TestARunningWriterClosesAHoleWithinAMinute(t *testing.T) {
+func TestRunningWriterRepairsALostEntryWithinAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := started(t, defaults)
+		w := started(t, defaultSizes)
 		for range 3 {
 			w.write(w.log("orders", 0), 3)
 			w.ship()
@@ -183,9 +183,9 @@ func TestARunningWriterClosesAHoleWithinAMinute(t *testing.T) {
 		w.store.Set(keys[len(keys)-1], nil)
 		for range 7 {
 			w.write(w.log("orders", 0), 1)
-			pass(10 * time.Second)
+			advanceClock(10 * time.Second)
 		}
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 		require.Empty(t, w.HealthProblems())
 	})
 }

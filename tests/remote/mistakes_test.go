@@ -25,12 +25,12 @@ import (
 
 // The old writer does not learn that its entry was stored. When it reaches the store again, the new
 // writer's clean-up has removed that entry, so its number is free.
-func TestAWriterThatWasCutOffForLongAcknowledgesNothing(t *testing.T) {
+func TestLongDisconnectedWriterAcknowledgesNothingAfterATakeOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := started(t, syncRemote)
 		l := old.log("orders", 0)
 		old.write(l, 1)
-		pass(4 * window)
+		advanceClock(4 * window)
 		var cutOff atomic.Bool
 		old.client.SetFaults(func(simstore.Request) simstore.Fault {
 			if cutOff.Swap(true) {
@@ -45,10 +45,10 @@ func TestAWriterThatWasCutOffForLongAcknowledgesNothing(t *testing.T) {
 		next := old.other()
 		require.NoError(t, next.takeOver())
 		next.write(next.log("orders", 0), 30)
-		pass(4 * window)
+		advanceClock(4 * window)
 		old.client.SetFaults(nil)
 		require.ErrorIs(t, l.WaitDurable(t.Context(), l.Offsets().End), seglog.ErrTakenOver)
-		require.Equal(t, pictureOf(t, next.Dir), restored(t, next.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, next.Dir), restored(t, next.store.Client(), time.Time{}))
 	})
 }
 
@@ -60,14 +60,14 @@ func TestASnapshotOfTheWritersDiskIsRefused(t *testing.T) {
 			snapshot := w.other()
 			snapshot.disk = w.disk.Kill()
 			if !closes {
-				pass(6 * time.Second)
+				advanceClock(6 * time.Second)
 			}
 			w.write(w.log("orders", 0), 5)
-			want := pictureOf(t, w.Dir)
+			want := viewOf(t, w.Dir)
 			if closes {
 				require.NoError(t, w.Close())
 			}
-			w.abandon()
+			w.killProcess()
 			require.ErrorContains(t, snapshot.open(), "outdated copy")
 			require.ErrorIs(t, snapshot.takeOver(), seglog.ErrTakenOver)
 			require.NoError(t, w.open())
@@ -76,15 +76,15 @@ func TestASnapshotOfTheWritersDiskIsRefused(t *testing.T) {
 	}
 }
 
-func TestAStoreThatHasVanishedIsNotTakenForANewOne(t *testing.T) {
+func TestVanishedStoreIsNotMistakenForANewOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.step()
 		require.NoError(t, w.Close())
 		unmounted := simstore.New()
 		w.client = unmounted.Client()
-		require.NoError(t, w.open(), "it is an outage")
-		pass(time.Minute)
+		require.NoError(t, w.open(), "the empty store is treated as an outage")
+		advanceClock(time.Minute)
 		require.ErrorContains(t, w.RemoteStats().Err, "mount it")
 		require.ErrorIs(t, w.Close(), seglog.ErrNotShipped)
 		w.change = syncRemote
@@ -93,7 +93,7 @@ func TestAStoreThatHasVanishedIsNotTakenForANewOne(t *testing.T) {
 
 		require.NoError(t, w.disk.FS().Remove("data/seglog.remote"))
 		require.NoError(t, w.open())
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, unmounted.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, unmounted.Client(), time.Time{}))
 	})
 }
 
@@ -101,7 +101,7 @@ func TestAnUnfinishedRestoreStaysMarkedWhenTheStoreIsEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.write(w.log("orders", 0), 100)
-		want := pictureOf(t, w.Dir)
+		want := viewOf(t, w.Dir)
 		require.NoError(t, w.Close())
 		next := w.other()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -114,7 +114,7 @@ func TestAnUnfinishedRestoreStaysMarkedWhenTheStoreIsEmpty(t *testing.T) {
 		require.ErrorContains(t, err, "has not finished")
 		next.client = w.store.Client()
 		require.NoError(t, next.takeOver())
-		require.Equal(t, want, pictureOf(t, next.Dir))
+		require.Equal(t, want, viewOf(t, next.Dir))
 	})
 }
 
@@ -130,7 +130,7 @@ func TestObjectsOfOtherProgramsAreNeverRemoved(t *testing.T) {
 		w.store.Set(others[0], []byte("x"))
 		w.store.Set(others[2], []byte("x"))
 		w.step()
-		pass(4 * window)
+		advanceClock(4 * window)
 		require.Contains(t, w.store.Objects(), others[0])
 		require.Contains(t, w.store.Objects(), others[2])
 	})
@@ -141,7 +141,7 @@ func TestAFullStoreIsStillCleanedUp(t *testing.T) {
 		w := started(t, nil)
 		for range 20 {
 			w.step()
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
 		full, _ := storeBytes(w.store, "")
 		w.client.SetFaults(func(r simstore.Request) simstore.Fault {
@@ -151,15 +151,15 @@ func TestAFullStoreIsStillCleanedUp(t *testing.T) {
 			return simstore.None
 		})
 		w.step()
-		pass(window / 2)
+		advanceClock(window / 2)
 		require.Error(t, w.RemoteStats().Err)
-		pass(6 * window)
+		advanceClock(6 * window)
 		require.NoError(t, w.RemoteStats().Err)
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 	})
 }
 
-func TestATopicThatBeginsWithADotIsLikeAnyOther(t *testing.T) {
+func TestTopicWithALeadingDotIsNotTreatedAsHidden(t *testing.T) {
 	w := started(t, func(o *seglog.DirOptions) { o.Remote = seglog.RemoteOptions{} })
 	w.write(w.log(".hidden", 0), 50)
 	_, err := w.Backup(t.Context(), "backup")
@@ -169,11 +169,11 @@ func TestATopicThatBeginsWithADotIsLikeAnyOther(t *testing.T) {
 	require.Zero(t, again.Copied)
 
 	require.NoError(t, w.disk.FS().MkdirAll("copy/.hidden-0", 0o755))
-	_, err = seglog.RestoreFrom(t.Context(), handMade(soundChanges()).Client(), "copy", seglog.RestoreFromOptions{FS: w.disk.FS()})
+	_, err = seglog.RestoreFrom(t.Context(), handMade(validChanges()).Client(), "copy", seglog.RestoreFromOptions{FS: w.disk.FS()})
 	require.ErrorIs(t, err, fs.ErrExist)
 }
 
-func TestARestoreSparesHiddenFilesAndKeepsOthersPrivate(t *testing.T) {
+func TestRestoreKeepsHiddenFilesAndMakesExtraFilesPrivate(t *testing.T) {
 	source, target, store := t.TempDir(), t.TempDir(), simstore.New()
 	d := testkit.OpenDir(t, source, seglog.DirOptions{})
 	testkit.Create(t, d, "orders", 0)
@@ -207,7 +207,7 @@ func TestTheDurableOffsetSurvivesTheReopeningOfALog(t *testing.T) {
 		l := w.log("orders", 0)
 		w.write(l, 10)
 		want := l.Offsets()
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		_, err := l.Append(w.records(1), nil)
 		require.ErrorIs(t, err, seglog.ErrNotShipped)
 		require.NoError(t, l.Close())
@@ -220,7 +220,7 @@ func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) { o.Log.RetentionBytes = 5000 })
 		w.ship()
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		l := w.log("orders", 0)
 		w.disk.SetCapacity(1 << 20)
 		for range 100 {
@@ -228,7 +228,7 @@ func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
 			_, err := l.ApplyRetention(t.Context())
 			require.NoError(t, err)
 		}
-		pass(time.Minute) // a shipment that began during the appends gives up, or it would store the first records
+		advanceClock(time.Minute) // a shipment that began during the appends gives up, or it would store the first records
 		w.client.SetFaults(nil)
 		w.ship()
 		gaps := w.RemoteStats().Gaps
@@ -237,10 +237,10 @@ func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
 	})
 }
 
-// A deletion waits until the removal of the partition's commits is shipped, and a creation may too.
-// The shipment must not wait for them in turn.
-func TestPartitionsWithCommitsAreDeletedAndCreatedUnderSync(t *testing.T) {
-	w := started(t, func(o *seglog.DirOptions) { syncRemote(o); defaults(o); o.Remote.Timeout = 5 * time.Second })
+// Deleting or creating a partition may wait until the removal of its committed offsets is shipped. The
+// shipment must not wait for those calls, or they would deadlock.
+func TestDeletingAndCreatingPartitionsDoesNotDeadlockWithRemoteSync(t *testing.T) {
+	w := started(t, func(o *seglog.DirOptions) { syncRemote(o); defaultSizes(o); o.Remote.Timeout = 5 * time.Second })
 	groups, err := offsetslog.Open(w.Dir, offsetslog.AppOptions())
 	require.NoError(t, err)
 	defer groups.Close()
@@ -280,7 +280,7 @@ func TestPartitionsWithCommitsAreDeletedAndCreatedUnderSync(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, left)
 	w.ship()
-	require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+	require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 }
 
 func TestAStoreInsideTheDirectoryIsRefusedThroughASymlink(t *testing.T) {

@@ -31,7 +31,7 @@ func backedUpOnce(t *testing.T) (dir string, store remote.Store) {
 	return dir, store
 }
 
-func TestOnlyACreatedPartitionReplacesItsOneTimeBackup(t *testing.T) {
+func TestOnlyARecreatedPartitionReplacesItsOneTimeBackup(t *testing.T) {
 	for _, how := range []string{"deleted", "removed", "emptied"} {
 		t.Run(how, func(t *testing.T) {
 			dir, store := backedUpOnce(t)

@@ -32,7 +32,7 @@ func (w *world) filesOf(partition, text string) (paths []string) {
 	return paths
 }
 
-// edit changes a file and keeps its time, as a failing disk does.
+// edit changes a file but keeps its modification time, as a failing disk does.
 func (w *world) edit(path string, change func(f vfs.File, size int64) error) {
 	f, err := w.disk.FS().OpenFile(path, os.O_RDWR, 0)
 	require.NoError(w, err)
@@ -46,12 +46,13 @@ func damageEnd(f vfs.File, size int64) error {
 	return err
 }
 
-// withBoth is like withCold, and also has several segments in plain-0, which is not tiered.
-func withBoth(t *testing.T) (*world, picture) {
-	w, _ := withCold(t)
+// withTieredAndPlain is like withOffloadedTopic, and also has several segments in plain-0, which is not
+// tiered.
+func withTieredAndPlain(t *testing.T) (*world, view) {
+	w, _ := withOffloadedTopic(t)
 	require.NoError(t, w.open())
 	w.write(w.log("plain", 0), 60)
-	want := pictureOf(t, w.Dir)
+	want := viewOf(t, w.Dir)
 	require.NoError(t, w.Close())
 	return w, want
 }
@@ -94,10 +95,10 @@ func TestAnOpenFetchesLostFiles(t *testing.T) {
 	for name := range losses {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, want := withBoth(t)
+				w, want := withTieredAndPlain(t)
 				w.lose(name)
 				require.NoError(t, w.open())
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 				require.NotContains(t, w.problems(), "missing_segment")
 				w.ship()
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
@@ -116,7 +117,7 @@ func (w *world) requireOffline(topic string, r seglog.OffsetRange) {
 
 func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := withBoth(t)
+		w, _ := withTieredAndPlain(t)
 		l, err := seglog.Open("data/plain-0", seglog.Options{FS: w.disk.FS(), RetentionTime: -1})
 		require.NoError(t, err)
 		shipped := l.Offsets().End
@@ -148,7 +149,7 @@ func TestAGapThatTheStoreCannotFillIsReported(t *testing.T) {
 }
 
 // Segment 2 is shipped in two entries, and the store loses one of them.
-func TestWhatALostEntryHeldIsReportedAsMissing(t *testing.T) {
+func TestRecordsOfALostEntryAreReportedAsMissing(t *testing.T) {
 	for _, lost := range []int64{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			w := started(t, nil)
@@ -178,7 +179,7 @@ func TestWhatALostEntryHeldIsReportedAsMissing(t *testing.T) {
 }
 
 // A power cut after a roll can leave a segment short although a later segment exists.
-func TestAShortSegmentIsNotCompletedFromBeforeATruncation(t *testing.T) {
+func TestShortSegmentIsNotRefilledWithTruncatedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		_, err := w.log("plain", 0).Append(make([]seglog.Record, 2), nil)
@@ -201,19 +202,19 @@ func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
 	for name := range losses {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, want := withBoth(t)
+				w, want := withTieredAndPlain(t)
 				w.lose(name)
-				w.client.SetFaults(away)
+				w.client.SetFaults(storeDown)
 				require.NoError(t, w.open())
 				require.NoError(t, w.Load(t.Context(), nil))
 				w.client.SetFaults(nil)
-				pass(time.Minute)
+				advanceClock(time.Minute)
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 				for _, topic := range []string{"cold", "plain"} {
 					_, err := w.Repair(t.Context(), topic, 0, seglog.RepairOptions{Apply: true})
 					require.NoError(t, err)
 				}
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 				w.ship()
 				require.NoError(t, w.RemoteStats().Err)
 			})
@@ -221,12 +222,12 @@ func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
 	}
 }
 
-func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
+func TestRepairFetchesIntactCopiesFromTheStore(t *testing.T) {
 	effort.Slow(t)
 	for _, when := range []string{"active", "just rolled", "merged", "restarted"} {
 		t.Run(when, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := started(t, defaults)
+				w := started(t, defaultSizes)
 				l := w.log("orders", 0)
 				w.write(l, 5)
 				w.ship()
@@ -237,9 +238,9 @@ func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
 					w.write(l, 1)
 				}
 				if when == "merged" {
-					pass(time.Hour)
+					advanceClock(time.Hour)
 				}
-				want := pictureOf(t, w.Dir)
+				want := viewOf(t, w.Dir)
 				if when == "restarted" {
 					require.NoError(t, w.Close())
 				}
@@ -251,7 +252,7 @@ func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
 				report, err := w.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
 				require.NoError(t, err)
 				require.Empty(t, report.Removed)
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 				w.ship()
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 				require.Empty(t, w.HealthProblems())
@@ -260,12 +261,12 @@ func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
 	}
 }
 
-func TestARepairWithoutTheStoreShipsNoLoss(t *testing.T) {
+func TestRecordsRemovedByALocalRepairAreFetchedFromTheStore(t *testing.T) {
 	effort.Slow(t)
 	for _, segment := range []int{0, 1, -1} {
 		t.Run(fmt.Sprint(segment), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, want := withBoth(t)
+				w, want := withTieredAndPlain(t)
 				segments := w.filesOf("plain-0", ".log")
 				w.edit(segments[(segment+len(segments))%len(segments)], damageEnd)
 				report, err := seglog.Repair(t.Context(), "data/plain-0", seglog.RepairOptions{Apply: true, FS: w.disk.FS()})
@@ -273,7 +274,7 @@ func TestARepairWithoutTheStoreShipsNoLoss(t *testing.T) {
 				require.Len(t, report.Removed, 1)
 				require.NoError(t, w.open())
 				w.ship()
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 			})
 		})
@@ -293,13 +294,13 @@ func TestAnyLostSegmentOfARandomHistoryIsFetched(t *testing.T) {
 					for range 15 {
 						w.step()
 					}
-					pass(time.Minute)
+					advanceClock(time.Minute)
 					w.ship()
-					want := w.look()
+					want := w.view()
 					if w.rand.IntN(2) == 0 {
 						require.NoError(t, w.Close())
 					}
-					w.abandon()
+					w.killProcess()
 					for _, name := range slices.Sorted(maps.Keys(want)) {
 						segments := w.filesOf(name, ".log")
 						lost := segments[w.rand.IntN(len(segments))]
@@ -307,7 +308,7 @@ func TestAnyLostSegmentOfARandomHistoryIsFetched(t *testing.T) {
 						w.removeSegment(name, lost)
 					}
 					require.NoError(t, w.open())
-					got := w.look()
+					got := w.view()
 					for name := range want {
 						require.Equal(t, want[name].Start, got[name].Start, name)
 						require.Equal(t, want[name].End, got[name].End, name)
@@ -362,12 +363,12 @@ func TestRecoveryFetchesATornTailThatWasShipped(t *testing.T) {
 					w.transact(l)
 				}
 				w.ship()
-				want := pictureOf(t, w.Dir)
-				w.abandon()
+				want := viewOf(t, w.Dir)
+				w.killProcess()
 				tear(w)
 				require.NoError(t, w.open())
 				require.Equal(t, want["orders-0"].End, w.log("orders", 0).Offsets().End, "%s, seed %d", name, seed)
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 				w.ship()
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 			})
@@ -383,12 +384,12 @@ func TestAnUnshippedTruncationIsNotUndone(t *testing.T) {
 				l := w.log("orders", 0)
 				w.write(l, 80)
 				w.ship()
-				w.client.SetFaults(away)
+				w.client.SetFaults(storeDown)
 				require.NoError(t, l.TruncateTo(testkit.Segments(t, l)[segment].BaseOffset-below))
-				want := pictureOf(t, w.Dir)
-				w.abandon()
+				want := viewOf(t, w.Dir)
+				w.killProcess()
 				require.NoError(t, w.open())
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 			})
 		}
 	}
@@ -411,12 +412,12 @@ func TestAStandaloneLogFetchesLostFiles(t *testing.T) {
 	}
 }
 
-func TestARepairFetchesWhatAnOpenLogHasLost(t *testing.T) {
+func TestRepairFetchesSegmentsLostWhileTheLogIsOpen(t *testing.T) {
 	effort.Slow(t)
 	for _, name := range []string{"first segment", "second segment", "last segment", "one .log file", "all segments"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, want := withBoth(t)
+				w, want := withTieredAndPlain(t)
 				require.NoError(t, w.open())
 				w.ship()
 				w.lose(name)
@@ -427,7 +428,7 @@ func TestARepairFetchesWhatAnOpenLogHasLost(t *testing.T) {
 					require.NoError(t, err)
 				}
 				for _, p := range []string{"cold-0", "plain-0"} {
-					require.Equal(t, want[p], pictureOf(t, w.Dir)[p])
+					require.Equal(t, want[p], viewOf(t, w.Dir)[p])
 				}
 				w.ship()
 				require.NoError(t, w.RemoteStats().Err)
@@ -450,11 +451,11 @@ func TestAnOlderCopyOfAPartitionIsCompleted(t *testing.T) {
 	for _, added := range []int{1, 60} {
 		for _, whileOpen := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				w, _ := withBoth(t)
+				w, _ := withTieredAndPlain(t)
 				w.copyPartition("plain-0", "older")
 				require.NoError(t, w.open())
 				w.write(w.log("plain", 0), added)
-				want := pictureOf(t, w.Dir)
+				want := viewOf(t, w.Dir)
 				require.NoError(t, w.Close())
 				w.remove("data/plain-0")
 				if whileOpen {
@@ -464,7 +465,7 @@ func TestAnOlderCopyOfAPartitionIsCompleted(t *testing.T) {
 				if !whileOpen {
 					require.NoError(t, w.open())
 				}
-				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, viewOf(t, w.Dir))
 				w.ship()
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 			})
@@ -474,33 +475,33 @@ func TestAnOlderCopyOfAPartitionIsCompleted(t *testing.T) {
 
 func TestAnOlderCopyIsOfflineUntilTheStoreAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := withBoth(t)
+		w, _ := withTieredAndPlain(t)
 		w.copyPartition("plain-0", "older")
 		require.NoError(t, w.open())
 		w.write(w.log("plain", 0), 1)
-		want := pictureOf(t, w.Dir)["plain-0"]
+		want := viewOf(t, w.Dir)["plain-0"]
 		require.NoError(t, w.Close())
 		w.remove("data/plain-0")
 		w.move("older", "data/plain-0")
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		require.NoError(t, w.open())
 		_, err := w.Partition("plain", 0)
 		require.ErrorIs(t, err, seglog.ErrRemoteUnavailable)
 		w.client.SetFaults(nil)
-		pass(time.Minute)
-		require.Equal(t, want, pictureOf(t, w.Dir)["plain-0"])
+		advanceClock(time.Minute)
+		require.Equal(t, want, viewOf(t, w.Dir)["plain-0"])
 		require.Equal(t, want, restored(t, w.store.Client(), time.Time{})["plain-0"])
 	})
 }
 
 func TestAnOlderCopyThatCannotBeCompletedStaysOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := withCold(t)
+		w, _ := withOffloadedTopic(t)
 		w.copyPartition("cold-0", "older")
 		require.NoError(t, w.open())
 		w.write(w.log("cold", 0), 100)
 		require.NoError(t, w.log("cold", 0).Offload(t.Context()))
-		want := pictureOf(t, w.Dir)
+		want := viewOf(t, w.Dir)
 		require.NoError(t, w.Close())
 		w.remove("data/cold-0")
 		w.move("older", "data/cold-0")
@@ -518,13 +519,13 @@ func TestAnOlderCopyThatCannotBeCompletedStaysOffline(t *testing.T) {
 		w.move("data/cold-0", "older")
 		_, err := w.Repair(t.Context(), "cold", 0, seglog.RepairOptions{Apply: true})
 		require.NoError(t, err)
-		require.Equal(t, want["cold-0"], pictureOf(t, w.Dir)["cold-0"])
+		require.Equal(t, want["cold-0"], viewOf(t, w.Dir)["cold-0"])
 	})
 }
 
-func TestATruncationWithoutTheStoreIsNotTakenForAnOlderCopy(t *testing.T) {
+func TestTruncationWithoutTheStoreIsNotMistakenForAnOlderCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, before := withBoth(t)
+		w, before := withTieredAndPlain(t)
 		l := testkit.OpenLog(t, "data/plain-0", seglog.Options{FS: w.disk.FS()})
 		end := before["plain-0"].End - 5
 		require.NoError(t, l.TruncateTo(end))

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
-// reopens has every way in which orders-0 gets a new Log. Each returns the world that then has it.
+// reopens lists every way to reopen orders-0. Each function returns the world that has the new Log.
 var reopens = map[string]func(*world) *world{
 	"reindex": func(w *world) *world {
 		_, err := w.Reindex(w.Context(), "orders", 0, seglog.ReindexOptions{})
@@ -31,14 +31,14 @@ var reopens = map[string]func(*world) *world{
 	},
 	"kill": func(w *world) *world {
 		synctest.Wait()
-		w.abandon()
+		w.killProcess()
 		require.NoError(w, w.open())
 		return w
 	},
 	"power cut": func(w *world) *world {
 		require.NoError(w, w.log("orders", 0).Sync())
 		synctest.Wait()
-		w.abandon()
+		w.killProcess()
 		for disk := range w.disk.States(1, 1) {
 			w.disk = disk
 		}
@@ -47,7 +47,7 @@ var reopens = map[string]func(*world) *world{
 	},
 	"lost disk": func(w *world) *world {
 		w.ship()
-		w.abandon()
+		w.killProcess()
 		o := w.other()
 		require.NoError(w, o.takeOver())
 		return o
@@ -63,7 +63,7 @@ var reopens = map[string]func(*world) *world{
 	},
 }
 
-func TestTheLastFiveBatchesSurviveEveryReopen(t *testing.T) {
+func TestProducersLastFiveBatchesAreDeduplicatedAfterEveryReopen(t *testing.T) {
 	// Each change removes the batches from the active segment, and most remove them from the log.
 	changes := map[string]func(*world, *seglog.Log){
 		"nothing": func(*world, *seglog.Log) {},
@@ -99,7 +99,7 @@ func TestTheLastFiveBatchesSurviveEveryReopen(t *testing.T) {
 						require.NoError(t, err)
 						at.Duplicate = true
 						stored = append(stored, at)
-						pass(time.Millisecond)
+						advanceClock(time.Millisecond)
 					}
 					for range 2 {
 						change(w, w.log("orders", 0))
@@ -135,7 +135,7 @@ func TestARetryWithOldTimestampsIsRecognizedAfterEveryReopen(t *testing.T) {
 				testkit.Roll(t, w.log("orders", 0))
 				w = reopen(w)
 				require.True(t, send())
-				pass(16 * time.Minute)
+				advanceClock(16 * time.Minute)
 				w = reopens["restart"](w)
 				require.False(t, send(), "no client retries for so long, and the producer has expired")
 			})
@@ -176,7 +176,7 @@ func TestAHoldSurvivesAReopen(t *testing.T) {
 	}
 }
 
-func TestAnAppendThatWaitsForTheStoreOutlastsAReindex(t *testing.T) {
+func TestAppendWaitingForTheStoreSurvivesAReindex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, synced)
 		l := w.log("orders", 0)
@@ -190,12 +190,12 @@ func TestAnAppendThatWaitsForTheStoreOutlastsAReindex(t *testing.T) {
 		ticket, err := l.AppendAsync([]seglog.Record{{Value: []byte("b")}})
 		require.NoError(t, err)
 		go func() { done <- ticket.Durable(t.Context()) }()
-		pass(time.Second)
+		advanceClock(time.Second)
 		for range 2 {
 			began := time.Now()
 			reopens["reindex"](w)
 			require.Zero(t, time.Since(began), "the reindex does not wait for the store")
-			pass(time.Second)
+			advanceClock(time.Second)
 			require.Empty(t, done)
 		}
 		w.outage(simstore.None)
@@ -221,7 +221,7 @@ func TestARepairWaitsForTheStoreWhileThePartitionIsOnline(t *testing.T) {
 				_, err := w.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
 				done <- err
 			}()
-			for ; len(done) == 0; pass(100 * time.Millisecond) {
+			for ; len(done) == 0; advanceClock(100 * time.Millisecond) {
 				_, err := w.Partition("orders", 0)
 				require.NoError(t, err)
 			}
@@ -241,7 +241,7 @@ func TestAPartitionIsShippedWhileItIsReindexed(t *testing.T) {
 			_, err := w.Reindex(t.Context(), "orders", 0, seglog.ReindexOptions{Progress: func(int64, int64) { <-resume }})
 			done <- err
 		}()
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		w.outage(simstore.None)
 		w.ship()
 		during := restored(t, w.store.Client(), time.Time{})["orders-0"].End

@@ -40,7 +40,7 @@ func (w *world) pausedRepair(ctx context.Context) (finish func() (seglog.RepairR
 			}
 		}})
 	})
-	pass(time.Minute)
+	advanceClock(time.Minute)
 	_, offline := w.Partition("orders", 0)
 	require.ErrorIs(w, offline, seglog.ErrOffline)
 	require.True(w, seglog.KafkaErrorOf(offline).Retriable)
@@ -62,7 +62,7 @@ func damagedWorld(t *testing.T, change func(*seglog.DirOptions)) (w *world, reco
 	return w, records
 }
 
-func TestARepairInAnOpenDirStopsNoOtherPartitionAndIsShipped(t *testing.T) {
+func TestOnlineRepairBlocksNoOtherPartitionAndIsShipped(t *testing.T) {
 	effort.Slow(t)
 	for name, change := range map[string]func(*seglog.DirOptions){
 		"plain":   nil,
@@ -98,17 +98,17 @@ func TestARepairInAnOpenDirStopsNoOtherPartitionAndIsShipped(t *testing.T) {
 				w.write(l, 5)
 				w.ship()
 				require.NoError(t, w.RemoteStats().Err)
-				want := pictureOf(t, w.Dir)
+				want := viewOf(t, w.Dir)
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
-				requireSound(t, w.store)
-				w.abandon()
-				require.Equal(t, want, pictureAt(t, w.disk, "data"))
+				requireValidBackup(t, w.store)
+				w.killProcess()
+				require.Equal(t, want, viewAt(t, w.disk, "data"))
 			})
 		})
 	}
 }
 
-func TestARepairOfASoundPartitionKeepsItOnline(t *testing.T) {
+func TestRepairOfAHealthyPartitionKeepsItOnline(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
@@ -148,7 +148,7 @@ func TestADeletionAndACloseWaitForARepair(t *testing.T) {
 				w, _ := damagedWorld(t, nil)
 				finish, done := w.pausedRepair(t.Context()), make(chan error, 1)
 				go func() { done <- do(w) }()
-				pass(time.Minute)
+				advanceClock(time.Minute)
 				require.Empty(t, done)
 				if _, err := finish(); name == "delete" {
 					require.NoError(t, err)
@@ -167,18 +167,18 @@ func TestAnOpenDirIsBackedUpToAnotherStore(t *testing.T) {
 		_, err := w.BackupTo(t.Context(), w.client, seglog.BackupOptions{})
 		require.ErrorContains(t, err, "already ships to this store")
 		var points []time.Time
-		var pictures []picture
+		var views []view
 		for range 3 {
 			w.write(w.log("orders", 0), 30)
 			res, err := w.BackupTo(t.Context(), renamed{second.Client()}, seglog.BackupOptions{})
 			require.NoError(t, err)
-			points, pictures = append(points, res.Time), append(pictures, pictureOf(t, w.Dir))
-			pass(time.Second)
+			points, views = append(points, res.Time), append(views, viewOf(t, w.Dir))
+			advanceClock(time.Second)
 		}
 		for i, at := range points {
-			require.Equal(t, pictures[i], restored(t, second.Client(), at))
+			require.Equal(t, views[i], restored(t, second.Client(), at))
 		}
-		requireSound(t, second)
+		requireValidBackup(t, second)
 	})
 }
 

@@ -60,20 +60,20 @@ func flipByte(t *testing.T, disk *logtest.Disk, name string, position int64) {
 	require.NoError(t, errors.Join(errRead, errWrite, f.Close()))
 }
 
-func TestADeletedTopicComesBackAlone(t *testing.T) {
+func TestDeletedTopicCanBeRestoredWithoutOtherTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
-		pass(time.Second)
+		advanceClock(time.Second)
 		for _, topic := range []string{"orders", "users", "__consumer_offsets"} {
 			w.write(w.log(topic, 0), 30)
 		}
 		w.ship()
-		before, want := time.Now(), pictureOf(t, w.Dir)
-		pass(time.Second)
+		before, want := time.Now(), viewOf(t, w.Dir)
+		advanceClock(time.Second)
 		require.NoError(t, w.DeletePartition("orders", 0))
 		w.ship()
 		deleted := time.Now()
-		pass(window / 2)
+		advanceClock(window / 2)
 
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := seglog.RestoreFromOptions{Topics: []string{"orders"}, FS: disk.FS()}
@@ -95,14 +95,14 @@ func TestADeletedTopicComesBackAlone(t *testing.T) {
 		_, err = seglog.RestoreFrom(t.Context(), w.store.Client(), "data", opts)
 		require.NoError(t, err)
 		delete(want, "users-0")
-		require.Equal(t, want, pictureAt(t, disk, "data"))
+		require.Equal(t, want, viewAt(t, disk, "data"))
 		_, err = seglog.RestoreFrom(t.Context(), w.store.Client(), "data", opts)
 		require.ErrorIs(t, err, fs.ErrExist)
 		part := w.other()
 		part.disk = disk
-		require.ErrorIs(t, part.takeOver(), seglog.ErrInvalidBackup, "a part must not replace the whole")
+		require.ErrorIs(t, part.takeOver(), seglog.ErrInvalidBackup, "a partial restore must not take over the store")
 
-		pass(2 * window)
+		advanceClock(2 * window)
 		opts.DryRun = true
 		_, err = seglog.RestoreFrom(t.Context(), w.store.Client(), "data", opts)
 		require.ErrorIs(t, err, seglog.ErrNoPoint)
@@ -117,10 +117,10 @@ func TestDamageToAnyObjectIsFoundAndNamed(t *testing.T) {
 		w := started(t, nil)
 		for range 12 {
 			w.step()
-			pass(700 * time.Millisecond)
+			advanceClock(700 * time.Millisecond)
 		}
-		pass(5 * time.Second)
-		want := pictureOf(t, w.Dir)
+		advanceClock(5 * time.Second)
+		want := viewOf(t, w.Dir)
 		require.NoError(t, w.Close())
 		objects := w.store.Objects()
 		keys := slices.Sorted(maps.Keys(objects))
@@ -130,8 +130,8 @@ func TestDamageToAnyObjectIsFoundAndNamed(t *testing.T) {
 			flipped := slices.Clone(data)
 			flipped[w.rand.IntN(len(data))] ^= 4
 			for j, damaged := range [][]byte{flipped, data[:len(data)-1], nil} {
-				// Nothing says that a newer entry or another snapshot has existed, and the first
-				// snapshot replaces the first entry.
+				// Some losses are undetectable: nothing refers to the newest entry or to a snapshot, and
+				// the first snapshot replaces the first entry.
 				unknowable := damaged == nil && (key == newest || strings.HasPrefix(key, "snapshots/")) || i == 0
 				if unknowable || !effort.Tries(3*i+j) {
 					continue
@@ -148,29 +148,29 @@ func TestDamageToAnyObjectIsFoundAndNamed(t *testing.T) {
 					require.ErrorIs(t, err, seglog.ErrInvalidBackup)
 					require.ErrorContains(t, err, key)
 				} else {
-					require.Equal(t, want, pictureAt(t, disk, "copy"))
+					require.Equal(t, want, viewAt(t, disk, "copy"))
 				}
 			}
 		}
 	})
 }
 
-func TestAHoleInTheChainNamesTheLastGoodPoint(t *testing.T) {
+func TestErrorForAMissingEntryNamesTheLastGoodPoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := started(t, defaults)
-		var promises []promise
+		w := started(t, defaultSizes)
+		var confirmed []confirmedPoint
 		for range 4 {
-			pass(time.Second)
+			advanceClock(time.Second)
 			w.write(w.log("orders", 0), 1)
 			w.ship()
-			promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
+			confirmed = append(confirmed, confirmedPoint{time.Now(), viewOf(t, w.Dir)})
 		}
-		w.abandon()
+		w.killProcess()
 		w.store.Set("entries/00000000000000000005", nil) // after the claim, the empty point and two more
 		_, err := seglog.RestoreFrom(t.Context(), w.client, "", seglog.RestoreFromOptions{DryRun: true})
 		require.ErrorContains(t, err, "entries/00000000000000000005: no such object; the last point before it is at 2000-01-01T00:00:02Z")
 		require.ErrorContains(t, err, "a restart of its writer")
-		requireKept(t, w.store, promises[:2])
+		requireRestorable(t, w.store, confirmed[:2])
 	})
 }
 
@@ -178,7 +178,7 @@ func TestALongBackupAndRestoreContinueAfterAnInterruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) { o.Remote = seglog.RemoteOptions{} })
 		w.write(w.log("orders", 0), 1500)
-		want := pictureOf(t, w.Dir)
+		want := viewOf(t, w.Dir)
 		_, err := seglog.BackupTo(t.Context(), "data", w.client, seglog.BackupOptions{FS: w.disk.FS()})
 		require.ErrorIs(t, err, seglog.ErrLocked)
 		require.NoError(t, w.Close())
@@ -208,9 +208,9 @@ func TestALongBackupAndRestoreContinueAfterAnInterruption(t *testing.T) {
 		point, err := seglog.RestoreFrom(t.Context(), w.client, "copy", seglog.RestoreFromOptions{FS: disk.FS()})
 		require.NoError(t, err)
 		require.Less(t, point.Copied, point.Bytes/2)
-		require.Equal(t, want, pictureAt(t, disk, "copy"))
+		require.Equal(t, want, viewAt(t, disk, "copy"))
 
-		// The directory can go on with continuous shipping, and single backups in between.
+		// The directory can alternate between continuous shipping and one-time backups.
 		w.change = nil
 		require.NoError(t, w.open())
 		require.NoError(t, w.Close())
@@ -231,9 +231,9 @@ func TestABrokersDirectoryIsBackedUpUntouched(t *testing.T) {
 	target := t.TempDir()
 	_, err = seglog.RestoreFrom(t.Context(), store.Client(), target, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
-	want := readOnlyPicture(t, dir)
+	want := readOnlyView(t, dir)
 	require.Greater(t, len(want), 2)
-	require.Equal(t, want, readOnlyPicture(t, target))
+	require.Equal(t, want, readOnlyView(t, target))
 	require.Equal(t, testkit.ReadFile(t, filepath.Join(dir, "meta.properties")), testkit.ReadFile(t, filepath.Join(target, "meta.properties")))
 	for name := range want {
 		_, err := seglog.Verify(t.Context(), filepath.Join(target, name), seglog.VerifyOptions{OnProblem: func(p seglog.Problem) { t.Error(name, p) }})
@@ -241,15 +241,15 @@ func TestABrokersDirectoryIsBackedUpUntouched(t *testing.T) {
 	}
 }
 
-func readOnlyPicture(t *testing.T, dir string) picture {
-	return pictureOf(t, testkit.OpenDir(t, dir, seglog.DirOptions{ReadOnly: true}))
+func readOnlyView(t *testing.T, dir string) view {
+	return viewOf(t, testkit.OpenDir(t, dir, seglog.DirOptions{ReadOnly: true}))
 }
 
 // testdata/version1 has a directory, and the backup that release 0.2.0 made of it.
 func TestABackupOfVersion1RestoresAndIsReplaced(t *testing.T) {
 	backup, target := t.TempDir(), filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.CopyFS(backup, os.DirFS("testdata/version1/backup")))
-	want := readOnlyPicture(t, "testdata/version1/data")
+	want := readOnlyView(t, "testdata/version1/data")
 	require.Len(t, want, 2)
 	store, err := remote.NewDirectory(backup, nil)
 	require.NoError(t, err)
@@ -259,7 +259,7 @@ func TestABackupOfVersion1RestoresAndIsReplaced(t *testing.T) {
 	require.Positive(t, report.Bytes)
 	_, err = seglog.Restore(t.Context(), backup, target, nil)
 	require.NoError(t, err)
-	require.Equal(t, want, readOnlyPicture(t, target))
+	require.Equal(t, want, readOnlyView(t, target))
 
 	// The backup was made of /data on a simulated disk, so only that path may replace it.
 	disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -277,12 +277,12 @@ func TestABackupOfVersion1RestoresAndIsReplaced(t *testing.T) {
 	d := testkit.OpenDir(t, "data", dirOptions(disk, nil))
 	_, err = testkit.Partition(t, d, "orders", 0).Append([]seglog.Record{{Value: []byte("new")}}, nil)
 	require.NoError(t, err)
-	newer, crashes := pictureOf(t, d), 0
+	newer, crashes := viewOf(t, d), 0
 	disk.OnCrash(1, 1, nil, func(c logtest.Crash) {
 		if crashes++; effort.Tries(crashes) {
 			_, err := seglog.Restore(context.Background(), "backup", "copy", &seglog.RestoreOptions{FS: c.Disk.FS()})
 			require.NoError(t, err, c)
-			require.Contains(t, []picture{want, newer}, pictureAt(t, c.Disk, "copy"), c)
+			require.Contains(t, []view{want, newer}, viewAt(t, c.Disk, "copy"), c)
 		}
 	})
 	_, err = d.Backup(t.Context(), "backup")

@@ -137,8 +137,8 @@ func (b *bank) offset(group string) int64 {
 	return f[0].Offset
 }
 
-// bothWays runs a test for each value of each named choice.
-func bothWays(t *testing.T, names []string, test func(t *testing.T, is map[string]bool)) {
+// forEachCombination runs a subtest for each combination of the named boolean flags.
+func forEachCombination(t *testing.T, names []string, test func(t *testing.T, is map[string]bool)) {
 	for bits := range 1 << len(names) {
 		is := map[string]bool{}
 		for i, name := range names {
@@ -149,7 +149,7 @@ func bothWays(t *testing.T, names []string, test func(t *testing.T, is map[strin
 }
 
 func TestATransactionWhoseMarkerIsLostKeepsItsOutcome(t *testing.T) {
-	bothWays(t, []string{"live", "v2", "commits", "sync"}, func(t *testing.T, is map[string]bool) {
+	forEachCombination(t, []string{"live", "v2", "commits", "sync"}, func(t *testing.T, is map[string]bool) {
 		b, result, other, want := newBank(t, is["sync"]), seglog.Abort, seglog.Commit, []string{"before", "after"}
 		if is["commits"] {
 			result, other, want = other, result, []string{"marker lost", "after"}
@@ -175,7 +175,7 @@ func TestATransactionWhoseMarkerIsLostKeepsItsOutcome(t *testing.T) {
 }
 
 func TestALaterCommitDoesNotDecideAnEarlierTransaction(t *testing.T) {
-	bothWays(t, []string{"live", "v2"}, func(t *testing.T, is map[string]bool) {
+	forEachCombination(t, []string{"live", "v2"}, func(t *testing.T, is map[string]bool) {
 		b := newBank(t, false)
 		s := b.session(is["v2"])
 		b.transfer(s, "aborted")
@@ -194,7 +194,7 @@ func TestALaterCommitDoesNotDecideAnEarlierTransaction(t *testing.T) {
 }
 
 func TestNoCommitWhileAPartitionOfTheTransactionIsAbsent(t *testing.T) {
-	bothWays(t, []string{"v2"}, func(t *testing.T, is map[string]bool) {
+	forEachCombination(t, []string{"v2"}, func(t *testing.T, is map[string]bool) {
 		b := newBank(t, false)
 		s := b.session(is["v2"])
 		b.ship()
@@ -210,7 +210,7 @@ func TestNoCommitWhileAPartitionOfTheTransactionIsAbsent(t *testing.T) {
 }
 
 func TestALostPartitionOfACoordinatorLeavesNoTransactionOpen(t *testing.T) {
-	bothWays(t, []string{"offsets"}, func(t *testing.T, is map[string]bool) {
+	forEachCombination(t, []string{"offsets"}, func(t *testing.T, is map[string]bool) {
 		b := newBank(t, false)
 		b.add(3)
 		s := b.session(true)
@@ -230,8 +230,8 @@ func TestALostPartitionOfACoordinatorLeavesNoTransactionOpen(t *testing.T) {
 	})
 }
 
-func TestAMarkerInAHoleKeepsItsOutcome(t *testing.T) {
-	bothWays(t, []string{"v2", "commits"}, func(t *testing.T, is map[string]bool) {
+func TestTransactionKeepsItsOutcomeIfItsMarkersSegmentIsLost(t *testing.T) {
+	forEachCombination(t, []string{"v2", "commits"}, func(t *testing.T, is map[string]bool) {
 		b, result, other, want := newBank(t, false), seglog.Abort, seglog.Commit, []string{"next"}
 		if is["commits"] {
 			result, other, want = other, result, []string{"first"}
@@ -256,7 +256,7 @@ func TestAMarkerInAHoleKeepsItsOutcome(t *testing.T) {
 }
 
 func TestNoGroupSkipsTheRecordsOfARewoundPartition(t *testing.T) {
-	bothWays(t, []string{"live"}, func(t *testing.T, is map[string]bool) {
+	forEachCombination(t, []string{"live"}, func(t *testing.T, is map[string]bool) {
 		b := newBank(t, false)
 		b.add(5)
 		b.ship()
@@ -330,7 +330,7 @@ func TestARewindSurvivesAPowerLossAtEachStep(t *testing.T) {
 	})
 }
 
-func TestARewindUnderRunningClients(t *testing.T) {
+func TestRewindResetsRunningConsumersAndPendingOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank(t, false)
 		b.add(10)

@@ -22,31 +22,31 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-func away(simstore.Request) simstore.Fault { return simstore.Fail }
+func storeDown(simstore.Request) simstore.Fault { return simstore.Fail }
 
-func defaults(o *seglog.DirOptions) { o.Remote.Window, o.Log.SegmentBytes = 0, 1<<20 }
+func defaultSizes(o *seglog.DirOptions) { o.Remote.Window, o.Log.SegmentBytes = 0, 1<<20 }
 
 func TestOneRequestASecondForAllPartitionsAndNoneWhenIdle(t *testing.T) {
 	for _, partitions := range []int32{1, effort.Size[int32](50, 1000)} {
 		synctest.Test(t, func(t *testing.T) {
-			w := started(t, defaults)
+			w := started(t, defaultSizes)
 			for n := range partitions {
 				w.log("orders", n)
 			}
-			pass(1500 * time.Millisecond)
+			advanceClock(1500 * time.Millisecond)
 			before := len(w.client.Requests())
 			for range 10 {
 				for n := range partitions {
 					w.write(w.log("orders", n), 1)
 				}
 				require.Equal(t, 500*time.Millisecond, w.RemoteStats().Lag)
-				pass(time.Second)
+				advanceClock(time.Second)
 			}
 			require.Len(t, w.client.Requests(), before+10)
-			pass(time.Minute)
+			advanceClock(time.Minute)
 			require.Len(t, w.client.Requests(), before+10)
 			require.Zero(t, w.RemoteStats().Lag)
-			require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+			require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 		})
 	}
 }
@@ -56,27 +56,27 @@ func TestRequestsEndOnceTheCleanUpIsDone(t *testing.T) {
 		w := started(t, nil)
 		for range 10 {
 			w.step()
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
-		pass(2 * window)
+		advanceClock(2 * window)
 		done := len(w.client.Requests())
-		pass(10 * window)
+		advanceClock(10 * window)
 		require.Len(t, w.client.Requests(), done)
 	})
 }
 
 // A slow partition gets a small extent each second. A restore must not need a request for each.
-func TestMergingKeepsTheRequestsOfARestoreFew(t *testing.T) {
+func TestMergingLimitsTheRequestsOfARestore(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := started(t, func(o *seglog.DirOptions) { defaults(o); o.Remote.Window = 10 * time.Minute })
+		w := started(t, func(o *seglog.DirOptions) { defaultSizes(o); o.Remote.Window = 10 * time.Minute })
 		for range effort.Size(1500, 5000) {
 			w.write(w.log("slow", 0), 1)
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		reader := w.store.Client()
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, reader, time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, reader, time.Time{}))
 		require.Less(t, len(reader.Requests()), 25)
 		size, err := w.log("slow", 0).Size()
 		require.NoError(t, err)
@@ -93,9 +93,9 @@ func TestSealedSegmentsHaveObjectsOfTheirOwn(t *testing.T) {
 		require.NoError(t, err)
 		for range 20 {
 			w.write(l, 4)
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
-		pass(3 * time.Second)
+		advanceClock(3 * time.Second)
 		bases := testkit.Bases(t, l)
 		require.Greater(t, len(bases), 3)
 		for _, base := range bases[:len(bases)-1] {
@@ -113,7 +113,7 @@ func TestSealedSegmentsHaveObjectsOfTheirOwn(t *testing.T) {
 	})
 }
 
-func TestEveryPointShowsOneMoment(t *testing.T) {
+func TestEveryPointIsConsistentAcrossPartitions(t *testing.T) {
 	w := started(t, func(o *seglog.DirOptions) { o.Remote.Interval, o.Remote.Window = time.Millisecond, time.Hour })
 	input, output := w.log("a-input", 0), w.log("b-output", 0)
 	require.NoError(t, w.StoreTopicSettings("b-output", map[string]string{"cleanup.policy": "compact"}))
@@ -162,26 +162,26 @@ func TestRetentionWaitsForTheStoreUnlessTheDiskIsFull(t *testing.T) {
 		}
 		w.write(l, 1)
 		w.ship()
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		w.write(l, 100)
-		pass(10 * time.Minute)
+		advanceClock(10 * time.Minute)
 		require.Zero(t, retain())
 		stats := w.RemoteStats()
 		require.Equal(t, 10*time.Minute, stats.Lag)
 		require.ErrorIs(t, stats.Err, simstore.ErrInjected)
 
 		w.client.SetFaults(nil)
-		pass(5 * time.Second)
+		advanceClock(5 * time.Second)
 		stats = w.RemoteStats()
 		require.NoError(t, stats.Err)
 		require.Zero(t, stats.Lag)
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 		require.Positive(t, retain())
 		w.ship()
 		require.Empty(t, w.RemoteStats().Gaps)
 
 		shipped := l.Offsets().End
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		w.disk.SetCapacity(1 << 20)
 		for range 100 {
 			w.write(l, 60) // together more than the disk holds
@@ -194,15 +194,15 @@ func TestRetentionWaitsForTheStoreUnlessTheDiskIsFull(t *testing.T) {
 		gaps := w.RemoteStats().Gaps
 		require.Len(t, gaps, 1)
 		require.Equal(t, seglog.BackupGap{Log: "orders-0", From: shipped, To: start, Time: gaps[0].Time}, gaps[0])
-		require.Equal(t, gaps, requireSound(t, w.store).Gaps)
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, gaps, requireValidBackup(t, w.store).Gaps)
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 	})
 }
 
-func TestADirectoryStartsAndStopsWhileTheStoreIsAway(t *testing.T) {
+func TestDirOpensAndClosesDuringAStoreOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, nil)
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		require.ErrorIs(t, w.open(), simstore.ErrInjected, "the first start must see the store")
 		w.client.SetFaults(nil)
 		require.NoError(t, w.open())
@@ -212,9 +212,9 @@ func TestADirectoryStartsAndStopsWhileTheStoreIsAway(t *testing.T) {
 		w.client.SetFaults(func(simstore.Request) simstore.Fault { return simstore.Hang })
 		require.NoError(t, w.open())
 		w.step()
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		require.ErrorContains(t, w.RemoteStats().Err, "does not answer")
-		want := pictureOf(t, w.Dir)
+		want := viewOf(t, w.Dir)
 		require.ErrorIs(t, w.Close(), seglog.ErrNotShipped)
 
 		w.client.SetFaults(nil)
@@ -226,13 +226,13 @@ func TestADirectoryStartsAndStopsWhileTheStoreIsAway(t *testing.T) {
 
 func TestACleanRestartReadsAndUploadsNoRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		large := func(o *seglog.DirOptions) { defaults(o); o.Log.SegmentIndexBytes = 1 << 16 }
+		large := func(o *seglog.DirOptions) { defaultSizes(o); o.Log.SegmentIndexBytes = 1 << 16 }
 		w := started(t, large)
 		for range 70 {
 			w.write(w.log("orders", 0), 100)
-			pass(time.Millisecond) // if all records had one timestamp, the open would scan them
+			advanceClock(time.Millisecond) // if all records had one timestamp, the open would scan them
 		}
-		pass(3 * time.Second)
+		advanceClock(3 * time.Second)
 		require.NoError(t, w.Close())
 		counting := &countingFS{FS: w.disk.FS()}
 		w.change = func(o *seglog.DirOptions) { large(o); o.FS = counting }
@@ -245,7 +245,7 @@ func TestACleanRestartReadsAndUploadsNoRecords(t *testing.T) {
 
 func TestChangesToAClosedDirectoryAreShipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := started(t, defaults)
+		w := started(t, defaultSizes)
 		rewrite := func(l *seglog.Log, middle string) { // the size and both ends of the file stay the same
 			require.NoError(t, l.TruncateTo(0))
 			for _, value := range []string{"first", middle, "final"} {
@@ -255,25 +255,25 @@ func TestChangesToAClosedDirectoryAreShipped(t *testing.T) {
 		}
 		rewrite(w.log("orders", 0), "older")
 		require.NoError(t, w.Close())
-		pass(time.Second)
+		advanceClock(time.Second)
 		alone := testkit.OpenLog(t, "data/orders-0", seglog.Options{FS: w.disk.FS()})
 		rewrite(alone, "newer")
 		require.NoError(t, alone.Close())
 		require.NoError(t, w.open())
 		w.ship()
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 	})
 }
 
-func TestUnderSyncOnlyShippedRecordsAreDurable(t *testing.T) {
+func TestWithRemoteSyncOnlyShippedRecordsAreDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, syncRemote)
 		l := w.log("orders", 0)
 		w.write(l, 5)
-		acknowledged := pictureOf(t, w.Dir)
+		acknowledged := viewOf(t, w.Dir)
 		require.Equal(t, acknowledged, restored(t, w.store.Client(), time.Time{}))
 
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		end := l.Offsets().End
 		_, err := l.Append(w.records(1), nil)
 		require.ErrorIs(t, err, seglog.ErrNotShipped)
@@ -295,7 +295,7 @@ func TestUnderSyncOnlyShippedRecordsAreDurable(t *testing.T) {
 				}
 			}
 		}()
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		require.Zero(t, seen.Load())
 		w.client.SetFaults(nil)
 		require.NoError(t, l.WaitDurable(t.Context(), end+2))
@@ -304,14 +304,14 @@ func TestUnderSyncOnlyShippedRecordsAreDurable(t *testing.T) {
 
 		require.NoError(t, l.TruncateTo(end))
 		w.write(l, 1) // its offset was shipped before, with another record
-		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 	})
 }
 
-func TestUnderSyncWritersShareUploadsAndWaitForAtMostTwo(t *testing.T) {
+func TestWithRemoteSyncWritersShareUploadsAndWaitForAtMostTwo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const put = 20 * time.Millisecond
-		w := newWorld(t, 1, func(o *seglog.DirOptions) { syncRemote(o); defaults(o) })
+		w := newWorld(t, 1, func(o *seglog.DirOptions) { syncRemote(o); defaultSizes(o) })
 		w.store.Latency = put
 		require.NoError(t, w.open())
 		before := len(w.client.Requests())
@@ -336,7 +336,7 @@ func TestUnderSyncWritersShareUploadsAndWaitForAtMostTwo(t *testing.T) {
 func TestCompactedSegmentsAreUploadedBeforeTheirSwap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) {
-			defaults(o)
+			defaultSizes(o)
 			o.Log.SegmentBytes, o.Log.SegmentIndexBytes, o.Log.CleanupPolicy = 8<<20, 1<<20, seglog.CleanupCompact
 		})
 		l := w.log("users", 0)
@@ -345,11 +345,11 @@ func TestCompactedSegmentsAreUploadedBeforeTheirSwap(t *testing.T) {
 			require.NoError(t, err)
 		}
 		testkit.Roll(t, l)
-		pass(3 * time.Second)
+		advanceClock(3 * time.Second)
 		_, entries := storeBytes(w.store, "entries/")
 		_, err := l.Compact(t.Context(), nil)
 		require.NoError(t, err)
-		pass(3 * time.Second)
+		advanceClock(3 * time.Second)
 		_, after := storeBytes(w.store, "entries/")
 		require.Less(t, after-entries, 2000)
 		segments, _ := storeBytes(w.store, "segments/")
@@ -363,7 +363,7 @@ func TestObjectsThatTheStoreLosesAreShippedAgain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := started(t, nil)
 			w.write(w.log("orders", 0), 50)
-			pass(10 * time.Second)
+			advanceClock(10 * time.Second)
 			lost := 0
 			for key := range w.store.Objects() {
 				if strings.HasPrefix(key, prefix) {
@@ -373,8 +373,8 @@ func TestObjectsThatTheStoreLosesAreShippedAgain(t *testing.T) {
 			}
 			require.Positive(t, lost)
 			w.write(w.log("other", 0), 1)
-			pass(10 * time.Second)
-			require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}), prefix)
+			advanceClock(10 * time.Second)
+			require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}), prefix)
 		})
 	}
 }
@@ -385,10 +385,10 @@ func TestLocalDamageDoesNotReplaceTheGoodCopy(t *testing.T) {
 		l := w.log("orders", 0)
 		w.write(l, 3)
 		w.ship()
-		want := pictureOf(t, w.Dir)
+		want := viewOf(t, w.Dir)
 		flipByte(t, w.disk, "data/orders-0/00000000000000000000.log", 100)
 		testkit.Roll(t, l)
-		pass(3 * window)
+		advanceClock(3 * window)
 		require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 	})
 }
@@ -397,12 +397,12 @@ func TestAPartitionThatDoesNotOpenStaysInTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.write(w.log("sick", 0), 3)
-		want := pictureOf(t, w.Dir)["sick-0"]
+		want := viewOf(t, w.Dir)["sick-0"]
 		require.NoError(t, w.Close())
 		w.disk.Fail(logtest.Calls{Name: "sick-0"}, errors.New("input/output error"))
 		require.NoError(t, w.open())
 		w.write(w.log("sound", 0), 3)
-		pass(3 * window)
+		advanceClock(3 * window)
 		require.ErrorContains(t, w.RemoteStats().Err, "sick-0 is not shipped")
 		got := restored(t, w.store.Client(), time.Time{})
 		require.Equal(t, want, got["sick-0"])

@@ -54,7 +54,7 @@ func eachSingleBackup(t *testing.T, test func(*singleBackups)) {
 	}
 }
 
-// backUp starts the closed directory if the way needs that, and leaves it closed.
+// backUp backs up the closed directory. It opens and closes it if the backup method needs an open Dir.
 func (b *singleBackups) backUp() (seglog.BackupResult, error) {
 	if b.way == "BackupTo" {
 		return seglog.BackupTo(b.Context(), "data", b.target, seglog.BackupOptions{FS: b.disk.FS()})
@@ -74,7 +74,7 @@ func (b *singleBackups) requireComplete(names ...string) {
 	require.Equal(b, names, slices.Sorted(maps.Keys(restored(b.T, b.target, time.Time{}))))
 }
 
-func (b *singleBackups) requireNamed(names ...string) {
+func (b *singleBackups) requireReportedAbsent(names ...string) {
 	res, err := b.backUp()
 	if !b.refuses {
 		require.NoError(b, err)
@@ -91,17 +91,17 @@ func (b *singleBackups) restart() {
 	require.NoError(b, b.Close())
 }
 
-func TestABackupKeepsAndNamesAnAbsentPartition(t *testing.T) {
+func TestBackupKeepsAndReportsAnAbsentPartition(t *testing.T) {
 	effort.Slow(t)
 	for _, alsoLost := range []string{"nothing", "seglog.partitions"} {
 		t.Run(fmt.Sprint("and ", alsoLost), func(t *testing.T) {
 			eachSingleBackup(t, func(b *singleBackups) {
-				want := pictureOf(b.T, b.Dir)
+				want := viewOf(b.T, b.Dir)
 				require.NoError(b, b.Close())
 				b.requireComplete("orders-0", "orders-1", "other-0", "without-id-0")
 				b.remove("data/orders-1", "data/without-id-0")
 				for range 3 {
-					b.requireNamed("orders-1", "without-id-0")
+					b.requireReportedAbsent("orders-1", "without-id-0")
 					require.Equal(b, want, restored(b.T, b.target, time.Time{}))
 					if alsoLost != "nothing" {
 						b.remove("data/" + alsoLost)
@@ -113,16 +113,16 @@ func TestABackupKeepsAndNamesAnAbsentPartition(t *testing.T) {
 	}
 }
 
-func TestAFirstBackupNamesAPartitionThatWasLostSomeStartsAgo(t *testing.T) {
+func TestFirstBackupReportsAPartitionLostSeveralRestartsAgo(t *testing.T) {
 	eachSingleBackup(t, func(b *singleBackups) {
 		require.NoError(b, b.Close())
 		b.move("data/orders-1", "unmounted")
 		b.remove("data/without-id-0")
 		b.restart()
 		b.restart()
-		b.requireNamed("orders-1", "without-id-0")
+		b.requireReportedAbsent("orders-1", "without-id-0")
 		b.move("unmounted", "data/orders-1")
-		b.requireNamed("without-id-0")
+		b.requireReportedAbsent("without-id-0")
 	})
 }
 
@@ -149,7 +149,7 @@ func TestABackupDropsADeletedPartition(t *testing.T) {
 		require.NoError(b, b.Close())
 		b.requireComplete("other-0", "without-id-0")
 		b.remove("data/without-id-0")
-		b.requireNamed("without-id-0")
+		b.requireReportedAbsent("without-id-0")
 	})
 }
 
@@ -160,7 +160,7 @@ func TestABackupKeepsTheCopyOfAnOfflinePartition(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachSingleBackup(t, func(b *singleBackups) {
-				want, ships := pictureOf(b.T, b.Dir), b.RemoteOptions().Store != nil
+				want, ships := viewOf(b.T, b.Dir), b.RemoteOptions().Store != nil
 				require.NoError(b, b.Close())
 				if name == "an empty mount point" && !ships {
 					return // such a directory opens it as an empty log

@@ -56,43 +56,43 @@ func TestAStandbyReplacesAWriterWhoseDiskHasFailed(t *testing.T) {
 					w := firstWriter(t, 1)
 					require.NoError(t, w.StoreTopicSettings("plain", map[string]string{"retention.ms": "-1"}))
 					w.ship()
-					s, want := w.standby(), w.look()
+					s, want := w.standby(), w.view()
 					fail(w)
-					pass(time.Second)
+					advanceClock(time.Second)
 					switch then {
 					case "stops":
 						_ = w.Close() // it reports the failure
 					case "is killed":
 						w.kill()
 					}
-					pass(timeout + heartbeat)
-					require.True(t, s.writes(), "%v, %v", s.err, s.obstacle())
-					require.Equal(t, want, s.look())
+					advanceClock(timeout + heartbeat)
+					require.True(t, s.isWriter(), "%v, %v", s.err, s.statusErr())
+					require.Equal(t, want, s.view())
 					if then == "runs" {
 						require.ErrorIs(t, w.Heartbeat().Err, seglog.ErrTakenOver)
 					}
 					w.kill()
 					w.start()
-					pass(timeout)
-					require.False(t, w.writes())
+					advanceClock(timeout)
+					require.False(t, w.isWriter())
 					require.NoError(t, w.err)
 					s.stop()
-					pass(poll)
-					require.True(t, w.writes(), "%v, %v", w.err, w.obstacle())
-					require.Equal(t, want, w.look())
+					advanceClock(poll)
+					require.True(t, w.isWriter(), "%v, %v", w.err, w.statusErr())
+					require.Equal(t, want, w.view())
 				})
 			})
 		}
 	}
 }
 
-func TestABusyWriterWithAFailedDiskGoesOnUntilAStandbyIsReady(t *testing.T) {
+func TestWriterWithAFailedDiskContinuesUntilAStandbyIsReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		healthy := w.log("healthy", 0)
 		w.losePartition()
 		for range 20 {
-			pass(timeout)
+			advanceClock(timeout)
 			require.NoError(t, w.tryAppend(healthy))
 			require.True(t, w.Heartbeat().Confirmed)
 		}
@@ -102,8 +102,8 @@ func TestABusyWriterWithAFailedDiskGoesOnUntilAStandbyIsReady(t *testing.T) {
 		for began := time.Now(); w.tryAppend(healthy) == nil; acknowledged++ {
 			require.Less(t, time.Since(began), 2*timeout)
 		}
-		pass(timeout)
-		require.True(t, s.writes())
+		advanceClock(timeout)
+		require.True(t, s.isWriter())
 		require.Equal(t, acknowledged, s.log("healthy", 0).Offsets().End)
 	})
 }
@@ -112,17 +112,17 @@ func TestAWriterResumesIfTheStandbyCannotClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		s, healthy := w.standby(), w.log("healthy", 0)
-		s.fails(func(r simstore.Request) bool { return r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") }, simstore.Kill)
+		s.injectFault(func(r simstore.Request) bool { return r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") }, simstore.Kill)
 		w.losePartition()
-		pass(timeout)
+		advanceClock(timeout)
 		require.ErrorContains(t, w.Heartbeat().Err, "a standby is taking over")
-		pass(3 * timeout)
+		advanceClock(3 * timeout)
 		require.True(t, w.Heartbeat().Confirmed)
 		require.NoError(t, w.tryAppend(healthy))
 	})
 }
 
-func TestADeletionInAPartitionThatIsLeftOutIsNotConfirmed(t *testing.T) {
+func TestDeleteBeforeInAnUnreadablePartitionIsNotConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		l := w.log("plain", 0)
@@ -134,22 +134,22 @@ func TestADeletionInAPartitionThatIsLeftOutIsNotConfirmed(t *testing.T) {
 	})
 }
 
-func TestADirectoryWithADamagedFileDoesNotClaim(t *testing.T) {
+func TestDirectoryWithACorruptFileDoesNotClaimTheStore(t *testing.T) {
 	for _, name := range []string{"server", "topics", "settings", "epoch-floor", "producer-ids"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := firstWriter(t, 1)
-			want := w.look()
+			want := w.view()
 			w.stop()
 			before := w.store.Objects()
 			require.NoError(t, w.disk.WriteFile("data/seglog."+name, make([]byte, 100)))
-			require.False(t, w.start().writes())
+			require.False(t, w.start().isWriter())
 			require.ErrorIs(t, w.err, seglog.ErrCorrupt)
 			require.ErrorContains(t, w.err, "seglog."+name)
 			require.Equal(t, before, w.store.Objects())
 
 			require.NoError(t, w.disk.FS().Remove("data/seglog."+name)) // as the error advises
-			require.True(t, w.start().writes(), "%v", w.err)
-			require.Equal(t, want, w.look())
+			require.True(t, w.start().isWriter(), "%v", w.err)
+			require.Equal(t, want, w.view())
 		})
 	}
 }
@@ -173,7 +173,7 @@ func TestATakeoverDoesNotRecoverIdlePartitions(t *testing.T) {
 			o.Remote.Sync = true
 			o.FS = syncCounter{o.FS, &syncs}
 		})).start()
-		require.True(t, w.writes())
+		require.True(t, w.isWriter())
 		s := w.standby()
 		for range 2 {
 			for n := range partitions {
@@ -182,15 +182,15 @@ func TestATakeoverDoesNotRecoverIdlePartitions(t *testing.T) {
 					(&testkit.Producer{T: t, Log: l, ID: time.Now().Unix()}).Send(1)
 				}
 			}
-			pass(2 * time.Second)
+			advanceClock(2 * time.Second)
 		}
-		pass(timeout)
-		want := w.look()
+		advanceClock(timeout)
+		want := w.view()
 		w.stop()
 		syncs.Store(0)
-		pass(poll)
-		require.True(t, s.writes())
+		advanceClock(poll)
+		require.True(t, s.isWriter())
 		require.Less(t, syncs.Load(), int64(2*partitions+30))
-		require.Equal(t, want, s.look())
+		require.Equal(t, want, s.view())
 	})
 }

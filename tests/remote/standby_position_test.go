@@ -23,8 +23,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// putBack gives the store the objects of a snapshot, and no others.
-func (w *world) putBack(objects map[string][]byte) {
+// rollBackStore replaces all objects of the store with the given ones.
+func (w *world) rollBackStore(objects map[string][]byte) {
 	for key := range w.store.Objects() {
 		w.store.Set(key, nil)
 	}
@@ -34,10 +34,10 @@ func (w *world) putBack(objects map[string][]byte) {
 }
 
 // inspect reads the directory without a store, and changes nothing.
-func (m *member) inspect() picture {
+func (m *member) inspect() view {
 	opts := dirOptions(m.disk, nil)
 	opts.ReadOnly = true
-	return pictureWith(m.T, "data", opts)
+	return viewWith(m.T, "data", opts)
 }
 
 func (m *member) promote(dropTiered bool) seglog.Promotion {
@@ -52,9 +52,9 @@ func (m *member) setAside() []string {
 }
 
 // killedPair returns a killed writer, its running standby, their records, and an earlier snapshot of their store.
-func killedPair(t *testing.T) (w, s *member, want picture, earlier map[string][]byte) {
+func killedPair(t *testing.T) (w, s *member, want view, earlier map[string][]byte) {
 	w = newMember(newWorld(t, 1, keepsEntries)).start()
-	require.True(t, w.writes())
+	require.True(t, w.isWriter())
 	w.write(w.log("plain", 0), 5)
 	w.ship()
 	s = w.standby()
@@ -63,17 +63,18 @@ func killedPair(t *testing.T) (w, s *member, want picture, earlier map[string][]
 		w.write(w.log("plain", 0), 1)
 		w.ship()
 	}
-	pass(poll)
-	want = w.look()
+	advanceClock(poll)
+	want = w.view()
 	w.kill()
 	return w, s, want, earlier
 }
 
-// forked lets a new directory continue the store, beyond the numbers of the lost entries.
-func (m *member) forked() {
+// forkHistory lets a new directory write to the store until it has reused the numbers of the lost
+// entries.
+func (m *member) forkHistory() {
 	c := newMember(m.other()).start()
-	pass(2 * timeout)
-	require.True(m, c.writes())
+	advanceClock(2 * timeout)
+	require.True(m, c.isWriter())
 	for range 10 {
 		c.write(c.log("plain", 0), 1)
 		c.ship()
@@ -81,27 +82,27 @@ func (m *member) forked() {
 	c.stop()
 }
 
-func TestACopyDoesNotGoBackWithItsStore(t *testing.T) {
+func TestStandbyKeepsItsRecordsWhenTheStoreIsRolledBack(t *testing.T) {
 	for name, lose := range map[string]func(w *member, earlier map[string][]byte){
 		"the newest entry is lost": func(w *member, _ map[string][]byte) { w.loseEntry(0) },
-		"a snapshot is put back":   (*member).putBack,
-		"the store is empty":       func(w *member, _ map[string][]byte) { w.putBack(nil) },
-		"another writer has gone on": func(w *member, earlier map[string][]byte) {
-			w.putBack(earlier)
-			w.forked()
+		"the store is rolled back": (*member).rollBackStore,
+		"the store is empty":       func(w *member, _ map[string][]byte) { w.rollBackStore(nil) },
+		"another writer has continued": func(w *member, earlier map[string][]byte) {
+			w.rollBackStore(earlier)
+			w.forkHistory()
 		},
 		"another history has begun": func(w *member, _ map[string][]byte) {
-			w.putBack(nil)
-			w.forked()
+			w.rollBackStore(nil)
+			w.forkHistory()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, s, want, earlier := killedPair(t)
 				lose(w, earlier)
-				pass(3 * timeout)
-				require.False(t, s.writes())
-				require.ErrorContains(t, s.obstacle(), "logtool promote")
+				advanceClock(3 * timeout)
+				require.False(t, s.isWriter())
+				require.ErrorContains(t, s.statusErr(), "logtool promote")
 				_, err := seglog.Promote(t.Context(), "data", seglog.PromoteOptions{FS: s.disk.FS()})
 				require.ErrorIs(t, err, seglog.ErrLocked)
 				s.kill()
@@ -111,18 +112,18 @@ func TestACopyDoesNotGoBackWithItsStore(t *testing.T) {
 				_, err = seglog.RestoreFrom(t.Context(), s.client, "data", seglog.RestoreFromOptions{FS: s.disk.FS()})
 				require.ErrorIs(t, err, seglog.ErrInvalidBackup)
 				s.start()
-				pass(3 * timeout)
-				require.False(t, s.writes())
+				advanceClock(3 * timeout)
+				require.False(t, s.isWriter())
 				s.kill()
 				require.Equal(t, objects, s.store.Objects())
 				require.Equal(t, want, s.inspect())
 
 				require.True(t, s.promote(false).Whole)
 				if name == "another history has begun" {
-					s.putBack(nil)
+					s.rollBackStore(nil)
 				}
 				require.NoError(t, s.takeOver())
-				require.Equal(t, want, s.look())
+				require.Equal(t, want, s.view())
 				require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
 			})
 		})
@@ -132,16 +133,16 @@ func TestACopyDoesNotGoBackWithItsStore(t *testing.T) {
 func TestAStandbyFollowsAWriterThatShipsTheLostEntriesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, s, want, earlier := killedPair(t)
-		w.putBack(earlier)
-		pass(3 * timeout)
+		w.rollBackStore(earlier)
+		advanceClock(3 * timeout)
 		w.start()
-		pass(3 * timeout)
-		require.True(t, w.writes())
-		require.NoError(t, s.obstacle())
+		advanceClock(3 * timeout)
+		require.True(t, w.isWriter())
+		require.NoError(t, s.statusErr())
 		w.stop()
-		pass(poll)
-		require.True(t, s.writes())
-		require.Equal(t, want, s.look())
+		advanceClock(poll)
+		require.True(t, s.isWriter())
+		require.Equal(t, want, s.view())
 	})
 }
 
@@ -149,13 +150,13 @@ func TestAFormerWriterKeepsWhatTheStoreHasLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, s, want, earlier := killedPair(t)
 		s.kill()
-		w.putBack(earlier)
-		w.forked()
+		w.rollBackStore(earlier)
+		w.forkHistory()
 		w.start()
-		pass(3 * timeout)
-		require.ErrorContains(t, w.obstacle(), "a writer has gone on without it")
+		advanceClock(3 * timeout)
+		require.ErrorContains(t, w.statusErr(), "a writer has gone on without it")
 		w.kill()
-		require.Equal(t, want, pictureAt(t, w.disk, "data"))
+		require.Equal(t, want, viewAt(t, w.disk, "data"))
 	})
 }
 
@@ -168,27 +169,27 @@ func TestACopyCanBeReadAndPromotedWithoutItsStore(t *testing.T) {
 			for range 12 {
 				w.step()
 				w.ship()
-				pass(poll + time.Duration(w.rand.IntN(2))*timeout)
-				require.Equal(t, w.look(), s.inspect(), "seed %d", seed)
+				advanceClock(poll + time.Duration(w.rand.IntN(2))*timeout)
+				require.Equal(t, w.view(), s.inspect(), "seed %d", seed)
 			}
-			want := w.look()
+			want := w.view()
 			if seed%2 == 0 {
-				s.fails(always, simstore.Fail)
+				s.injectFault(always, simstore.Fail)
 				w.step()
 				w.step()
 				w.write(w.log("lost", 0), 60)
-				pass(2 * window) // the clean-up removes the entries
-				s.fails(func(r simstore.Request) bool { return strings.HasPrefix(r.Key, "segments/lost") }, simstore.Fail)
-				pass(2 * timeout)
+				advanceClock(2 * window) // the clean-up removes the entries
+				s.injectFault(func(r simstore.Request) bool { return strings.HasPrefix(r.Key, "segments/lost") }, simstore.Fail)
+				advanceClock(2 * timeout)
 				s.cancel()
-				require.False(t, s.writes())
+				require.False(t, s.isWriter())
 			}
 			s.kill()
 			require.True(t, s.promote(false).Whole)
 			s.store = simstore.New()
 			s.client = s.store.Client()
-			require.True(t, s.start().writes(), "%v", s.err)
-			require.Equal(t, want, s.look(), "seed %d", seed)
+			require.True(t, s.start().isWriter(), "%v", s.err)
+			require.Equal(t, want, s.view(), "seed %d", seed)
 		})
 	}
 }
@@ -202,18 +203,18 @@ func TestAPromotionKeepsOrDropsTheTieredSegments(t *testing.T) {
 			testkit.Roll(t, l)
 			local := l.Offsets().End
 			w.write(l, 1)
-			pass(window)
-			want := w.look()["cold-0"].Records
+			advanceClock(window)
+			want := w.view()["cold-0"].Records
 			w.kill()
 			s.kill()
 			require.Equal(t, []string{"cold-0"}, s.promote(drop).Tiered)
 			if drop {
-				require.Equal(t, want[local:], pictureAt(t, s.disk, "data")["cold-0"].Records)
+				require.Equal(t, want[local:], viewAt(t, s.disk, "data")["cold-0"].Records)
 			} else {
 				_, err := seglog.Promote(t.Context(), "data", seglog.PromoteOptions{FS: s.disk.FS(), DropTiered: true})
 				require.ErrorContains(t, err, "already promoted")
 				require.NoError(t, s.takeOver())
-				require.Equal(t, want, s.look()["cold-0"].Records)
+				require.Equal(t, want, s.view()["cold-0"].Records)
 			}
 		})
 	}
@@ -225,7 +226,7 @@ func TestAFormerWriterDoesNotBecomeASecondWriter(t *testing.T) {
 			w.change = func(o *seglog.DirOptions) {
 				o.Remote = seglog.RemoteOptions{Store: mistyped{simstore.New().Client()}, Sync: true}
 			}
-			require.False(w, w.start().writes())
+			require.False(w, w.start().isWriter())
 			require.ErrorContains(w, w.err, "check the store's URL")
 			require.NoError(w, w.open()) // not as a standby
 			w.write(w.log("plain", 0), 1)
@@ -251,11 +252,11 @@ func TestAFormerWriterDoesNotBecomeASecondWriter(t *testing.T) {
 				_, err := seglog.Open("data/plain-0", seglog.Options{FS: s.disk.FS()})
 				require.ErrorContains(t, err, "standby's copy")
 				w.stop()
-				pass(poll)
+				advanceClock(poll)
 				diverge(w)
 				want := w.inspect()
 				w.change = syncsRemotely
-				require.False(t, w.start().writes())
+				require.False(t, w.start().isWriter())
 				require.ErrorContains(t, w.err, "may have the only copy")
 				require.Equal(t, want, w.inspect())
 			})
@@ -274,24 +275,24 @@ func TestAFormerWriterKeepsNothingOfADeletedTopic(t *testing.T) {
 			w.write(w.log("kept", 0), 1)
 			s := w.standby()
 			w.kill()
-			pass(2 * timeout)
-			require.True(t, s.writes())
+			advanceClock(2 * timeout)
+			require.True(t, s.isWriter())
 			require.NoError(t, s.DeletePartition("plain", 0))
 			if again {
 				s.write(s.log("plain", 0), 1)
 			}
 			s.write(s.log("kept", 0), 40) // merging joins these bytes with the former writer's
-			pass(window)
+			advanceClock(window)
 			w.start()
-			pass(time.Second)
-			require.NoError(t, w.obstacle())
+			advanceClock(time.Second)
+			require.NoError(t, w.statusErr())
 			require.Empty(t, w.setAside())
-			require.Equal(t, s.look(), w.inspect())
+			require.Equal(t, s.view(), w.inspect())
 		})
 	}
 }
 
-func TestAStandbyLeavesOtherPeoplesFilesAlone(t *testing.T) {
+func TestStandbyPreservesUnrelatedFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		w.write(w.log("deleted", 0), 1)
@@ -304,7 +305,7 @@ func TestAStandbyLeavesOtherPeoplesFilesAlone(t *testing.T) {
 		put(s, "users.json", "the standby's")
 		put(w, "users.json", "the writer's")
 		w.stop()
-		require.True(t, s.start().writes(), "%v", s.err)
+		require.True(t, s.start().isWriter(), "%v", s.err)
 		require.Equal(t, "the standby's", string(s.read("data/tls/key.pem")))
 		require.Equal(t, "the writer's", string(s.read("data/users.json")))
 		require.Equal(t, "the standby's", string(s.read("data/"+s.setAside()[0])))
@@ -316,11 +317,11 @@ func TestAStandbyLeavesOtherPeoplesFilesAlone(t *testing.T) {
 			put(w, name, name)
 		}
 		w.start()
-		pass(timeout)
+		advanceClock(timeout)
 		put(w, "late", "the standby's")
 		put(s, "late", "the writer's")
-		pass(timeout)
-		require.NoError(t, w.obstacle())
+		advanceClock(timeout)
+		require.NoError(t, w.statusErr())
 		w.kill()
 		_, err := seglog.TakeOver(t.Context(), w.client, "data", seglog.RestoreFromOptions{FS: w.disk.FS()})
 		require.NoError(t, err)
@@ -339,7 +340,7 @@ func TestAStandbyLeavesOtherPeoplesFilesAlone(t *testing.T) {
 	})
 }
 
-func TestAStandbyChangesNothingBehindASymlink(t *testing.T) {
+func TestStandbyDoesNotModifySymlinkTargets(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	users := filepath.Join(outside, "users.json")
 	require.NoError(t, os.WriteFile(users, []byte("old"), 0o600))
@@ -367,10 +368,10 @@ func TestAStandbyChangesNothingBehindASymlink(t *testing.T) {
 	}
 }
 
-// released returns a member with a directory and a store of the fixture, which logtool 0.5.0 has written with
-// --standby. It has a killed `writer`, its `standby`, their `store` with 50 records and with heartbeats, and that
-// store as it was with 40 records, as `older`.
-func released(t *testing.T, dir, store string) *member {
+// memberFromRelease returns a member with a directory and a store from the fixture, which logtool 0.5.0
+// wrote with --standby. The directories are "writer" (killed) and "standby". The stores are "store" (50
+// records and heartbeats) and "older" (the same store at 40 records).
+func memberFromRelease(t *testing.T, dir, store string) *member {
 	archive, err := zip.OpenReader("testdata/standby-0.5.0.zip")
 	require.NoError(t, err)
 	defer archive.Close()
@@ -392,49 +393,49 @@ func released(t *testing.T, dir, store string) *member {
 	return m
 }
 
-func TestAPairOfRelease050IsContinued(t *testing.T) {
+func TestWriterAndStandbyOfRelease050KeepWorking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := released(t, "standby", "store")
+		s := memberFromRelease(t, "standby", "store")
 		beats, _ := storeBytes(s.store, "heartbeats/00000000000000000001-")
 		require.Positive(t, beats)
 		s.start()
-		pass(timeout / 2)
-		require.False(t, s.writes())
-		pass(2 * timeout)
-		require.True(t, s.writes(), "%v, %v", s.err, s.obstacle())
-		want := s.look()
+		advanceClock(timeout / 2)
+		require.False(t, s.isWriter())
+		advanceClock(2 * timeout)
+		require.True(t, s.isWriter(), "%v, %v", s.err, s.statusErr())
+		want := s.view()
 		require.Len(t, want["plain-0"].Records, 50)
 		beats, _ = storeBytes(s.store, "heartbeats/00000000000000000001-")
 		require.Zero(t, beats)
 
-		w := released(t, "writer", "")
+		w := memberFromRelease(t, "writer", "")
 		w.store, w.client = s.store, s.store.Client()
-		require.False(t, w.start().writes())
+		require.False(t, w.start().isWriter())
 		s.stop()
-		pass(poll)
-		require.True(t, w.writes(), "%v, %v", w.err, w.obstacle())
-		require.Equal(t, want, w.look())
+		advanceClock(poll)
+		require.True(t, w.isWriter(), "%v, %v", w.err, w.statusErr())
+		require.Equal(t, want, w.view())
 		require.Empty(t, w.setAside())
 
-		fresh := released(t, "", "store") // only a heartbeat names the lost entry
+		fresh := memberFromRelease(t, "", "store") // only a heartbeat names the lost entry
 		fresh.loseEntry(0)
 		fresh.start()
-		pass(3 * timeout)
-		require.ErrorContains(t, fresh.obstacle(), "no such object")
+		advanceClock(3 * timeout)
+		require.ErrorContains(t, fresh.statusErr(), "no such object")
 	})
 }
 
-func TestACopyOfRelease050DoesNotGoBack(t *testing.T) {
+func TestStandbyOfRelease050KeepsItsRecordsAfterAStoreRollback(t *testing.T) {
 	for _, store := range []string{"older", ""} {
 		synctest.Test(t, func(t *testing.T) {
-			s := released(t, "standby", store).start()
-			pass(3 * timeout)
-			require.False(t, s.writes())
+			s := memberFromRelease(t, "standby", store).start()
+			advanceClock(3 * timeout)
+			require.False(t, s.isWriter())
 			s.kill()
 			require.ErrorContains(t, s.takeOver(), "logtool promote")
 			require.Len(t, s.inspect()["plain-0"].Records, 50)
 			s.promote(false)
-			require.Len(t, pictureAt(t, s.disk, "data")["plain-0"].Records, 50)
+			require.Len(t, viewAt(t, s.disk, "data")["plain-0"].Records, 50)
 		})
 	}
 }

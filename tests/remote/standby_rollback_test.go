@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/repair"
 )
 
-func TestARunningWriterShipsAgainWhenItsStoreGoesBack(t *testing.T) {
+func TestRunningWriterShipsAgainAfterAStoreRollback(t *testing.T) {
 	for name, c := range map[string]struct {
 		roll, idle             bool
 		interval, lost, within time.Duration
@@ -34,7 +34,7 @@ func TestARunningWriterShipsAgainWhenItsStoreGoesBack(t *testing.T) {
 					o.Remote.Interval = c.interval
 					o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 				})).start()
-				require.True(t, w.writes())
+				require.True(t, w.isWriter())
 				l := w.log("plain", 0)
 				w.write(l, 1)
 				w.ship()
@@ -45,51 +45,51 @@ func TestARunningWriterShipsAgainWhenItsStoreGoesBack(t *testing.T) {
 				}
 				w.write(l, 1)
 				w.ship()
-				pass(c.lost + poll)
-				w.putBack(earlier)
+				advanceClock(c.lost + poll)
+				w.rollBackStore(earlier)
 				if !c.idle {
 					w.write(l, 1)
 					w.ship()
 				}
 
-				pass(c.within)
-				want := w.look()
+				advanceClock(c.within)
+				want := w.view()
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
-				pass(2 * time.Minute)
+				advanceClock(2 * time.Minute)
 				require.Equal(t, 1, strings.Count(logged.String(), `WARN msg="the history in the store has lost`), logged.String())
 				require.Empty(t, w.HealthProblems())
-				require.NoError(t, s.obstacle())
+				require.NoError(t, s.statusErr())
 				w.kill()
-				pass(2 * timeout)
-				require.True(t, s.writes(), "%v", s.obstacle())
-				require.Equal(t, want, s.look())
+				advanceClock(2 * timeout)
+				require.True(t, s.isWriter(), "%v", s.statusErr())
+				require.Equal(t, want, s.view())
 			})
 		})
 	}
 }
 
-func TestAWriterStopsIfAnotherHasClaimedTheStoreThatWentBack(t *testing.T) {
+func TestWriterStopsIfAnotherClaimsTheRolledBackStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newMember(newWorld(t, 1, keepsEntries)).start()
-		require.True(t, w.writes())
+		require.True(t, w.isWriter())
 		earlier := w.store.Objects()
 		for range 20 {
 			w.write(w.log("plain", 0), 1)
 			w.ship()
 		}
-		pass(3 * time.Second) // merging ends, so the writer adds no entry before its check
-		w.putBack(earlier)
+		advanceClock(3 * time.Second) // merging ends, so the writer adds no entry before its check
+		w.rollBackStore(earlier)
 		other := w.other()
 		require.NoError(t, other.takeOver())
 		other.write(other.log("other", 0), 1)
 		other.ship()
-		pass(12 * time.Second)
+		advanceClock(12 * time.Second)
 		require.ErrorIs(t, w.Heartbeat().Err, seglog.ErrTakenOver)
-		require.Equal(t, other.look(), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, other.view(), restored(t, w.store.Client(), time.Time{}))
 	})
 }
 
-func TestAPromotedCopyNeedsAnEmptyStoreIfTheOldOneHasAHole(t *testing.T) {
+func TestPromotedCopyNeedsAnEmptyStoreIfTheOldOneLacksAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, s, want, _ := killedPair(t)
 		s.kill()
@@ -97,8 +97,8 @@ func TestAPromotedCopyNeedsAnEmptyStoreIfTheOldOneHasAHole(t *testing.T) {
 		s.promote(false)
 		require.ErrorContains(t, s.takeOver(), "use an empty store")
 		require.ErrorContains(t, s.open(), "use an empty store")
-		s.putBack(nil)
-		require.True(t, s.start().writes(), "%v", s.err)
+		s.rollBackStore(nil)
+		require.True(t, s.start().isWriter(), "%v", s.err)
 		require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
 	})
 }
@@ -111,13 +111,13 @@ func TestAPromotionCanBeRepeated(t *testing.T) {
 		require.False(t, first.Repeated)
 		first.Repeated = true
 		require.Equal(t, first, s.promote(false))
-		require.Equal(t, want, pictureAt(t, s.disk, "data"))
+		require.Equal(t, want, viewAt(t, s.disk, "data"))
 		_, err := seglog.Promote(t.Context(), "data", seglog.PromoteOptions{FS: w.disk.FS()})
 		require.ErrorContains(t, err, "needs no promotion")
 	})
 }
 
-func TestRepairAndReindexRefuseACopy(t *testing.T) {
+func TestRepairAndReindexRejectAStandbysCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, s, _, _ := killedPair(t)
 		s.kill()

@@ -27,7 +27,7 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// The default timeout of a standby, and what follows from it.
+// The default timeout of a standby, and the intervals derived from it.
 const (
 	timeout   = 6 * time.Second
 	heartbeat = timeout / 3
@@ -61,7 +61,7 @@ func newMember(w *world) *member {
 // firstWriter returns a member that has opened an empty store, and has shipped some records.
 func firstWriter(t *testing.T, seed uint64) *member {
 	m := newMember(newWorld(t, seed, syncsRemotely)).start()
-	require.True(t, m.writes(), "%v", m.err)
+	require.True(t, m.isWriter(), "%v", m.err)
 	m.write(m.log("plain", 0), 40)
 	m.ship()
 	return m
@@ -70,14 +70,14 @@ func firstWriter(t *testing.T, seed uint64) *member {
 // standby returns another machine that follows the store.
 func (m *member) standby() *member {
 	s := newMember(m.other()).start()
-	pass(time.Second)
-	require.False(m, s.writes())
+	advanceClock(time.Second)
+	require.False(m, s.isWriter())
 	require.NoError(m, s.err)
 	return s
 }
 
 func (m *member) start() *member {
-	var store remote.Store = link{m.client, &m.looking, m.store.Client()}
+	var store remote.Store = link{m.client, &m.viewing, m.store.Client()}
 	if m.wrap != nil {
 		store = m.wrap(store)
 	}
@@ -95,8 +95,8 @@ func (m *member) start() *member {
 	return m
 }
 
-// writes reports whether OpenStandby has returned a Dir.
-func (m *member) writes() bool {
+// isWriter reports whether OpenStandby has returned a Dir.
+func (m *member) isWriter() bool {
 	synctest.Wait()
 	if len(m.result) > 0 {
 		r := <-m.result
@@ -125,7 +125,7 @@ func (m *member) stop() {
 	m.Dir = nil
 }
 
-func (m *member) obstacle() error {
+func (m *member) statusErr() error {
 	synctest.Wait()
 	return m.status.Load().Err
 }
@@ -145,7 +145,7 @@ func (m *member) read(path string) []byte {
 	return data
 }
 
-func (m *member) fails(match func(simstore.Request) bool, fault simstore.Fault) {
+func (m *member) injectFault(match func(simstore.Request) bool, fault simstore.Fault) {
 	m.client.SetFaults(func(r simstore.Request) simstore.Fault {
 		if match(r) {
 			return fault
@@ -157,7 +157,7 @@ func (m *member) fails(match func(simstore.Request) bool, fault simstore.Fault) 
 func always(simstore.Request) bool { return true }
 
 func writers(members ...*member) []*member {
-	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return !m.writes() })
+	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return !m.isWriter() })
 }
 
 // lockedLog collects the log lines of machines. It leaves out those about the requests of a killed one.
@@ -193,37 +193,37 @@ func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
 				w := newMember(newWorld(t, seed, func(o *seglog.DirOptions) {
 					o.Remote.Sync, o.Logger = true, slog.New(slog.NewTextHandler(&logged, nil))
 				})).start()
-				require.True(t, w.writes())
+				require.True(t, w.isWriter())
 				w.tiered = seed%2 == 1
 				all, random := []*member{w, w.standby(), w.standby()}, w.rand
 				for range effort.Size(3, 5) {
 					for range 12 {
 						w.step()
-						pass(time.Duration(random.IntN(8000)) * time.Millisecond)
+						advanceClock(time.Duration(random.IntN(8000)) * time.Millisecond)
 						if random.IntN(5) == 0 {
-							pass(6 * timeout) // the standbys index their idle logs
+							advanceClock(6 * timeout) // the standbys index their idle logs
 						}
 						if s := all[random.IntN(3)]; s != w && random.IntN(6) == 0 {
 							s.kill()
 							s.start()
 						}
 					}
-					pass(3 * time.Second)
+					advanceClock(3 * time.Second)
 					w.ship()
-					want, old := w.look(), w
+					want, old := w.view(), w
 					require.Equal(t, []*member{w}, writers(all...))
 					if random.IntN(2) == 0 {
 						w.stop()
-						pass(poll)
+						advanceClock(poll)
 					} else {
 						w.kill()
-						pass(timeout + 2*poll)
+						advanceClock(timeout + 2*poll)
 					}
 					require.NotContains(t, logged.String(), "would not take over")
 					require.NotContains(t, logged.String(), "is damaged")
 					require.Len(t, writers(all...), 1, "%v %v %v", all[0].status.Load(), all[1].status.Load(), all[2].status.Load())
 					w = writers(all...)[0]
-					require.Equal(t, want, w.look())
+					require.Equal(t, want, w.view())
 					require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 					for name := range want {
 						_, err := seglog.Verify(t.Context(), "data/"+name, seglog.VerifyOptions{FS: w.disk.Kill().FS(), OnProblem: func(p seglog.Problem) {
@@ -233,11 +233,11 @@ func TestEachTakeoverContinuesWithEverythingThatWasShipped(t *testing.T) {
 					}
 					old.start()
 				}
-				pass(time.Second)
+				advanceClock(time.Second)
 				for _, m := range all {
-					require.True(t, m == w || m.obstacle() == nil && m.err == nil, "%v %v", m.obstacle(), m.err)
+					require.True(t, m == w || m.statusErr() == nil && m.err == nil, "%v %v", m.statusErr(), m.err)
 				}
-				requireSound(t, w.store)
+				requireValidBackup(t, w.store)
 			})
 		})
 	}
@@ -263,40 +263,40 @@ func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
 	outage := func(match func(simstore.Request) bool, fault simstore.Fault) func(w, s *member, _ *atomic.Bool) {
 		return func(w, s *member, _ *atomic.Bool) {
 			for length := time.Second; length < 3*timeout; length += effort.Size(1110*time.Millisecond, 370*time.Millisecond) {
-				w.fails(match, fault)
-				s.fails(match, fault)
-				pass(length)
+				w.injectFault(match, fault)
+				s.injectFault(match, fault)
+				advanceClock(length)
 				w.client.SetFaults(nil)
 				s.client.SetFaults(nil)
-				pass(2 * timeout)
+				advanceClock(2 * timeout)
 			}
 		}
 	}
 	for name, trouble := range map[string]func(w, s *member, slow *atomic.Bool){
-		"idle":                    func(_, _ *member, _ *atomic.Bool) { pass(effort.Size(10*time.Minute, time.Hour)) },
+		"idle":                    func(_, _ *member, _ *atomic.Bool) { advanceClock(effort.Size(10*time.Minute, time.Hour)) },
 		"the store fails":         outage(always, simstore.Fail),
 		"the store hangs":         outage(always, simstore.Hang),
 		"the store fails a write": outage(creates, simstore.Fail),
 		"the store hangs a write": outage(creates, simstore.Hang),
 		"the standby is cut off": func(_, s *member, _ *atomic.Bool) {
-			s.fails(always, simstore.Fail)
-			pass(10 * window)
-			require.ErrorIs(s, s.obstacle(), simstore.ErrInjected)
+			s.injectFault(always, simstore.Fail)
+			advanceClock(10 * window)
+			require.ErrorIs(s, s.statusErr(), simstore.ErrInjected)
 			s.client.SetFaults(nil)
 		},
 		"a slow upload": func(w, _ *member, slow *atomic.Bool) {
 			slow.Store(true)
 			w.write(w.log("plain", 0), 1)
-			pass(50 * time.Second)
+			advanceClock(50 * time.Second)
 			require.Positive(w, w.RemoteStats().Lag)
 			require.True(w, w.Heartbeat().Confirmed)
 			slow.Store(false)
 		},
 		"every other heartbeat fails": func(w, _ *member, _ *atomic.Bool) {
-			w.fails(func(r simstore.Request) bool {
+			w.injectFault(func(r simstore.Request) bool {
 				return strings.HasPrefix(r.Key, "heartbeats/") && r.Key[len(r.Key)-1]%2 == 0
 			}, simstore.Fail)
-			pass(time.Minute)
+			advanceClock(time.Minute)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -304,12 +304,12 @@ func TestAHealthyWriterIsNeverDisplaced(t *testing.T) {
 				var slow atomic.Bool
 				w := newMember(newWorld(t, 1, syncsRemotely))
 				w.wrap = func(s remote.Store) remote.Store { return slowUploads{s, &slow} }
-				require.True(t, w.start().writes())
+				require.True(t, w.start().isWriter())
 				s := w.standby()
 				trouble(w, s, &slow)
-				pass(2 * timeout)
-				require.False(t, s.writes())
-				require.NoError(t, s.obstacle())
+				advanceClock(2 * timeout)
+				require.False(t, s.isWriter())
+				require.NoError(t, s.statusErr())
 				require.True(t, w.Heartbeat().Confirmed)
 				w.write(w.log("plain", 0), 1)
 				w.ship()
@@ -323,9 +323,9 @@ func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		s := w.standby()
-		pass(2 * window)
+		advanceClock(2 * window)
 		before := map[*member]int{w: len(w.client.Requests()), s: len(s.client.Requests())}
-		pass(time.Hour)
+		advanceClock(time.Hour)
 		for m, dollars := range map[*member]float64{w: 7.20, s: 5.80} { // as in docs/operate/standby.md
 			var cost float64
 			for _, r := range m.client.Requests()[before[m]:] {
@@ -342,7 +342,7 @@ func TestHeartbeatsAddNoEntryAndDoNotPileUp(t *testing.T) {
 func TestOpenDirSendsNoHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, syncsRemotely)
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		beats, _ := storeBytes(w.store, "heartbeats/")
 		require.Zero(t, beats)
 		require.Zero(t, w.Heartbeat())
@@ -353,29 +353,29 @@ func TestAReplacedWriterStopsAndReturnsAsAStandby(t *testing.T) {
 	for _, idle := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := firstWriter(t, 1)
-			s, want := w.standby(), w.look()
-			w.fails(always, simstore.Fail)
+			s, want := w.standby(), w.view()
+			w.injectFault(always, simstore.Fail)
 			if !idle {
 				_, err := w.log("plain", 0).Append([]seglog.Record{{Value: []byte("never shipped")}}, nil)
 				require.NoError(t, err)
 			}
-			for !s.writes() {
-				pass(poll / 5)
+			for !s.isWriter() {
+				advanceClock(poll / 5)
 			}
-			require.False(t, w.Heartbeat().Confirmed, "the old writer must doubt itself before another one writes")
-			require.Equal(t, want, s.look())
+			require.False(t, w.Heartbeat().Confirmed, "the old writer must become unconfirmed before another one writes")
+			require.Equal(t, want, s.view())
 			s.write(s.log("plain", 0), 1)
 			s.ship()
 
 			w.client.SetFaults(nil)
-			pass(heartbeat)
+			advanceClock(heartbeat)
 			require.ErrorIs(t, *w.ended.Load(), seglog.ErrTakenOver)
 			require.ErrorIs(t, w.Heartbeat().Err, seglog.ErrTakenOver)
 			_ = w.Close() // it reports the unshipped record
 			w.Dir = nil
 			w.start()
-			pass(time.Second)
-			require.NoError(t, w.obstacle())
+			advanceClock(time.Second)
+			require.NoError(t, w.statusErr())
 			var aside []byte
 			for _, name := range w.files("data") {
 				if strings.HasPrefix(name, "seglog.unshipped.") {
@@ -385,11 +385,11 @@ func TestAReplacedWriterStopsAndReturnsAsAStandby(t *testing.T) {
 			require.Equal(t, !idle, strings.Contains(string(aside), "never shipped"))
 			require.Equal(t, idle, aside == nil)
 
-			want = s.look()
+			want = s.view()
 			s.stop()
-			pass(poll)
-			require.True(t, w.writes())
-			require.Equal(t, want, w.look())
+			advanceClock(poll)
+			require.True(t, w.isWriter())
+			require.Equal(t, want, w.view())
 		})
 	}
 }
@@ -414,8 +414,8 @@ func TestAStandbySaysWhyItWouldNotTakeOver(t *testing.T) {
 		},
 		"first upload": func(t *testing.T) *world {
 			w := newMember(newWorld(t, 1, syncsRemotely))
-			w.fails(func(r simstore.Request) bool { return r.Verb == "create" && r.Key == fmt.Sprintf("entries/%020d", 2) }, simstore.Kill)
-			require.False(t, w.start().writes())
+			w.injectFault(func(r simstore.Request) bool { return r.Verb == "create" && r.Key == fmt.Sprintf("entries/%020d", 2) }, simstore.Kill)
+			require.False(t, w.start().isWriter())
 			return w.world
 		},
 		"cannot ship some partitions": func(t *testing.T) *world { // they were written without waiting for the store
@@ -426,16 +426,16 @@ func TestAStandbySaysWhyItWouldNotTakeOver(t *testing.T) {
 			w.kill()
 			require.NoError(t, w.disk.FS().Rename("data/plain-0", "moved"))
 			w.change = syncsRemotely
-			require.True(t, w.start().writes())
+			require.True(t, w.start().isWriter())
 			w.kill()
 			return w.world
 		},
 		"no such object": func(t *testing.T) *world { // the last heartbeat names an entry that is lost
 			w := newMember(newWorld(t, 1, keepsEntries)).start()
-			require.True(t, w.writes())
+			require.True(t, w.isWriter())
 			w.write(w.log("plain", 0), 1)
 			w.ship()
-			pass(timeout)
+			advanceClock(timeout)
 			w.kill()
 			w.loseEntry(0)
 			return w.world
@@ -444,15 +444,15 @@ func TestAStandbySaysWhyItWouldNotTakeOver(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newMember(prepare(t).other()).start()
-				pass(10 * timeout)
-				require.False(t, s.writes())
-				require.ErrorContains(t, s.obstacle(), want)
+				advanceClock(10 * timeout)
+				require.False(t, s.isWriter())
+				require.ErrorContains(t, s.statusErr(), want)
 			})
 		})
 	}
 }
 
-// keepsEntries gives a window in which no snapshot follows the first.
+// keepsEntries sets a window so long that only the first snapshot is written, so no entry is removed.
 func keepsEntries(o *seglog.DirOptions) { o.Remote.Sync, o.Remote.Window = true, 24*time.Hour }
 
 // loseEntry removes the entry that has `later` entries after it.
@@ -466,28 +466,28 @@ func TestAStandbyFollowsTheRepairOfADamagedHistory(t *testing.T) {
 	for back := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			w := newMember(newWorld(t, 1, keepsEntries)).start()
-			require.True(t, w.writes())
+			require.True(t, w.isWriter())
 			s := w.standby()
 			for range 4 {
 				w.write(w.log("plain", 0), 1)
 				w.ship()
 			}
-			pass(poll)
-			want := w.look()
+			advanceClock(poll)
+			want := w.view()
 			w.kill()
 			w.loseEntry(back)
-			pass(10 * timeout)
-			require.False(t, s.writes())
-			require.ErrorIs(t, s.obstacle(), seglog.ErrInvalidBackup)
+			advanceClock(10 * timeout)
+			require.False(t, s.isWriter())
+			require.ErrorIs(t, s.statusErr(), seglog.ErrInvalidBackup)
 
 			w.start()
-			pass(2 * timeout)
-			require.True(t, w.writes())
-			require.NoError(t, s.obstacle())
+			advanceClock(2 * timeout)
+			require.True(t, w.isWriter())
+			require.NoError(t, s.statusErr())
 			w.stop()
-			pass(poll)
-			require.True(t, s.writes())
-			require.Equal(t, want, s.look())
+			advanceClock(poll)
+			require.True(t, s.isWriter())
+			require.Equal(t, want, s.view())
 		})
 	}
 }
@@ -498,24 +498,24 @@ func TestAStopWithoutTakeoverLastsUntilTheWriterIsBack(t *testing.T) {
 		s := w.standby()
 		require.NoError(t, w.CloseWithoutTakeover())
 		w.Dir = nil
-		pass(time.Hour)
-		require.False(t, s.writes())
-		require.True(t, w.start().writes())
-		pass(poll)
-		require.NoError(t, s.obstacle())
+		advanceClock(time.Hour)
+		require.False(t, s.isWriter())
+		require.True(t, w.start().isWriter())
+		advanceClock(poll)
+		require.NoError(t, s.statusErr())
 
-		w.fails(always, simstore.Fail)
+		w.injectFault(always, simstore.Fail)
 		require.ErrorContains(t, w.CloseWithoutTakeover(), "a standby may take over")
-		pass(timeout + 2*poll)
-		require.True(t, s.writes())
+		advanceClock(timeout + 2*poll)
+		require.True(t, s.isWriter())
 	})
 }
 
 func TestAStandbyFollowsARestoreToAnEarlierTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
-		s, want, at := w.standby(), w.look(), time.Now()
-		pass(time.Second)
+		s, want, at := w.standby(), w.view(), time.Now()
+		advanceClock(time.Second)
 		w.write(w.log("plain", 0), 40)
 		w.write(w.log("later", 0), 1)
 		require.NoError(t, w.CloseWithoutTakeover())
@@ -523,54 +523,54 @@ func TestAStandbyFollowsARestoreToAnEarlierTime(t *testing.T) {
 		r := newMember(w.other())
 		_, err := seglog.RestoreFrom(t.Context(), r.client, "data", seglog.RestoreFromOptions{At: at, FS: r.disk.FS()})
 		require.NoError(t, err)
-		require.True(t, r.start().writes(), "%v", r.err)
+		require.True(t, r.start().isWriter(), "%v", r.err)
 		r.stop()
-		pass(poll)
-		require.True(t, s.writes())
-		require.Equal(t, want, s.look())
+		advanceClock(poll)
+		require.True(t, s.isWriter())
+		require.Equal(t, want, s.view())
 	})
 }
 
 func TestAKilledWriterWithoutAStandbyStartsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
-		pass(timeout)
-		want := w.look()
+		advanceClock(timeout)
+		want := w.view()
 		w.kill()
 		w.start()
-		pass(timeout/2 + 2*poll)
-		require.True(t, w.writes())
-		require.Equal(t, want, w.look())
+		advanceClock(timeout/2 + 2*poll)
+		require.True(t, w.isWriter())
+		require.Equal(t, want, w.view())
 	})
 }
 
 func TestACloneOfTheWritersDirectoryDoesNotDisplaceIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
-		pass(window)
+		advanceClock(window)
 		clone := newMember(w.other())
 		clone.disk = w.disk.Kill()
 		clone.start()
-		pass(10 * timeout)
-		require.False(t, clone.writes())
+		advanceClock(10 * timeout)
+		require.False(t, clone.isWriter())
 		w.write(w.log("plain", 0), 1)
 		w.ship()
-		pass(time.Second)
-		require.NoError(t, clone.obstacle())
+		advanceClock(time.Second)
+		require.NoError(t, clone.statusErr())
 	})
 }
 
-func TestOfServersThatStartTogetherOneWrites(t *testing.T) {
+func TestExactlyOneOfConcurrentlyStartedServersBecomesTheWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newMember(newWorld(t, 1, syncsRemotely))
 		a.store.Latency = 10 * time.Millisecond
 		all := []*member{a.start(), newMember(a.other()).start(), newMember(a.other()).start()}
-		pass(3 * timeout)
+		advanceClock(3 * timeout)
 		require.Len(t, writers(all...), 1)
 		for _, m := range all {
 			require.NoError(t, m.err)
 			require.Nil(t, m.ended.Load())
-			require.True(t, m.writes() || m.obstacle() == nil)
+			require.True(t, m.isWriter() || m.statusErr() == nil)
 		}
 	})
 }
@@ -582,20 +582,20 @@ func TestATakeoverSurvivesAFaultAtAnyRequest(t *testing.T) {
 		for n, reached := int64(0), true; reached; n++ {
 			synctest.Test(t, func(t *testing.T) {
 				w := firstWriter(t, 1)
-				s, want := w.standby(), w.look()
+				s, want := w.standby(), w.view()
 				w.stop()
 				var count atomic.Int64
-				s.fails(func(simstore.Request) bool { return count.Add(1) == n+1 }, fault)
-				pass(poll)
+				s.injectFault(func(simstore.Request) bool { return count.Add(1) == n+1 }, fault)
+				advanceClock(poll)
 				reached = count.Load() > n
-				pass(3 * timeout)
-				if s.writes(); s.client.Killed() {
+				advanceClock(3 * timeout)
+				if s.isWriter(); s.client.Killed() {
 					s.kill()
 					s.start()
-					pass(3 * timeout)
+					advanceClock(3 * timeout)
 				}
-				require.True(t, s.writes(), "fault %d at request %d: %v, %v", fault, n, s.err, s.obstacle())
-				require.Equal(t, want, s.look())
+				require.True(t, s.isWriter(), "fault %d at request %d: %v, %v", fault, n, s.err, s.statusErr())
+				require.Equal(t, want, s.view())
 				require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
 			})
 		}
@@ -628,18 +628,18 @@ func TestDamageInTheCopyIsFetchedAgain(t *testing.T) {
 					w := firstWriter(t, 1)
 					require.NoError(t, w.StoreTopicSettings("plain", map[string]string{"retention.ms": "-1"}))
 					w.ship()
-					s, want := w.standby(), w.look()
-					pass(window)
+					s, want := w.standby(), w.view()
+					advanceClock(window)
 					damage(s)
 					if when == "while it follows" {
-						pass(3 * timeout)
+						advanceClock(3 * timeout)
 						require.Equal(t, w.read(first), s.read(first))
 						require.Equal(t, w.read("data/seglog.topics"), s.read("data/seglog.topics"))
 					}
 					w.stop()
-					pass(time.Second)
-					require.True(t, s.writes(), "%v", s.obstacle())
-					require.Equal(t, want, s.look())
+					advanceClock(time.Second)
+					require.True(t, s.isWriter(), "%v", s.statusErr())
+					require.Equal(t, want, s.view())
 					require.Equal(t, want, restored(t, s.store.Client(), time.Time{}))
 				})
 			})
@@ -647,8 +647,9 @@ func TestDamageInTheCopyIsFetchedAgain(t *testing.T) {
 	}
 }
 
-// The open of a log writes some of its small files. Damage must not pass for that, and get shipped.
-func TestADamagedSnapshotInTheCopyIsNotTakenOver(t *testing.T) {
+// Opening a log rewrites some of its small files. Corruption must not be mistaken for such a change and
+// shipped.
+func TestCorruptProducerSnapshotOfAStandbyIsNotUsedAtTakeover(t *testing.T) {
 	for _, idle := range []time.Duration{time.Second, window} { // before and after the standby has opened the log
 		for _, index := range []func(n int) int{func(int) int { return 0 }, func(n int) int { return n - 1 }} {
 			synctest.Test(t, func(t *testing.T) {
@@ -660,8 +661,8 @@ func TestADamagedSnapshotInTheCopyIsNotTakenOver(t *testing.T) {
 				}
 				w.write(l, 1)
 				w.ship()
-				want := w.look()
-				pass(idle)
+				want := w.view()
+				advanceClock(idle)
 				names := slices.DeleteFunc(s.files("data/plain-0"), func(name string) bool { return !strings.HasSuffix(name, ".snapshot") })
 				path := "data/plain-0/" + names[index(len(names))]
 				info, err := s.disk.FS().Stat(path)
@@ -671,9 +672,9 @@ func TestADamagedSnapshotInTheCopyIsNotTakenOver(t *testing.T) {
 				require.NoError(t, s.disk.WriteFile(path, data))
 				require.NoError(t, s.disk.FS().SetModTime(path, info.ModTime()))
 				w.kill()
-				pass(3 * timeout)
-				require.True(t, s.writes(), "%v", s.obstacle())
-				require.Equal(t, want, s.look())
+				advanceClock(3 * timeout)
+				require.True(t, s.isWriter(), "%v", s.statusErr())
+				require.Equal(t, want, s.view())
 				s.stop()
 				_, err = seglog.Verify(t.Context(), "data/plain-0", seglog.VerifyOptions{FS: s.disk.FS(), OnProblem: func(p seglog.Problem) { t.Error(p) }})
 				require.NoError(t, err)
@@ -682,12 +683,12 @@ func TestADamagedSnapshotInTheCopyIsNotTakenOver(t *testing.T) {
 	}
 }
 
-func TestAStandbyRefusesWhatItWouldDestroy(t *testing.T) {
+func TestOpenStandbyRejectsDirectoriesWhoseDataItWouldDestroy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refused := func(m *member, want error) {
 			t.Helper()
 			before := m.files("data/plain-0")
-			require.False(t, m.start().writes())
+			require.False(t, m.start().isWriter())
 			require.ErrorIs(t, m.err, want)
 			require.Equal(t, before, m.files("data/plain-0"))
 		}
@@ -746,32 +747,32 @@ func (c segmentFile) ReadAt(p []byte, position int64) (int, error) {
 	return c.File.ReadAt(p, position)
 }
 
-func TestAStandbyDownloadsEachByteOnceAndTakesOverWithoutReadingThem(t *testing.T) {
+func TestStandbyDownloadsDataOnceAndTakesOverWithoutRereadingIt(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		var read atomic.Int64
 		w := newMember(newWorld(t, 1, func(o *seglog.DirOptions) {
 			o.Remote.Sync, o.Log.SegmentBytes, o.Log.SegmentIndexBytes, o.FS = true, 20<<20, 1<<20, segmentReads{o.FS, &read}
 		})).start()
-		require.True(t, w.writes())
+		require.True(t, w.isWriter())
 		s, l := w.standby(), w.log("plain", 0)
 		const batches, size = 76, 512 << 10 // one sealed segment, and most of a second
 		for range batches {
 			_, err := l.Append([]seglog.Record{{Value: make([]byte, size)}}, nil)
 			require.NoError(t, err)
 			w.ship()
-			pass(poll / 3)
+			advanceClock(poll / 3)
 			require.Less(t, time.Since(s.status.Load().Current), 2*poll)
 		}
-		pass(window)
+		advanceClock(window)
 		require.Less(t, s.status.Load().DownloadedBytes, int64(batches*size*101/100))
 
 		w.write(l, 1)
 		end := l.Offsets().End
 		w.stop()
 		read.Store(0)
-		pass(poll)
-		require.True(t, s.writes())
+		advanceClock(poll)
+		require.True(t, s.isWriter())
 		require.Equal(t, end, s.log("plain", 0).Offsets().End)
 		require.Less(t, read.Load(), int64(8<<20))
 		require.Less(t, s.RemoteStats().UploadedBytes, int64(1<<20))
@@ -785,14 +786,14 @@ func TestAStandbySurvivesAPowerLossAtAnyOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := firstWriter(t, 1)
 		s := w.standby()
-		w.fails(always, simstore.Fail)
+		w.injectFault(always, simstore.Fail)
 		w.write(w.log("plain", 0), 3)
 		w.kill()
-		pass(timeout + 2*poll)
-		require.True(t, s.writes())
+		advanceClock(timeout + 2*poll)
+		require.True(t, s.isWriter())
 		s.write(s.log("plain", 0), 10)
 		s.transact(s.log("txn", 0))
-		want := s.look()
+		want := s.view()
 		s.stop()
 
 		type crash struct {
@@ -807,15 +808,15 @@ func TestAStandbySurvivesAPowerLossAtAnyOperation(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if ops++; ops%every == 0 {
-				store := w.store.Clone() // first, because a claim follows its record on the disk
+				store := w.store.Clone() // before the disk, because a claim is written to the disk first
 				for disk := range w.disk.States(2, uint64(ops)) {
 					crashes = append(crashes, crash{disk, store})
 				}
 			}
 		})
 		w.start()
-		pass(poll)
-		require.True(t, w.writes())
+		advanceClock(poll)
+		require.True(t, w.isWriter())
 		w.disk.OnOp(nil)
 		require.Greater(t, len(crashes), 10)
 		for _, c := range crashes {
@@ -823,9 +824,9 @@ func TestAStandbySurvivesAPowerLossAtAnyOperation(t *testing.T) {
 			m.store = c.store.Clone()
 			m.disk, m.client = c.disk, m.store.Client()
 			m.start()
-			pass(2 * timeout)
-			require.True(t, m.writes(), "%v: %v, %v", c.disk, m.err, m.obstacle())
-			require.Equal(t, want, m.look(), c.disk)
+			advanceClock(2 * timeout)
+			require.True(t, m.isWriter(), "%v: %v, %v", c.disk, m.err, m.statusErr())
+			require.Equal(t, want, m.view(), c.disk)
 			m.kill()
 		}
 	})

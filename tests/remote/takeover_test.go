@@ -28,7 +28,7 @@ func TestAnEmptyOrForeignDirectoryIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.step()
-		pass(3 * window) // until the writer has nothing left to do
+		advanceClock(3 * window) // until the writer has nothing left to do
 		before := w.store.Objects()
 
 		empty := w.other()
@@ -39,7 +39,7 @@ func TestAnEmptyOrForeignDirectoryIsRefused(t *testing.T) {
 
 		foreign := started(t, nil)
 		foreign.step()
-		foreign.abandon()
+		foreign.killProcess()
 		foreign.client = w.store.Client()
 		require.ErrorContains(t, foreign.open(), "holds the backup of")
 		require.ErrorContains(t, foreign.takeOver(), "holds the backup of")
@@ -86,26 +86,26 @@ func TestATakeOverReadsALongHistoryOnce(t *testing.T) {
 		require.Greater(t, len(reads), points)
 		// The first shipment checks entries in the background, 64 at a time, and may have begun two rounds.
 		require.Less(t, often, points/2)
-		want := pictureOf(t, old.Dir)
-		pass(5 * window)
+		want := viewOf(t, old.Dir)
+		advanceClock(5 * window)
 		require.Equal(t, want, restored(t, next.client, time.Time{}))
-		requireSound(t, next.store)
+		requireValidBackup(t, next.store)
 	})
 }
 
-// The old writer is idle until the clean-up has passed the entry that took the store over.
+// The old writer may stay idle until the clean-up has removed the new writer's claim.
 func TestTheOldWriterAddsNothingAfterATakeOver(t *testing.T) {
 	for _, idle := range []time.Duration{0, 5 * window} {
 		synctest.Test(t, func(t *testing.T) {
 			old := started(t, syncRemote)
 			l := old.log("orders", 0)
 			old.write(l, 30)
-			pass(4 * window)
+			advanceClock(4 * window)
 			next := old.other()
 			require.NoError(t, next.takeOver())
-			require.Equal(t, pictureOf(t, old.Dir), pictureOf(t, next.Dir))
+			require.Equal(t, viewOf(t, old.Dir), viewOf(t, next.Dir))
 			next.write(next.log("orders", 0), 30)
-			pass(idle)
+			advanceClock(idle)
 
 			durable := l.Offsets().Durable
 			for range 2 {
@@ -121,38 +121,38 @@ func TestTheOldWriterAddsNothingAfterATakeOver(t *testing.T) {
 			require.ErrorIs(t, old.takeOver(), seglog.ErrTakenOver, "a stale directory never wins the store back")
 
 			next.write(next.log("orders", 0), 1)
-			require.Equal(t, pictureOf(t, next.Dir), restored(t, next.store.Client(), time.Time{}))
-			requireSound(t, next.store)
+			require.Equal(t, viewOf(t, next.Dir), restored(t, next.store.Client(), time.Time{}))
+			requireValidBackup(t, next.store)
 		})
 	}
 }
 
 // A fenced writer that has not noticed still cleans up. That must not harm the new one's history.
-func TestTheOldWritersCleanUpSparesTheNewHistory(t *testing.T) {
+func TestOldWritersCleanUpPreservesTheNewHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := started(t, nil)
 		for range 20 {
 			old.step()
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
-		pass(5 * time.Second)
+		advanceClock(5 * time.Second)
 		next := old.other()
 		require.NoError(t, next.takeOver())
 		requests := len(old.client.Requests())
-		var promises []promise
+		var confirmed []confirmedPoint
 		for range 20 {
 			next.step()
 			next.ship()
-			promises = append(promises, promise{time.Now(), pictureOf(t, next.Dir)})
-			pass(3 * time.Second)
+			confirmed = append(confirmed, confirmedPoint{time.Now(), viewOf(t, next.Dir)})
+			advanceClock(3 * time.Second)
 		}
 		require.Greater(t, len(old.client.Requests()), requests)
-		requireKept(t, next.store, promises)
-		requireSound(t, next.store)
+		requireRestorable(t, next.store, confirmed)
+		requireValidBackup(t, next.store)
 	})
 }
 
-func TestOfRacingWritersNoAcknowledgedRecordIsLost(t *testing.T) {
+func TestRacingWritersLoseNoAcknowledgedRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := newWorld(t, 1, syncRemote)
 		first.store.Latency = time.Millisecond
@@ -191,22 +191,22 @@ func TestOfRacingWritersNoAcknowledgedRecordIsLost(t *testing.T) {
 	})
 }
 
-func TestGoingOnFromAnEarlierTimeKeepsTheLaterHistory(t *testing.T) {
+func TestContinuingFromAnEarlierPointKeepsTheLaterHistory(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
-		var promises []promise
+		var confirmed []confirmedPoint
 		advance := func(w *world, steps int) {
 			for range steps {
 				w.step()
 				w.ship()
-				promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
-				pass(time.Second)
+				confirmed = append(confirmed, confirmedPoint{time.Now(), viewOf(t, w.Dir)})
+				advanceClock(time.Second)
 			}
 		}
 		advance(w, 20)
 		earlier, stale := w.other(), w.other()
-		_, err := seglog.RestoreFrom(t.Context(), earlier.client, "data", seglog.RestoreFromOptions{At: promises[7].at, FS: earlier.disk.FS()})
+		_, err := seglog.RestoreFrom(t.Context(), earlier.client, "data", seglog.RestoreFromOptions{At: confirmed[7].at, FS: earlier.disk.FS()})
 		require.NoError(t, err)
 		_, err = seglog.RestoreFrom(t.Context(), stale.client, "data", seglog.RestoreFromOptions{FS: stale.disk.FS()})
 		require.NoError(t, err)
@@ -215,10 +215,10 @@ func TestGoingOnFromAnEarlierTimeKeepsTheLaterHistory(t *testing.T) {
 		require.ErrorContains(t, stale.takeOver(), "restore it again")
 		require.ErrorContains(t, earlier.open(), "take the store over")
 		require.NoError(t, earlier.takeOver())
-		require.Equal(t, promises[7].want, pictureOf(t, earlier.Dir))
+		require.Equal(t, confirmed[7].want, viewOf(t, earlier.Dir))
 		advance(earlier, 15)
-		requireKept(t, w.store, promises)
-		requireSound(t, w.store)
+		requireRestorable(t, w.store, confirmed)
+		requireValidBackup(t, w.store)
 	})
 }
 
@@ -226,7 +226,7 @@ func TestARestoredCopyContinuesAnUnchangedStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.write(w.log("orders", 0), 200)
-		pass(3 * time.Second) // until each sealed segment has its own object
+		advanceClock(3 * time.Second) // until each sealed segment has its own object
 		require.NoError(t, w.Close())
 		next := w.other()
 		point, err := seglog.RestoreFrom(t.Context(), next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS()})
@@ -236,7 +236,7 @@ func TestARestoredCopyContinuesAnUnchangedStore(t *testing.T) {
 		require.Less(t, next.RemoteStats().UploadedBytes, point.Bytes/20)
 		next.write(next.log("orders", 0), 1)
 		next.ship()
-		require.Equal(t, pictureOf(t, next.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Equal(t, viewOf(t, next.Dir), restored(t, w.store.Client(), time.Time{}))
 		require.ErrorIs(t, w.open(), seglog.ErrTakenOver)
 	})
 }
@@ -261,7 +261,7 @@ func TestAKillDuringTheStartDoesNotLockTheDirectoryOut(t *testing.T) {
 		w.ship()
 		for _, kind := range []simstore.Fault{simstore.Kill, simstore.KillAfter} {
 			for at := 0; ; at++ {
-				w.abandon()
+				w.killProcess()
 				var writes atomic.Int64
 				w.client.SetFaults(func(r simstore.Request) simstore.Fault {
 					if r.Verb != "read" && writes.Add(1) == int64(at+1) {
@@ -288,7 +288,7 @@ func TestClientsOfAnEarlierPointSeeAHigherLeaderEpoch(t *testing.T) {
 		w.write(l, 3)
 		w.ship()
 		at := time.Now()
-		pass(time.Second)
+		advanceClock(time.Second)
 		require.NoError(t, l.SetLeaderEpoch(7))
 		w.ship()
 		o := w.other()
@@ -303,7 +303,7 @@ func TestClientsOfAnEarlierPointSeeAHigherLeaderEpoch(t *testing.T) {
 func TestATakeOverSucceedsAgainstAWriterThatNeverPauses(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
-		old := newWorld(t, 1, func(o *seglog.DirOptions) { syncRemote(o); defaults(o) })
+		old := newWorld(t, 1, func(o *seglog.DirOptions) { syncRemote(o); defaultSizes(o) })
 		old.store.Latency = 30 * time.Millisecond
 		require.NoError(t, old.open())
 		l, record := old.log("orders", 0), old.records(1)
@@ -320,7 +320,7 @@ func TestATakeOverSucceedsAgainstAWriterThatNeverPauses(t *testing.T) {
 				acknowledged++
 			}
 		})
-		pass(5 * time.Second)
+		advanceClock(5 * time.Second)
 		next := old.other()
 		point, err := seglog.TakeOver(ctx, next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS()})
 		writer.Wait()
@@ -336,13 +336,13 @@ func TestAClaimDoesNotTakeTheNumberOfARemovedEntry(t *testing.T) {
 		old := started(t, nil)
 		l := old.log("orders", 0)
 		old.write(l, 1)
-		pass(3 * window)
+		advanceClock(3 * window)
 		next := old.other()
 		var once sync.Once
 		next.client.SetFaults(func(r simstore.Request) simstore.Fault {
 			if r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") {
 				once.Do(func() {
-					require.NoError(t, l.DeleteBefore(1)) // one entry without bytes of files
+					require.NoError(t, l.DeleteBefore(1)) // one entry without file data
 					time.Sleep(3 * window)                // the claim's pause, on the fake clock
 					objects := old.store.Objects()
 					require.Contains(t, strings.Join(slices.Collect(maps.Keys(objects)), " "), "snapshots/"+path.Base(r.Key))
@@ -359,19 +359,19 @@ func TestAClaimDoesNotTakeTheNumberOfARemovedEntry(t *testing.T) {
 }
 
 // The old writer takes the claim's number, and its clean-up removes that entry before the claim has read it.
-func TestAClaimGoesOnAfterLosingToAnEntryThatIsRemoved(t *testing.T) {
+func TestClaimIsRetriedIfTheConflictingEntryIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := started(t, nil)
 		l := old.log("orders", 0)
 		old.write(l, 2)
-		pass(3 * window)
+		advanceClock(3 * window)
 		next := old.other()
 		var contested atomic.Value
 		var take, remove sync.Once
 		next.client.SetFaults(func(r simstore.Request) simstore.Fault {
 			if r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") {
 				take.Do(func() {
-					require.NoError(t, l.DeleteBefore(1)) // one entry without bytes of files
+					require.NoError(t, l.DeleteBefore(1)) // one entry without file data
 					require.NoError(t, old.Ship(t.Context()))
 					require.Contains(t, old.store.Objects(), r.Key)
 					contested.Store(r.Key)

@@ -51,7 +51,7 @@ func withReusedOffsets(t *testing.T, truncations []int64) *world {
 	return w
 }
 
-// outcome lists the values of plain-0, and how a loss shows.
+// outcome returns the values in plain-0, and any sign of a loss, as one string.
 func (w *world) outcome() string {
 	l, err := w.Partition("plain", 0)
 	if err != nil {
@@ -74,7 +74,7 @@ func (w *world) outcome() string {
 	return strings.Join(words, " ")
 }
 
-func TestAFetchBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
+func TestFetchDoesNotRestoreTruncatedAndReplacedRecords(t *testing.T) {
 	for _, c := range []struct {
 		truncations []int64
 		lost        int  // the number of the segment
@@ -116,7 +116,7 @@ func TestAFetchBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
 	}
 }
 
-func TestARepairBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
+func TestRepairDoesNotRestoreTruncatedAndReplacedRecords(t *testing.T) {
 	effort.Slow(t)
 	for _, c := range []struct {
 		truncations []int64
@@ -144,21 +144,21 @@ func TestARepairBringsNoRecordThatWasTruncatedAndReplaced(t *testing.T) {
 	}
 }
 
-func TestAFetchedListHasNoTieredSegmentThatWasTruncated(t *testing.T) {
+func TestFetchedTierListOmitsTruncatedSegments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := withCold(t)
+		w, _ := withOffloadedTopic(t)
 		require.NoError(t, w.open())
 		l := w.log("cold", 0)
 		at := l.Tiers().LocalStart
 		require.Greater(t, l.Tiers().RemoteEnd, at)
 		w.ship()
-		w.client.SetFaults(away)
+		w.client.SetFaults(storeDown)
 		require.NoError(t, l.TruncateTo(at))
 		w.write(l, 100)
 		testkit.Roll(t, l)
 		require.NoError(t, l.Sync())
 		end := l.Offsets().End
-		w.abandon()
+		w.killProcess()
 		w.remove(w.filesOf("cold-0", "seglog.tiers")...)
 		segments := w.filesOf("cold-0", ".log")
 		for _, s := range segments[:len(segments)-1] {

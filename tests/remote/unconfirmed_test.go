@@ -145,7 +145,7 @@ var waysToWrite = map[string]func(ctx context.Context, a *application, value str
 		if tx.Commit(ctx) == nil {
 			return nil
 		}
-		return tx.Commit(ctx) // a repeated call must be as truthful as the first
+		return tx.Commit(ctx) // a retry must report the outcome correctly too
 	},
 }
 

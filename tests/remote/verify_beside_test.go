@@ -15,21 +15,21 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// overtaken calls a function before the first read of a segment or an entry that follows each listing of the
-// snapshots.
-type overtaken struct {
+// readHookStore calls a function once after each listing of the snapshots, before the next read of a key
+// with the prefix.
+type readHookStore struct {
 	remote.Store
 	prefix string
-	turn   chan bool // has whether the function is due
+	turn   chan bool // holds true while a call is pending
 	call   func()
 }
 
-func (o overtaken) List(ctx context.Context, prefix, after string) ([]remote.Object, bool, error) {
+func (o readHookStore) List(ctx context.Context, prefix, after string) ([]remote.Object, bool, error) {
 	o.turn <- <-o.turn || prefix == "snapshots/"
 	return o.Store.List(ctx, prefix, after)
 }
 
-func (o overtaken) Read(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
+func (o readHookStore) Read(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
 	due := <-o.turn
 	if due && strings.HasPrefix(key, o.prefix) {
 		o.call()
@@ -39,20 +39,20 @@ func (o overtaken) Read(ctx context.Context, key string, position, length int64)
 	return o.Store.Read(ctx, key, position, length)
 }
 
-func TestAReaderOfTheNewestPointOutlastsACleanUp(t *testing.T) {
+func TestReadingTheNewestPointSurvivesAConcurrentCleanUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		l := w.log("a", 0)
 		write := func() {
 			for range 30 {
 				w.write(l, 1)
-				pass(window / 12)
+				advanceClock(window / 12)
 			}
 			w.write(l, 1)
 			w.ship()
 		}
 		write()
-		store := overtaken{w.store.Client(), "entries/", make(chan bool, 1), sync.OnceFunc(write)}
+		store := readHookStore{w.store.Client(), "entries/", make(chan bool, 1), sync.OnceFunc(write)}
 		store.turn <- false
 		point, err := seglog.RestoreFrom(t.Context(), store, "copy", seglog.RestoreFromOptions{DryRun: true, FS: w.other().disk.FS(), Timeout: time.Hour})
 		require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestAReaderOfTheNewestPointOutlastsACleanUp(t *testing.T) {
 	})
 }
 
-func TestVerifyFinishesBesideACleanUpThatKeepsRemovingPoints(t *testing.T) {
+func TestVerifyFinishesWhileCleanUpsKeepRemovingPoints(t *testing.T) {
 	for _, prefix := range []string{"entries/", "segments/"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := started(t, nil)
@@ -69,12 +69,12 @@ func TestVerifyFinishesBesideACleanUpThatKeepsRemovingPoints(t *testing.T) {
 				for range steps {
 					w.write(l, 10)
 					require.NoError(t, l.DeleteBefore(max(0, l.Offsets().End-200)))
-					pass(window / 12)
+					advanceClock(window / 12)
 				}
 			}
 			work(24)
 			var cleanUps int
-			store := overtaken{w.store.Client(), prefix, make(chan bool, 1), func() {
+			store := readHookStore{w.store.Client(), prefix, make(chan bool, 1), func() {
 				cleanUps++
 				work(4)
 			}}

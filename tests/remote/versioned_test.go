@@ -14,11 +14,12 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// markers models a versioned bucket, in which a listing passes a marker for each deleted key in its range.
+// markers models a versioned bucket, in which a listing must scan a delete marker for each deleted key
+// in its range.
 type markers struct {
 	sync.Mutex
 	deleted []string
-	passed  map[string]int // by prefix, the most that one listing has passed
+	passed  map[string]int // by prefix, the most markers that one listing has scanned
 }
 
 type versioned struct {
@@ -46,14 +47,14 @@ func (v versioned) List(ctx context.Context, prefix, after string) ([]remote.Obj
 	return v.Store.List(ctx, prefix, after)
 }
 
-func TestNoPeriodicRequestGrowsWithWhatWasDeleted(t *testing.T) {
+func TestListingCostDoesNotGrowWithDeleteMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket := &markers{passed: map[string]int{}}
 		w := newMember(newWorld(t, 1, syncsRemotely))
 		s := newMember(w.other())
 		for _, m := range []*member{w, s} {
 			m.wrap = func(store remote.Store) remote.Store { return versioned{store, bucket} }
-			m.start().writes()
+			m.start().isWriter()
 		}
 		w.write(w.log("idle", 0), 3)
 		l := w.log("plain", 0)
@@ -62,15 +63,15 @@ func TestNoPeriodicRequestGrowsWithWhatWasDeleted(t *testing.T) {
 			testkit.Roll(t, l)
 			w.write(l, 2)
 			require.NoError(t, l.DeleteBefore(max(0, start-10)))
-			pass(4 * time.Second)
+			advanceClock(4 * time.Second)
 		}
-		require.NoError(t, s.obstacle())
+		require.NoError(t, s.statusErr())
 		require.Greater(t, len(bucket.deleted), 800)
 		for prefix, passed := range bucket.passed {
 			require.Less(t, passed, 40, prefix)
 		}
 		objects, _ := storeBytes(w.store, "")
 		require.Less(t, objects, 200)
-		requireSound(t, w.store)
+		requireValidBackup(t, w.store)
 	})
 }

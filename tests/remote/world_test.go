@@ -30,8 +30,8 @@ import (
 // window gives a snapshot every two seconds.
 const window = 48 * time.Second
 
-// pass lets time go by on the fake clock.
-func pass(d time.Duration) {
+// advanceClock advances the fake clock and waits until background work is idle.
+func advanceClock(d time.Duration) {
 	time.Sleep(d) // takes no real time
 	synctest.Wait()
 }
@@ -46,10 +46,10 @@ func dirOptions(disk *logtest.Disk, store remote.Store) seglog.DirOptions {
 	return opts
 }
 
-// picture is all that a program can see of a directory.
-type picture map[string]partitionPicture
+// view is everything that a program can observe in a directory.
+type view map[string]partitionView
 
-type partitionPicture struct {
+type partitionView struct {
 	Start, End, Stable int64
 	Records            []seglog.Record
 	Committed          []int64
@@ -58,16 +58,16 @@ type partitionPicture struct {
 	TopicID            [16]byte
 }
 
-func pictureOf(t *testing.T, d *seglog.Dir) picture {
+func viewOf(t *testing.T, d *seglog.Dir) view {
 	t.Helper()
-	all := picture{}
+	all := view{}
 	for _, p := range d.Partitions() {
 		if p.Name != fmt.Sprintf("%s-%d", p.Topic, p.Partition) {
 			continue // deleted
 		}
 		l := testkit.Partition(t, d, p.Topic, p.Partition)
 		at := l.Offsets()
-		pic := partitionPicture{
+		pic := partitionView{
 			Start: at.Start, End: at.End, Stable: testkit.Stable(t, l), Records: testkit.ReadAll(t, l, at.Start),
 			Committed: testkit.ReadCommitted(t, l, at.Start), Settings: d.TopicSettings(p.Topic), TopicID: d.Incarnation(p.Topic, p.Partition).TopicID,
 		}
@@ -81,40 +81,40 @@ func pictureOf(t *testing.T, d *seglog.Dir) picture {
 	return all
 }
 
-// restored returns the picture of the point at a time.
-func restored(t *testing.T, store remote.Store, at time.Time) picture {
+// restored restores the point at the given time and returns its view.
+func restored(t *testing.T, store remote.Store, at time.Time) view {
 	t.Helper()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	_, err := seglog.RestoreFrom(t.Context(), store, "copy", seglog.RestoreFromOptions{At: at, FS: disk.FS()})
 	require.NoError(t, err)
-	return pictureAt(t, disk, "copy")
+	return viewAt(t, disk, "copy")
 }
 
 // restoredLazily is like restored, but reads the tiered segments from the store.
-func restoredLazily(t *testing.T, store remote.Store, at time.Time) picture {
+func restoredLazily(t *testing.T, store remote.Store, at time.Time) view {
 	t.Helper()
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	_, err := seglog.RestoreFrom(t.Context(), store, "copy", seglog.RestoreFromOptions{At: at, FS: disk.FS(), KeepRemote: true})
 	require.NoError(t, err)
 	opts := dirOptions(disk, store)
 	opts.Remote.NoShipping = true
-	return pictureWith(t, "copy", opts)
+	return viewWith(t, "copy", opts)
 }
 
-func pictureAt(t *testing.T, disk *logtest.Disk, path string) picture {
+func viewAt(t *testing.T, disk *logtest.Disk, path string) view {
 	t.Helper()
-	return pictureWith(t, path, dirOptions(disk, nil))
+	return viewWith(t, path, dirOptions(disk, nil))
 }
 
-func pictureWith(t *testing.T, path string, opts seglog.DirOptions) picture {
+func viewWith(t *testing.T, path string, opts seglog.DirOptions) view {
 	t.Helper()
 	d, err := seglog.OpenDir(path, opts)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, d.Close()) }()
-	return pictureOf(t, d)
+	return viewOf(t, d)
 }
 
-func requireSound(t *testing.T, store *simstore.Store) seglog.BackupReport {
+func requireValidBackup(t *testing.T, store *simstore.Store) seglog.BackupReport {
 	t.Helper()
 	report, err := seglog.VerifyBackup(t.Context(), store.Client(), seglog.VerifyBackupOptions{})
 	require.NoError(t, err)
@@ -142,36 +142,37 @@ type world struct {
 	rand   *rand.Rand
 
 	tiered  bool        // step also changes tiered topics
-	looking atomic.Bool // see look
+	viewing atomic.Bool // true while the view method runs
 }
 
 // link is the store as the Dir of a world sees it.
 type link struct {
 	*simstore.Client
-	looking *atomic.Bool
+	viewing *atomic.Bool
 	sound   *simstore.Client
 }
 
 func (l link) Read(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
-	if l.looking.Load() {
+	if l.viewing.Load() {
 		return l.sound.Read(ctx, key, position, length)
 	}
 	return l.Client.Read(ctx, key, position, length)
 }
 
-// look returns the picture of the Dir. Its reads of offloaded segments do not fail, and are not counted.
-func (w *world) look() picture {
+// view returns the Dir's current view. Its reads of offloaded segments bypass fault injection and are
+// not counted.
+func (w *world) view() view {
 	w.Helper()
-	w.looking.Store(w.tiered)
-	defer w.looking.Store(false)
+	w.viewing.Store(w.tiered)
+	defer w.viewing.Store(false)
 	defer synctest.Wait() // for the read-ahead
-	return pictureOf(w.T, w.Dir)
+	return viewOf(w.T, w.Dir)
 }
 
 func newWorld(t *testing.T, seed uint64, change func(*seglog.DirOptions)) *world {
 	w := &world{T: t, store: simstore.New(), disk: logtest.NewDisk(logtest.DiskOptions{}), change: change, rand: rand.New(rand.NewPCG(seed, 1))}
 	w.client = w.store.Client()
-	t.Cleanup(w.abandon)
+	t.Cleanup(w.killProcess)
 	return w
 }
 
@@ -189,7 +190,7 @@ func (w *world) other() *world {
 }
 
 func (w *world) open() (err error) {
-	opts := dirOptions(w.disk, link{w.client, &w.looking, w.store.Client()})
+	opts := dirOptions(w.disk, link{w.client, &w.viewing, w.store.Client()})
 	if w.change != nil {
 		w.change(&opts)
 	}
@@ -205,8 +206,8 @@ func (w *world) takeOver() error {
 	return w.open()
 }
 
-// abandon ends the process. The disk and the store stay as they were at that moment.
-func (w *world) abandon() {
+// killProcess simulates a process kill. The disk and the store keep their current contents.
+func (w *world) killProcess() {
 	w.client.Kill()
 	after := w.disk.Kill()
 	if w.Dir != nil {
@@ -242,10 +243,10 @@ func (w *world) write(l *seglog.Log, batches int) {
 
 func (w *world) ship() { require.NoError(w, w.Ship(w.Context())) }
 
-// step makes one random change of the kinds that a history must follow.
+// step makes one random change that shipping must capture.
 func (w *world) step() {
 	if w.tiered && w.rand.IntN(5) > 0 {
-		w.stepOfTiers()
+		w.tieredStep()
 		return
 	}
 	topic := []string{"plain", "keyed", "txn"}[w.rand.IntN(3)]
@@ -291,8 +292,8 @@ func (w *world) setTiers(topic string, disabled bool) {
 	require.NoError(w, w.StoreTopicSettings(topic, settings))
 }
 
-// stepOfTiers adds segments to a tiered topic, and makes one more change. No time passes meanwhile.
-func (w *world) stepOfTiers() {
+// tieredStep adds segments to a tiered topic, and makes one more change. No time passes meanwhile.
+func (w *world) tieredStep() {
 	topic := []string{"cold", "coldtxn"}[w.rand.IntN(2)]
 	l := w.tieredLog(topic, 0)
 	for range 1 + w.rand.IntN(3) {
@@ -343,18 +344,19 @@ func (w *world) transact(l *seglog.Log) {
 	}
 }
 
-// promise is a point that Ship has confirmed.
-type promise struct {
+// confirmedPoint is a point that Ship has confirmed.
+type confirmedPoint struct {
 	at   time.Time
-	want picture
+	want view
 }
 
-// requireKept restores every promise of the window, and the newest one whatever its age.
-func requireKept(t *testing.T, store *simstore.Store, promises []promise) {
+// requireRestorable restores and checks every confirmed point within the window, and always the newest
+// one.
+func requireRestorable(t *testing.T, store *simstore.Store, confirmed []confirmedPoint) {
 	t.Helper()
 	tiered := slices.ContainsFunc(slices.Collect(maps.Keys(store.Objects())), func(key string) bool { return path.Ext(key) == ".indexes" })
-	for i, p := range promises {
-		if time.Since(p.at) < window || i == len(promises)-1 {
+	for i, p := range confirmed {
+		if time.Since(p.at) < window || i == len(confirmed)-1 {
 			require.Equal(t, p.want, restored(t, store.Client(), p.at), "point %d at %v", i, p.at)
 			if tiered {
 				require.Equal(t, p.want, restoredLazily(t, store.Client(), p.at), "point %d at %v, KeepRemote", i, p.at)

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-func TestTheCapOfMemoryEndsAProcessThatLeaks(t *testing.T) {
+func TestMemoryCapTerminatesALeakingProcess(t *testing.T) {
 	if os.Getenv("SEGLOG_LEAK") != "" {
 		testkit.CapMemory(t)
 		leaked := make([][]byte, 16+runtime.NumCPU())

@@ -31,14 +31,14 @@ const (
 
 var sasl = server.ListenerOptions{SASL: true}
 
-func is(t testing.TB, want, got any) {
+func requireEqual(t testing.TB, want, got any) {
 	t.Helper()
 	require.EqualValues(t, want, got)
 }
 
-// pass turns the clock, and lets the server do what is due.
-func pass(d time.Duration) {
-	time.Sleep(d) // on the test's own clock
+// advanceClock advances the fake clock and waits until the server is idle.
+func advanceClock(d time.Duration) {
+	time.Sleep(d) // on the synctest clock
 	synctest.Wait()
 }
 
@@ -214,7 +214,7 @@ func (c *client) must(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// typed lets the compiler find the response of a request.
+// typed lets the compiler infer a request's response type.
 type typed[Resp any] interface {
 	kmsg.Request
 	RequestWith(context.Context, kmsg.Requestor) (Resp, error)
@@ -240,12 +240,12 @@ func (c *client) step(message string) *kmsg.SASLAuthenticateResponse {
 }
 
 func (c *client) plain(user, password string) *kmsg.SASLAuthenticateResponse {
-	is(c.t, 0, c.handshake(access.Plain))
+	requireEqual(c.t, 0, c.handshake(access.Plain))
 	return c.step("\x00" + user + "\x00" + password)
 }
 
 func (c *client) as(user string) *client {
-	is(c.t, 0, c.plain(user, password).ErrorCode)
+	requireEqual(c.t, 0, c.plain(user, password).ErrorCode)
 	return c
 }
 

@@ -26,7 +26,7 @@ import (
 	"github.com/seglog/seglog/server/access"
 )
 
-// footprint is what the process holds. files is 0 on systems without /proc.
+// footprint is the resource usage of the process. files is 0 on systems without /proc.
 type footprint struct{ heap, stacks, goroutines, files int }
 
 func measure() footprint {
@@ -45,8 +45,8 @@ func (f footprint) within(base, slack footprint) bool {
 	return f.heap <= base.heap+slack.heap && f.goroutines <= base.goroutines+slack.goroutines && f.files <= base.files+slack.files
 }
 
-// settles waits until the server has let go of what its clients left.
-func settles(t *testing.T, base, slack footprint) {
+// waitForFootprint waits until the server has released the resources of its former clients.
+func waitForFootprint(t *testing.T, base, slack footprint) {
 	now := measure()
 	for pause := 10 * time.Millisecond; !now.within(base, slack); pause, now = 2*pause, measure() {
 		require.Less(t, pause, time.Minute, "before %+v, after %+v", base, now)
@@ -55,14 +55,14 @@ func settles(t *testing.T, base, slack footprint) {
 	t.Logf("before %+v, after %+v", base, now)
 }
 
-func TestManyConnections(t *testing.T) {
+func TestManyConnectionsUseLittleMemoryAndLeakNothing(t *testing.T) {
 	idle, busy, rounds := effort.Long(50, 5000), effort.Long(10, 200), effort.Long(3, 50)
 	b := start(t, server.Options{Limits: server.Limits{Connections: 10_000, LoginTimeout: time.Hour}})
 	b.trustAnonymous()
 	open, guarded := b.listen(server.ListenerOptions{}), b.listen(sasl)
 	first := dial(t, open)
 	defer first.Close()
-	is(t, 0, first.produce(900_000))
+	requireEqual(t, 0, first.produce(900_000))
 	base := measure()
 
 	clients := make([]*client, idle)
@@ -96,14 +96,14 @@ func TestManyConnections(t *testing.T) {
 		})
 	}
 	all.Wait()
-	is(t, 1+busy*rounds, b.end())
+	requireEqual(t, 1+busy*rounds, b.end())
 	for i, c := range clients {
 		require.True(t, i >= idle || c.served())
-		c.Conn.(*net.TCPConn).SetLinger(0) // vanishes with a reset
+		c.Conn.(*net.TCPConn).SetLinger(0) // Close sends a TCP reset
 		c.Close()
 	}
 	clear(clients)
-	settles(t, base, footprint{heap: 1<<20 + idle<<10, goroutines: 2, files: 2}) // the runtime keeps ended goroutines
+	waitForFootprint(t, base, footprint{heap: 1<<20 + idle<<10, goroutines: 2, files: 2}) // the runtime keeps ended goroutines
 }
 
 // mutate damages a request, but keeps its key and version.
@@ -157,16 +157,17 @@ func (c *client) beginLogin(r *rand.Rand) *client {
 	return c
 }
 
-// survives reports whether the server answered. A produce with acks=0 ends by the idle timeout.
-func (c *client) survives(request []byte) bool {
+// getsResponse sends a request and reports whether the server answered. For a produce with acks=0, the
+// idle timeout ends the wait.
+func (c *client) getsResponse(request []byte) bool {
 	c.SetDeadline(time.Now().Add(time.Hour))
 	c.Write(sized(request))
 	_, err := c.readSized()
-	require.True(c.t, err == nil || err == io.EOF || kmsg.Key(request[1]) == kmsg.JoinGroup, "%v after %x", err, request) // a join chooses its own wait
+	require.True(c.t, err == nil || err == io.EOF || kmsg.Key(request[1]) == kmsg.JoinGroup, "%v after %x", err, request) // JoinGroup sets its own timeout
 	return err == nil
 }
 
-func TestDamagedRequests(t *testing.T) {
+func TestCorruptRequestsCauseNoPanicLeakOrLogin(t *testing.T) {
 	testkit.CapMemory(t)
 	synctest.Test(t, func(t *testing.T) {
 		opts := server.Options{Sync: seglog.SyncNever, IdleTimeout: 5 * time.Second, NoDeleteTopics: true, Limits: server.Limits{RequestMemory: 4 << 20, Partitions: 4}}
@@ -174,7 +175,7 @@ func TestDamagedRequests(t *testing.T) {
 		b, r := start(t, opts), rand.New(rand.NewPCG(25, 1))
 		b.trustAnonymous()
 		guarded, open := b.pipes(sasl), b.pipes(server.ListenerOptions{})
-		b.furnish(open.dial())
+		b.createResources(open.dial())
 		requests, logins := b.seeds(open.dial())
 		pick := func(from [][]byte) []byte { return mutate(r, from[r.IntN(len(from))]) }
 		var base footprint
@@ -185,35 +186,35 @@ func TestDamagedRequests(t *testing.T) {
 				p.ACLs, p.Quotas, p.Users["alice"] = nil, nil, access.User{Credentials: credentials()}
 			})
 			for _, user := range []string{"alice", "admin"} {
-				for c := guarded.dial().as(user); c.survives(pick(requests)); {
+				for c := guarded.dial().as(user); c.getsResponse(pick(requests)); {
 				}
 			}
 			for range 20 {
 				c := guarded.dial().beginLogin(r)
-				c.survives(pick([][][]byte{requests, logins}[r.IntN(2)]))
-				require.False(t, c.served(), "a damaged login got in")
+				c.getsResponse(pick([][][]byte{requests, logins}[r.IntN(2)]))
+				require.False(t, c.served(), "a corrupt login was accepted")
 			}
 			for range 200 { // with all rights, and without the cost of a login
 				c := open.dial()
-				c.survives(pick(requests))
+				c.getsResponse(pick(requests))
 				c.Close()
 			}
 			runtime.ReadMemStats(&after)
 			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20), "round %d", round)
 			if b.logged(); round%20 == 1 {
-				pass(time.Hour) // ends the timers of the pipes, which would count as growth
+				advanceClock(time.Hour) // ends the timers of the pipes, which would count as growth
 			}
 			if round == 1 {
 				base = measure()
 			}
 		}
-		pass(time.Hour)
-		settles(t, base, footprint{heap: 2 << 20, goroutines: 4, files: 16})
+		advanceClock(time.Hour)
+		waitForFootprint(t, base, footprint{heap: 2 << 20, goroutines: 4, files: 16})
 	})
 }
 
-// hour is the work of an application that never uses a name twice, and cleans up only its topics.
-func (b *broker) hour(l *pipes, n int) {
+// simulateHour runs an hour of an application that never reuses a name, and deletes only its topics.
+func (b *broker) simulateHour(l *pipes, n int) {
 	user := fmt.Sprint("user-", n)
 	b.change(func(p *access.Policy) {
 		p.Remove(fmt.Sprint("user-", n-1))
@@ -226,21 +227,22 @@ func (b *broker) hour(l *pipes, n int) {
 		name, req, read := fmt.Sprint(user, "-", i), produce(0), fetch(b.end())
 		id := ask(c, &kmsg.InitProducerIDRequest{}).ProducerID
 		req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id}}, make([]byte, 1000))
-		is(b.t, 0, ask(c, req).Topics[0].Partitions[0].ErrorCode)
+		requireEqual(b.t, 0, ask(c, req).Topics[0].Partitions[0].ErrorCode)
 		read.SessionEpoch = 0
 		require.NotEmpty(b.t, ask(c, read).Topics[0].Partitions[0].RecordBatches)
 		modern := b.request(kmsg.ConsumerGroupHeartbeat, 1, modernJoin).(*kmsg.ConsumerGroupHeartbeatRequest)
 		modern.Group = name + "-848"
-		is(b.t, []int16{0, 0, 0, 0}, []int16{c.commit(name), c.join(name), c.begin(name), ask(c, modern).ErrorCode})
-		is(b.t, 0, c.create(name, 1))
-		is(b.t, 0, ask(c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}}).Topics[0].ErrorCode)
+		requireEqual(b.t, []int16{0, 0, 0, 0}, []int16{c.commit(name), c.join(name), c.begin(name), ask(c, modern).ErrorCode})
+		requireEqual(b.t, 0, c.create(name, 1))
+		requireEqual(b.t, 0, ask(c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}}).Topics[0].ErrorCode)
 	}
-	pass(time.Hour)
+	advanceClock(time.Hour)
 	require.NotContains(b.t, b.logged(), "level=ERROR")
 }
 
-// Everything expires after some hours, so the server must be as large after a week as after two days.
-func TestAWeekOfWork(t *testing.T) {
+// All state expires within hours, so the server must use no more resources after a week than after two
+// days.
+func TestResourceUsageDoesNotGrowOverAWeek(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		day := effort.Long(4, 24) // hours
 		keep := time.Duration(day) * time.Hour / 4
@@ -253,13 +255,13 @@ func TestAWeekOfWork(t *testing.T) {
 		l := b.pipes(sasl)
 		var base footprint
 		for n := range 7 * day {
-			if b.hour(l, n); (n+1)%day == 0 {
+			if b.simulateHour(l, n); (n+1)%day == 0 {
 				t.Logf("after %d hours: %+v", n+1, measure())
 			}
 			if n+1 == 2*day {
 				base = measure()
 			}
 		}
-		settles(t, base, footprint{heap: effort.Long(256, 512) << 10, files: 24}) // files come and go with each compaction
+		waitForFootprint(t, base, footprint{heap: effort.Long(256, 512) << 10, files: 24}) // files come and go with each compaction
 	})
 }

@@ -20,7 +20,7 @@ import (
 )
 
 func TestAnInvalidRequestIsLoggedWithItsClientAndReason(t *testing.T) {
-	limited(t, "", func(t *testing.T, b *broker, l *pipes) {
+	runWithSettings(t, "", func(t *testing.T, b *broker, l *pipes) {
 		c := l.dial()
 		send := func(client string, req kmsg.Request) {
 			_, err := c.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(client)).AppendRequest(nil, req, 1))
@@ -43,7 +43,7 @@ func TestAnInvalidRequestIsLoggedWithItsClientAndReason(t *testing.T) {
 		require.Regexp(t, `kind=JoinGroup .* code=26`, b.logged())
 		send("shop", fetch(99)) // out of range, which is routine
 		require.Empty(t, b.logged())
-		pass(30 * time.Second)
+		advanceClock(30 * time.Second)
 		send("shop", badAcks)
 		require.Contains(t, b.logged(), "code=21")
 	})
@@ -58,44 +58,44 @@ func TestAFullDiskIsLoggedTwiceAMinute(t *testing.T) {
 		disk.SetCapacity(1)
 		defer disk.SetCapacity(1 << 40)
 		for i := range 120 {
-			is(t, 56, c.produce(100_000+i))
-			pass(time.Second)
+			requireEqual(t, 56, c.produce(100_000+i))
+			advanceClock(time.Second)
 		}
-		is(t, 4, strings.Count(b.logged(), "a request failed"))
+		requireEqual(t, 4, strings.Count(b.logged(), "a request failed"))
 	})
 }
 
 func TestAnExpelledMemberIsLogged(t *testing.T) {
-	limited(t, "", func(t *testing.T, b *broker, l *pipes) {
-		is(t, 0, ask(l.dial(), &kmsg.JoinGroupRequest{Version: 2, Group: "billing", SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 60_000,
+	runWithSettings(t, "", func(t *testing.T, b *broker, l *pipes) {
+		requireEqual(t, 0, ask(l.dial(), &kmsg.JoinGroupRequest{Version: 2, Group: "billing", SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 60_000,
 			ProtocolType: "any", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "any"}}}).ErrorCode)
-		pass(2 * time.Minute)
+		advanceClock(2 * time.Minute)
 		require.Regexp(t, `msg="expelled a member" group=billing member=\S+ .*reason="it did not ask`, b.logged())
 	})
 }
 
 func TestThrottlingIsCounted(t *testing.T) {
-	limited(t, "", func(t *testing.T, b *broker, l *pipes) {
+	runWithSettings(t, "", func(t *testing.T, b *broker, l *pipes) {
 		b.change(func(p *access.Policy) { p.Quotas[access.Everybody] = access.Quota{Produce: 100_000, Fetch: 50_000} })
 		c := l.dial()
-		is(t, 0, ask(c, produce(90_000)).ThrottleMillis)
+		requireEqual(t, 0, ask(c, produce(90_000)).ThrottleMillis)
 		produced := ask(c, produce(100_000)).ThrottleMillis
-		pass(time.Second) // consumers get only synced records
+		advanceClock(time.Second) // consumers get only synced records
 		for kind, told := range map[kmsg.Key]int32{kmsg.Produce: produced, kmsg.Fetch: ask(c, fetch(0)).ThrottleMillis, kmsg.Metadata: 0} {
 			responses, pauses := b.Throttled(kind)
-			is(t, time.Duration(told)*time.Millisecond, pauses)
-			is(t, kind != kmsg.Metadata, responses == 1)
+			requireEqual(t, time.Duration(told)*time.Millisecond, pauses)
+			requireEqual(t, kind != kmsg.Metadata, responses == 1)
 		}
 	})
 }
 
-func TestAClientThatFetchesADamagedBatchAgainRaisesTheAlarm(t *testing.T) {
-	limited(t, "", func(t *testing.T, b *broker, l *pipes) {
+func TestRepeatedFetchOfACorruptBatchReportsTheDamage(t *testing.T) {
+	runWithSettings(t, "", func(t *testing.T, b *broker, l *pipes) {
 		c := l.dial()
 		for range 3 {
-			is(t, 0, c.produce(1000))
+			requireEqual(t, 0, c.produce(1000))
 		}
-		pass(time.Second)
+		advanceClock(time.Second)
 		f, err := os.OpenFile(testkit.SegmentFile(filepath.Join(b.dir.Path(), topicName+"-0"), 0, ".log"), os.O_WRONLY, 0)
 		require.NoError(t, err)
 		_, err = f.WriteAt([]byte{1}, 1500)
@@ -103,7 +103,7 @@ func TestAClientThatFetchesADamagedBatchAgainRaisesTheAlarm(t *testing.T) {
 		require.NoError(t, f.Close())
 		for _, offset := range []int64{0, 0, 1} {
 			ask(c, fetch(offset))
-			pass(time.Second)
+			advanceClock(time.Second)
 			require.Empty(t, b.dir.Damage())
 		}
 		ask(c, fetch(1))
@@ -112,7 +112,7 @@ func TestAClientThatFetchesADamagedBatchAgainRaisesTheAlarm(t *testing.T) {
 	})
 }
 
-func TestReloadTakesGoodFilesAtOnceAndKeepsTheOldForBadOnes(t *testing.T) {
+func TestReloadAppliesValidFilesAndRejectsInvalidOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the clock stands still, so only Reload can notice a change
 		path := filepath.Join(t.TempDir(), "users.json")
 		users, err := access.Create(path)
@@ -130,7 +130,7 @@ func TestReloadTakesGoodFilesAtOnceAndKeepsTheOldForBadOnes(t *testing.T) {
 		require.NoError(t, os.Rename(next.Issue("server", time.Hour), cert))
 		client := next.Client(cert)
 		require.NoError(t, b.Reload())
-		is(t, 0, l.dial().withTLS(client).plain("alice", "new").ErrorCode)
+		requireEqual(t, 0, l.dial().withTLS(client).plain("alice", "new").ErrorCode)
 
 		testkit.WriteFile(t, path, []byte("{"))
 		testkit.WriteFile(t, cert, nil)
@@ -138,6 +138,6 @@ func TestReloadTakesGoodFilesAtOnceAndKeepsTheOldForBadOnes(t *testing.T) {
 			require.ErrorContains(t, b.Reload(), "is not PEM")
 			require.Regexp(t, `(?s)keeping the old users.*keeping the old certificates`, b.logged())
 		}
-		is(t, 0, l.dial().withTLS(client).plain("alice", "new").ErrorCode)
+		requireEqual(t, 0, l.dial().withTLS(client).plain("alice", "new").ErrorCode)
 	})
 }

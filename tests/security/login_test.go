@@ -30,20 +30,20 @@ func TestNothingIsServedBeforeALogin(t *testing.T) {
 		}
 		halfway := l.dial()
 		halfway.handshake(access.ScramSHA256)
-		is(t, 0, halfway.step("n,,n=admin,r=nonce").ErrorCode)
+		requireEqual(t, 0, halfway.step("n,,n=admin,r=nonce").ErrorCode)
 		for _, c := range []*client{l.dial(), halfway} {
 			_, err := c.try(b.request(key, served.MaxVersion, nil))
 			require.Error(t, err, key.Name())
 		}
 	}
-	is(t, 0, b.end())
+	requireEqual(t, 0, b.end())
 }
 
 // scram logs in, and returns its two messages.
 func (c *client) scram(user, password string) (code int16, first, final string) {
 	client, _ := scram.SHA256.NewClientUnprepped(user, password, "")
 	talk := client.NewConversation()
-	is(c.t, 0, c.handshake(access.ScramSHA256))
+	requireEqual(c.t, 0, c.handshake(access.ScramSHA256))
 	first, _ = talk.Step("")
 	final, err := talk.Step(string(c.step(first).SASLAuthBytes))
 	require.NoError(c.t, err, "an unknown user gets a challenge, too")
@@ -55,11 +55,11 @@ func TestAFailedLoginEndsTheConnection(t *testing.T) {
 		b := start(t, server.Options{})
 		l := b.pipes(sasl)
 		code, first, final := l.dial().scram("alice", password)
-		is(t, 0, code)
+		requireEqual(t, 0, code)
 		refused := func(want int16, attempt func(*client) int16) {
 			t.Helper()
 			c := l.dial()
-			is(t, want, attempt(c))
+			requireEqual(t, want, attempt(c))
 			require.False(t, c.served())
 		}
 		for user, password := range map[string]string{"alice": "wrong", "admin": "", "nobody": password, "": ""} {
@@ -80,20 +80,20 @@ func TestAFailedLoginEndsTheConnection(t *testing.T) {
 		refused(34, func(c *client) int16 { return c.as("alice").handshake(access.ScramSHA256) })
 		refused(34, func(c *client) int16 { return c.step("\x00alice\x00" + password).ErrorCode })
 		refused(33, func(c *client) int16 { return c.handshake("GSSAPI") })
-		is(t, l.dial().plain("alice", "wrong"), l.dial().plain("nobody", "wrong"))
+		requireEqual(t, l.dial().plain("alice", "wrong"), l.dial().plain("nobody", "wrong"))
 		require.Empty(t, b.dir.HealthProblems())
 	})
 }
 
-func TestALoginLastsItsLifetime(t *testing.T) {
+func TestSessionExpiresWithoutReauthentication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, server.Options{Security: server.Security{Reauthenticate: time.Minute}})
 		l := b.pipes(sasl)
 		renews, late, forgets := l.dial().as("alice"), l.dial().as("alice"), l.dial().as("alice")
-		pass(59 * time.Second)
+		advanceClock(59 * time.Second)
 		require.True(t, forgets.served())
-		is(t, 60_000, renews.plain("alice", password).SessionLifetimeMillis)
-		pass(2 * time.Second)
+		requireEqual(t, 60_000, renews.plain("alice", password).SessionLifetimeMillis)
+		advanceClock(2 * time.Second)
 		require.True(t, renews.served())
 		require.True(t, late.as("alice").served())
 		require.False(t, forgets.served())
@@ -101,7 +101,7 @@ func TestALoginLastsItsLifetime(t *testing.T) {
 	})
 }
 
-func TestTheServerFollowsTheUsersFile(t *testing.T) {
+func TestServerReloadsAChangedUsersFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "users.json")
 		users, err := access.Create(path)
@@ -113,29 +113,29 @@ func TestTheServerFollowsTheUsersFile(t *testing.T) {
 		other, err := access.Open(path)
 		require.NoError(t, err)
 		require.NoError(t, other.Update(func(p *access.Policy) error { return p.SetPassword("alice", "new") }))
-		pass(time.Second)
+		advanceClock(time.Second)
 		require.False(t, alice.served())
 		require.True(t, admin.served())
 
 		good, err := os.ReadFile(path)
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
-		pass(5 * time.Second)
-		is(t, 1, strings.Count(b.logged(), "keeping the old users"))
+		advanceClock(5 * time.Second)
+		requireEqual(t, 1, strings.Count(b.logged(), "keeping the old users"))
 		alice = l.dial()
-		is(t, 0, alice.plain("alice", "new").ErrorCode)
-		is(t, 29, alice.produce(1))
+		requireEqual(t, 0, alice.plain("alice", "new").ErrorCode)
+		requireEqual(t, 29, alice.produce(1))
 
-		pass(16 * time.Minute)
+		advanceClock(16 * time.Minute)
 		require.Len(t, b.dir.HealthProblems(), 1)
 		require.NoError(t, os.WriteFile(path, good, 0o600))
-		pass(2 * time.Second)
+		advanceClock(2 * time.Second)
 		require.Empty(t, b.dir.HealthProblems())
 	})
 }
 
 func (c *client) withTLS(config *tls.Config) *client {
-	config.MaxVersion = tls.VersionTLS12 // with 1.3 both ends write at a refusal, and a pipe has no buffer
+	config.MaxVersion = tls.VersionTLS12 // in a failed TLS 1.3 handshake both ends write, which blocks a pipe
 	return &client{c.t, tls.Client(c.Conn, config)}
 }
 
@@ -148,13 +148,13 @@ func TestCertificatesAreReloadedAndExpire(t *testing.T) {
 		b.change(func(p *access.Policy) { p.SetAdmin("CN=shop,O=Acme", true) })
 		l := b.pipes(server.ListenerOptions{TLSFiles: files})
 		early := l.dial().withTLS(oldClient)
-		is(t, "localhost", ask(early, &kmsg.MetadataRequest{}).Brokers[0].Host)
+		requireEqual(t, "localhost", ask(early, &kmsg.MetadataRequest{}).Brokers[0].Host)
 		require.False(t, l.dial().served())
 		require.Contains(t, b.logged(), "does not speak TLS")
 		require.Empty(t, b.dir.HealthProblems())
 
 		require.NoError(t, os.WriteFile(files.Cert, nil, 0o600))
-		pass(time.Second)
+		advanceClock(time.Second)
 		require.True(t, l.dial().withTLS(oldClient).served())
 		require.Contains(t, b.logged(), "keeping the old certificates")
 		require.Len(t, b.dir.HealthProblems(), 1)
@@ -162,19 +162,19 @@ func TestCertificatesAreReloadedAndExpire(t *testing.T) {
 		formerAuthority := next.Client(old.Issue("shop", time.Hour))
 		require.NoError(t, os.Rename(next.Issue("server", time.Hour), files.Cert))
 		require.NoError(t, os.Rename(next.Path, files.ClientCA))
-		pass(time.Second)
-		is(t, 29, l.dial().withTLS(nextClient).produce(1))
+		advanceClock(time.Second)
+		requireEqual(t, 29, l.dial().withTLS(nextClient).produce(1))
 		require.False(t, l.dial().withTLS(formerAuthority).served())
 		require.Empty(t, b.dir.HealthProblems())
 
-		is(t, 0, early.produce(1))
-		pass(5 * time.Minute)
+		requireEqual(t, 0, early.produce(1))
+		advanceClock(5 * time.Minute)
 		require.False(t, early.served())
 		require.Contains(t, b.logged(), "certificate has expired")
 	})
 }
 
-func TestBeyondLoopbackAListenerMustBeSecure(t *testing.T) {
+func TestNonLoopbackListenerMustBeSecure(t *testing.T) {
 	ca := pki.New(t)
 	cert, network := ca.Issue("server", time.Hour), &net.TCPAddr{IP: net.IPv4zero}
 	for l, want := range map[server.ListenerOptions]error{
@@ -189,7 +189,7 @@ func TestBeyondLoopbackAListenerMustBeSecure(t *testing.T) {
 		opts := server.Options{Security: server.Security{Users: access.InMemory()}}
 		require.ErrorIs(t, l.Check(network, opts), want)
 		opts.AllowUnencryptedNetwork = true
-		is(t, want == server.ErrNotLoopback, l.Check(network, opts) != nil)
+		requireEqual(t, want == server.ErrNotLoopback, l.Check(network, opts) != nil)
 	}
 	require.ErrorContains(t, sasl.Check(network, server.Options{}), "SASL needs users")
 }

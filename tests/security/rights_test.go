@@ -23,7 +23,7 @@ import (
 // fields are values for a request's fields of these names, at any depth. nil keeps the default.
 type fields map[string]any
 
-// need is what one form of a request needs.
+// need describes the rights that one form of a request requires.
 type need struct {
 	rights string // such as "read topic, read group"
 	with   fields
@@ -39,7 +39,7 @@ var (
 	newTopic       = fields{"Topic": topicName + "-new", "TopicID": nil, "AllowAutoTopicCreation": true}
 )
 
-// needs must have every request that the server lists. nil says that it needs no right.
+// needs must list every request that the server advertises. nil means that it requires no right.
 var needs = map[kmsg.Key][]need{
 	kmsg.ApiVersions: nil, kmsg.SASLHandshake: nil, kmsg.SASLAuthenticate: nil, kmsg.DescribeCluster: nil,
 	kmsg.CreateDelegationToken: nil, kmsg.RenewDelegationToken: nil, kmsg.ExpireDelegationToken: nil, kmsg.DescribeDelegationToken: nil,
@@ -70,7 +70,7 @@ var needs = map[kmsg.Key][]need{
 	kmsg.ShareGroupHeartbeat: {{rights: "read group, describe topic", with: shareJoin}},
 	kmsg.ShareGroupDescribe:  {{rights: "describe group, describe topic", with: shareJoin}},
 	kmsg.ShareFetch:          {{rights: "read group, read topic", with: shareJoin}},
-	kmsg.ShareAcknowledge:    {{rights: "read group", with: fields{"GroupID": shareGroup, "MemberID": "member", "Topics": nil}}}, // see TestAcknowledgingNeedsTheTopic
+	kmsg.ShareAcknowledge:    {{rights: "read group", with: fields{"GroupID": shareGroup, "MemberID": "member", "Topics": nil}}}, // see TestShareAcknowledgeNeedsReadOnTheTopic
 	kmsg.DescribeShareGroupOffsets: {{rights: "describe group, describe topic", with: shareJoin},
 		{rights: "describe group, describe topic", with: fields{"GroupID": shareGroup, "Groups": []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: shareGroup}}}, lists: topicName}},
 	kmsg.AlterShareGroupOffsets:  {{rights: "read group, read topic", with: idleShare}},
@@ -165,7 +165,7 @@ func (f fields) fill(v reflect.Value, name string) {
 	}
 }
 
-// denials finds the codes of missing rights in a response.
+// denials returns the authorization error codes in a response.
 func denials(v reflect.Value) (codes []int64) {
 	switch v = reflect.Indirect(v); v.Kind() {
 	case reflect.Struct:
@@ -183,7 +183,7 @@ func denials(v reflect.Value) (codes []int64) {
 	return slices.Compact(codes)
 }
 
-// parseRights returns ACLs for the anonymous user, and the code for the lack of each.
+// parseRights returns ACLs for the anonymous user, and the error code expected when each is missing.
 func parseRights(t testing.TB, rights string) (acls []access.ACL, codes []int64) {
 	for right := range strings.SplitSeq(rights, ", ") {
 		operation, resource, _ := strings.Cut(right, " ")
@@ -206,7 +206,7 @@ func (b *broker) grantOnly(rights string) {
 	b.setACLs(acls...)
 }
 
-// state changes with every write, also to a coordinator's log.
+// state returns a string that changes with every write, including writes to a coordinator's log.
 func (b *broker) state() string {
 	settings, _ := os.ReadFile(filepath.Join(b.dir.Path(), "seglog.settings")) // missing until the first change
 	state := fmt.Sprintf("%p %v %s", b.users.Policy(), b.dir.BrokerSettings(), settings)
@@ -218,29 +218,29 @@ func (b *broker) state() string {
 	return state
 }
 
-// furnish makes, or makes again, all that the requests name.
-func (b *broker) furnish(admin *client) {
+// createResources creates or recreates the topic, groups and transaction that the requests refer to.
+func (b *broker) createResources(admin *client) {
 	admin.create(topicName, 1)
 	admin.must(&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{topicName + "-new"}})
 	admin.must(b.request(kmsg.Produce, 9, nil))
-	is(b.t, 0, admin.commit(groupName))
-	is(b.t, 0, admin.begin(txnName))
-	is(b.t, 0, admin.must(b.request(kmsg.ConsumerGroupHeartbeat, 1, modernJoin)).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
-	is(b.t, 0, admin.must(b.request(kmsg.ShareGroupHeartbeat, 1, shareJoin)).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode)
-	is(b.t, 0, admin.must(b.request(kmsg.AlterShareGroupOffsets, 0, idleShare)).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode)
+	requireEqual(b.t, 0, admin.commit(groupName))
+	requireEqual(b.t, 0, admin.begin(txnName))
+	requireEqual(b.t, 0, admin.must(b.request(kmsg.ConsumerGroupHeartbeat, 1, modernJoin)).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
+	requireEqual(b.t, 0, admin.must(b.request(kmsg.ShareGroupHeartbeat, 1, shareJoin)).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode)
+	requireEqual(b.t, 0, admin.must(b.request(kmsg.AlterShareGroupOffsets, 0, idleShare)).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode)
 }
 
 // An acknowledgement needs a session, so it does not fit the table.
-func TestAcknowledgingNeedsTheTopic(t *testing.T) {
+func TestShareAcknowledgeNeedsReadOnTheTopic(t *testing.T) {
 	b := start(t, server.Options{Sync: seglog.SyncNever})
-	b.furnish(b.pipes(sasl).dial().as("admin"))
+	b.createResources(b.pipes(sasl).dial().as("admin"))
 	c := b.pipes(server.ListenerOptions{}).dial()
 	b.grantOnly("read group")
 	c.must(b.request(kmsg.ShareFetch, 2, shareJoin))
 	acks := fields{"GroupID": shareGroup, "MemberID": "member", "ShareSessionEpoch": 1, "AcknowledgeTypes": 1, "ForgottenTopicsData": nil}
-	is(t, 29, c.must(b.request(kmsg.ShareAcknowledge, 2, acks)).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode)
+	requireEqual(t, 29, c.must(b.request(kmsg.ShareAcknowledge, 2, acks)).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode)
 	acks["ShareSessionEpoch"] = 2
-	is(t, 29, c.must(b.request(kmsg.ShareFetch, 2, acks)).(*kmsg.ShareFetchResponse).Topics[0].Partitions[0].AcknowledgeErrorCode)
+	requireEqual(t, 29, c.must(b.request(kmsg.ShareFetch, 2, acks)).(*kmsg.ShareFetchResponse).Topics[0].Partitions[0].AcknowledgeErrorCode)
 }
 
 func TestEveryServedRequestNeedsItsRights(t *testing.T) {
@@ -255,7 +255,7 @@ func TestEveryServedRequestNeedsItsRights(t *testing.T) {
 				c.must(b.request(key, served.MinVersion, nil))
 			}
 			for _, n := range forms {
-				b.furnish(admin)
+				b.createResources(admin)
 				var requests []kmsg.Request
 				for version := max(n.since, served.MinVersion); version <= served.MaxVersion && (n.before == 0 || version < n.before); version++ {
 					requests = append(requests, b.request(key, version, n.with))
@@ -272,7 +272,7 @@ func TestEveryServedRequestNeedsItsRights(t *testing.T) {
 	})
 }
 
-// checkDenied takes each right away in turn, and gives all others on its resource.
+// checkDenied denies each right in turn, while allowing all other operations on the same resource.
 func (n need) checkDenied(b *broker, c *client, requests []kmsg.Request) {
 	acls, codes := parseRights(b.t, n.rights)
 	for i, missing := range acls {
@@ -296,15 +296,15 @@ func (n need) checkDenied(b *broker, c *client, requests []kmsg.Request) {
 	}
 }
 
-func TestRightsBeyondACLs(t *testing.T) {
+func TestAllowIfNoACLAndSuperUsersGrantAccess(t *testing.T) {
 	b := start(t, server.Options{Security: server.Security{AllowIfNoACL: true, SuperUsers: []string{"alice"}}})
 	c := b.pipes(server.ListenerOptions{}).dial()
-	is(t, 0, c.produce(1))
+	requireEqual(t, 0, c.produce(1))
 	b.grantOnly("read topic")
-	is(t, 29, c.produce(1))
+	requireEqual(t, 29, c.produce(1))
 	require.Contains(t, b.logged(), "lacks the right WRITE on TOPIC")
-	is(t, 0, b.pipes(sasl).dial().as("alice").produce(1))
-	is(t, 1<<3|1<<8, ask(c, &kmsg.MetadataRequest{Version: 9, IncludeTopicAuthorizedOperations: true}).Topics[1].AuthorizedOperations)
+	requireEqual(t, 0, b.pipes(sasl).dial().as("alice").produce(1))
+	requireEqual(t, 1<<3|1<<8, ask(c, &kmsg.MetadataRequest{Version: 9, IncludeTopicAuthorizedOperations: true}).Topics[1].AuthorizedOperations)
 }
 
 func TestAPatternMatchesOnlyVisibleTopics(t *testing.T) {
@@ -316,7 +316,7 @@ func TestAPatternMatchesOnlyVisibleTopics(t *testing.T) {
 	require.Len(t, ask(b.pipes(server.ListenerOptions{}).dial(), req).Assignment.Topics, 1)
 }
 
-func TestAWaitingFetchLosesItsRight(t *testing.T) {
+func TestRevokedRightsApplyToAWaitingFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, server.Options{})
 		b.grantOnly("read topic")
@@ -327,14 +327,14 @@ func TestAWaitingFetchLosesItsRight(t *testing.T) {
 		alice.Write(frame(req))
 		synctest.Wait()
 		b.change(func(p *access.Policy) { p.ACLs, p.Users["alice"] = nil, access.User{Admin: true} })
-		is(t, 0, b.pipes(sasl).dial().as("admin").produce(1))
+		requireEqual(t, 0, b.pipes(sasl).dial().as("admin").produce(1))
 
 		resp, err := anonymous.receive(req)
 		require.NoError(t, err)
 		got := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		is(t, 29, got.ErrorCode)
+		requireEqual(t, 29, got.ErrorCode)
 		require.Empty(t, got.RecordBatches)
 		_, err = alice.receive(req)
-		require.Error(t, err, "her password is gone")
+		require.Error(t, err, "alice's credentials were removed")
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/server/access"
 )
 
-func TestACertificatesUserHasKafkasNameAndItsEarlierOne(t *testing.T) {
+func TestCertificateUserMatchesKafkasAndTheLegacyNameFormat(t *testing.T) {
 	var (
 		cn, serial = asn1.ObjectIdentifier{2, 5, 4, 3}, asn1.ObjectIdentifier{2, 5, 4, 5}
 		dc, uid    = asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}, asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 1}
@@ -45,7 +45,7 @@ func TestACertificatesUserHasKafkasNameAndItsEarlierOne(t *testing.T) {
 		for name, other := range map[string]string{tt.kafkas: tt.stored, tt.stored: tt.kafkas} {
 			b := start(t, server.Options{})
 			c := dial(t, b.listen(server.ListenerOptions{TLSFiles: files})).withTLS(config)
-			is(t, 29, c.produce(1))
+			requireEqual(t, 29, c.produce(1))
 			b.change(func(p *access.Policy) { p.Grant(write(name, kmsg.ACLPermissionTypeAllow)) })
 			require.Zero(t, c.produce(1), name)
 			b.change(func(p *access.Policy) { p.Grant(write(other, kmsg.ACLPermissionTypeDeny)) })

@@ -97,8 +97,8 @@ func TestManyConsumersShareASmallCache(t *testing.T) {
 	})
 }
 
-// The consumer leaves half-read pieces and read-ahead behind, and relies on Notify alone.
-func TestAConsumerThatSeeksDoesNotWaitForWhatItHasAbandoned(t *testing.T) {
+// The consumer abandons partly read ranges and read-ahead data, and is woken only by Notify.
+func TestSeekingConsumerDoesNotWaitForAbandonedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := simstore.New()
 		opts := tieredOptions(store.Client(), 64<<20)
@@ -142,7 +142,7 @@ func TestRemoteRecordsAreReadableWhenTheCacheCannotBeWritten(t *testing.T) {
 	w.requireSameReads(w.tiered)
 }
 
-func TestTheCacheLeavesTheEndOfTheDiskToAppends(t *testing.T) {
+func TestCacheIsNotWrittenWhenTheDiskIsNearlyFull(t *testing.T) {
 	const capacity = 1 << 30
 	disk := logtest.NewDisk(logtest.DiskOptions{Capacity: capacity})
 	opts := tieredOptions(simstore.New().Client(), 1<<20)

@@ -50,7 +50,7 @@ func (b *busyLog) recordAt(offset int64) seglog.Record {
 	return seglog.Record{Offset: offset, Timestamp: b.epoch + offset, Value: fmt.Append(nil, offset, strings.Repeat(".", int(offset*37%1500)))}
 }
 
-func (b *busyLog) is(offset int64, r seglog.Record) error {
+func (b *busyLog) checkRecord(offset int64, r seglog.Record) error {
 	b.reads.Add(1)
 	if want := b.recordAt(offset); r.Offset != offset || r.Timestamp != want.Timestamp || string(r.Value) != string(want.Value) {
 		return fmt.Errorf("got %s, want offset %d", describe(r), offset)
@@ -82,8 +82,8 @@ func (b *busyLog) hasRemoved(offset int64) bool {
 	return offset < b.Offsets().Start || b.DeleteBefore(0) == nil && offset < b.Offsets().Start
 }
 
-// excused returns nil if err says that retention has removed an offset, and retention has done so.
-func (b *busyLog) excused(err error) error {
+// ignoreRemoved returns nil if err is an OffsetError for an offset that retention has really removed.
+func (b *busyLog) ignoreRemoved(err error) error {
 	var out *seglog.OffsetError
 	if errors.As(err, &out) && b.hasRemoved(out.Offset) {
 		return nil
@@ -96,7 +96,7 @@ func (b *busyLog) iterate(ctx context.Context, l *seglog.Log, from int64, o segl
 	next := nextVisible(from, o.Isolation)
 	for r, err := range l.Records(ctx, from, &o) {
 		if err == nil {
-			err = b.is(next, r)
+			err = b.checkRecord(next, r)
 		}
 		if err != nil {
 			return err
@@ -163,7 +163,7 @@ func (b *busyLog) readersOf(ctx context.Context, l *seglog.Log) []func(offset, s
 			if err != nil {
 				return err
 			}
-			return b.is(offset, r)
+			return b.checkRecord(offset, r)
 		},
 		func(offset, _ int64) error { return b.findByTime(l, offset) },
 		func(offset, stable int64) error {
@@ -181,7 +181,7 @@ func (b *busyLog) keepReading(ctx context.Context, l *seglog.Log, seed uint64, r
 		start := l.Offsets().Start
 		offset := []int64{start + random.Int64N(30), l.Tiers().LocalStart + random.Int64N(30), start + random.Int64N(max(1, stable-start))}[min(2, random.IntN(4))]
 		if offset = nextVisible(offset, seglog.ReadUncommitted); err == nil && offset < stable {
-			err = b.excused(read(offset, stable))
+			err = b.ignoreRemoved(read(offset, stable))
 		}
 		if ctx.Err() == nil && !assert.NoError(b.t, err, "reader %d at offset %d", seed, offset) {
 			return
@@ -190,7 +190,7 @@ func (b *busyLog) keepReading(ctx context.Context, l *seglog.Log, seed uint64, r
 	}
 }
 
-func TestReadersMissNothingBesideTieringAndRetention(t *testing.T) {
+func TestReadersMissNothingDuringTieringAndRetention(t *testing.T) {
 	store := simstore.New()
 	store.Latency = 200 * time.Microsecond
 	opts := tieredOptions(store.Client(), 12_000)
@@ -233,7 +233,7 @@ func TestReadersMissNothingBesideTieringAndRetention(t *testing.T) {
 		b.write(from, from+50)
 		for b.Tiers().LocalStart < from-100 && !t.Failed() {
 			require.NoError(t, b.RemoteStats().TierErr)
-			time.Sleep(time.Millisecond) // the background work tiers, and the writer must not outrun it
+			time.Sleep(time.Millisecond) // the writer must not outrun background tiering
 		}
 	}
 	if !t.Failed() {

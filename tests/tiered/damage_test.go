@@ -54,7 +54,7 @@ func TestBadIndexesAreRebuiltFromTheirSegment(t *testing.T) {
 	}
 }
 
-func TestABadObjectIsAnErrorThatNamesIt(t *testing.T) {
+func TestReadingACorruptObjectReturnsAnErrorWithItsKey(t *testing.T) {
 	w := newTwins(t, 1, 30_000)
 	w.both(func(l *seglog.Log) error { testkit.Plain(t, l, 1); return nil })
 	w.write(200, 2_000)
@@ -118,7 +118,7 @@ func TestNoFlippedBitGivesAWrongRecord(t *testing.T) {
 	}
 }
 
-func TestASegmentWhoseObjectWasLostIsUploadedAgainBeforeItsFilesGo(t *testing.T) {
+func TestLostObjectIsUploadedAgainBeforeLocalFilesAreRemoved(t *testing.T) {
 	for _, suffix := range []string{".log", ".indexes"} {
 		w := newTwins(t, 3, 20_000)
 		w.opts.LocalRetentionBytes = -1
@@ -160,7 +160,7 @@ func TestADamagedLocalSegmentIsNotTiered(t *testing.T) {
 	require.Equal(t, bad.BaseOffset, w.tiered.Tiers().LocalStart)
 }
 
-func TestALogWithOffloadedSegmentsNeverLooksComplete(t *testing.T) {
+func TestOffloadedLogDoesNotOpenWithoutItsStoreOrTierList(t *testing.T) {
 	store, path := simstore.New().Client(), t.TempDir()
 	opts := seglog.DirOptions{Log: tieredOptions(store, 2_000), Remote: seglog.RemoteOptions{Store: store}}
 	opts.Log.Remote = seglog.RemoteOptions{}
@@ -207,7 +207,7 @@ func TestALogWithOffloadedSegmentsNeverLooksComplete(t *testing.T) {
 	}
 }
 
-func TestDamageInTheCacheIsDownloadedAgain(t *testing.T) {
+func TestCorruptCacheFilesAreDownloadedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTwins(t, 5, 30_000)
 		w.write(200, 2_000)

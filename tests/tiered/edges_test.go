@@ -82,7 +82,7 @@ func TestAnotherProgramMayRewriteSegmentsThatAreTieredAndLocal(t *testing.T) {
 	require.NoError(t, l.Offload(t.Context()))
 	require.NoError(t, l.Close())
 
-	// As a broker does that truncates the log, and then copies other records from its leader.
+	// Simulate a broker that truncates the log and then replicates other records from its leader.
 	testkit.WriteLog(t, l.Dir(), 2, testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 2}, testkit.At(2, 1, "other")))
 	testkit.WriteLog(t, l.Dir(), 3, testkit.PlainBatch(t, 3, 4))
 	testkit.WriteFile(t, filepath.Join(l.Dir(), "..", "bootstrap.checkpoint"), nil)

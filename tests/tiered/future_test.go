@@ -31,5 +31,5 @@ func TestARecordFromTheFutureDoesNotStopOffloading(t *testing.T) {
 
 	_, err := l.ApplyRetention(t.Context())
 	require.NoError(t, err)
-	require.Zero(t, l.Offsets().Start, "deletion still goes by the timestamp")
+	require.Zero(t, l.Offsets().Start, "deletion still uses the timestamp")
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
-// The tests of this file run in a bubble, whose clock moves only while every goroutine waits. So a call
-// that takes no time there has waited for nothing.
+// These tests use the synctest clock, which advances only while every goroutine is blocked. A call that
+// takes zero time has therefore not waited.
 
 func (w *twins) failReads(fault simstore.Fault) {
 	w.client.SetFaults(func(r simstore.Request) simstore.Fault {
@@ -44,7 +44,7 @@ func remoteReads(ctx context.Context, l *seglog.Log) []func() error {
 	}
 }
 
-func TestAnAbsentStoreGivesARetriableError(t *testing.T) {
+func TestUnavailableStoreReturnsARetriableError(t *testing.T) {
 	for _, fault := range []simstore.Fault{simstore.Fail, simstore.FailAfter, simstore.Hang} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newTwins(t, 1, 20_000)
@@ -67,7 +67,7 @@ func TestAnAbsentStoreGivesARetriableError(t *testing.T) {
 	}
 }
 
-func TestAStoreThatHangsHoldsUpOnlyItsReaders(t *testing.T) {
+func TestHangingStoreBlocksOnlyRemoteReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTwins(t, 2, 20_000) // with records that are newer than the markers
 		w.write(100, 2_000)
@@ -103,7 +103,7 @@ func TestAStoreThatHangsHoldsUpOnlyItsReaders(t *testing.T) {
 	})
 }
 
-func TestAReadThatDoesNotWaitIsWokenWithRecordsOrTheError(t *testing.T) {
+func TestNoWaitReadIsNotifiedOfRecordsOrAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTwins(t, 3, 20_000)
 		w.write(200, 2_000)
@@ -140,7 +140,7 @@ func TestAReadThatDoesNotWaitIsWokenWithRecordsOrTheError(t *testing.T) {
 	})
 }
 
-func TestNothingIsOffloadedWhileTheStoreIsAway(t *testing.T) {
+func TestNothingIsOffloadedWhileUploadsFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTwins(t, 4, 20_000)
 		w.opts.Remote.Interval = time.Second

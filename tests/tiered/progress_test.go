@@ -90,7 +90,7 @@ func TestPartitionsAreTieredInParallel(t *testing.T) {
 	})
 }
 
-func TestADiskThatAnOutageHasFilledIsOffloaded(t *testing.T) {
+func TestOffloadingResumesOnADiskThatFilledDuringAnOutage(t *testing.T) {
 	effort.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const capacity = 1 << 30
@@ -167,7 +167,7 @@ func TestPackingDelaysTieringOnlyWithinTheLocalLimits(t *testing.T) {
 	require.Equal(t, 3, l.Tiers().OffloadedSegments)
 }
 
-func TestAReadThatDoesNotWaitMayNeedMoreThanTheCacheHolds(t *testing.T) {
+func TestNoWaitReadLargerThanTheCacheCompletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := simstore.New()
 		store.Latency = 20 * time.Millisecond

@@ -53,17 +53,17 @@ func (s *simulated) offloadEach(n int) {
 	require.Equal(s.t, s.Offsets().End-1, s.Tiers().LocalStart)
 }
 
-func (s *simulated) leaveNoRoomForTheList() {
+func (s *simulated) failTierListWrites() {
 	for _, name := range []string{layout.TiersName + ".tmp", layout.TiersSpareName} {
 		s.disk.Fail(logtest.Calls{Name: name, Kind: logtest.Write}, syscall.ENOSPC)
 	}
 }
 
-func TestRetentionOnAFullDiskDropsNoRemoteSegmentThatACrashBringsBack(t *testing.T) {
+func TestRetentionKeepsRemoteSegmentsIfTheTierListCannotBeWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulated(t)
 		s.offloadEach(8)
-		s.leaveNoRoomForTheList()
+		s.failTierListWrites()
 		_, err := s.ApplyRetention(t.Context())
 		require.ErrorIs(t, err, syscall.ENOSPC)
 		testkit.Pass(2 * testkit.RemoteWindow)
@@ -74,7 +74,7 @@ func TestRetentionOnAFullDiskDropsNoRemoteSegmentThatACrashBringsBack(t *testing
 		// Removing a local segment needs no space.
 		testkit.Roll(t, s.Log)
 		testkit.AppendEach(t, s.Log, testkit.One(9, "stays"))
-		s.leaveNoRoomForTheList()
+		s.failTierListWrites()
 		require.NoError(t, s.DeleteBefore(8))
 		s.kill()
 		s.open()
@@ -82,7 +82,7 @@ func TestRetentionOnAFullDiskDropsNoRemoteSegmentThatACrashBringsBack(t *testing
 	})
 }
 
-func TestAMarkerThatWasNotRemovedDoesNotOutliveTheList(t *testing.T) {
+func TestFailedRemovalOfTheOffloadedMarkerIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulated(t)
 		s.offloadEach(3)

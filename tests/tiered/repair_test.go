@@ -59,7 +59,7 @@ func TestARepairTakesADamagedSegmentFromTheStore(t *testing.T) {
 	}
 }
 
-func TestARepairRemovesRecordsOnlyIfItKnowsThatTheCopyIsBad(t *testing.T) {
+func TestRepairRemovesRecordsOnlyIfTheRemoteCopyIsKnownBad(t *testing.T) {
 	effort.Slow(t)
 	for _, copyOf := range []func([]byte) []byte{flipOne, func([]byte) []byte { return nil }} {
 		w, bad := withDamagedCopy(t, flipOne)

@@ -39,7 +39,7 @@ func TestATakeOverLeavesTieredSegmentsInTheStore(t *testing.T) {
 	require.Empty(t, report.Damage)
 }
 
-func TestCopiesDoNotNeedTheStore(t *testing.T) {
+func TestRestoredCopiesDoNotNeedTheStore(t *testing.T) {
 	w := newTwins(t, 2, 100_000)
 	w.write(400, 8_000)
 	start := w.offload().LocalStart / 3
@@ -58,7 +58,7 @@ func TestCopiesDoNotNeedTheStore(t *testing.T) {
 	}
 }
 
-func TestALogFollowsACopyOfItsStoreAndRefusesAnyOther(t *testing.T) {
+func TestLogAcceptsACloneOfItsStoreAndRejectsOtherStores(t *testing.T) {
 	w := newTwins(t, 3, 20_000)
 	w.write(100, 2_000)
 	w.offload()
