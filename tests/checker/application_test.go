@@ -13,7 +13,8 @@ import (
 
 var errDead = errors.New("the process has ended")
 
-// application is the state of the clients of a machine. It outlasts crashes, as that of remote clients would.
+// application is the state of a machine's clients. It survives crashes, as the state of remote clients
+// would.
 type application struct {
 	senders   []*sender
 	follower  *reader
@@ -76,7 +77,8 @@ func (m *machine) checkPosition(p partition, log *seglog.Log) {
 	}
 }
 
-// advanceHolds lets retention delete the first half of what the follower has read. Nothing else keeps the topic plain.
+// advanceHolds lets retention delete the first half of what the follower has read. Only the holds
+// protect the topic "plain" from retention.
 func (m *machine) advanceHolds() {
 	for p, hold := range m.holds {
 		m.history.trim(p, m.positions[p].offset/2)
@@ -92,7 +94,7 @@ func (m *machine) alive(err error) error {
 	return err
 }
 
-// work runs one round of all clients at once, beside the operation. Clients retry in the next round.
+// work runs one round of all clients concurrently with the operation. Clients retry in the next round.
 func (m *machine) work(operation func()) {
 	var clients sync.WaitGroup
 	start := func(f func(*rand.Rand)) {
@@ -117,7 +119,8 @@ func (m *machine) work(operation func()) {
 	clients.Wait()
 }
 
-// send sends the batches in flight again and takes their answers. It then sends n more, and ignores their answers.
+// send retries the batches in flight and records their results. It then sends n more, and ignores their
+// results.
 func (m *machine) send(s *sender, random *rand.Rand, n int) {
 	appendBatch := func(i int) (seglog.AppendResult, error) {
 		log, err := m.node.Dir().Partition(s.partition.topic, s.partition.n)
@@ -296,7 +299,8 @@ func (m *machine) readAll(dir *seglog.Dir) (all []read) {
 	return all
 }
 
-// drain takes all answers, ends all transactions, and lets the copier and the follower catch up.
+// drain completes all writes in flight, ends all transactions, and lets the copier and the follower
+// catch up.
 func (m *machine) drain() {
 	for _, s := range m.senders {
 		m.send(s, m.random, 0)

@@ -159,7 +159,8 @@ func (h *history) checkOrder(v violations, name string, reads []read) {
 		} else if w.source != "" {
 			copies[w.source] = w
 		}
-		// A client that finds its acknowledged records lost sends those in flight again, in a new epoch.
+		// A client that detects the loss of acknowledged records resends its in-flight records in a new
+		// epoch.
 		if w.txn == nil && h.mayBeLost(w.operation) {
 			continue
 		}
@@ -173,7 +174,7 @@ func (h *history) checkOrder(v violations, name string, reads []read) {
 	}
 }
 
-// contents answers whether some reads have a record.
+// contents indexes a set of reads, to look up whether it includes a record.
 type contents struct {
 	h      *history
 	ids    map[string]bool
@@ -209,7 +210,8 @@ func (h *history) checkComplete(v violations, s snapshot) {
 		if r.outcome != done || !r.answered.Before(s.at) || h.mayBeLost(r) || !c.lacks(w) {
 			continue
 		}
-		// Beside running clients, a read ends at an open transaction, and may end before a key's newer record.
+		// While clients are writing, a read stops at an open transaction, and may end before a key's
+		// newer record.
 		if s.final || w.key == "" && (!transactional[w.partition] || 0 <= w.offset && w.offset < c.end[w.partition]) {
 			v.add(lost, "%s: %v", s.name, w)
 		}
@@ -280,8 +282,8 @@ func (h *history) checkValue(v violations, name, value string) {
 	}
 }
 
-// checkForwarded compares the forwarder's target with reads of the source from before and after. Of a
-// partition that the forwarder reports as stopped, it checks only that nothing has arrived twice.
+// checkForwarded compares the forwarder's target with an earlier and a later read of the source. For a
+// partition that the forwarder reports as stopped, it checks only for duplicates and order.
 func (h *history) checkForwarded(v violations, before, target, after []read, writing bool, stopped func(partition) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

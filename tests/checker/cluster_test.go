@@ -20,8 +20,9 @@ import (
 	"github.com/seglog/seglog/internal/testkit/s3test"
 )
 
-// cluster is three servers with --standby behind one proxy, which follows /readyz and cuts old connections.
-// A busy machine can cause a takeover at any time, so no action relies on who the writer is.
+// cluster is three servers with --standby behind one proxy, which routes by /readyz and closes old
+// connections. A busy machine can cause a takeover at any time, so no action assumes which server is the
+// writer.
 type cluster struct {
 	w       *world
 	timeout time.Duration
@@ -38,7 +39,7 @@ type cluster struct {
 	displaced               []string
 }
 
-// member is a server with its own way to the store.
+// member is a server with its own store endpoint.
 type member struct {
 	*server
 	name string
@@ -91,13 +92,13 @@ func (c *cluster) serveStore(m *member, out http.ResponseWriter, r *http.Request
 		c.w.store.serve(out, r)
 		return
 	}
-	c.mu.Lock() // so that the signs of life are noted in the store's order
+	c.mu.Lock() // so that entries and heartbeats are recorded in the store's order
 	defer c.mu.Unlock()
 	key := strings.TrimPrefix(r.URL.Path, "/"+s3test.Bucket+"/")
 	existed := c.w.store.has(key)
 	defer func() { // also if the answer is lost
 		if !existed && c.w.store.has(key) {
-			c.noteSignLocked(m, e)
+			c.recordActivityLocked(m, e)
 		}
 	}()
 	c.w.store.serve(out, r)
@@ -111,9 +112,9 @@ func (c *cluster) countSilenceLocked() {
 	c.longestSilence, c.counted = max(c.longestSilence, c.silence), time.Now()
 }
 
-// noteSignLocked records an entry or a heartbeat. A claim must follow a stop or a silence. A standby can miss a
+// recordActivityLocked records an entry or a heartbeat. A claim must follow a stop or a silence. A standby can miss a
 // short outage, so the silence need only be half of the timeout.
-func (c *cluster) noteSignLocked(m *member, e entryHeader) {
+func (c *cluster) recordActivityLocked(m *member, e entryHeader) {
 	c.countSilenceLocked()
 	if e.Claim != nil {
 		if c.claimant != nil && c.claimant != m {
@@ -194,7 +195,8 @@ func (c *cluster) watch(m *member, metrics string, gone <-chan struct{}) {
 	}
 }
 
-// route sends clients to a member if none is ready, or cuts them off if `serving` is nil.
+// route sends clients to m if it is serving and no other member has them. If serving is nil, it
+// disconnects m's clients.
 func (c *cluster) route(m *member, serving [][]byte, gone <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -279,7 +281,7 @@ func (c *cluster) roles() (writer *member, standbys []*member) {
 	return writer, standbys
 }
 
-// begin replaces the server that has set the world up.
+// begin stops the single server that ran the setup, and starts the cluster.
 func (c *cluster) begin() {
 	c.w.stop()
 	c.roles()

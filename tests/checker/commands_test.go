@@ -191,7 +191,8 @@ func (w *world) recreateTopic() {
 	w.change(scratch, "records: "+value, func() { w.pipe(value+"\n", "append", w.server.url()+"/"+scratch+"/0") })
 }
 
-// moveInDeletedPartition puts a partition of a deleted topic in the place of its successor's. It must not be served.
+// moveInDeletedPartition replaces a partition of a recreated topic with that of the deleted topic. The
+// server must not serve it.
 func (w *world) moveInDeletedPartition() {
 	name, old, current := w.path(scratch+"-0"), w.newPath("deleted"), w.newPath("current")
 	w.recreateTopic()

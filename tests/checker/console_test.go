@@ -57,7 +57,7 @@ func (w *world) console(path string, form url.Values) string {
 	return ""
 }
 
-// sendInConsole sends records beside the producers, and browses while they write.
+// sendInConsole sends records and browses the console while the producers are writing.
 func (w *world) sendInConsole() {
 	p := oneOf(w.random, partition{plain, 1}, partition{tiered, 0})
 	topic, number, _ := strings.Cut(p.String(), "-")

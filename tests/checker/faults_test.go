@@ -37,16 +37,16 @@ var faults = []action{
 		w.start()
 	}},
 	{"start without the retention setting", nil, (*world).startWithoutRetention},
-	{"pause", nil, func(w *world) { w.server.pause(w.moment(1500)) }},
+	{"pause", nil, func(w *world) { w.server.pause(w.randomDuration(1500)) }},
 	{"slow answers", nil, func(w *world) {
-		w.server.proxy.delay.Store(int64(w.moment(100)))
+		w.server.proxy.delay.Store(int64(w.randomDuration(100)))
 		w.progress(producer, teller)
 		w.server.proxy.delay.Store(0)
 	}},
 	{"lost answers", nil, func(w *world) { w.withoutAnswers(func() {}) }},
 	{"delayed EndTxn", nil, (*world).repeatEndTxn},
-	{"store outage", nil, func(w *world) { w.withStore(storeAway, func() { time.Sleep(w.moment(1500)) }) }},                         // the length of the fault
-	{"a proxy answers for the store", nil, func(w *world) { w.withStore(storeBehindProxy, func() { time.Sleep(w.moment(1000)) }) }}, // the length of the fault
+	{"store outage", nil, func(w *world) { w.withStore(storeAway, func() { time.Sleep(w.randomDuration(1500)) }) }},                         // the length of the fault
+	{"a proxy answers for the store", nil, func(w *world) { w.withStore(storeBehindProxy, func() { time.Sleep(w.randomDuration(1000)) }) }}, // the length of the fault
 	{"store refuses deletions", nil, func(w *world) {
 		w.withStore(storeKeepsObjects, func() {
 			w.server.kill()
@@ -64,8 +64,8 @@ var faults = []action{
 		})
 		w.start()
 	}},
-	{"store loses answers", nil, func(w *world) { w.withStore(storeLosesAnswers, func() { time.Sleep(w.moment(1000)) }) }}, // the length of the fault
-	{"kill beside a slow store", nil, func(w *world) {
+	{"store loses answers", nil, func(w *world) { w.withStore(storeLosesAnswers, func() { time.Sleep(w.randomDuration(1000)) }) }}, // the length of the fault
+	{"kill with a slow store", nil, func(w *world) {
 		w.withStore(storeSlow, func() { w.withoutAnswers(w.server.kill) })
 		w.start()
 	}},
@@ -76,7 +76,7 @@ var faults = []action{
 	}},
 	{"target loses answers", nil, func(w *world) {
 		w.target.proxy.dropping.Store(true)
-		time.Sleep(w.moment(600)) // the length of the fault
+		time.Sleep(w.randomDuration(600)) // the length of the fault
 		w.target.proxy.disconnect()
 	}},
 	{"lost disk with --sync remote", nil, func(w *world) {
@@ -101,16 +101,16 @@ var faults = []action{
 	{"partition is moved away", nil, (*world).movePartitionAway},
 }
 
-// moment returns a random duration of at most the given milliseconds, and at least a third of that.
-func (w *world) moment(ms int) time.Duration {
+// randomDuration returns a random duration of at most the given milliseconds, and at least a third of that.
+func (w *world) randomDuration(ms int) time.Duration {
 	return time.Duration(ms/3+w.random.IntN(ms-ms/3)) * time.Millisecond
 }
 
-// withoutAnswers runs f while the server has performed requests whose answers the clients never get.
+// withoutAnswers runs f while the proxy drops the server's responses, and then disconnects the clients.
 func (w *world) withoutAnswers(f func()) {
 	w.pace.raise()
 	w.server.proxy.dropping.Store(true)
-	time.Sleep(w.moment(300)) // lets unanswered requests gather
+	time.Sleep(w.randomDuration(300)) // lets unanswered requests gather
 	f()
 	w.server.proxy.disconnect()
 }
@@ -121,7 +121,8 @@ func (w *world) withStore(fault storeFault, f func()) {
 	w.store.set(storeWorks)
 }
 
-// beginOutage takes the store from the stopped server. With --sync remote it could not start.
+// beginOutage makes the store unavailable while the server is stopped. It also turns off --sync remote,
+// with which the server could not start.
 func (w *world) beginOutage() {
 	w.logf("  the store is away")
 	w.store.set(storeAway)
@@ -157,7 +158,7 @@ func (w *world) repeatEndTxn() {
 	defer conn.Close()
 	go func() { _, _ = io.Copy(io.Discard, conn) }()
 	for range 10 {
-		time.Sleep(w.moment(40)) // spreads the copies over several transactions
+		time.Sleep(w.randomDuration(40)) // spreads the copies over several transactions
 		_, err = conn.Write(frame)
 		w.must(err)
 	}
@@ -184,8 +185,9 @@ func (w *world) loseDisk() {
 	w.startAfterLoss(w.restore("--dry-run"))
 }
 
-// startAfterLoss starts the server on a directory that lacks what was written after point. The
-// forwarder must notice what its target has in excess. It then gets an empty target.
+// startAfterLoss starts the server on a directory that lacks the writes after point. The forwarder must
+// detect that its target has records that the source has lost. The target is then replaced by an empty
+// one.
 func (w *world) startAfterLoss(point time.Time) {
 	w.logf("  writes after %s may be lost", point.Format(clock))
 	w.history.allowLoss(point)
@@ -296,7 +298,8 @@ func (w *world) loseSegmentDuringOutage() {
 	p := oneOf(w.random, partition{plain, 0}, partition{ledger, 0})
 	segments := w.stopWithSegments(p, 3)
 	w.removeSegment(oneOf(w.random, segments[1:len(segments)-1]...))
-	// A start that leaves --sync remote during an outage must end every transaction, and fails if it cannot.
+	// A start that turns off --sync remote during an outage must end every transaction, and fails if it
+	// cannot.
 	mayRefuse := w.sync == "remote" && p.topic == ledger
 	w.beginOutage()
 	if !mayRefuse {
@@ -415,12 +418,13 @@ func (w *world) startWithoutPartition() {
 	w.start()
 }
 
-// movePartitionAway takes a partition's directory from the running server. The writers of other partitions must go on.
+// movePartitionAway moves a partition's directory while the server runs. Writes to other partitions must
+// continue.
 func (w *world) movePartitionAway() {
 	w.useSync("remote")
 	name, away := w.path("plain-1"), w.newPath("moved")
 	w.must(os.Rename(name, away))
-	time.Sleep(w.moment(600)) // lets a shipment meet the absent directory
+	time.Sleep(w.randomDuration(600)) // lets a shipment run while the directory is missing
 	w.progress(keyed, teller)
 	w.server.kill()
 	w.must(os.Rename(away, name))

@@ -43,7 +43,7 @@ type write struct {
 	offset    int64  // -1 unless an answer had it
 	source    string // the id of the record that an exactly-once copier made this one from
 	txn       *transaction
-	// unsynced says that only the commit makes the record durable, and its offset a promise.
+	// unsynced means that the record is durable, and its offset final, only after the commit.
 	unsynced bool
 }
 
@@ -98,7 +98,8 @@ type snapshot struct {
 	reads []read
 }
 
-// loss is a period whose writes a fault was allowed to take: a lost disk without --sync remote, for example.
+// loss is a period whose writes may legitimately be lost, for example after a lost disk without --sync
+// remote.
 type loss struct{ from, to time.Time }
 
 // change is a new value of something that is not a record, such as a committed offset or a setting.

@@ -35,7 +35,8 @@ type machine struct {
 	alone      bool // the directory is not served, and has no store
 
 	node *embedded.Node
-	// dead is set at the moment of a crash. The process runs on with its old disk, but its answers no longer count.
+	// dead is set at the moment of a crash. The process keeps running on its old disk, but its results
+	// are ignored.
 	dead atomic.Bool
 	application
 }
@@ -101,8 +102,8 @@ func (m *machine) must(err error) {
 	require.NoError(m.t, err, "after %q", m.steps[max(0, len(m.steps)-8):])
 }
 
-// crash ends the process at a random disk operation of a round of work, or after the round. It sets
-// the disk to what left returns at that moment.
+// crash ends the process at a random disk operation during a round of work, or after the round. It calls
+// left at that moment to get the disk for the next start.
 func (m *machine) crash(left func(*crashfs.FS) *crashfs.FS) {
 	disk, store := m.disk, m.store
 	var next *crashfs.FS
@@ -147,13 +148,14 @@ func (m *machine) loseDisk() {
 	}
 }
 
-// step is a fault, or a call that an operator's code makes beside the work.
+// step is a fault, or a maintenance call that runs concurrently with the clients.
 type step struct {
 	name string
 	run  func()
 }
 
-// operations run beside the clients. An error counts only if the process is alive and the store works.
+// operations returns calls that run concurrently with the clients. Their errors are violations only if
+// the process is alive and the store is available.
 func (m *machine) operations() []step {
 	ctx, dir := m.t.Context(), m.node.Dir()
 	p := oneOf(m.random, allPartitions...)
@@ -195,7 +197,7 @@ func (m *machine) operations() []step {
 // errorOf returns the error of a call with two results.
 func errorOf[T any](_ T, err error) error { return err }
 
-// faults end with an open node and a working store.
+// faults returns the faults to inject. Each ends with an open node and a working store.
 func (m *machine) faults() []step {
 	steps := []step{
 		{"power cut", func() {
@@ -250,7 +252,7 @@ func newMachine(t *testing.T, seed uint64, alone bool) *machine {
 	return m
 }
 
-// run runs a seeded schedule, and notes what is wrong.
+// run runs a seeded schedule and records the violations.
 func (m *machine) run(steps int, plant func(*machine)) *machine {
 	plant(m)
 	for range steps {

@@ -21,7 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit/s3test"
 )
 
-// proxy gives a server an address that outlasts its restarts, and delays or drops its answers.
+// proxy gives a server a stable address across restarts, and can delay or drop its responses.
 type proxy struct {
 	listener net.Listener
 	backend  atomic.Pointer[string] // nil while the server is stopped
@@ -66,7 +66,8 @@ func (p *proxy) dial() (net.Conn, error) {
 
 func (p *proxy) serve(client net.Conn) {
 	defer client.Close()
-	// A client takes a connection that closes at once for a wrong protocol, so this waits for a stopped server.
+	// Wait for a stopped server, because clients treat an immediately closed connection as a protocol
+	// mismatch.
 	server, err := p.dial()
 	for deadline := time.Now().Add(*patience); err != nil && time.Now().Before(deadline); {
 		time.Sleep(10 * time.Millisecond) // polls until the server listens
@@ -125,7 +126,7 @@ func (p *proxy) track(c net.Conn, open bool) {
 	}
 }
 
-// disconnect closes all connections, and passes the answers of new ones.
+// disconnect closes all connections and stops dropping responses.
 func (p *proxy) disconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,7 +193,7 @@ func (s *store) serve(w http.ResponseWriter, r *http.Request) {
 	s.mock.ServeHTTP(w, r)
 }
 
-// putUnevenly performs a PUT even if the client has given it up.
+// putUnevenly performs a PUT with the faults of storeUneven, even if the client has canceled it.
 func (s *store) putUnevenly(w http.ResponseWriter, r *http.Request, n int64) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 	"github.com/seglog/seglog/txn"
 )
 
-// These tests script cases that the random schedules meet only about once in 2,000 faults.
+// These tests script cases that the random schedules hit only about once in 2,000 faults.
 
-func TestTheStoreGetsACommitOnlyAfterTheDisk(t *testing.T) {
+func TestCommitIsShippedOnlyAfterItsLocalFsync(t *testing.T) {
 	disk := faultfs.New(crashfs.New(crashfs.Options{}))
 	node, err := embedded.Open(dataDir, func(o *embedded.Options) {
 		o.Dir.FS, o.Dir.Remote = disk, seglog.RemoteOptions{Store: simstore.New().Client(), Interval: time.Hour}
@@ -51,7 +51,7 @@ func TestTheStoreGetsACommitOnlyAfterTheDisk(t *testing.T) {
 	require.False(t, early.Load(), "the store had the commit before the disk")
 }
 
-func TestACrashDuringACreationLeavesAPartitionThatOpensWithoutTheStore(t *testing.T) {
+func TestHalfCreatedPartitionOpensDuringAStoreOutage(t *testing.T) {
 	disk, store := crashfs.New(crashfs.Options{}), simstore.New().Client()
 	opts := seglog.DirOptions{FS: disk, Remote: seglog.RemoteOptions{Store: store, Timeout: 100 * time.Millisecond}}
 	dir, err := seglog.OpenDir(dataDir, opts)

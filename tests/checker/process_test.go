@@ -29,10 +29,11 @@ type server struct {
 	gone    chan struct{} // closed when the process has ended
 	metrics string
 	program string          // "" for the world's logtool
-	store   s3test.Endpoint // its own way to the store, or ""
+	store   s3test.Endpoint // its own store endpoint, or ""
 }
 
-// oneThread saves a third of the CPU time of a short process. It is for those that only serve the checks.
+// oneThread saves a third of a short process's CPU time. It is set only for processes that support the
+// checks.
 const oneThread = "GOMAXPROCS=1"
 
 var startLines = regexp.MustCompile(`(?s)serving \S+ on ([0-9.:]+).*metrics on (http://[0-9.:]+)`)

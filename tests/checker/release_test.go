@@ -24,8 +24,8 @@ import (
 
 var fixtureOut = flag.String("checker.fixture", "", "write a release fixture to this `file`, with the program of -checker.logtool")
 
-// A release fixture is a ZIP file. It has the directory of a stopped server in data, its store in
-// store, the cluster that it forwarded to in target, and in served.json what the release served.
+// A release fixture is a ZIP file. data/ is the directory of a stopped server, store/ is its store,
+// target/ is the cluster that it forwarded to, and served.json lists what the release served.
 const fixtures = "../release/testdata/*.zip"
 
 // served describes the records, offsets and settings that the server has.
@@ -92,7 +92,7 @@ func writeFixture(t *testing.T) {
 	require.Empty(t, w.found, w.report())
 }
 
-func TestTheDirectoriesAndStoresOfReleasesOpenWhole(t *testing.T) {
+func TestDirectoriesAndStoresOfReleasesOpenWithAllData(t *testing.T) {
 	if *fixtureOut != "" {
 		writeFixture(t)
 		return

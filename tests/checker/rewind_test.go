@@ -59,15 +59,15 @@ func (m *machine) commitTransaction(n int) {
 	m.tx = nil
 }
 
-// loseTail gives ledger-0 a last segment with an abort marker and records that the readers have read. The function
-// lose must remove that segment, which begins at the offset `at`. New records then get its offsets.
+// loseTail gives ledger-0 a last segment with an abort marker and records that the readers have read.
+// lose must remove that segment, whose base offset is at. New records then reuse its offsets.
 func (m *machine) loseTail(lose func(log *seglog.Log, at int64)) {
 	m.openTransaction(1)
 	log, err := m.node.Dir().Partition(ledger, 0)
 	m.must(err)
 	m.must(errorOf(log.Roll()))
 	at, began := log.Offsets().End, time.Now()
-	require.Eventually(m.t, func() bool { // until the roll is recorded, a power loss could take the segment too
+	require.Eventually(m.t, func() bool { // until the roll is recorded, a power loss could also remove the segment
 		state, err := checkpoint.ReadState(m.disk, ledgerPath+"/seglog.state")
 		return err == nil && state.RecoveryPoint >= at
 	}, *patience, time.Millisecond)

@@ -71,7 +71,7 @@ func actionsMatching(pattern string) []action {
 	return slices.DeleteFunc(slices.Concat(faults, commands), func(a action) bool { return !matches.MatchString(a.name) })
 }
 
-// Each round runs every action once, in the order that its seed gives, on two servers that take half each.
+// Each round runs every action once, in a seeded order, split between two servers.
 func TestTheServerKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
 	t.Parallel()
 	actions := actionsMatching(*only)
@@ -142,7 +142,8 @@ func commandsBelow(t *testing.T, words ...string) (all []string) {
 	return all
 }
 
-// Each of these makes the store or the network break a promise, which looks to clients like a fault of the server.
+// Each fault makes the store or the network violate its contract, which clients see as a bug in the
+// server.
 func TestTheCheckerNoticesPlantedFaults(t *testing.T) {
 	t.Parallel()
 	for i, planted := range []struct {

@@ -12,8 +12,9 @@ import (
 
 // This file has the operators' commands, failing disks and lost entries of a schedule with standbys.
 
-// patient restarts the writer with a timeout with which a busy machine causes no takeover.
-func (c *cluster) patient(writer *member, standbys []*member) {
+// restartWithLongTimeout restarts the writer with a timeout so long that a busy machine cannot cause a
+// takeover.
+func (c *cluster) restartWithLongTimeout(writer *member, standbys []*member) {
 	for _, m := range append(standbys, writer) {
 		c.stop(m, "TERM")
 	}
@@ -25,7 +26,7 @@ func (c *cluster) patient(writer *member, standbys []*member) {
 // afterCommand returns a fault that kills the writer as soon as the command has ended.
 func afterCommand(command func(*world)) func(*cluster, *member, []*member) {
 	return func(c *cluster, writer *member, standbys []*member) {
-		c.patient(writer, standbys)
+		c.restartWithLongTimeout(writer, standbys)
 		command(c.w)
 		c.end(writer, "KILL")
 		c.writer(writer)
@@ -43,7 +44,7 @@ func (w *world) rewriteLogs() {
 
 // changeCopy tries to change a standby's directory.
 func (c *cluster) changeCopy(writer *member, standbys []*member) {
-	c.patient(writer, standbys)
+	c.restartWithLongTimeout(writer, standbys)
 	dir := standbys[0].dir
 	for command, args := range map[string][]any{
 		"append":        {filepath.Join(dir, "plain-0")},
@@ -87,9 +88,9 @@ func (s *store) loseEntries(n int) {
 	}
 }
 
-// storeGoesBack requires that the standbys keep their copies until the writer has shipped the lost entries again.
-func (c *cluster) storeGoesBack(writer *member, standbys []*member) {
-	c.patient(writer, standbys)
+// rollBackStore requires that the standbys keep their copies until the writer has shipped the lost entries again.
+func (c *cluster) rollBackStore(writer *member, standbys []*member) {
+	c.restartWithLongTimeout(writer, standbys)
 	for range 3 {
 		c.w.progress(producer, keyed)
 	}
@@ -110,10 +111,10 @@ func (c *cluster) storeGoesBack(writer *member, standbys []*member) {
 	c.writer(standbys...)
 	writer, _ = c.roles()
 	c.replace(writer)
-	c.w.auditServer("the server after the store went back")
+	c.w.auditServer("the server after a store rollback")
 }
 
-// promoteCopy goes on from a standby's copy, after the loss of the directory and of the store's newest entry.
+// promoteCopy continues from a standby's copy after the directory and the store's newest entry are lost.
 func (w *world) promoteCopy() {
 	w.stop()
 	at := time.Now()
@@ -126,7 +127,7 @@ func (w *world) promoteCopy() {
 	w.server.end(oneOf(w.random, syscall.SIGKILL, syscall.SIGTERM))
 	w.store.loseEntries(1)
 	if w.tryStart() {
-		w.abandon(wrongBehavior, "--restore has taken a copy back")
+		w.abandon(wrongBehavior, "--restore has rolled back a standby's copy")
 	}
 	w.run("promote", w.server.dir, "--keep-tiered")
 	w.startAfterLoss(at)

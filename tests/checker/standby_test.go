@@ -59,7 +59,7 @@ var clusterFaults = []clusterFault{
 	}},
 	{"kill before a claim", 1, func(c *cluster, writer *member, standbys []*member) {
 		c.end(writer, oneOf(c.w.random, "KILL", "TERM"))
-		time.Sleep(c.w.moment(int(c.timeout.Milliseconds()))) // into the silence, or the takeover
+		time.Sleep(c.w.randomDuration(int(c.timeout.Milliseconds()))) // ends during the timeout or the takeover
 		c.end(standbys[0], "KILL")
 		c.writer(writer, standbys[0])
 	}},
@@ -70,7 +70,7 @@ var clusterFaults = []clusterFault{
 			c.locked(func() { next = c.claimant })
 			return next != writer
 		})
-		time.Sleep(time.Duration(c.w.random.IntN(60)) * time.Millisecond) // into its start
+		time.Sleep(time.Duration(c.w.random.IntN(60)) * time.Millisecond) // ends during its startup
 		c.end(next, "KILL")
 		c.writer(writer, next)
 	}},
@@ -78,21 +78,21 @@ var clusterFaults = []clusterFault{
 		c.signal(writer, "STOP")
 		c.writer(writer)
 		if oneOf(c.w.random, true, false, false) {
-			time.Sleep(window + window/3) // lets the clean-up pass its last entry
+			time.Sleep(window + window/3) // lets the clean-up remove the last entry that it has seen
 		}
 		c.signal(writer, "CONT")
 	}},
 	{"standby paused for longer than the window", 1, func(c *cluster, writer *member, standbys []*member) {
 		c.signal(standbys[0], "STOP")
 		c.stop(standbys[1], "TERM")
-		time.Sleep(window + window/3) // lets the clean-up pass its last entry
+		time.Sleep(window + window/3) // lets the clean-up remove the last entry that it has seen
 		c.stop(writer, "TERM")
 		c.signal(standbys[0], "CONT")
 		c.writer(writer)
 	}},
 	{"only the standbys reach the store", 1, func(c *cluster, writer *member, _ []*member) {
 		writer.cutOff()
-		c.writer(writer) // the proxy leaves the old writer only if that says that it is not ready
+		c.writer(writer) // the proxy switches only once the old writer reports that it is not ready
 	}},
 	{"only the writer reaches the store", 0, func(c *cluster, _ *member, standbys []*member) {
 		standbys[0].cutOff()
@@ -106,19 +106,19 @@ var clusterFaults = []clusterFault{
 	}},
 	{"store outage", 0, func(c *cluster, _ *member, _ []*member) {
 		c.setStore(storeAway)
-		time.Sleep(c.w.moment(3 * int(c.timeout.Milliseconds()))) // the length of the fault
+		time.Sleep(c.w.randomDuration(3 * int(c.timeout.Milliseconds()))) // the length of the fault
 		c.setStore(storeWorks)
 	}},
 	{"kill while the store loses answers", 1, func(c *cluster, writer *member, _ []*member) {
 		c.setStore(storeLosesAnswers)
 		c.end(writer, oneOf(c.w.random, "KILL", "TERM"))
-		time.Sleep(c.w.moment(2 * int(c.timeout.Milliseconds()))) // the length of the fault
+		time.Sleep(c.w.randomDuration(2 * int(c.timeout.Milliseconds()))) // the length of the fault
 		c.setStore(storeWorks)
 		c.writer(writer)
 	}},
-	{"kill beside slow and doubled requests", 1, func(c *cluster, writer *member, _ []*member) {
+	{"kill with slow and doubled requests", 1, func(c *cluster, writer *member, _ []*member) {
 		c.setStore(storeUneven)
-		time.Sleep(c.w.moment(int(c.timeout.Milliseconds()))) // the length of the fault
+		time.Sleep(c.w.randomDuration(int(c.timeout.Milliseconds()))) // the length of the fault
 		c.end(writer, oneOf(c.w.random, "KILL", "TERM"))
 		c.writer(writer)
 		c.setStore(storeWorks)
@@ -152,10 +152,10 @@ var clusterFaults = []clusterFault{
 	{"command: on a standby", 1, (*cluster).changeCopy},
 	{"failing disk: a partition", 1, failDisk((*world).loseOpenPartition)},
 	{"failing disk: settings", 1, failDisk((*world).zeroSettings)},
-	{"the store goes back", 1, (*cluster).storeGoesBack},
+	{"store rollback", 1, (*cluster).rollBackStore},
 }
 
-// replace kills the writer while it has performed requests whose answers the clients never get.
+// replace kills the writer while its responses are being dropped, and waits for a new writer.
 func (c *cluster) replace(writer *member) {
 	c.w.withoutAnswers(func() { c.end(writer, "KILL") })
 	c.writer(writer)
@@ -212,7 +212,7 @@ func (c *cluster) delayClaim(writer *member, standbys []*member, conditional boo
 		}
 		return true
 	})
-	// A snapshot would tell the standby too that its claim is late.
+	// Block the writer's snapshots, which would also show the standby that its claim is late.
 	writer.interceptWith(func(r *http.Request, _ entryHeader) bool {
 		return claimed.Load() && (r.Method != http.MethodPut || !strings.Contains(r.URL.Path, "/snapshots/"))
 	})
@@ -245,7 +245,7 @@ func runCluster(t *testing.T, seed uint64, faults []clusterFault) *cluster {
 	return c
 }
 
-// Each round runs every fault once, in the order that its seed gives. In the short form two clusters take half each.
+// Each round runs every fault once, in a seeded order. The short form splits them between two clusters.
 func TestStandbysKeepEveryRecordWithAllFeaturesOn(t *testing.T) {
 	t.Parallel()
 	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !regexp.MustCompile(*only).MatchString(f.name) })
@@ -276,7 +276,7 @@ func TestStandbysKeepEveryRecordWithAllFeaturesOn(t *testing.T) {
 	}
 }
 
-func TestTheCheckerNoticesAClaimWithoutItsCondition(t *testing.T) {
+func TestCheckerDetectsAClaimWithoutAConditionalWrite(t *testing.T) {
 	level.Require(t, level.Full)
 	t.Parallel()
 	var planted bool

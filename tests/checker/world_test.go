@@ -54,7 +54,7 @@ type world struct {
 	values  map[string]func() string
 }
 
-// abandoned is the panic value that ends a schedule which cannot go on.
+// abandoned is the panic value that ends a schedule that cannot continue.
 type abandoned struct{}
 
 func (w *world) abandon(kind, format string, args ...any) {
@@ -90,7 +90,8 @@ func (w *world) await(what string, condition func() bool) {
 	}
 }
 
-// settle repeats a check until it finds nothing, and otherwise keeps what it found last.
+// settle retries a check until it finds no violation. After a timeout, it records those of the last
+// attempt.
 func (w *world) settle(check func(violations)) {
 	var v violations
 	eventually(func() bool {
@@ -314,7 +315,8 @@ func (w *world) guard(f func()) {
 	f()
 }
 
-// runSchedule runs the actions under load on a new server. The result's field found has what is wrong.
+// runSchedule runs the actions under load on a new server. The violations are in the result's found
+// field.
 func runSchedule(t *testing.T, seed uint64, schedule []action) *world {
 	w := newWorld(t, seed)
 	w.guard(func() { w.drive(seed, schedule) })

@@ -318,6 +318,7 @@ func TestRunningCompactionIsInterrupted(t *testing.T) {
 // A compaction that is canceled just after its last segment swap keeps its result, but advances neither
 // the log's first dirty offset nor the checkpoint. The log is not marked uncleanable, and the next
 // compaction advances both.
+// Covers conformance row 355.
 func TestCompactionCanceledAfterLastSwapKeepsTheCheckpoint(t *testing.T) {
 	for _, row := range []struct {
 		name string
@@ -447,6 +448,7 @@ func TestCompactionResumesFromABrokersCheckpoint(t *testing.T) {
 
 // A cleaner checkpoint outside the log's offset range is reset to the log start offset. The reset is
 // written to disk and logged once.
+// Covers conformance rows 343, 344 and 350.
 func TestOutOfRangeCleanerCheckpointIsReset(t *testing.T) {
 	for _, row := range []struct {
 		name       string
@@ -488,6 +490,7 @@ func TestOutOfRangeCleanerCheckpointIsReset(t *testing.T) {
 }
 
 // Truncation lowers the checkpoint before it removes any data.
+// Covers conformance row 353.
 func TestTruncationLowersTheCleanerCheckpoint(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	opts := compactedDir

@@ -191,6 +191,7 @@ func TestNonPartitionDirectoriesAreListedAndLeftAlone(t *testing.T) {
 }
 
 // A partition that cannot be opened does not affect the others.
+// Covers conformance row 162.
 func TestOnlyTheCorruptPartitionIsSetAside(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	bad := filepath.Join(dir, "none-0")

@@ -39,6 +39,7 @@ func deletedFiles(t testkit.TB, dir string) (n int) {
 
 // Expired segments are deleted after the initial delay and then at each interval. Their files are
 // removed after FileDeleteDelay.
+// Covers conformance rows 251, 252, 253 and 256.
 func TestRetentionRunsInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

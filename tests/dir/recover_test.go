@@ -30,6 +30,7 @@ func killDir(t testkit.TB, d *seglog.Dir) string {
 }
 
 // OpenDir removes the clean shutdown marker, so any later crash makes the next load unclean.
+// Covers conformance row 161.
 func TestCleanShutdownMarkerIsValidForOneLoad(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	d := testkit.OpenDir(t, dir, testkit.Manual)
@@ -53,6 +54,7 @@ func TestCleanShutdownMarkerIsValidForOneLoad(t *testing.T) {
 }
 
 // After a broker's clean shutdown, a log should match its checkpoint. If it does not, it is recovered.
+// Covers conformance row 170.
 func TestLogChangedAfterABrokersCleanShutdownIsRecovered(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	log := testkit.SegmentFile(filepath.Join(dir, "none-0"), 0, ".log")
@@ -182,6 +184,7 @@ func TestLogWithoutSegmentsContinuesAtItsKnownEndOffset(t *testing.T) {
 }
 
 // Only the marker's existence matters. Older brokers write it without an epoch.
+// Covers conformance row 278.
 func TestEmptyCleanShutdownMarkerIsAccepted(t *testing.T) {
 	dir := brokerDir(t, "4.3.1")
 	testkit.WriteFile(t, filepath.Join(dir, ".kafka_cleanshutdown"), nil)

@@ -21,8 +21,8 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// This file has histories without a loss. Their records have fixed keys and one size, so each compaction gives
-// a segment of the same size again.
+// This file tests histories that lose no data. Their records have fixed keys and equal sizes, so every
+// compaction produces a segment of the same size.
 
 // kinds has each kind of directory.
 var kinds = []setup{
@@ -46,7 +46,8 @@ func onEachKind(t *testing.T, f func(*world)) {
 	}
 }
 
-// onSomeKinds is onEachKind from the level slow on. Below it, case i of a list gets every third kind.
+// onSomeKinds is the same as onEachKind at the test level slow or higher. At lower levels it runs every
+// third kind, selected by the case number i.
 func onSomeKinds(t *testing.T, i int, f func(*world)) {
 	for j, s := range kinds {
 		if level.AtLeast(level.Slow) || (i+j)%3 == 0 {
@@ -57,7 +58,7 @@ func onSomeKinds(t *testing.T, i int, f func(*world)) {
 
 func (s setup) runCompacted(t *testing.T, f func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		pass(time.Microsecond) // only a cleaner gives a file a time of whole milliseconds
+		advanceClock(time.Microsecond) // only a cleaner may leave an mtime of whole milliseconds
 		w := s.create(t)
 		w.written = 1000
 		w.padding = 5000 // all versions of the segment begin and end with the same kilobytes
@@ -161,7 +162,7 @@ func (w *world) requireNoAlarm() {
 	require.Empty(w.t, w.files(".cut"), w.step)
 }
 
-// backupStore has another name than the store to which the directory ships.
+// backupStore has a different URL from the store that the directory ships to.
 type backupStore struct{ *simstore.Client }
 
 func (backupStore) String() string { return "sim://backups" }
@@ -188,7 +189,8 @@ func (w *world) requireBackup(store *simstore.Store) {
 	w.requireRecords(w.readBackup(store))
 }
 
-// addUpdates adds segments of which a compaction shortens one, empties one, and keeps one.
+// addUpdates adds three segments. A compaction shortens the first, empties the second and keeps the
+// third.
 func (w *world) addUpdates() {
 	w.session(func() {
 		w.update("c", "a")
@@ -346,7 +348,7 @@ var histories = map[string]func(*world){
 	},
 }
 
-func TestAHistoryWithoutALossRaisesNoAlarm(t *testing.T) {
+func TestHistoryWithoutALossReportsNoLoss(t *testing.T) {
 	for i, name := range slices.Sorted(maps.Keys(histories)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -394,7 +396,7 @@ func (w *world) killAtEachStep(f func(), check func(*world)) {
 	}
 }
 
-func TestAKillAtAnyStepRaisesNoAlarm(t *testing.T) {
+func TestKillAtAnyStepReportsNoLoss(t *testing.T) {
 	check := func(k *world) {
 		k.requireNoAlarm()
 		k.requireNoAlarm() // with what the first open has recorded
@@ -409,7 +411,7 @@ func TestAKillAtAnyStepRaisesNoAlarm(t *testing.T) {
 			w.ship()
 			_, err := w.log.Compact(w.t.Context(), &apart)
 			w.must(err)
-			pass(time.Second)
+			advanceClock(time.Second)
 			w.ship() // or the tombstone would not expire
 			w.update("a", "b")
 			w.must(w.write(entry{key: "a"}, nil))
@@ -420,7 +422,7 @@ func TestAKillAtAnyStepRaisesNoAlarm(t *testing.T) {
 				_, err := w.log.Compact(w.t.Context(), &seglog.CompactOptions{Full: true, MapBytes: 1 << 12})
 				w.must(errors.Join(err, w.stop()))
 			}, check)
-			require.Equal(w.t, size, len(w.readFile(w.disk, logsOn(w.disk)[0])), "the size does not show the swap")
+			require.Equal(w.t, size, len(w.readFile(w.disk, logsOn(w.disk)[0])), "the swap must not change the segment's size")
 		})
 	})
 	for i, name := range []string{"kafka-updates-key", "release-0.4.0", "release-0.5.0", "cleaner-keeps-segments-apart"} {
@@ -433,8 +435,9 @@ func TestAKillAtAnyStepRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-// A partition that only Kafka has written has no manifest, and nothing else may say that it was compacted.
-func TestGapsInACopyOfKafkasPartitionAreNoLoss(t *testing.T) {
+// A partition that only Kafka has written has no manifest, and there may be no other sign that it was
+// compacted.
+func TestOffsetGapsInACopiedKafkaPartitionAreNotReportedAsLost(t *testing.T) {
 	const copied = root + "/copied-0"
 	onEachKind(t, func(w *world) {
 		w.must(w.disk.FS().MkdirAll(copied, 0o755))

@@ -20,7 +20,8 @@ import (
 
 // This file compares what one loss does to each kind of directory.
 
-// outcome is what an operator sees who runs verify, starts, and follows the advice of an error.
+// outcome is what an operator sees after running verify, opening the partition, and running any repair
+// that an error advises.
 type outcome struct {
 	PassesVerify, Opens bool
 	Records             []string // the ids that are read in the end
@@ -44,7 +45,8 @@ func (w *world) outcome() outcome {
 	return o
 }
 
-// requireSameOutcome requires of each kind the outcome of the first. A store may only add to that.
+// requireSameOutcome checks that every kind of directory has the same outcome as the first. A kind with
+// a store may recover more records.
 func requireSameOutcome(t *testing.T, run func(setup, *testing.T, func(*world)), lose func(*world)) {
 	var want *outcome
 	for _, s := range kinds {
@@ -69,7 +71,7 @@ func requireSameOutcome(t *testing.T, run func(setup, *testing.T, func(*world)),
 	}
 }
 
-func TestALossHasTheSameOutcomeInEachKind(t *testing.T) {
+func TestLossHasTheSameOutcomeInEachKindOfDirectory(t *testing.T) {
 	cases := 0
 	for _, last := range []change{nothing, truncation, compacting, deletion} {
 		for stop, killed := range []bool{false, true} {
@@ -90,7 +92,8 @@ func TestALossHasTheSameOutcomeInEachKind(t *testing.T) {
 	}
 }
 
-// putBackAfter runs f, and then puts back the version that the segment at an index had before, which has the same size.
+// putBackAfter runs f, and then restores the previous version of the segment at the given index. Both
+// versions must have the same size.
 func (w *world) putBackAfter(index int, f func()) {
 	older := w.disk.Kill()
 	name := logsOn(older)[index]
@@ -145,12 +148,12 @@ func TestAnOlderSegmentOfTheSameSizeIsNotServed(t *testing.T) {
 	}
 }
 
-func TestAnOlderSegmentIsReplacedByItsCopyAndKept(t *testing.T) {
+func TestOlderSegmentIsSetAsideAndReplacedFromTheStore(t *testing.T) {
 	for name, putBack := range olderVersions {
 		for how, fetch := range map[string]func(*world) error{
 			"open":         func(*world) error { return nil },
 			"repair":       (*world).repair,
-			"repair-alone": (*world).repairAlone,
+			"repair-alone": (*world).repairWithoutStore,
 		} {
 			t.Run(name+","+how, func(t *testing.T) {
 				setup{owner: aDir, shipping: ships}.runCompacted(t, func(w *world) {
@@ -182,8 +185,8 @@ func TestTheCleanerDoesNotHideALostSegment(t *testing.T) {
 	})
 }
 
-// afterABackup calls f on each kind of Dir without a store. Another partition has got a record since the backup,
-// which f must back up.
+// afterABackup calls f on each kind of Dir without a store, after a first backup. A record was then
+// appended to another partition, and f must back it up.
 func afterABackup(t *testing.T, f func(*world, *simstore.Store)) {
 	for _, o := range []owner{aDir, anEmbedded, aServer, aBrokersDir} {
 		t.Run(string(o), func(t *testing.T) {
@@ -229,7 +232,7 @@ func TestABackupKeepsArchivedSegmentsAndAddsNewRecords(t *testing.T) {
 	})
 }
 
-func TestABackupTakesAPartitionThatWasCreatedAgain(t *testing.T) {
+func TestBackupAcceptsARecreatedPartition(t *testing.T) {
 	for name, remove := range map[string]func(*world){
 		"removed": (*world).removePartition,
 		"deleted": func(w *world) { w.session(func() { w.must(w.dir.DeletePartition(topic, 0)) }) },
@@ -274,7 +277,7 @@ func TestABackupLeavesOutOnlyTheDamagedPartition(t *testing.T) {
 	}
 }
 
-func TestReadersAndRepairsNameAnOlderSegment(t *testing.T) {
+func TestReadersAndRepairsReportAnOlderSegment(t *testing.T) {
 	kinds[0].runCompacted(t, func(w *world) {
 		first := w.end()
 		olderVersions["before-a-truncation"](w)
@@ -293,7 +296,8 @@ func TestReadersAndRepairsNameAnOlderSegment(t *testing.T) {
 	})
 }
 
-// The simulated disk has exact change times. A real one may give the same time to all files of this test.
+// This test uses the real disk, which may give all its files the same ctime. The simulated disk has
+// exact ctimes.
 func TestAnOlderSegmentWithTheSameModificationTimeIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	name := testkit.SegmentFile(dir, 0, ".log")

@@ -25,7 +25,7 @@ type loss struct {
 // segments has the paths of three local .log files, as they were before any loss.
 type segments struct{ first, middle, last string }
 
-// everything is what the losses touch in the partition's directory.
+// everything is the touches value of a loss that affects the whole partition directory.
 const everything = "fmlDSMTP"
 
 var losses = []loss{
@@ -102,7 +102,7 @@ func (w *world) lose(names ...string) {
 	}
 }
 
-// stem returns what the names of a segment's files begin with.
+// stem returns the common prefix of a segment's file names.
 func stem(logFile string) string { return strings.TrimSuffix(path.Base(logFile), "log") }
 
 func (w *world) baseOf(logFile string) int64 {
@@ -158,7 +158,8 @@ func (w *world) putBack(older *logtest.Disk, text string) {
 	}
 }
 
-// edit changes a .log file and keeps its time, as a failing disk does. change gets the end of the first batch.
+// edit changes a .log file but keeps its mtime, as a failing disk does. change gets the end position of
+// the first batch.
 func (w *world) edit(name string, change func(data []byte, firstEnd int) []byte) {
 	data, err := w.disk.ReadFile(name)
 	w.must(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// rule is a promise that the model checks.
+// rule is an invariant that the model checks.
 type rule string
 
 const (
@@ -30,7 +30,7 @@ var broken = struct {
 	cases map[rule]int
 }{cases: map[rule]int{}}
 
-// violate ends the case with one line.
+// violate fails the case with a one-line message that names the rule.
 func (w *world) violate(r rule, format string, args ...any) {
 	broken.Lock()
 	broken.cases[r]++
@@ -51,27 +51,27 @@ type entry struct {
 	compactable bool // a compaction was allowed to remove it
 	stored      bool // the store's newest point has had it
 	accepted    bool // a repair has reported its loss
-	excused     bool // its loss has been reported, or nothing can know of it
+	excused     bool // its loss has been reported, or is undetectable
 }
 
 func (r *entry) String() string { return fmt.Sprintf("%s at offset %d", r.id, r.offset) }
 
-// model is what the application has been told.
+// model records what was acknowledged and reported to the application.
 type model struct {
 	entries    []entry // in the order of their appends
 	written    int     // counts the attempts, for unique ids
 	beforeLoss int     // the number of entries when the files were lost
 
-	// lost says which evidence the losses have taken. An older version of a file counts as lost.
+	// lost records which metadata was lost. A file replaced by an older version counts as lost.
 	lost struct {
 		state, manifest, directory, partitionList, tierList bool
 		partition                                           bool // the directory is absent, not older
 		lastLog, lastIndexes                                bool
 		lastBase                                            int64 // of the last segment
 	}
-	// undecided lists the producers of which a repair has said that a marker may be lost.
+	// undecided lists the producers for which a repair has reported a possibly lost transaction marker.
 	undecided []int64
-	// endAccepted is true if a repair has reported damage. Nothing may know how far a lost end reached.
+	// endAccepted is true if a repair has reported damage. The length of a lost tail may be unknown.
 	endAccepted bool
 }
 
@@ -100,13 +100,15 @@ func (m *model) revives(i int, v view) bool {
 	return r.tombstone && slices.ContainsFunc(m.entries[:i], func(earlier entry) bool { return earlier.key == r.key && v.has(&earlier) })
 }
 
-// atEnd reports whether entry i was written before the loss, and the view has nothing later from that time.
+// atEnd reports whether entry i is part of a lost tail: it was written before the loss, and the view has
+// neither it nor any later entry from before the loss.
 func (m *model) atEnd(i int, v view) bool {
 	return i < m.beforeLoss && !slices.ContainsFunc(m.entries[i:m.beforeLoss], func(r entry) bool { return v.has(&r) })
 }
 
-// unknowable is the only exemption from rule (a): neither the store nor a surviving file can know of entry i.
-func (w *world) unknowable(i int, v view) bool {
+// undetectable is the only exemption from rule (a): neither the store nor a surviving file shows that
+// entry i existed.
+func (w *world) undetectable(i int, v view) bool {
 	r, lost := &w.entries[i], w.lost
 	switch {
 	case r.stored && w.storeAnswers() || !w.atEnd(i, v):
@@ -116,9 +118,9 @@ func (w *world) unknowable(i int, v view) bool {
 	case !w.killed && !lost.state:
 		return false // a clean stop records the end in the state files
 	case !w.killed && w.owner != aLog && !r.stored:
-		return false // and in the checkpoints of a Dir, which may leave the comparison to a store that has the record
+		return false // a Dir's checkpoints also record the end, but may be ignored if the store has the record
 	case r.offset < lost.lastBase:
-		return lost.state && lost.manifest // both know of the sealed segments
+		return lost.state && lost.manifest // both record the sealed segments
 	case lost.lastLog:
 		return lost.manifest && lost.lastIndexes // either shows that the segment has existed
 	default:
@@ -154,16 +156,17 @@ func covers(ranges []seglog.OffsetRange, offset int64) bool {
 	return slices.ContainsFunc(ranges, func(r seglog.OffsetRange) bool { return r.First <= offset && offset < r.Next })
 }
 
-// healthReportsLoss reports whether the Dir has a problem with the partition. An outage of the store is none.
+// healthReportsLoss reports whether the Dir lists a health problem for the partition, other than a store
+// outage.
 func (w *world) healthReportsLoss() bool {
 	return w.dir != nil && slices.ContainsFunc(w.dir.HealthProblems(), func(p seglog.HealthProblem) bool {
 		return strings.Contains(p.Text, topic) && !strings.Contains(p.Cause, "remote")
 	})
 }
 
-// look opens the partition, reads it, and checks the rules (a) and (b). It returns the error of the open or
-// the read, which reports every loss for as long as it lasts.
-func (w *world) look() error {
+// openAndCheck opens the partition, reads it, and checks rules (a) and (b). It returns the error of the
+// open or the read. While such an error persists, every loss counts as reported.
+func (w *world) openAndCheck() error {
 	w.t.Helper()
 	if err := w.open(); err != nil {
 		return err
@@ -186,7 +189,7 @@ func (w *world) look() error {
 		}
 		atEnd := w.atEnd(i, v)
 		switch {
-		case w.unknowable(i, v):
+		case w.undetectable(i, v):
 			r.excused = !r.stored // the store reveals the others when it is back
 		case w.revives(i, v) && r.compactable && !atEnd:
 			w.violate(nothingRemoved, "the key %s is back, without its tombstone %v", r.key, r)
@@ -263,9 +266,9 @@ func (w *world) probe() error {
 		return err
 	}
 	last := len(w.entries) - 1
-	pass(6 * time.Second)
+	advanceClock(6 * time.Second)
 	if w.checkStore(); err == nil && !w.entries[last].stored {
-		pass(2 * time.Minute) // longer than any pause after failed requests
+		advanceClock(2 * time.Minute) // longer than any pause after failed requests
 		w.checkStore()
 	}
 	if err == nil && !w.entries[last].stored {
@@ -289,7 +292,7 @@ func (w *world) reportedOffline() bool {
 // checkWorks checks rule (e) after a repair, or without a loss.
 func (w *world) checkWorks() {
 	w.t.Helper()
-	if err := w.look(); err != nil {
+	if err := w.openAndCheck(); err != nil {
 		w.violate(noFalseAlarm, "it cannot be read: %v", err)
 	}
 	if r, err := w.lacksStored(); r != nil || err != nil {

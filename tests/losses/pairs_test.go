@@ -29,9 +29,9 @@ type sequel struct {
 	run     func(*world, scenario)
 }
 
-// A sequel that never asks the store is not tried with an outage. Without an outage, "append" is also the
-// clean stop. Operations on a damaged partition may fail,
-// so the sequels ignore their errors: the rules judge the result.
+// A sequel that never uses the store is not tried with an outage. Without an outage, "append" also
+// covers the clean stop. Operations on a damaged partition may fail, so the sequels ignore their errors
+// and rely on the rule checks.
 var sequels = []sequel{
 	{"append", nil, func(w *world, c scenario) { w.appendAfter(c) }},
 	{"compact", func(c scenario) bool { return c.shipping != tiers }, func(w *world, c scenario) {
@@ -64,15 +64,15 @@ var sequels = []sequel{
 		}
 	}},
 	{"repair-alone", func(c scenario) bool { return c.shipping != noStore }, func(w *world, _ scenario) {
-		_ = w.repairAlone()
-		if w.away && w.look() == nil {
+		_ = w.repairWithoutStore()
+		if w.away && w.openAndCheck() == nil {
 			_ = w.write(entry{}, nil)
 		}
 	}},
 	{"repair-twice", func(c scenario) bool { return !c.away }, func(w *world, _ scenario) {
-		_ = w.repairAlone()
+		_ = w.repairWithoutStore()
 		w.removeFiles(w.files(".cut")...)
-		_ = w.repairAlone()
+		_ = w.repairWithoutStore()
 	}},
 }
 
@@ -80,7 +80,7 @@ var sequels = []sequel{
 type scenario struct {
 	setup
 	losses []string
-	away   bool // the store is away from the loss until the end of the sequel
+	away   bool // the store is unavailable from the loss until the end of the sequel
 	sequel sequel
 	// sampled is true if this run tries the case.
 	sampled bool
@@ -101,7 +101,8 @@ func (s setup) scenarios() (all []scenario) {
 	for i, a := range possible {
 		sets = append(sets, []string{a.name})
 		for _, b := range possible[i+1:] {
-			// A broker removes the .deleted files, and its cleaner may take the last batches of a segment.
+			// A broker removes the .deleted files, and its cleaner may remove the last batches of a
+			// segment.
 			likeABroker := s.owner == aBrokersDir && a.name == "middle-cut-at-batch" && b.name == "deleted-files"
 			if !strings.ContainsAny(a.touches, b.touches) && !likeABroker {
 				sets = append(sets, []string{a.name, b.name})
@@ -134,10 +135,10 @@ func (s setup) scenarios() (all []scenario) {
 	return all
 }
 
-// lookAfter is like look, and also checks that an intact partition can be read.
-func (w *world) lookAfter(c scenario) error {
+// openAndCheckCase is like openAndCheck, and also checks that an intact partition can be read.
+func (w *world) openAndCheckCase(c scenario) error {
 	w.t.Helper()
-	err := w.look()
+	err := w.openAndCheck()
 	if err != nil && len(c.losses) == 0 && !(w.away && w.shipping == syncs) { // Remote.Sync needs the store to open
 		w.violate(noFalseAlarm, "the intact partition cannot be read: %v", err)
 	}
@@ -147,7 +148,7 @@ func (w *world) lookAfter(c scenario) error {
 // appendAfter opens and checks the partition, and appends a record if it is served.
 func (w *world) appendAfter(c scenario) {
 	w.t.Helper()
-	if _ = w.lookAfter(c); w.log != nil {
+	if _ = w.openAndCheckCase(c); w.log != nil {
 		_ = w.write(entry{}, nil)
 	}
 }
@@ -162,16 +163,16 @@ func (c scenario) run(w *world) {
 	if w.dir != nil || w.log != nil {
 		w.step = "the same process, with the store"
 		if c.away {
-			pass(time.Minute)
+			advanceClock(time.Minute)
 		}
 		if w.probe() == nil {
-			_ = w.look()
+			_ = w.openAndCheck()
 		}
 		_ = w.stop()
 	}
 
 	w.step = "the next start"
-	if w.lookAfter(c) == nil {
+	if w.openAndCheckCase(c) == nil {
 		// The first shipment may take the partition offline during this read.
 		if r, err := w.lacksStored(); r != nil && err == nil {
 			w.checkStore()

@@ -34,13 +34,13 @@ func (w *world) requireWhole() {
 	lacking, err := w.lacksStored()
 	require.NoError(w.t, err)
 	require.Nil(w.t, lacking, "the partition lacks a record")
-	require.NoError(w.t, w.look())
+	require.NoError(w.t, w.openAndCheck())
 }
 
 // requireRefused requires that the partition is not served, with an error that names its repair.
 func (w *world) requireRefused(want error) {
 	w.t.Helper()
-	err := w.look()
+	err := w.openAndCheck()
 	require.Nil(w.t, w.log, "the partition is served")
 	require.ErrorIs(w.t, err, want)
 	require.Contains(w.t, filepath.ToSlash(err.Error()), repairCommand)
@@ -67,13 +67,13 @@ func TestAFetchThatUndoesACompactionKeepsAbortedRecordsHidden(t *testing.T) {
 		t.Run(state, func(t *testing.T) {
 			setup{owner: aDir, shipping: ships, change: compacting}.run(t, func(w *world) {
 				w.lose(state, "older-manifest")
-				_ = w.look() // the gate may take the partition offline; look checks every record that it reads
+				_ = w.openAndCheck() // the partition may go offline; every record that is read is checked
 			})
 		})
 	}
 }
 
-func TestASegmentIsFetchedWithoutTheDeletedFiles(t *testing.T) {
+func TestLostSegmentIsFetchedEvenIfTheDeletedFilesAreGone(t *testing.T) {
 	for _, lost := range []string{"first-segment", "middle-segment", "last-segment"} {
 		t.Run(lost, func(t *testing.T) {
 			forEach(t, allOwners, ships, func(w *world) {
@@ -84,21 +84,21 @@ func TestASegmentIsFetchedWithoutTheDeletedFiles(t *testing.T) {
 	}
 }
 
-func TestARepairWithoutTheStoreIsUndoneWithoutItsCutFiles(t *testing.T) {
+func TestStoreRestoresRecordsAfterALocalRepairWithoutCutFiles(t *testing.T) {
 	forEach(t, allOwners, ships, func(w *world) {
 		w.lose("middle-damaged")
-		require.NoError(w.t, w.repairAlone())
+		require.NoError(w.t, w.repairWithoutStore())
 		require.NotEmpty(w.t, w.files(".cut"))
 		w.removeFiles(w.files(".cut")...)
 		w.requireWhole()
 	})
 }
 
-func TestASecondRepairWithoutTheStoreIsUndone(t *testing.T) {
+func TestStoreRestoresRecordsAfterEachOfTwoLocalRepairs(t *testing.T) {
 	forEach(t, allOwners, ships, func(w *world) {
 		for _, w.step = range []string{"the first repair", "the second repair"} { // nothing is appended between them
 			w.lose("middle-damaged")
-			require.NoError(w.t, w.repairAlone())
+			require.NoError(w.t, w.repairWithoutStore())
 			require.NoError(w.t, w.open())
 			require.NoError(w.t, w.log.Ship(w.t.Context()))
 			w.checkStore()
@@ -128,7 +128,7 @@ func TestVerifyReportsALostFirstSegment(t *testing.T) {
 	})
 }
 
-func TestAHoleIsNotServedUntilARepairAcceptsIt(t *testing.T) {
+func TestLogWithAGapIsOfflineUntilARepairAcceptsIt(t *testing.T) {
 	forEach(t, allOwners, noStore, func(w *world) {
 		lost := w.offsetsOf(2)
 		w.lose("middle-segment")
@@ -144,18 +144,18 @@ func TestAHoleIsNotServedUntilARepairAcceptsIt(t *testing.T) {
 	})
 }
 
-func TestAHoleIsNotServedUntilTheStoreAnswers(t *testing.T) {
+func TestLogWithAGapIsOfflineUntilTheStoreIsAvailable(t *testing.T) {
 	forEach(t, allOwners, ships, func(w *world) {
 		w.lose("middle-segment")
 		w.setAway(true)
 		w.requireRefused(seglog.ErrRemoteUnavailable)
 		w.setAway(false)
-		pass(2 * time.Minute)
+		advanceClock(2 * time.Minute)
 		w.requireWhole()
 	})
 }
 
-func TestInspectingAHoleReadsTheRestAndListsIt(t *testing.T) {
+func TestReadOnlyOpenReportsAGapAndReadsPastIt(t *testing.T) {
 	forEach(t, allOwners, noStore, func(w *world) {
 		lost := w.offsetsOf(2)
 		w.lose("middle-segment")
@@ -173,7 +173,7 @@ func TestInspectingAHoleReadsTheRestAndListsIt(t *testing.T) {
 func TestAnIntactPartitionOpensDuringAnOutage(t *testing.T) {
 	forEach(t, allOwners, ships, func(w *world) {
 		w.setAway(true)
-		require.NoError(w.t, w.look())
+		require.NoError(w.t, w.openAndCheck())
 		w.writePlain(1)
 		w.setAway(false)
 		w.requireWhole()
@@ -183,7 +183,8 @@ func TestAnIntactPartitionOpensDuringAnOutage(t *testing.T) {
 // divergeDuringAnOutage serves an older copy of the partition, whose new records get offsets that the store has.
 func (w *world) divergeDuringAnOutage(records int) {
 	w.lose("older-partition")
-	// The checkpoint would keep the partition offline from the start. After a kill, it may lag as far as the copy.
+	// Empty the checkpoint, or it would keep the partition offline from the start. After a kill, a real
+	// checkpoint can be as old as the copy.
 	require.NoError(w.t, w.disk.WriteFile(root+"/recovery-point-offset-checkpoint", []byte("0\n0\n")))
 	w.setAway(true)
 	require.NoError(w.t, w.open(), "nothing shows yet that the copy is older")
@@ -194,7 +195,7 @@ func TestAnOlderCopyGoesOfflineWhenTheStoreAnswers(t *testing.T) {
 	forEach(t, dirs, ships, func(w *world) {
 		w.divergeDuringAnOutage(3)
 		w.setAway(false)
-		pass(2 * time.Minute)
+		advanceClock(2 * time.Minute)
 		require.Error(w.t, w.open(), "the partition is served")
 		require.True(w.t, w.reportedOffline())
 		w.checkStore()
@@ -259,7 +260,7 @@ func TestATornTailIsFetchedWithRemoteSync(t *testing.T) {
 	}
 }
 
-func TestOneRepairWithTheStoreEndsAConflictThatNoLocalFileShows(t *testing.T) {
+func TestOneRepairResolvesAConflictThatOnlyTheStoreReveals(t *testing.T) {
 	for _, c := range []scenario{
 		{setup: setup{aDir, tiers, appends, true}, losses: []string{"older-partition"}},
 		{setup: setup{aLog, ships, deletion, true}, losses: []string{"last-cut-at-batch", "manifest"}},
@@ -277,7 +278,7 @@ func TestOneRepairWithTheStoreEndsAConflictThatNoLocalFileShows(t *testing.T) {
 }
 
 // These are the steps of docs/reference/lost-files.md.
-func TestKeepingAnOlderCopyInPlaceOfTheStoredOne(t *testing.T) {
+func TestOperatorCanKeepAnOlderCopyInsteadOfTheStoredOne(t *testing.T) {
 	forEach(t, dirs, ships, func(w *world) {
 		w.lose("older-partition")
 		w.must(w.disk.FS().Rename(partition, "kept"))
@@ -298,7 +299,7 @@ func TestKeepingAnOlderCopyInPlaceOfTheStoredOne(t *testing.T) {
 func TestALossStaysAcceptedWhenTheStoreHasAPartOfIt(t *testing.T) {
 	setup{owner: aDir, shipping: tiers, change: appends}.run(t, func(w *world) {
 		w.lose("older-partition")
-		require.NoError(w.t, w.repairAlone())
+		require.NoError(w.t, w.repairWithoutStore())
 		w.requireWhole()
 	})
 }

@@ -29,8 +29,9 @@ func (w *world) passesVerify() bool {
 	return err == nil && len(offline) == 0
 }
 
-// onlyTheStoreKnows is the exemption from rule (f): verify asks no store. So it cannot know that the store is away or
-// has another writer, and it learns of a conflict with the store's copy from the first open.
+// onlyTheStoreKnows is the exemption from rule (f). Verify does not contact the store, so it cannot
+// detect an outage or another writer. It sees a conflict with the store's copy only after an open has
+// recorded it.
 func (w *world) onlyTheStoreKnows(refusal error) bool {
 	return w.away && (w.shipping == syncs || w.shipping == tiers && !strings.Contains(refusal.Error(), "repair")) ||
 		errors.Is(refusal, seglog.ErrTakenOver) || errors.As(refusal, new(*backup.RefusedError)) && w.lost.manifest ||

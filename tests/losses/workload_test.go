@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
-// change is what the writer did last, after its store had gone away.
+// change is the writer's last operation, made after its store became unavailable.
 type change string
 
 const (
@@ -167,9 +167,10 @@ func (s setup) build(t *testing.T) *world {
 	return w
 }
 
-// writeSegments writes five segments. Two producers begin a transaction in each of the first four and end it in
-// the next, one with a commit and the other with an abort, in turns. So if a segment is skipped, a commit
-// ends the aborted transaction, and an abort the committed one. Tombstones are in other segments than their keys.
+// writeSegments writes five segments. Two producers begin a transaction in each of the first four and
+// end it in the next. One commits and the other aborts, and they swap roles each time. If a segment is
+// skipped, each transaction therefore gets the wrong marker. Each tombstone is in a later segment than
+// the value that it deletes.
 func (w *world) writeSegments() (inSecondSegment, afterTransactions int64) {
 	producers := []*seglog.Producer{{ID: 1, Transactional: true}, {ID: 2, Transactional: true}}
 	begin := func(segment int) {

@@ -75,8 +75,8 @@ type world struct {
 	step string
 }
 
-// pass lets time go by on the fake clock.
-func pass(d time.Duration) {
+// advanceClock advances the fake clock and waits until background work is idle.
+func advanceClock(d time.Duration) {
 	time.Sleep(d) // takes no real time
 	synctest.Wait()
 }
@@ -84,7 +84,7 @@ func pass(d time.Duration) {
 func (w *world) must(err error) {
 	if err != nil {
 		w.t.Helper()
-		w.t.Fatalf("%s: the test cannot go on: %v", w.step, err)
+		w.t.Fatalf("%s: the test cannot continue: %v", w.step, err)
 	}
 }
 
@@ -259,15 +259,15 @@ func (w *world) backUp() error {
 	return err
 }
 
-// repairAlone repairs the stopped partition without its store.
-func (w *world) repairAlone() error {
+// repairWithoutStore repairs the stopped partition without its store.
+func (w *world) repairWithoutStore() error {
 	defer w.checkBytesKept(w.disk.Kill())
 	report, err := seglog.Repair(w.t.Context(), partition, seglog.RepairOptions{Apply: true, Jobs: 1, FS: w.disk.FS()})
 	w.noteRepair(report, err)
 	return err
 }
 
-// repair repairs the partition with its store, if it has one. A Dir that runs does that itself.
+// repair repairs the partition with its store, if it has one. It uses Dir.Repair if the Dir is open.
 func (w *world) repair() error {
 	ctx, opts := w.t.Context(), seglog.RepairOptions{Apply: true, Jobs: 1, FS: w.disk.FS()}
 	if w.dir != nil {
@@ -289,8 +289,8 @@ func (w *world) repair() error {
 	return err
 }
 
-// replaceLog stands for the repair of a standalone log whose directory is gone or older. Such a log has lost
-// its claim to the store, so the operator gives up the directory and takes the store over.
+// replaceLog is used instead of a repair for a standalone log whose directory is missing or outdated.
+// Such a log has lost its claim to the store, so the operator discards the directory and calls TakeOver.
 func (w *world) replaceLog() error {
 	if !w.storeAnswers() {
 		return nil
@@ -317,7 +317,7 @@ func (v view) has(r *entry) bool {
 	return found && offset == r.offset
 }
 
-// read reads a log from an offset. It goes on after a damaged batch.
+// read reads a log from an offset. It continues after a corrupt batch.
 func (w *world) read(l *seglog.Log, from int64) view {
 	v := view{from: from}
 	collect := func(isolation seglog.Isolation) map[string]int64 {
@@ -336,7 +336,7 @@ func (w *world) read(l *seglog.Log, from int64) view {
 	return v
 }
 
-// readServed reads the open partition. While the store is away, it leaves out the offloaded segments.
+// readServed reads the open partition. During a store outage it skips the offloaded segments.
 func (w *world) readServed() view {
 	from := w.log.Offsets().Start
 	if t := w.log.Tiers(); w.away && t.OffloadedSegments > 0 {

@@ -19,8 +19,8 @@ import (
 // This file has the other programs that may write the stopped partition: Kafka, earlier releases, and
 // programs that use the public packages.
 
-// kafkaWrites changes the files as a broker does that loads the partition, appends a record for each key, rolls,
-// and compacts all sealed segments into one. interop/operator has this history with a real broker.
+// kafkaWrites simulates a broker that loads the partition, appends a record for each key, rolls, and
+// compacts all sealed segments into one. interop/operator runs this history with a real broker.
 func (w *world) kafkaWrites(keys ...string) {
 	w.removeFiles(w.files(".deleted")...)
 	logs := logsOn(w.disk)
@@ -62,7 +62,7 @@ func (w *world) writeCheckpoint(name string, offset int64) {
 	w.must(w.disk.WriteFile(root+"/"+name, fmt.Appendf(nil, "0\n1\n%s 0 %d\n", topic, offset)))
 }
 
-// end returns the log end offset, if the last batch is no marker.
+// end returns the log end offset, provided that the last batch is not a transaction marker.
 func (w *world) end() int64 { return w.entries[len(w.entries)-1].offset + 1 }
 
 // nextBatch returns the batch that write would append, and adds its record to the model.

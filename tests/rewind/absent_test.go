@@ -57,7 +57,7 @@ func TestAnAbsentPartitionIsReportedUntilItIsDeleted(t *testing.T) {
 	})
 }
 
-func TestAPartitionThatIsCreatedAgainIsRewound(t *testing.T) {
+func TestRecreatedPartitionIsRewound(t *testing.T) {
 	for name, between := range map[string]func(*world){
 		"at once": func(*world) {},
 		"after a restart": func(w *world) {
@@ -92,7 +92,7 @@ func TestAPartitionThatIsCreatedAgainIsRewound(t *testing.T) {
 	}
 }
 
-func TestTheOriginalMayReplaceAPartitionThatWasCreatedAgain(t *testing.T) {
+func TestOriginalDirectoryCanReplaceARecreatedPartition(t *testing.T) {
 	withoutAStore(t, func(w *world) {
 		old := w.add("old", 10)
 		w.transfer(w.session(true), "aborted")
@@ -129,7 +129,7 @@ func TestDeletingATopicRemovesTheOffsetsOfItsAbsentPartitions(t *testing.T) {
 	})
 }
 
-func TestAShareGroupReadsAllOfADeletedPartitionThatIsCreatedAgain(t *testing.T) {
+func TestShareGroupRestartsAtZeroInARecreatedPartition(t *testing.T) {
 	onEachKind(t, func(w *world) {
 		w.add("old", 5)
 		w.setShareStart(5)

@@ -16,7 +16,8 @@ import (
 	"github.com/seglog/seglog/txn"
 )
 
-// killAtEachStep runs the work, and then calls check with what a kill at each disk operation leaves.
+// killAtEachStep runs work, and then calls check on the state that a kill at each disk operation would
+// leave.
 func (w *world) killAtEachStep(work, check func()) {
 	var mu sync.Mutex
 	var disks []*crashfs.FS
@@ -39,7 +40,7 @@ func (w *world) killAtEachStep(work, check func()) {
 	}
 }
 
-func TestAKillAtAnyStepResetsNobody(t *testing.T) {
+func TestKillAtAnyStepResetsNoConsumer(t *testing.T) {
 	for name, afterwards := range map[string]func(*world){
 		"start": func(*world) {}, "repair": (*world).repair, "recover": func(w *world) { w.recover(false) },
 	} {
@@ -74,7 +75,7 @@ func TestAKillAtAnyStepResetsNobody(t *testing.T) {
 	}
 }
 
-func TestAKillDuringATruncationMakesNobodySkip(t *testing.T) {
+func TestKillDuringATruncationMakesNoConsumerSkipRecords(t *testing.T) {
 	onEachKind(t, func(w *world) {
 		s := w.session(true)
 		w.transfer(s, "aborted")
@@ -109,7 +110,7 @@ func TestAKillDuringARecoveryDoesNotHideTheLoss(t *testing.T) {
 	})
 }
 
-func TestACommitThatOmitsItsEpochIsNoTruncation(t *testing.T) {
+func TestCommitWithoutALeaderEpochIsNotTreatedAsATruncation(t *testing.T) {
 	onEachKind(t, func(w *world) {
 		w.add("old", 5)
 		w.kill()

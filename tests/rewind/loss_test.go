@@ -17,10 +17,10 @@ import (
 	"github.com/seglog/seglog/txn"
 )
 
-// loss takes the records of debit from the offset `at` on, where its last segment begins.
+// loss removes the records of debit from offset at, which is the base offset of its last segment.
 type loss func(w *world, at int64)
 
-// accidents happen to the files of a killed process.
+// accidents are losses that corrupt or remove the files of a killed process.
 var accidents = map[string]loss{
 	"flipped byte": (*world).flip,
 	"flipped byte, repair": func(w *world, at int64) {
@@ -57,7 +57,7 @@ var accidents = map[string]loss{
 	},
 }
 
-// truncations begin and end with a running world.
+// truncations are deliberate losses. The node is running before and after each.
 var truncations = map[string]loss{
 	"TruncateTo": func(w *world, at int64) { w.must(w.log(debit).TruncateTo(at)) },
 	"ForceTruncateTo, kill": func(w *world, at int64) {
@@ -82,7 +82,8 @@ var truncations = map[string]loss{
 	},
 }
 
-// onEachLoss runs a test for each loss and kind. Health must report an accident, and no truncation.
+// onEachLoss runs a test for each loss and kind of directory. HealthProblems must report accidents, but
+// not truncations.
 func onEachLoss(t *testing.T, test func(w *world, lose func(at int64))) {
 	run := func(name string, lose loss) {
 		t.Run(name, func(t *testing.T) {
@@ -165,7 +166,7 @@ func TestATransactionKeepsItsOutcomeAfterALoss(t *testing.T) {
 }
 
 // An emptied segment looks like one that a power loss has left, so the log cannot report a loss.
-func TestATransactionKeepsItsOutcomeIfItsMarkerLeavesNoTrace(t *testing.T) {
+func TestTransactionKeepsItsOutcomeIfItsMarkersSegmentIsEmptied(t *testing.T) {
 	for result, want := range map[seglog.TransactionResult][]string{seglog.Abort: {"next"}, seglog.Commit: {"first", "next"}} {
 		onEachKind(t, func(w *world) {
 			s := w.session(true)
@@ -199,7 +200,7 @@ func TestRecoverKeepsTheOutcomeOfAMarkerThatItSkips(t *testing.T) {
 	})
 }
 
-func TestARunningConsumerLearnsOfATruncation(t *testing.T) {
+func TestRunningConsumerDetectsATruncation(t *testing.T) {
 	for name, truncate := range map[string]func(*seglog.Log, int64) error{
 		"TruncateTo": (*seglog.Log).TruncateTo, "TruncateFullyAndStartAt": (*seglog.Log).TruncateFullyAndStartAt,
 	} {
@@ -274,7 +275,7 @@ func TestExactlyOnceCommitsNoPositionFromBeforeATruncation(t *testing.T) {
 	})
 }
 
-func TestATruncationResetsOnlyTheClientsThatItConcerns(t *testing.T) {
+func TestTruncationResetsOnlyAffectedClients(t *testing.T) {
 	onEachKind(t, func(w *world) {
 		join := func(topic string) offsetslog.Member {
 			subscription := offsetslog.Subscription{Topics: []string{topic}}.AppendTo(nil)
@@ -330,7 +331,7 @@ func TestAnOfflineAbortAfterARepairKeepsEarlierOutcomes(t *testing.T) {
 	})
 }
 
-func TestARewindKeepsWhatWasCommittedToABrokerSince(t *testing.T) {
+func TestPendingRewindKeepsOffsetsCommittedLaterOnABroker(t *testing.T) {
 	onKinds(t, []string{brokers}, func(w *world) {
 		w.add("old", 10)
 		w.commit("idle", 10)

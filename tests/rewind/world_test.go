@@ -57,7 +57,8 @@ func onEachKind(t *testing.T, test func(*world)) {
 	onKinds(t, []string{plain, served, shipping, brokers, ownEpochs}, test)
 }
 
-// withoutAStore is for histories in which a store gives the records back. tests/remote has those.
+// withoutAStore omits the shipping kind, whose store would restore the lost records. tests/remote covers
+// that case.
 func withoutAStore(t *testing.T, test func(*world)) {
 	onKinds(t, []string{plain, served, brokers, ownEpochs}, test)
 }
@@ -171,7 +172,7 @@ func (w *world) subscribe(group string, configure ...func(*consumer.Options)) *c
 	return c
 }
 
-// drain polls until nothing comes for a second.
+// drain returns the values that the consumer reads within one second.
 func (w *world) drain(c *consumer.Consumer) (values []string) {
 	ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 	defer cancel()
@@ -185,7 +186,7 @@ func (w *world) drain(c *consumer.Consumer) (values []string) {
 	return values
 }
 
-// consume lets a new member of the group read and commit all that is new.
+// consume reads and commits all new records with a new member of the group.
 func (w *world) consume(group string) []string {
 	c := w.subscribe(group)
 	values := w.drain(c)
@@ -292,7 +293,7 @@ func (w *world) repair() {
 	w.must(err)
 }
 
-// recover follows the manual: it copies what is good, moves the copy into place, and repairs it.
+// recover follows the manual: it copies the valid batches, moves the copy into place, and repairs it.
 func (w *world) recover(skip bool) {
 	_, err := seglog.Recover(w.Context(), debitPath, "new/debit-0", seglog.RecoverOptions{FS: w.disk, SkipBadBatches: skip})
 	w.must(err)
