@@ -30,7 +30,8 @@ func (w *world) remove(names ...string) {
 	}
 }
 
-// repairAlone repairs or recovers debit where the coordinator's decisions cannot be found.
+// repairAlone repairs or recovers debit outside the log directory, so the transaction log is not
+// available.
 func (w *world) repairAlone(byCopy bool) []seglog.LostOutcome {
 	const away = "away/debit-0"
 	w.move(debitPath, away)
@@ -63,7 +64,7 @@ func TestATransactionWithAnUnknownOutcomeIsAborted(t *testing.T) {
 	}
 }
 
-func TestAStoreGivesBackTheOutcomeThatARepairDidNotKnow(t *testing.T) {
+func TestStoreRestoresAnOutcomeThatARepairCouldNotDetermine(t *testing.T) {
 	onKinds(t, []string{shipping}, func(w *world) {
 		w.markerInOwnSegment(seglog.Commit)
 		w.stop()
@@ -207,7 +208,7 @@ func TestAReadOnlyLogRefusesATransactionWhoseMarkerMayBeInALostSegment(t *testin
 	})
 }
 
-func TestACommittedReaderFailsBeforeARecordWithAnUnknownOutcome(t *testing.T) {
+func TestReadCommittedFailsAtARecordWithAnUnknownOutcome(t *testing.T) {
 	for _, position := range []int{8, 16, 43, 65} { // the length, the magic, the producer id, the record
 		onKinds(t, []string{plain}, func(w *world) {
 			w.markerInOwnSegment(seglog.Abort)

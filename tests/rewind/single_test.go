@@ -114,7 +114,7 @@ func TestATruncationAndTheNextAppendWriteTheEpochCheckpointOnce(t *testing.T) {
 	}
 }
 
-func TestARestoredSingleLogUsesNoEpochAgain(t *testing.T) {
+func TestRestoredSingleLogDoesNotReuseAnEpoch(t *testing.T) {
 	onASingleLog(t, "restore", func(s *single) {
 		store := simstore.New().Client()
 		for round := range 4 {
@@ -137,7 +137,7 @@ func TestARestoredSingleLogUsesNoEpochAgain(t *testing.T) {
 	})
 }
 
-func TestAProgramKeepsItsOwnEpochs(t *testing.T) {
+func TestEpochChosenByTheProgramIsNeverRaised(t *testing.T) {
 	for name, choose := range map[string]func(*single){
 		"SetLeaderEpoch(0)": func(s *single) { s.must(s.l.SetLeaderEpoch(0)) },
 		"a high epoch":      func(s *single) { s.must(s.l.SetLeaderEpoch(50_000)) },
@@ -182,7 +182,7 @@ func TestAProgramKeepsItsOwnEpochs(t *testing.T) {
 	}
 }
 
-func TestACopyKeepsTheEpochsOfItsSourceUntilItGetsOwnRecords(t *testing.T) {
+func TestReplicaKeepsItsSourcesEpochUntilItsFirstOwnAppend(t *testing.T) {
 	onASingleLog(t, "copy", func(s *single) {
 		_, err := s.l.AppendReplicated(testkit.BatchAt(s, record.BuilderOptions{LeaderEpoch: 4}, seglog.Record{}), nil)
 		s.must(err)
@@ -195,7 +195,7 @@ func TestACopyKeepsTheEpochsOfItsSourceUntilItGetsOwnRecords(t *testing.T) {
 	})
 }
 
-func TestRecoveryTellsAnInterruptedWriteFromDamage(t *testing.T) {
+func TestRecoveryDistinguishesATornWriteFromCorruption(t *testing.T) {
 	zeros := make([]byte, 10_000)
 	longer := func(b []byte) []byte {
 		b[9] ^= 1
