@@ -10,6 +10,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"syscall"
 	"text/tabwriter"
 	"time"
 )
@@ -22,6 +23,8 @@ then those whose last pass is the oldest.
 
 A NAME selects the job NAME and the jobs NAME-*. These run again if they have
 passed only on an earlier commit of the round.
+
+Calls that run at the same time share the jobs.
 
 `
 
@@ -61,25 +64,28 @@ func run(names []string) error {
 	if *status {
 		return showStatus(w, names)
 	}
-	lock, err := w.lock()
+	lock, err := w.claimCheckout()
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
 
-	r, err := prepareRound(w, names)
-	if err != nil {
+	var jobs []job
+	r, err := w.update(func(r *round) (err error) {
+		if err = prepareRound(w, r, names); err == nil {
+			jobs, err = r.selectJobs(names)
+		}
 		return err
-	}
-	jobs, err := r.selectJobs(names)
+	})
 	if err != nil {
-		return err
-	}
-	if err := w.save(r); err != nil {
 		return err
 	}
 	printHeading(w, r)
 	if err := runJobs(w, r, r.pending(jobs, len(names) > 0)); err != nil {
+		return err
+	}
+	r, err = w.load()
+	if err != nil {
 		return err
 	}
 	printLeft(w, r)
@@ -91,12 +97,8 @@ func run(names []string) error {
 	return nil
 }
 
-// prepareRound returns the round to continue, with the jobs of its commit.
-func prepareRound(w workspace, names []string) (*round, error) {
-	r, err := w.load()
-	if err != nil {
-		return nil, err
-	}
+// prepareRound makes r the round to continue, with the jobs of its commit.
+func prepareRound(w workspace, r *round, names []string) (err error) {
 	commit := r.Commit
 	complete := len(r.left()) == 0
 	if *newRound || r.Number == 0 || complete && len(names) == 0 {
@@ -105,13 +107,13 @@ func prepareRound(w workspace, names []string) (*round, error) {
 	}
 	r.Commit, err = resolve(cmp.Or(*revision, commit))
 	if err != nil {
-		return nil, fmt.Errorf("%w; --commit chooses another commit", err)
+		return fmt.Errorf("%w; --commit chooses another commit", err)
 	}
 	if err := w.checkOut(r.Commit); err != nil {
-		return nil, err
+		return err
 	}
-	r.Jobs, err = listJobs(w.checkout())
-	return r, err
+	r.Jobs, err = listJobs(w.checkout)
+	return err
 }
 
 func runJobs(w workspace, r *round, jobs []job) error {
@@ -122,24 +124,54 @@ func runJobs(w workspace, r *round, jobs []job) error {
 			tooLong = append(tooLong, j.Name)
 			continue
 		}
-		fmt.Printf("%s: started, about %s; output in %s\n", j.Name, minutes(r.estimate(j)), w.log(j))
-		jobStart := time.Now()
-		ok, err := w.runJob(r, j)
-		if err != nil {
+		if err := runUnlessTaken(w, j, r.Results[j.Name]); err != nil {
 			return err
-		}
-		took := time.Since(jobStart)
-		r.record(j, ok, took)
-		if err := w.save(r); err != nil {
-			return err
-		}
-		fmt.Printf("%s: %s after %v\n", j.Name, r.outcome(j), took.Round(time.Second))
-		if !ok {
-			printFailure(w, r, j)
 		}
 	}
 	if len(tooLong) > 0 {
 		fmt.Printf("not started, because they would not end within %v: %v\n", *budget, tooLong)
+	}
+	return nil
+}
+
+// runUnlessTaken runs a job on the round's current commit, unless another call is running it, or has run it since
+// it had the result `before`.
+func runUnlessTaken(w workspace, j job, before result) error {
+	lock, err := w.lock(j.Name, syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		fmt.Printf("%s: running in another call\n", j.Name)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer lock.Close()
+	r, err := w.load()
+	if err != nil {
+		return err
+	}
+	now := r.Results[j.Name]
+	if !now.Pass.End.Equal(before.Pass.End) || !now.Failure.End.Equal(before.Failure.End) {
+		return nil
+	}
+
+	fmt.Printf("%s: started, about %s; output in %s\n", j.Name, minutes(r.estimate(j)), w.log(j))
+	start := time.Now()
+	ok, err := w.runJob(r, j)
+	if err != nil {
+		return err
+	}
+	took := time.Since(start)
+	a := attempt{Round: r.Number, Commit: r.Commit, Seed: r.Seed, End: time.Now(), Seconds: took.Seconds()}
+	r, err = w.update(func(r *round) error {
+		r.record(j, ok, a)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Printf("%s: %s after %v\n", j.Name, r.outcome(j), took.Round(time.Second))
+	if !ok {
+		printFailure(w, r, j)
 	}
 	return nil
 }
@@ -179,7 +211,7 @@ func showStatus(w workspace, names []string) error {
 }
 
 func printHeading(w workspace, r *round) {
-	fmt.Printf("round %d, commit %.8s, seed %d, in %s\n", r.Number, r.Commit, r.Seed, w)
+	fmt.Printf("round %d, commit %.8s, seed %d, in %s\n", r.Number, r.Commit, r.Seed, w.dir)
 	if head, err := resolve("HEAD"); err == nil && head != r.Commit {
 		fmt.Printf("HEAD is %.8s, which is not tested; --commit HEAD moves the round there\n", head)
 	}

@@ -88,7 +88,6 @@ func TestAKilledRoundContinuesOnItsCommit(t *testing.T) {
 	fifo, err := os.Open(path) // waits until b runs
 	require.NoError(t, err)
 	defer fifo.Close()
-	require.Contains(t, r.long(1, ""), "another call is using")
 
 	require.NoError(t, cmd.Process.Kill())
 	require.Error(t, cmd.Wait())
@@ -100,6 +99,25 @@ func TestAKilledRoundContinuesOnItsCommit(t *testing.T) {
 	r.commit(`c long long 1 1 false`)
 	require.Contains(t, r.long(0, "", "--status"), "2 of 3 jobs left")
 	require.Contains(t, r.long(0, "b c"), "round 1 is complete")
+}
+
+func TestConcurrentCallsRunEachJobOnceInTheirOwnCheckouts(t *testing.T) {
+	r := newRepository(t,
+		`a long long 1 1 basename "$PWD" >>$SHARED/checkouts; cat $SHARED/fifo`,
+		`b long long 1 1 basename "$PWD" >>$SHARED/checkouts`)
+	path := filepath.Join(r.shared, "fifo")
+	require.NoError(t, syscall.Mkfifo(path, 0o600))
+	first := r.command()
+	require.NoError(t, first.Start())
+	fifo, err := os.OpenFile(path, os.O_WRONLY, 0) // waits until a runs
+	require.NoError(t, err)
+	defer fifo.Close()
+
+	require.Contains(t, r.long(0, "b"), "a: running in another call")
+	require.NoError(t, fifo.Close())
+	require.NoError(t, first.Wait())
+	require.Equal(t, []string{"round-checkout", "round-checkout-2"}, r.words("checkouts"))
+	require.Contains(t, r.long(0, "", "--status"), "round 1 is complete")
 }
 
 func TestEachRoundHasANewSeedAndStartsWithTheOldestPass(t *testing.T) {

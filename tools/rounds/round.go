@@ -56,8 +56,7 @@ func (r *round) startNext() {
 	r.Seed = 1 + rand.IntN(1e9)
 }
 
-func (r *round) record(j job, ok bool, took time.Duration) {
-	a := attempt{Round: r.Number, Commit: r.Commit, Seed: r.Seed, End: time.Now(), Seconds: took.Seconds()}
+func (r *round) record(j job, ok bool, a attempt) {
 	res := r.Results[j.Name]
 	if ok {
 		res.Pass = a

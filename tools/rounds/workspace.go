@@ -15,8 +15,12 @@ import (
 	"syscall"
 )
 
-// workspace is the directory with the saved round, the output of the jobs and the checkout that they run in.
-type workspace string
+// workspace is the directory with the saved round, the output of the jobs and the checkouts that they run in.
+// Several calls may use it at the same time.
+type workspace struct {
+	dir      string
+	checkout string // of this call; see claimCheckout
+}
 
 // openWorkspace creates dir. By default each repository has its own in the user's cache, where neither
 // "git clean" nor the tests that walk the repository see it.
@@ -24,38 +28,67 @@ func openWorkspace(dir string) (workspace, error) {
 	if dir == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return "", err
+			return workspace{}, err
 		}
 		repository, err := os.Getwd()
 		if err != nil {
-			return "", err
+			return workspace{}, err
 		}
 		dir = filepath.Join(cache, fmt.Sprintf("seglog-long-%.4x", sha256.Sum256([]byte(repository))))
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return "", err
+		return workspace{}, err
 	}
-	return workspace(dir), os.MkdirAll(dir, 0o755)
+	return workspace{dir: dir}, os.MkdirAll(dir, 0o755)
 }
 
-func (w workspace) path(name string) string { return filepath.Join(string(w), name) }
-func (w workspace) checkout() string        { return w.path("round-checkout") }
+func (w workspace) path(name string) string { return filepath.Join(w.dir, name) }
 func (w workspace) state() string           { return w.path("round.json") }
 func (w workspace) log(j job) string        { return w.path(j.Name + ".log") }
 func (w workspace) failureLog(j job) string { return w.path(j.Name + ".failed.log") }
 
-// lock keeps other calls out of the workspace until the file is closed.
-func (w workspace) lock() (*os.File, error) {
-	f, err := os.Open(string(w))
+// lock holds an flock on the name until the file is closed. With the flag LOCK_NB it may return EWOULDBLOCK.
+func (w workspace) lock(name string, flags int) (*os.File, error) {
+	f, err := os.Create(w.path(name + ".lock"))
 	if err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|flags); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("another call is using %s: %w", w, err)
+		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
 	return f, nil
+}
+
+// claimCheckout locks the first checkout that no other call is using. Go's build cache depends on the path.
+func (w *workspace) claimCheckout() (*os.File, error) {
+	name := "round-checkout"
+	for next := 2; ; next++ {
+		lock, err := w.lock(name, syscall.LOCK_NB)
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
+			w.checkout = w.path(name)
+			return lock, err
+		}
+		name = fmt.Sprint("round-checkout-", next)
+	}
+}
+
+// update changes the saved round, and returns it.
+func (w workspace) update(change func(*round) error) (*round, error) {
+	lock, err := w.lock("round.json", 0)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	r, err := w.load()
+	if err != nil {
+		return nil, err
+	}
+	if err := change(r); err != nil {
+		return nil, err
+	}
+	return r, w.save(r)
 }
 
 func (w workspace) load() (*round, error) {
@@ -91,7 +124,7 @@ func (w workspace) checkOut(commit string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(w.checkout(), 0o755); err != nil {
+	if err := os.MkdirAll(w.checkout, 0o755); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
@@ -100,7 +133,7 @@ func (w workspace) checkOut(commit string) error {
 		{"checkout", "--force", "--detach", commit},
 		{"clean", "--force", "-d"},
 	} {
-		if _, err := output(w.checkout(), "git", args...); err != nil {
+		if _, err := output(w.checkout, "git", args...); err != nil {
 			return err
 		}
 	}
@@ -129,7 +162,7 @@ func (w workspace) runJob(r *round, j job) (bool, error) {
 	defer writer.Close()
 
 	cmd := exec.Command("bash", "-c", supervised, j.Name)
-	cmd.Dir = w.checkout()
+	cmd.Dir = w.checkout
 	cmd.Env = append(cmd.Environ(), fmt.Sprint("SEGLOG_SEED=", r.Seed))
 	cmd.Stdout = log
 	cmd.Stderr = log
