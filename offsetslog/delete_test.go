@@ -1,7 +1,6 @@
 package offsetslog
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -262,7 +261,7 @@ func TestCommitRacesWithRemoval(t *testing.T) {
 	loaded, err := h.Fetch(ctx, FetchRequest{Group: "g"})
 	require.NoError(t, err)
 	require.Equal(t, live, loaded)
-	require.NotEmpty(t, fmt.Sprint(loaded))
+	require.NotEmpty(t, loaded)
 }
 
 // Conformance row 386: an active group loses only the offsets of unsubscribed topics, each by its own commit

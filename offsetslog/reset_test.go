@@ -40,7 +40,7 @@ func TestReset(t *testing.T) {
 		"to time between records":               {ToTime(at(7).Add(-time.Millisecond)), false, 6},
 		"to time before the start":              {ToTime(at(1)), false, 2},
 		"to time past the end":                  {ToTime(at(100)), false, 10},
-		"by duration":                           {ByDuration(time.Since(at(4))), false, 3},
+		"by duration":                           {ByDuration(time.Since(at(3).Add(time.Millisecond))), false, 3},
 		"by a long duration":                    {ByDuration(200 * 365 * 24 * time.Hour), false, 2},
 		"to given offsets":                      {ToOffsets(map[TopicPartition]int64{orders: 9}), false, 9},
 		"to given offsets of another partition": {ToOffsets(map[TopicPartition]int64{{"orders", 1}: 9}), false, -1},

@@ -439,7 +439,7 @@ func TestZstdFramesOfOtherWritersAreRead(t *testing.T) {
 	got, err := decompress(slices.Concat(ours, ours), Zstd, 1<<20)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(slices.Concat(body, body), got), "frames are concatenated")
-	for cut := range []int{0, 1, 5, 9, 20} {
+	for _, cut := range []int{0, 1, 5, 9, 20} {
 		_, err = decompress(ours[:len(ours)-cut-1], Zstd, 1<<20)
 		require.Error(t, err)
 	}

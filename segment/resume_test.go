@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -132,5 +133,21 @@ func TestWalkerDoesBoundedWork(t *testing.T) {
 		binary.BigEndian.PutUint32(trap[at+8:], uint32(len(trap)-at-record.LogOverhead))
 	}
 	trap[16] = 7 // invalid magic in the first header starts the search
-	require.Empty(t, whole(walk(t, trap, 0)))
+	file := &meteredReader{ReaderAt: bytes.NewReader(trap)}
+	var w Walker
+	for w.Reset(file, 0, 0, int64(len(trap))); w.Next(); {
+		require.NotEqual(t, Whole, w.Part().Kind)
+	}
+	require.NoError(t, w.Err())
+	require.Less(t, file.bytes/size, int64(32), "how many times the file was read")
+}
+
+type meteredReader struct {
+	io.ReaderAt
+	bytes int64
+}
+
+func (r *meteredReader) ReadAt(b []byte, at int64) (int, error) {
+	r.bytes += int64(len(b))
+	return r.ReaderAt.ReadAt(b, at)
 }

@@ -9,10 +9,11 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/testkit"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 )
 
 // On a real file system, RLIMIT_FSIZE causes a partial write, as a full disk does. The limit applies to the
@@ -22,7 +23,7 @@ func TestPartialAppendIsRolledBack(t *testing.T) {
 	child.Env = append(os.Environ(), "SEGLOG_TEST_LIMIT="+t.TempDir())
 	out, err := child.CombinedOutput()
 	require.NoError(t, err, string(out))
-	require.Contains(t, string(out), "PASS")
+	require.Contains(t, string(out), "--- PASS: TestChildAppendsUnderFileSizeLimit")
 }
 
 func TestChildAppendsUnderFileSizeLimit(t *testing.T) {

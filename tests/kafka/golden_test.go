@@ -12,10 +12,11 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/record"
-	"github.com/stretchr/testify/require"
 )
 
 // golden is a partition directory that Kafka wrote, with the results that Kafka returned for it. See
@@ -406,6 +407,8 @@ func TestReplicatingKafkasLogGivesTheSameBytes(t *testing.T) {
 			for _, base := range testkit.Bases(t, to) {
 				got = append(got, testkit.ReadFile(t, testkit.SegmentFile(to.Dir(), base, ".log"))...)
 			}
+			start := from.Offsets().Start // the files may have deleted records before it
+			require.Equal(t, testkit.OffsetsOf(testkit.ReadAll(t, from, start)), testkit.OffsetsOf(testkit.ReadAll(t, to, start)))
 			require.True(t, bytes.HasSuffix(want, got), "%d bytes are not the last of %d", len(got), len(want))
 		})
 	}
