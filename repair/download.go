@@ -3,6 +3,8 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"sync"
@@ -51,6 +53,9 @@ func (r *repairing) fetchWhole(l *closedLog) (done bool, err error) {
 	vacant, err := refetch.IsVacant(l.FS, l.Path)
 	if err == nil {
 		err = r.store.find()
+	}
+	if _, absent := l.FS.Stat(l.Path); err == nil && r.store.Copy == nil && errors.Is(absent, fs.ErrNotExist) {
+		return false, fmt.Errorf("%w, and it was not shipped to this store; a whole partition of a one-time backup needs a restore", absent)
 	}
 	if err != nil || r.store.Copy == nil {
 		return false, err

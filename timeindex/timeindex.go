@@ -29,6 +29,7 @@ package timeindex
 import (
 	"encoding/binary"
 	"fmt"
+	"io/fs"
 	"iter"
 	"math"
 
@@ -172,6 +173,9 @@ func open(how mapped.Opener, path string, base int64, o Options) (*Index, error)
 // timestamp. Without it MaybeAppend fails with ErrFull already when Full, even
 // if there is nothing to add.
 func (x *Index) MaybeAppend(timestamp, offset int64, closing bool) error {
+	if !closing && x.table().Closed() {
+		return fmt.Errorf("%s: append: %w", x.table().Path(), fs.ErrClosed)
+	}
 	if !closing && x.Full() {
 		return fmt.Errorf("%s: append: %w: %d entries", x.table().Path(), ErrFull, x.Len())
 	}

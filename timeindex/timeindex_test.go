@@ -1,6 +1,7 @@
 package timeindex_test
 
 import (
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -10,10 +11,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/timeindex"
-	"github.com/stretchr/testify/require"
 )
 
 func newIndex(t testing.TB, base int64, o timeindex.Options) (*timeindex.Index, string) {
@@ -557,4 +559,11 @@ func BenchmarkLookup(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestAppendToAClosedIndexReturnsErrClosed(t *testing.T) {
+	x, err := timeindex.Create(filepath.Join(t.TempDir(), "00000000000000000000.timeindex"), 0, timeindex.Options{})
+	require.NoError(t, err)
+	require.NoError(t, x.Close())
+	require.ErrorIs(t, x.MaybeAppend(1, 1, false), fs.ErrClosed)
 }

@@ -1,6 +1,7 @@
 package rewind_test
 
 import (
+	"io/fs"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -112,6 +113,19 @@ func TestOriginalDirectoryCanReplaceARecreatedPartition(t *testing.T) {
 		w.stop()
 		w.start()
 		require.Empty(w, w.consume("billing"))
+	})
+}
+
+func TestRepairSaysWhyAOneTimeBackupCannotReplaceAnAbsentPartition(t *testing.T) {
+	onKinds(t, []string{plain}, func(w *world) {
+		w.add("old", 2)
+		_, err := w.node.Dir().BackupTo(w.Context(), w.client, seglog.BackupOptions{})
+		w.must(err)
+		w.stop()
+		w.move(debitPath, "away/debit-0")
+		_, err = seglog.Repair(w.Context(), debitPath, seglog.RepairOptions{FS: w.disk, Remote: w.client, Apply: true})
+		require.ErrorIs(w, err, fs.ErrNotExist)
+		require.ErrorContains(w, err, "one-time backup needs a restore")
 	})
 }
 

@@ -164,6 +164,9 @@ func (t *Table) Padding() int { return t.padding }
 // Path returns the name the table was opened with.
 func (t *Table) Path() string { return t.path }
 
+// Closed reports whether the table is closed. Only the writer may call it.
+func (t *Table) Closed() bool { return t.closed }
+
 // Append adds one entry that consists of the given 32-bit words, each stored big-endian. It does not
 // check that the entries are in order. It returns ErrFull if there is no free slot, the file system's
 // error if the file cannot grow, and a *FaultError if the memory cannot be written. After an error, no

@@ -442,7 +442,7 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 		}
 	}
 	if store := s.remote.store; store != nil && !out.JSON() {
-		when := "every " + s.remote.interval.String()
+		when := "every " + max(s.remote.interval, s.remote.minInterval).String()
 		if s.sync.Value == "remote" {
 			when = "before each acknowledgement"
 		}
