@@ -22,8 +22,7 @@ type compactionDriver struct {
 
 	mu    sync.Mutex
 	acked map[int64]keptRecord // by offset
-	maybe,
-	gone []keptRecord // records with an unknown outcome, and truncated records
+	maybe []keptRecord         // records with an unknown outcome
 }
 
 type keptRecord struct {
@@ -75,7 +74,7 @@ func (d *compactionDriver) truncate(l *seglog.Log, offset int64) {
 	d.mu.Unlock()
 	if d.succeeded(l.TruncateTo(offset)) {
 		d.mu.Lock()
-		d.gone, d.maybe = append(d.gone, taken...), nil
+		d.maybe = nil
 		d.mu.Unlock()
 	}
 }
@@ -111,7 +110,7 @@ func (d *compactionDriver) run(disk *logtest.Disk) {
 func (d *compactionDriver) copy() *compactionDriver {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return &compactionDriver{acked: maps.Clone(d.acked), maybe: append([]keptRecord{}, d.maybe...), gone: append([]keptRecord{}, d.gone...)}
+	return &compactionDriver{acked: maps.Clone(d.acked), maybe: append([]keptRecord{}, d.maybe...)}
 }
 
 // requireSurvived opens the disk and checks that the last record of each key exists, that every record

@@ -79,7 +79,7 @@ func TestRetentionRunsInTheBackground(t *testing.T) {
 		require.Equal(t, [3]int64{6, 0, 6}, starts())
 		require.Equal(t, int64(6), testkit.Partition(t, d, "delete", 0).Offsets().End)
 		require.NoError(t, d.Close())
-		require.Zero(t, deletedFiles(t, filepath.Join(dir, "compact-0")))
+		require.FileExists(t, testkit.SegmentFile(filepath.Join(dir, "compact-0"), 0, ".log"))
 	})
 }
 
@@ -390,7 +390,7 @@ func TestDirClosesDuringAThrottledRemoval(t *testing.T) {
 			left++
 		}
 	}
-	require.LessOrEqual(t, left, 1)
+	require.Equal(t, 1, left, "Close does not wait for the removal")
 }
 
 // A failure in one log does not stop the maintenance of the others.

@@ -133,8 +133,8 @@ func TestAReadOnlyDirFollowsAWriter(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, r, "new", 3), 0), 2)
 	_, err = r.Partition("short-lived", 0)
 	require.ErrorIs(t, err, seglog.ErrNoPartition)
-	_, err = short.Stats()
-	_ = err
+	_, err = short.Get(0)
+	require.ErrorIs(t, err, seglog.ErrClosed)
 	require.Len(t, r.Leftovers(), 1)
 	require.Equal(t, seglog.PartitionDeleted, r.Leftovers()[0].State)
 

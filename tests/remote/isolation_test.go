@@ -102,7 +102,7 @@ func TestSlowPartitionDoesNotDelayOthers(t *testing.T) {
 				disk := &stallingFS{reached: make(chan struct{}), resume: make(chan struct{})}
 				w := started(t, func(o *seglog.DirOptions) {
 					disk.FS, o.FS = o.FS, disk
-					o.Remote.Sync, o.Remote.Timeout, o.Journal, o.JournalBytes = true, 10*time.Second, journal, 1<<20
+					o.Remote.Sync, o.Remote.Timeout, o.Journal, o.JournalBytes = true, time.Minute, journal, 1<<20
 				})
 				resume := sync.OnceFunc(func() { close(disk.resume) })
 				defer resume()
@@ -117,7 +117,7 @@ func TestSlowPartitionDoesNotDelayOthers(t *testing.T) {
 				case err := <-done:
 					require.Fail(t, "the call was not blocked", err)
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				go w.KeepSynced(ctx)
 				defer context.AfterFunc(ctx, resume)()

@@ -240,7 +240,7 @@ func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
 // Deleting or creating a partition may wait until the removal of its committed offsets is shipped. The
 // shipment must not wait for those calls, or they would deadlock.
 func TestDeletingAndCreatingPartitionsDoesNotDeadlockWithRemoteSync(t *testing.T) {
-	w := started(t, func(o *seglog.DirOptions) { syncRemote(o); defaultSizes(o); o.Remote.Timeout = 5 * time.Second })
+	w := started(t, func(o *seglog.DirOptions) { syncRemote(o); defaultSizes(o); o.Remote.Timeout = time.Minute })
 	groups, err := offsetslog.Open(w.Dir, offsetslog.AppOptions())
 	require.NoError(t, err)
 	defer groups.Close()

@@ -13,12 +13,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
-	"github.com/stretchr/testify/require"
 )
 
 // seg describes a segment to create.
@@ -244,6 +245,7 @@ func TestAnIteratorInARemovedSegmentGetsErrOffsetOutOfRange(t *testing.T) {
 		}
 	}
 	require.GreaterOrEqual(t, n, int64(3))
+	require.Less(t, n, int64(500), "the iteration must end with the error")
 	require.Equal(t, testkit.Span(500, 504), testkit.OffsetsOf(testkit.ReadAll(t, l, 500)))
 }
 

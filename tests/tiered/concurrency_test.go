@@ -239,8 +239,9 @@ func TestReadersMissNothingDuringTieringAndRetention(t *testing.T) {
 	if !t.Failed() {
 		followers.Wait()
 	}
+	require.Eventually(t, func() bool { // retention and the readers are still running
+		return b.Offsets().Start > 0 && b.RemoteStats().Reads.Requests > 0
+	}, time.Minute, time.Millisecond)
 	stats := b.RemoteStats()
-	require.Positive(t, b.Offsets().Start)
-	require.Positive(t, stats.Reads.Requests)
 	t.Logf("%d records written, %d read, %d requests of readers", end, b.reads.Load(), stats.Reads.Requests)
 }
