@@ -550,8 +550,8 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 		return false, nil
 	}
 	for _, t := range w.log.view.Load().undecided {
-		if t.producer == b.ProducerID() && t.overlaps(b.BaseOffset(), b.NextOffset()) {
-			return false, t.err()
+		if t.ProducerID == b.ProducerID() && t.Overlaps(b.BaseOffset(), b.NextOffset()) {
+			return false, t.Err()
 		}
 	}
 	if !w.aborted.Knows(b) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -30,14 +31,14 @@ type visible struct {
 // so its fields are always consistent with each other.
 type view struct {
 	set        *segmentset.Set
-	start      int64          // log start offset
-	remote     *tier.List     // the segments that have a remote copy
-	local      int64          // if above start: the records below it are read from remote segments
-	swaps      int64          // counts segment replacements by compaction or packing
-	generation int64          // counts truncations
-	cuts       truncations    // the lowest offset that each generation truncated
-	point      manifest.Point // the last change of the manifest that the segments reflect
-	undecided  []undecidedTxn // only in a read-only log that has lost segments
+	start      int64              // log start offset
+	remote     *tier.List         // the segments that have a remote copy
+	local      int64              // if above start: the records below it are read from remote segments
+	swaps      int64              // counts segment replacements by compaction or packing
+	generation int64              // counts truncations
+	cuts       truncations        // the lowest offset that each generation truncated
+	point      manifest.Point     // the last change of the manifest that the segments reflect
+	undecided  []replay.Undecided // only in a read-only log that has lost segments
 }
 
 func (l *Log) set() *segmentset.Set { return l.view.Load().set }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/files/deletions"
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -43,23 +42,6 @@ func (l *Log) limitDoubtLocked(below int64) error {
 	return err
 }
 
-// undecidedTxn is a transaction that was open where lost offsets begin. Only a read-only log opens with such a gap.
-type undecidedTxn struct {
-	producer int64
-	first    int64 // the offset of its first record
-	lost     OffsetRange
-}
-
-// overlaps reports whether the transaction may have records in [from, to) before the gap.
-func (t undecidedTxn) overlaps(from, to int64) bool { return t.first < to && from < t.lost.First }
-
-func (t undecidedTxn) err() error {
-	return &CorruptionError{
-		File: layout.LogName(t.lost.First), BaseOffset: t.lost.First, FirstOffset: t.lost.First, LastOffset: t.lost.Next - 1,
-		Err: fmt.Errorf("the marker of producer %d may be among the missing %v: %w", t.producer, t.lost, replay.ErrOutcomeUnknown),
-	}
-}
-
 // findUndecidedLocked publishes the transactions whose marker may be in a lost segment. No transaction index lists
 // them, so they would be read as committed.
 func (l *Log) findUndecidedLocked() error {
@@ -67,7 +49,7 @@ func (l *Log) findUndecidedLocked() error {
 		return nil
 	}
 	set := l.set()
-	var found []undecidedTxn
+	var found []replay.Undecided
 	for _, lost := range l.recovery.Missing {
 		if lost.First <= set.First().Base() || lost.Next > set.Active.Base() { // after a lost end they are open
 			continue
@@ -77,7 +59,7 @@ func (l *Log) findUndecidedLocked() error {
 			return err
 		}
 		for t := range m.OpenTransactions() {
-			found = append(found, undecidedTxn{t.ProducerID, t.FirstOffset, lost})
+			found = append(found, replay.Undecided{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, Lost: lost})
 		}
 	}
 	l.publish(func(v *view) { v.undecided = found })

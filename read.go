@@ -413,8 +413,8 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	res.NextOffset = e.Next
 	if opts.Isolation == ReadCommitted && e.Transactional {
 		for _, t := range l.view.Load().undecided {
-			if t.overlaps(offset, res.NextOffset) {
-				return res, t.err()
+			if t.Overlaps(offset, res.NextOffset) {
+				return res, t.Err()
 			}
 		}
 		txns, err := l.abortedFrom(nil, l.view.Load(), s, offset, res.NextOffset, a)

@@ -3,9 +3,11 @@ package replay
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -80,3 +82,22 @@ func Listed(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, f
 type UnlistedError struct{ Segment *segment.Segment }
 
 func (e *UnlistedError) Error() string { return e.Segment.Name() + ": " + segment.ErrUnlisted.Error() }
+
+// Undecided is a transaction that was open where lost offsets begin. Only a read-only log opens with such a gap.
+type Undecided struct {
+	ProducerID  int64
+	FirstOffset int64
+	Lost        segment.OffsetRange
+}
+
+// Overlaps reports whether the transaction may have records in [from, to) before the gap.
+func (t Undecided) Overlaps(from, to int64) bool { return t.FirstOffset < to && from < t.Lost.First }
+
+// Err returns the error for a reader of committed records that reaches the transaction.
+func (t Undecided) Err() error {
+	return &segment.CorruptionError{
+		File: layout.LogName(t.Lost.First), BaseOffset: t.Lost.First,
+		FirstOffset: t.Lost.First, LastOffset: t.Lost.Next - 1,
+		Err: fmt.Errorf("a marker of producer %d may be lost with %v: %w", t.ProducerID, t.Lost, ErrOutcomeUnknown),
+	}
+}
