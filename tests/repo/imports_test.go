@@ -66,7 +66,7 @@ var allowedImports = map[string][]string{
 	"internal/engine/durability": {"segment"},
 	"internal/engine/segmentset": {"segment"},
 	"internal/engine/logfiles":   {"internal/files/deletions", "internal/files/brokermeta", "internal/files/leaderepoch", "internal/files/manifest", "internal/files/resume", "internal/engine/segmentset", "internal/engine/journal", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/vfs"},
-	"internal/engine/replay":     {"record", "segment", "internal/files/producerstate", "internal/engine/segmentset"},
+	"internal/engine/replay":     {"record", "segment", "internal/files/layout", "internal/files/producerstate", "internal/engine/segmentset"},
 	"internal/engine/lookup":     {"internal/files/trace", "record", "segment", "internal/engine/segmentset"},
 	"internal/engine/retention":  {"segment", "internal/engine/segmentset", "internal/base/waiting"},
 	"internal/files/resume":      {"segment", "internal/base/crc32c", "internal/files/layout", "internal/files/producerstate", "internal/vfs"},
