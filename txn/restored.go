@@ -61,10 +61,24 @@ func (c *Coordinator) resetAfterRestore() error {
 	} else if err != nil {
 		return err
 	}
-	if err := c.resetClients("the directory no longer waits for its remote store, and could not tell the store", c.forget, len(c.entries) > 0, false); err != nil {
+	if err := c.fenceAll(); err != nil {
 		return err
 	}
 	return errors.Join(fsys.Remove(marker), fsys.SyncDir(c.dir.Path()))
+}
+
+// fenceAll forgets all producers. Writing their markers opens partitions, and each of those may turn out to be rewound.
+func (c *Coordinator) fenceAll() error {
+	const reason = "the directory no longer waits for its remote store, and could not tell the store"
+	members := len(c.entries) > 0
+	for {
+		if err := c.resetClients(reason, c.forget, members, false); !errors.Is(err, errRewound) {
+			return err
+		}
+		if err := c.awaitReset(); err != nil {
+			return err
+		}
+	}
 }
 
 // followRewinds handles a directory, or single partitions, that may lack writes which clients saw

@@ -92,6 +92,7 @@ func (m *machine) openNode() {
 		o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, tiered: offloaded, compacted: keyed}
 		o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), !m.alone, true
 		o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
+		o.Dir.Logger = slog.New(slog.DiscardHandler) // each fault causes warnings
 		o.Groups.Partitions, o.Transactions.Partitions = 2, 2
 	})
 	m.must(err)

@@ -9,8 +9,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/txn"
@@ -141,4 +144,21 @@ func TestAResumedProducerMayBeTheFirstToCommitOffsets(t *testing.T) {
 		}
 		require.NoError(t, node.Close())
 	}
+}
+
+// The coordinator fences all producers when a directory stops waiting for its store. Its markers open the
+// partitions, and so it may be the first to find a loss.
+func TestOpenSucceedsIfFencingTheProducersFindsALoss(t *testing.T) {
+	onKinds(t, []string{plain}, func(w *world) {
+		w.transfer(w.session(true), "open")
+		testkit.Roll(w, w.log(debit))
+		w.add("cut", 2)
+		w.stop()
+		w.must(backup.RewindInLog(w.disk, debitPath, debitPath, 3)) // as a repair in another place leaves it
+		w.must(vfs.MakeEmpty(w.disk, "data/"+layout.SyncedName))
+		w.start()
+		w.transact("next", seglog.Commit)
+		require.Equal(w, []string{"next"}, w.committed(w.log(credit)))
+		require.NotContains(w, w.committed(w.log(debit)), "open")
+	})
 }
