@@ -116,6 +116,9 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 	served := d.exists(d.file(layout.ServerStateName))
 	for _, p := range d.all() {
 		e, id := x.Get(p.String()), p.readTopicID()
+		if e.State == partitionlist.Lost && !x.copied { // a directory that was made by hand has no id
+			id = cmp.Or(id, e.TopicID)
+		}
 		switch ids := listedIDs[p.topic]; {
 		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
 		case !e.Exists() && !e.Unshipped() && (!x.copied || x.found && id == [16]byte{}) && p.isUnfinished():
@@ -378,7 +381,9 @@ func (p *partition) checkExpected() error {
 		}
 	}
 	if err == nil && !m.TopicID.IsZero() && m.TopicID != e.TopicID {
-		return fmt.Errorf("%w: it has the topic id %s, want %s; move it away, and then put the original back or delete the topic; deleting the topic first deletes this directory too",
+		return fmt.Errorf("%w: it has the topic id %s, want %s; move it away first, because deleting the topic deletes it too; "+
+			"then put back the directory with the wanted id, or delete the topic; "+
+			"to keep this directory instead, follow docs/operate/absent-partition.md",
 			errOtherTopic, m.TopicID, checkpoint.UUID(e.TopicID))
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -55,6 +56,19 @@ func (d *Dir) absentPartitions() ([]checkpoint.OffsetEntry, error) {
 		}
 	}
 	return absent, d.recordAs(partitionlist.Unlisted, deleted)
+}
+
+// LostPartitions returns the sorted numbers of a topic's partitions that Partitions omits because their directories
+// are absent, although nobody has deleted them. DeletePartitions accepts them.
+func (d *Dir) LostPartitions(topic string) (lost []int32) {
+	for _, name := range d.remote.expected.Names(partitionlist.Lost) {
+		dir, _ := layout.ParseDir(name)
+		if dir.Topic == topic && !d.has(deletions.Partition{Topic: topic, N: dir.Partition}) {
+			lost = append(lost, dir.Partition)
+		}
+	}
+	slices.Sort(lost)
+	return lost
 }
 
 // lostAmong returns the lost partitions that a deletion of the given partitions includes. The deletion of all that

@@ -194,7 +194,8 @@ type RepairOptions = repair.RepairOptions
 //     Filled is the offset range of the empty batch that Repair writes in place of a lost end.
 //   - Aborts lists the offsets of rebuilt ABORT markers. Undecided lists the producers whose
 //     transaction marker may have been lost. LostOutcomes lists each [LostOutcome].
-//   - EndLost is true if the last segment is lost, and nothing shows how far it reached.
+//   - Decided lists the offsets of the markers that are rebuilt from __transaction_state.
+//   - EndLost is true if the end of the log is lost, and nothing shows how far it reached.
 //   - Left lists the first thousand problems that remain after the repair.
 //   - Batches, Records and End describe the log afterwards.
 //   - JournalMissing is true if the log may lack its newest records; see [Recovery]. UnshippedLost is
@@ -249,6 +250,7 @@ type RecoverOptions = repair.RecoverOptions
 //   - Kept lists each OffsetRange that was copied. LeftOut lists each DamagedRange that was not.
 //   - Replaced has the offsets of the copied segments that are another version than the recorded one.
 //   - LostOutcomes lists each [LostOutcome].
+//   - EndLost is true if the source once reached further than its last good batch.
 //   - Stopped is true if the copy ended at damage. Behind counts the good batches after it.
 //   - JournalMissing is true if the source may lack its newest records; see [Recovery].
 type RecoverReport = repair.RecoverReport

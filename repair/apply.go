@@ -73,7 +73,7 @@ func (r *repairing) givesUpRecords() bool {
 		return d.mayHoldRecords() && (closed == nil || d.FirstOffset < closed.EndOffset)
 	}
 	return slices.ContainsFunc(p.Gaps, inside) || p.Missing.First < p.Missing.Next || r.log.Findings.LostSegment > 0 ||
-		len(p.Replaced) > 0 || p.Damage > 0 && slices.ContainsFunc(p.Removed, hadRecords)
+		r.endMissing || len(p.Replaced) > 0 || p.Damage > 0 && slices.ContainsFunc(p.Removed, hadRecords)
 }
 
 // secure fsyncs the existing segments, and then advances the recovery point in the state file to the
@@ -150,7 +150,11 @@ func (r *repairing) recordLosses() error {
 	if l.Ships && r.store == nil {
 		kind = manifest.Lost
 	}
-	lost := append(slices.Concat(report.Gaps, l.Findings.Missing, r.removedOffsets()), report.Missing)
+	end := report.Missing
+	if r.endMissing && len(r.segments[len(r.segments)-1].markers) > 0 { // Missing begins after the rebuilt markers
+		end = manifest.Range{First: r.endFound, Next: report.End}
+	}
+	lost := append(slices.Concat(report.Gaps, l.Findings.Missing, r.removedOffsets()), end)
 	lost = append(lost, report.Replaced...)
 	lost = slices.DeleteFunc(lost, func(r manifest.Range) bool { return r.First >= r.Next })
 	return l.Record(func(m *manifest.Manifest) (edits []manifest.Edit) {

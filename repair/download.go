@@ -161,9 +161,10 @@ func (r *repairing) useCopies() (changed bool, err error) {
 	r.noteFetched()
 	r.dropFetched()
 	report.EndLost = report.EndLost && !report.UnshippedLost &&
-		!slices.Contains(report.Downloaded, layout.LogName(l.Findings.LostSegment))
+		!slices.Contains(report.Downloaded, layout.LogName(max(l.Findings.LostSegment, slices.Max(r.dir.Bases))))
 	if len(report.Removed)+len(report.Gaps) == 0 {
 		report.LostOutcomes = nil
+		report.Decided = nil
 	}
 	return r.opts.Apply && (len(r.store.Names) > known || l.Findings.ManifestLost), err
 }

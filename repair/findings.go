@@ -32,6 +32,7 @@ type findings struct {
 	view       vfs.FS                   // used to read the log files; shows the corrected lengths
 	corrected  map[string][]MendedBatch // by file name
 	endMissing bool
+	endFound   int64 // with endMissing, the first offset that is missing
 
 	sizes       []int64  // sizes of the log files; later appends are ignored
 	done, total int64    // bytes read so far, and total bytes to read
@@ -41,6 +42,7 @@ type findings struct {
 	goodBatches int64    // number of good batches, as counted by Verify
 
 	lostOutcomes []LostOutcome
+	decided      []int64 // see RepairReport.Decided
 
 	bad      map[int64][]badRange // bad ranges of each log file, by base offset, in file order
 	stale    map[int64]bool       // base offsets of segments whose indexes must be rebuilt
@@ -185,6 +187,7 @@ func (f *findings) sort(p verify.Problem) {
 	switch {
 	case p.Kind == "missing_end":
 		f.endMissing = true
+		f.endFound = p.Offset
 	case p.Kind == "segment_gap" && p.Severity == verify.Damage, p.Kind == "missing_start":
 		i, _ := slices.BinarySearch(f.dir.Bases, p.Offset+1)
 		f.gaps = append(f.gaps, segment.OffsetRange{First: p.Offset, Next: f.dir.Bases[i]})

@@ -37,9 +37,13 @@ func (f *findings) lostMarkers(t *abortedTxns, from, to int64, restore, insert f
 		for ; len(pending) > 0 && max(from, t.next) < limit; pending = pending[1:] {
 			producer := pending[0]
 			result := record.Abort
-			if o, known := f.outcomes[[2]int64{producer, t.open[producer]}]; !known {
+			o, known := f.outcomes[[2]int64{producer, t.open[producer]}]
+			if known {
+				f.decided = append(f.decided, max(from, t.next))
+			} else {
 				f.noteLostOutcome(t, producer, true)
-			} else if o.committed {
+			}
+			if o.committed {
 				result = record.Commit
 			}
 			marker, err := t.marker(producer, max(from, t.next), result)

@@ -56,7 +56,7 @@ type RecoverReport struct {
 	// Start and End are the bounds of the new log.
 	Start, End int64
 	// Kept lists the offset ranges that were copied. A new range starts wherever damage was left out. A
-	// gap caused by compaction does not start a new range.
+	// gap caused by compaction does not start a new range. Rebuilt markers do not count as copied.
 	Kept []segment.OffsetRange
 	// LeftOut lists the damaged ranges that the copy encountered, in order.
 	LeftOut []DamagedRange
@@ -65,6 +65,8 @@ type RecoverReport struct {
 	Replaced []segment.OffsetRange
 	// LostOutcomes is as in RepairReport.
 	LostOutcomes []LostOutcome
+	// EndLost is true if the source once reached further than its last good batch.
+	EndLost bool
 	// Stopped is true if the copy ended at the last range in LeftOut. In that case, the field Behind
 	// is the number of good batches after that range in the selected segments.
 	Stopped bool
@@ -96,6 +98,7 @@ type recovering struct {
 	it       record.Iterator
 	seen     int64 // number of good batches read so far
 	next     int64 // offset after the last good batch
+	end      int64 // offset after the last batch of the copy
 	parted   bool  // something was left out after the last good batch
 	cutShort bool  // the source goes on after RecoverOptions.To
 }
@@ -270,7 +273,7 @@ func (r *recovering) copy() (err error) {
 	if err := r.segments(); err != nil {
 		return err
 	}
-	if len(r.report.Kept) == 0 {
+	if r.report.Batches == 0 {
 		if err := r.beginEmpty(); err != nil {
 			return err
 		}
@@ -312,13 +315,23 @@ func (r *recovering) recordLoss() error {
 		}
 	}
 	p := &r.report
-	lostLast := r.log.HasManifest() && r.log.Check(r.dir) == nil && r.log.Findings.LostSegment > 0
-	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || lostLast
+	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || p.EndLost
 	if shorter || p.Stopped || p.JournalMissing || len(p.Replaced) > 0 ||
 		r.damage > 0 && slices.ContainsFunc(p.LeftOut, DamagedRange.mayHoldRecords) {
 		return backup.RewindInLog(r.out.FS, r.out.Path, r.log.Path, p.End)
 	}
 	return nil
+}
+
+// endLost reports whether the copy has read the source to its end, and that once reached further.
+func (r *recovering) endLost() bool {
+	if r.cutShort || r.report.Stopped || r.scope.end < len(r.dir.Bases) || r.findings.writer {
+		return false
+	}
+	if max(r.next, r.log.State.LogStartOffset) < r.log.markerLimit(r.dir.Bases, r.scope.end-1) {
+		return true
+	}
+	return r.log.HasManifest() && r.log.Check(r.dir) == nil && r.log.Findings.LostSegment > 0
 }
 
 // knownGaps returns the offset below which the new log may have gaps between segments. Such a gap can
@@ -364,7 +377,7 @@ func (r *recovering) segments() error {
 		}
 		s, err := r.eachGoodBatch(i, r.batch, r.leaveOut)
 		if err == nil {
-			err = r.txns.lostAborts(r.log.markerLimit(r.dir.Bases, i), r.batch)
+			err = r.txns.lostAborts(r.log.markerLimit(r.dir.Bases, i), r.write)
 		}
 		r.next = s.next
 		r.writer.aborted = append(r.writer.aborted, r.txns.takeEntries()...)
@@ -393,12 +406,24 @@ func (r *recovering) gapBefore(base int64) error {
 	return nil
 }
 
+// batch copies a good batch of the source.
 func (r *recovering) batch(b record.Batch, first int64) error {
+	if err := r.write(b, first); err != nil {
+		return err
+	}
+	r.seen++
+	if b.LastOffset() >= r.from {
+		r.kept(max(first, r.from), b.LastOffset()+1)
+	}
+	return nil
+}
+
+// write adds a batch or a rebuilt marker to the copy, if it is in the requested range.
+func (r *recovering) write(b record.Batch, first int64) error {
 	if first >= r.to {
 		r.cutShort = true
 		return errStop
 	}
-	r.seen++
 	r.txns.batch(b)
 	if b.LastOffset() < r.from {
 		r.txns.takeEntries()
@@ -411,7 +436,7 @@ func (r *recovering) batch(b record.Batch, first int64) error {
 	r.report.Batches++
 	r.report.Records += countRecords(b, &r.it)
 	r.report.Bytes += int64(b.Size())
-	r.kept(max(first, r.from), b.LastOffset()+1)
+	r.end = b.LastOffset() + 1
 	return nil
 }
 
@@ -441,7 +466,7 @@ func (r *recovering) leaveOut(d DamagedRange) error {
 	r.parted = true
 	remaining := r.goodBatches - r.seen
 	if r.opts.SkipBadBatches || remaining <= 0 {
-		return r.lostMarkers(r.txns, d.FirstOffset, d.LastOffset+1, r.batch, r.batch)
+		return r.lostMarkers(r.txns, d.FirstOffset, d.LastOffset+1, r.write, r.write)
 	}
 	r.report.Stopped, r.report.Behind = true, remaining
 	return errStop
@@ -452,10 +477,8 @@ func (r *recovering) summarize() {
 	r.report.LostOutcomes = r.lostOutcomes
 	r.report.Segments = len(bases)
 	r.report.Start = max(r.from, bases[0])
-	r.report.End = max(r.report.Start, bases[len(bases)-1])
-	if n := len(r.report.Kept); n > 0 {
-		r.report.End = max(r.report.End, r.report.Kept[n-1].Next)
-	}
+	r.report.End = max(r.report.Start, bases[len(bases)-1], r.end)
+	r.report.EndLost = r.endLost()
 }
 
 // smallFiles copies the partition metadata, leader epochs and snapshots, if they are valid and apply

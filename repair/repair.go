@@ -75,12 +75,14 @@ type RepairReport struct {
 	Filled segment.OffsetRange
 	// Aborts are the offsets of lost ABORT markers that are rebuilt from the transaction index.
 	Aborts []int64
+	// Decided are the offsets of the markers that are rebuilt from the decisions in __transaction_state.
+	Decided []int64
 	// Undecided lists the producers whose transaction marker may have been lost. A transaction that the repair
 	// leaves open is ended by the coordinator, at its next start.
 	Undecided []int64
 	// LostOutcomes lists the transactions whose marker may be lost inside the log, and cannot be rebuilt.
 	LostOutcomes []LostOutcome
-	// EndLost is true if the last segment is lost, and nothing shows how far it reached. New records may get the
+	// EndLost is true if the end of the log is lost, and nothing shows how far it reached. New records may get the
 	// offsets of lost ones, from End on.
 	EndLost bool
 	// Left lists the problems that Repair does not fix, up to a limit of 1000.
@@ -278,7 +280,8 @@ func (r *repairing) plan() (err error) {
 	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
 		r.markUndecided(txns)
 	}
-	r.report.EndLost = l.Findings.LostSegment > 0 && l.State.Clean == nil
+	r.report.EndLost = l.Findings.LostSegment > 0 && l.State.Clean == nil || r.endMissing && l.crashed()
+	r.report.Decided = r.decided
 	r.report.LostOutcomes = r.lostOutcomes
 	for _, o := range r.lostOutcomes {
 		if !slices.Contains(r.report.Undecided, o.ProducerID) {

@@ -41,6 +41,8 @@ func (c *conn) deleteTopic(in kmsg.DeleteTopicsRequestTopic, named map[fetchTopi
 		return refuse(invalidRequest, "give either a topic's name or its id")
 	case named[fetchTopic{name, in.TopicID}] > 1:
 		return errNamedTwice
+	case err != nil && !byID && c.may.Topic(name) == nil && c.topics.IsLost(name):
+		return c.deleteLostTopic(name)
 	case err != nil:
 		return err
 	}
@@ -55,5 +57,16 @@ func (c *conn) deleteTopic(in kmsg.DeleteTopicsRequestTopic, named map[fetchTopi
 		return err
 	}
 	c.log.Info("deleted a topic", "topic", t.Name, "client", c.clientID, "user", c.may.User())
+	return nil
+}
+
+func (c *conn) deleteLostTopic(name string) error {
+	if err := refuseInternal(name); err != nil {
+		return err
+	}
+	if err := c.topics.DeleteLost(name); err != nil {
+		return err
+	}
+	c.log.Info("deleted a topic", "topic", name, "client", c.clientID, "user", c.may.User())
 	return nil
 }

@@ -236,3 +236,52 @@ func TestReadCommittedFailsAtARecordWithAnUnknownOutcome(t *testing.T) {
 		})
 	}
 }
+
+func TestARebuiltMarkerDoesNotHideALostEnd(t *testing.T) {
+	for _, byCopy := range []bool{false, true} {
+		onKinds(t, []string{plain, served, ownEpochs}, func(w *world) {
+			s := w.session(false)
+			w.transfer(s, "aborted")
+			testkit.Roll(w, w.log(debit))
+			w.end(s, seglog.Abort)
+			w.stop() // the files record the end after the marker
+			w.start()
+			w.add("lost", 1)
+			w.commit("client", 3)
+			synctest.Wait()
+			w.kill()
+			w.edit(1, func([]byte) []byte { return nil })
+			if byCopy {
+				r, err := seglog.Recover(w.Context(), debitPath, "new/debit-0", seglog.RecoverOptions{FS: w.disk})
+				w.must(err)
+				require.True(w, r.EndLost)
+				w.move("new/debit-0", debitPath)
+			} else {
+				r, err := seglog.Repair(w.Context(), debitPath, seglog.RepairOptions{FS: w.disk, Apply: true})
+				w.must(err)
+				require.Equal(w, []int64{1}, r.Aborts)
+				require.True(w, r.EndLost)
+			}
+			w.start()
+			added := w.add("new", 3)
+			require.Equal(w, int64(2), w.offset("client"))
+			require.Equal(w, added, w.committed(w.log(debit)))
+		})
+	}
+}
+
+func TestAMarkerFromTheTransactionLogIsReportedAsRebuilt(t *testing.T) {
+	onKinds(t, []string{plain}, func(w *world) {
+		w.markerInOwnSegment(seglog.Commit)
+		w.stop()
+		w.remove(layout.LogName(1))
+		opts := seglog.RecoverOptions{FS: w.disk, SkipBadBatches: true}
+		copied, err := seglog.Recover(w.Context(), debitPath, "new/debit-0", opts)
+		w.must(err)
+		require.Equal(w, []seglog.OffsetRange{{First: 0, Next: 1}, {First: 2, Next: 4}}, copied.Kept)
+		require.False(w, copied.EndLost)
+		repaired, err := seglog.Repair(w.Context(), debitPath, seglog.RepairOptions{FS: w.disk})
+		w.must(err)
+		require.Equal(w, []int64{1}, repaired.Decided)
+	})
+}

@@ -147,6 +147,25 @@ func (c *Catalog) Delete(t *Topic) error {
 	})
 }
 
+// IsLost reports a topic that clients do not see, because the directories of all its partitions are absent.
+func (c *Catalog) IsLost(name string) bool {
+	return len(c.dir.LostPartitions(name)) > 0 && len(c.partitionsOf(name)) == 0
+}
+
+// DeleteLost is Delete for a topic for which IsLost is true. After a crash its settings may remain, until the next
+// Create of this name replaces them.
+func (c *Catalog) DeleteLost(name string) error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if !c.IsLost(name) {
+		return seglog.ErrNoPartition
+	}
+	if err := c.dir.DeletePartitions(name, c.dir.LostPartitions(name)); err != nil {
+		return err
+	}
+	return c.dir.StoreTopicSettings(name, nil)
+}
+
 func (c *Catalog) partitionsOf(topic string) []seglog.PartitionInfo {
 	return slices.DeleteFunc(c.dir.Partitions(), func(p seglog.PartitionInfo) bool { return p.Topic != topic })
 }

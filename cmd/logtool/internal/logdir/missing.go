@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/store/refetch"
 )
 
 // maxMissing bounds the result of Missing, since a partition can have any number.
@@ -43,6 +44,32 @@ func (d *Dir) Offline() map[string]error {
 		maps.DeleteFunc(d.offline, func(name string, _ error) bool { return again[name] == nil })
 	}
 	return d.offline
+}
+
+// Misplaced returns why a server keeps the log offline, if it belongs to another topic or to a deleted one. The
+// checkpoints of the log directory do not describe such a log.
+func (t Target) Misplaced() error {
+	if t.Home == nil || t.Home.Offline()[t.Name()] == nil {
+		return nil
+	}
+	if vacant, _ := refetch.IsVacant(t.Home.App.FS, t.Path); vacant { // an unreadable directory is not empty
+		return nil
+	}
+	return t.Home.Offline()[t.Name()]
+}
+
+// ExplainAbsent adds advice to err if it comes from a partition at path that is absent, and was not deleted.
+func ExplainAbsent(a *app.App, path string, err error) error {
+	if _, absent := a.FS.Stat(path); !errors.Is(absent, fs.ErrNotExist) {
+		return err
+	}
+	path = filepath.Clean(path)
+	list, _ := partitionlist.Read(a.FS, filepath.Dir(path)) // a list that cannot be read is empty
+	if !isExpected(a, path) && list.Get(filepath.Base(path)).State != partitionlist.Lost {
+		return err
+	}
+	return app.Hint(err, "the partition's directory is missing: put it back, fetch it with repair --remote URL, "+
+		"or delete the topic; see docs/operate/absent-partition.md")
 }
 
 // listedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it

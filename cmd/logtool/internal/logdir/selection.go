@@ -121,7 +121,7 @@ func (s *Selection) add(path string, several bool) error {
 		s.Logs = append(s.Logs, TargetAt(s.App, path))
 		return nil
 	} else if err != nil {
-		return err
+		return ExplainAbsent(s.App, path, err)
 	}
 	if !info.IsDir() {
 		if several && At(s.App, filepath.Dir(path)) != nil {

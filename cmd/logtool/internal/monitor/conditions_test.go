@@ -190,3 +190,13 @@ func TestTheAdviceForADamagedListOfTiersWorks(t *testing.T) {
 	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, m.dir, "orders", 0), 0), 3)
 	m.expect(200, "^ok")
 }
+
+func TestHealthNamesTheRepairOnce(t *testing.T) {
+	path := threeSegments(t)
+	require.NoError(t, os.Truncate(testkit.SegmentFile(filepath.Join(path, "orders-0"), 4, ".log"), 0))
+	m := serveDir(t, path, seglog.DirOptions{})
+	defer m.stop()
+	_, err := m.dir.Partition("orders", 0)
+	require.Error(t, err)
+	m.expect(503, `accept the loss with a repair; run: logtool repair .*orders-0'? --yes\n$`)
+}

@@ -151,7 +151,9 @@ func (s *watched) failedPartitions() (errs []error) {
 		case errors.As(p.Err, &damage) && damage.File == layout.TiersName && s.dir.RemoteOptions().Store == nil:
 			errs = append(errs, fmt.Errorf("%s: %w; restart the server with --remote URL, and it fetches the file from that store", p.Name, p.Err))
 		case errors.Is(p.Err, seglog.ErrCorrupt):
-			errs = append(errs, fmt.Errorf("%s: %w; run: %s", p.Name, p.Err, scrub.RepairCommand(filepath.Join(s.dir.Path(), p.Name))))
+			repair := scrub.RepairCommand(filepath.Join(s.dir.Path(), p.Name))
+			problem := strings.ReplaceAll(p.Err.Error(), repair, "a repair")
+			errs = append(errs, fmt.Errorf("%s: %s; run: %s", p.Name, problem, repair))
 		case p.Err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", p.Name, p.Err))
 		}

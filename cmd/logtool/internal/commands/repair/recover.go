@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,6 +100,9 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 		return err
 	}
 	warnOfLostOutcomes(o.app, o.output, report.LostOutcomes, o.DryRun)
+	if report.EndLost && !slices.ContainsFunc(report.LeftOut, func(d seglog.DamagedRange) bool { return d.LastOffset < 0 }) {
+		o.app.Warnf("the end of the log is lost, with any records from offset %d on", report.End)
+	}
 	for _, r := range report.Replaced {
 		o.app.Warnf("%v may be lost or outdated: their segment is another version than the log has recorded", r)
 	}

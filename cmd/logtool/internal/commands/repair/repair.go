@@ -3,7 +3,9 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -78,7 +80,9 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	sound := int64(0)
 	err = s.Visit(ctx, func(t logdir.Target) error {
 		r, err := o.repair(ctx, t, !s.Single)
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return logdir.ExplainAbsent(o.app, t.Path, err)
+		} else if err != nil {
 			return notALogHint(err)
 		}
 		o.partition = s.Label(t)
@@ -100,6 +104,9 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 // repair repairs a log, or only plans the repair in a dry run. With lookFirst it plans first, so that a
 // healthy log is never locked.
 func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst bool) (seglog.RepairReport, error) {
+	if cause := t.Misplaced(); cause != nil {
+		return seglog.RepairReport{}, app.Damagef("a repair cannot bring %s online: %w", t.Name(), cause)
+	}
 	o.app.WarnOfMissingJournal(t.Path)
 	progress := o.app.Progress("checking " + t.Name())
 	defer progress.Clear()
@@ -125,7 +132,7 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 	r, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{
 		Apply: true, IndexIntervalBytes: t.IndexInterval(), Progress: progress.Update, Remote: o.app.Remote,
 	})
-	if err == nil && o.app.Remote == nil && losesRecords(r) && backup.Ships(vfs.OS, t.Path) {
+	if err == nil && o.app.Remote == nil && (losesRecords(r) || r.EndLost) && backup.Ships(vfs.OS, t.Path) {
 		progress.Clear()
 		o.app.Warnf("%s: its store was not asked; the next start with the store, or a repair with --remote URL, puts back what that has", t.Name())
 	}
@@ -162,7 +169,8 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 		return nil
 	}
 	if r.Needed() && !o.apply {
-		return app.Hint(app.Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or logtool repair "+dir+" --yes")
+		repair := withStore(o.app, t.Path, "logtool repair "+dir+" --yes")
+		return app.Hint(app.Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or "+repair)
 	}
 	for _, p := range r.Left {
 		if p.Severity == seglog.Damage {
@@ -228,6 +236,9 @@ func (o *repairOptions) print(r seglog.RepairReport) error {
 	}
 	for _, offset := range r.Aborts {
 		out.Linef("the abort marker at offset %d %s from the transaction index", offset, o.word("is rebuilt", "would be rebuilt"))
+	}
+	for _, offset := range r.Decided {
+		out.Linef("a transaction marker %s at offset %d from __transaction_state", o.word("is rebuilt", "would be rebuilt"), offset)
 	}
 	if r.Filled.First < r.Filled.Next {
 		out.Linef("an empty batch %s for %v, so that consumers reach the end", o.word("was written", "would be written"), r.Filled)

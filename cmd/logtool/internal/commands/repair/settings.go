@@ -27,14 +27,19 @@ func (o *repairOptions) repairSettings(ctx context.Context, s *logdir.Selection)
 		}
 		for _, f := range lost {
 			path := filepath.Join(d.Path, f.Name)
+			repair := withStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
 			fetched := false
 			if o.apply {
 				fetched, err = o.replaceSettings(ctx, d, f)
 			} else {
-				unrepaired = app.Hint(app.Damagef("%s is absent", path), "logtool repair "+typed.ShellWord(d.Path)+" --yes")
+				unrepaired = app.Hint(app.Damagef("%s is absent", path), repair)
 			}
 			if err != nil {
 				return fmt.Errorf("replace %s: %w", path, err)
+			}
+			if o.apply && omittedStore(o.app, d.Path) != "" {
+				o.app.Warnf("the store was not asked for its copy of %s; to fetch that, run before the next start: rm -f %s; %s",
+					f.Name, typed.ShellWord(path), repair)
 			}
 			if err := o.printSettings(path, f, fetched); err != nil {
 				return err

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
 )
@@ -177,6 +178,9 @@ func (o *verifyOptions) check(ctx context.Context, t logdir.Target, found func(s
 	}
 	for _, p := range omitted {
 		written = errors.Join(written, found(p))
+	}
+	if len(omitted) > 0 && written == nil && t.Misplaced() != nil {
+		return seglog.VerifyReport{Damage: len(omitted)}, nil
 	}
 	report, err := seglog.Verify(ctx, path, seglog.VerifyOptions{
 		FS:    fsys,
@@ -354,6 +358,8 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 		return health.RestoreTiered
 	case filepath.Base(path) == file:
 		return "logtool dump " + path
+	case inLog && omittedStore(o.app, path) != "":
+		return withStore(o.app, path, "logtool repair "+typed.ShellWord(path)+" --yes")
 	case inLog:
 		return fmt.Sprintf("logtool recover %s --output-dir %s", path, o.outputFor(path))
 	case inIndex && r.Segments > 0 && !logdir.IsLogFile(path):

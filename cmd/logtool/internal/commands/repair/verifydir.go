@@ -80,6 +80,7 @@ func VerifyAll(ctx context.Context, s *logdir.Selection, topics []string, found 
 func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found func(health.Finding) error) (*DirReport, error) {
 	r := new(DirReport)
 	take := func(f health.Finding) error {
+		f.Fix = withStore(o.app, filepath.Join(f.Dir, f.Partition), f.Fix)
 		r.take(f)
 		return found(f)
 	}
@@ -173,7 +174,8 @@ func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
 	}
 	for _, fix := range r.fixes.List {
 		// repair rebuilds the indexes too.
-		if !r.fixes.Seen[strings.Replace(fix, "logtool reindex", "logtool repair", 1)+" --yes"] {
+		repair := strings.Replace(fix, "logtool reindex", "logtool repair", 1) + " --yes"
+		if !slices.ContainsFunc(r.fixes.List, func(other string) bool { return strings.HasPrefix(other, repair) }) {
 			o.app.Suggest(fix)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
 )
@@ -265,10 +266,13 @@ func (s *serve) protect(config *server.Config) error {
 
 // keepProgramsRecords disables the default retention if an embedding program created a topic: that
 // program sets retention in its code, possibly to forever. Only topics created by a server have topic
-// ids.
+// ids. The list of partitions has the id of one that has lost its files.
 func (s *serve) keepProgramsRecords(home *logdir.Dir, defaults *seglog.Options) {
+	list, _ := partitionlist.Read(s.app.FS, home.Path) // the start reports the error
 	for _, p := range home.Partitions {
-		servers := home.Logs.Incarnation(p.Topic, p.Partition).TopicID != [16]byte{}
+		listed := list.Get(home.Target(p).Name())
+		servers := home.Logs.Incarnation(p.Topic, p.Partition).TopicID != [16]byte{} ||
+			listed.TopicID != [16]byte{} && !listed.WasDeleted()
 		if defaults.RetentionTime == 0 && !servers && !brokermeta.IsInternal(p.Topic) {
 			defaults.RetentionTime = -1
 			s.app.Warnf("another program created the topic %s, so records do not expire by default; see --set log.retention.hours=168", p.Topic)

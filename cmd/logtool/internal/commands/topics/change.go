@@ -2,12 +2,14 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
@@ -225,11 +227,32 @@ func (c *change) delete(ctx context.Context) error {
 		return fmt.Errorf("refused: %s is an internal topic", c.name)
 	}
 	found, err := find(ctx, c.app, c.where, c.name)
+	if errors.As(err, new(*kafka.MissingError)) {
+		return c.deleteUnlisted(ctx, err)
+	}
 	if err != nil {
 		return err
 	}
-	t, verb := found[0], "would delete"
-	what := fmt.Sprintf("topic %s with %s", c.name, app.Plural(int64(t.partitions), "partition", "partitions"))
+	partitions := app.Plural(int64(found[0].partitions), "partition", "partitions")
+	return c.deleteTopic(ctx, found[0], fmt.Sprintf("topic %s with %s", c.name, partitions))
+}
+
+// deleteUnlisted deletes a topic whose partitions are all missing. It returns notFound if there is no such topic,
+// which a server tells only in its answer to the deletion.
+func (c *change) deleteUnlisted(ctx context.Context, notFound error) error {
+	served := kafka.IsURL(c.where)
+	if served && (c.DryRun || !c.Yes) || !served && !c.isIn(logdir.At(c.app, c.where)) {
+		return notFound
+	}
+	err := c.deleteTopic(ctx, topic{name: c.name}, "topic "+c.name+" with its missing partitions")
+	if kafka.IsDenied(err) || errors.Is(err, kerr.TopicDeletionDisabled) {
+		return notFound
+	}
+	return err
+}
+
+func (c *change) deleteTopic(ctx context.Context, t topic, what string) (err error) {
+	verb := "would delete"
 	if !c.DryRun && !c.Yes {
 		err = c.app.Confirm(ctx, "delete "+what+" and all its records?", "nothing was deleted")
 	}

@@ -30,7 +30,7 @@ func (c *change) check(create bool) error {
 		return err
 	case home == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return logdir.IsLogFile(e.Name()) && e.Name() != layout.LockFileName }):
 		return notALogDirectory(c.where)
-	case !create && (home == nil || !slices.ContainsFunc(home.Partitions, func(p layout.Dir) bool { return p.Topic == c.name })):
+	case !create && !c.isIn(home):
 		return &kafka.MissingError{Topic: c.name, Partition: -1}
 	case home == nil || !home.BelongsToBroker():
 		return nil
@@ -48,6 +48,12 @@ func (c *change) check(create bool) error {
 		}
 	}
 	return c.Allow(opened, c.CheckEnd)
+}
+
+// isIn reports whether home, which may be nil, has a partition of the topic or should have one.
+func (c *change) isIn(home *logdir.Dir) bool {
+	ofTopic := func(p layout.Dir) bool { return p.Topic == c.name }
+	return home != nil && (slices.ContainsFunc(home.Partitions, ofTopic) || slices.ContainsFunc(home.Missing(), ofTopic))
 }
 
 // inDirectory serves the directory within this process while do runs, so that a change follows the
