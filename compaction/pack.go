@@ -188,15 +188,18 @@ func (p *Packer) rewrite(i int, fill func(*packed) error) (Group, error) {
 func (out *packed) put(batches []byte) error {
 	for len(batches) > 0 {
 		b, err := record.Parse(batches)
-		if err == nil {
-			err = out.writer.add(outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp()})
-		}
 		if err != nil {
 			return err
 		}
-		for ; len(out.aborted) > 0 && out.aborted[0].LastOffset <= b.LastOffset(); out.aborted = out.aborted[1:] {
-			out.writer.set.Aborted = append(out.writer.set.Aborted, out.aborted[0])
+		ended := 0
+		for ended < len(out.aborted) && out.aborted[ended].LastOffset <= b.LastOffset() {
+			ended++
 		}
+		whole := outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp()}
+		if err := out.writer.add(whole, out.aborted[:ended]...); err != nil {
+			return err
+		}
+		out.aborted = out.aborted[ended:]
 		out.After.add(Volume{int64(max(0, b.Count())), 1, int64(b.Size())})
 		batches = batches[b.Size():]
 	}

@@ -197,8 +197,8 @@ func (w *writer) bytes() (n int64) {
 	return n
 }
 
-// add buffers what is left of a batch.
-func (w *writer) add(o outcome) error {
+// add buffers what is left of a batch. The transaction index gets o.aborts and the entries in `aborted`.
+func (w *writer) add(o outcome, aborted ...segment.AbortedTxn) error {
 	if w.dry || len(o.bytes) == 0 {
 		return nil
 	}
@@ -222,6 +222,7 @@ func (w *writer) add(o outcome) error {
 	if o.aborts != nil {
 		w.set.Aborted = append(w.set.Aborted, *o.aborts)
 	}
+	w.set.Aborted = append(w.set.Aborted, aborted...)
 	if alone {
 		w.sinceEntry = int64(len(o.bytes))
 		return w.flush()

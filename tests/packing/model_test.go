@@ -97,6 +97,18 @@ func TestPackingTieredLogPreservesQueryResults(t *testing.T) {
 	}
 }
 
+// With a small index interval, the marker is a write of its own, and the last one of the packed segment.
+func TestPackingKeepsAnAbortAtTheEndOfASegment(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{SegmentAge: math.MaxInt64, IndexIntervalBytes: 1})
+	appendSingles(l, 20)
+	producer := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
+	producer.Send(1)
+	producer.End(seglog.Abort)
+	require.Len(t, must(l.Segments()), 1)
+	require.Len(t, must(l.Pack(ctx, &seglog.PackOptions{Active: true})).Segments, 1)
+	require.Len(t, committed(l), 20)
+}
+
 func (h *history) packAndCompare(restoreTo string) (batchesSaved int64) {
 	t, want := h.t, answersOf(h.Log)
 	must(h.Backup(ctx, "backup"))
