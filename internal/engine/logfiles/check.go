@@ -213,6 +213,10 @@ func compareWith(was, found manifest.Segment, seg *segment.Segment) (_ manifest.
 	if tail.Damage == nil {
 		found.Content, err = contentOf(seg, seg.NextOffset())
 	}
+	// No checksum covers a base offset. If damage lowers the last one, only the batch before it shows that.
+	if err == nil && was.Size == found.Size && found.End < was.End && found.First == was.First && hasDamagedHeader(seg) {
+		found.Content = manifest.Content{}
+	}
 	bothKnown := was.Content.Known() && found.Content.Known()
 	switch {
 	case was.Size == manifest.AnySize:
@@ -227,6 +231,21 @@ func compareWith(was, found manifest.Segment, seg *segment.Segment) (_ manifest.
 		replaced = tail.Bytes != was.Size || seg.NextOffset() < was.End || bothKnown && found.Content != was.Content
 	}
 	return found, replaced, err
+}
+
+func hasDamagedHeader(seg *segment.Segment) bool {
+	if seg.Acquire() != nil {
+		return false
+	}
+	defer seg.Release()
+	var c segment.Scanner
+	c.Reset(seg, 0, seg.View().Size)
+	for _, err := range c.All() {
+		if err != nil {
+			return errors.Is(err, segment.ErrCorrupt)
+		}
+	}
+	return false
 }
 
 // fileStat has the size and the vfs.ChangeTime of a file.
