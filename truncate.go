@@ -24,7 +24,7 @@ import (
 //
 //   - a batch with a producer id, unless Pack has rewritten its part of the log;
 //   - a batch in an old message format;
-//   - a batch that AppendReplicated has written since the log was opened.
+//   - a batch that AppendReplicated has written since the log was opened, or one between two such batches.
 //
 // If such a batch has records below both offset and the high watermark, TruncateTo returns
 // ErrCommitted and changes nothing. Otherwise it removes the whole batch, which leaves a gap below
@@ -542,7 +542,7 @@ func (l *Log) whyWholeLocked(b record.Batch, offset int64) string {
 	case b.ProducerID() >= 0:
 		return "its producer may send it again"
 	case b.BaseOffset() >= copied.First && b.BaseOffset() < copied.Next:
-		return "it was replicated from another log"
+		return "it was replicated from another log, or lies between such batches"
 	}
 	return ""
 }

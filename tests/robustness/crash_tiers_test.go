@@ -144,10 +144,14 @@ func TestATieredLogLosesNoRecordInAPowerCut(t *testing.T) {
 	for seed := range level.Seeds(effort.Long(1, 4)) {
 		workloads[fmt.Sprint("seed ", seed)] = func(d *testkit.Driver) {
 			random := rand.New(rand.NewPCG(seed, 1))
+			var lastReplicated int64
 			for range 20 {
 				at := d.Log.Offsets()
 				switch within := at.Start + random.Int64N(at.End-at.Start+1); random.IntN(12) {
 				case 0:
+					if within < lastReplicated { // a batch between two replicated ones cannot be split
+						within = max(at.Start, startOfBatch(d, within))
+					}
 					d.Truncate(within)
 				case 1:
 					d.DeleteBefore(within)
@@ -156,7 +160,8 @@ func TestATieredLogLosesNoRecordInAPowerCut(t *testing.T) {
 				case 3:
 					testkit.Pass(testkit.RemoteWindow)
 				case 4:
-					d.Replicate(at.End + 3)
+					lastReplicated = at.End + 3
+					d.Replicate(lastReplicated)
 				case 5, 6, 7:
 					offloadSegments(d, 1)
 				default:
@@ -171,6 +176,15 @@ func TestATieredLogLosesNoRecordInAPowerCut(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { crashTieredLog(t, 1, workload) })
 		})
 	}
+}
+
+// startOfBatch returns the base offset of the batch that contains the offset, or the offset if no batch does.
+func startOfBatch(d *testkit.Driver, offset int64) int64 {
+	for b, err := range d.Log.Batches(d.T.Context(), offset, &seglog.IterOptions{To: offset + 1}) {
+		require.NoError(d.T, err)
+		offset = min(offset, b.BaseOffset())
+	}
+	return offset
 }
 
 // Each file system call fails in each possible way, including a disk that stays full from that call on. The
