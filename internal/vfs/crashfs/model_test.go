@@ -304,3 +304,13 @@ func TestFilesNeverGetLostByMoving(t *testing.T) {
 		})
 	})
 }
+
+func TestASyncedMoveSurvivesBelowAnUnsyncedAncestor(t *testing.T) {
+	s := newScript(t, Options{})
+	s.file("f", 'A', 1)
+	s.mkdir("a/b")
+	s.syncDir("a")
+	s.rename("f", "a/b/f")
+	s.syncDir("a/b")
+	require.Equal(t, []string{"a/ a/b/ a/b/f=A1"}, shown(t, s.disk, 10))
+}

@@ -215,11 +215,32 @@ func (f *FS) storeNamesLocked(dir *node) {
 	if len(durable) == 0 {
 		return
 	}
-	for _, c := range slices.Backward(durable) {
+	slices.Reverse(durable)
+	if !f.mayComeFirstLocked(durable) { // commit the operations in order, as a journal does
+		last := slices.Index(f.mu.pending, durable[len(durable)-1])
+		durable = slices.DeleteFunc(slices.Clone(f.mu.pending[:last+1]), func(c *change) bool { return !c.isName() })
+	}
+	for _, c := range durable {
 		c.apply(view{root: f.mu.root})
 	}
 	f.mu.pending = slices.DeleteFunc(f.mu.pending, func(c *change) bool { return slices.Contains(durable, c) })
 	f.dropUnreachableLocked()
+}
+
+// mayComeFirstLocked reports whether all pending name operations still apply if those in `first` precede the others.
+// A move may not, because it depends on all ancestors of its target.
+func (f *FS) mayComeFirstLocked(first []*change) bool {
+	if !slices.ContainsFunc(f.mu.pending, (*change).moves) {
+		return true
+	}
+	others := slices.DeleteFunc(slices.Clone(f.mu.pending), func(c *change) bool { return !c.isName() || slices.Contains(first, c) })
+	trial := sketch(f.mu.root)
+	for _, c := range slices.Concat(first, others) {
+		if !c.apply(trial) {
+			return false
+		}
+	}
+	return true
 }
 
 // dependencies determines which earlier name operations must become durable together with those of a
