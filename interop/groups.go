@@ -2,6 +2,7 @@ package interop
 
 import (
 	"context"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -49,6 +50,7 @@ func (f *filler) groupWithMembers(ctx context.Context) {
 		kgo.ConsumerGroup("members"), kgo.ClientID("interop"), kgo.InstanceID("static-1"),
 		kgo.ConsumeTopics("none", "gzip"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.DisableAutoCommit(),
+		kgo.SessionTimeout(20*time.Minute), // a static member stays in its group until then, and a test expects it there
 	)
 	defer member.Close()
 	fetches := member.PollRecords(ctx, 20)
