@@ -126,6 +126,17 @@ func TestConfirmedPointsOfTieredTopicsSurviveAFaultAtAnyRequest(t *testing.T) {
 	failEachRequest(t, 8, true, effort.Size(601, 3)) // two or three kinds of faults at each request
 }
 
+func TestCleanUpRemovesAnInterruptedFirstSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		runHistory(t, 1, 14, false, true, func(r simstore.Request) simstore.Fault {
+			if r.Verb == "create" && strings.HasPrefix(r.Key, "snapshots/") {
+				return simstore.Kill
+			}
+			return simstore.None
+		})
+	})
+}
+
 func failEachRequest(t *testing.T, steps int, tiered bool, every int) {
 	var requests int
 	synctest.Test(t, func(t *testing.T) { requests = runHistory(t, 1, steps, tiered, false, nil) })

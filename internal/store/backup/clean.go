@@ -290,7 +290,9 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 			needed[logKeyOf(key)] = true
 		}
 	}
-	if err := w.removeUpTo(ctx, snapshotsPrefix, w.oldestSnapshot.Load(), s.Seq-1, needed); err != nil {
+	// The first clean-up lists all snapshots, because a killed writer may have left a temporary one before the oldest.
+	from := min(w.oldestSnapshot.Load(), w.inventory.entriesTo)
+	if err := w.removeUpTo(ctx, snapshotsPrefix, from, s.Seq-1, needed); err != nil {
 		return err
 	}
 	if err := w.removeUpTo(ctx, entriesPrefix, w.inventory.entriesTo, s.Seq, needed); err != nil {
