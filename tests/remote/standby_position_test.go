@@ -345,8 +345,11 @@ func TestStandbyDoesNotModifySymlinkTargets(t *testing.T) {
 	users := filepath.Join(outside, "users.json")
 	require.NoError(t, os.WriteFile(users, []byte("old"), 0o600))
 	linkErr := os.Symlink(users, filepath.Join(dir, "users.json"))
+	if linkErr == nil {
+		_, linkErr = os.Readlink(filepath.Join(dir, "users.json"))
+	}
 	if linkErr != nil && runtime.GOOS == "windows" {
-		t.Skipf("a symbolic link needs a privilege on Windows: %v", linkErr)
+		t.Skipf("a symbolic link needs a privilege on Windows, and Wine 8 reports success but creates none: %v", linkErr)
 	}
 	require.NoError(t, linkErr)
 	require.NoError(t, os.Symlink(outside, filepath.Join(dir, "tls")))
