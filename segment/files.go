@@ -234,11 +234,8 @@ func (s *Segment) Retire() error {
 }
 
 func (s *Segment) retireLocked() error {
-	if s.is(retired) {
-		return nil
-	}
 	wasActive := mode(s.mode.Swap(int32(retired))) == active
-	if !s.open.isOpen {
+	if !s.open.isOpen { // Recover and BoundTail open even a retired segment
 		return nil
 	}
 	var err error

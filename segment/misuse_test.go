@@ -10,13 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
-// hundredBatches creates a segment with the zero Options.
-func hundredBatches(t *testing.T, dir string) *segment.Segment {
-	s, err := segment.Create(dir, 0, segment.Options{})
+// hundredBatches creates a segment with no option but fsys, which may be nil.
+func hundredBatches(t *testing.T, fsys vfs.FS, dir string) *segment.Segment {
+	s, err := segment.Create(dir, 0, segment.Options{FS: fsys})
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Retire() })
 	put(t, s, 1, span(0, 99)...)
@@ -25,7 +27,7 @@ func hundredBatches(t *testing.T, dir string) *segment.Segment {
 
 func TestZeroOptionsWorkAndReadingNeedsAcquire(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, hundredBatches(t, dir).Retire())
+	require.NoError(t, hundredBatches(t, nil, dir).Retire())
 	s := segment.Open(dir, 0, segment.Options{})
 	defer s.Retire()
 	visited := 0
@@ -58,7 +60,7 @@ func TestInvalidOptionsAreRefused(t *testing.T) {
 }
 
 func TestAppendRejectsInvalidSets(t *testing.T) {
-	s := hundredBatches(t, t.TempDir())
+	s := hundredBatches(t, nil, t.TempDir())
 	next := set(t, 1, 100).Bytes
 	require.ErrorIs(t, s.Append(set(t, 1, 99)), segment.ErrOrder)
 	require.ErrorIs(t, s.Append(segment.Set{Bytes: set(t, 1, 0).Bytes, LastOffset: 100}), segment.ErrOrder)
@@ -102,7 +104,7 @@ func callWithZeros(method reflect.Value) {
 	method.Call(args)
 }
 
-func TestNoMethodPanicsInTheWrongStateOrChangesAReadOnlySegment(t *testing.T) {
+func TestNoMethodPanicsLeaksOrChangesAReadOnlySegment(t *testing.T) {
 	methods := reflect.TypeFor[*segment.Segment]()
 	for _, state := range []string{"active", "retired", "unopened", "opened", "read-only"} {
 		for i := range methods.NumMethod() {
@@ -112,13 +114,13 @@ func TestNoMethodPanicsInTheWrongStateOrChangesAReadOnlySegment(t *testing.T) {
 			}
 			t.Run(state+"/"+name, func(t *testing.T) {
 				dir := t.TempDir()
-				s := hundredBatches(t, dir)
+				disk := faultfs.New(vfs.OS)
+				s := hundredBatches(t, disk, dir)
 				if state != "active" {
 					require.NoError(t, s.Retire())
 				}
 				if state != "active" && state != "retired" {
-					s = segment.Open(dir, 0, segment.Options{ReadOnly: state == "read-only"})
-					defer s.Retire()
+					s = segment.Open(dir, 0, segment.Options{FS: disk, ReadOnly: state == "read-only"})
 				}
 				if state == "opened" {
 					offsetsFrom(t, s, 0)
@@ -130,6 +132,9 @@ func TestNoMethodPanicsInTheWrongStateOrChangesAReadOnlySegment(t *testing.T) {
 					_ = s.Append(set(t, 1, 100))
 					_ = s.Seal()
 				})
+				_ = s.Retire()
+				require.Zero(t, disk.Open(), "open files")
+				require.Zero(t, disk.Mapped(), "mappings")
 				if state == "read-only" {
 					require.Equal(t, before, contents(t, dir))
 				}

@@ -34,6 +34,9 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 	}
 	s.open.Lock()
 	defer s.open.Unlock()
+	if err := s.closeFilesLocked(); err != nil { // a reader may have opened the files
+		return Recovery{}, fmt.Errorf("reindex segment %d: %w", s.base, err)
+	}
 	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
 	if err != nil {
 		return Recovery{}, fmt.Errorf("reindex segment %d: %w", s.base, err)
