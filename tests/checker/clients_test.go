@@ -13,7 +13,7 @@ import (
 // options are franz-go's defaults, which keep five requests in flight, but with shorter waits after an error.
 func (w *world) options(more ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
-		kgo.SeedBrokers(w.server.proxy.addr()),
+		kgo.SeedBrokers(w.bootstrap),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 30 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.UnknownTopicRetries(-1),

@@ -45,6 +45,7 @@ type world struct {
 
 	store          *store
 	server, target *server
+	bootstrap      string   // the clients' address of the server; it never changes
 	cluster        *cluster // nil unless the server has standbys
 	sync           string   // the value of --sync
 	// omitRetention leaves out the setting that keeps the old records of the topic plain.
@@ -281,6 +282,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	var err error
 	w.sync = oneOf(w.random, "remote", "always")
 	w.server = &server{w: w, dir: filepath.Join(w.root, "data"), log: filepath.Join(w.root, "server.log"), proxy: newProxy(t)}
+	w.bootstrap = w.server.proxy.addr()
 	w.target = &server{w: w, dir: filepath.Join(w.root, "target"), log: filepath.Join(w.root, "target.log"), proxy: newProxy(t)}
 	w.journal, err = os.Create(filepath.Join(w.root, "schedule.log"))
 	require.NoError(t, err)
