@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -35,8 +36,12 @@ func verifyDuring(t *testing.T, file string, records int64, prepare func(t *test
 		change := prepare(t, dir)
 		reached = false
 		fsys := faultfs.New(vfs.OS)
-		fsys.Do(faultfs.Op().Nth(n), func(faultfs.Call) error {
+		fsys.Do(faultfs.Op().Nth(n), func(call faultfs.Call) error {
 			reached = true
+			// Wine 8 cannot rename over an open file. The writer would wait for Verify, which waits for this function.
+			if runtime.GOOS == "windows" && filepath.Base(call.Name) == "leader-epoch-checkpoint" {
+				return nil
+			}
 			assert.NoError(t, change())
 			return nil
 		})
