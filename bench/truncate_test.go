@@ -23,14 +23,6 @@ func BenchmarkTruncate(b *testing.B) {
 			truncateRepeatedly(b, open(b, b.TempDir(), seglog.AppOptions()), kept, func(int64) {})
 		})
 	}
-	b.Run("floor of a new epoch", func(b *testing.B) { // Kafka's format needs a new leader-epoch-checkpoint
-		dir := b.TempDir()
-		var times []time.Duration
-		for b.Loop() {
-			times = append(times, timeOf(func() { replaceFile(b, dir) }))
-		}
-		b.ReportMetric(medianMicros(times), "µs/replacement")
-	})
 	b.Run("own epochs", func(b *testing.B) {
 		l := open(b, b.TempDir(), seglog.AppOptions())
 		require.NoError(b, l.SetLeaderEpoch(0))
@@ -68,16 +60,63 @@ func truncateRepeatedly(b *testing.B, l *seglog.Log, kept int64, commit func(end
 	b.ReportMetric(medianMicros(appends), "µs/next-append")
 }
 
-// replaceFile durably replaces a small file, with nothing but system calls.
-func replaceFile(b *testing.B, dir string) {
-	f, err := os.Create(filepath.Join(dir, "new"))
-	require.NoError(b, err)
-	_, err = f.WriteString("0\n1\n0 0\n")
-	require.NoError(b, err)
-	require.NoError(b, f.Sync())
-	require.NoError(b, f.Close())
-	require.NoError(b, os.Rename(f.Name(), filepath.Join(dir, "current")))
-	require.NoError(b, vfs.OS.SyncDir(dir))
+// BenchmarkTruncateFloor makes the durable writes of BenchmarkTruncate on plain files.
+func BenchmarkTruncateFloor(b *testing.B) {
+	b.Run("kept=1", func(b *testing.B) { truncatePlainFiles(b, true, false) })
+	b.Run("own epochs", func(b *testing.B) { truncatePlainFiles(b, false, false) })
+	b.Run("group", func(b *testing.B) { truncatePlainFiles(b, true, true) })
+}
+
+func truncatePlainFiles(b *testing.B, newEpoch, group bool) {
+	const batchBytes, commitBytes = 175, 124
+	dir := b.TempDir()
+	create := func(name string) vfs.File {
+		f, err := vfs.OS.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_WRONLY, 0o644)
+		require.NoError(b, err)
+		return f
+	}
+	write := func(f vfs.File, size, position int64) {
+		_, err := f.WriteAt(make([]byte, size), position)
+		require.NoError(b, err)
+		require.NoError(b, f.Sync())
+	}
+	replace := func(name string) {
+		f := create("tmp")
+		write(f, 128, 0)
+		require.NoError(b, f.Close())
+		require.NoError(b, os.Rename(f.Name(), filepath.Join(dir, name)))
+		require.NoError(b, vfs.OS.SyncDir(dir))
+	}
+	log, manifest, state, offsets := create("log"), create("manifest"), create("state"), create("offsets")
+	for _, f := range []vfs.File{log, manifest, state, offsets} {
+		defer f.Close()
+	}
+
+	var truncations, appends []time.Duration
+	for i := int64(0); b.Loop(); i++ {
+		appends = append(appends, timeOf(func() {
+			if newEpoch {
+				replace("epochs")
+			}
+			write(log, batchBytes, i*batchBytes)
+		}))
+		write(log, batchBytes, (i+1)*batchBytes)
+		truncations = append(truncations, timeOf(func() {
+			if group {
+				replace("rewound")
+			}
+			write(manifest, 25, 0)
+			write(state, 512, 0)
+			require.NoError(b, log.Truncate((i+1)*batchBytes))
+			require.NoError(b, log.Sync())
+			if group {
+				write(offsets, commitBytes, i*commitBytes)
+				require.NoError(b, vfs.RemoveDurably(vfs.OS, filepath.Join(dir, "rewound")))
+			}
+		}))
+	}
+	b.ReportMetric(medianMicros(truncations), "µs/truncation")
+	b.ReportMetric(medianMicros(appends), "µs/next-append")
 }
 
 func timeOf(call func()) time.Duration {
