@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -87,6 +88,31 @@ func TestDirBackupIsConsistentAcrossPartitions(t *testing.T) {
 		}
 		require.Contains(t, []int64{0, 1}, last[0]-last[1])
 	}
+}
+
+// DeleteBefore records the new log start in the manifest before it detaches the segments.
+func TestBackupAcceptsCompactedSegmentsThatAreBeingDeleted(t *testing.T) {
+	opts := inMemory()
+	disk := faultfs.New(opts.FS)
+	opts.FS = disk
+	opts.SegmentBytes, opts.CleanupPolicy = 4000, seglog.CleanupCompact
+	l := testkit.OpenLog(t, "log", opts)
+	for range 70 {
+		ok(t)(l.Append(filler, nil))
+	}
+	ok(t)(l.Backup(t.Context(), "backup"))
+	ok(t)(l.Compact(t.Context(), nil))
+	compacted := testkit.ReadAll(t, l, seglog.FromStart)
+
+	disk.Do(faultfs.Op(faultfs.Write).Name("seglog.manifest"), func(faultfs.Call) error {
+		_, err := l.Backup(t.Context(), "backup")
+		assert.NoError(t, err)
+		return nil
+	})
+	require.NoError(t, l.DeleteBefore(65))
+
+	ok(t)(seglog.Restore(t.Context(), "backup", "restored", &seglog.RestoreOptions{FS: disk}))
+	require.Equal(t, compacted, testkit.ReadAll(t, testkit.OpenLog(t, "restored", opts), seglog.FromStart))
 }
 
 func TestPowerLossDuringABackupLeavesTheOldOrNewBackup(t *testing.T) {

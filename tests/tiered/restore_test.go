@@ -58,6 +58,33 @@ func TestRestoredCopiesDoNotNeedTheStore(t *testing.T) {
 	}
 }
 
+func TestBackupAcceptsSegmentsThatWerePackedAndThenOffloaded(t *testing.T) {
+	w := newTwins(t, 2, 4_000)
+	w.opts.Tiered = false
+	w.reopen()
+	for range 200 {
+		_, err := w.tiered.Append(w.records(1, 20), nil)
+		require.NoError(t, err)
+	}
+	want := contents(t, w.tiered, 0, seglog.ReadCommitted)
+	saved, restored := t.TempDir(), t.TempDir()
+	_, err := w.tiered.Backup(t.Context(), saved)
+	require.NoError(t, err)
+
+	packed, err := w.tiered.Pack(t.Context(), nil)
+	require.NoError(t, err)
+	require.NotEmpty(t, packed.Segments)
+	w.opts.Tiered = true
+	w.reopen()
+	require.Positive(t, w.offload().OffloadedSegments)
+
+	_, err = w.tiered.Backup(t.Context(), saved)
+	require.NoError(t, err)
+	_, err = seglog.Restore(t.Context(), saved, restored, nil)
+	require.NoError(t, err)
+	require.Equal(t, want, contents(t, testkit.OpenLog(t, restored, seglog.Options{}), 0, seglog.ReadCommitted))
+}
+
 func TestLogAcceptsACloneOfItsStoreAndRejectsOtherStores(t *testing.T) {
 	w := newTwins(t, 3, 20_000)
 	w.write(100, 2_000)

@@ -175,7 +175,10 @@ func replaces(stored *Log, captured *FolderCapture, fetchable bool) bool {
 // permission returns a function that reports whether the captured log has recorded a removal that lets it drop or
 // change a stored segment. `fetchable` says that the log can take lost records back from this store.
 func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manifest.Range) bool {
-	m, point := captured.Manifest, stored.Point()
+	m, point := *captured.Manifest, stored.Point()
+	// A manifest ignores the changes below its start. The capture has files there if they are offloaded, or were
+	// deleted after it was taken.
+	m.Start = min(m.Start, max(captured.Log.Start, captured.Log.LocalStart))
 	lost := captured.Missing
 	if fetchable {
 		lost = slices.Concat(lost, m.Ranges(manifest.Lost))

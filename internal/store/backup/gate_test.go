@@ -40,6 +40,11 @@ func startsAt(offset int64) func(*FolderCapture) {
 	return func(c *FolderCapture) { c.Log.Start, c.Manifest.Start = offset, offset }
 }
 
+// deletedAfterCapture moves the start of the manifest only.
+func deletedAfterCapture(c *FolderCapture) { c.Manifest.Start = 20 }
+
+func offloaded(c *FolderCapture) { c.Manifest.Start, c.Log.LocalStart = 20, 20 }
+
 func endsAt(offset int64) func(*FolderCapture) {
 	return func(c *FolderCapture) { c.Log.End = offset }
 }
@@ -73,7 +78,12 @@ func TestPermissionToDropAStoredSegment(t *testing.T) {
 		"deleted but for one offset":  {steps{startsAt(19)}, no},
 		"lost, then deleted":          {steps{lacks(10, 20), startsAt(20)}, yes},
 		"the first segments are lost": {steps{lacks(0, 20), func(c *FolderCapture) { c.Log.Start = 20 }}, no},
-		"offloaded":                   {steps{func(c *FolderCapture) { c.Manifest.Start, c.Log.LocalStart = 20, 20 }}, no},
+		"offloaded":                   {steps{offloaded}, no},
+
+		"packed, then offloaded":                  {steps{recorded(manifest.Rewritten, 6, 0, 20), offloaded}, no},
+		"captured, then deleted":                  {steps{deletedAfterCapture}, no},
+		"compacted, captured, then deleted":       {steps{recorded(manifest.Rewritten, 6, 0, 20), deletedAfterCapture}, yes},
+		"compacted, lost, captured, then deleted": {steps{recorded(manifest.Rewritten, 6, 0, 30), lacks(12, 14), deletedAfterCapture}, no},
 
 		"compacted":                     {steps{recorded(manifest.Rewritten, 6, 0, 20)}, yes},
 		"compacted before the point":    {steps{recorded(manifest.Rewritten, 5, 0, 20)}, no},
