@@ -214,7 +214,7 @@ func TestEachCrashRaisesTheLeaderEpoch(t *testing.T) {
 	}
 }
 
-func TestOnlyAServedDirectoryGetsNewLeaderEpochs(t *testing.T) {
+func TestAServerRaisesTheLeaderEpochOfAProgramAfterACrash(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	crashAfterAppend := func() {
 		dir, err := seglog.OpenDir("/data", onDisk(disk.FS()))

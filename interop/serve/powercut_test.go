@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/interop"
 	"github.com/seglog/seglog/record"
 )
@@ -18,8 +19,23 @@ import (
 func TestARunningConsumerDetectsATruncation(t *testing.T) {
 	t.Parallel()
 	s := interop.StartServer(t, "", "--sync", "never")
+	at(t, s.Addr).create("t", 1)
+	requireTruncationDetected(t, s)
+}
+
+// If the server kept the program's epoch, the consumer would skip three records without an error.
+func TestARunningConsumerDetectsATruncationAfterAProgramChoseTheEpoch(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	log, err := seglog.Open(filepath.Join(dir, "t-0"), seglog.Options{})
+	require.NoError(t, err)
+	require.NoError(t, log.SetLeaderEpoch(7))
+	require.NoError(t, log.Close())
+	requireTruncationDetected(t, interop.StartServer(t, dir, "--sync", "never"))
+}
+
+func requireTruncationDetected(t *testing.T, s *interop.Server) {
 	c := at(t, s.Addr)
-	c.create("t", 1)
 	c.produce("t", 1, "a")
 	c.produce("t", 1, "b", "c", "d")
 	reader, ctx := connect(t, s.Addr, append(impatient, kgo.ConsumeTopics("t"))...), limited(t)

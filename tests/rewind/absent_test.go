@@ -93,6 +93,42 @@ func TestRecreatedPartitionIsRewound(t *testing.T) {
 	}
 }
 
+// This is the history of TestRecreatedPartitionIsRewound. Only the shipped records make a difference.
+func TestAStoreGivesBackARemovedPartition(t *testing.T) {
+	for _, shipped := range []int{0, 3} {
+		onKinds(t, []string{shipping}, func(w *world) {
+			kept := w.add("shipped", shipped)
+			w.must(w.node.Dir().Ship(w.Context()))
+			w.client.Kill()
+			w.add("old", 5)
+			w.consume("billing")
+			w.setShareStart(5)
+			s := w.session(true)
+			w.transfer(s, "open")
+			w.kill()
+			w.move(debitPath, awayPath)
+
+			w.start()
+			_, err := w.node.Dir().EnsurePartition("debit", 0)
+			require.ErrorContains(w, err, "fetch its copy with logtool repair")
+			w.kill()
+			_, err = seglog.Repair(w.Context(), debitPath, seglog.RepairOptions{FS: w.disk, Remote: w.store.Client(), Apply: true})
+			w.must(err)
+
+			w.start()
+			first := w.log(debit).Offsets().End
+			added := w.add("new", 8)
+			require.Equal(w, added, w.consume("billing"))
+			require.Equal(w, append(kept, added...), w.committed(w.log(debit)))
+			require.LessOrEqual(w, w.shareStart(), first)
+			_, err = w.node.Transactions().End(w.Context(), s, seglog.Commit)
+			require.Error(w, err)
+			require.Empty(w, w.committed(w.log(credit)))
+			require.Contains(w, w.problems(), "may have lost acknowledged records")
+		})
+	}
+}
+
 func TestOriginalDirectoryCanReplaceARecreatedPartition(t *testing.T) {
 	withoutAStore(t, func(w *world) {
 		old := w.add("old", 10)
