@@ -1,10 +1,8 @@
 package report
 
 import (
-	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -28,10 +26,6 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	const docs, readme = "../../../docs/reference/benchmarks", "../../../README.md"
 	run, err := Read("../results.json")
 	require.NoError(t, err)
-	if lookups, err := Read("../lookups.json"); !errors.Is(err, fs.ErrNotExist) {
-		require.NoError(t, err)
-		run.Lookups = lookups
-	}
 	read := func(path ...string) string {
 		text, err := os.ReadFile(filepath.Join(path...))
 		require.NoError(t, err)

@@ -24,9 +24,6 @@ type Run struct {
 	Settings Settings      `json:"settings"`
 	Stores   []Store       `json:"stores"`
 	Results  []work.Result `json:"results"`
-
-	// Lookups, if not nil, is a short later run that has the look-ups without the position cache.
-	Lookups *Run `json:"-"`
 }
 
 // Machine is where and when it ran.

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -15,9 +14,8 @@ var lookupRows = []string{"get-1-1", "time-1", "get-100-1", "time-100"}
 // uncachedTable shows the look-ups with the sparse index alone, beside the cached ones of the same run.
 func (r *Run) uncachedTable(w io.Writer) {
 	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
-	run := cmp.Or(r.Lookups, r)
 	var rows []string
-	for _, l := range run.Lines() {
+	for _, l := range r.Lines() {
 		i := slices.IndexFunc(l.Cells, func(c Cell) bool { return c.Store.Name == uncachedStore && c.Summary != nil })
 		if i < 0 || !slices.Contains(lookupRows, l.ID) {
 			continue
@@ -33,9 +31,6 @@ func (r *Run) uncachedTable(w io.Writer) {
 	p("\n## Without the position cache\n")
 	p("Windows and 32-bit systems use the sparse index alone, as do look-ups that do not fit in `LookupBytes`.")
 	p("The ratio is for that column.")
-	if r.Lookups != nil {
-		p("These rows are a separate run of %s on %s: `%s`", run.Machine.Commit, run.Machine.line(), run.Settings.Command)
-	}
 	p("\n| work | cached | sparse index alone | best peer | ratio |\n| --- | ---: | ---: | ---: | ---: |")
 	for _, row := range rows {
 		p("%s", row)
