@@ -178,7 +178,7 @@ func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, 
 //   - Apply makes the repairs. Without it Repair only reports them.
 //   - IndexIntervalBytes is for rebuilt indexes, as in Options.
 //   - Jobs, Progress and FS are as in VerifyOptions.
-//   - Remote is the store of a tiered log.
+//   - Remote is the store or the one-time backup from which Repair fetches what is lost or damaged.
 type RepairOptions = repair.RepairOptions
 
 // RepairReport is what Repair did, or would do. Its fields are declared in
@@ -322,7 +322,7 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 }
 
 // Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
-// uses the Dir's file system and store, whatever opts has. If records are damaged and the store does not answer,
+// ignores opts.FS, and opts.Remote defaults to the Dir's store. If records are damaged and the store does not answer,
 // it returns ErrRemoteUnavailable. The exception is a partition that is offline because it lacks segments: Repair
 // then accepts the loss until the store is back.
 //
@@ -342,9 +342,13 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 			return nil
 		}
 		store := d.opts.Remote.Store
+		other := opts.Remote != nil && (store == nil || opts.Remote.String() != store.String())
+		if other {
+			store = opts.Remote
+		}
 		if store != nil && !derived { // wait for the store while the partition is online
 			reader, aside := backup.NewReader(store, d.opts.Remote.Timeout), p.setAside.Load()
-			waits, err := aside != nil && errors.Is(aside.err, errCannotFetch), reader.Ping(ctx)
+			waits, err := !other && aside != nil && errors.Is(aside.err, errCannotFetch), reader.Ping(ctx)
 			if waits && err == nil { // a store that is not mounted answers, but is empty
 				_, err = reader.FindCopy(ctx, d.opts.FS, p.path)
 			}

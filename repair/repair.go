@@ -37,7 +37,7 @@ type RepairOptions struct {
 
 	// FS is where the files live; see Options.FS.
 	FS vfs.FS
-	// Remote is the store to which the log ships. With it, Repair first fetches what is lost or damaged.
+	// Remote is the store to which the log ships, or a one-time backup. With it, Repair first fetches what is lost or damaged.
 	Remote remote.Store
 }
 

@@ -26,6 +26,8 @@ type Log struct {
 	Store backup.Reader
 	// Copy is the log in the store's newest point, or nil.
 	Copy *backup.Copy
+	// ShipsElsewhere says that the log ships to another store, which may have the records that Store lacks.
+	ShipsElsewhere bool
 	// DryRun makes the methods report what they would fetch, and change no file.
 	DryRun bool
 
@@ -48,7 +50,8 @@ func (l *Log) FindCopy() error {
 	if err != nil {
 		return err
 	}
-	stored, err := l.Store.FindCopy(l.Ctx, l.Files.FS, l.Files.Path)
+	stored, shipsHere, err := l.Store.LocateCopy(l.Ctx, l.Files.FS, l.Files.Path)
+	l.ShipsElsewhere = l.Files.Ships && !shipsHere
 	l.UseCopy(stored, list.Get(filepath.Base(l.Files.Path)).Unshipped())
 	return err
 }
@@ -271,7 +274,11 @@ func (l *Log) Accept(found logfiles.Segments, before *manifest.Manifest) error {
 			}
 		}
 	}
-	if _, follows := m.Follows(point); len(m.Ranges(manifest.Lost)) == 0 && (follows || l.Copy == nil) {
+	awaitsStore := len(m.Ranges(manifest.Lost)) > 0
+	if awaitsStore && l.ShipsElsewhere {
+		return nil
+	}
+	if _, follows := m.Follows(point); !awaitsStore && (follows || l.Copy == nil) {
 		return nil
 	} else if point.ID != m.ID {
 		point.Number = 0

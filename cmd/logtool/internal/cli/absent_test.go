@@ -61,15 +61,71 @@ func TestTheAdvisedRepairUsesTheStoreThatWasNamed(t *testing.T) {
 		require.Zero(t, s.produce("two"))
 		require.Zero(t, s.stop())
 		succeeds(t, "backup", data, url)
-		name := filepath.Join(partition, "00000000000000000000.log")
-		stored, err := os.ReadFile(name)
-		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(name, []byte(strings.Replace(string(stored), "one", "eno", 1)), 0o644))
+		damageFirstRecord(t, partition)
 
 		path := map[string]string{"repair": partition, "verify": data}[command]
 		require.Contains(t, run(t, command, path, "--remote", url).stderr,
 			"logtool repair --remote "+typed.ShellWord(url)+" "+typed.ShellWord(partition)+" --yes\n")
 		succeeds(t, "repair", "--remote", url, partition, "--yes")
 		require.Equal(t, "one\ntwo\n", succeeds(t, "cat", partition))
+	}
+}
+
+// damageFirstRecord changes the value "one" in the first segment.
+func damageFirstRecord(t *testing.T, partition string) {
+	name := filepath.Join(partition, "00000000000000000000.log")
+	stored, err := os.ReadFile(name)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(name, []byte(strings.Replace(string(stored), "one", "eno", 1)), 0o644))
+}
+
+func TestARepairThroughAServerFetchesFromTheNamedBackup(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
+	url, data := urlOfStore(t, t.TempDir()), t.TempDir()
+	partition := filepath.Join(data, "t-0")
+	s := startServing(t, data)
+	require.Zero(t, s.produce("one"))
+	require.Zero(t, s.produce("two"))
+	require.Zero(t, s.stop())
+	succeeds(t, "backup", data, url)
+	damageFirstRecord(t, partition)
+
+	s = startServing(t, data)
+	require.Contains(t, run(t, "repair", partition, "--remote", url).stdout, "no record would be lost")
+	require.Contains(t, succeeds(t, "repair", partition, "--remote", url, "--yes"), "no record is lost")
+	require.Zero(t, s.produce("three"))
+	require.Zero(t, s.stop())
+	require.Equal(t, "one\ntwo\nthree\n", succeeds(t, "cat", partition))
+}
+
+func TestARepairWithTheWrongStoreKeepsTheCopyInTheRightOne(t *testing.T) {
+	for _, served := range []bool{false, true} {
+		if served && staysLocked(t) {
+			return
+		}
+		right, wrong, data := urlOfStore(t, t.TempDir()), urlOfStore(t, t.TempDir()), t.TempDir()
+		partition := filepath.Join(data, "t-0")
+		s := startServing(t, data, "--remote", right)
+		require.Zero(t, s.produce("one"))
+		require.Zero(t, s.produce("two"))
+		require.Zero(t, s.stop())
+		damageFirstRecord(t, partition)
+
+		if served {
+			s = startServing(t, data, "--remote", right)
+		}
+		for range 2 { // the second repair must not make the loss final either
+			succeeds(t, "repair", partition, "--remote", wrong, "--yes")
+		}
+		if !served {
+			s = startServing(t, data, "--remote", right)
+		}
+		require.Zero(t, s.produce("three"))
+		require.Zero(t, s.stop())
+		restored := filepath.Join(t.TempDir(), "data")
+		succeeds(t, "restore", right, restored)
+		require.Equal(t, "one\ntwo\nthree\n", succeeds(t, "cat", filepath.Join(restored, "t-0")), "served: %v", served)
 	}
 }

@@ -103,9 +103,17 @@ func (c *Client) call(ctx context.Context, r request, progress func(done, total 
 	}
 }
 
-// Repair calls Dir.Repair in the server.
+// Repair calls Dir.Repair in the server. This process makes the requests to opts.Remote, as in BackupTo.
 func (c *Client) Repair(ctx context.Context, p layout.Dir, opts seglog.RepairOptions) (seglog.RepairReport, error) {
-	res, err := c.call(ctx, request{Topic: p.Topic, Partition: p.Partition, Repair: &opts}, opts.Progress, nil)
+	r := request{Topic: p.Topic, Partition: p.Partition}
+	store := opts.Remote
+	opts.Remote = nil
+	if store != nil {
+		r.RepairFrom = &repairFromRequest{store.String(), opts}
+	} else {
+		r.Repair = &opts
+	}
+	res, err := c.call(ctx, r, opts.Progress, store)
 	return res.Repair, err
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// storeRequest asks the caller of a backup to call a method of its store. The caller opens a connection
+// storeRequest asks the caller of a backup or repair to call a method of its store. The caller opens a connection
 // for it, on which bodies go as chunks. The server cancels the request by closing that connection.
 type storeRequest struct {
 	ID, Method       string

@@ -60,6 +60,9 @@ type request struct {
 	// Such a server refuses this request.
 	CompactNow *seglog.CompactOptions
 
+	// RepairFrom takes the place of Repair if the caller names a store, for the same reason.
+	RepairFrom *repairFromRequest
+
 	// Changed names a file at the top of the directory that the caller has changed. The server only waits for its store.
 	Changed *string
 }

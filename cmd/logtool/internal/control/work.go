@@ -81,6 +81,11 @@ func Compact(ctx context.Context, log *seglog.Log, opts seglog.CompactOptions, p
 	return log.Compact(ctx, &opts)
 }
 
+type repairFromRequest struct {
+	Store   string // the URL
+	Options seglog.RepairOptions
+}
+
 type backupRequest struct {
 	Store           string // the URL, for messages
 	Window, Timeout time.Duration
@@ -89,7 +94,7 @@ type backupRequest struct {
 // command returns the name of the command that has sent r, or "" if r asks for nothing known.
 func (r *request) command() string {
 	switch {
-	case r.Repair != nil:
+	case r.Repair != nil, r.RepairFrom != nil:
 		return "repair"
 	case r.Reindex != nil:
 		return "reindex"
@@ -140,6 +145,10 @@ func (c *call) awaitStore(ctx context.Context, r *request) error {
 
 // do carries out a request in the server.
 func (c *call) do(ctx context.Context, r *request) (res result, err error) {
+	if from := r.RepairFrom; from != nil {
+		r.Repair = &from.Options
+		r.Repair.Remote = callersStore{c, from.Store}
+	}
 	switch {
 	case r.command() == "":
 		err = errors.New(unknownRequest)

@@ -68,8 +68,8 @@ func ExplainAbsent(a *app.App, path string, err error) error {
 	if !isExpected(a, path) && list.Get(filepath.Base(path)).State != partitionlist.Lost {
 		return err
 	}
-	return app.Hint(err, "the partition's directory is missing: put it back, fetch it with repair --remote URL, "+
-		"or delete the topic; see docs/operate/absent-partition.md")
+	return app.Hint(err, "the partition's directory is missing: put it back, fetch it with repair --remote URL if it was shipped, "+
+		"restore a one-time backup, or delete the topic; see docs/operate/absent-partition.md")
 }
 
 // listedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it

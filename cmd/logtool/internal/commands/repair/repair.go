@@ -35,7 +35,8 @@ log are rebuilt. The command is safe to interrupt and to run again.
 
 A batch whose only fault is its length field is kept. If the end of the log is lost, an
 empty batch covers the lost offsets, so that consumers can reach the log end offset.
-With --remote, or through a server, it first fetches what the store has intact.
+It first fetches what is intact in the store or one-time backup that --remote names. A
+running server uses its own store by default.
 
 If "logtool serve" holds the directory, the server does the work. It takes a damaged
 partition offline meanwhile, also without --yes. All other partitions stay available.`,
@@ -116,7 +117,7 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 	} else if server != nil && metadata {
 		return seglog.RepairReport{}, fmt.Errorf("%s can be repaired only while the server is stopped", t.Name())
 	} else if server != nil { // the server always looks first
-		return server.Repair(ctx, t.Dir, seglog.RepairOptions{Apply: o.apply, Progress: progress.Update})
+		return server.Repair(ctx, t.Dir, seglog.RepairOptions{Apply: o.apply, Progress: progress.Update, Remote: o.app.Remote})
 	}
 	if lookFirst || metadata || raft || o.DryRun {
 		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update, Remote: o.app.Remote})
