@@ -324,7 +324,7 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 // Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
 // ignores opts.FS, and opts.Remote defaults to the Dir's store. If records are damaged and the store does not answer,
 // it returns ErrRemoteUnavailable. The exception is a partition that is offline because it lacks segments: Repair
-// then accepts the loss until the store is back.
+// then accepts the loss until the Dir's own store is back.
 //
 // Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
 // the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrOffline

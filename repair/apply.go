@@ -143,11 +143,11 @@ func (r *repairing) endTransactionsBeforeGaps() error {
 	return nil
 }
 
-// recordLosses records the offsets that the repair gives up. If the log's own store was not asked, the next open
-// with that store fetches those that it has.
+// recordLosses records the offsets that the repair gives up. A repair cannot know whether it was given the log's
+// current store, so the next open with that store fetches those that it has.
 func (r *repairing) recordLosses() error {
 	l, report, kind := r.log, &r.report, manifest.Rewritten
-	if l.Ships && (r.store == nil || r.store.ShipsElsewhere) {
+	if l.Ships {
 		kind = manifest.Lost
 	}
 	end := report.Missing

@@ -36,6 +36,7 @@ func newCopies(ctx context.Context, l *closedLog, opts RepairOptions) *copies {
 		return nil
 	}
 	c := &copies{Log: refetch.Log{Ctx: ctx, Files: l.Dir, Store: backup.NewReader(opts.Remote, storeTimeout), DryRun: !opts.Apply}}
+	c.MayShipElsewhere = l.Ships
 	c.find = sync.OnceValue(c.FindCopy)
 	l.HasCopy = func() (has, known bool) {
 		stored, err := c.Store.FindCopy(ctx, l.FS, l.Path)

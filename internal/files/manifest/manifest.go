@@ -233,7 +233,7 @@ const (
 	Truncated Op = "truncated"
 	// Rewritten: compaction, packing, a repair or a fetch has changed the offsets [from, to).
 	Rewritten Op = "rewritten"
-	// Lost is like Rewritten, for a repair that has not asked the store. The store's copy must be used first.
+	// Lost is like Rewritten, for a repair of a log that ships. The store's copy must be used first.
 	Lost Op = "lost"
 	// Adopted: the log may have other records from `from` on, because a Kafka broker has had it, or see Overwrites.
 	Adopted Op = "adopted"

@@ -68,12 +68,6 @@ func (w *Writer) Logs() (dirs []string) {
 // FindCopy is like Writer.Copy, for a process that has no claim. `path` is either the directory of one log
 // or a log directory. FindCopy returns nil unless the store's current writer is that directory or its parent.
 func (r Reader) FindCopy(ctx context.Context, fsys vfs.FS, path string) (*Copy, error) {
-	c, _, err := r.LocateCopy(ctx, fsys, path)
-	return c, err
-}
-
-// LocateCopy is like FindCopy, and also reports whether the directory ships to this store.
-func (r Reader) LocateCopy(ctx context.Context, fsys vfs.FS, path string) (_ *Copy, shipsHere bool, _ error) {
 	// The directory may claim the store during this call, which replaces its tie. The state that is read then
 	// matches either the tie from before the call, or the one from after it.
 	folders, before := map[string]string{path: ".", filepath.Dir(path): filepath.Base(path)}, map[string]ties{}
@@ -82,28 +76,28 @@ func (r Reader) LocateCopy(ctx context.Context, fsys vfs.FS, path string) (_ *Co
 	}
 	h, err := r.c.listHistory(ctx)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	s, err := h.state(ctx, time.Time{})
 	if isDamage(err) {
 		s, err = h.salvage(ctx)
 	}
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	for root, dir := range folders {
 		after, _ := readTies(fsys, root)
 		if before[root].continues(s) || after.continues(s) {
-			return s.copyOf(dir, r.c.store), true, nil
+			return s.copyOf(dir, r.c.store), nil
 		}
 		if s.History == "" && slices.Contains(ShippedTo(fsys, root), r.c.store.String()) {
-			return nil, false, errors.New("the store is empty, although this directory has shipped to it; mount it")
+			return nil, errors.New("the store is empty, although this directory has shipped to it; mount it")
 		}
 		if c := s.copyOf(dir, r.c.store); s.Claim.Owner == "" && c != nil && c.Log != nil && isBackupOf(fsys, path, c.Log) {
-			return c, false, nil
+			return c, nil
 		}
 	}
-	return nil, false, nil
+	return nil, nil
 }
 
 // isBackupOf reports whether a one-time backup was made of the log at path, and has no record that a compaction

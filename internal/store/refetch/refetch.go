@@ -26,8 +26,8 @@ type Log struct {
 	Store backup.Reader
 	// Copy is the log in the store's newest point, or nil.
 	Copy *backup.Copy
-	// ShipsElsewhere says that the log ships to another store, which may have the records that Store lacks.
-	ShipsElsewhere bool
+	// MayShipElsewhere says that Store may not be the log's current store, so Accept makes no loss final.
+	MayShipElsewhere bool
 	// DryRun makes the methods report what they would fetch, and change no file.
 	DryRun bool
 
@@ -50,8 +50,7 @@ func (l *Log) FindCopy() error {
 	if err != nil {
 		return err
 	}
-	stored, shipsHere, err := l.Store.LocateCopy(l.Ctx, l.Files.FS, l.Files.Path)
-	l.ShipsElsewhere = l.Files.Ships && !shipsHere
+	stored, err := l.Store.FindCopy(l.Ctx, l.Files.FS, l.Files.Path)
 	l.UseCopy(stored, list.Get(filepath.Base(l.Files.Path)).Unshipped())
 	return err
 }
@@ -275,7 +274,7 @@ func (l *Log) Accept(found logfiles.Segments, before *manifest.Manifest) error {
 		}
 	}
 	awaitsStore := len(m.Ranges(manifest.Lost)) > 0
-	if awaitsStore && l.ShipsElsewhere {
+	if awaitsStore && l.MayShipElsewhere {
 		return nil
 	}
 	if _, follows := m.Follows(point); !awaitsStore && (follows || l.Copy == nil) {

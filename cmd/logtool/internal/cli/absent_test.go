@@ -54,21 +54,26 @@ func TestRepairSaysThatUnshippedRecordsMayBeLost(t *testing.T) {
 
 func TestTheAdvisedRepairUsesTheStoreThatWasNamed(t *testing.T) {
 	for _, command := range []string{"repair", "verify"} {
-		url, data := urlOfStore(t, t.TempDir()), t.TempDir()
-		partition := filepath.Join(data, "t-0")
-		s := startServing(t, data)
-		require.Zero(t, s.produce("one"))
-		require.Zero(t, s.produce("two"))
-		require.Zero(t, s.stop())
-		succeeds(t, "backup", data, url)
-		damageFirstRecord(t, partition)
-
+		url, data, partition := damagedAfterBackup(t)
 		path := map[string]string{"repair": partition, "verify": data}[command]
 		require.Contains(t, run(t, command, path, "--remote", url).stderr,
 			"logtool repair --remote "+typed.ShellWord(url)+" "+typed.ShellWord(partition)+" --yes\n")
 		succeeds(t, "repair", "--remote", url, partition, "--yes")
 		require.Equal(t, "one\ntwo\n", succeeds(t, "cat", partition))
 	}
+}
+
+// damagedAfterBackup returns a stopped directory with two records, of which only the backup has the first intact.
+func damagedAfterBackup(t *testing.T) (url, data, partition string) {
+	url, data = urlOfStore(t, t.TempDir()), t.TempDir()
+	partition = filepath.Join(data, "t-0")
+	s := startServing(t, data)
+	require.Zero(t, s.produce("one"))
+	require.Zero(t, s.produce("two"))
+	require.Zero(t, s.stop())
+	succeeds(t, "backup", data, url)
+	damageFirstRecord(t, partition)
+	return url, data, partition
 }
 
 // damageFirstRecord changes the value "one" in the first segment.
@@ -83,16 +88,8 @@ func TestARepairThroughAServerFetchesFromTheNamedBackup(t *testing.T) {
 	if staysLocked(t) {
 		return
 	}
-	url, data := urlOfStore(t, t.TempDir()), t.TempDir()
-	partition := filepath.Join(data, "t-0")
+	url, data, partition := damagedAfterBackup(t)
 	s := startServing(t, data)
-	require.Zero(t, s.produce("one"))
-	require.Zero(t, s.produce("two"))
-	require.Zero(t, s.stop())
-	succeeds(t, "backup", data, url)
-	damageFirstRecord(t, partition)
-
-	s = startServing(t, data)
 	require.Contains(t, run(t, "repair", partition, "--remote", url).stdout, "no record would be lost")
 	require.Contains(t, succeeds(t, "repair", partition, "--remote", url, "--yes"), "no record is lost")
 	require.Zero(t, s.produce("three"))
@@ -101,12 +98,17 @@ func TestARepairThroughAServerFetchesFromTheNamedBackup(t *testing.T) {
 }
 
 func TestARepairWithTheWrongStoreKeepsTheCopyInTheRightOne(t *testing.T) {
-	for _, served := range []bool{false, true} {
+	for _, kind := range []string{"empty", "former", "empty, served", "former, served"} {
+		served := strings.HasSuffix(kind, "served")
 		if served && staysLocked(t) {
 			return
 		}
 		right, wrong, data := urlOfStore(t, t.TempDir()), urlOfStore(t, t.TempDir()), t.TempDir()
 		partition := filepath.Join(data, "t-0")
+		if strings.HasPrefix(kind, "former") {
+			succeeds(t, "topics", "create", data, "t")
+			require.Zero(t, startServing(t, data, "--remote", wrong).stop())
+		}
 		s := startServing(t, data, "--remote", right)
 		require.Zero(t, s.produce("one"))
 		require.Zero(t, s.produce("two"))
@@ -126,6 +128,6 @@ func TestARepairWithTheWrongStoreKeepsTheCopyInTheRightOne(t *testing.T) {
 		require.Zero(t, s.stop())
 		restored := filepath.Join(t.TempDir(), "data")
 		succeeds(t, "restore", right, restored)
-		require.Equal(t, "one\ntwo\nthree\n", succeeds(t, "cat", filepath.Join(restored, "t-0")), "served: %v", served)
+		require.Equal(t, "one\ntwo\nthree\n", succeeds(t, "cat", filepath.Join(restored, "t-0")), kind)
 	}
 }

@@ -93,6 +93,9 @@ func (c *Client) call(ctx context.Context, r request, progress func(done, total 
 		switch err := in.Decode(&u); {
 		case err != nil:
 			return result{}, app.Hint(fmt.Errorf("the server that holds %s ended the connection before it had finished: %v", c.dir, err), "the same command again")
+		case u.Result != nil && u.Result.Err != nil && u.Result.Err.Text == unknownRequest:
+			err := fmt.Errorf("the server that holds %s is older than this logtool, and has changed nothing: %w", c.dir, errors.ErrUnsupported)
+			return result{}, app.Hint(err, "stop or upgrade the server, and run the same command again")
 		case u.Result != nil:
 			return *u.Result, u.Result.Err.orNil()
 		case u.Progress != nil && progress != nil:
@@ -158,8 +161,5 @@ func (c *Client) BackupTo(ctx context.Context, store remote.Store, opts seglog.B
 // the store. It returns errors.ErrUnsupported if the server is of version 0.5.0.
 func (c *Client) AwaitFile(ctx context.Context, name string) error {
 	_, err := c.call(ctx, request{Changed: &name}, nil, nil)
-	if err != nil && err.Error() == unknownRequest {
-		return errors.ErrUnsupported
-	}
 	return err
 }
