@@ -137,7 +137,7 @@ func (p *partition) rewindIfReturned() error {
 	if vacant, err := refetch.IsVacant(d.opts.FS, p.path); err != nil || vacant {
 		return err
 	}
-	return backup.Rewind(d.opts.FS, p.path, 0)
+	return d.ledger().RecordLoss(p.String(), 0, backup.ParentShips(d.opts.FS, p.path))
 }
 
 // recordOpened brings the entry of an opened partition up to date. A crash may have interrupted its creation, or

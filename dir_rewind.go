@@ -6,7 +6,6 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -26,6 +25,10 @@ func (d *Dir) Rewinds(topic string, n int32) *rewound.Tracker {
 		return nil
 	}
 	return p.tracker()
+}
+
+func (d *Dir) ledger() rewound.Ledger {
+	return rewound.Ledger{FS: d.opts.FS, Dir: d.path, Exclusive: true}
 }
 
 func (p *partition) tracker() *rewound.Tracker { return &p.rewinds }
@@ -58,19 +61,13 @@ func (p *partition) announceRewinds(wait bool) error {
 		return nil
 	}
 	lowest := int64(rewound.Never)
-	_, err := deletions.ChangeRewinds(p.dir.opts.FS, p.dir.path, func(all []deletions.Rewind) []deletions.Rewind {
-		for i, r := range all {
-			if r.Log == p.String() && !r.Opened {
-				p.logRewind(r.End)
-				lowest = min(lowest, r.End)
-				all[i].Opened = true
-			}
-		}
-		if lowest != rewound.Never && !slices.ContainsFunc(p.dir.all(), (*partition).hasCoordinator) {
-			return slices.DeleteFunc(all, func(r deletions.Rewind) bool { return r.Opened })
-		}
-		return all
+	fresh, err := p.dir.ledger().Opened(p.String(), func() bool {
+		return slices.ContainsFunc(p.dir.all(), (*partition).hasCoordinator)
 	})
+	for _, r := range fresh {
+		p.logRewind(r.End)
+		lowest = min(lowest, r.End)
+	}
 	if lowest != rewound.Never {
 		defer p.rewinds.Note(lowest)
 	}
@@ -103,10 +100,10 @@ func (d *Dir) rewindShareGroups(parts []*partition) error {
 	if !d.hasTopic(brokermeta.ShareTopic) {
 		return nil
 	}
-	var rewinds []deletions.Rewind
+	var rewinds []rewound.Rewind
 	for _, p := range parts {
 		if was := d.remote.expected.Get(p.String()); was.WasDeleted() && was.TopicID == p.readTopicID() {
-			r := deletions.NewRewind(0)
+			r := rewound.New(0)
 			r.Log = p.String()
 			r.Truncated = true
 			r.Opened = true
@@ -117,7 +114,7 @@ func (d *Dir) rewindShareGroups(parts []*partition) error {
 	if len(rewinds) == 0 {
 		return nil
 	}
-	if err := deletions.AddRewinds(d.opts.FS, d.path, rewinds...); err != nil {
+	if err := d.ledger().Record(rewinds...); err != nil {
 		return err
 	}
 	return d.tellCoordinators(false)

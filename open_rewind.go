@@ -1,12 +1,11 @@
 package seglog
 
 import (
-	"errors"
 	"path/filepath"
 	"strings"
 
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -35,7 +34,7 @@ func (l *Log) rewindIfEmptied(base int64, crashed bool) (recreated bool, err err
 		return false, nil
 	}
 	l.recovery.Rewound = true
-	if err := backup.Rewind(f.FS, f.Path, base); err != nil || !recreated {
+	if err := f.RecordLoss(base, backup.ParentShips(f.FS, f.Path)); err != nil || !recreated {
 		return false, err
 	}
 	return true, vfs.MakeEmpty(f.FS, filepath.Join(f.Path, layout.RecreatedName))
@@ -44,7 +43,7 @@ func (l *Log) rewindIfEmptied(base int64, crashed bool) (recreated bool, err err
 // applyRewinds acts on the rewinds in the log's own directory: it passes them to the log directory, and puts the open
 // transactions in doubt. After a rewind or a crash it begins a leader epoch.
 func (l *Log) applyRewinds(crashed bool) error {
-	all, err := l.readRewinds()
+	all, err := l.files.Rewinds().Pending(l.writes.End())
 	if err != nil {
 		return err
 	}
@@ -53,7 +52,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 	for _, r := range all {
 		epoch = max(epoch, r.Epoch)
 		doubtBelow = max(doubtBelow, min(r.End, l.writes.End()))
-		if r.Log == deletions.ThisLog && !r.Opened && l.files.Root() != "" {
+		if r.Log == rewound.ThisLog && !r.Opened && l.files.Root() != "" {
 			if err := l.unlessFullAndUnused(l.addRewind(r)); err != nil {
 				return err
 			}
@@ -73,17 +72,4 @@ func (l *Log) applyRewinds(crashed bool) error {
 		doubtBelow = 0
 	}
 	return l.limitDoubtLocked(doubtBelow)
-}
-
-// readRewinds reads the log's seglog.rewound. A damaged one counts as a rewind to the log end.
-func (l *Log) readRewinds() ([]deletions.Rewind, error) {
-	fsys, path := l.opts.FS, l.files.Path
-	all, err := deletions.ReadRewinds(fsys, path)
-	if !errors.Is(err, deletions.ErrRewindsDamaged) {
-		return all, err
-	}
-	if err := backup.RewindInLog(fsys, path, path, l.writes.End()); err != nil {
-		return nil, err
-	}
-	return deletions.ReadRewinds(fsys, path)
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/internal/engine/replay"
-	"github.com/seglog/seglog/internal/files/deletions"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -29,17 +27,11 @@ func (l *Log) checkDoubtLocked(b record.Batch) error {
 // limitDoubtLocked sets the offset below which open transactions are in doubt. The log's seglog.rewound keeps it,
 // and is removed if there is no such transaction.
 func (l *Log) limitDoubtLocked(below int64) error {
-	var kept []deletions.Rewind
 	l.producers.doubtBelow = 0
 	if l.firstUnstableLocked() < below {
 		l.producers.doubtBelow = below
-		kept = []deletions.Rewind{{Log: deletions.ThisLog, End: below, Opened: true}}
 	}
-	_, err := deletions.ChangeRewinds(l.opts.FS, l.files.Path, func([]deletions.Rewind) []deletions.Rewind { return kept })
-	if vfs.IsNoSpace(err) { // the next open would apply the old entries again
-		return vfs.RemoveDurably(l.opts.FS, deletions.RewindsPath(l.files.Path))
-	}
-	return err
+	return l.files.Rewinds().Done(l.producers.doubtBelow)
 }
 
 // findUndecidedLocked publishes the transactions whose marker may be in a lost segment. No transaction index lists

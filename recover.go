@@ -12,7 +12,6 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
-	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -67,7 +66,7 @@ func (l *Log) rewindIfCut(p *recovery.Plan) error {
 	}
 	l.recovery.Rewound = true
 	end := max(p.End(), l.files.State.LogStartOffset)
-	return l.unlessFullAndUnused(backup.RewindInLog(l.opts.FS, l.files.Path, l.files.Path, end))
+	return l.unlessFullAndUnused(l.files.Rewinds().RecordLoss(end))
 }
 
 // unlessFullAndUnused drops the error of a rewind that a full disk has no room for, if no coordinator needs it.

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -29,7 +29,7 @@ func (l *Log) excludeCoordinators() (done func()) {
 // rewindLocked calls cut, which makes the log end at offset. It stores the rewind first, so that no crash hides it.
 // The argument `fully` says that the records below offset go too.
 func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
-	r := deletions.NewRewind(offset)
+	r := rewound.New(offset)
 	reusesOffsets := offset < l.writes.End()
 	if l.owner != nil {
 		l.owner.tracker().Begin(r.ID)
@@ -59,7 +59,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 }
 
 // storeTruncationLocked stores r, unless no group and no transaction can depend on the records that go.
-func (l *Log) storeTruncationLocked(r deletions.Rewind, fully bool) error {
+func (l *Log) storeTruncationLocked(r rewound.Rewind, fully bool) error {
 	if used, err := l.hasCoordinators(); err != nil || !used {
 		return err
 	}
@@ -75,7 +75,7 @@ func (l *Log) storeTruncationLocked(r deletions.Rewind, fully bool) error {
 	return l.addRewind(r)
 }
 
-func (l *Log) addRewind(r deletions.Rewind) error {
+func (l *Log) addRewind(r rewound.Rewind) error {
 	err := l.files.AddRewind(r)
 	if vfs.IsNoSpace(err) && l.owner != nil && l.owner.drawOnReserve(err) {
 		return l.files.AddRewind(r)

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog/internal/rewinds"
 	"github.com/seglog/seglog/record"
@@ -24,7 +24,7 @@ func (s *Store) Rewinds() *rewinds.List {
 	return s.rewinds
 }
 
-func (p *partition) pendingRewinds() []deletions.Rewind { return p.store.rewinds.Pending(p.name) }
+func (p *partition) pendingRewinds() []rewound.Rewind { return p.store.rewinds.Pending(p.name) }
 
 // followRewinds applies the pending rewinds. A partition serves no group while it has one, so all commits
 // that this lowers are older than the rewind.
@@ -48,7 +48,7 @@ func (s *Store) followRewinds(ctx context.Context) (err error) {
 			}
 		}
 		if len(done) > 0 {
-			err = errors.Join(err, s.rewinds.Done([]deletions.Rewind{r}, done...))
+			err = errors.Join(err, s.rewinds.Done([]rewound.Rewind{r}, done...))
 		}
 	}
 	return err
@@ -73,7 +73,7 @@ func (p *partition) awaitRewinds(ctx context.Context) error {
 
 // rewind removes the members that would otherwise commit their old positions, and lowers the
 // offsets that lie beyond the end of the rewound log.
-func (p *partition) rewind(r deletions.Rewind) error {
+func (p *partition) rewind(r rewound.Rewind) error {
 	err := p.update(func(e *encoder) (err error) {
 		for _, g := range p.mu.groups {
 			if g.mustRejoin(r) {
@@ -104,7 +104,7 @@ func (p *partition) rewind(r deletions.Rewind) error {
 
 // mustRejoin reports whether a rewind removes the group's members. A truncation concerns only the readers of its
 // topic, and consumers in this process notice it by themselves.
-func (g *group) mustRejoin(r deletions.Rewind) bool {
+func (g *group) mustRejoin(r rewound.Rewind) bool {
 	name, _ := layout.ParseDir(r.Log)
 	switch {
 	case g.modern != nil && len(g.modern.members) == 0:
@@ -170,7 +170,7 @@ type storedCommit struct {
 
 // commitsBeyond returns what must be written to lower the offsets. The newest record decides between a
 // committed offset and a pending one, so it returns all of a group's offsets for the log, in their order.
-func (p *partition) commitsBeyond(r deletions.Rewind) (all []storedCommit) {
+func (p *partition) commitsBeyond(r rewound.Rewind) (all []storedCommit) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for _, g := range p.mu.groups {

@@ -23,7 +23,7 @@ import (
 // can be opened, and a second repair gives the same result.
 func (r *repairing) apply() error {
 	if r.givesUpRecords() {
-		if err := backup.Rewind(r.log.FS, r.log.Path, r.report.End); err != nil {
+		if err := r.log.RecordLoss(r.report.End, backup.ParentShips(r.log.FS, r.log.Path)); err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
-	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -318,7 +317,7 @@ func (r *recovering) recordLoss() error {
 	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || p.EndLost
 	if shorter || p.Stopped || p.JournalMissing || len(p.Replaced) > 0 ||
 		r.damage > 0 && slices.ContainsFunc(p.LeftOut, DamagedRange.mayHoldRecords) {
-		return backup.RewindInLog(r.out.FS, r.out.Path, r.log.Path, p.End)
+		return r.out.Rewinds().RecordLossOf(r.log.Rewinds(), p.End)
 	}
 	return nil
 }

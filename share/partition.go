@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -41,7 +41,7 @@ type partition struct {
 	// such a change while p.mu was unlocked.
 	resets int
 	// rewound has the pending rewinds that were applied; see adjustToRewinds.
-	rewound []deletions.Rewind
+	rewound []rewound.Rewind
 	gone    bool // the state was removed
 
 	timer   *time.Timer // expires locks at `due`

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/engine/rewound"
 )
 
 // adjustToRewinds drops what the window says about offsets that a rewound log may use again. The log end
 // does not show that once new records have arrived. It reports whether the log has a pending rewind.
 func (p *partition) adjustToRewinds(topic string) (pending bool) {
 	rewinds := p.c.store.Rewinds()
-	var applied []deletions.Rewind
+	var applied []rewound.Rewind
 	for _, r := range rewinds.Pending(Topic) {
 		if r.Log != fmt.Sprintf("%s-%d", topic, p.Number) {
 			continue

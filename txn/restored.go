@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/files/deletions"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 )
@@ -22,8 +22,8 @@ import (
 type rewinds struct {
 	turn sync.Mutex // held while the clients are reset; taken before any entry.mu
 	// fenced has the rewinds since which no transaction from before is undecided.
-	fenced atomic.Pointer[[]deletions.Rewind]
-	reset  []deletions.Rewind // those for which resetClients has finished; guarded by turn
+	fenced atomic.Pointer[[]rewound.Rewind]
+	reset  []rewound.Rewind // those for which resetClients has finished; guarded by turn
 
 	mu sync.Mutex // taken after entry.mu
 	// unsettled has the partitions in which transactions may be open because their markers are lost. Nothing is
@@ -37,10 +37,10 @@ type rewinds struct {
 var errRewound = fmt.Errorf("%w: a partition may have lost records, and the transactions are being reset", ErrConcurrent)
 
 // unfenced returns the rewinds that the open transactions may be older than.
-func (c *Coordinator) unfenced() []deletions.Rewind {
+func (c *Coordinator) unfenced() []rewound.Rewind {
 	pending := c.store.Rewinds().Pending(Topic)
 	if fenced := c.rewinds.fenced.Load(); fenced != nil {
-		return slices.DeleteFunc(pending, func(r deletions.Rewind) bool { return slices.ContainsFunc(*fenced, r.Is) })
+		return slices.DeleteFunc(pending, func(r rewound.Rewind) bool { return slices.ContainsFunc(*fenced, r.Is) })
 	}
 	return pending
 }
@@ -119,14 +119,14 @@ func (c *Coordinator) awaitReset() error {
 }
 
 // resetLocked resets the clients, unless that was done for all of the pending rewinds.
-func (c *Coordinator) resetLocked(pending []deletions.Rewind) error {
-	if !slices.ContainsFunc(pending, func(r deletions.Rewind) bool { return !slices.ContainsFunc(c.rewinds.reset, r.Is) }) {
+func (c *Coordinator) resetLocked(pending []rewound.Rewind) error {
+	if !slices.ContainsFunc(pending, func(r rewound.Rewind) bool { return !slices.ContainsFunc(c.rewinds.reset, r.Is) }) {
 		return nil
 	}
 	err := c.abortOpen(pending)
 	if err == nil {
 		// For the rewind of one partition, the group coordinator removes the members.
-		restored := slices.ContainsFunc(pending, func(r deletions.Rewind) bool { return r.Log == "" })
+		restored := slices.ContainsFunc(pending, func(r rewound.Rewind) bool { return r.Log == "" })
 		reset := c.endSession
 		if restored || slices.ContainsFunc(pending, rewindsState) {
 			reset = c.forget // raising the epoch would not do: the producer may have reached the next one already
@@ -139,7 +139,7 @@ func (c *Coordinator) resetLocked(pending []deletions.Rewind) error {
 	return err
 }
 
-func rewindsState(r deletions.Rewind) bool { return strings.HasPrefix(r.Log, Topic+"-") }
+func rewindsState(r rewound.Rewind) bool { return strings.HasPrefix(r.Log, Topic+"-") }
 
 // endSession makes the producer of an id start again. The id keeps its producer id, by which a copy
 // recognizes the records that it has written.
@@ -156,8 +156,8 @@ func (c *Coordinator) endSession(e *entry) error {
 
 // abortOpen decides to abort each open transaction, but writes no marker. It then lists the partitions
 // that may have lost markers.
-func (c *Coordinator) abortOpen(pending []deletions.Rewind) error {
-	fresh := slices.DeleteFunc(c.unfenced(), func(r deletions.Rewind) bool { return !slices.ContainsFunc(pending, r.Is) })
+func (c *Coordinator) abortOpen(pending []rewound.Rewind) error {
+	fresh := slices.DeleteFunc(c.unfenced(), func(r rewound.Rewind) bool { return !slices.ContainsFunc(pending, r.Is) })
 	err := c.each(func(e *entry) error {
 		if e.State.undecided() {
 			return c.decide(e, seglog.Abort, 2)
@@ -176,7 +176,7 @@ func (c *Coordinator) abortOpen(pending []deletions.Rewind) error {
 	}
 	for _, p := range c.dir.Partitions() {
 		// If the state has lost records, any partition may have a transaction that the state does not know.
-		affects := func(r deletions.Rewind) bool { return r.Log == p.Name || rewindsState(r) }
+		affects := func(r rewound.Rewind) bool { return r.Log == p.Name || rewindsState(r) }
 		if p.Topic != Topic && slices.ContainsFunc(fresh, affects) {
 			s.unsettled[TopicPartition{Topic: p.Topic, Partition: p.Partition}] = true
 		}

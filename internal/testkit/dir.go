@@ -2,12 +2,15 @@ package testkit
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing/synctest"
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // OpenDir opens a log directory and closes it when the test ends.
@@ -67,5 +70,5 @@ func TruncateUnnoticed(d *seglog.Dir, l *seglog.Log, offset int64) error {
 	if err := l.ForceTruncateTo(offset); err != nil {
 		return err
 	}
-	return deletions.WriteRewinds(d.Options().FS, d.Path(), nil)
+	return vfs.RemoveDurably(d.Options().FS, filepath.Join(d.Path(), layout.RewoundName))
 }

@@ -2,14 +2,11 @@ package logfiles
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"path/filepath"
-	"time"
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/vfs"
 )
 
 // LowerLines lowers this log's entries in the named checkpoint files of its log directory to at most
@@ -54,7 +51,7 @@ func (d *Dir) linesAbove(path string, dir layout.Dir, offset int64) (lines []che
 // lowerLine rewrites a checkpoint under the checkpoint lock. The log directory's lock excludes a
 // broker and a Dir, but not other standalone logs, because they share that lock.
 func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
-	lock, err := d.lockCheckpoints(filepath.Dir(path))
+	lock, err := checkpoint.Lock(d.FS, filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -63,16 +60,4 @@ func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
 		err = checkpoint.WriteOffsets(d.FS, path, lines)
 	}
 	return errors.Join(err, lock.Close())
-}
-
-// lockCheckpoints waits up to five seconds for the checkpoint lock. A holder needs it only to write
-// one small file.
-func (d *Dir) lockCheckpoints(root string) (io.Closer, error) {
-	for began := time.Now(); ; {
-		lock, err := d.FS.Lock(filepath.Join(root, layout.CheckpointLockName), vfs.Exclusive)
-		if !errors.Is(err, vfs.ErrLocked) || time.Since(began) > 5*time.Second {
-			return lock, err
-		}
-		time.Sleep(time.Millisecond)
-	}
 }

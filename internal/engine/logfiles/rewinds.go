@@ -1,13 +1,12 @@
 package logfiles
 
 import (
-	"errors"
 	"io/fs"
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 )
 
@@ -32,14 +31,19 @@ func (d *Dir) HasCoordinators() (bool, error) {
 }
 
 // AddRewind stores a rewind of the log for the coordinators of its log directory.
-func (d *Dir) AddRewind(r deletions.Rewind) error {
+func (d *Dir) AddRewind(r rewound.Rewind) error {
 	r.Log = filepath.Base(d.Path)
-	if d.Host != nil {
-		return deletions.AddRewinds(d.FS, d.Root(), r)
-	}
-	lock, err := d.lockCheckpoints(d.Root()) // other processes may have other logs of the directory open
-	if err != nil {
-		return err
-	}
-	return errors.Join(deletions.AddRewinds(d.FS, d.Root(), r), lock.Close())
+	return d.ledger(d.Root()).Record(r)
 }
+
+// RecordLoss is rewound.Ledger.RecordLoss for this log.
+func (d *Dir) RecordLoss(end int64, shipped bool) error {
+	return d.ledger(filepath.Dir(d.Path)).RecordLoss(filepath.Base(d.Path), end, shipped)
+}
+
+func (d *Dir) ledger(root string) rewound.Ledger {
+	return rewound.Ledger{FS: d.FS, Dir: root, Exclusive: d.Host != nil}
+}
+
+// Rewinds returns the rewinds in the log's own directory.
+func (d *Dir) Rewinds() rewound.InLog { return rewound.InLog{FS: d.FS, Path: d.Path} }

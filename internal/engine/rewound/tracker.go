@@ -1,5 +1,3 @@
-// Package rewound tells the consumers and coordinators in this process where a partition has lost its end.
-// Leader epochs cannot do that for a log whose epochs are chosen by its program or by a broker.
 package rewound
 
 import (
@@ -23,7 +21,10 @@ const Never = math.MaxInt64
 // maxCuts bounds the memory of a Tracker. Beyond it, a very old mark gets too low an offset.
 const maxCuts = 1024
 
-// Tracker has the rewinds of one partition. It is safe for concurrent use. A nil *Tracker has none.
+// Tracker tells the consumers and coordinators in this process where a partition has lost its end. Leader epochs
+// cannot do that for a log whose epochs are chosen by its program or by a broker.
+//
+// It is safe for concurrent use. A nil *Tracker has no rewinds.
 type Tracker struct {
 	gate    sync.RWMutex // is taken before the log's locks
 	running atomic.Int64 // see Begin

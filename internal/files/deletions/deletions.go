@@ -1,7 +1,7 @@
 // Package deletions remembers the deleted partitions of a log directory until their committed
 // consumer offsets have been removed. Otherwise, after a crash or after a deletion while no offset
 // store is open, a new partition with the same name would inherit the offsets of the deleted
-// partition. It does the same for partitions that have lost their newest records.
+// partition.
 package deletions
 
 import (

@@ -3,13 +3,11 @@ package backup
 import (
 	"errors"
 	"io/fs"
-	"math"
 	"path/filepath"
-	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -20,15 +18,13 @@ import (
 const (
 	// EpochsPerClaim is how many leader epochs a writer may use without recording them in the store. Each
 	// crash of the writer uses up one leader epoch.
-	EpochsPerClaim = 10_000
+	EpochsPerClaim = rewound.EpochStep
 	// unreadableEpochs is added to the epoch floor (see Claim.LeaderEpoch) if damage makes the newest entries
 	// unreadable. Those entries may have recorded higher epochs than the readable entries.
 	unreadableEpochs = 1 << 24
 	// maxElapsedEpochs limits the number of epochs that epochFloor adds for the time since the last point, in
 	// case the clock is wrong. With a correct clock, the limit is reached after eight years.
 	maxElapsedEpochs = 1 << 28
-	// maxEpochFloor is the highest epoch floor. It leaves room for later crashes and elections.
-	maxEpochFloor = math.MaxInt32 - 1<<20
 )
 
 // epochFloor returns a leader epoch that is higher than any epoch that a directory of this history may have
@@ -51,7 +47,15 @@ func (s *State) epochFloor(now time.Time) int64 {
 	return int64(highest) + EpochsPerClaim + min(elapsed, maxElapsedEpochs)
 }
 
-func cappedEpoch(epoch int64) int32 { return int32(min(epoch, maxEpochFloor)) }
+func cappedEpoch(epoch int64) int32 { return rewound.CappedEpoch(epoch) }
+
+// ledgerOf returns the ledger of a directory that the caller has locked.
+func ledgerOf(fsys vfs.FS, dir string) rewound.Ledger {
+	return rewound.Ledger{FS: fsys, Dir: dir, Exclusive: true}
+}
+
+// ParentShips reports whether the directory that contains a log has claimed a store.
+func ParentShips(fsys vfs.FS, log string) bool { return len(ShippedTo(fsys, filepath.Dir(log))) > 0 }
 
 // reserveEpochs returns the directory's epoch floor, for a claim that follows the state s. If the directory
 // takes the store over from another directory, reserveEpochs first raises the floor above all epochs that the
@@ -68,7 +72,7 @@ func (w *Writer) reserveEpochs(s *State, takesOver bool) (int32, error) {
 	if w.restoring { // Restore.Run writes the epoch floor file later
 		return floor, nil
 	}
-	return floor, checkpoint.WriteEpochFloor(w.FS, w.Source, floor)
+	return floor, ledgerOf(w.FS, w.Source).SetEpochFloor(floor)
 }
 
 // writeEpochFloor writes the target's epoch floor. The floor is above the epochs of all points, including the
@@ -83,7 +87,7 @@ func (r *Restore) writeEpochFloor(p *Point) error {
 	default:
 		floor = p.Head.epochFloor(time.Now())
 	}
-	return checkpoint.WriteEpochFloor(r.FS, r.Target, cappedEpoch(floor))
+	return ledgerOf(r.FS, r.Target).SetEpochFloor(cappedEpoch(floor))
 }
 
 // writeRewoundFile records a rewind of the whole target, if the target has a transaction log.
@@ -92,10 +96,7 @@ func (r *Restore) writeRewoundFile() error {
 	entries, err := r.FS.ReadDir(r.Target)
 	for _, e := range entries {
 		if d, err := layout.ParseDir(e.Name()); err == nil && d.Topic == "__transaction_state" {
-			_, err = deletions.ChangeRewinds(r.FS, r.Target, func(all []deletions.Rewind) []deletions.Rewind {
-				return append(slices.DeleteFunc(all, deletions.Rewind{}.Is), deletions.Rewind{})
-			})
-			return err
+			return ledgerOf(r.FS, r.Target).RecordRestore()
 		}
 	}
 	return err

@@ -253,7 +253,7 @@ func (l *Log) rewind(found logfiles.Segments, end int64) error {
 	if l.DryRun {
 		return nil
 	}
-	return backup.Rewind(f.FS, f.Path, next)
+	return f.RecordLoss(next, backup.ParentShips(f.FS, f.Path))
 }
 
 // Accept records that the log has what the store can give it. The gaps that the copy has too are no loss, if

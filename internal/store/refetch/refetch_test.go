@@ -10,8 +10,8 @@ import (
 
 	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/partitionlist"
@@ -229,13 +229,13 @@ func TestWhenAFetchRewindsTheLog(t *testing.T) {
 				l, found := f.survey(dryRun)
 				require.NoError(t, l.rewind(found, f.end))
 				require.Equal(t, c.at > 0, l.Rewound)
-				rewinds, err := deletions.ChangeRewinds(f.disk, "data", func(all []deletions.Rewind) []deletions.Rewind { return all })
+				rewinds, err := rewound.Ledger{FS: f.disk, Dir: "data"}.Pending()
 				require.NoError(t, err)
 				if dryRun || c.at == 0 {
 					require.Empty(t, rewinds)
 				} else {
 					require.Len(t, rewinds, 1)
-					want := deletions.Rewind{Log: "a-0", End: c.at, Epoch: backup.EpochsPerClaim, ID: rewinds[0].ID, Time: rewinds[0].Time}
+					want := rewound.Rewind{Log: "a-0", End: c.at, Epoch: backup.EpochsPerClaim, ID: rewinds[0].ID, Time: rewinds[0].Time}
 					require.Equal(t, want, rewinds[0])
 				}
 			}

@@ -1,0 +1,91 @@
+package rewound
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Rewind is an entry of docs/reference/format/rewound.md: the log, or without one the directory, may have lost records.
+type Rewind struct {
+	Log       string
+	End       int64
+	Epoch     int32
+	Opened    bool
+	Done      []string
+	ID        int64 `json:",omitempty"`
+	Time      int64 `json:",omitempty"`
+	Truncated bool  `json:",omitempty"`
+}
+
+const header = "version 1"
+
+// ThisLog is the Log of a rewind in a log's own directory that no log directory has yet.
+const ThisLog = "."
+
+// ErrDamaged says that the file of rewinds cannot be parsed.
+var ErrDamaged = errors.New("damaged, or not at " + header)
+
+// New returns a rewind to the offset `end` that happens now.
+func New(end int64) Rewind {
+	return Rewind{Log: ThisLog, End: end, ID: 1 + rand.Int64N(1<<53), Time: time.Now().UnixMilli()}
+}
+
+// Is reports whether r and other are the same event.
+func (r Rewind) Is(other Rewind) bool {
+	return r.Log == other.Log && r.Epoch == other.Epoch && r.ID == other.ID
+}
+
+// pathIn returns the path of the file of rewinds in a log directory, or in a log's directory.
+func pathIn(dir string) string { return filepath.Join(dir, layout.RewoundName) }
+
+// read returns the rewinds of a directory.
+func read(fsys vfs.FS, dir string) (all []Rewind, _ error) {
+	data, err := vfs.ReadFile(fsys, pathIn(dir), 1<<30)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case len(data) == 0:
+		return []Rewind{{}}, nil
+	}
+	if list, ok := strings.CutPrefix(string(data), header+"\n"); !ok || json.Unmarshal([]byte(list), &all) != nil {
+		return nil, fmt.Errorf("%s is %w; empty it to go on, and check the offsets of all groups", pathIn(dir), ErrDamaged)
+	}
+	return all, nil
+}
+
+// write durably replaces the rewinds of a directory.
+func write(fsys vfs.FS, dir string, all []Rewind) error {
+	switch {
+	case len(all) == 0:
+		return vfs.RemoveDurably(fsys, pathIn(dir))
+	case len(all) == 1 && all[0].Log == "":
+		return vfs.WriteFileAtomic(fsys, pathIn(dir), nil)
+	}
+	data, _ := json.Marshal(all) // cannot fail for this type
+	return vfs.WriteFileAtomic(fsys, pathIn(dir), fmt.Appendf(nil, "%s\n%s\n", header, data))
+}
+
+// update durably replaces the rewinds of a directory with the result of edit, and returns that.
+func update(fsys vfs.FS, dir string, edit func([]Rewind) []Rewind) ([]Rewind, error) {
+	all, err := read(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	before := fmt.Sprint(all)
+	all = edit(all)
+	if fmt.Sprint(all) == before {
+		return all, nil
+	}
+	return all, write(fsys, dir, all)
+}

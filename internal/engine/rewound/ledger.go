@@ -1,0 +1,132 @@
+// Package rewound owns what is known about the records that a log has lost or truncated.
+//
+// A [Ledger] stores rewinds until the coordinators have acted on them. No other package changes seglog.rewound or
+// the epoch floor. A [Tracker] tells the consumers in this process.
+package rewound
+
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Ledger has the rewinds and the epoch floor of a log directory. It is safe for concurrent use, and each change is
+// durable.
+type Ledger struct {
+	FS  vfs.FS
+	Dir string
+	// Exclusive says that the caller has the directory to itself. Otherwise other processes may have other logs of
+	// it open, and each change takes the directory's checkpoint lock.
+	Exclusive bool
+}
+
+var changing sync.Mutex // a repair changes the files while their Dir is open
+
+// locked calls f while nobody else can change the ledger.
+func (l Ledger) locked(f func() error) (err error) {
+	if !l.Exclusive {
+		lock, failed := checkpoint.Lock(l.FS, l.Dir)
+		if failed != nil {
+			return failed
+		}
+		defer func() { err = errors.Join(err, lock.Close()) }()
+	}
+	changing.Lock()
+	defer changing.Unlock()
+	return f()
+}
+
+// change replaces the rewinds with the result of edit, and returns that.
+func (l Ledger) change(edit func([]Rewind) []Rewind) (all []Rewind, _ error) {
+	err := l.locked(func() (err error) {
+		all, err = update(l.FS, l.Dir, edit)
+		return err
+	})
+	return all, err
+}
+
+// Pending returns the stored rewinds. Rewind.Concerns says who has yet to act on one.
+func (l Ledger) Pending() ([]Rewind, error) {
+	changing.Lock() // a file that is being replaced may not be durable yet
+	defer changing.Unlock()
+	return read(l.FS, l.Dir)
+}
+
+// Record adds truncations, or losses that a log has kept in its own directory. It skips those that the ledger has.
+func (l Ledger) Record(added ...Rewind) error {
+	_, err := l.change(func(all []Rewind) []Rewind {
+		for _, r := range added {
+			if !slices.ContainsFunc(all, r.Is) {
+				all = append(all, r)
+			}
+		}
+		return all
+	})
+	return err
+}
+
+// RecordRestore records that every log of the directory may lack acknowledged records.
+func (l Ledger) RecordRestore() error {
+	_, err := l.change(func(all []Rewind) []Rewind {
+		return append(slices.DeleteFunc(all, Rewind{}.Is), Rewind{})
+	})
+	return err
+}
+
+// Opened records that a log was opened, and returns the rewinds that it had since its last open. It also returns
+// them if it cannot write. Without coordinators, nobody else waits for them.
+func (l Ledger) Opened(log string, hasCoordinators func() bool) (fresh []Rewind, _ error) {
+	_, err := l.change(func(all []Rewind) []Rewind {
+		for i, r := range all {
+			if r.Log == log && !r.Opened {
+				fresh = append(fresh, r)
+				all[i].Opened = true
+			}
+		}
+		if len(fresh) > 0 && !hasCoordinators() {
+			return slices.DeleteFunc(all, func(r Rewind) bool { return r.Opened })
+		}
+		return all
+	})
+	return fresh, err
+}
+
+// Partition is a partition that the directory has.
+type Partition struct{ Topic, Name string }
+
+// Done records that the parties have acted on some rewinds. It drops the rewinds that wait for none of the present
+// partitions, and returns the others.
+func (l Ledger) Done(some []Rewind, parties []string, present []Partition) ([]Rewind, error) {
+	return l.change(func(all []Rewind) (left []Rewind) {
+		for _, r := range all {
+			if slices.ContainsFunc(some, r.Is) {
+				r.Done = slices.Concat(r.Done, parties)
+			}
+			if slices.ContainsFunc(present, r.waitsFor) {
+				left = append(left, r)
+			}
+		}
+		return left
+	})
+}
+
+// Concerns reports whether r waits for a party. A restore has groups that agree with their logs.
+func (r Rewind) Concerns(party string) bool {
+	return !slices.Contains(r.Done, party) && (r.Log != "" || party == brokermeta.TransactionsTopic)
+}
+
+// waitsFor reports whether r must stay because of the partition p. Each partition of __consumer_offsets is a
+// party, so that one that does not load holds up no other.
+func (r Rewind) waitsFor(p Partition) bool {
+	switch {
+	case p.Name == r.Log && !r.Opened:
+		return true
+	case p.Topic == brokermeta.OffsetsTopic:
+		return r.Concerns(p.Name)
+	}
+	return (p.Topic == brokermeta.TransactionsTopic || p.Topic == brokermeta.ShareTopic) && r.Concerns(p.Topic)
+}
