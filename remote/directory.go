@@ -29,7 +29,8 @@ type Directory struct {
 	path string
 
 	publishing sync.Mutex  // keeps the goroutines of this process from competing for the lock file
-	lacksLinks atomic.Bool // the file system has no hard links
+	renames    int64       // how many objects were published without a link; guarded by publishing
+	hasLinks   atomic.Bool // a link has succeeded
 	used       atomic.Bool // this Directory has created or written to the directory
 	made       sync.Map    // the subdirectories that are known to be durable
 }

@@ -6,7 +6,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strconv"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -91,5 +94,62 @@ func TestAFrozenWriterNeitherBlocksNorReplacesAnotherWrite(t *testing.T) {
 		frozen.publishing = func() { require.NoError(t, storetest.Put(t.Context(), b, "log/1", []byte("b"))) }
 		require.Error(t, storetest.Put(t.Context(), a, "log/1", []byte("a")))
 		require.Equal(t, map[string]string{"log/1": "b"}, contents(t, b))
+	}
+}
+
+// failingLinks fails the next `failures` links with err.
+type failingLinks struct {
+	vfs.FS
+	err                      error
+	failures, links, renames int
+}
+
+func (f *failingLinks) Link(from, to string) error {
+	f.links++
+	if f.failures > 0 {
+		f.failures--
+		return &os.LinkError{Op: "link", Old: from, New: to, Err: f.err}
+	}
+	return os.Link(from, to)
+}
+
+func (f *failingLinks) Rename(from, to string) error {
+	f.renames++
+	return f.FS.Rename(from, to)
+}
+
+func TestAStoreWorksWhateverErrorItsLinksGive(t *testing.T) {
+	for _, cause := range []error{syscall.EIO, syscall.EINVAL, syscall.EACCES, syscall.EXDEV, errors.ErrUnsupported} {
+		synctest.Test(t, func(t *testing.T) {
+			fsys := &failingLinks{FS: vfs.OS, err: cause, failures: 1000}
+			d, want := directory(t, t.TempDir(), fsys), map[string]string{}
+			for i := range 20 {
+				key := "log/" + strconv.Itoa(i)
+				want[key] = "a"
+				require.NoError(t, storetest.Put(t.Context(), d, key, []byte("a")))
+				require.ErrorIs(t, storetest.Put(t.Context(), d, key, []byte("b")), remote.ErrExists)
+			}
+			require.Equal(t, want, contents(t, d))
+			require.Less(t, fsys.links, 20, "of 40 writes")
+		})
+	}
+}
+
+func TestATransientErrorDoesNotDisableLinks(t *testing.T) {
+	for failures, renames := range map[int]int{0: 0, 1: 0, 4: 0, 7: 4} {
+		synctest.Test(t, func(t *testing.T) {
+			fsys := &failingLinks{FS: vfs.OS, err: syscall.EIO, failures: failures}
+			d := directory(t, t.TempDir(), fsys)
+			for i := range 10 {
+				require.NoError(t, storetest.Put(t.Context(), d, strconv.Itoa(i), []byte("a")))
+			}
+			for _, cause := range []error{syscall.EIO, errors.ErrUnsupported} {
+				fsys.err, fsys.failures = cause, 1000
+				require.ErrorIs(t, storetest.Put(t.Context(), d, "later", []byte("a")), cause)
+			}
+			fsys.failures = 0
+			require.NoError(t, storetest.Put(t.Context(), d, "later", []byte("a")))
+			require.Equal(t, renames, fsys.renames)
+		})
 	}
 }

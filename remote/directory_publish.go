@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math/bits"
 	"path/filepath"
 	"strings"
 	"time"
@@ -17,15 +18,62 @@ import (
 // This file has the conditional write of a Directory: of all files that compete for a name, one gets it.
 
 // publish moves temp to name, or returns ErrExists.
+//
+// No error code tells a file system without hard links from a transient failure: rclone's mounts return EIO, and so
+// does NFS after a timeout. Only a success is proof, and after it publish never renames.
 func (d *Directory) publish(ctx context.Context, temp, name string) error {
-	if !d.lacksLinks.Load() {
-		err := d.publishByLink(temp, name)
-		if !errors.Is(err, errors.ErrUnsupported) {
+	if d.hasLinks.Load() {
+		return d.publishByLink(temp, name)
+	}
+	d.publishing.Lock()
+	defer d.publishing.Unlock()
+	for attempt := range d.linkAttempts() {
+		if err := waiting.Sleep(ctx, time.Duration(attempt)*linkPause); err != nil {
 			return err
 		}
-		d.lacksLinks.Store(true)
+		err := d.publishByLink(temp, name)
+		if !errors.As(err, new(linkError)) || d.hasLinks.Load() {
+			return err
+		}
+		if errors.Is(err, errors.ErrUnsupported) {
+			break
+		}
 	}
-	return d.publishByRename(ctx, temp, name)
+	err := d.publishByRename(ctx, temp, name)
+	if err == nil {
+		d.renames++
+	}
+	return err
+}
+
+const (
+	firstLinkAttempts = 5
+	linkPause         = 20 * time.Millisecond
+)
+
+// linkAttempts returns how often publish tries a link before it renames. The first object decides. In case a
+// transient failure has outlasted its attempts, there is one more whenever the number of renames has doubled.
+func (d *Directory) linkAttempts() int {
+	switch {
+	case d.renames == 0:
+		return firstLinkAttempts
+	case d.hasLinks.Load(), bits.OnesCount64(uint64(d.renames)) == 1:
+		return 1
+	}
+	return 0
+}
+
+// linkError is a failure of the link itself.
+type linkError struct{ error }
+
+func (e linkError) Unwrap() error { return e.error }
+
+func (d *Directory) link(temp, name string) error {
+	if err := vfs.Link(d.fs, temp, name); err != nil {
+		return linkError{err}
+	}
+	d.hasLinks.Store(true)
+	return nil
 }
 
 // publishByLink lets the file system decide, and waits for no other process. The shared lock only excludes
@@ -34,7 +82,7 @@ func (d *Directory) publishByLink(temp, name string) error {
 	lock, err := d.lock(vfs.Shared)
 	if err == nil {
 		defer lock.Close()
-		err = vfs.Link(d.fs, temp, name)
+		err = d.link(temp, name)
 	} else if errors.Is(err, vfs.ErrLocked) {
 		err = d.linkBesideRename(temp, name)
 	}
@@ -54,7 +102,7 @@ func (d *Directory) linkBesideRename(temp, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := vfs.Link(d.fs, temp, name); err != nil {
+	if err := d.link(temp, name); err != nil {
 		return err
 	}
 	dir := filepath.Dir(name)
@@ -82,10 +130,8 @@ func (d *Directory) linkBesideRename(temp, name string) error {
 // lockAttempts bounds the wait for another process, which holds the lock only for a rename.
 const lockAttempts = 100
 
-// publishByRename is for a file system without hard links.
+// publishByRename is for a file system without hard links. The caller holds d.publishing.
 func (d *Directory) publishByRename(ctx context.Context, temp, name string) (err error) {
-	d.publishing.Lock()
-	defer d.publishing.Unlock()
 	lock, err := d.lock(vfs.Exclusive)
 	for attempt := 1; errors.Is(err, vfs.ErrLocked) && attempt < lockAttempts; attempt++ {
 		if err := waiting.Sleep(ctx, time.Millisecond); err != nil {
