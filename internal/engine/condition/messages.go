@@ -72,6 +72,7 @@ var messages = map[string]treatment{
 	"the end of the log was lost; records that no store has may be gone":                                                  recent(Logged),
 	"a power loss took shipped records, and their offsets were used again while the store was away":                       recent(Logged),
 	"a restored log lacks records, and stays offline until it is repaired":                                                checkedBy("failed_partition"),
+	"the store has accepted two concurrent conditional writes of one key, so it may not keep a second writer out":         notice, // one writer is safe
 	"rebuilt the lost indexes of a tiered segment":                                                                        notice,
 	"the store has lost a tiered segment; it is uploaded again":                                                           recent(RemoteStore),
 	"the remote history has a gap: retention removed records before they were shipped":                                    recent(RemoteStore),
@@ -81,6 +82,7 @@ var messages = map[string]treatment{
 	"this standby would not take over":                                       checkedBy("standby"),
 	"this server may have been replaced, so it has closed its ports":         checkedBy("standby"),
 	"the standby's copy is damaged, and is fetched again":                    notice,
+	"the standby's directory was removed or replaced":                        checkedBy("standby"),
 	"set aside records that this directory had not shipped as the writer":    notice, // none of them was acknowledged
 	"taking over, because the writer's disk has failed":                      notice,
 	"the disk has failed, so this writer pauses for a standby to take over":  checkedBy("standby"),

@@ -179,6 +179,10 @@ func (w *Writer) claim(ctx context.Context) error {
 		if err == nil && !probed {
 			err = w.probe(ctx, s.Seq+1)
 		}
+		// A standby has run the races at its start, so that they do not delay the takeover.
+		if err == nil && !probed && w.Mode == Continuous && followed <= 0 {
+			probeRaces(ctx, w.Store, s.Seq+1, w.Logger)
+		}
 		if err == nil && lostRaces > 1 {
 			err = w.askToYield(ctx, &asked)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -35,8 +36,9 @@ type Follower struct {
 	Beat Beat
 
 	store     *prefixCache
-	polls     *client // makes one attempt, so that the caller sees each failure of the store
+	polls     *client // retries only briefly, so that the caller sees an outage
 	downloads *client
+	probed    bool  // the store has passed the tests of its conditional writes
 	stale     bool  // State must be read again from the newest snapshot
 	known     int64 // the highest number that an entry is known to have had
 	beat      int64 // the number of the last heartbeat of State.Claim that was seen
@@ -48,11 +50,12 @@ type Move struct {
 	From, To  []Extent
 }
 
-// NewFollower returns a follower that has made no request yet. A poll may stall for pollTimeout.
+// NewFollower returns a follower that has made no request yet. A poll may stall for pollTimeout, and its
+// requests are retried for a sixth of that.
 func NewFollower(store remote.Store, timeout, pollTimeout time.Duration) *Follower {
 	f := &Follower{State: newState(), Changed: map[string]bool{}, store: &prefixCache{Store: store}, stale: true}
 	f.polls, f.downloads = newClient(f.store, pollTimeout), newClient(store, timeout)
-	f.polls.patience, f.downloads.store = 0, f.store
+	f.polls.patience, f.downloads.store = pollTimeout/6, f.store
 	return f
 }
 
@@ -203,8 +206,32 @@ func (f *Follower) NextHeartbeat(ctx context.Context, list bool) (found bool, er
 	return true, nil
 }
 
-// Probe checks that the store takes writes, and honors their condition.
-func (f *Follower) Probe(ctx context.Context) error { return f.polls.probe(ctx, f.Seq+1) }
+// Failures counts the failed attempts of polls and probes, including those whose retry has succeeded.
+func (f *Follower) Failures() int64 { return f.polls.failures.Load() }
+
+// probePatience outlasts a limit of one write a second for each key, which Google Cloud Storage and R2 have.
+const probePatience = 3 * time.Second
+
+// Probe checks that the store takes writes. The first call also checks that it honors their condition.
+func (f *Follower) Probe(ctx context.Context, logger *slog.Logger) error {
+	c := newClient(f.store.Store, f.polls.timeout)
+	if !f.probed {
+		c.patience = probePatience
+		if err := c.probe(ctx, f.Seq+1); err != nil {
+			return err
+		}
+		probeRaces(ctx, c.store, f.Seq+1, logger)
+		f.probed = true
+		return nil
+	}
+	key := packKey(f.Seq + 1)
+	if err := f.polls.createBytes(ctx, key, []byte("probe")); err != nil && !isExists(err) {
+		return err
+	}
+	c.patience = 0
+	_ = c.delete(ctx, []string{key}) // the clean-up tries again
+	return nil
+}
 
 // Copy returns a copy of the state for a Writer; see Heartbeat.Followed.
 func (f *Follower) Copy() *State { return f.clone() }

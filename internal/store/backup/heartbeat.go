@@ -148,12 +148,12 @@ func (h *Heartbeat) start(s *State, began time.Time) {
 	h.running.Go(func() { h.keepChecking(ctx) })
 }
 
-// keepBeating gives each heartbeat one hedged attempt, and does not wait for it. So the first heartbeat after an outage
+// keepBeating retries each heartbeat for one interval, and does not wait for it. So the first heartbeat after an outage
 // is not delayed by a back-off or by a request that hangs.
 func (h *Heartbeat) keepBeating(ctx context.Context, claim int64) {
 	w := h.writer.Load()
 	c := newClient(w.Store, MissedHeartbeats*h.Interval)
-	c.patience = 0
+	c.patience = h.Interval
 	old := &oldHeartbeats{client: c, claim: claim, next: 1}
 	for n := int64(1); waiting.Sleep(ctx, h.Interval) == nil && w.Fenced() == nil; n++ {
 		h.running.Go(func() {

@@ -89,6 +89,15 @@ func (r *Restore) Begin() error {
 	return err
 }
 
+// Moved reports whether the target or its seglog.restoring was removed or replaced since Begin.
+func (r *Restore) Moved() bool {
+	if _, err := r.FS.Stat(filepath.Join(r.Target, layout.RestoringName)); errors.Is(err, fs.ErrNotExist) {
+		return true
+	}
+	named, err := vfs.LockNamed(r.lock)
+	return err == nil && !named
+}
+
 // Close releases the lock on the target.
 func (r *Restore) Close() error {
 	lock := r.lock

@@ -23,6 +23,9 @@ type silence struct {
 
 func (s *silence) reset() { *s = silence{} }
 
+// skip leaves out the time since the last poll. A request has failed in it, so the writer's may have failed too.
+func (s *silence) skip() { s.last = time.Time{} }
+
 // observe records a successful poll. The time since the previous one counts only up to a sixth of the timeout,
 // because a stalled store or a paused standby says nothing about the writer.
 func (s *silence) observe(now time.Time, alive bool, timeout time.Duration) {
@@ -34,9 +37,9 @@ func (s *silence) observe(now time.Time, alive bool, timeout time.Duration) {
 	s.last = now
 }
 
-// noteWrite records that the store has taken a write. The writer gets at least half of the timeout from now.
+// noteWrite records that the store has taken a write. The second half of the timeout begins with a write.
 func (s *silence) noteWrite(now time.Time, timeout time.Duration) {
-	if s.length >= timeout/2 {
+	if s.length >= timeout/2 && !s.probed {
 		*s = silence{length: timeout / 2, last: now, probed: true}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -73,7 +74,10 @@ type Config struct {
 	Open func(*backup.Heartbeat) error
 }
 
-var errCopying = errors.New("the copy is not complete yet")
+var (
+	errCopying = errors.New("the copy is not complete yet")
+	errRemains = fmt.Errorf("%w: the standby's directory was replaced, or removed in part; the standby needs an empty one", fault.ErrMoved)
+)
 
 // fatal is an error that ends Run.
 type fatal struct{ error }
@@ -86,11 +90,13 @@ type standby struct {
 	status   Status
 
 	answers  int       // how many polls have succeeded
+	failures int64     // Follower.Failures at the last of them
 	contest  bool      // a writer has shown a sign of life since the standby began to watch
 	writable bool      // the store has taken a write since the last failure
 	surveyed time.Time // zero if the next poll must list the history
 	polled   time.Time
 	lastBeat time.Time // when a heartbeat was last seen
+	moved    time.Time // when the copy was found removed or replaced; zero once that is handled
 	warned   time.Time // zero while there is no obstacle
 }
 
@@ -164,6 +170,9 @@ func (s *standby) step(ctx context.Context) (outcome, error) {
 	}
 	s.answers++
 	s.contest = s.contest || alive && s.answers > 2 // the first poll finds the old entries, and the second the old heartbeats
+	if err := s.checkDirectory(); err != nil {
+		return pollLater, err
+	}
 	if s.replica == nil {
 		if next, err := s.begin(ctx); s.replica == nil {
 			return next, err
@@ -178,6 +187,31 @@ func (s *standby) step(ctx context.Context) (outcome, error) {
 	}
 	s.status.Current = began
 	return s.watch(ctx)
+}
+
+// checkDirectory drops the replica if its directory was removed or replaced. The standby then begins as at its start.
+// If files are left, it first waits for a timeout, because the removal may still be running.
+func (s *standby) checkDirectory() error {
+	if s.replica != nil && s.Restore.Moved() {
+		s.Logger.Warn("the standby's directory was removed or replaced", "dir", s.Restore.Target)
+		_ = s.Restore.Close() // the lock protects nothing any more
+		s.replica, s.moved, s.status = nil, time.Now(), Status{Err: errCopying}
+		s.Report(s.status)
+	}
+	if s.moved.IsZero() {
+		return nil
+	}
+	switch found, err := s.situation(); {
+	case err != nil:
+		return fatal{err}
+	case found.empty:
+	case time.Since(s.moved) < s.Timeout:
+		return errRemains
+	case !found.Tied && !found.marked:
+		return fatal{errRemains}
+	}
+	s.moved = time.Time{}
+	return nil
 }
 
 // poll reads what the writer has added, and updates the silence. If `more` is true, further entries follow.
@@ -204,6 +238,10 @@ func (s *standby) poll(ctx context.Context) (alive, more bool, err error) {
 		return false, false, err
 	}
 	alive = alive || f.Seq != seq
+	if failures := f.Failures(); failures != s.failures {
+		s.failures = failures
+		s.silence.skip()
+	}
 	s.silence.observe(time.Now(), alive, s.timeout())
 	return alive, more, nil
 }
@@ -311,10 +349,10 @@ func (s *standby) watch(ctx context.Context) (outcome, error) {
 		s.silence.reset()
 	}
 	suspected := s.silence.length >= timeout/2
-	if !s.writable || suspected && !s.silence.probed {
+	if !s.writable || suspected {
 		// A store that answers reads and fails writes silences a healthy writer. So the second half of the timeout
-		// begins only after a write.
-		if err := f.Probe(ctx); err != nil {
+		// counts only while writes succeed.
+		if err := f.Probe(ctx, s.Logger); err != nil {
 			return pollLater, err
 		}
 		s.writable = true
@@ -340,6 +378,9 @@ func (s *standby) watch(ctx context.Context) (outcome, error) {
 	seq := f.Seq
 	if alive, _, err := s.poll(ctx); alive && !f.Beat.Paused || err != nil || f.Seq != seq || len(f.Changed) > 0 {
 		return pollAtOnce, err
+	}
+	if s.Restore.Moved() {
+		return pollAtOnce, nil
 	}
 	switch {
 	case f.Closed:
