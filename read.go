@@ -296,6 +296,9 @@ type ReadOptions struct {
 	// Read starts their download, and returns no batches and ReadResult.Pending. The channels of
 	// [Log.Notify] get a signal when the download ends. A Read after that returns the records or the error.
 	NoWait bool
+	// Verify checks the checksums of local batches too. The result ends before a damaged batch, and a
+	// Read that begins at that batch returns a *CorruptionError.
+	Verify bool
 }
 
 // Section is a byte range of a segment file. Its method WriteTo sends the range to a socket with
@@ -334,8 +337,8 @@ type AbortedTransaction struct {
 
 // Read returns up to maxBytes of whole batches as they are stored. It begins with the batch that
 // contains offset or, if offset is in a gap, with the next batch. At the log end it returns no
-// batches. An offset outside the log gives an *OffsetError. Read verifies checksums only in
-// offloaded segments; the receiver should verify them, as a Kafka client does.
+// batches. An offset outside the log gives an *OffsetError. Without ReadOptions.Verify, Read verifies
+// checksums only in offloaded segments, and the receiver should verify the others.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	if opts == nil {
 		opts = &ReadOptions{}
@@ -402,7 +405,7 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	var e lookup.Extent
 	var remote []byte
 	if s.Source() == nil {
-		e, err = r.Measure(maxBytes, limit, opts.HardLimit)
+		e, err = r.Measure(maxBytes, limit, opts.HardLimit, opts.Verify)
 	} else {
 		e, remote, err = copyChecked(&r.Scan, opts.Buffer[:0], maxBytes, limit, opts.HardLimit)
 	}

@@ -82,7 +82,10 @@ func copyChecked(c *segment.Scanner, buf []byte, maxBytes int, limit int64, hard
 	for ; ; c.Advance() {
 		h, err := c.Header()
 		if err == nil && h.LastOffset >= limit {
-			return e, buf, nil
+			if e.Bytes == 0 { // its last offset may be damaged
+				_, err = c.Checked()
+			}
+			return e, buf, err
 		}
 		if err == nil && int64(e.Bytes)+int64(h.Size) > int64(maxBytes) && (e.Bytes > 0 || hard) {
 			if e.Bytes == 0 {

@@ -96,14 +96,22 @@ func (c *conn) fetch(body []byte) error {
 	defer release(r.parts)
 	copied := borrow(&responses, &c.lease)
 	defer copied.free()
-	if r.code == 0 && c.readAll(r.parts, copied) > 0 && len(r.parts) > 0 {
-		c.awaitRecords(r.parts, copied)
+	verify := !c.opts.NoFetchChecksums
+	if r.code == 0 && c.readAll(r.parts, copied, verify) > 0 && len(r.parts) > 0 {
+		// A fetch that collects MinBytes reads the same batches after each append, so it verifies them at the end.
+		collects := f.req.MinBytes > 1
+		c.awaitRecords(r.parts, copied, verify && !collects)
+		if verify && collects {
+			c.readAll(r.parts, copied, true)
+		}
 	}
 	if err := cmp.Or(copied.hold(&c.lease), c.chargeFetch(&r)); err != nil {
 		return err
 	}
 	c.observeThrottle(r.throttle)
-	c.checkRepeatedFetches(r.parts)
+	if !verify {
+		c.checkRepeatedFetches(r.parts)
+	}
 	err := c.sendFetch(r, copied.b)
 	if r.sessionID != 0 {
 		f.session.sent()
@@ -113,12 +121,12 @@ func (c *conn) fetch(body []byte) error {
 
 // awaitRecords reads again whenever a log changes or a download ends, until there is enough or time
 // is up.
-func (c *conn) awaitRecords(parts []fetchPartition, copied *buffer) {
+func (c *conn) awaitRecords(parts []fetchPartition, copied *buffer, verify bool) {
 	f := &c.fetcher
 	f.watch(parts)
 	defer f.unwatch()
 	began, watchesPeer := time.Now(), false
-	for wait := c.readAll(parts, copied); ; {
+	for wait := c.readAll(parts, copied, verify); ; {
 		waited, until := time.Since(began), min(wait, c.opts.IdleTimeout)
 		switch {
 		case waited >= until:
@@ -132,7 +140,7 @@ func (c *conn) awaitRecords(parts []fetchPartition, copied *buffer) {
 		f.timer.Reset(until - waited)
 		select {
 		case <-f.changed:
-			wait = c.readAll(parts, copied)
+			wait = c.readAll(parts, copied, verify)
 		case <-f.timer.C:
 		case <-c.ctx.Done():
 			return
@@ -161,10 +169,10 @@ func (f *fetcher) unwatch() {
 
 // readAll reads every partition without waiting for the remote store. It returns how long after the
 // request's arrival the response should go out, if nothing changes.
-func (c *conn) readAll(parts []fetchPartition, copied *buffer) (wait time.Duration) {
+func (c *conn) readAll(parts []fetchPartition, copied *buffer, verify bool) (wait time.Duration) {
 	req := &c.fetcher.req
 	copied.b = copied.b[:0]
-	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), Durable: c.durableReads(), SectionBytes: sectionBytes, NoWait: true}
+	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), Durable: c.durableReads(), SectionBytes: sectionBytes, NoWait: true, Verify: verify}
 	limit, total, sections := int(max(0, min(req.MaxBytes, c.fetchLimit()))), 0, 0
 	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
 	var t *catalog.Topic

@@ -13,7 +13,7 @@ type fetchRepeats struct {
 }
 
 // checkRepeatedFetches reads the first batch again if a client asks for records that it has just got.
-// A fetch sends local batches without checking them, and this is how a client behaves that finds a wrong
+// With Options.NoFetchChecksums only the client checks them, and this is how a client behaves that finds a wrong
 // checksum. The log reports any damage to its Dir. A connection causes at most one check a second.
 func (c *conn) checkRepeatedFetches(parts []fetchPartition) {
 	r := &c.fetcher.repeats

@@ -58,6 +58,9 @@ type Options struct {
 	MaxRequestBytes int32
 	// MaxFetchBytes is fetch.max.bytes. Default: 55 MiB.
 	MaxFetchBytes int32
+	// NoFetchChecksums is seglog.fetch.check.crcs=false: as in Kafka, fetches and share fetches leave the
+	// checksums of local batches to the client.
+	NoFetchChecksums bool
 	// IdleTimeout is connections.max.idle.ms: the time that a client has to send its next
 	// request. Default: 10 minutes.
 	IdleTimeout time.Duration

@@ -121,7 +121,7 @@ func (c *conn) acquire(session *shareSession, req *kmsg.ShareFetchRequest, parti
 	r := share.FetchRequest{
 		Group: session.group, Member: session.member, MaxRecords: int(req.MaxRecords), Exact: req.ShareAcquireMode == recordLimit,
 		MinBytes: int(req.MinBytes), MaxBytes: int(max(0, min(req.MaxBytes, c.fetchLimit()))), Buffer: copied.b,
-		MaxWait: min(millis(int64(req.MaxWaitMillis)), c.opts.IdleTimeout),
+		MaxWait: min(millis(int64(req.MaxWaitMillis)), c.opts.IdleTimeout), NoChecksums: c.opts.NoFetchChecksums,
 	}
 	fail := func(p share.Partition, err error) {
 		out := resp.of(p)

@@ -29,6 +29,9 @@ type FetchRequest struct {
 	Waiting func()
 	// Buffer receives the batches if its capacity is large enough.
 	Buffer []byte
+	// NoChecksums leaves the checksums of local batches to the caller. By default a fetch acquires the records
+	// before a damaged batch, and the next one returns an error that matches seglog.ErrCorrupt.
+	NoChecksums bool
 }
 
 // Fetched is what a fetch has found in one partition.

@@ -90,7 +90,7 @@ func TestThrottlingIsCounted(t *testing.T) {
 }
 
 func TestRepeatedFetchOfACorruptBatchReportsTheDamage(t *testing.T) {
-	runWithSettings(t, "", func(t *testing.T, b *broker, l *pipes) {
+	runWithSettings(t, "seglog.fetch.check.crcs=false", func(t *testing.T, b *broker, l *pipes) {
 		c := l.dial()
 		for range 3 {
 			requireEqual(t, 0, c.produce(1000))

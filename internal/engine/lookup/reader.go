@@ -158,21 +158,30 @@ type Extent struct {
 
 // Measure returns the extent of the batches, starting at the current batch, that end below the offset
 // `limit` and total at most maxBytes. The first batch may exceed maxBytes unless the argument `hard`
-// is set.
-func (r *Reader) Measure(maxBytes int, limit int64, hard bool) (e Extent, err error) {
+// is set. With `verify`, the extent ends before the first batch with a wrong checksum.
+func (r *Reader) Measure(maxBytes int, limit int64, hard, verify bool) (e Extent, err error) {
 	for {
-		switch h, err := r.Scan.Header(); {
+		h, err := r.Scan.Header()
+		fits := int64(e.Bytes)+int64(h.Size) <= int64(maxBytes) || (e.Bytes == 0 && !hard)
+		// A first batch beyond the limit is verified too, or a damaged last offset would look like the log end.
+		if err == nil && verify && fits && (h.LastOffset < limit || e.Bytes == 0) {
+			_, err = r.Scan.Checked()
+		}
+		switch {
 		case err != nil && e.Bytes == 0 && !errors.Is(err, io.EOF):
 			return e, err
 		case err != nil, h.LastOffset >= limit: // the next read reports the error
 			return e, nil
-		case int64(e.Bytes)+int64(h.Size) > int64(maxBytes) && (e.Bytes > 0 || hard):
+		case !fits:
 			if e.Bytes == 0 {
 				e.Needed = h.Size
 			}
 			return e, nil
-		default:
-			e.Bytes, e.Next, e.Transactional = e.Bytes+h.Size, h.LastOffset+1, e.Transactional || h.Transactional
+		}
+		e.Bytes, e.Next, e.Transactional = e.Bytes+h.Size, h.LastOffset+1, e.Transactional || h.Transactional
+		if verify {
+			r.Scan.Advance()
+		} else {
 			r.Scan.Skip()
 		}
 	}

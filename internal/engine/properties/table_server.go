@@ -52,6 +52,8 @@ func nodeRows() []*Setting {
 			Doc: "Listeners that the server does not open."},
 		{Name: "delete.topic.enable", Type: Boolean, Default: "true", Server: "!NoDeleteTopics",
 			Doc: "Whether clients can delete topics."},
+		{Name: "seglog.fetch.check.crcs", Type: Boolean, Default: "true", Server: "!NoFetchChecksums", Origin: Seglog,
+			Doc: "Whether fetches and share fetches verify the checksums of local batches."},
 		{Name: "remote.log.storage.system.enable", Type: Boolean, Default: "false",
 			Doc: "Reports whether the server has a remote store. Only --remote turns it on."},
 		{Name: "remote.fetch.max.wait.ms", Type: Int, Default: "500", In: ints(1), Server: "RemoteFetchWait", Dynamic: true,
