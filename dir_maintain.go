@@ -211,7 +211,8 @@ func (d *Dir) finishMaintenance() {
 	ctx := context.Background()
 	for _, p := range d.all() {
 		o := d.TopicOptions(p.topic)
-		limited := o.CleanupPolicy.Deletes() && (o.RetentionTime >= 0 && !o.retentionUnset || o.RetentionBytes >= 0)
+		expires := o.RetentionTime >= 0 && o.RetentionTime != KeepForever && !o.retentionUnset
+		limited := o.CleanupPolicy.Deletes() && (expires || o.RetentionBytes >= 0)
 		if limited || p.log.Load() != nil { // open a closed log only if it has a limit to apply
 			_ = d.maintenance.Do("retention", func() error { return d.retain(ctx, p) })
 		}

@@ -489,5 +489,8 @@ func fromMillis(ms int64) time.Duration {
 	if ms < 0 {
 		return Forever
 	}
-	return time.Duration(min(ms, noTimeLimit.Milliseconds())) * time.Millisecond
+	if ms >= KeepForever.Milliseconds() {
+		return KeepForever
+	}
+	return time.Duration(ms) * time.Millisecond
 }

@@ -34,7 +34,7 @@ type Options struct {
 	RetentionBytes int64
 	// RetentionTime is retention.ms. Retention deletes a segment when its newest record is older than
 	// this. A Dir applies retention automatically; for a standalone Log, call ApplyRetention.
-	// Default: 7 days. Forever, or any negative value, keeps all records.
+	// Default: 7 days. KeepForever, or any negative value, keeps all records.
 	RetentionTime time.Duration
 	// CleanupPolicy is cleanup.policy: delete old segments, compact by key, or both.
 	// Default: CleanupDelete.
@@ -166,7 +166,7 @@ type Options struct {
 	MaxCompactionLag time.Duration
 	// DeleteRetention is delete.retention.ms: how long a tombstone, or the marker of an
 	// emptied transaction, stays after compaction first sees it. Default: a day. Negative:
-	// until the next compaction.
+	// until the next compaction. KeepForever also keeps those that an earlier compaction has seen.
 	DeleteRetention time.Duration
 
 	// ProducerIDExpiration is producer.id.expiration.ms: how long the log remembers an idle producer.
@@ -246,7 +246,14 @@ const (
 // OSFS returns the file system of the operating system.
 func OSFS() FS { return vfs.OS }
 
+// KeepForever means that nothing expires, in every option for a retention or an expiration: RetentionTime,
+// LocalRetentionTime, DeleteRetention, ProducerIDExpiration, a store's Window, and those of the packages offsetslog,
+// txn, consumer and compaction. It is the largest Duration.
+const KeepForever time.Duration = math.MaxInt64
+
 // Forever as Options.RetentionTime keeps records regardless of their age.
+//
+// Deprecated: Use [KeepForever]. Forever is -1, which as DeleteRetention removes tombstones at once.
 const Forever time.Duration = -1
 
 // AppOptions returns the settings that suit a log inside an application. They keep records for ever,

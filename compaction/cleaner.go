@@ -69,7 +69,8 @@ type Round struct {
 	// these sizes. Defaults: no merging, and 10 MiB.
 	SegmentBytes, IndexBytes int64
 	// DeleteRetention is delete.retention.ms: how long a tombstone stays after a round first sees it. With 0
-	// the next round removes it. If DeleteRetention is negative, this round removes all tombstones.
+	// the next round removes it. If DeleteRetention is negative, this round removes all tombstones. With
+	// seglog.KeepForever no delete horizon is set, and none passes.
 	DeleteRetention time.Duration
 	// Now is the time against which delete horizons are compared. Default: the current time.
 	Now time.Time
@@ -454,6 +455,10 @@ func (c *Cleaner) prepare(r *Round, all []source) error {
 	w.keys, w.roundEnd = c.keys, r.FirstUncleanable
 	w.now, w.retention = r.Now.UnixMilli(), max(0, r.DeleteRetention.Milliseconds())
 	w.dropTombstones = r.DeleteRetention < 0
+	w.keepTombstones = r.DeleteRetention == math.MaxInt64
+	if w.keepTombstones {
+		w.now = math.MinInt64
+	}
 	w.counts = [fates]int64{}
 	w.txns = newTransactions(r.Aborted, 0, r.Start)
 	var err error

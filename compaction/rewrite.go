@@ -18,6 +18,7 @@ type rewriter struct {
 
 	producers        map[int64]LastRecord
 	dropTombstones   bool // see Round.DeleteRetention
+	keepTombstones   bool // likewise
 	legacyTombstones bool // keep the current segment's tombstones of magic 0 and 1
 
 	it      record.Iterator
@@ -60,7 +61,7 @@ func (r *rewriter) rewrite(b record.Batch) (outcome, error) {
 	}
 	o := outcome{first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp(), records: int64(kept), aborts: aborts}
 	_, stamped := b.DeleteHorizon()
-	stamp = stamp && !stamped && b.Magic() >= record.MagicV2
+	stamp = stamp && !stamped && !r.keepTombstones && b.Magic() >= record.MagicV2
 	switch {
 	case kept == 0 && v.keepEmpty:
 		r.header = record.AppendEmptyBatch(r.header[:0], emptied(b))

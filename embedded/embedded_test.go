@@ -65,7 +65,7 @@ func TestOpenStartsFromThePresets(t *testing.T) {
 		require.Equal(t, embedded.Options{Dir: seglog.AppDirOptions(), Groups: offsetslog.AppOptions()}, *o)
 		o.Dir.Log.MaxMessageBytes, o.Groups.Partitions, o.Transactions.MaxIDs = 5000, 3, 7
 	})
-	require.Equal(t, seglog.Forever, node.Dir().TopicOptions("orders").RetentionTime)
+	require.Equal(t, time.Duration(-1), node.Dir().TopicOptions("orders").RetentionTime)
 	require.Equal(t, 5000, node.Dir().TopicOptions("orders").MaxMessageBytes)
 	require.EqualValues(t, 3, node.Groups().Partitions())
 	require.Equal(t, 7, node.Transactions().Options().MaxIDs)

@@ -114,8 +114,8 @@ func TestVersion1DeletionEntryRemovesCommitsByTimestamp(t *testing.T) {
 func TestDefaultOffsetRetentionFollowsTopicRetention(t *testing.T) {
 	keep := func(d time.Duration) seglog.Options { return seglog.Options{RetentionTime: d} }
 	topics := map[string]seglog.Options{
-		"hour": keep(time.Hour), "month": keep(30 * day), "forever": keep(seglog.Forever),
-		"table": {CleanupPolicy: seglog.CleanupCompact}, "sized": {RetentionTime: seglog.Forever, RetentionBytes: 1 << 20},
+		"hour": keep(time.Hour), "month": keep(30 * day), "forever": keep(-1),
+		"table": {CleanupPolicy: seglog.CleanupCompact}, "sized": {RetentionTime: -1, RetentionBytes: 1 << 20},
 	}
 	all := []string{"forever", "hour", "month", "plain", "sized", "table"}
 	for name, c := range map[string]struct {

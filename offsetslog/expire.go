@@ -60,7 +60,7 @@ func followingRecords(topic string, options func(topic string) seglog.Options) t
 	for _, name := range [...]string{"", topic} { // no topic is named "", so "" selects the Dir's defaults
 		o := options(name)
 		if o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() {
-			return seglog.Forever
+			return -1
 		}
 		longest = max(longest, o.RetentionTime)
 	}
@@ -222,5 +222,5 @@ func expiryTime(c Committed, base int64, retention time.Duration) (at int64, exp
 		return c.ExpireTimestamp, true
 	}
 	at = base + retention.Milliseconds()
-	return at, retention >= 0 && at >= base // the sum may overflow
+	return at, retention >= 0 && retention != seglog.KeepForever && at >= base // the sum may overflow
 }

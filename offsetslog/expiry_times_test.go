@@ -23,7 +23,7 @@ func TestOffsetsExpireAtTheirExpiryTimes(t *testing.T) {
 		}
 		in := func(d time.Duration) int64 { return time.Now().Add(d).UnixMilli() }
 		require.Equal(t, in(30*24*time.Hour), times(0, 30*24*time.Hour)[read])
-		require.Empty(t, times(0, seglog.Forever))
+		require.Empty(t, times(0, -1))
 		sleep(time.Minute)
 		m := h.stable("g", "read")
 		require.Equal(t, map[TopicPartition]int64{dropped: in(59 * time.Minute)}, times(time.Hour, 0))

@@ -97,7 +97,7 @@ func openLog(path string, opts Options, o seglog.Options) (*seglog.Log, error) {
 	o.Logger, o.FS = opts.Logger, opts.FS
 	// The store rolls the segments itself, because a batch cannot be larger than Options.SegmentBytes.
 	o.SegmentBytes, o.MaxMessageBytes = 1<<31-1, MaxWriteBytes
-	o.RetentionTime, o.SegmentIndexBytes = seglog.Forever, int(4096+opts.SegmentBytes/256)
+	o.RetentionTime, o.SegmentIndexBytes = -1, int(4096+opts.SegmentBytes/256)
 	o.AheadBytes = cmp.Or(o.AheadBytes, min(4<<20, max(4096, opts.SegmentBytes/4)))
 	// Only the last batch can be unsynced. A node that cut off earlier ones would forget what it has promised.
 	o.RefuseCut = true

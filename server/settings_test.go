@@ -122,7 +122,7 @@ func TestEverySettingIsDescribedWithTheDefaultOfTheTable(t *testing.T) {
 
 func TestWhatAProgramSetsIsDescribed(t *testing.T) {
 	b, c := start(t, configured(t, "log.retention.hours=2", "num.partitions=3"), servertest.WithOptions(func(o *server.Options, dir *seglog.DirOptions) {
-		o.Partitions, o.Groups.Retention, dir.Log.RetentionTime, dir.CleanerBackoff = 4, -1, seglog.Forever, time.Second
+		o.Partitions, o.Groups.Retention, dir.Log.RetentionTime, dir.CleanerBackoff = 4, -1, -1, time.Second
 	}))
 	broker := c.describeBroker()
 	for key, want := range map[string]string{

@@ -164,7 +164,8 @@ func (s *stateLog) check(n int32) error {
 func (s *stateLog) configure() error {
 	keepsAll := func() bool {
 		o := s.dir.TopicOptions(Topic)
-		return o.CleanupPolicy == seglog.CleanupNone || !o.CleanupPolicy.Compacts() && o.RetentionTime < 0 && o.RetentionBytes <= 0
+		expires := o.RetentionTime >= 0 && o.RetentionTime != seglog.KeepForever
+		return o.CleanupPolicy == seglog.CleanupNone || (!o.CleanupPolicy.Compacts() && !expires && o.RetentionBytes <= 0)
 	}
 	if keepsAll() && len(s.dir.TopicSettings(Topic)) > 0 {
 		return nil

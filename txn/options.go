@@ -32,7 +32,7 @@ type Options struct {
 	// MaxTimeout is transaction.max.timeout.ms. Default: 15 minutes.
 	MaxTimeout time.Duration
 	// IDExpiration is transactional.id.expiration.ms: the coordinator forgets an id that
-	// was idle so long. Default: 7 days. Negative: never.
+	// was idle so long. Default: 7 days. seglog.KeepForever, or a negative value: never.
 	IDExpiration time.Duration
 	// MaxIDs is the most transactional ids. A new one beyond it evicts the id that has been
 	// idle for longest, as if that had expired. It gets ErrTooManyIDs only if every id has an

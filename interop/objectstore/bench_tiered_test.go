@@ -47,7 +47,7 @@ func timeOf(offset int64) int64 { return 1_700_000_000_000 + offset/4 }
 
 func newOffloaded(t *testing.T, server *interop.S3Server, segments, segmentBytes int) offloaded {
 	o := offloaded{dir: t.TempDir(), store: emptyStore(t, server)}
-	opts := seglog.Options{Sync: seglog.SyncNever, RetentionTime: seglog.Forever}
+	opts := seglog.Options{Sync: seglog.SyncNever, RetentionTime: -1}
 	l, err := seglog.Open(o.dir, opts)
 	require.NoError(t, err)
 	records := noise(perBatch)
@@ -267,7 +267,7 @@ func benchMemory(t *testing.T, few, many offloaded) {
 	logs := []offloaded{few, many}
 	results := interleave(len(logs), func(i int) figures {
 		before := live()
-		l, err := seglog.Open(logs[i].dir, seglog.Options{RetentionTime: seglog.Forever, Tiered: true, Remote: seglog.RemoteOptions{Store: logs[i].store}})
+		l, err := seglog.Open(logs[i].dir, seglog.Options{RetentionTime: -1, Tiered: true, Remote: seglog.RemoteOptions{Store: logs[i].store}})
 		require.NoError(t, err)
 		require.NoError(t, l.Offload(t.Context()))
 		for _, s := range logs[i].segments[:8] {

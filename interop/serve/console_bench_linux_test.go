@@ -27,7 +27,7 @@ import (
 
 // fillForConsole writes 2,000 topics of ten records, and the topic "large" with 10 GB in one partition.
 func fillForConsole(t *testing.T) string {
-	opts := seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, RetentionTime: seglog.Forever}}
+	opts := seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, RetentionTime: -1}}
 	dir, err := seglog.OpenDir(t.TempDir(), opts)
 	require.NoError(t, err)
 	records := make([]seglog.Record, 100)

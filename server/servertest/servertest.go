@@ -67,10 +67,10 @@ func WithOptions(edit func(*server.Options, *seglog.DirOptions)) Option {
 
 // keepRecords turns off the default retention, which would delete the records of a test with old timestamps.
 func (c *config) keepRecords() {
-	c.dir.Log.RetentionTime = cmp.Or(c.dir.Log.RetentionTime, seglog.Forever)
+	c.dir.Log.RetentionTime = cmp.Or(c.dir.Log.RetentionTime, -1)
 	c.dir.Topics = maps.Clone(c.dir.Topics)
 	for topic, o := range c.dir.Topics {
-		o.RetentionTime = cmp.Or(o.RetentionTime, seglog.Forever)
+		o.RetentionTime = cmp.Or(o.RetentionTime, -1)
 		c.dir.Topics[topic] = o
 	}
 }

@@ -117,7 +117,7 @@ func (w *world) remoteOptions() seglog.RemoteOptions {
 }
 
 func (w *world) logOptions() seglog.Options {
-	opts := seglog.Options{Sync: seglog.SyncAlways, SegmentBytes: 1 << 20, SegmentIndexBytes: 256, FileDeleteDelay: -1, RetentionTime: seglog.Forever}
+	opts := seglog.Options{Sync: seglog.SyncAlways, SegmentBytes: 1 << 20, SegmentIndexBytes: 256, FileDeleteDelay: -1, RetentionTime: -1}
 	if w.shipping == tiers {
 		opts.Tiered, opts.LocalRetentionBytes = true, 1700
 	} else {

@@ -65,7 +65,7 @@ func TestPackingTieredLogPreservesQueryResults(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				remote, local := testkit.NewRemote(seed), newHistory(t, seed, nil)
 				h := newHistory(t, seed, func(o *seglog.Options) {
-					o.Tiered, o.LocalRetentionBytes, o.RetentionTime = true, 3000, seglog.Forever
+					o.Tiered, o.LocalRetentionBytes, o.RetentionTime = true, 3000, -1
 					o.Pack, o.PackCompression = seed%2 == 0, record.Snappy
 					remote.Connect(o)
 				})

@@ -16,7 +16,7 @@ import (
 func TestEachExplicitLimitAppliesInEachKindOfDirectory(t *testing.T) {
 	effort.Slow(t)
 	broker := func(t *testing.T, path string) { require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path)) }
-	keepsAll := inCode(seglog.Options{RetentionTime: seglog.Forever, RetentionBytes: -1, DeleteRetention: month, MinCompactionLag: month})
+	keepsAll := inCode(seglog.Options{RetentionTime: -1, RetentionBytes: -1, DeleteRetention: month, MinCompactionLag: month})
 	kinds := map[string]struct {
 		prepare  func(*testing.T, string)
 		identity *seglog.Identity

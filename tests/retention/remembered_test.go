@@ -72,7 +72,7 @@ func countAfterMaintenance(t *testing.T, d *seglog.Dir) (n int) {
 
 func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 	var omits start
-	forever, hour, tiny := seglog.Options{RetentionTime: seglog.Forever}, seglog.Options{RetentionTime: time.Hour}, seglog.Options{RetentionBytes: 1}
+	forever, hour, tiny := seglog.Options{RetentionTime: -1}, seglog.Options{RetentionTime: time.Hour}, seglog.Options{RetentionBytes: 1}
 	compact := seglog.Options{CleanupPolicy: seglog.CleanupCompact}
 	altered := start{then: func(d *seglog.Dir) error { return d.AlterTopic("audit", map[string]string{"retention.ms": "-1"}) }}
 	stores := func(key, value string) start {
@@ -145,7 +145,7 @@ func offsetsRetention(t *testing.T, d *seglog.Dir, given time.Duration) time.Dur
 func TestARestoredDirectoryKeepsItsTieringAndOffsetsRetention(t *testing.T) {
 	store, err := remote.NewDirectory(t.TempDir(), nil)
 	require.NoError(t, err)
-	first := forTopic(seglog.Options{}, seglog.Options{Tiered: true, LocalRetentionBytes: 1, RetentionTime: seglog.Forever})
+	first := forTopic(seglog.Options{}, seglog.Options{Tiered: true, LocalRetentionBytes: 1, RetentionTime: -1})
 	first.opts.Remote = seglog.RemoteOptions{Store: store}
 	d := first.open(t, t.TempDir())
 	appendOld(t, d)

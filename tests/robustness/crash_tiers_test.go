@@ -20,7 +20,7 @@ import (
 
 func tieredDriver(t *testing.T, seed uint64) *testkit.Driver {
 	d := &testkit.Driver{T: t, Disk: logtest.NewDisk(logtest.DiskOptions{}), Model: &logtest.Model{}, Opts: testkit.Small, Remote: testkit.NewRemote(seed)}
-	d.Opts.Tiered, d.Opts.LocalRetentionBytes, d.Opts.RetentionBytes, d.Opts.RetentionTime = true, 500, 1200, seglog.Forever
+	d.Opts.Tiered, d.Opts.LocalRetentionBytes, d.Opts.RetentionBytes, d.Opts.RetentionTime = true, 500, 1200, -1
 	t.Cleanup(func() { _ = d.Log.Close() }) // after a failure, synctest would panic about the log's goroutines
 	return d
 }

@@ -21,7 +21,7 @@ import (
 // tieredOptions offload every sealed segment. Only calls of Offload and Ship use the store.
 func tieredOptions(client *simstore.Client, segmentBytes int64) seglog.Options {
 	return seglog.Options{
-		Sync: seglog.SyncNever, SegmentBytes: segmentBytes, RetentionTime: seglog.Forever, Tiered: true, LocalRetentionBytes: 1,
+		Sync: seglog.SyncNever, SegmentBytes: segmentBytes, RetentionTime: -1, Tiered: true, LocalRetentionBytes: 1,
 		Remote: seglog.RemoteOptions{Store: client, Interval: time.Hour},
 	}
 }
@@ -45,7 +45,7 @@ func newTwins(t *testing.T, seed uint64, segmentBytes int64) *twins {
 	w.client = w.store.Client()
 	w.opts = tieredOptions(w.client, segmentBytes)
 	w.tiered = testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), w.opts)
-	w.local = testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, SegmentBytes: segmentBytes, RetentionTime: seglog.Forever})
+	w.local = testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, SegmentBytes: segmentBytes, RetentionTime: -1})
 	return w
 }
 

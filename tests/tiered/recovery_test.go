@@ -25,7 +25,7 @@ type simulated struct {
 
 func newSimulated(t *testing.T) *simulated {
 	s := &simulated{t: t, disk: logtest.NewDisk(logtest.DiskOptions{}), remote: testkit.NewRemote(1), opts: testkit.Small}
-	s.opts.Tiered, s.opts.LocalRetentionBytes, s.opts.RetentionBytes, s.opts.RetentionTime = true, 1, 200, seglog.Forever
+	s.opts.Tiered, s.opts.LocalRetentionBytes, s.opts.RetentionBytes, s.opts.RetentionTime = true, 1, 200, -1
 	s.open()
 	return s
 }

@@ -182,7 +182,8 @@ func (r *rules) apply(s Segment) (verdict, error) {
 	if !s.Active && s.Next <= r.log.Start {
 		return verdict{reason: BelowStart, deadline: Immediately}, nil
 	}
-	if p.Bytes < 0 && p.Time < 0 {
+	timeless := p.Time < 0 || p.Time == math.MaxInt64
+	if p.Bytes < 0 && timeless {
 		return v, nil
 	}
 	if err := r.measureFrom(s); err != nil {
@@ -193,7 +194,7 @@ func (r *rules) apply(s Segment) (verdict, error) {
 		v.reason, v.deadline = BySize, Immediately
 		return v, nil
 	}
-	if p.Time < 0 {
+	if timeless {
 		return v, nil
 	}
 	newest, err := r.log.Newest(s)

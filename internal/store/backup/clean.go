@@ -44,7 +44,7 @@ type tidying struct {
 // period returns the time between two clean-ups, which is also the longest time from a change to the next
 // snapshot. An obsolete object must wait first for a snapshot and then for a clean-up, so it can stay in the
 // store for up to two periods longer than the window.
-func (w *Writer) period() time.Duration { return w.window() / 24 }
+func (w *Writer) period() time.Duration { return min(w.window()/24, 24*time.Hour) }
 
 // window returns how long a point stays restorable. If Config.WindowOmitted is set, the result is the longer
 // of Config.Window and the window that the history has recorded.

@@ -22,7 +22,7 @@ func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d serverfile.Defau
 	t.Policy, t.Time, t.Bytes = all["cleanup.policy"], all["retention.ms"], all["retention.bytes"]
 	t.LocalTime, t.LocalBytes = all["local.retention.ms"], all["local.retention.bytes"]
 	d.MaxMessageBytes, d.OffsetsMillis = all["max.message.bytes"], offsetsRetention.Milliseconds()
-	if offsetsRetention < 0 {
+	if offsetsRetention < 0 || offsetsRetention == seglog.KeepForever {
 		d.OffsetsMillis = -1
 	}
 	return d

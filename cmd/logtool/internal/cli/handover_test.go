@@ -198,7 +198,7 @@ func TestHandOverPrintsTheSecurityOfTheServer(t *testing.T) {
 }
 
 func TestHandOverWritesTheRetentionThatAProgramHasSet(t *testing.T) {
-	forever := seglog.Options{RetentionTime: seglog.Forever}
+	forever := seglog.Options{RetentionTime: -1}
 	for _, opts := range []seglog.DirOptions{{Log: forever}, {Topics: map[string]seglog.Options{"orders": forever}}} {
 		data := servedDirectory(t, nil)
 		opts.ManualMaintenance = true

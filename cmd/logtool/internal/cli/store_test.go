@@ -39,7 +39,7 @@ func newTieredDir(t *testing.T, url string) tieredDir {
 	}
 	store, err := stores.Open(t.Context(), d.url)
 	require.NoError(t, err)
-	opts := seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 16 << 10, RetentionTime: seglog.Forever}}
+	opts := seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 16 << 10, RetentionTime: -1}}
 	model, err := seglog.OpenDir(d.model, opts)
 	require.NoError(t, err)
 	opts.Remote.Store = store
@@ -178,7 +178,7 @@ func TestAStoreReadsLikeItsDirectory(t *testing.T) {
 
 func TestTheStoreOfASingleLogIsThatLog(t *testing.T) {
 	store, model := storeAt(t, t.TempDir()), t.TempDir()
-	opts := seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 16 << 10, RetentionTime: seglog.Forever}
+	opts := seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 16 << 10, RetentionTime: -1}
 	twin, err := seglog.Open(model, opts)
 	require.NoError(t, err)
 	opts.Tiered, opts.LocalRetentionBytes, opts.Remote.Store = true, 1, store

@@ -134,7 +134,7 @@ func TestChangesWithoutTheStoreKeepTheRemoteSegments(t *testing.T) {
 	// The next writer ships the changes.
 	store, err := stores.Open(t.Context(), d.url)
 	require.NoError(t, err)
-	dir, err := seglog.OpenDir(d.data, seglog.DirOptions{Log: seglog.Options{RetentionTime: seglog.Forever}, Remote: seglog.RemoteOptions{Store: store}})
+	dir, err := seglog.OpenDir(d.data, seglog.DirOptions{Log: seglog.Options{RetentionTime: -1}, Remote: seglog.RemoteOptions{Store: store}})
 	require.NoError(t, err)
 	require.NoError(t, dir.Close())
 	require.Equal(t, want, output(t, "cat", d.url+"/orders-0"))

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/serverfile"
 )
 
@@ -27,10 +26,10 @@ func (d *Dir) OffsetsRetention() (retention time.Duration, known bool) {
 	return 0, d.App.Broker.Properties != nil
 }
 
-// times returns seglog.Forever if n is negative, or if the product does not fit.
+// times returns -1 if n is negative, or if the product does not fit.
 func times(n int64, unit time.Duration) time.Duration {
 	if n < 0 || n > int64(1<<63-1)/int64(unit) {
-		return seglog.Forever
+		return -1
 	}
 	return time.Duration(n) * unit
 }

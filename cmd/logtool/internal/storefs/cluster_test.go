@@ -35,7 +35,7 @@ type cluster struct {
 // replica writes a log with Kafka's kind of indexes. Its batches have three records each, and depend only
 // on their offset and on `epochOf`. It rolls before the given offsets, and ends at the last of them.
 func (c *cluster) replica(epochOf func(offset int64) int32, rolls ...int64) *seglog.Log {
-	l, err := seglog.Open(c.t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 200, RetentionTime: seglog.Forever})
+	l, err := seglog.Open(c.t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 200, RetentionTime: -1})
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { l.Close() })
 	for offset := int64(0); offset < rolls[len(rolls)-1]; {

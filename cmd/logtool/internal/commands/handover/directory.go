@@ -221,7 +221,7 @@ func (s served) offsetsRetention() time.Duration {
 	if ms := s.Defaults.OffsetsMillis; ms >= 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
-	return seglog.Forever
+	return -1
 }
 
 // load opens all logs, which recovers them after a crash.

@@ -302,7 +302,7 @@ func (u *topicUse) retentionText() string {
 	case o.CleanupPolicy.Compacts():
 		words = append(words, "compact")
 	}
-	if o.CleanupPolicy.Deletes() && o.RetentionTime >= 0 {
+	if o.CleanupPolicy.Deletes() && o.RetentionTime >= 0 && o.RetentionTime != seglog.KeepForever {
 		words = append(words, durationText(o.RetentionTime.Milliseconds()))
 		if u.assumed() {
 			words[len(words)-1] += "?"
@@ -312,7 +312,7 @@ func (u *topicUse) retentionText() string {
 		words = append(words, app.SizeText(o.RetentionBytes))
 	}
 	text := cmp.Or(strings.Join(words, ", "), "forever")
-	if words = nil; o.Tiered && o.LocalRetentionTime > 0 {
+	if words = nil; o.Tiered && o.LocalRetentionTime > 0 && o.LocalRetentionTime != seglog.KeepForever {
 		words = append(words, durationText(o.LocalRetentionTime.Milliseconds()))
 	}
 	if o.Tiered && o.LocalRetentionBytes > 0 {
