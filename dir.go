@@ -230,6 +230,9 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.warnOfMissingPartitions(); err != nil {
 		return err
 	}
+	if err := d.forgetDeleted(); err != nil {
+		return err
+	}
 	d.startMaintenance()
 	d.startScrubber()
 	d.logger().Info("opened", "clean", d.wasClean, "partitions", len(d.mu.partitions))

@@ -210,6 +210,9 @@ func (p *partition) lowerCheckpoints(offset int64) error {
 	c := &p.dir.checkpoints
 	c.Lock()
 	defer c.Unlock()
+	if p.log.Load() == nil && p.given.RecoveryPoint < math.MaxInt64 { // its first open is running
+		p.given.RecoveryPoint = min(p.given.RecoveryPoint, offset)
+	}
 	return errors.Join(p.lowerLocked(&c.recovery, recoveryPoint, offset), p.lowerLocked(&c.cleaned, c.cleanedTo, offset))
 }
 
@@ -218,6 +221,9 @@ func (p *partition) lowerStart(offset int64) error {
 	c := &p.dir.checkpoints
 	c.Lock()
 	defer c.Unlock()
+	if p.log.Load() == nil { // its first open is running
+		p.given.LogStartOffset = min(p.given.LogStartOffset, offset)
+	}
 	return p.lowerLocked(&c.start, logStart, offset)
 }
 
@@ -225,5 +231,11 @@ func (p *partition) lowerLocked(f *checkpoint.OffsetsFile, of values, offset int
 	if at, listed := f.Find(p.topic, p.partition); f.Known() && (!listed || at <= offset) {
 		return nil
 	}
-	return p.dir.writeLocked(f, of)
+	return p.dir.writeLocked(f, func(other *partition) (int64, bool) {
+		at, listed := of(other)
+		if other == p {
+			at = min(at, offset)
+		}
+		return at, listed
+	})
 }

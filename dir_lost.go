@@ -9,7 +9,6 @@ import (
 	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
-	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
 )
 
@@ -38,6 +37,11 @@ func (d *Dir) absentPartitions() ([]checkpoint.OffsetEntry, error) {
 	absent, err := checkpoint.MissingPartitions(d.opts.FS, d.path)
 	if err != nil {
 		return nil, err
+	}
+	if x := &d.remote.expected; !x.brokers { // a broker creates partitions without updating the list
+		absent = slices.DeleteFunc(absent, func(p checkpoint.OffsetEntry) bool {
+			return x.Get(topicPartition{p.Topic, p.Partition}.String()).WasDeleted()
+		})
 	}
 	checkpointed := map[topicPartition]bool{}
 	for _, p := range absent {
@@ -137,7 +141,7 @@ func (p *partition) rewindIfReturned() error {
 	if vacant, err := refetch.IsVacant(d.opts.FS, p.path); err != nil || vacant {
 		return err
 	}
-	return d.ledger().RecordLoss(p.String(), 0, backup.ParentShips(d.opts.FS, p.path))
+	return d.ledger().RecordLoss(p.String(), 0)
 }
 
 // recordOpened brings the entry of an opened partition up to date. A crash may have interrupted its creation, or

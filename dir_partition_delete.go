@@ -14,6 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // This file deletes partitions, and tells a partition from an earlier one of the same name.
@@ -143,6 +145,25 @@ func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []Parti
 	}
 	// Kafka rewrites the checkpoints now too.
 	return errors.Join(err, d.forget(parts))
+}
+
+// forgetDeleted removes the checkpoints' lines of the partitions whose deletion a crash has interrupted. It must
+// precede the removal of their renamed directories, after which those lines would show a loss.
+func (d *Dir) forgetDeleted() error {
+	var parts []*partition
+	for _, name := range d.remote.expected.Names(partitionlist.Deleted, partitionlist.Discarded, partitionlist.Gone) {
+		dir, err := layout.ParseDir(name)
+		if err == nil && !d.has(deletions.Partition{Topic: dir.Topic, N: dir.Partition}) {
+			parts = append(parts, d.newPartition(topicPartition{dir.Topic, dir.Partition}))
+		}
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	if err := d.forget(parts); !vfs.IsNoSpace(err) { // a Dir must open on a full disk
+		return err
+	}
+	return nil
 }
 
 // Incarnation distinguishes a partition from earlier, deleted partitions with the same name.

@@ -65,7 +65,9 @@ func (p *partition) announceRewinds(wait bool) error {
 		return slices.ContainsFunc(p.dir.all(), (*partition).hasCoordinator)
 	})
 	for _, r := range fresh {
-		p.logRewind(r.End)
+		if !r.Truncated {
+			p.logRewind(r.End)
+		}
 		lowest = min(lowest, r.End)
 	}
 	if lowest != rewound.Never {
@@ -81,7 +83,13 @@ func (d *Dir) tellCoordinators(wait bool) error {
 	if f := d.onRewind.Load(); f != nil {
 		return (*f)(wait)
 	}
-	return nil
+	ledger := d.ledger()
+	ledger.InUse = func(r rewound.Rewind) bool {
+		name, _ := layout.ParseDir(r.Log)
+		return d.Rewinds(name.Topic, name.Partition).Running(r.ID) || d.onRewind.Load() != nil
+	}
+	_, err := ledger.Merge()
+	return err
 }
 
 // logRewind logs a rewind. That of Dir.Repair does not affect health, because the operator has its report.

@@ -91,7 +91,7 @@ type VerifyReport = verify.VerifyReport
 //	epoch_order          a leader epoch makes no sense, or is above that of the batch after it (Warning)
 //	read_error           the file system cannot read the file here
 //	log_size             a log is larger than positions can address
-//	torn_tail            the log ends in a part of a batch, or of several (Warning in the last segment)
+//	torn_tail            the log ends in a part of a batch, or of several (Warning if a crash can have left it)
 //	zero_tail            the log ends in zeros (Warning in the last segment of a log that was not closed: preallocated)
 //	in_progress          the last batch is being written, or space preallocated for the next (Note)
 //	end_offset           the log ends at another offset than when it was closed

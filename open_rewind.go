@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"errors"
 	"path/filepath"
 	"strings"
 
@@ -8,7 +9,6 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
-	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -29,12 +29,11 @@ func (l *Log) rewindIfEmptied(base int64, crashed bool) (recreated bool, err err
 	}
 	// A log has a state only after its first segment. Only a full truncation removes all segments.
 	recreated = existed && !f.HasOwnState()
-	truncating := f.State.Truncations > 0 && f.State.DurableEnd <= f.State.LogStartOffset
-	if !recreated && (!crashed || !f.HasOwnState() || truncating) {
+	if !recreated && (!crashed || !f.HasOwnState() || f.Rewinds().IsEmptying()) {
 		return false, nil
 	}
 	l.recovery.Rewound = true
-	if err := f.RecordLoss(base, backup.ParentShips(f.FS, f.Path)); err != nil || !recreated {
+	if err := f.RecordLoss(base); err != nil || !recreated {
 		return false, err
 	}
 	return true, vfs.MakeEmpty(f.FS, filepath.Join(f.Path, layout.RecreatedName))
@@ -50,10 +49,15 @@ func (l *Log) applyRewinds(crashed bool) error {
 	var epoch int32
 	var doubtBelow int64
 	for _, r := range all {
-		epoch = max(epoch, r.Epoch)
-		doubtBelow = max(doubtBelow, min(r.End, l.writes.End()))
-		if r.Log == rewound.ThisLog && !r.Opened && l.files.Root() != "" {
-			if err := l.unlessFullAndUnused(l.addRewind(r)); err != nil {
+		if r.Emptying { // this open has only completed a truncation
+			l.recovery.Restarted = false
+		}
+		if r.Concerns(rewound.ThisLog) {
+			epoch = max(epoch, r.Epoch)
+			doubtBelow = max(doubtBelow, min(r.End, l.writes.End()))
+		}
+		if r.AwaitsDirectory() && l.files.Root() != "" {
+			if err := l.passToDirectory(r); err != nil {
 				return err
 			}
 		}
@@ -72,4 +76,14 @@ func (l *Log) applyRewinds(crashed bool) error {
 		doubtBelow = 0
 	}
 	return l.limitDoubtLocked(doubtBelow)
+}
+
+// passToDirectory gives the log directory a rewind that the log has kept for it.
+func (l *Log) passToDirectory(r rewound.Rewind) error {
+	if r.Truncated {
+		if err := errors.Join(l.lowerCheckpoints(r.End), l.lowerStart(l.files.State.LogStartOffset)); err != nil {
+			return err
+		}
+	}
+	return l.unlessFullAndUnused(l.addRewind(r))
 }

@@ -31,7 +31,7 @@ func (l *Log) limitDoubtLocked(below int64) error {
 	if l.firstUnstableLocked() < below {
 		l.producers.doubtBelow = below
 	}
-	return l.files.Rewinds().Done(l.producers.doubtBelow)
+	return l.files.Rewinds().Done(l.producers.doubtBelow, l.files.IsDetached())
 }
 
 // findUndecidedLocked publishes the transactions whose marker may be in a lost segment. No transaction index lists

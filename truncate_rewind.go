@@ -29,6 +29,9 @@ func (l *Log) excludeCoordinators() (done func()) {
 // rewindLocked calls cut, which makes the log end at offset. It stores the rewind first, so that no crash hides it.
 // The argument `fully` says that the records below offset go too.
 func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
+	if err := l.files.CheckPath(); err != nil {
+		return l.failLocked(err)
+	}
 	r := rewound.New(offset)
 	reusesOffsets := offset < l.writes.End()
 	if l.owner != nil {
@@ -39,7 +42,12 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		return err
 	}
 	latest, _ := l.epochs.Latest()
-	err := cut()
+	var err error
+	if fully || offset < l.files.StateNow().LogStartOffset || offset < l.set().First().Base() {
+		err = l.files.Rewinds().WhileEmptying(cut)
+	} else {
+		err = cut()
+	}
 	if err == nil && reusesOffsets {
 		err = l.beginEpoch(0)
 	}
@@ -60,12 +68,13 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 
 // storeTruncationLocked stores r, unless no group and no transaction can depend on the records that go.
 func (l *Log) storeTruncationLocked(r rewound.Rewind, fully bool) error {
-	if used, err := l.hasCoordinators(); err != nil || !used {
+	detached := l.files.IsDetached() // its log directory must also lower its checkpoints
+	if used, err := l.hasCoordinators(); err != nil || (!used && !detached) {
 		return err
 	}
 	losesOpen := fully && l.firstUnstableLocked() < l.writes.End()
 	if !losesOpen && !l.cutsTransactionsLocked(r.End) {
-		if r.End >= l.HighWatermark() {
+		if r.End >= l.HighWatermark() && !detached {
 			return nil
 		}
 		r.Done = []string{brokermeta.TransactionsTopic}

@@ -24,14 +24,14 @@ func (s *Store) Rewinds() *rewinds.List {
 	return s.rewinds
 }
 
-func (p *partition) pendingRewinds() []rewound.Rewind { return p.store.rewinds.Pending(p.name) }
+func (p *partition) pendingRewinds() []rewound.Rewind { return p.store.rewinds.Peek(p.name) }
 
 // followRewinds applies the pending rewinds. A partition serves no group while it has one, so all commits
 // that this lowers are older than the rewind.
 func (s *Store) followRewinds(ctx context.Context) (err error) {
 	s.rewinding.Lock()
 	defer s.rewinding.Unlock()
-	for _, r := range s.rewinds.Pending(Topic) {
+	for _, r := range s.rewinds.Peek(Topic) {
 		var done []string
 		for _, p := range s.partitions {
 			if !slices.ContainsFunc(p.pendingRewinds(), r.Is) {
@@ -39,7 +39,12 @@ func (s *Store) followRewinds(ctx context.Context) (err error) {
 			}
 			failed := p.ready(ctx, true)
 			if failed == nil {
-				failed = p.rewind(r)
+				pending := s.rewinds.Pending(p.name)
+				i := slices.IndexFunc(pending, r.Is)
+				if i < 0 { // it was merged into a later one meanwhile
+					continue
+				}
+				failed = p.rewind(pending[i])
 			}
 			if failed == nil {
 				done = append(done, p.name)

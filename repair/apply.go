@@ -13,7 +13,6 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/manifest"
-	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -22,8 +21,12 @@ import (
 // apply makes the repairs. The steps are ordered so that after an interruption at any point, the log
 // can be opened, and a second repair gives the same result.
 func (r *repairing) apply() error {
-	if r.givesUpRecords() {
-		if err := r.log.RecordLoss(r.report.End, backup.ParentShips(r.log.FS, r.log.Path)); err != nil {
+	loses, err := r.givesUpRecords()
+	if err != nil {
+		return err
+	}
+	if loses {
+		if err := r.log.RecordLoss(r.report.End); err != nil {
 			return err
 		}
 	}
@@ -65,15 +68,14 @@ func (r *repairing) apply() error {
 
 // givesUpRecords reports whether the plan accepts the loss of records that may have been acknowledged. Lost first
 // segments do not count: they hide no marker, and no offset is used again.
-func (r *repairing) givesUpRecords() bool {
+func (r *repairing) givesUpRecords() (bool, error) {
 	p := &r.report
 	inside := func(gap segment.OffsetRange) bool { return gap.Next > r.dir.Bases[0] }
-	hadRecords := func(d DamagedRange) bool {
-		closed := r.log.State.Clean
-		return d.mayHoldRecords() && (closed == nil || d.FirstOffset < closed.EndOffset)
+	endLost := p.Missing.First < p.Missing.Next || r.log.Findings.LostSegment > 0 || r.endMissing
+	if endLost || slices.ContainsFunc(p.Gaps, inside) || len(p.Replaced) > 0 {
+		return true, nil
 	}
-	return slices.ContainsFunc(p.Gaps, inside) || p.Missing.First < p.Missing.Next || r.log.Findings.LostSegment > 0 ||
-		r.endMissing || len(p.Replaced) > 0 || p.Damage > 0 && slices.ContainsFunc(p.Removed, hadRecords)
+	return r.hadRecords(p.Removed)
 }
 
 // secure fsyncs the existing segments, and then advances the recovery point in the state file to the
@@ -82,7 +84,7 @@ func (r *repairing) givesUpRecords() bool {
 func (r *repairing) secure() error {
 	l := r.log
 	for i := range r.dir.Bases {
-		if err := r.syncLog(i); err != nil {
+		if err := errors.Join(r.syncLog(i), r.syncIndexes(i)); err != nil {
 			return err
 		}
 	}
@@ -116,9 +118,8 @@ func (r *repairing) secure() error {
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
-		// After the repair, the undecided producers might not appear in any snapshot. So set the flag
-		// in the state file that says that the log has producers.
-		st.Producers = st.Producers || len(r.report.Undecided) > 0
+		// Open looks for producers below the recovery point only if this flag or a snapshot says that there are some.
+		st.Producers = st.Producers || r.hasProducers
 		if len(r.report.Replaced) > 0 { // it may be a version from before a compaction
 			st.FirstDirty = min(st.FirstDirty, r.report.Replaced[0].First)
 		}
@@ -201,6 +202,25 @@ func (r *repairing) syncLog(i int) error {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+// syncIndexes fsyncs the indexes of segment i if a killed process may not have done so. Open trusts them once the
+// recovery point has passed the segment.
+func (r *repairing) syncIndexes(i int) error {
+	if r.baseAt(i+1) <= r.log.State.RecoveryPoint {
+		return nil
+	}
+	base := r.dir.Bases[i]
+	for _, name := range []string{layout.OffsetIndexName(base), layout.TimeIndexName(base), layout.TxnIndexName(base)} {
+		f, err := r.log.FS.OpenFile(filepath.Join(r.log.Path, name), os.O_RDWR, 0)
+		if err == nil {
+			err = errors.Join(f.Sync(), f.Close())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // rewrite saves the bad ranges of segment i, and then replaces the segment with a copy that omits those

@@ -62,6 +62,9 @@ func (l *closedLog) refuseCopy(fsys vfs.FS) error {
 	return nil
 }
 
+// errUnfinished says that there is nothing to repair; see logfiles.Dir.IsUnfinished.
+var errUnfinished = errors.New("the log has no segment yet")
+
 // lockAndList lists the segments of a log that has no other writer. If the argument `change` is true,
 // it also locks the log and cleans up after a crash, as Open does. The caller must then release the
 // lock.
@@ -71,6 +74,9 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		return found, err
 	}
 	if len(found.Bases) == 0 {
+		if l.IsUnfinished() {
+			return found, errUnfinished
+		}
 		if _, err := l.FS.Stat(filepath.Join(l.Path, layout.ManifestName)); err == nil {
 			return found, errors.New("all its segments are lost: fetch them with --remote URL, or start the server or append to the log, and then repair it")
 		}
@@ -98,6 +104,9 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	if found, err = l.Survey(); err != nil {
 		return found, err
 	}
+	if err := l.recordLostJournal(found); err != nil {
+		return found, err
+	}
 	if found, err = l.CleanUpAfterCrash(); err != nil {
 		return found, err
 	}
@@ -109,6 +118,19 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		return found, err
 	}
 	return found, l.RemoveBegun(found)
+}
+
+// recordLostJournal records a loss if the log was separated from its journal. The clean-up after a crash removes the
+// tag, by which an open would know that.
+func (l *closedLog) recordLostJournal(found logfiles.Segments) error {
+	if !logfiles.LacksJournal(l.FS, l.Path) {
+		return nil
+	}
+	end, err := l.end(found)
+	if err != nil {
+		return err
+	}
+	return l.Rewinds().RecordLoss(max(end, l.State.LogStartOffset))
 }
 
 // end returns the offset after the last intact batch.

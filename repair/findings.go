@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -331,6 +332,24 @@ func (f *findings) misread(i int, visit func(*segment.CorruptionError)) (err err
 		}
 	}
 	return nil
+}
+
+// hadRecords reports whether any of the ranges may have held acknowledged records.
+func (f *findings) hadRecords(ranges []DamagedRange) (bool, error) {
+	last := len(f.dir.Bases) - 1
+	for _, d := range ranges {
+		if d.File == f.name(last) && d.Position+d.Length == f.sizes[last] && !f.writer {
+			tail := rewound.Tail{
+				FS: f.log.FS, Path: f.path(last), Position: d.Position, Size: f.sizes[last],
+				End: d.FirstOffset, Zeros: d.Kind == "zero_tail",
+			}
+			return tail.LosesRecords(f.log.Synced())
+		}
+		if f.damage > 0 && d.mayHoldRecords() {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // name returns the name of the log file of segment i.

@@ -290,7 +290,7 @@ func (r *recovering) copy() (err error) {
 	if err := r.out.Replace(r.writer.bases, func() error { return nil }); err != nil {
 		return err
 	}
-	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: len(r.txns.open) > 0}
+	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: r.txns.hasProducers}
 	r.out.State.Truncations, r.out.State.TruncatedTo = r.log.State.Truncations, r.log.State.TruncatedTo
 	r.out.State.Epochs = r.log.State.Epochs
 	if err := r.out.relist(); err != nil {
@@ -315,8 +315,11 @@ func (r *recovering) recordLoss() error {
 	}
 	p := &r.report
 	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || p.EndLost
-	if shorter || p.Stopped || p.JournalMissing || len(p.Replaced) > 0 ||
-		r.damage > 0 && slices.ContainsFunc(p.LeftOut, DamagedRange.mayHoldRecords) {
+	damaged, err := r.hadRecords(p.LeftOut)
+	if err != nil {
+		return err
+	}
+	if shorter || damaged || p.Stopped || p.JournalMissing || len(p.Replaced) > 0 {
 		return r.out.Rewinds().RecordLossOf(r.log.Rewinds(), p.End)
 	}
 	return nil

@@ -92,7 +92,9 @@ func (r *reindexing) run(dir string) (err error) {
 	defer r.log.Unlock()
 	r.report.JournalMissing = logfiles.LacksJournal(r.log.FS, r.log.Path)
 	r.dir, err = r.log.lockAndList(!r.opts.DryRun)
-	if err != nil {
+	if errors.Is(err, errUnfinished) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	bases, err := r.needed()

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -87,8 +88,8 @@ type RepairReport struct {
 	EndLost bool
 	// Left lists the problems that Repair does not fix, up to a limit of 1000.
 	Left []verify.Problem
-	// Damage is the number of problems that Verify classifies as damage. If it is 0, the repair loses
-	// no record, and opening the log for writing makes the same repairs.
+	// Damage is the number of problems that Verify classifies as damage. If it is 0, the repair removes
+	// only what an interrupted write can leave, as opening the log for writing does.
 	Damage int
 	// Batches and Records count what is in the log after the repair, and End is
 	// its log end offset.
@@ -163,9 +164,10 @@ type repairing struct {
 
 	conflicts []string // the segments that were set aside for the store's copy
 
-	segments []outline
-	epochs   leaderepoch.Collector // collected from the batches
-	lastTime int64                 // timestamp of the last good batch
+	segments     []outline
+	epochs       leaderepoch.Collector // collected from the batches
+	hasProducers bool
+	lastTime     int64 // timestamp of the last good batch
 }
 
 // outline is the repair plan for one segment.
@@ -198,7 +200,9 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 		return err
 	}
 	found, err := l.lockAndList(r.opts.Apply)
-	if err != nil {
+	if errors.Is(err, errUnfinished) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err := r.examine(ctx, l, found); err != nil {
@@ -276,6 +280,7 @@ func (r *repairing) plan() (err error) {
 		out.aborted, out.txnReindexed = txns.entries, txns.changed()
 		r.segments = append(r.segments, out)
 	}
+	r.hasProducers = txns.hasProducers
 	r.report.End = r.end()
 	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
 		r.markUndecided(txns)

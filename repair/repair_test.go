@@ -140,7 +140,7 @@ func TestWhatAFailedRollHasLeftIsNoDamage(t *testing.T) {
 			want = append(want, "note leftover "+name+": left by a failed roll: removed when the log is next opened for writing")
 		}
 		r := v.Verify(seglog.VerifyOptions{})
-		require.Zero(t, r.Damage, "%v", specimen.Lines(r))
+		require.Equal(t, min(torn, 1), r.Damage, "%v", specimen.Lines(r))
 		require.Subset(t, specimen.Lines(r), want)
 		require.Equal(t, 1, r.Segments)
 		require.Equal(t, torn > 0, slices.Contains(specimen.KindsOf(r), "torn_tail"))

@@ -26,6 +26,8 @@ type abortedTxns struct {
 	open  map[int64]int64 // first offset of the open transaction, by producer id
 	ended map[int64]int64 // offset of the last marker, by producer id
 
+	hasProducers bool // a batch or the first snapshot has a producer id
+
 	// The state needed to rebuild a marker; see lostAborts.
 	epochs       map[int64]int16
 	coordinators map[int64]int32
@@ -49,6 +51,7 @@ func newAbortedTxns(fsys vfs.FS, dir string, base int64) (*abortedTxns, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, producerstate.ErrCorrupt) {
 		return nil, err
 	}
+	t.hasProducers = len(producers) > 0
 	for _, p := range producers {
 		if p.HasOpenTxn() {
 			t.open[p.ProducerID] = p.CurrentTxnFirstOffset
@@ -90,6 +93,7 @@ func (t *abortedTxns) changed() bool { return !t.sound || !slices.Equal(t.old, t
 // batch processes the next batch of the log.
 func (t *abortedTxns) batch(b record.Batch) {
 	t.last, t.next = b.Summary(), b.NextOffset()
+	t.hasProducers = t.hasProducers || b.HasProducerID()
 	if !b.HasProducerID() || !b.IsTransactional() {
 		return
 	}

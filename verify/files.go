@@ -29,6 +29,10 @@ func (v *verification) directory() error {
 	}
 	v.history = v.readHistory()
 	pinned, err := logfiles.Pin(v.opts.FS, v.dir, 0, to)
+	if errors.Is(err, fault.ErrNotALog) && v.log.IsUnfinished() {
+		return v.fileProblem(Note, "in_progress", layout.LogName(v.log.State.LogStartOffset),
+			"the creation or a truncation of the log is unfinished: completed when the log is next opened for writing")
+	}
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/indexfile"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -248,7 +249,7 @@ func (s *segmentCheck) part(part segment.Part) error {
 		p := s.damage(part)
 		if s.size != nil { // the writer has completed these bytes, so no crash explains them
 			p.Severity = Damage
-		} else if err := s.crashed(part, &p); err != nil {
+		} else if err := s.judgeTail(part, &p); err != nil {
 			return err
 		}
 		err = s.emit(layout.Log, p)
@@ -279,36 +280,30 @@ func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	return s.zeros(part.Position+part.Size, s.end)
 }
 
-// crashed downgrades damage to a warning if it looks like an append that a crash interrupted. That
-// requires that the log was not closed cleanly, and that the damaged part is at the end of the log and
-// above the known durable offset. The next open truncates such a part.
-func (s *segmentCheck) crashed(part segment.Part, p *Problem) error {
-	if p.Severity != Damage || part.Kind != segment.Damaged && part.Kind != segment.Unreadable ||
-		!s.last || !s.left || s.next < s.v.Closed {
+// judgeTail sets the severity of a part that ends the log. It is a warning if a crash may have interrupted its write, so
+// that the next open truncates it without a loss.
+func (s *segmentCheck) judgeTail(part segment.Part, p *Problem) error {
+	torn := part.Kind == segment.Torn
+	if !s.last || part.Kind == segment.Zeros || (!torn && !s.left) {
 		return nil
 	}
-	half, err := s.halfWritten(part)
-	if half && err == nil {
-		half, err = s.zeros(part.Position+part.Size, s.end)
+	if atEnd, err := s.zeros(part.Position+part.Size, s.end); err != nil || !atEnd {
+		return err
 	}
-	if half {
-		s.torn, s.reach = true, part.Reach(s.next)
-		p.Severity, p.Kind, p.Offset = Warning, "torn_tail", s.next
+	tail := rewound.Tail{FS: s.v.opts.FS, Path: s.path(s.name), Position: part.Position, Size: s.end, End: s.next}
+	loses, err := tail.LosesRecords(s.v.readHistory().log.Synced())
+	if err != nil || loses {
+		return err
+	}
+	p.Severity = Warning
+	if !torn {
+		s.torn = true
+		s.reach = part.Reach(s.next)
+		p.Kind = "torn_tail"
+		p.Offset = s.next
 		p.Detail = fmt.Sprintf("torn tail of %d bytes: %s", part.Size, reason(part.Err))
 	}
-	return err
-}
-
-// halfWritten distinguishes an interrupted write from a flipped bit: after an interrupted write, the
-// last page of the part is all zeros.
-func (s *segmentCheck) halfWritten(part segment.Part) (bool, error) {
-	const page = 4 << 10
-	end := part.Position + part.Size
-	last := (end - 1) &^ (page - 1)
-	if last <= part.Position {
-		return false, nil
-	}
-	return s.zeros(last, end)
+	return nil
 }
 
 // zeros reports whether the bytes in [from, to) are all zero.
@@ -351,9 +346,6 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 		s.torn, s.reach = true, part.Reach(s.next)
 		p.Kind = "torn_tail"
 		p.Detail = fmt.Sprintf("torn tail of %d bytes: %s", part.Size, strings.TrimSuffix(p.Detail, ": "+record.ErrShort.Error()))
-		if s.last {
-			p.Severity = Warning
-		}
 	case end == s.end:
 		s.torn = true
 		p.Detail += fmt.Sprintf("; %d bytes skipped, up to the end of the file", part.Size)

@@ -282,12 +282,12 @@ func TestVerifyTellsATornTailFromDamage(t *testing.T) {
 		require.Equal(t, "torn_tail", r.Problems[0].Kind)
 		require.Equal(t, starts[2], r.Problems[0].Position)
 		require.Contains(t, r.Problems[0].String(), fmt.Sprintf("torn tail of %d bytes", keep))
-		require.Equal(t, seglog.Warning, r.Problems[0].Severity)
+		require.Equal(t, seglog.Damage, r.Problems[0].Severity, "the log was closed, so the batch was whole")
 		require.EqualValues(t, 4, r.ReadableBelow)
 		if keep >= record.HeaderSize {
-			require.Zero(t, r.Damage)
-		} else { // then nobody knows how many more there were
 			require.Equal(t, 1, r.Damage)
+		} else { // then nobody knows how many more there were
+			require.Equal(t, 2, r.Damage)
 			require.Contains(t, specimen.KindsOf(r), "missing_end")
 		}
 	}

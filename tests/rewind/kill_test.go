@@ -2,7 +2,6 @@ package rewind_test
 
 import (
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,17 +21,8 @@ import (
 // killAtEachStep runs work, and then calls check on the state that a kill at each disk operation would
 // leave.
 func (w *world) killAtEachStep(work, check func()) {
-	var mu sync.Mutex
-	var disks []*crashfs.FS
-	disk := w.disk
 	store := w.store.Clone()
-	disk.OnOp(func(crashfs.Op) {
-		mu.Lock()
-		defer mu.Unlock()
-		disks = append(disks, disk.Kill())
-	})
-	work()
-	disk.OnOp(nil)
+	disks := killsDuring(w.disk, work)
 	w.kill()
 	require.Greater(w, len(disks), 10)
 	for left := range effort.Some(slices.Values(disks)) {

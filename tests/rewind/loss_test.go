@@ -51,6 +51,10 @@ var accidents = map[string]loss{
 		w.must(w.disk.Remove(debitPath + "/" + layout.LogName(at)))
 		w.recover(true)
 	},
+	"flipped byte, opened elsewhere": func(w *world, at int64) {
+		w.flip(at)
+		w.elsewhere(func(*seglog.Log) {})
+	},
 	"flipped byte, opened alone": func(w *world, at int64) {
 		w.flip(at)
 		w.must(testkit.OpenLog(w, debitPath, w.logOptions()).Close())
@@ -70,6 +74,11 @@ var truncations = map[string]loss{
 		l := testkit.OpenLog(w, debitPath, w.logOptions())
 		w.must(l.TruncateTo(at))
 		w.must(l.Close())
+		w.start()
+	},
+	"TruncateTo elsewhere": func(w *world, at int64) {
+		w.stop()
+		w.elsewhere(func(l *seglog.Log) { w.must(l.TruncateTo(at)) })
 		w.start()
 	},
 	"TruncateTo without coordinators": func(w *world, at int64) {
@@ -129,7 +138,7 @@ func TestNoGroupSkipsRecordsAfterALoss(t *testing.T) {
 		require.Equal(w, next, w.offset("client"))
 		require.Equal(w, next, w.shareStart())
 		require.EqualValues(w, 3, w.offset("behind"))
-		if w.kind == brokers || w.kind == ownEpochs {
+		if (w.kind == brokers && !w.wasElsewhere) || w.kind == ownEpochs {
 			require.Equal(w, epoch, w.log(debit).LeaderEpoch())
 		} else { // for forwarders, and readers that store their own position
 			require.Equal(w, seglog.EpochEnd{Epoch: epoch, EndOffset: next}, w.log(debit).EndOffsetForEpoch(epoch))

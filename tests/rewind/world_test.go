@@ -51,6 +51,8 @@ type world struct {
 	node   *embedded.Node
 	shares *share.Coordinator
 	resets []string // the truncations that consumers have reported
+
+	wasElsewhere bool // debit was opened where nothing shows that it is a broker's
 }
 
 func onEachKind(t *testing.T, test func(*world)) {

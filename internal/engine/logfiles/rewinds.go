@@ -18,6 +18,10 @@ func (d *Dir) Root() string {
 	return ""
 }
 
+// IsDetached reports whether the log is a partition that was opened outside its log directory: through the target of a
+// link, or after a move. The log must be locked.
+func (d *Dir) IsDetached() bool { return d.noBrokerSince && d.Root() == "" }
+
 // HasCoordinators reports whether the log directory has a partition of a coordinator.
 func (d *Dir) HasCoordinators() (bool, error) {
 	if d.Root() == "" {
@@ -32,13 +36,16 @@ func (d *Dir) HasCoordinators() (bool, error) {
 
 // AddRewind stores a rewind of the log for the coordinators of its log directory.
 func (d *Dir) AddRewind(r rewound.Rewind) error {
+	if d.IsDetached() {
+		return d.Rewinds().RecordTruncation(r)
+	}
 	r.Log = filepath.Base(d.Path)
 	return d.ledger(d.Root()).Record(r)
 }
 
 // RecordLoss is rewound.Ledger.RecordLoss for this log.
-func (d *Dir) RecordLoss(end int64, shipped bool) error {
-	return d.ledger(filepath.Dir(d.Path)).RecordLoss(filepath.Base(d.Path), end, shipped)
+func (d *Dir) RecordLoss(end int64) error {
+	return d.ledger(filepath.Dir(d.Path)).RecordLoss(filepath.Base(d.Path), end)
 }
 
 func (d *Dir) ledger(root string) rewound.Ledger {
@@ -47,3 +54,18 @@ func (d *Dir) ledger(root string) rewound.Ledger {
 
 // Rewinds returns the rewinds in the log's own directory.
 func (d *Dir) Rewinds() rewound.InLog { return rewound.InLog{FS: d.FS, Path: d.Path} }
+
+// Synced returns what the state, and the checkpoint of a broker that wrote the log last, say about its durable records.
+func (d *Dir) Synced() rewound.Synced {
+	synced := rewound.Synced{Start: d.State.LogStartOffset, End: d.State.DurableEnd}
+	if d.State.RecoveryPoint < UnknownOffset {
+		synced.RecoveryPoint = d.State.RecoveryPoint
+	}
+	if d.Untouched() {
+		return synced
+	}
+	if point := d.BrokerState().RecoveryPoint; point < UnknownOffset {
+		synced.End = max(synced.End, point)
+	}
+	return synced
+}

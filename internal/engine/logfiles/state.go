@@ -45,6 +45,9 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 	var checkpointed int64
 	if !d.brokerHadIt && (kept || d.noBrokerSince) && broker.RecoveryPoint < UnknownOffset && broker.RecoveryPoint > state.RecoveryPoint {
 		checkpointed = broker.RecoveryPoint
+		if d.Rewinds().TruncatedTo() < checkpointed { // while the log was detached
+			checkpointed = 0
+		}
 	}
 	switch {
 	case err == nil && !d.brokerHadIt && (kept || d.noBrokerSince || !d.brokerMayHaveWritten(broker)):

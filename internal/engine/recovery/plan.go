@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
@@ -190,4 +191,21 @@ func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 		return l.MissingEnd(s.Name(), s.NextOffset(), want)
 	}
 	return nil
+}
+
+// End returns the offset at which the plan ends the log. Call Prepare first.
+func (p *Plan) End() int64 { return p.Segments[len(p.Segments)-1].NextOffset }
+
+// LosesRecords reports whether the plan gives up batches that may have been acknowledged. Call Prepare first.
+func (l *Log) LosesRecords(p *Plan, segments []*segment.Segment) (bool, error) {
+	i := p.First + len(p.Segments) - 1
+	last := p.Segments[len(p.Segments)-1]
+	if last.Stranded || i+1 < len(segments) { // more than a tail is cut
+		return true, nil
+	}
+	tail := rewound.Tail{
+		FS: l.Files.FS, Path: segments[i].LogPath(), Position: last.Bytes, Size: last.Bytes + last.Cut,
+		End: p.End(), Zeros: last.Zeros,
+	}
+	return tail.LosesRecords(l.Files.Synced())
 }

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +26,7 @@ type Rewind struct {
 	ID        int64 `json:",omitempty"`
 	Time      int64 `json:",omitempty"`
 	Truncated bool  `json:",omitempty"`
+	Emptying  bool  `json:",omitempty"`
 }
 
 const header = "version 1"
@@ -82,9 +85,9 @@ func update(fsys vfs.FS, dir string, edit func([]Rewind) []Rewind) ([]Rewind, er
 	if err != nil {
 		return nil, err
 	}
-	before := fmt.Sprint(all)
+	before := slices.Clone(all)
 	all = edit(all)
-	if fmt.Sprint(all) == before {
+	if reflect.DeepEqual(all, before) {
 		return all, nil
 	}
 	return all, write(fsys, dir, all)

@@ -37,19 +37,81 @@ func (l InLog) Pending(end int64) ([]Rewind, error) {
 	return read(l.FS, l.Path)
 }
 
-// Done records that the open log has acted on its rewinds. If doubtBelow is not 0, one entry stays, which says that
-// the transactions that are open below that offset are in doubt.
-func (l InLog) Done(doubtBelow int64) error {
-	var kept []Rewind
-	if doubtBelow > 0 {
-		kept = []Rewind{{Log: ThisLog, End: doubtBelow, Opened: true}}
-	}
-	_, err := update(l.FS, l.Path, func([]Rewind) []Rewind { return kept })
-	if vfs.IsNoSpace(err) { // the next open would apply the old entries again
-		return write(l.FS, l.Path, nil)
-	}
+// RecordTruncation keeps r for the log directory, which the open log cannot reach.
+func (l InLog) RecordTruncation(r Rewind) error {
+	r.Opened = false
+	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind { return keptForDirectory(append(all, r)) })
 	return err
 }
+
+// TruncatedTo returns the lowest offset of the truncations of which the log directory has yet to learn, or Never.
+func (l InLog) TruncatedTo() int64 {
+	all, _ := read(l.FS, l.Path) // an unreadable file explains nothing
+	end := int64(Never)
+	for _, r := range all {
+		if r.Truncated {
+			end = min(end, r.End)
+		}
+	}
+	return end
+}
+
+// AwaitsDirectory reports whether r must be passed to the log directory.
+func (r Rewind) AwaitsDirectory() bool { return r.Log == ThisLog && !r.Opened }
+
+// keptForDirectory notes that the log itself has acted on the rewinds that await its directory, and merges them.
+func keptForDirectory(all []Rewind) []Rewind {
+	for i, r := range all {
+		if r.AwaitsDirectory() && r.Concerns(ThisLog) {
+			all[i].Done = slices.Concat(r.Done, []string{ThisLog})
+		}
+	}
+	return merge(all, 1, Rewind.AwaitsDirectory)
+}
+
+// Done records that the open log has acted on its rewinds. If doubtBelow is not 0, one entry stays, which says that
+// the transactions that are open below that offset are in doubt. A detached log also keeps the rewinds that await
+// its log directory.
+func (l InLog) Done(doubtBelow int64, detached bool) error {
+	kept, err := update(l.FS, l.Path, func(all []Rewind) []Rewind {
+		all = slices.DeleteFunc(all, func(r Rewind) bool { return !detached || !r.AwaitsDirectory() })
+		if doubtBelow > 0 {
+			all = append(all, Rewind{Log: ThisLog, End: doubtBelow, Opened: true})
+		}
+		return keptForDirectory(all)
+	})
+	switch {
+	case !vfs.IsNoSpace(err):
+		return err
+	case slices.ContainsFunc(kept, Rewind.AwaitsDirectory):
+		return nil
+	}
+	return write(l.FS, l.Path, nil) // the next open would apply the old entries again
+}
+
+// WhileEmptying calls cut, which removes all records. A crash in it can leave the log without a segment at its start,
+// so an entry says meanwhile that this is no loss. A full disk omits the entry.
+func (l InLog) WhileEmptying(cut func() error) error {
+	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind {
+		return append(all, Rewind{Log: ThisLog, Opened: true, Emptying: true})
+	})
+	if err != nil && !vfs.IsNoSpace(err) {
+		return err
+	}
+	if err := cut(); err != nil {
+		return err
+	}
+	_, err = update(l.FS, l.Path, func(all []Rewind) []Rewind { return slices.DeleteFunc(all, isEmptying) })
+	return err
+}
+
+// IsEmptying reports whether a call of WhileEmptying has not finished.
+func (l InLog) IsEmptying() bool {
+	all, _ := read(l.FS, l.Path) // an unreadable file explains nothing
+	return slices.ContainsFunc(all, isEmptying)
+}
+
+func isEmptying(r Rewind) bool { return r.Emptying }
 
 func (l InLog) lastEpoch() int32 {
 	epochs, _ := leaderepoch.ReadFile(l.FS, filepath.Join(l.Path, layout.LeaderEpochCheckpointName)) // it may be lost too
@@ -65,7 +127,9 @@ func (l InLog) add(r Rewind, used int32) error {
 		return err
 	}
 	r.Epoch = CappedEpoch(int64(used) + 1)
-	repeats := func(old Rewind) bool { return old.Log == r.Log && old.End == r.End && old.Epoch >= r.Epoch }
+	repeats := func(old Rewind) bool {
+		return old.Log == r.Log && old.End == r.End && old.Epoch >= r.Epoch && old.Concerns(ThisLog)
+	}
 	if slices.ContainsFunc(all, repeats) {
 		return nil
 	}

@@ -22,6 +22,9 @@ type Ledger struct {
 	// Exclusive says that the caller has the directory to itself. Otherwise other processes may have other logs of
 	// it open, and each change takes the directory's checkpoint lock.
 	Exclusive bool
+	// InUse reports whether a rewind must not be merged, because its truncation is running or a coordinator has begun
+	// to act on it. Without InUse, an exclusive ledger merges nothing. Beside any other, no coordinator can run.
+	InUse func(Rewind) bool
 }
 
 var changing sync.Mutex // a repair changes the files while their Dir is open
@@ -64,7 +67,7 @@ func (l Ledger) Record(added ...Rewind) error {
 				all = append(all, r)
 			}
 		}
-		return all
+		return l.merged(all)
 	})
 	return err
 }
@@ -110,7 +113,7 @@ func (l Ledger) Done(some []Rewind, parties []string, present []Partition) ([]Re
 				left = append(left, r)
 			}
 		}
-		return left
+		return l.merged(left)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
@@ -32,15 +33,14 @@ func (l Ledger) SetEpochFloor(floor int32) error {
 //
 // The log may have lost its newest epochs too, so RecordLoss raises the epoch floor. If no Dir has used the
 // directory, the log keeps the rewind until it is opened.
-func (l Ledger) RecordLoss(name string, end int64, shipped bool) error {
+func (l Ledger) RecordLoss(name string, end int64) error {
 	log := InLog{FS: l.FS, Path: filepath.Join(l.Dir, name)}
-	if l.lacks(partitionlist.FileName) && !shipped {
+	if l.lacks(partitionlist.FileName) && l.lacks(layout.RemoteStateName) {
 		return log.RecordLoss(end)
 	}
 	r := New(end)
 	r.Log = name
 	used := log.lastEpoch()
-	l.Exclusive = true
 	if err := l.locked(func() error { return l.addWithFloor(r, used) }); err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ var AddedFiles = []Added{
 	{"seglog.topics", InDir, "Dir", true, false, "The [stored settings](server-files.md) of topics."},
 	{"seglog.scrub", InDir, "Dir", false, true, "The [scrub's](scrub.md) progress and findings."},
 	{"seglog.reserve", InDir, "Dir", false, true, "[Space for a full disk](../../operate/full-disk.md#the-servers-reserve)."},
-	{"seglog.checkpoints.lock", InDir, "Dir", false, true, "Empty. It is locked to lower a line of a checkpoint."},
+	{"seglog.checkpoints.lock", InDir, "Dir", false, true, "Empty. It is locked to lower a line of a checkpoint, or to store a rewind."},
 	{"seglog.server", InDir, "server", true, false, "The server's [identity and defaults](server-files.md)."},
 	{"seglog.settings", InDir, "server", true, false, "The [stored settings](server-files.md) of groups."},
 	{"seglog.sock", InDir, "server", false, true, "The [socket](socket.md) of a running `logtool serve`."},

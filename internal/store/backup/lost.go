@@ -54,9 +54,6 @@ func ledgerOf(fsys vfs.FS, dir string) rewound.Ledger {
 	return rewound.Ledger{FS: fsys, Dir: dir, Exclusive: true}
 }
 
-// ParentShips reports whether the directory that contains a log has claimed a store.
-func ParentShips(fsys vfs.FS, log string) bool { return len(ShippedTo(fsys, filepath.Dir(log))) > 0 }
-
 // reserveEpochs returns the directory's epoch floor, for a claim that follows the state s. If the directory
 // takes the store over from another directory, reserveEpochs first raises the floor above all epochs that the
 // other directory may have used.

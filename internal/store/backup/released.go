@@ -11,7 +11,7 @@ import (
 
 // Rewind is rewound.Ledger.RecordLoss.
 func Rewind(fsys vfs.FS, logPath string, end int64) error {
-	return rewound.Ledger{FS: fsys, Dir: filepath.Dir(logPath)}.RecordLoss(filepath.Base(logPath), end, ParentShips(fsys, logPath))
+	return rewound.Ledger{FS: fsys, Dir: filepath.Dir(logPath)}.RecordLoss(filepath.Base(logPath), end)
 }
 
 // RewindInLog is rewound.InLog.RecordLossOf.

@@ -507,7 +507,9 @@ func (s *shipment) gapOf(captured FolderCapture) (gap Gap, found bool) {
 	if folder := s.state.Folders[captured.Path]; folder != nil && folder.Log != nil {
 		// After a restart, the writer cannot tell whether retention or DeleteBefore has moved the log start
 		// past the shipped end. So it reports a gap in both cases.
-		gap.From, found = folder.Log.End, found || s.Mode == Continuous && s.local == nil
+		emptied := captured.Manifest != nil && captured.Manifest.TruncatedAt(folder.Log.Point()) == 0
+		gap.From = folder.Log.End
+		found = found || (s.Mode == Continuous && s.local == nil && !emptied)
 	}
 	return gap, found && gap.From < gap.To
 }

@@ -162,7 +162,7 @@ func (l *Log) TakeCopy(found logfiles.Segments) (aside []string, err error) {
 	if len(bases) == 0 {
 		end = l.Copy.Log.End
 	}
-	err = l.Files.RecordLoss(min(end, l.Copy.Log.End), backup.ParentShips(l.Files.FS, l.Files.Path))
+	err = l.Files.RecordLoss(min(end, l.Copy.Log.End))
 	if err == nil {
 		err = l.removeDerived(func(f layout.File) bool { return isIndex(f) || f.Kind == layout.Snapshot })
 	}

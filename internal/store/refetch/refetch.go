@@ -244,6 +244,8 @@ func (l *Log) rewind(found logfiles.Segments, end int64) error {
 	switch st := f.State; {
 	case len(found.Bases) > 0 && f.Findings.LostSegment == 0 && end >= st.DurableEnd && (end == next || follows && st.Clean == nil):
 		return nil // a crash has torn the tail, at most
+	case f.Rewinds().IsEmptying():
+		return nil
 	case st.Clean != nil && st.Clean.EndOffset == next, f.BrokerClosed() && f.BrokerState().RecoveryPoint == next:
 		return nil
 	case next < st.DurableEnd, next < f.Findings.LostSegment: // the log needs a repair
@@ -253,7 +255,7 @@ func (l *Log) rewind(found logfiles.Segments, end int64) error {
 	if l.DryRun {
 		return nil
 	}
-	return f.RecordLoss(next, backup.ParentShips(f.FS, f.Path))
+	return f.RecordLoss(next)
 }
 
 // Accept records that the log has what the store can give it. The gaps that the copy has too are no loss, if

@@ -22,26 +22,46 @@ type List struct {
 
 	opened int64 // in milliseconds
 
-	mu    sync.Mutex // orders the changes of known
-	known atomic.Pointer[[]rewound.Rewind]
+	mu    sync.Mutex // orders the changes of known, and guards acting
+	known atomic.Pointer[snapshot]
+	// acting has, by party, the last result of Pending. A party remembers which of these it has applied, so they must
+	// stay as they are until it is done.
+	acting map[string][]rewound.Rewind
+}
+
+// snapshot is the pending rewinds at one moment.
+type snapshot struct {
+	all     []rewound.Rewind
+	byParty sync.Map // caches the results of Peek, which each request needs
 }
 
 // New returns the list of a Dir. Call Load next.
-func New(dir *seglog.Dir) *List { return &List{Dir: dir, opened: time.Now().UnixMilli()} }
+func New(dir *seglog.Dir) *List {
+	return &List{Dir: dir, opened: time.Now().UnixMilli(), acting: map[string][]rewound.Rewind{}}
+}
 
 // Load makes the stored rewinds pending.
-func (l *List) Load() error { return l.refresh(rewound.Ledger.Pending) }
+func (l *List) Load() error { return l.refresh(rewound.Ledger.Merge) }
 
 // refresh makes the rewinds pending that f returns.
 func (l *List) refresh(f func(rewound.Ledger) ([]rewound.Rewind, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all, err := f(rewound.Ledger{FS: l.Dir.TopicOptions(brokermeta.OffsetsTopic).FS, Dir: l.Dir.Path(), Exclusive: true})
+	all, err := f(rewound.Ledger{FS: l.Dir.TopicOptions(brokermeta.OffsetsTopic).FS, Dir: l.Dir.Path(), Exclusive: true, InUse: l.inUseLocked})
 	if err == nil {
 		all = slices.DeleteFunc(all, l.isRunning)
-		l.known.Store(&all)
+		l.known.Store(&snapshot{all: all})
 	}
 	return err
+}
+
+func (l *List) inUseLocked(r rewound.Rewind) bool {
+	for party, some := range l.acting {
+		if slices.ContainsFunc(some, r.Is) && r.Concerns(party) {
+			return true
+		}
+	}
+	return l.isRunning(r)
 }
 
 // isRunning reports whether r is a truncation that has yet to remove its records. It calls Changed afterwards.
@@ -70,16 +90,35 @@ func (l *List) Changed(wait bool) error {
 	return err
 }
 
-// Pending returns the rewinds on which a party has not acted yet. It takes no lock. l may be nil.
-func (l *List) Pending(party string) (pending []rewound.Rewind) {
+// Pending returns the rewinds on which a party must act. It takes no lock if there are none. l may be nil.
+func (l *List) Pending(party string) []rewound.Rewind {
+	if len(l.Peek(party)) == 0 {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acting[party] = l.Peek(party)
+	return slices.Clone(l.acting[party])
+}
+
+// Peek is like Pending, for a caller that neither acts on the result nor changes it.
+func (l *List) Peek(party string) (pending []rewound.Rewind) {
 	if l == nil {
 		return nil
 	}
-	for _, r := range *l.known.Load() {
+	known := l.known.Load()
+	if len(known.all) == 0 {
+		return nil
+	}
+	if cached, ok := known.byParty.Load(party); ok {
+		return cached.([]rewound.Rewind)
+	}
+	for _, r := range known.all {
 		if r.Concerns(party) {
 			pending = append(pending, r)
 		}
 	}
+	known.byParty.Store(party, pending)
 	return pending
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/store/refetch"
 )
 
@@ -99,7 +100,11 @@ func (d *Dir) inferMissing() (missing []layout.Dir) {
 	listed, _ := journal.KeptFor(d.App.FS, d.Path)
 	if !d.BelongsToBroker() { // a broker moves partitions between its directories
 		checkpointed, _ := checkpoint.MissingPartitions(d.App.FS, d.Path)
-		listed, missing = append(listed, checkpointed...), d.gaps()
+		list, _ := partitionlist.Read(d.App.FS, d.Path)
+		listed = slices.DeleteFunc(append(listed, checkpointed...), func(line checkpoint.OffsetEntry) bool {
+			return list.Get(fmt.Sprintf("%s-%d", line.Topic, line.Partition)).WasDeleted()
+		})
+		missing = d.gaps()
 	}
 	for _, line := range listed {
 		if p := (layout.Dir{Topic: line.Topic, Partition: line.Partition}); len(missing) < maxMissing && !slices.Contains(missing, p) {
@@ -141,7 +146,9 @@ func (d *Dir) gaps() (missing []layout.Dir) {
 	if _, err := d.App.FS.Stat(filepath.Join(d.Path, layout.ServerStateName)); err != nil {
 		return nil
 	}
-	return missing
+	// A crash may have interrupted the creation or deletion of one topic. The next start removes it.
+	state, _ := serverfile.Read(d.App.FS, d.Path)
+	return slices.DeleteFunc(missing, func(p layout.Dir) bool { return p.Topic == state.Unfinished.Topic })
 }
 
 // MissingText names the result of Missing in a sentence, or returns "".

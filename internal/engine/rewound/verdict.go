@@ -1,4 +1,4 @@
-package recovery
+package rewound
 
 import (
 	"bytes"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/segment"
 )
 
 // This file tells the leftovers of an interrupted write from the loss of batches that were written whole.
@@ -21,27 +20,45 @@ const (
 	sector = 512
 )
 
-// End returns the offset at which the plan ends the log. Call Prepare first.
-func (p *Plan) End() int64 { return p.Segments[len(p.Segments)-1].NextOffset }
+// Synced is what a log has recorded about its durable records. An offset that is unknown is 0.
+type Synced struct {
+	// Start is the log start offset. The log must reach End.
+	Start, End int64
+	// No write below RecoveryPoint was interrupted. After a truncation the log may end below it.
+	RecoveryPoint int64
+}
 
-// LosesRecords reports whether the plan gives up batches that may have been acknowledged. It is false for all
-// that a killed process leaves. Call Prepare first.
-func (l *Log) LosesRecords(p *Plan, segments []*segment.Segment) (bool, error) {
-	i := p.First + len(p.Segments) - 1
-	last := p.Segments[len(p.Segments)-1]
-	st := l.Files.State
+// Tail is what follows the last valid batch of a log: the bytes [Position, Size) of a file, which may be none.
+type Tail struct {
+	FS             vfs.FS
+	Path           string
+	Position, Size int64
+	// End is the offset after the last valid batch.
+	End int64
+	// Zeros says that all the bytes are zero.
+	Zeros bool
+}
+
+// LosesRecords reports whether a log that ends before the tail lacks records that may have been acknowledged. It is
+// false for all that a killed process leaves. Recovery, verify, repair and recover have no other rule for a tail.
+func (t Tail) LosesRecords(synced Synced) (bool, error) {
+	end := max(t.End, synced.Start)
 	switch {
-	case last.Stranded, i+1 < len(segments), max(p.End(), st.LogStartOffset) < st.DurableEnd:
+	case end < synced.End:
 		return true, nil
-	case last.Zeros, last.Cut < record.HeaderSize:
+	case t.Zeros, t.Position == t.Size:
+		return false, nil
+	case end < synced.RecoveryPoint:
+		return true, nil
+	case t.Size-t.Position < record.HeaderSize:
 		return false, nil
 	}
-	f, err := l.Files.FS.OpenFile(segments[i].LogPath(), os.O_RDONLY, 0)
+	f, err := t.FS.OpenFile(t.Path, os.O_RDONLY, 0)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	return wasWritten(f, last.Bytes, last.Bytes+last.Cut)
+	return wasWritten(f, t.Position, t.Size)
 }
 
 // wasWritten reports whether the write of the bad batch at pos had finished. An interrupted write leaves a batch
