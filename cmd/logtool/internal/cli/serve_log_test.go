@@ -3,15 +3,18 @@ package cli
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/base/version"
 	"github.com/seglog/seglog/internal/testkit"
 )
@@ -72,6 +75,19 @@ func TestServeLogsEachStartAndStop(t *testing.T) {
 	require.Zero(t, s.stop())
 	require.Regexp(t, `(?s)lacks the directories.* topic=orders partitions=\[2\].* clean=false partitions=3 .*`+
 		`unclean stop" partitions=3 scanned_segments=3 cut_partitions=1 cut_bytes=30 damaged_partitions=0 failed_partitions=0 `, s.log())
+}
+
+func TestAStartAfterAnOfflineCommandLogsNoRecovery(t *testing.T) {
+	dir := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{})
+	testkit.Put(t, testkit.Create(t, dir, "orders", 0), "key", "value")
+	require.NoError(t, dir.Close())
+	output(t, "reindex", filepath.Join(dir.Path(), "orders-0"))
+
+	dir = testkit.OpenDir(t, dir.Path(), seglog.DirOptions{})
+	var logged bytes.Buffer
+	monitor.LogStart(slog.New(slog.NewTextHandler(&logged, nil)), dir, time.Now(), dir.Partitions())()
+	require.Contains(t, logged.String(), "msg=started")
+	require.NotContains(t, logged.String(), "unclean")
 }
 
 func TestServeLogsWhatTheJournalRestored(t *testing.T) {

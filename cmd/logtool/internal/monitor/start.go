@@ -63,6 +63,9 @@ func logRecovery(log *slog.Logger, dir *seglog.Dir, began time.Time, partitions 
 		}
 		scanned += r.Scanned
 	}
+	if scanned == 0 { // an offline command also removes the marker of a clean stop, but it closes its logs
+		return
+	}
 	log.Info("recovered after an unclean stop", "partitions", recovered, "scanned_segments", scanned, "cut_partitions", cut, "cut_bytes", cutBytes,
 		"damaged_partitions", damaged, "failed_partitions", failed, "elapsed", time.Since(began).Round(time.Millisecond))
 }
