@@ -80,22 +80,24 @@ func (m *machine) openNode() {
 		m.must(err)
 	}
 	var err error
-	m.node, err = embedded.Open(dataDir, func(o *embedded.Options) {
-		base := seglog.AppOptions()
-		base.SegmentBytes, base.SegmentIndexBytes, base.FileDeleteDelay = 1500, 4096, time.Millisecond
-		limited, offloaded, keyed := base, base, base
-		limited.RetentionBytes = 1
-		if !m.alone {
-			offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
-		}
-		keyed.CleanupPolicy, keyed.MinCleanableDirtyRatio = seglog.CleanupCompact, 0.1
-		o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, tiered: offloaded, compacted: keyed}
-		o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), !m.alone, true
-		o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
-		o.Dir.Logger = slog.New(slog.DiscardHandler) // each fault causes warnings
-		o.Groups.Partitions, o.Transactions.Partitions = 2, 2
-	})
+	m.node, err = embedded.Open(dataDir, m.configure)
 	m.must(err)
+}
+
+func (m *machine) configure(o *embedded.Options) {
+	base := seglog.AppOptions()
+	base.SegmentBytes, base.SegmentIndexBytes, base.FileDeleteDelay = 1500, 4096, time.Millisecond
+	limited, offloaded, keyed := base, base, base
+	limited.RetentionBytes = 1
+	if !m.alone {
+		offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
+	}
+	keyed.CleanupPolicy, keyed.MinCleanableDirtyRatio = seglog.CleanupCompact, 0.1
+	o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, tiered: offloaded, compacted: keyed}
+	o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), !m.alone, true
+	o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
+	o.Dir.Logger = slog.New(slog.DiscardHandler) // each fault causes warnings
+	o.Groups.Partitions, o.Transactions.Partitions = 2, 2
 }
 
 func (m *machine) must(err error) {
@@ -221,6 +223,9 @@ func (m *machine) faults() []step {
 			m.open()
 		}},
 		{"advance the holds", m.advanceHolds},
+	}
+	for _, tool := range m.offlineTools() {
+		steps = append(steps, step{"between two runs", func() { m.betweenRuns(oneOf(m.random, m.stops()...), tool) }})
 	}
 	if m.alone {
 		return append(steps, m.losses()...)

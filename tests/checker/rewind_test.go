@@ -154,6 +154,22 @@ func (m *machine) losses() []step {
 			m.moveDirectory(asidePath, ledgerPath)
 			repair()
 		}),
+		{"close, cut tail, verify, repair", func() {
+			m.loseTail(func(_ *seglog.Log, at int64) {
+				m.must(m.node.Close())
+				path := ledgerPath + "/" + layout.LogName(at)
+				data, err := vfs.ReadFile(m.disk, path, 1<<30)
+				m.must(err)
+				m.must(vfs.WriteFileAtomic(m.disk, path, data[:len(data)-1-m.random.IntN(15)]))
+				report, err := seglog.Verify(m.t.Context(), ledgerPath, seglog.VerifyOptions{FS: m.disk})
+				m.must(err)
+				if report.Damage == 0 {
+					m.found.add(wrongBehavior, "verify accepts the cut tail of a closed log")
+				}
+				repair()
+				m.open()
+			})
+		}},
 		{"a start without a partition", func() {
 			m.openTransaction(1)
 			m.history.end(m.txRecord, failed)
