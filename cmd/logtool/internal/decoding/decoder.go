@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/metarecord"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/record"
 )
@@ -83,11 +84,12 @@ func (p *Part) add(obj *app.Object, name, prefix string) {
 	text("schema_name", p.Name)
 }
 
-// Decoder decodes the records of one topic, but not its markers. Only one goroutine uses it. A nil Decoder
+// Decoder decodes the records of one topic, but not its transaction markers. Only one goroutine uses it. A nil Decoder
 // decodes nothing.
 type Decoder struct {
 	file         schema.Decoder // may be nil
 	internal     internalFormat // may be nil
+	metadata     string         // the topic whose layouts in package metarecord apply, or ""
 	keys, values framed
 }
 
@@ -104,15 +106,22 @@ func (s *Source) Decoder(topic string) *Decoder {
 	}
 	if s.schemas.none {
 		d.internal = nil
+	} else if metarecord.Knows(topic) {
+		d.metadata = topic
 	}
 	return d
 }
 
-// SetLog names the log of the next records. It is read if a record alone does not show whether it has a header.
+// SetLog names the log of the next records. It is read if a record alone does not show whether it has a header,
+// or if its name does not show its topic.
 func (d *Decoder) SetLog(log logdir.Reader) {
-	if d != nil {
-		d.keys.unsampled = log
-		d.values.unsampled = log
+	if d == nil {
+		return
+	}
+	d.keys.unsampled = log
+	d.values.unsampled = log
+	if s := d.values.source; !s.schemas.none {
+		d.metadata = cmp.Or(d.metadata, metadataTopicOf(s.ctx, log))
 	}
 }
 
@@ -145,6 +154,8 @@ func (d *Decoder) Value(r *record.Record) Part {
 		return Part{}
 	case d.internal != nil:
 		return d.internal.decode(r.Key, r.Value)
+	case d.file == nil && d.metadata != "":
+		return decodeMetadata(d.metadata, r.Value)
 	case d.file == nil:
 		return d.values.decode(r)
 	}

@@ -3,7 +3,9 @@ package kafkadump
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/seglog/seglog/record"
 )
@@ -21,25 +23,42 @@ func appendControl(line []byte, rec *record.Record) ([]byte, error) {
 	}
 	stored := int16(be.Uint16(rec.Key[2:]))
 	m := message{b: rec.Value}
-	switch t := record.ControlType(stored); t {
-	case record.Abort, record.Commit:
+	t := record.ControlType(stored)
+	if t == record.Abort || t == record.Commit {
 		return appendEndMarker(line, t, rec.Value)
-	case record.LeaderChange:
-		line = m.write(line, " LeaderChange: ", (*message).leaderChange)
-	case record.SnapshotHeader:
-		line = m.write(line, " SnapshotHeader ", (*message).snapshotHeader)
-	case record.SnapshotFooter:
-		line = m.write(line, " SnapshotFooter ", (*message).snapshotFooter)
-	case record.KRaftVersion:
-		line = m.write(line, " KRaftVersion ", (*message).kraftVersion)
-	case record.KRaftVoters:
-		line = m.write(line, " KRaftVoters ", (*message).kraftVoters)
-	default:
-		line = append(line, " controlType: UNKNOWN("...)
-		line = strconv.AppendInt(line, int64(stored), 10)
-		line = append(line, ')')
 	}
-	return line, m.err
+	if c, known := kraftControls[t]; known {
+		line = m.write(line, c.title, c.fields)
+		return line, m.err
+	}
+	return fmt.Appendf(line, " controlType: UNKNOWN(%d)", stored), nil
+}
+
+var kraftControls = map[record.ControlType]struct {
+	title  string
+	fields func(*message)
+}{
+	record.LeaderChange:   {" LeaderChange: ", (*message).leaderChange},
+	record.SnapshotHeader: {" SnapshotHeader ", (*message).snapshotHeader},
+	record.SnapshotFooter: {" SnapshotFooter ", (*message).snapshotFooter},
+	record.KRaftVersion:   {" KRaftVersion ", (*message).kraftVersion},
+	record.KRaftVoters:    {" KRaftVoters ", (*message).kraftVoters},
+}
+
+// KRaftControl returns the name and the JSON that the tool prints for a KRaft control record of version 0. For any
+// other record the JSON is nil.
+func KRaftControl(rec *record.Record) (name string, json []byte) {
+	t, _, err := record.ParseControl(rec.Key)
+	c, known := kraftControls[t]
+	if err != nil || !known || len(rec.Value) < 2 || be.Uint16(rec.Value) != 0 {
+		return "", nil
+	}
+	m := message{b: rec.Value}
+	c.fields(&m)
+	if m.err != nil || len(m.b) > 0 {
+		return "", nil
+	}
+	return strings.Trim(c.title, " :"), m.json
 }
 
 func appendEndMarker(line []byte, t record.ControlType, value []byte) ([]byte, error) {

@@ -70,7 +70,9 @@ func (s *source) matchKey(h *hit, control bool) bool {
 // matchValue is matchKey for the value. Call it second.
 func (s *source) matchValue(h *hit, control bool) bool {
 	h.value = decoding.Part{}
-	if s.decodesValues && !control {
+	if s.decodesValues && control {
+		h.value = s.decoder.Control(&h.Record)
+	} else if s.decodesValues {
 		h.value = s.decoder.Value(&h.Record)
 	}
 	if s.filter.wantsValue(h) {
