@@ -1,6 +1,6 @@
 // Package mapped keeps a table of fixed-size entries in a memory-mapped (mmap) file. The offset
 // index and the time index of a segment are such tables. This package stores the entries and does
-// not interpret them.
+// not interpret them. [View.Floor] is the binary search of both.
 //
 // A file contains only entries, with no header or checksum. The entries are sorted by their first
 // field, the key. While the file is being appended to, it ends in zero padding:

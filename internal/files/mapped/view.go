@@ -119,6 +119,12 @@ const near = 4
 // until the probes enclose the target.
 func (v *View) narrow(f Field, target int64, low, high int) (int, int) {
 	first, last := max(low, 0), high-1
+	if v.probes != nil {
+		if first != low { // Floor has read that entry already
+			v.addProbe(first, f, true)
+		}
+		v.addProbe(last, f, true)
+	}
 	from, to := float64(v.Int(first, f)), float64(v.Int(last, f))
 	guess := first
 	if part := (float64(target) - from) / (to - from); part > 0 && part < 1 {
@@ -143,13 +149,15 @@ func (v *View) bound(f Field, target int64, low, high, slot int) (int, int) {
 	return low, slot
 }
 
-// Probe is an entry that a search has compared with its target.
+// Probe is an entry that a search has read.
 type Probe struct {
 	Slot int
 	Key  int64
+	// Estimate says that the entry was read for the interpolation, and not compared with the target.
+	Estimate bool
 }
 
-// Probes searches an index for a key, as Floor does, and returns the entries that the search has compared.
+// Probes searches an index for a key, as Floor does, and returns the entries that the search has read.
 func Probes(x Indexed, target int64) (probes []Probe) {
 	t := x.entries()
 	_ = t.Read(func(v View) { // a faulted table has no entries to compare
@@ -161,12 +169,12 @@ func Probes(x Indexed, target int64) (probes []Probe) {
 
 func (v *View) note(slot int, f Field) {
 	if v.probes != nil {
-		v.addProbe(slot, f)
+		v.addProbe(slot, f, false)
 	}
 }
 
-func (v *View) addProbe(slot int, f Field) {
-	*v.probes = append(*v.probes, Probe{slot, v.Int(slot, f)})
+func (v *View) addProbe(slot int, f Field, estimate bool) {
+	*v.probes = append(*v.probes, Probe{slot, v.Int(slot, f), estimate})
 }
 
 // Below returns the number of leading entries whose field f is < target.

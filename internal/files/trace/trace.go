@@ -75,7 +75,7 @@ type Step struct {
 	Target                      int64
 	Offset, Position, Timestamp int64
 
-	Probes []mapped.Probe // the offsets or timestamps that the search of a local index has compared
+	Probes []mapped.Probe // the offsets or timestamps that the search of a local index has read
 
 	Count   int64
 	Bytes   int64   // the size of the batches of a Scan

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,6 +80,10 @@ type Result struct {
 	// Interval is the index interval in a comparison, and IndexBytes the size of the indexes. Both are 0
 	// for a workload without an index.
 	Interval, IndexBytes int64
+	// SameIndexes says that the next smaller interval gave as many index entries.
+	SameIndexes bool
+	// Inconclusive says why no advice may rest on this result.
+	Inconclusive string
 	// NotPossible says why the workload was skipped for this log, which is not an error. The
 	// measurements are then zero.
 	NotPossible string
@@ -98,6 +103,15 @@ func (r *Result) Megabytes() string {
 		return "-"
 	}
 	return fmt.Sprintf("%.1f", r.PerSecond(r.Bytes)/1e6)
+}
+
+// Misses describes the lookups of offsets without a record, which only get-next and get-anywhere make. It returns ""
+// if there were none.
+func (r *Result) Misses() string {
+	if !strings.HasPrefix(r.Name, "get-") || r.Records == r.Ops {
+		return ""
+	}
+	return fmt.Sprintf("%.3g %% of its offsets had no record; get-random looks up only records", 100*float64(r.Ops-r.Records)/float64(r.Ops))
 }
 
 type workload struct {

@@ -22,8 +22,17 @@ type Copy struct {
 	From, To       int64 // its offsets are [From, To)
 	Batches, Bytes int64
 
-	dir   string
-	bases []int64
+	dir     string
+	bases   []int64
+	sizes   []int64 // of the segments
+	indexes indexes
+}
+
+// indexes describes the indexes that a Copy has at present.
+type indexes struct {
+	bytes        int64
+	entries      int   // in the offset indexes
+	indexedBytes int64 // the size of the segments that have an entry
 }
 
 // copyLog copies about `most` bytes from the newest local segments of l to dir.
@@ -80,6 +89,7 @@ func (c *Copy) addSegment(ctx context.Context, l *seglog.Log, from, to, most int
 		}
 		c.To = b.NextOffset()
 		c.Batches++
+		c.sizes[len(c.sizes)-1] += int64(b.Size())
 		c.Bytes += int64(b.Size())
 		if c.Bytes >= most {
 			break
@@ -95,20 +105,26 @@ func (c *Copy) createSegment(first record.Batch) (*segment.Segment, error) {
 	}
 	base = min(base, first.BaseOffset())
 	c.bases = append(c.bases, base)
+	c.sizes = append(c.sizes, 0)
 	return segment.Create(c.dir, base, segment.Options{IndexIntervalBytes: segment.MaxBytes})
 }
 
-// reindex rebuilds the indexes with an interval, and returns their size.
-func (c *Copy) reindex(ctx context.Context, interval int64) (bytes int64, _ error) {
+// reindex rebuilds the indexes with an interval.
+func (c *Copy) reindex(ctx context.Context, interval int64) error {
+	c.indexes = indexes{}
 	opts := segment.Options{IndexIntervalBytes: interval, IndexMaxBytes: c.indexLimit()}
-	for _, base := range c.bases {
+	for i, base := range c.bases {
 		r, err := segment.Open(c.dir, base, opts).Reindex(segment.ReindexOptions{})
 		if err := errors.Join(err, context.Cause(ctx)); err != nil {
-			return 0, err
+			return err
 		}
-		bytes += int64(r.IndexEntries)*offsetEntryBytes + int64(r.TimeIndexEntries)*timeEntryBytes
+		c.indexes.bytes += int64(r.IndexEntries)*offsetEntryBytes + int64(r.TimeIndexEntries)*timeEntryBytes
+		c.indexes.entries += r.IndexEntries
+		if r.IndexEntries > 0 {
+			c.indexes.indexedBytes += c.sizes[i]
+		}
 	}
-	return bytes, nil
+	return nil
 }
 
 // indexLimit leaves room for an entry for each batch. A real log would roll when an index is full.

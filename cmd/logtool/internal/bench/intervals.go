@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"slices"
 	"strings"
@@ -49,7 +48,8 @@ func CompareIntervals(ctx context.Context, l *seglog.Log, intervals []int64, mos
 }
 
 func (b *bench) runWithInterval(ctx context.Context, c *Copy, interval int64) ([]Result, error) {
-	indexBytes, err := c.reindex(ctx, interval)
+	before := c.indexes
+	err := c.reindex(ctx, interval)
 	if err != nil {
 		return nil, err
 	}
@@ -60,9 +60,14 @@ func (b *bench) runWithInterval(ctx context.Context, c *Copy, interval int64) ([
 	}
 	results, err := b.run(ctx)
 	for i := range results {
-		if r := &results[i]; !isBaseline(r.Name) {
+		r := &results[i]
+		if !isBaseline(r.Name) {
 			r.Interval = interval
-			r.IndexBytes = indexBytes
+			r.IndexBytes = c.indexes.bytes
+			r.SameIndexes = c.indexes == before
+		}
+		if slices.Contains(decisive, r.Name) && r.NotPossible == "" {
+			r.Inconclusive = b.inconclusive(r.Name, c, interval)
 		}
 	}
 	return results, errors.Join(err, b.log.Close())
@@ -88,6 +93,11 @@ func (c *Copy) String() string {
 		c.From, c.To, sizeText(c.Bytes), sizeText(c.Bytes/c.Batches))
 }
 
+// share formats a size as a percentage of the copy.
+func (c *Copy) share(bytes int64) string {
+	return fmt.Sprintf("%.3f %%", 100*float64(bytes)/float64(c.Bytes))
+}
+
 // ComparisonTable returns the cells of a comparison, beginning with the headings.
 func (p *Page) ComparisonTable() [][]string {
 	rows := [][]string{{"work", "interval", "indexes", "of log", "probes", "scanned", "p50", "p99"}}
@@ -100,9 +110,8 @@ func (p *Page) ComparisonTable() [][]string {
 			probes = fmt.Sprintf("%.1f", r.Search.Probes)
 			scanned = sizeText(r.Search.Scanned)
 		}
-		share := fmt.Sprintf("%.3f %%", 100*float64(r.IndexBytes)/float64(p.Copy.Bytes))
 		rows = append(rows, []string{
-			r.Name, IntervalText(r.Interval), sizeText(r.IndexBytes), share, probes, scanned,
+			r.Name, IntervalText(r.Interval), sizeText(r.IndexBytes), p.Copy.share(r.IndexBytes), probes, scanned,
 			Duration(r.percentile(50)), Duration(r.percentile(99)),
 		})
 	}
@@ -122,49 +131,11 @@ func (p *Page) ComparisonLegend() [][2]string {
 	}
 	return append(slices.Compact(legend),
 		[2]string{"indexes", "the size of the offset index and the time index together"},
-		[2]string{"probes", "the index entries that a lookup compares, on average; few, because the search interpolates"},
+		[2]string{"probes", "the index entries that the binary search reads, on average; few, because it interpolates first"},
 		[2]string{"scanned", "the size of the batches that it passes or reads, on average"})
-}
-
-// tolerance is how much slower than the fastest interval the suggested one may be.
-const tolerance = 2
-
-// Suggested returns the largest interval whose median lookups with the sparse index alone are within the
-// tolerance of the fastest. It returns 0 if there is none, or nothing to compare.
-func (p *Page) Suggested() (interval int64) {
-	slowdown := map[int64]float64{}
-	for _, name := range []string{"get-sparse", "time-sparse"} {
-		fastest := math.Inf(1)
-		for _, r := range p.measured(name) {
-			fastest = min(fastest, r.percentile(50))
-		}
-		for _, r := range p.measured(name) {
-			slowdown[r.Interval] = max(slowdown[r.Interval], r.percentile(50)/fastest)
-		}
-	}
-	for candidate, factor := range slowdown {
-		if factor <= tolerance && len(slowdown) > 1 && p.Failed == "" {
-			interval = max(interval, candidate)
-		}
-	}
-	return interval
 }
 
 // measured returns the results of a workload, one for each interval.
 func (p *Page) measured(name string) []*Result {
 	return slices.DeleteFunc(pointers(p.Results), func(r *Result) bool { return r.Name != name || r.NotPossible != "" })
-}
-
-// Advice returns the conclusions of a comparison.
-func (p *Page) Advice() (lines []string) {
-	batch := p.Copy.Bytes / p.Copy.Batches
-	if slices.ContainsFunc(p.Results, func(r Result) bool { return r.Interval > 0 && r.Interval < batch }) {
-		lines = append(lines, fmt.Sprintf("A batch gets at most one index entry, so intervals below %s hardly differ.", sizeText(batch)))
-	}
-	if interval := p.Suggested(); interval > 0 {
-		lines = append(lines,
-			fmt.Sprintf("%s is the largest of these intervals whose sparse lookups are within %d times the best p50.", IntervalText(interval), tolerance),
-			fmt.Sprintf("To use it, set index.interval.bytes or Options.IndexIntervalBytes to %d.", interval))
-	}
-	return lines
 }

@@ -67,3 +67,36 @@ func TestTheLargestFastIntervalIsSuggested(t *testing.T) {
 	add("time-sparse", 4096, 300)
 	require.EqualValues(t, 256, p.Suggested())
 }
+
+func TestOnlyAMeasuredIntervalIsSuggested(t *testing.T) {
+	for _, row := range []struct {
+		records, segmentBytes int64
+		batch, sample         int
+		intervals             []int64
+		want                  int64
+		why                   string
+	}{
+		{5, 200_000, 1, 50, []int64{256, 4096, 1 << 20}, 0, "256 B was not measured"},
+		{3000, 200_000, 1, 50, []int64{256, 4096, 1 << 20}, 4096, "1 MiB was not measured"},
+		{300, 3000, 1, 50, []int64{256, 1024, 4096}, 1024, "4 KiB was not measured"},
+		{3000, 200_000, 100, 50, []int64{256, 4096}, 0, "whose indexes differ"},
+		{3000, 200_000, 1, 1, []int64{256, 4096}, 0, "different lookups"},
+	} {
+		o := quick(t)
+		o.Sample = row.sample
+		o.Only = func(name string) bool { return name == "get-sparse" }
+		l := madeLike(t, Shape{Records: row.records, Batch: row.batch, KeyBytes: 16, ValueBytes: 114, SegmentBytes: row.segmentBytes})
+		c, results, err := CompareIntervals(t.Context(), l, row.intervals, 1<<30, o)
+		require.NoError(t, err)
+		for _, r := range results {
+			r.Latency.Reset() // all are equally fast
+		}
+		p := Page{Copy: &c, Results: results}
+		require.Equal(t, row.want, p.Suggested(), row.why)
+		require.Contains(t, strings.Join(p.Advice(), "\n"), row.why)
+
+		axis := spacePlots(&p)[0].Across
+		require.Equal(t, "256 B", axis[0].Text)
+		require.Less(t, axis[0].At, axis[1].At)
+	}
+}

@@ -39,50 +39,6 @@ func (t *target) find(l *seglog.Log) error {
 // hotRecords is the number of records in the hot workloads: few enough to fit any cache.
 const hotRecords = 1000
 
-// draw samples the local targets on its first call: for each random offset, the first record at or after it.
-func (b *bench) draw(ctx context.Context) error {
-	if b.targets != nil {
-		return nil
-	}
-	bounds, random := b.log.Offsets(), b.rand(-1)
-	empty := ErrEmpty
-	if local := b.log.Tiers().LocalStart; local > bounds.Start {
-		bounds.Start, empty = local, notPossible("all records are offloaded")
-	}
-	if bounds.Start == bounds.End {
-		return empty
-	}
-	for range b.opts.Sample {
-		from := bounds.Start + random.Int64N(bounds.End-bounds.Start)
-		t, found, err := firstFrom(ctx, b.log, from, 0)
-		if err != nil {
-			return err
-		}
-		if found {
-			b.targets = append(b.targets, t)
-		}
-	}
-	if b.targets == nil { // every sampled offset was after the last record
-		t, found, err := firstFrom(ctx, b.log, bounds.Start, 0)
-		if err != nil {
-			return err
-		}
-		if !found {
-			return empty
-		}
-		b.targets = append(b.targets, t)
-	}
-	return nil
-}
-
-// firstFrom returns the first record in [offset, to). A `to` of 0 means the log end.
-func firstFrom(ctx context.Context, l *seglog.Log, offset, to int64) (t target, found bool, err error) {
-	for r, err := range l.Records(ctx, offset, &seglog.IterOptions{To: to}) {
-		return target{r.Offset, r.Timestamp, size(&r)}, err == nil, err
-	}
-	return target{}, false, nil
-}
-
 func size(r *seglog.Record) int { return len(r.Key) + len(r.Value) }
 
 // choice returns a generator of numbers in [0, n).

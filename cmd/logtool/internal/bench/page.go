@@ -23,6 +23,8 @@ type Page struct {
 	Copy    *Copy   // what a comparison of intervals has measured; nil for other runs
 	Results []Result
 	Failed  string // the error that ended the run early, or ""
+	// Apply has the shell commands that apply the suggested interval.
+	Apply []string
 }
 
 // Compression names the codec of the append workloads. It returns "" if none of them ran.
@@ -104,10 +106,11 @@ func digits(n float64) string {
 
 // A plot is a latency chart with percentiles or bytes on the x axis and time on the y axis, both logarithmic.
 type plot struct {
-	Title           string
-	Width, Height   float64
-	Across, Up, Top []tick
-	Lines           []line
+	Title         string
+	Width, Height float64
+	Across, Up    []tick
+	Shares        []tick // in a space plot, a second line for the labels of Across
+	Lines         []line
 }
 
 type tick struct {

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 )
@@ -20,7 +21,7 @@ var series = []struct{ suffix, name, color string }{
 	{"random", "position cache", "#2f855a"},
 }
 
-// spacePlots draws the size of the indexes against the time of a lookup, by offset and by time.
+// spacePlots draws the time of a lookup at each interval, by offset and by time. The labels have the space that it takes.
 func spacePlots(page *Page) (all []plot) {
 	for _, k := range kinds {
 		var of []*Result
@@ -36,18 +37,25 @@ func spacePlots(page *Page) (all []plot) {
 
 func spacePlot(page *Page, title, prefix string, of []*Result) plot {
 	p := plot{Title: title, Width: 560, Height: 260}
-	var sizes, times []float64
+	var times []float64
+	indexBytes := map[int64]int64{}
 	for _, r := range of {
 		times = append(times, r.percentile(50), r.percentile(99))
 		if r.Interval > 0 {
-			sizes = append(sizes, float64(r.IndexBytes))
+			indexBytes[r.Interval] = r.IndexBytes
 		}
 	}
-	space, time := newLogAxis(4, sizes), newLogAxis(10, times)
-	x := func(bytes float64) float64 { return math.Round(p.Width * space.share(bytes)) }
+	intervals := slices.Sorted(maps.Keys(indexBytes))
+	time := newLogAxis(10, times)
+	step := p.Width / float64(len(intervals))
+	x := func(interval int64) float64 {
+		return math.Round(step * (0.5 + float64(slices.Index(intervals, interval))))
+	}
 	y := func(ns float64) float64 { return math.Round(p.Height * (1 - time.share(ns))) }
-	for _, bytes := range space.powers() {
-		p.Across = append(p.Across, tick{x(bytes), IntervalText(int64(bytes))})
+	const labelWidth = 52
+	for i := 0; i < len(intervals); i += int(math.Ceil(labelWidth / step)) {
+		p.Across = append(p.Across, tick{x(intervals[i]), IntervalText(intervals[i])})
+		p.Shares = append(p.Shares, tick{x(intervals[i]), page.Copy.share(indexBytes[intervals[i]])})
 	}
 	for _, ns := range time.powers() {
 		p.Up = append(p.Up, tick{y(ns), whole(Duration(ns))})
@@ -56,7 +64,7 @@ func spacePlot(page *Page, title, prefix string, of []*Result) plot {
 		l := line{Name: s.name, Color: s.color, Y: 12 + 18*float64(len(p.Lines))}
 		results := page.measured(prefix + s.suffix)
 		for _, r := range results {
-			m := mark{X: x(float64(r.IndexBytes)), Y: y(r.percentile(50)), Tail: y(r.percentile(99))}
+			m := mark{X: x(r.Interval), Y: y(r.percentile(50)), Tail: y(r.percentile(99))}
 			if r.Interval == 0 {
 				l.Points = fmt.Sprintf("0,%v %v,%v", m.Y, p.Width, m.Y)
 				continue
@@ -68,27 +76,8 @@ func spacePlot(page *Page, title, prefix string, of []*Result) plot {
 		if len(results) > 0 {
 			p.Lines = append(p.Lines, l)
 		}
-		if len(l.Marks) > 0 {
-			p.Top = intervalLabels(results, l.Marks)
-		}
 	}
 	return p
-}
-
-// intervalLabels names the intervals of a line. Those whose labels would overlap share one.
-func intervalLabels(results []*Result, marks []mark) (labels []tick) {
-	const labelWidth = 44
-	var first string
-	for i, r := range results {
-		text := IntervalText(r.Interval)
-		if n := len(labels); n > 0 && math.Abs(labels[n-1].At-marks[i].X) < labelWidth {
-			labels[n-1].Text = first + " to " + text
-			continue
-		}
-		first = text
-		labels = append(labels, tick{marks[i].X, text})
-	}
-	return labels
 }
 
 // logAxis is a logarithmic axis from base^low to base^high.

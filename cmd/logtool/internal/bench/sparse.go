@@ -17,7 +17,7 @@ import (
 
 // Search is the mean work of one lookup. It does not depend on the machine.
 type Search struct {
-	Probes  float64 // the index entries that were compared
+	Probes  float64 // the index entries that the searches read
 	Scanned int64   // the size of the batches whose headers were read, including the batch found
 }
 

@@ -186,6 +186,7 @@ func TestAWarmCountReadsNothingAgain(t *testing.T) {
 	for range 40 {
 		testkit.Put(t, log, "k", strings.Repeat("v", 500_000))
 	}
+	log = testkit.Reopen(t, log, seglog.Options{}) // sealing in the background changes a file, which is then counted again
 	cache, p := &Counts{}, opened(t, log, 0)
 	n, requests := countFully(t, cache, p, 0, 40)
 	require.Equal(t, Count{N: 40}, n)
