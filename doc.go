@@ -10,6 +10,10 @@
 //	rec, err := log.Get(at.BaseOffset)
 //	for rec, err := range log.Records(ctx, seglog.FromStart, nil) { ... }
 //
+// To find an offset, a skip list ([github.com/seglog/seglog/internal/engine/segmentset]) gives the
+// segment, and a binary search of its index ([github.com/seglog/seglog/internal/files/mapped.View.Floor])
+// gives the position where a short scan starts.
+//
 // A [Dir] is a log directory like a broker's. Its partitions share one lock, one limit on open files,
 // one maintenance goroutine and one compaction goroutine.
 //

@@ -13,6 +13,9 @@
 // relative to the base offset; the methods take and return absolute ones.
 // docs/reference/format/offset-index.md has the bytes.
 //
+// A look-up is a binary search of the entries: [github.com/seglog/seglog/internal/files/mapped.View.Floor].
+// A log keeps its segments in a skip list: [github.com/seglog/seglog/internal/engine/segmentset].
+//
 // The file is <base offset, 20 digits>.index and holds nothing but entries,
 // offsets strictly increasing. It has no checksum; it can always be rebuilt
 // from the log. It is memory-mapped, and ends in preallocated zeros until it

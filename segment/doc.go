@@ -6,7 +6,8 @@
 //	00000000000000041022.timeindex  timestamp -> offset, one entry per 4 KiB of log
 //
 // The number in the names is the base offset: no record in the segment has a smaller offset. The .log
-// is the source of truth. The indexes only shorten the scan, and can be rebuilt from it.
+// is the source of truth. The indexes only shorten the scan, and can be rebuilt from it. A look-up
+// begins with a binary search of an index: [github.com/seglog/seglog/internal/files/mapped.View.Floor].
 //
 // # Start with File
 //
@@ -22,7 +23,8 @@
 //
 // A log is a directory of segments. When one is large enough, close it, and create the next at its
 // [File.NextOffset]. To find an offset, take the last segment whose base offset is not above it. Package
-// seglog does this for you, adds locking, retention and compaction, and opens such a directory.
+// seglog does this with a skip list ([github.com/seglog/seglog/internal/engine/segmentset]),
+// adds locking, retention and compaction, and opens such a directory.
 //
 // # The engine's interface
 //

@@ -13,6 +13,9 @@
 // when the entry was made, in milliseconds since 1970; O is the last offset of
 // the first batch that carried it. docs/reference/format/time-index.md has the bytes.
 //
+// A look-up is a binary search of the entries: [github.com/seglog/seglog/internal/files/mapped.View.Floor].
+// A log keeps its segments in a skip list: [github.com/seglog/seglog/internal/engine/segmentset].
+//
 // The file is <base offset, 20 digits>.timeindex and holds nothing but entries,
 // timestamps strictly increasing and offsets with them. It has no checksum; it
 // can always be rebuilt from the log. It is memory-mapped, and ends in

@@ -1,4 +1,5 @@
-// Package segmentset holds the segments of a log as an immutable value.
+// Package segmentset holds the segments of a log as an immutable value. Skip lists, keyed by base
+// offset, find the segment of an offset.
 package segmentset
 
 import (

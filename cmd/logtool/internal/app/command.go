@@ -28,11 +28,35 @@ func NoCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	root.SuggestionsMinimumDistance = 2
-	if near := root.SuggestionsFor(args[0]); len(near) > 0 {
+	if near := suggestions(root, args[0]); len(near) > 0 {
 		return fmt.Errorf("unknown command %q; did you mean %s?", args[0], strings.Join(near, " or "))
 	}
 	return fmt.Errorf("unknown command %q", args[0])
+}
+
+// equivalents has what logtool offers for the commands of other tools.
+var equivalents = map[string]string{
+	"tail": "cat --from -10 --follow", "head": "cat -n 10", "grep": "cat --value-match", "read": "cat", "consume": "cat",
+	"write": "append", "produce": "append", "get": "lookup", "find": "lookup", "list": "ls", "du": "top",
+	"check": "verify", "fsck": "verify", "start": "serve", "benchmark": "bench",
+}
+
+// suggestions returns the commands that an unknown word may mean.
+func suggestions(parent *cobra.Command, word string) []string {
+	word = strings.ToLower(word)
+	if command, ok := equivalents[word]; ok && !parent.HasParent() {
+		return []string{command}
+	}
+	parent.SuggestionsMinimumDistance = 2
+	near := parent.SuggestionsFor(word)
+	if len(word) > 5 {
+		return near
+	}
+	// Two edits turn a short word into an unrelated one, unless they swap two letters.
+	parent.SuggestionsMinimumDistance = 1
+	nearer := parent.SuggestionsFor(word)
+	letters := func(s string) string { return string(slices.Sorted(slices.Values([]byte(s)))) }
+	return slices.DeleteFunc(near, func(name string) bool { return !slices.Contains(nearer, name) && letters(name) != letters(word) })
 }
 
 // OneArg requires exactly one argument. name is its name in the usage line.
@@ -69,6 +93,9 @@ func NoArgs(_ *cobra.Command, args []string) error {
 
 // The groups of commands in help.
 const (
+	GroupTry     = "try"
+	GroupBench   = "bench"
+	GroupBroker  = "broker"
 	GroupInspect = "inspect"
 	GroupCheck   = "check"
 	GroupChange  = "change"

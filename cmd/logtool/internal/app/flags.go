@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -73,7 +74,33 @@ func (f countFlag) Set(s string) error {
 // AddCountFlag adds a flag for a positive integer. If the flag is not given, n keeps its value.
 func AddCountFlag(cmd *cobra.Command, n *int64, name, shorthand, usage string) {
 	cmd.Flags().VarP(countFlag{n}, name, shorthand, usage)
+	AllowShortCount(cmd, name)
 	CompleteFlag(cmd, name)
+}
+
+// AddBytesFlag is AddCountFlag for a number of bytes, whose suffixes are those of a size.
+func AddBytesFlag(cmd *cobra.Command, n *int64, name, usage string) {
+	cmd.Flags().Var(suffixFlag{countFlag{n}, typed.Size}, name, usage)
+	CompleteFlag(cmd, name)
+}
+
+// AllowShortCount lets an integer flag also take a count such as 10k.
+func AllowShortCount(cmd *cobra.Command, name string) {
+	f := cmd.Flags().Lookup(name)
+	f.Value = suffixFlag{f.Value, typed.Count}
+}
+
+// suffixFlag is an integer flag that also takes a number with a suffix.
+type suffixFlag struct {
+	pflag.Value
+	parse func(string) (int64, error)
+}
+
+func (f suffixFlag) Set(s string) error {
+	if n, err := f.parse(s); err == nil && strings.ContainsFunc(s, unicode.IsLetter) {
+		s = strconv.FormatInt(n, 10)
+	}
+	return f.Value.Set(s)
 }
 
 // AddLimitFlag adds -n/--limit, which all listing commands share.
@@ -92,7 +119,8 @@ func CompleteFlag(cmd *cobra.Command, name string, values ...string) {
 // ValuesHelp is the paragraph of the help that explains times and sizes.
 const ValuesHelp = `A TIME is '2026-12-23 10:00', 23/12/2026, 'yesterday 10:00', '1h ago', -7d, RFC 3339, or
 seconds or milliseconds since 1970. Without a zone it is UTC. An AGE is 90m, 1.5d or
-'2 weeks'. A SIZE is 500MB (powers of 1000), or 10GiB or 0.5g (powers of 1024).`
+'2 weeks'. A SIZE is 500MB (powers of 1000), or 10GiB or 0.5g (powers of 1024).
+A number of records is 10000, 10k or 1.5M.`
 
 // AgeFlag is a duration flag that also accepts days and weeks.
 type AgeFlag time.Duration

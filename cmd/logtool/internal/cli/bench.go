@@ -43,7 +43,7 @@ its default level. MB/s counts keys and values, uncompressed.
 measurement, so the results are for a warm page cache. get-next and get-anywhere use the
 whole log instead. They show what its compression and its size cost. Each opens the log
 again and starts with an empty lookup cache, so its rate may rise with --time. Every result
-is checked.
+is checked. A log in which few offsets have a record is read whole for the sample.
 
 The sparse workloads turn the position cache off, as on Windows or in a log that is too large
 for it. The no-index workloads are their baseline. get-disk needs Linux. It reads with
@@ -53,6 +53,7 @@ O_DIRECT, so it evicts nothing from the page cache; the index stays in memory.
 segments to --scratch, up to --copy-bytes, and indexes the copy with each interval. It prints
 the size of the indexes, and the probes, bytes scanned and latency of a lookup. --html draws
 space against time. A synthetic log then has one record per batch, unless --batch is given.
+The output ends with an interval and the commands that apply it, or says why there is none.
 
 The remote workloads run if the log has offloaded segments, and need --remote. They make one
 lookup at a time, and also count its requests and bytes. The other workloads use the local
@@ -63,7 +64,7 @@ segments. DIR may be the URL of a partition in a store; then only the remote wor
 			"  logtool bench orders-0 --index-interval 256,4KiB,64KiB\n" +
 			"  logtool bench --synthetic --scratch /var/tmp --html bench.html\n" +
 			"  logtool bench orders-0 --only 'get-*,scan' --goroutines 2",
-		GroupID:     app.GroupOther,
+		GroupID:     app.GroupBench,
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: app.ExitStatus("0 done, 1 could not read or write, 2 usage, 3 damage found or a wrong result, 4 the log\nis empty."),
 
@@ -83,8 +84,8 @@ segments. DIR may be the URL of a partition in a store; then only the remote wor
 	flags.StringVar(&opts.html, "html", "", "write an HTML report with charts to `FILE`, which must not exist")
 	app.AddCountFlag(cmd, &opts.records, "records", "", "number of records in the synthetic log")
 	app.AddCountFlag(cmd, &opts.batch, "batch", "", "records per batch in the synthetic log")
-	app.AddCountFlag(cmd, &opts.keyBytes, "key-bytes", "", "key size in the synthetic log")
-	app.AddCountFlag(cmd, &opts.valueBytes, "value-bytes", "", "value size in the synthetic log")
+	app.AddBytesFlag(cmd, &opts.keyBytes, "key-bytes", "key size in the synthetic log")
+	app.AddBytesFlag(cmd, &opts.valueBytes, "value-bytes", "value size in the synthetic log")
 	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "segment size of the synthetic log")
 	app.CompleteFlag(cmd, "only", bench.Names()...)
 	for _, name := range []string{"time", "seed", "segment-bytes", "index-interval", "copy-bytes"} {
@@ -184,6 +185,9 @@ func (o *benchOptions) run(ctx context.Context, flags *pflag.FlagSet, args []str
 	}
 	if failed != nil { // the earlier results are still valid
 		p.Failed = failed.Error()
+	}
+	if interval := p.Suggested(); interval > 0 {
+		p.Apply = o.commandsToApply(dir, log, interval)
 	}
 	if err := o.show(&p, page); err != nil {
 		return errors.Join(failed, err)
@@ -327,7 +331,7 @@ func (o *benchOptions) command(what string) string {
 		c += fmt.Sprintf(" --synthetic --records %d --batch %d --key-bytes %d --value-bytes %d --segment-bytes %d",
 			o.records, o.batch, o.keyBytes, o.valueBytes, o.segmentBytes)
 	} else {
-		c += " " + filepath.ToSlash(what)
+		c += " " + shellWord(filepath.ToSlash(what))
 	}
 	c += fmt.Sprintf(" --time %v --goroutines %d --sample %d --seed %d", o.time, o.goroutines, o.sample, o.seed)
 	if o.intervals != nil {

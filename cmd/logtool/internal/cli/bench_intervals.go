@@ -9,8 +9,11 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // intervalsFlag is a list of index intervals, in rising order.
@@ -54,4 +57,26 @@ func (o *benchOptions) prepareComparison(flags *pflag.FlagSet) error {
 		o.copyBytes = math.MaxInt64
 	}
 	return nil
+}
+
+// commandsToApply returns the commands that give the log in dir an index interval: for its new segments if a log
+// directory stores its settings, and for those that it has.
+func (o *benchOptions) commandsToApply(dir string, log *seglog.Log, interval int64) []string {
+	alter := func(where, topic string) string {
+		return fmt.Sprintf("logtool topics alter %s %s --set index.interval.bytes=%d", typed.ShellWord(where), topic, interval)
+	}
+	reindex := func(path string) string {
+		return fmt.Sprintf("logtool reindex %s --index-interval %d", typed.ShellWord(path), interval)
+	}
+	if o.synthetic || o.app.IsLoneSegment(log.Dir()) {
+		return []string{alter("DIR", "TOPIC"), reindex("DIR/TOPIC")}
+	}
+	switch t := logdir.TargetAt(o.app, dir); {
+	case t.Home == nil || t.Internal():
+		return []string{reindex(dir)}
+	case t.Home.BelongsToBroker() && !t.Home.Has(layout.ServerStateName):
+		return []string{alter("kafka://HOST:PORT", t.Topic), reindex(dir) + "  # while the broker is stopped"}
+	default:
+		return []string{alter(t.Home.Path, t.Topic), reindex(dir)}
+	}
 }

@@ -44,7 +44,19 @@ func (o *benchOptions) showText(p *bench.Page) error {
 	if p.Failed != "" {
 		out.Linef("incomplete: %s", p.Failed)
 	}
-	return out.Linef("every result was checked; each latency includes %s for reading the clock", bench.Duration(float64(p.Clock)))
+	last := []string{"every result was checked; each latency includes " + bench.Duration(float64(p.Clock)) + " for reading the clock"}
+	if p.Copy != nil {
+		last = append(append(last, ""), p.Advice()...)
+	}
+	for _, command := range p.Apply {
+		last = append(last, "  "+command)
+	}
+	for _, line := range last {
+		if err := out.Linef("%s", line); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (o *benchOptions) showWorkloads(p *bench.Page) error {
@@ -78,6 +90,8 @@ func (o *benchOptions) showWorkloads(p *bench.Page) error {
 			out.Linef("%s: %s", r.Name, r.Traffic())
 		} else if r.Search != nil {
 			out.Linef("%s: %s", r.Name, r.Search)
+		} else if misses := r.Misses(); misses != "" {
+			out.Linef("%s: %s", r.Name, misses)
 		}
 	}
 	return nil
@@ -99,7 +113,7 @@ func (o *benchOptions) showJSON(p *bench.Page) error {
 	if c := p.Copy; c != nil {
 		obj.Int("copied_from", c.From).Int("copied_to", c.To).Int("copied_bytes", c.Bytes).Int("copied_batches", c.Batches)
 		if interval := p.Suggested(); interval > 0 {
-			obj.Int("suggested_interval", interval)
+			obj.Int("suggested_interval", interval).Value("apply", p.Apply)
 		}
 	}
 	obj.Bool("complete", p.Failed == "")
@@ -119,6 +133,9 @@ func (o *benchOptions) showJSON(p *bench.Page) error {
 					obj.Value("probes", s.Probes).Int("scanned_bytes", s.Scanned)
 				}
 				obj.Int("operations", r.Ops).Int("records", r.Records).Int("bytes", r.Bytes).Int("elapsed_ns", r.Elapsed.Nanoseconds())
+				if r.Inconclusive != "" {
+					obj.String("inconclusive", r.Inconclusive)
+				}
 				if bench.IsRemote(r.Name) {
 					obj.Int("requests", r.Requests).Int("request_bytes", r.Downloaded)
 				}
@@ -154,12 +171,6 @@ func (o *benchOptions) showComparison(p *bench.Page) error {
 	}
 	for _, entry := range p.ComparisonLegend() {
 		out.Linef("%-14s %s", entry[0], entry[1])
-	}
-	if advice := p.Advice(); advice != nil {
-		out.Linef("")
-		for _, line := range advice {
-			out.Linef("%s", line)
-		}
 	}
 	return out.Linef("") // also returns the errors of earlier writes
 }

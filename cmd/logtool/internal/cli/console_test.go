@@ -476,3 +476,14 @@ func TestTopicsExistBeforeTheFirstClient(t *testing.T) {
 		assert.NoDirExists(t, empty)
 	}
 }
+
+func TestTheConsoleOpensWhatItsPathNames(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	require.Zero(t, run(t, "topics", "create", data, "orders", "--partitions", "2").status)
+	for path, want := range map[string]string{"": "/topics", "orders": "/topics/orders", "orders-1": "/storage/orders/1"} {
+		b := startConsole(t, "console", filepath.Join(data, path))
+		resp, _ := b.request("/", nil)
+		require.Equal(t, want, resp.Header.Get("Location"))
+		b.page(http.StatusOK, want, nil)
+	}
+}

@@ -29,7 +29,7 @@ consumer groups, delete one of them, and compact the offsets topic.
 The log is created in DIR, which must be empty or not exist, and is kept. Without DIR it
 is created in a new temporary directory.`,
 		Example:           "  logtool demo\n  logtool demo /tmp/demo",
-		GroupID:           app.GroupOther,
+		GroupID:           app.GroupTry,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations:       app.ExitStatus("0 done, 1 could not write."),

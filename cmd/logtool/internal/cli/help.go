@@ -12,7 +12,7 @@ import (
 )
 
 // addHelp replaces cobra's help with one that prints the description, then examples, then usage and
-// flags.
+// flags. The help of logtool itself has the commands before all but the first paragraph.
 func addHelp(root *cobra.Command) {
 	root.PersistentFlags().BoolP("help", "h", false, "show the help of a command")
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd) })
@@ -38,13 +38,18 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 	if about == "" {
 		about = cmd.Short + "."
 	}
+	details := ""
+	if !cmd.HasParent() {
+		about, details, _ = strings.Cut(about, "\n\n")
+	}
 	fmt.Fprintf(w, "%s\n\n", strings.TrimSpace(about))
-	if cmd.Example != "" {
+	if cmd.Example != "" && cmd.HasParent() {
 		fmt.Fprintf(w, "%s\n\n", strings.TrimRight(cmd.Example, "\n"))
 	}
 	switch {
 	case !cmd.HasParent():
 		writeCommands(w, cmd)
+		fmt.Fprintf(w, "\nExamples:\n%s\n\n%s\n", cmd.Example, details)
 	case cmd.HasSubCommands():
 		fmt.Fprintf(w, "Usage: %s [flags]\n\n", strings.TrimSuffix(cmd.UseLine(), " [flags]"))
 		writeSubcommands(w, cmd)
@@ -80,7 +85,7 @@ func writeCommands(w io.Writer, root *cobra.Command) {
 		}
 		for _, cmd := range root.Commands() {
 			if cmd.GroupID == group.ID && cmd.IsAvailableCommand() {
-				args := strings.TrimPrefix(cmd.Use, cmd.Name())
+				args, _, _ := strings.Cut(strings.TrimPrefix(cmd.Use, cmd.Name()), " | "+cmd.Name())
 				lines = append(lines, fmt.Sprintf("  %-*s %-14s %s", width, cmd.Name(), strings.TrimSpace(args), cmd.Short))
 			}
 		}

@@ -90,7 +90,7 @@ func newRoot(a *app.App) *cobra.Command {
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
 		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.HeldHelp + "\n\n" + logdir.URLHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
-		Example: "  logtool demo\n  logtool serve data\n  logtool ls orders-0",
+		Example: "  logtool demo\n  logtool bench --synthetic\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if version {
@@ -107,7 +107,10 @@ func newRoot(a *app.App) *cobra.Command {
 	root.SetIn(a.Stdin)
 	root.SetOut(a.Out)
 	root.SetErr(a.Stderr)
-	root.AddGroup(
+	root.AddGroup( // in the order of the README's uses
+		&cobra.Group{ID: app.GroupTry, Title: "Try an embedded log"},
+		&cobra.Group{ID: app.GroupBench, Title: "Benchmark"},
+		&cobra.Group{ID: app.GroupBroker, Title: "Run a broker"},
 		&cobra.Group{ID: app.GroupInspect, Title: "Inspect"},
 		&cobra.Group{ID: app.GroupCheck, Title: "Check and repair"},
 		&cobra.Group{ID: app.GroupChange, Title: "Change"},

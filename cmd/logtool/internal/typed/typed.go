@@ -34,6 +34,19 @@ func Size(s string) (int64, error) {
 	return int64(n), nil
 }
 
+var (
+	shortCount = regexp.MustCompile(`^(\d+)(?:\.(\d+))?([kmg])$`)
+	countZeros = map[string]int{"k": 3, "m": 6, "g": 9}
+)
+
+// Count reads a whole number, such as 10000, 10k or 1.5M. The suffixes are powers of 1000.
+func Count(s string) (int64, error) {
+	if m := shortCount.FindStringSubmatch(strings.ToLower(s)); m != nil && len(m[2]) <= countZeros[m[3]] {
+		s = m[1] + m[2] + strings.Repeat("0", countZeros[m[3]]-len(m[2]))
+	}
+	return strconv.ParseInt(s, 10, 64)
+}
+
 var unitWords = strings.NewReplacer(" ", "",
 	"weeks", "w", "week", "w", "days", "d", "day", "d", "hours", "h", "hour", "h", "hrs", "h", "hr", "h",
 	"minutes", "m", "minute", "m", "mins", "m", "min", "m", "seconds", "s", "second", "s", "secs", "s", "sec", "s")

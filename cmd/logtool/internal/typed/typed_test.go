@@ -73,3 +73,15 @@ func FuzzTyped(f *testing.F) {
 		}
 	})
 }
+
+func TestCountsHaveDecimalSuffixes(t *testing.T) {
+	for text, want := range map[string]int64{"7": 7, "10k": 10_000, "1.5M": 1_500_000, "0.25K": 250, "2g": 2_000_000_000} {
+		n, err := Count(text)
+		assert.NoError(t, err)
+		assert.Equal(t, want, n)
+	}
+	for _, text := range []string{"", "k", "1.5", "1.0001k", "10KiB", "99999999999g"} {
+		_, err := Count(text)
+		assert.Error(t, err, text)
+	}
+}

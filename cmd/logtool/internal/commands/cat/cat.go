@@ -53,7 +53,8 @@ object per record, which append --input json accepts.
 
 Keys and values with a schema registry's header are printed and searched as JSON. The schemas
 come from --registry, or else from the topic _schemas of the same directory, store or cluster.
-Internal topics are decoded too. What cannot be decoded has the reason before it, in brackets.
+Internal topics and KRaft snapshots are decoded too; a record of an unknown type or version
+stays bytes. Anything else that cannot be decoded has the reason before it, in brackets.
 Without --schema, -o raw prints the stored bytes, as the forms in braces do.
 --registry none turns decoding off. A search reports each cause for which it cannot decode
 a record, and the exit status is 1; --group stops at that record. With --follow, a search
@@ -83,6 +84,7 @@ partitions without joining the group, so the group must have no running consumer
 	opts.span.AddFlags(cmd, a.Now)
 	flags := cmd.Flags()
 	flags.Int64VarP(&opts.limit, "limit", "n", 0, "print at most `N` records")
+	app.AllowShortCount(cmd, "limit")
 	flags.StringVar(&opts.format, "format", `%a%v\n`, "output format of each record, see above")
 	flags.BoolVarP(&opts.follow, "follow", "f", false, "wait for new records at the end of the log")
 	flags.BoolVar(&opts.control, "control", false, "include control records, such as transaction markers")
@@ -146,6 +148,9 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 		return app.UsageErrorf("--format: %v", err)
 	}
 	if err := o.check(cmd); err != nil {
+		return err
+	}
+	if err := logdir.ShowSnapshotsAsLogs(o.app, args); err != nil {
 		return err
 	}
 	s, err := logdir.Select(o.app, args, o.topics)

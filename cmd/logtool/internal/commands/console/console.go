@@ -123,7 +123,7 @@ func (c *Console) Close() {
 func (c *Console) routes() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, h := range map[string]handler{
-		"GET /{$}":                                   func(*request) (*response, error) { return redirect("/topics"), nil },
+		"GET /{$}":                                   (*request).firstPage,
 		"GET /topics":                                (*request).topicsPage,
 		"GET /new-topic":                             (*request).newTopicPage,
 		"POST /new-topic":                            (*request).createTopic,

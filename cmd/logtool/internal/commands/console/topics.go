@@ -63,6 +63,24 @@ func (r *request) listedTopics() (listed []*browse.Topic, hidden int, err error)
 	return listed, hidden, err
 }
 
+// firstPage leads to what the console's PATH names: a partition, a topic, or else the list of topics.
+func (r *request) firstPage() (*response, error) {
+	if r.live != nil {
+		return redirect("/topics"), nil
+	}
+	all, _ := r.topics() // the list of topics shows the error
+	if len(all) != 1 || all[0].Partitions[0].Implicit {
+		return redirect("/topics"), nil
+	}
+	if p := all[0].Partitions[0]; len(all[0].Partitions) == 1 && p.Broker == nil {
+		return redirect(p.URL()), nil
+	}
+	if !r.may(read, onTopic, all[0].Name) {
+		return redirect(all[0].URL() + "/partitions"), nil
+	}
+	return redirect(all[0].URL()), nil
+}
+
 func (r *request) topicsPage() (*response, error) {
 	listed, hidden, err := r.listedTopics()
 	if err != nil {

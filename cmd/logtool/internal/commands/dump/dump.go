@@ -44,7 +44,8 @@ func newDumpCommand(a *app.App) *cobra.Command {
 		Short: "show batches, records or index entries as stored",
 		Long: `Show the stored contents of files: the batches of a log, the entries of an index, the
 lines of a checkpoint. A directory selects its .log files. With several arguments, -n
-applies to each.
+applies to each. An index stores offsets relative to its segment's base offset. Unless
+that is 0, RELATIVE shows them beside the absolute ones.
 
 Damage is shown at its position, and the dump continues after it. An incomplete batch at
 the end of the last segment is not damage: a writer is still writing it, or a crash
@@ -74,7 +75,7 @@ The offloaded segments of a local log need --remote.`,
 	flags := cmd.Flags()
 	opts.span.AddFlags(cmd, a.Now)
 	app.AddLimitFlag(cmd, &opts.limit, "batches or entries")
-	app.AddCountFlag(cmd, &opts.maxBytes, "max-bytes", "", "read no more than the first N bytes of a log")
+	app.AddBytesFlag(cmd, &opts.maxBytes, "max-bytes", "read no more than the first N bytes of a log")
 	flags.BoolVar(&opts.records, "records", false, "also show the records of each batch")
 	flags.BoolVar(&opts.hex, "hex", false, "show each batch header as annotated bytes; with --records, the whole batch")
 	flags.BoolVar(&opts.noVerify, "no-verify", false, "do not verify checksums")

@@ -74,7 +74,7 @@ func (d *dumper) index(path string, f layout.File) error {
 		if wrong != "" {
 			d.damage++
 		}
-		if err := d.entry(table, path, what, i, f.Kind, at, wrong); err != nil {
+		if err := d.entry(table, path, what, i, f, at, wrong); err != nil {
 			return err
 		}
 	}
@@ -91,10 +91,14 @@ func (d *dumper) entryTable(e *indexfile.Reader, f layout.File) (*app.Table, err
 		}
 	}
 	offset := app.Right("OFFSET").Wide(len(fmt.Sprint(last.offset)))
+	columns := []app.Column{offset, app.Right("POSITION").Wide(len(fmt.Sprint(last.position)))}
 	if f.Kind == layout.TimeIndex {
-		return d.out.Table(app.Left("TIME").Wide(len(app.TimeText(0))), offset).Stream(), nil
+		columns = []app.Column{app.Left("TIME").Wide(len(app.TimeText(0))), offset}
 	}
-	return d.out.Table(offset, app.Right("POSITION").Wide(len(fmt.Sprint(last.position)))).Stream(), nil
+	if f.Base > 0 {
+		columns = append(columns, app.Right("RELATIVE").Wide(len(fmt.Sprint(last.offset-f.Base))))
+	}
+	return d.out.Table(columns...).Stream(), nil
 }
 
 // broken returns the ordering rule that an entry violates, or "".
@@ -119,15 +123,18 @@ func broken(f layout.File, i int64, before, at entry) string {
 }
 
 // entry shows one entry.
-func (d *dumper) entry(table *app.Table, path, what string, i int64, kind layout.Kind, at entry, wrong string) error {
+func (d *dumper) entry(table *app.Table, path, what string, i int64, f layout.File, at entry, wrong string) error {
 	if table == nil {
 		obj := d.out.Object(what).Text("file", path).Int("entry", i)
-		if kind == layout.TimeIndex {
+		if f.Kind == layout.TimeIndex {
 			obj.Time("time", at.timestamp)
 		}
 		obj.Int("offset", at.offset)
-		if kind == layout.OffsetIndex {
+		if f.Kind == layout.OffsetIndex {
 			obj.Int("position", at.position)
+		}
+		if f.Base > 0 {
+			obj.Int("relative_offset", at.offset-f.Base)
 		}
 		if wrong != "" {
 			obj.String("error", wrong)
@@ -135,8 +142,11 @@ func (d *dumper) entry(table *app.Table, path, what string, i int64, kind layout
 		return d.out.Emit(obj)
 	}
 	cells := []any{at.offset, at.position}
-	if kind == layout.TimeIndex {
+	if f.Kind == layout.TimeIndex {
 		cells = []any{app.TimeText(at.timestamp), at.offset}
+	}
+	if f.Base > 0 {
+		cells = append(cells, at.offset-f.Base)
 	}
 	if wrong != "" {
 		cells = append(cells, app.Styled(app.Bad, wrong))

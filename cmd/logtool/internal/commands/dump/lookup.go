@@ -3,6 +3,7 @@ package dump
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,17 +19,18 @@ import (
 func newLookupCommand(a *app.App) *cobra.Command {
 	opts := lookupOptions{app: a}
 	cmd := &cobra.Command{
-		Use:   "lookup DIR",
+		Use:   "lookup DIR [OFFSET]",
 		Short: "show how an offset or a time is found",
 		Long: `Find an offset or a time and show each step of the library's search: the segment, the
 index entries, the batches read, and the record. --cache adds the position cache, which
-starts empty, as in a program that has just opened the log.
+starts empty, as in a program that has just opened the log. OFFSET is short for
+--offset OFFSET, and @TIME for --time TIME. -N needs the flag.
 
 For an offloaded segment, and for the URL of a partition in a store, it also shows each
 request to the store with its bytes.`,
-		Example:           "  logtool lookup orders-0 --offset 41500\n  logtool lookup orders-0 --time 2026-09-01T12:00:00Z\n  logtool lookup s3://bucket/prefix/orders-0 --offset 41500",
+		Example:           "  logtool lookup orders-0 41500\n  logtool lookup orders-0 --time 2026-09-01T12:00:00Z\n  logtool lookup s3://bucket/prefix/orders-0 --offset 41500",
 		GroupID:           app.GroupInspect,
-		Args:              app.OneArg("DIR"),
+		Args:              opts.parseArgs,
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations:       app.ExitStatus("0 found, 1 could not read, 2 usage, 3 damage found, 4 no such offset or time."),
 		RunE:              func(_ *cobra.Command, args []string) error { return opts.run(args[0]) },
@@ -44,6 +46,19 @@ type lookupOptions struct {
 	offset app.OffsetFlag
 	time   string
 	cache  bool
+}
+
+// parseArgs accepts an offset or @TIME after DIR, in place of a flag.
+func (o *lookupOptions) parseArgs(cmd *cobra.Command, args []string) error {
+	if len(args) < 2 || o.offset.IsSet() || o.time != "" {
+		return app.OneArg("DIR")(cmd, args)
+	}
+	if at, isTime := strings.CutPrefix(args[1], "@"); isTime {
+		o.time = at
+	} else if cmd.Flags().Set("offset", args[1]) != nil {
+		return fmt.Errorf("unexpected argument %q after DIR: want an offset, or @TIME", args[1])
+	}
+	return app.OneArg("OFFSET")(cmd, args[1:])
 }
 
 func (o *lookupOptions) run(dir string) error {

@@ -80,6 +80,7 @@ to the partitions in turn, a batch to each. Every batch waits for acks=all, as w
 	app.AddEnumFlag(cmd, flags, opts.input, "input", "", "input format")
 	flags.StringVar(&opts.keyDelim, "key-delim", "", "`STRING` that separates key and value; \\t is a tab")
 	flags.IntVar(&opts.batch, "batch", 100, "at most `N` records in a batch")
+	app.AllowShortCount(cmd, "batch")
 	app.AddEnumFlag(cmd, flags, opts.codec, "codec", "", "compression codec")
 	flags.BoolVar(&opts.create, "create", false, "create the log or the topic if it does not exist")
 	flags.BoolVar(&opts.setAside, "set-aside", false, "truncate the log at damage left by a crash; later valid batches are saved in .cut files")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/spf13/cobra"
 
@@ -22,8 +23,11 @@ func newReindexCommand(a *app.App) *cobra.Command {
 segment. Each index is replaced atomically, so the command is safe to interrupt.
 Transaction indexes are also rebuilt if they disagree with the log.
 
+--index-interval applies to the existing segments only. Their writer keeps its own
+index.interval.bytes, which logtool topics alter sets for a topic.
+
 Opening a log for writing automatically rebuilds indexes that are missing or inconsistent.`,
-		Example:           "  logtool reindex orders-0\n  logtool reindex orders-0 --only 41022 --dry-run",
+		Example:           "  logtool reindex orders-0\n  logtool reindex orders-0 --only 41022 --dry-run\n  logtool reindex orders-0 --index-interval 16KiB",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -34,21 +38,27 @@ Opening a log for writing automatically rebuilds indexes that are missing or inc
 		},
 	}
 	cmd.Flags().Int64Var(&opts.only, "only", 0, "only the segment with this `BASE` offset")
+	cmd.Flags().Var(&opts.interval, "index-interval", "bytes of log between index entries (default: the topic's index.interval.bytes, or 4KiB)")
+	app.CompleteFlag(cmd, "index-interval")
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
 type reindexOptions struct {
-	app    *app.App
-	only   int64
-	topics []string
+	app      *app.App
+	only     int64
+	interval app.SizeFlag // 0 unless given
+	topics   []string
 	logdir.Guard
 
 	partition string // label of the current log, if there are several
 }
 
 func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error {
+	if o.interval > math.MaxInt32 {
+		return app.UsageErrorf("--index-interval %d: want a size below 2GiB", o.interval)
+	}
 	s, err := logdir.SelectWhole(o.app, args, o.topics)
 	if err == nil {
 		err = o.Allow(s.Logs)
@@ -76,7 +86,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 	o.app.WarnOfMissingJournal(dir)
 	o.app.Verbosef("reindexing %s", dir)
 	progress := o.app.Progress("reindexing")
-	opts := seglog.ReindexOptions{DryRun: o.DryRun, Progress: progress.Update}
+	opts := seglog.ReindexOptions{DryRun: o.DryRun, IndexIntervalBytes: int(o.interval), Progress: progress.Update}
 	if one {
 		opts.Only = []int64{o.only}
 	}
@@ -84,7 +94,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 	if server != nil {
 		report, err = server.Reindex(ctx, t.Dir, opts)
 	} else {
-		opts.IndexIntervalBytes = t.IndexInterval()
+		opts.IndexIntervalBytes = cmp.Or(opts.IndexIntervalBytes, t.IndexInterval())
 		report, err = seglog.Reindex(ctx, dir, opts)
 	}
 	progress.Clear()

@@ -111,7 +111,7 @@ The server logs to stderr. -v logs every request.`,
 			"  logtool serve data --remote s3://bucket/prefix --restore --sync remote\n" +
 			"  logtool serve data --remote s3://bucket/prefix --sync remote --standby\n" +
 			"  logtool serve --config server.properties",
-		GroupID:           app.GroupOther,
+		GroupID:           app.GroupBroker,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations:       app.ExitStatus("0 stopped cleanly, 1 could not start, stop or ship the last records, or was taken over, 2 usage, or the store is missing or belongs to another directory, 3 a log has lost its end, or the store is damaged."),

@@ -33,11 +33,15 @@ func newLsCommand(a *app.App) *cobra.Command {
 		Long: `List the segments of a log, or the partitions of a log directory. Nothing is written,
 so a writer or a broker may be running.
 
-RECORDS is the number of offsets that a segment spans, up to its last record. Compaction
-and transactions make the real count lower; stat reports that. LAST TIME is the largest
-timestamp. INDEX and TIMEINDEX are numbers of entries. For a compacted log, STATE shows
-which segments are clean and which are dirty. For a log directory, CLEANED TO is the first
-dirty offset and DIRTY is the size that awaits compaction.
+RECORDS includes transaction markers. ls counts them in compacted segments, and elsewhere
+until it has read 64 MiB without a gap in the offsets. Beyond that it shows the number of
+offsets. In a store it counts only 64 MiB of compacted segments, and marks further ones with <=.
+In JSON, records is always the number of offsets. stored_records is added where
+the count is lower.
+
+LAST TIME is the largest timestamp. INDEX and TIMEINDEX are numbers of entries. For a
+compacted log, STATE shows which segments are clean and which are dirty. For a log directory,
+CLEANED TO is the first dirty offset and DIRTY is the size that awaits compaction.
 
 For a tiered log, TIER says where each segment is: local, both or remote. SEGMENTS and SIZE
 count the local disk, and OFFLOADED is the size that is only in the store. A PATH may be the
@@ -125,6 +129,8 @@ type listing struct {
 
 	compacted  bool
 	firstDirty int64 // if compacted
+	gapless    int64 // the bytes read since the last segment with an unused offset
+	downloaded int64
 }
 
 func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error {
@@ -145,6 +151,10 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 		if err != nil {
 			return err
 		}
+		records, bound, err := l.records(s)
+		if err != nil {
+			return err
+		}
 		state := "sealed"
 		if s.Active {
 			state = "active"
@@ -158,6 +168,9 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 			if part != "" {
 				obj.String("compaction", part)
 			}
+			if records <= s.LastOffset-s.BaseOffset {
+				obj.Int("stored_records", records)
+			}
 			if tiered {
 				obj.String("tier", tierOf(s))
 			}
@@ -169,7 +182,11 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 			if part != "" {
 				state += ", " + part
 			}
-			err = table.Row([]any{s.BaseOffset, s.NextOffset, s.LastOffset + 1 - s.BaseOffset, out.Size(s.Size), s.IndexEntries,
+			count := fmt.Sprint(records)
+			if bound {
+				count = "<=" + count
+			}
+			err = table.Row([]any{s.BaseOffset, s.NextOffset, count, out.Size(s.Size), s.IndexEntries,
 				s.TimeIndexEntries, app.TimeTextSeconds(first), app.TimeTextSeconds(s.MaxTimestamp), state, tierOf(s)}[:len(columns)]...)
 		}
 		if err != nil {

@@ -28,7 +28,7 @@ remote.storage.enable on there, name the store with --remote URL. The files of a
 topic stay in the directory until the server runs again.`,
 		Example: "  logtool topics create kafka://localhost:9092/orders --partitions 3\n" +
 			"  logtool topics alter kafka://localhost:9092/orders --set retention.ms=86400000\n  logtool topics list data",
-		GroupID:     app.GroupChange,
+		GroupID:     app.GroupBroker,
 		Args:        app.NoCommand,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Annotations: app.ExitStatus("0 done; see each subcommand for the others."),

@@ -33,6 +33,7 @@ epoch bump. OPEN SINCE is the first offset of its open transaction.`,
 // addLimit adds -n/--limit, where 0 means no limit.
 func addLimit(cmd *cobra.Command, limit *int, what string) {
 	cmd.Flags().IntVarP(limit, "limit", "n", 0, "maximum number of "+what+" (default: all)")
+	app.AllowShortCount(cmd, "limit")
 }
 
 func listProducers(a *app.App, dir string, limit int) error {

@@ -28,7 +28,7 @@ changes within a second. kafka-configs and kafka-acls change the same file.
 
 The user of a client certificate is its subject, such as CN=shop,O=Acme.`,
 		Example:     "  logtool users add users.json shop\n  logtool users grant users.json shop --write orders",
-		GroupID:     app.GroupOther,
+		GroupID:     app.GroupBroker,
 		Args:        app.NoCommand,
 		Annotations: app.ExitStatus("0 done, 2 usage."),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
