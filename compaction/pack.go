@@ -80,7 +80,6 @@ func (p *Packer) write(ctx context.Context, r *run, out *packed) error {
 // Split rewrites Round.Sources[i] so that no batch has offsets on both sides of offset.
 func (p *Packer) Split(ctx context.Context, i int, offset int64) (Group, error) {
 	return p.rewrite(i, func(out *packed) error {
-		out.writer.indexBatches = true
 		return p.eachBatch(ctx, i, func(b record.Batch) error {
 			if b.BaseOffset() >= offset || b.LastOffset() < offset || b.Magic() != record.MagicV2 {
 				return out.put(b.Bytes())
@@ -195,7 +194,7 @@ func (out *packed) put(batches []byte) error {
 		for ended < len(out.aborted) && out.aborted[ended].LastOffset <= b.LastOffset() {
 			ended++
 		}
-		whole := outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp()}
+		whole := outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset()}
 		if err := out.writer.add(whole, out.aborted[:ended]...); err != nil {
 			return err
 		}

@@ -37,10 +37,9 @@ type outcome struct {
 	bytes []byte // nil if nothing is left; owned by the batch or the rewriter
 	same  bool   // the batch is unchanged
 
-	first, last  int64 // first and last offset
-	maxTimestamp int64
-	records      int64
-	aborts       *segment.AbortedTxn // for an ABORT marker, the entry to add to the transaction index
+	first, last int64 // first and last offset
+	records     int64
+	aborts      *segment.AbortedTxn // for an ABORT marker, the entry to add to the transaction index
 }
 
 // rewrite decides which records of b to keep, and encodes them. b must already be validated. The
@@ -59,7 +58,7 @@ func (r *rewriter) rewrite(b record.Batch) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	o := outcome{first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp(), records: int64(kept), aborts: aborts}
+	o := outcome{first: b.BaseOffset(), last: b.LastOffset(), records: int64(kept), aborts: aborts}
 	_, stamped := b.DeleteHorizon()
 	stamp = stamp && !stamped && !r.keepTombstones && b.Magic() >= record.MagicV2
 	switch {
@@ -211,10 +210,7 @@ func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	o.first, o.last = b.BaseOffset(), b.LastOffset()
 	var err error
 	o.bytes, err = r.builder.Build()
-	if err != nil {
-		return err
-	}
-	return o.setTimestamp()
+	return err
 }
 
 // rewrap is like rebuild, but for a wrapper of magic 0 or 1. It cannot preserve the last offset of b,
@@ -228,10 +224,7 @@ func (r *rewriter) rewrap(b record.Batch, o *outcome) error {
 	}
 	var err error
 	o.bytes, err = r.legacy.Build()
-	if err != nil {
-		return err
-	}
-	return o.setTimestamp()
+	return err
 }
 
 func (r *rewriter) copyKept(add func(int64, record.Record) error, o *outcome) error {
@@ -251,12 +244,4 @@ func (r *rewriter) copyKept(add func(int64, record.Record) error, o *outcome) er
 		o.last = rec.Offset
 	}
 	return r.it.Err()
-}
-
-func (o *outcome) setTimestamp() error {
-	b, err := record.Parse(o.bytes)
-	if err == nil {
-		o.maxTimestamp = b.MaxTimestamp()
-	}
-	return err
 }

@@ -15,9 +15,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// setBytes is the target size of one write (a segment.Set). Each write adds at most one index entry,
-// so setBytes is also the distance that a look-up may have to scan. An index interval below the default
-// asks for short scans, and gets smaller writes.
+// setBytes is the target size of one write (a segment.Set).
 const setBytes = 16 << 10
 
 // cleanGroup is the second pass over a group.
@@ -132,7 +130,7 @@ func (c *Cleaner) copyStart(ctx context.Context, out *writer, same sameStart, p 
 	var scan segment.Scanner
 	b, err := out.round.seek(&scan, s, s.base)
 	for ; err == nil; b, err = out.round.next(&scan, s) {
-		o := outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp()}
+		o := outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset()}
 		if len(same.aborted) > 0 && same.aborted[0].LastOffset <= o.last {
 			o.aborts, same.aborted = &same.aborted[0], same.aborted[1:]
 		}
@@ -159,11 +157,6 @@ type writer struct {
 	most    int64 // maximum size of a segment, in bytes
 	changed bool  // the output differs from the input
 
-	// With indexBatches, an index entry describes one batch instead of a whole write, and entries are as
-	// dense as after appends. A truncation then keeps the entries of all batches below it.
-	indexBatches         bool
-	interval, sinceEntry int64 // bytes between index entries, and since the last one
-
 	same *sameStart // not nil while the writing is deferred
 	out  *segment.Segment
 	done []*segment.Segment
@@ -175,26 +168,26 @@ func (w *writer) begin(base int64) error {
 	if w.dry {
 		return nil
 	}
-	o := w.round.Segment
-	o.Suffix, o.ReadOnly = layout.CleanedSuffix, false
-	o.Open = nil
-	// Widen the index interval if necessary, so that the new indexes fit in IndexBytes regardless of
-	// how the sources were indexed.
-	entries := max(1, w.round.IndexBytes/timeIndexEntrySize-2)
-	o.IndexIntervalBytes = max(o.IndexIntervalBytes, 2*w.bytes()/entries)
-	w.indexBatches = w.indexBatches || o.IndexIntervalBytes < segment.DefaultIndexIntervalBytes
-	w.interval, w.sinceEntry = o.IndexIntervalBytes, 0
 	var err error
-	w.out, err = segment.Create(w.round.Dir, base, o)
+	w.out, err = segment.Create(w.round.Dir, base, w.options())
 	return err
 }
 
-// bytes is the size of all sources.
-func (w *writer) bytes() (n int64) {
-	for _, s := range w.sources {
-		n += s.size
-	}
-	return n
+// options returns the options of the new segments.
+func (w *writer) options() segment.Options {
+	o := w.round.Segment
+	o.Suffix, o.ReadOnly = layout.CleanedSuffix, false
+	o.Open = nil
+	o.IndexMaxBytes = int(min(max(w.round.IndexBytes, timeIndexEntrySize), math.MaxInt32))
+	return o
+}
+
+// widenIndexes rebuilds the full indexes of a retired segment, with an interval at which they cover all of it.
+func (w *writer) widenIndexes(s *segment.Segment) error {
+	o := w.options()
+	o.IndexIntervalBytes = max(o.IndexIntervalBytes, s.End()/int64(o.IndexMaxBytes/timeIndexEntrySize))
+	_, err := segment.Open(w.round.Dir, s.Base(), o).Reindex(segment.ReindexOptions{})
+	return err
 }
 
 // add buffers what is left of a batch. The transaction index gets o.aborts and the entries in `aborted`.
@@ -202,8 +195,7 @@ func (w *writer) add(o outcome, aborted ...segment.AbortedTxn) error {
 	if w.dry || len(o.bytes) == 0 {
 		return nil
 	}
-	alone := w.indexBatches && w.sinceEntry > w.interval
-	if alone || len(w.set.Bytes)+len(o.bytes) > setBytes {
+	if len(w.set.Bytes)+len(o.bytes) > setBytes {
 		if err := w.flush(); err != nil {
 			return err
 		}
@@ -211,23 +203,11 @@ func (w *writer) add(o outcome, aborted ...segment.AbortedTxn) error {
 	if err := w.rollIfFull(o); err != nil {
 		return err
 	}
-	if len(w.set.Bytes) == 0 {
-		w.set.MaxTimestamp = record.NoTimestamp
-	}
 	w.set.Bytes = append(w.set.Bytes, o.bytes...)
-	w.set.LastOffset = o.last
-	if o.maxTimestamp > w.set.MaxTimestamp {
-		w.set.MaxTimestamp, w.set.OffsetOfMaxTimestamp = o.maxTimestamp, o.last
-	}
 	if o.aborts != nil {
 		w.set.Aborted = append(w.set.Aborted, *o.aborts)
 	}
 	w.set.Aborted = append(w.set.Aborted, aborted...)
-	if alone {
-		w.sinceEntry = int64(len(o.bytes))
-		return w.flush()
-	}
-	w.sinceEntry += int64(len(o.bytes))
 	return nil
 }
 
@@ -274,6 +254,7 @@ func (w *writer) finish() (bases []int64, err error) {
 	// Preserve the modification time for anything that derives a segment's age from it.
 	modified, err := w.sources[len(w.sources)-1].seg.ModTime()
 	for _, s := range w.done {
+		full := s.IndexesFull()
 		if w.round.Transactions {
 			s.KeepAborted()
 		}
@@ -282,6 +263,9 @@ func (w *writer) finish() (bases []int64, err error) {
 		}
 		if err == nil {
 			err = errors.Join(s.Retire(), s.SetModTime(modified))
+		}
+		if err == nil && full {
+			err = w.widenIndexes(s)
 		}
 		bases = append(bases, s.Base())
 	}

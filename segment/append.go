@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
 )
 
@@ -35,10 +36,9 @@ func (s *Segment) Fits(lastOffset int64) bool {
 	return d >= 0 && d <= math.MaxInt32
 }
 
-// Append writes a set at the end of the log. If more than IndexIntervalBytes were written since the
-// last index entry, it also adds one entry to each index. The bytes are counted as in Kafka
-// (LogSegment.append): the check runs before the set's own bytes are counted, so the first set of a
-// segment never gets an entry. An entry holds the set's last offset and its start position.
+// Append writes a set at the end of the log. Each batch that begins more than IndexIntervalBytes after
+// the last index entry gets an entry in both indexes, until one of them is full; see IndexesFull. An entry
+// holds the batch's last offset and its position. The first batch of a segment never gets one.
 //
 // The segment must be active, and the offsets must rise from NextOffset on, or the error matches ErrOrder.
 // Gaps are allowed. Checksums are not verified.
@@ -78,14 +78,11 @@ func (s *Segment) write(set *Set) error {
 		return err
 	}
 	s.touch()
-	indexed := s.sinceIndex > s.opts.IndexIntervalBytes
+	indexed := s.needsEntry(set.Bytes, pos)
 	if indexed { // reserve index space first, so a full disk fails before the log is written
 		err := errors.Join(s.completeIndexes(), s.open.index.Reserve(), s.open.time.Reserve())
 		if errors.Is(err, index.ErrFault) {
 			err = s.rebuildFaultedIndexes()
-			// After a rebuild, the bytes since the last index entry are counted from 0, so this set
-			// gets no entry.
-			indexed = false
 		}
 		if err != nil {
 			return fmt.Errorf("append to segment %d: %w", s.base, err)
@@ -103,15 +100,13 @@ func (s *Segment) write(set *Set) error {
 	newest := before
 	newest.raise(set.MaxTimestamp, set.OffsetOfMaxTimestamp)
 	if indexed {
-		if err := s.addIndexEntry(set.LastOffset, pos, newest); err != nil {
-			return s.undoWrite(pos, errors.Join(err, s.takeBackAborted(set.Aborted)))
+		if err := s.indexBatches(set, pos, before); err != nil {
+			return s.undoWrite(pos, errors.Join(err, s.takeBackEntries(), s.takeBackAborted(set.Aborted)))
 		}
-		s.sinceIndex = 0
 	}
 	if pos == 0 {
 		s.anchor = set.MaxTimestamp
 	}
-	s.sinceIndex += int64(len(set.Bytes))
 	s.nextOffset = set.LastOffset + 1
 	s.size.Store(pos + int64(len(set.Bytes)))
 	// Publish the newest timestamp last, because a reader that sees it must be able to find its batch.
@@ -138,19 +133,55 @@ func (s *Segment) undoWrite(pos int64, cause error) error {
 	return fmt.Errorf("append to segment %d: %w", s.base, cause)
 }
 
-func (s *Segment) addIndexEntry(lastOffset, pos int64, newest TimestampOffset) error {
-	if err := s.open.index.Append(lastOffset, pos); err != nil {
+// needsEntry reports whether one of the batches gets an index entry if they are written at pos.
+func (s *Segment) needsEntry(batches []byte, pos int64) bool {
+	if pos+int64(len(batches))-s.lastIndexed <= s.opts.IndexIntervalBytes || s.IndexesFull() {
+		return false
+	}
+	last, _ := s.open.index.Last()
+	s.lastIndexed = last.Position
+	for pos-s.lastIndexed <= s.opts.IndexIntervalBytes {
+		frame, err := record.ParseFrame(batches)
+		if err != nil || frame.Size >= len(batches) {
+			return false
+		}
+		batches = batches[frame.Size:]
+		pos += int64(frame.Size)
+	}
+	return true
+}
+
+// indexBatches adds the entries for the set at pos. newest is the largest timestamp before it.
+func (s *Segment) indexBatches(set *Set, pos int64, newest TimestampOffset) error {
+	last, _ := s.open.index.Last()
+	for at := 0; at < len(set.Bytes) && !s.IndexesFull(); {
+		h, err := record.Summarize(set.Bytes[at:])
+		if err != nil {
+			return err
+		}
+		newest.raise(min(h.MaxTimestamp, set.MaxTimestamp), h.LastOffset) // no entry may be above the closing one
+		if position := pos + int64(at); position-last.Position > s.opts.IndexIntervalBytes {
+			last = index.Entry{Offset: h.LastOffset, Position: position}
+			if err := s.addIndexEntry(last, newest); err != nil {
+				return err
+			}
+		}
+		at += h.Size
+	}
+	s.lastIndexed = last.Position
+	return nil
+}
+
+func (s *Segment) addIndexEntry(e index.Entry, newest TimestampOffset) error {
+	if err := s.open.index.Append(e.Offset, e.Position); err != nil || newest.Timestamp < 0 {
 		return err
 	}
-	if newest.Timestamp < 0 {
-		return nil
-	}
-	if err := s.open.time.MaybeAppend(newest.Timestamp, newest.Offset, false); err != nil {
-		// Remove the offset entry: the indexes must stay in step, and the set that the entry refers
-		// to is about to be truncated.
-		return errors.Join(err, s.open.index.TruncateTo(lastOffset))
-	}
-	return nil
+	return s.open.time.MaybeAppend(newest.Timestamp, newest.Offset, false)
+}
+
+// takeBackEntries removes the index entries of a set whose append has failed.
+func (s *Segment) takeBackEntries() error {
+	return errors.Join(s.open.index.TruncateTo(s.nextOffset), s.open.time.TruncateTo(s.nextOffset))
 }
 
 // Newest returns the largest timestamp appended to this segment so far, and the last offset of the
@@ -359,6 +390,7 @@ func (s *Segment) truncateLocked(offset int64) error {
 	if err := s.memory.reset(); err != nil {
 		return err
 	}
+	s.runs.Clear()
 	if pos < end {
 		if err := s.open.writer.cut(s.open.log, pos); err != nil {
 			return err

@@ -129,7 +129,7 @@ func (c *Scanner) beginsAbove(offset int64) error {
 // skipBelow advances to the first batch whose last offset is >= offset.
 func (c *Scanner) skipBelow(offset int64) error {
 	for {
-		c.skipHeld(offset, math.MaxInt64)
+		c.skipHeld(offset)
 		h, err := c.Header()
 		if err != nil {
 			return err
@@ -166,7 +166,7 @@ func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 //
 // The time index gives an offset below which all records are older than timestamp, and the scan begins
 // there. If the index entry does not match its batch, the scan begins at the offset `start` instead.
-// The middle of a run of equal timestamps is skipped; see skipRun.
+// A timestamp that may be damaged is a *CorruptionError. A run of equal timestamps is read once; see skipRun.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 	e := timeindex.Entry{Timestamp: record.NoTimestamp, Offset: s.base}
 	if s.open.time != nil {
@@ -179,7 +179,7 @@ func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 		if err := s.SeekBelow(c, start, b); err != nil {
 			return err
 		}
-	} else if s.seekTimeEntry(c, e.Offset, b) != nil || c.head.MaxTimestamp != e.Timestamp {
+	} else if !s.seekTimeEntry(c, e, b) {
 		if c.Trace != nil {
 			c.Trace.RejectTimeEntry()
 		}
@@ -187,9 +187,23 @@ func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 			return err
 		}
 		return c.SkipOlder(timestamp)
+	} else {
+		c.passIndexed()
 	}
 	s.skipRun(c, e.Timestamp, timestamp)
 	return c.SkipOlder(timestamp)
+}
+
+// passIndexed moves past the batch of a time index entry without reading its records, if the next batch
+// confirms its size. The entry has confirmed its timestamp.
+func (c *Scanner) passIndexed() {
+	h, err := c.Header()
+	if err != nil {
+		return
+	}
+	if next, ok := c.nextOffset(); ok && next == h.LastOffset+1 {
+		c.pass()
+	}
 }
 
 // seekHeader calls SeekBelow and returns the header of the batch found.
@@ -200,11 +214,11 @@ func (s *Segment) seekHeader(c *Scanner, offset int64, b Bound) (record.Summary,
 	return c.Header()
 }
 
-// checkNewest reports whether the timestamp in the last time index entry differs from the largest
+// checkLastTimeEntry reports whether the timestamp in the last time index entry differs from the largest
 // timestamp of the entry's batch, and whether the entry lies past the end of the log. This entry gives
 // the largest timestamp of the whole segment. If it is wrong, look-ups could skip the segment, or
-// retention could delete it. An unreadable batch does not count as a contradiction.
-func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
+// retention could delete it. A damaged batch does not count as a contradiction.
+func (s *Segment) checkLastTimeEntry() (contradicted, pastEnd bool) {
 	last, ok := s.lastTimeEntry()
 	if !ok {
 		return false, false
@@ -214,23 +228,83 @@ func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	if errors.Is(err, io.EOF) {
 		return !s.opts.ReadOnly, true // a writer may have added the entry after the size was determined
 	}
-	return err == nil && h.MaxTimestamp != last.Timestamp, false
+	return err == nil && h.MaxTimestamp != last.Timestamp && c.passChecked() == nil, false
 }
 
 // SkipOlder advances to the first batch, from the current one on, whose largest
-// timestamp is at or above timestamp.
+// timestamp is at or above timestamp. It verifies the checksum of each batch that it passes, because
+// nothing else shows that a timestamp is damaged.
 func (c *Scanner) SkipOlder(timestamp int64) error {
 	for {
-		c.skipHeld(math.MaxInt64, timestamp)
-		h, err := c.Header()
-		if err != nil {
+		if c.Trace == nil {
+			if _, ok := c.Held(); ok && c.head.MaxTimestamp < timestamp {
+				c.Advance()
+				continue
+			}
+		}
+		if h, err := c.Header(); err != nil || h.MaxTimestamp >= timestamp {
 			return err
 		}
-		if h.MaxTimestamp >= timestamp {
-			return nil
+		if err := c.passChecked(); err != nil {
+			return err
 		}
-		c.Advance()
 	}
+}
+
+// passChecked moves past the current batch, unless its largest timestamp may be damaged.
+func (c *Scanner) passChecked() error {
+	if _, err := c.Checked(); err != nil && !(errors.Is(err, ErrCorrupt) && c.recordsConfirmTime()) {
+		return err
+	}
+	c.Advance()
+	return nil
+}
+
+// recordsConfirmTime reports whether the records of a damaged batch have the largest timestamp that its header
+// states. The two are stored apart, so the damage is then elsewhere, such as in a value.
+func (c *Scanner) recordsConfirmTime() bool {
+	b, err := c.Batch()
+	if err != nil || b.Magic() != record.MagicV2 || b.TimestampType() != record.CreateTime {
+		return false
+	}
+	largest := record.NoTimestamp
+	for r, err := range b.Records(nil) {
+		if err != nil {
+			return false
+		}
+		largest = max(largest, r.Timestamp)
+	}
+	return largest > 0 && largest == b.MaxTimestamp() // zeros may have overwritten both
+}
+
+// CheckNewest returns a *CorruptionError if a damaged batch at or above the offset `start` may be newer than
+// the result of LargestTimestamp. A look-up by time calls it before it passes the segment. It reads the
+// batches after the last time index entry, unless an earlier call has succeeded. The segment must be acquired.
+func (s *Segment) CheckNewest(c *Scanner, start int64, b Bound) error {
+	if _, checked := s.CheckedNewest(); checked {
+		return nil
+	}
+	if last, ok := s.lastTimeEntry(); !ok || last.Offset != b.Upper-1 {
+		trace := c.Trace
+		c.Trace = nil
+		err := s.SeekTime(c, math.MaxInt64, start, b)
+		c.Trace = trace
+		if err != nil && err != io.EOF {
+			return err
+		}
+	}
+	s.newest.Lock()
+	defer s.newest.Unlock()
+	s.newest.checked = true
+	return nil
+}
+
+// CheckedNewest returns the largest timestamp, if it is cached and has passed CheckNewest. The segment need
+// not be acquired.
+func (s *Segment) CheckedNewest() (timestamp int64, checked bool) {
+	s.newest.Lock()
+	defer s.newest.Unlock()
+	return s.newest.Timestamp, s.newest.known && s.newest.checked
 }
 
 // LargestTimestamp returns the largest timestamp in the segment, and the last offset of the earliest
@@ -330,6 +404,7 @@ func (s *Segment) changeNewest(t TimestampOffset, known bool) {
 		s.newest.watched = false
 		newestChanges.Add(1)
 	}
+	s.newest.checked = s.newest.checked && known && t.Timestamp >= s.newest.Timestamp
 	s.newest.TimestampOffset, s.newest.known = t, known
 	s.newest.Unlock()
 }

@@ -1,93 +1,68 @@
 package segment
 
-import (
-	"cmp"
-
-	"github.com/seglog/seglog/index"
-	"github.com/seglog/seglog/timeindex"
-)
+import "github.com/seglog/seglog/record"
 
 // A bulk load writes long runs of batches with the same timestamp. The time index has one entry for such a
-// run, at its start, so a search for the next timestamp would scan the whole run.
+// run, at its start, so each search for the next timestamp would scan the whole run.
 //
-// Both indexes get their entries at the same batches, and the time index omits an entry only if the largest
-// timestamp has not risen. So nothing is newer than the run up to the last offset index entry before the next
-// time index entry, and the scan can continue there:
-//
-//	entry of the run                from      last      next entry
-//	| 5 5 5 5 5 5 5 5 | . . . . . . | 5 5 5 5 | 5 5 6 7 |
-//
-// The indexes have no checksum, so the log must confirm both ends of the run, and the next entry. Otherwise
-// the whole run is scanned.
+// The indexes cannot show where a run ends: a time index is valid at any interval, so a newer record may lie
+// anywhere between two of its entries. So the first search checks every batch of the run, and the segment
+// remembers the result for later ones.
 
-// runWitnesses is the number of batches with the same timestamp that count as the start of a run.
-const runWitnesses = 8
+const (
+	// runWitnesses is the number of batches with the same timestamp that count as the start of a run.
+	runWitnesses = 8
+	// minRunBytes is the size from which a run is remembered. It keeps their memory below 1 % of the log.
+	minRunBytes = 32 << 10
+)
 
-// skipRun moves c over the batches whose largest timestamp is `run`, or over some of them. No earlier batch
-// is newer than that, and the search is for the later time `wanted`. Errors are left for the scan to report.
+// checkedRun is a range of valid batches, none of which is newer than the run's timestamp.
+type checkedRun struct {
+	first, last int64          // positions of its first and last batch
+	head        record.Summary // of the last batch
+}
+
+// skipRun moves c over a run of batches whose largest timestamp is `run`, up to the last of them. The
+// search is for the later time `wanted`. Errors are left for the scan to report.
 func (s *Segment) skipRun(c *Scanner, run, wanted int64) {
-	if s.open.index == nil || s.open.time == nil || run >= wanted {
+	if run >= wanted {
 		return
 	}
 	for range runWitnesses {
-		if h, err := c.Header(); err != nil || h.MaxTimestamp != run {
+		if h, err := c.Header(); err != nil || h.MaxTimestamp != run || c.passChecked() != nil {
 			return
 		}
+	}
+	trace := c.Trace
+	c.Trace = nil // a run is one step
+	r := s.resumeRun(c, run)
+	end, from := c.place(), c.pos
+	for _, err := c.Checked(); err == nil && c.head.MaxTimestamp <= run; _, err = c.Checked() {
+		end = c.place()
+		r.last, r.head = c.pos, c.head
 		c.Advance()
 	}
-	next, ok := s.entryAfter(run)
-	if !ok || next.Timestamp < wanted {
-		return
-	}
-	slot, _ := s.open.index.SlotAbove(next.Offset)
-	from, _ := s.open.index.IfAt(slot - 2)
-	last, ok := s.open.index.IfAt(slot - 1)
-	if !ok || from.Position <= c.pos {
-		return
-	}
-	if c.Trace != nil {
-		c.Trace.Run(run, next)
-	}
-	start := c.place()
-	if !c.seekRunEnd(run, from, last, next) {
-		c.returnTo(start)
-		if c.Trace != nil {
-			c.Trace.Scan(c.pos)
-		}
-	}
-}
-
-// entryAfter returns the first time index entry that is later than timestamp. After the last entry of the
-// offset index, that is the entry that the segment would get next.
-func (s *Segment) entryAfter(timestamp int64) (timeindex.Entry, bool) {
-	if s.open.time.Len() >= cmp.Or(s.opts.IndexMaxBytes, defaultIndexMaxBytes)/timeIndexEntrySize-1 {
-		return timeindex.Entry{}, false // a rebuild may have dropped entries
-	}
-	newest, known := s.KnownNewest() // first, so that the indexes cover the batches before it
-	if e, ok := s.open.time.After(timestamp); ok {
-		return e, true
-	}
-	return timeindex.Entry(newest), known && newest.Offset > s.open.index.LastOffset()
-}
-
-// seekRunEnd moves c to the first batch after the run. It reports whether the log confirms the entries: the
-// run covers `from` to `last`, and the batch of `next` is the first that reaches its timestamp.
-func (c *Scanner) seekRunEnd(run int64, from, last index.Entry, next timeindex.Entry) bool {
-	c.moveTo(from.Position)
-	if c.Trace != nil {
-		c.traceEntry(from.Offset, from)
-	}
-	if !c.holds(from.Offset) {
-		return false
-	}
-	for h, err := c.Header(); err == nil && h.MaxTimestamp == run; h, err = c.Header() {
-		c.Advance()
-	}
-	end := c.place()
-	if c.last < last.Offset || c.SkipOlder(next.Timestamp) != nil {
-		return false
-	}
-	h := c.head
 	c.returnTo(end)
-	return h.MaxTimestamp == next.Timestamp && h.BaseOffset <= next.Offset && next.Offset <= h.LastOffset
+	c.Trace = trace
+	if r.last > from && r.last-r.first >= minRunBytes {
+		s.runs.Store(run, r)
+	}
+	if trace != nil && r.last > r.first {
+		trace.Run(run, r.head.LastOffset+1, r.last-from)
+	}
+}
+
+// resumeRun moves c to the last batch of the run that an earlier search has checked, and returns that run.
+// Otherwise it returns an empty run at the position of c.
+func (s *Segment) resumeRun(c *Scanner, run int64) checkedRun {
+	known, _ := s.runs.Load(run)
+	if r, ok := known.(checkedRun); ok && r.first <= c.pos && c.pos < r.last {
+		start := c.place()
+		c.moveTo(r.last)
+		if h, err := c.Header(); err == nil && h == r.head { // another process may have truncated the file
+			return r
+		}
+		c.returnTo(start)
+	}
+	return checkedRun{first: c.pos, last: c.pos}
 }

@@ -20,7 +20,7 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if err := s.loadIndexes(); err != nil {
 		return err
 	}
-	contradicted, pastEnd := s.checkNewest()
+	contradicted, pastEnd := s.checkLastTimeEntry()
 	if !toWrite {
 		s.open.lostOffset = s.indexedPastEnd(pastEnd)
 	}
@@ -170,10 +170,8 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	last, indexed := s.open.index.Last()
 	allowed := s.opts.IndexIntervalBytes
 	if indexed {
-		// The count of bytes since the last index entry restarts at 0 whenever the log is opened, so
-		// entries can be further apart than the index interval. Accept a larger distance, because
-		// otherwise the indexes of the active segment would be rebuilt every few times that the log is
-		// opened.
+		// Kafka and releases before 0.7.0 restart their count of bytes whenever the log is opened, so
+		// entries can be further apart than the index interval. That is no reason for a rebuild.
 		if allowed *= 4; toWrite {
 			allowed = max(allowed, s.size.Load()/8)
 		}

@@ -42,7 +42,7 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 		case v == nil && n == 0 && inside && s.endsWith(end, entry): // all its records are older, so it need not be read
 		case v == nil:
 			return at, false, offset
-		case v.records == 0 || !v.rising, n == 0 && entry.Timestamp >= 0 && (v.newest > entry.Timestamp || v.first > entry.Offset):
+		case v.records == 0 || !v.rising, n == 0 && entry.Timestamp >= 0 && (v.newest != entry.Timestamp || v.first > entry.Offset):
 			return at, false, -1 // the interval cannot be searched, or an index entry is wrong
 		case v.newest >= timestamp:
 			at, found = s.bisect(it, v, timestamp)

@@ -97,15 +97,16 @@ func (s *Segment) hasEntries() bool {
 // rebuild writes the indexes to temporary files, fsyncs them and renames them into place. It does not
 // write in place, because a partial index left by a crash would look complete. Damage in the log is
 // skipped, so the indexes also cover the batches after the damage.
-//
-// It always rebuilds both, because skipRun needs their entries at the same batches.
 func (p *replay) rebuild() error {
-	s := p.s
+	s, temp := p.s, layout.TempSuffix
+	if *s.indexSuffix.Load() == layout.CleanedSuffix { // such a file is temporary itself
+		temp = ""
+	}
 	var err error
-	s.open.index, err = index.Create(s.indexPath()+layout.TempSuffix, s.base, s.indexOptions())
+	s.open.index, err = index.Create(s.indexPath()+temp, s.base, s.indexOptions())
 	p.offsets = s.open.index
 	if err == nil {
-		s.open.time, err = timeindex.Create(s.timeIndexPath()+layout.TempSuffix, s.base, s.timeIndexOptions())
+		s.open.time, err = timeindex.Create(s.timeIndexPath()+temp, s.base, s.timeIndexOptions())
 		p.times = s.open.time
 	}
 	if err == nil {
@@ -118,18 +119,17 @@ func (p *replay) rebuild() error {
 		err = errors.Join(err, s.open.time.Trim(), s.open.time.Sync(), s.open.time.Close())
 	}
 	s.open.index, s.open.time = nil, nil
-	if err == nil {
-		err = s.opts.FS.Rename(s.indexPath()+layout.TempSuffix, s.indexPath())
-	}
-	if err == nil {
-		err = s.opts.FS.Rename(s.timeIndexPath()+layout.TempSuffix, s.timeIndexPath())
+	for _, path := range []string{s.indexPath(), s.timeIndexPath()} {
+		if err == nil && temp != "" {
+			err = s.opts.FS.Rename(path+temp, path)
+		}
 	}
 	if err == nil {
 		return s.opts.FS.SyncDir(s.dir)
 	}
 	// Best effort: the next open removes any leftover temporary files.
-	_ = removeIfThere(s.opts.FS, s.indexPath()+layout.TempSuffix)
-	_ = removeIfThere(s.opts.FS, s.timeIndexPath()+layout.TempSuffix)
+	_ = removeIfThere(s.opts.FS, s.indexPath()+temp)
+	_ = removeIfThere(s.opts.FS, s.timeIndexPath()+temp)
 	return err
 }
 

@@ -75,8 +75,7 @@ type RecoverOptions struct {
 // Recover reads the segment's whole log file, checks every batch, truncates the file after the last
 // good batch and rebuilds both indexes. This is exactly what Kafka does after an unclean shutdown
 // (LogSegment.recover). A batch gets an index entry if it starts more than the index interval after the
-// last indexed batch, regardless of how the batches were grouped into sets when they were appended. The
-// segment is writable afterwards.
+// last indexed batch. The segment is writable afterwards.
 //
 // Records are not decoded: a batch with a matching checksum is accepted. An error that matches
 // ErrOffsetOverflow means that the segment must be split.
@@ -151,7 +150,7 @@ func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("recover segment %d: %w", s.base, err), s.closeFilesLocked())
 	}
-	s.nextOffset, s.anchor, s.sinceIndex, s.indexesOwed = plan.NextOffset, plan.anchor, 0, r.NoRoom
+	s.nextOffset, s.anchor, s.lastIndexed, s.indexesOwed = plan.NextOffset, plan.anchor, 0, r.NoRoom
 	s.setNewest(plan.newest)
 	s.startWriting()
 	s.setOpen(true)

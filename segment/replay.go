@@ -34,7 +34,7 @@ type replay struct {
 func (p *replay) run(end int64) error {
 	s := p.s
 	p.load = p.walk.Batch
-	s.nextOffset, s.anchor, s.sinceIndex, s.checkpoint = s.base, -1, 0, nil
+	s.nextOffset, s.anchor, s.lastIndexed, s.checkpoint = s.base, -1, 0, nil
 	p.newest = TimestampOffset{-1, s.base}
 	p.out.Bytes = end
 	p.walk.Reset(s.open.log, s.base, 0, end)
@@ -218,8 +218,8 @@ func (p *replay) take(part Part) error {
 }
 
 // index adds an entry to each index. A rebuild may produce more entries than the original appends did,
-// because an append adds at most one entry however many batches it writes, and because the settings
-// may have changed. So an index may fill up. Further entries are then dropped, and look-ups scan from the last entry.
+// because the settings may have changed. So an index may fill up. Further entries are then dropped, and
+// look-ups scan from the last entry.
 func (p *replay) index(lastOffset, pos int64) error {
 	if p.out.NoRoom {
 		return nil

@@ -1,8 +1,6 @@
 package segment
 
 import (
-	"math"
-
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
 )
@@ -12,13 +10,12 @@ const (
 	lengthField          = 8
 	magicField           = 16
 	lastOffsetDeltaField = 23
-	maxTimestampField    = 35
 )
 
 // skipHeld is the fast path of a look-up's scan. It passes the buffered batches whose last offset is below
-// `offset` and whose largest timestamp is below `timestamp`. It makes the checks of Header, so it passes a
+// `offset`. It makes the checks of Header, so it passes a
 // batch only if the next header confirms its offsets. Anything unusual is left to Header.
-func (c *Scanner) skipHeld(offset, timestamp int64) {
+func (c *Scanner) skipHeld(offset int64) {
 	at := c.pos - c.start
 	if c.seen || c.suspect != 0 || c.Trace != nil || c.source == fromAhead || at < 0 || len(c.buf) == 0 {
 		return
@@ -39,7 +36,7 @@ func (c *Scanner) skipHeld(offset, timestamp int64) {
 			c.moveTo(pos)
 		}
 		last = lastOffsetIn(h)
-		if last >= offset || last < first || last-c.seg.base >= MaxSpan || int64(be.Uint64(h[maxTimestampField:])) >= timestamp {
+		if last >= offset || last < first || last-c.seg.base >= MaxSpan {
 			return
 		}
 		at += size
@@ -50,7 +47,7 @@ func (c *Scanner) skipHeld(offset, timestamp int64) {
 // that batch ends with the offset of e and can be passed, skipFromEntry moves toward offset and returns true.
 func (c *Scanner) skipFromEntry(header []byte, e index.Entry, offset int64) bool {
 	if len(header) == record.HeaderSize && lastOffsetIn((*[record.HeaderSize]byte)(header)) == e.Offset {
-		c.skipHeld(offset, math.MaxInt64)
+		c.skipHeld(offset)
 	}
 	return c.pos > e.Position
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/timeindex"
 )
 
 // A look-up in a cold log should need one disk read. Three index entries determine the range to
@@ -154,10 +155,32 @@ func (s *Segment) floorIn(p span, offset, size int64) index.Entry {
 }
 
 // seekTimeEntry is like SeekBelow, for the offset of a time index entry. The search will end before the next
-// entry, so with small intervals the first read ends there too.
-func (s *Segment) seekTimeEntry(c *Scanner, offset int64, b Bound) error {
+// entry, so with small intervals the first read ends there too. It reports whether the log confirms the entry.
+func (s *Segment) seekTimeEntry(c *Scanner, e timeindex.Entry, b Bound) bool {
+	from, until := s.timeRange(e.Offset)
+	if s.seek(c, e.Offset, from, b, until) != nil || c.head.MaxTimestamp != e.Timestamp {
+		return false
+	}
+	return c.pos <= from.Position || !c.passedNewer(from.Position, e.Timestamp)
+}
+
+// passedNewer reports whether a batch between position and the current one is newer than timestamp. That
+// shows a time index entry whose offset is damaged, and names a later batch of the same time.
+func (c *Scanner) passedNewer(position, timestamp int64) bool {
+	here := c.place()
+	defer c.returnTo(here)
+	for c.moveTo(position); c.pos < here.pos; c.Advance() {
+		if h, err := c.header(); err != nil || h.MaxTimestamp > timestamp {
+			return err == nil
+		}
+	}
+	return false
+}
+
+// timeRange returns the arguments of seek for the offset of a time index entry.
+func (s *Segment) timeRange(offset int64) (from index.Entry, until int64) {
 	if s.open.index == nil {
-		return s.SeekBelow(c, offset, b)
+		return s.floor(offset), 0
 	}
 	size := s.size.Load()
 	p := s.spanAround(offset, size)
@@ -167,7 +190,7 @@ func (s *Segment) seekTimeEntry(c *Scanner, offset int64, b Bound) error {
 		leastRead = 4 << 10 // batches with the same timestamp may fill several tiny intervals
 	)
 	if until := max(p.next+lastBatch, entry.Position+leastRead); until-entry.Position < seekChunk {
-		return s.seek(c, offset, entry, b, until)
+		return entry, until
 	}
-	return s.seek(c, offset, entry, b, 0)
+	return entry, 0
 }

@@ -79,7 +79,7 @@ type TimestampOffset struct {
 // The following methods manage a
 // segment as part of a log, and are meant only for package seglog: recovery (Plan, Apply, Mark,
 // Rewrite), idle files (Park, Wake, CloseIdle), the position cache (Remember, RecordAt, TimeAt), the
-// table of times (WatchNewest), the transaction index (DistrustAborted, ListAborted) and renaming. For
+// table of times (CheckNewest, WatchNewest), the transaction index (DistrustAborted, ListAborted) and renaming. For
 // those tasks, programs should use seglog.Log, or packages verify and repair.
 type Segment struct {
 	base int64
@@ -119,6 +119,7 @@ type Segment struct {
 		sync.Mutex
 		TimestampOffset
 		known   bool
+		checked bool // see CheckNewest
 		watched bool // see WatchNewest
 	}
 
@@ -138,6 +139,8 @@ type Segment struct {
 
 	memory logMemory // changed by readers; released with s.open held exclusively
 
+	runs sync.Map // timestamp -> checkedRun; see find_run.go
+
 	noGuess   atomic.Int32 // see seekIndexedBatch
 	readSlack atomic.Int32 // see SeekBatch
 
@@ -154,7 +157,7 @@ type Segment struct {
 	// Only the writer uses the remaining fields.
 	checkpoint  *Mark     // the latest one, reused for its checksums; nil after a truncation or rebuild
 	indexesOwed bool      // recovery left index entries unwritten; see completeIndexes
-	sinceIndex  int64     // bytes since the last index entry
+	lastIndexed int64     // position in the last index entry, or 0 until needsEntry has read it
 	nextOffset  int64     // last offset + 1, when writable
 	anchor      int64     // see RollAnchor
 	created     time.Time // when this process created or opened the segment
@@ -263,6 +266,7 @@ func (s *Segment) startEmpty() {
 	s.open.aborted = listOnDisk
 	s.size.Store(0)
 	s.newest.known = true
+	s.newest.checked = true
 	s.startWriting()
 	s.nextOffset = s.base
 }

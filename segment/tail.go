@@ -16,7 +16,7 @@ func (s *Segment) findEndLocked() error {
 	var c Scanner
 	size := s.size.Load()
 	newest, timed := s.lastTimeEntry()
-	s.nextOffset, s.anchor, s.sinceIndex, s.checkpoint = s.base, -1, 0, nil
+	s.nextOffset, s.anchor, s.lastIndexed, s.checkpoint = s.base, -1, 0, nil
 	c.Reset(s, 0, size)
 	if h, err := c.header(); err == nil {
 		s.anchor = h.MaxTimestamp

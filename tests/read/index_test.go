@@ -418,7 +418,7 @@ func TestIndexesWrittenByAppendsEqualRebuiltIndexes(t *testing.T) {
 }
 
 // The batches are appended in one call.
-func TestASetOfBatchesGetsOneIndexEntry(t *testing.T) {
+func TestEachBatchOfASetCanGetAnIndexEntry(t *testing.T) {
 	dir := t.TempDir()
 	l := testkit.OpenLog(t, dir, testkit.Dense)
 	first := testkit.PlainBatch(t, 0, 0)
@@ -428,8 +428,9 @@ func TestASetOfBatchesGetsOneIndexEntry(t *testing.T) {
 	_, err = l.AppendReplicated(set, nil)
 	require.NoError(t, err)
 	testkit.CloseLog(t, l)
-	require.Equal(t, []testkit.IndexEntry{{Offset: 9, Position: int64(len(first))}}, testkit.IndexEntries(t, dir, 0))
-	require.Equal(t, []testkit.TimeEntry{{Timestamp: 9, Offset: 9}}, testkit.TimeEntries(t, dir, 0))
+	third := int64(len(first) + len(testkit.PlainBatch(t, 1, 4)))
+	require.Equal(t, []testkit.IndexEntry{{Offset: 4, Position: int64(len(first))}, {Offset: 9, Position: third}}, testkit.IndexEntries(t, dir, 0))
+	require.Equal(t, []testkit.TimeEntry{{Timestamp: 4, Offset: 4}, {Timestamp: 9, Offset: 9}}, testkit.TimeEntries(t, dir, 0))
 }
 
 func TestAFullIndexRollsTheSegment(t *testing.T) {

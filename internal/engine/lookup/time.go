@@ -32,7 +32,7 @@ type TimeSearch struct {
 // records of that segment are below the log start offset.
 func (r TimeSearch) First(set *segmentset.Set, start, timestamp int64) (segment.TimestampOffset, bool, error) {
 	for s := range set.From(max(start, segmentset.FirstReaching(set, timestamp))) {
-		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
+		if newest, checked := s.CheckedNewest(); checked && newest < timestamp {
 			continue
 		}
 		at, found, err := r.firstInSegment(s, timestamp, start, r.Log.Bound(set, s))
@@ -50,8 +50,11 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	}
 	defer s.Release()
 	largest, err := s.LargestTimestamp(&r.Scan)
-	if err != nil || largest.Timestamp < timestamp {
+	if err != nil {
 		return none, false, err
+	}
+	if largest.Timestamp < timestamp {
+		return none, false, s.CheckNewest(&r.Scan, start, b)
 	}
 	t := r.Scan.Trace
 	if t != nil {
@@ -153,6 +156,9 @@ func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, bound se
 	}
 	defer s.Release()
 	at, err := s.LargestTimestamp(&r.Scan)
+	if err == nil {
+		err = s.CheckNewest(&r.Scan, start, bound)
+	}
 	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, bound) {
 		return at.Timestamp, err
 	}

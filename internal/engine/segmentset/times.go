@@ -27,7 +27,7 @@ func FirstReaching(s *Set, timestamp int64) int64 {
 		t = &timeTable{changes: changes, rest: s.First()}
 	}
 	if t.rest != s.Active {
-		if _, known := t.rest.KnownNewest(); known {
+		if _, known := t.rest.CheckedNewest(); known {
 			t = t.extended(s)
 			s.times.Store(t)
 		}
@@ -50,7 +50,7 @@ func (t timeTable) extended(s *Set) *timeTable {
 			break
 		}
 		newest, known := t.rest.WatchNewest()
-		if !known {
+		if _, checked := t.rest.CheckedNewest(); !known || !checked {
 			break
 		}
 		if newest > largest {

@@ -55,8 +55,8 @@ const (
 	// Request means that the search asked the remote store for Count bytes at Position of the object
 	// File.
 	Request
-	// Run means that the search by time skips batches that all have the time Timestamp. Offset is that of
-	// the next time index entry.
+	// Run means that the search by time skips batches that are not newer than Timestamp, up to Offset. It has
+	// read Bytes of them, which no earlier search had checked.
 	Run
 )
 
@@ -177,8 +177,8 @@ func (t *Trace) RejectTimeEntry() {
 }
 
 // Run adds a Run step.
-func (t *Trace) Run(timestamp int64, next timeindex.Entry) {
-	t.Add(Step{Kind: Run, Timestamp: timestamp, Offset: next.Offset})
+func (t *Trace) Run(timestamp, next, checked int64) {
+	t.Add(Step{Kind: Run, Timestamp: timestamp, Offset: next, Bytes: checked})
 }
 
 // Add adds a step.

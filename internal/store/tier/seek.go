@@ -101,7 +101,8 @@ func (f *File) locate(indexes io.ReaderAt, offset int64) (target, error) {
 // locateTime finds the first entry of the time index whose timestamp is high enough, and calls locate with
 // that entry's offset. This skips no matching record. The time index is updated whenever the offset index
 // gets an entry, so all records up to the previous entry of the offset index have lower timestamps. The range
-// from locate begins no later than the batch after those records.
+// from locate begins no later than the batch after those records. A broker's two indexes may have
+// different intervals, so there the range begins at the previous entry of the time index.
 func (f *File) locateTime(indexes io.ReaderAt, timestamp, start int64) (target, error) {
 	x := f.table(indexes, TimeIndex, timeEntrySize)
 	step := trace.Step{Kind: trace.TimeIndex, Entry: min(x.ceiling(timestamp), x.len-1), Entries: x.len, Offset: f.BaseOffset}
@@ -113,6 +114,15 @@ func (f *File) locateTime(indexes io.ReaderAt, timestamp, start int64) (target, 
 		f.access.Trace.Add(step)
 	}
 	t, err := f.locate(indexes, max(step.Offset, start))
+	if err == nil && f.Foreign {
+		var older int64
+		if step.Entry > 0 {
+			_, older = x.entry(step.Entry - 1)
+		}
+		end := t.to
+		t, err = f.locate(indexes, max(f.BaseOffset+older, start))
+		t.to = max(t.to, end)
+	}
 	return t, errors.Join(x.err, err)
 }
 

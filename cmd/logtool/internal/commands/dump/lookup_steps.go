@@ -95,8 +95,8 @@ func (p *stepPrinter) describe(s trace.Step) {
 	case trace.Scan:
 		p.scan(s)
 	case trace.Run:
-		p.add("skip", func(o *app.Object) { o.Time("time", s.Timestamp).Int("entry_offset", s.Offset) },
-			"a run of batches with the same time: the next later time is at offset %d, or shortly before", s.Offset)
+		p.add("skip", func(o *app.Object) { o.Time("time", s.Timestamp).Int("entry_offset", s.Offset).Int("bytes", s.Bytes) },
+			"a run of batches with the same time ends before offset %d; checked %s bytes of it", s.Offset, app.Commas(s.Bytes))
 	case trace.Request:
 		p.requests, p.bytes = p.requests+1, p.bytes+s.Count
 		p.add("request", func(o *app.Object) { o.Text("object", s.File).Int("position", s.Position).Int("bytes", s.Count) },
