@@ -129,7 +129,7 @@ var (
 	// ErrIdentity: meta.properties disagrees with DirOptions.Identity.
 	ErrIdentity = errors.New("log directory has a different identity")
 	// ErrOverlap: two segments claim the same offsets.
-	ErrOverlap = errors.New("segments overlap")
+	ErrOverlap = segment.ErrOverlap
 	// ErrConflict means that AppendOptions.If does not hold. Nothing was appended. See
 	// ConflictError.
 	ErrConflict = errors.New("conflict")

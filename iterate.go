@@ -193,6 +193,8 @@ type walk struct {
 	sealed     bool            // the current segment is sealed
 	boundIn    *segmentset.Set // the segment set that the scanner's bound came from
 
+	overlapsFrom int64 // the overlaps of segments with a lower base offset have been reported
+
 	scan     segment.Scanner
 	batch    record.Batch // the current batch, if phase is loaded
 	position int64        // the file position of the current batch
@@ -522,6 +524,9 @@ func (w *walk) loadBySeek() error {
 func (w *walk) takeBatch() error {
 	for {
 		b, err := w.scan.Checked()
+		if err == nil && w.scan.Segment().Base() >= w.overlapsFrom {
+			err = w.scan.CheckOverlap()
+		}
 		if err != nil {
 			return err
 		}
@@ -599,6 +604,10 @@ func (w *walk) stepOver() bool {
 		return false
 	}
 	w.phase = seeking
+	if errors.Is(damage, ErrOverlap) { // the batch itself is valid
+		w.overlapsFrom = damage.BaseOffset + 1
+		return true
+	}
 	v := w.log.view.Load()
 	for s := range v.offloaded(damage.BaseOffset) {
 		if strings.HasPrefix(damage.File, s.Key) {

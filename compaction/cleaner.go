@@ -402,7 +402,7 @@ func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batc
 		scan.Reset(s.seg, 0, s.seg.View().Size)
 		scan.Bound(bound)
 	}
-	return scan.Checked()
+	return r.read(scan, s)
 }
 
 // next returns the scanner's current batch. The scanner owns the batch, which stays valid until the
@@ -415,7 +415,16 @@ func (r *Round) next(scan *segment.Scanner, s source) (record.Batch, error) {
 		return record.Batch{}, err
 	}
 	defer s.seg.Release()
-	return scan.Checked()
+	return r.read(scan, s)
+}
+
+// read returns the current batch of s, which is acquired.
+func (r *Round) read(scan *segment.Scanner, s source) (record.Batch, error) {
+	b, err := scan.Checked()
+	if mayGrow := r.dryRun && s.next == r.Next; err != nil || (mayGrow && b.LastOffset() < r.Next) {
+		return b, err
+	}
+	return b, scan.CheckOverlap()
 }
 
 // step accounts for n bytes and sleeps as the rate limit requires. It returns the cause if ctx has

@@ -29,6 +29,8 @@ var (
 	ErrFull = errors.New("segment is full")
 	// ErrCorrupt is matched by every CorruptionError.
 	ErrCorrupt = errors.New("log is corrupt")
+	// ErrOverlap means that a segment has offsets of the next one.
+	ErrOverlap = errors.New("segments overlap")
 	// ErrAppendNotUndone means that an append failed and its bytes could not be removed from the file.
 	// Nothing may be written to the segment until the segment has been recovered.
 	ErrAppendNotUndone = errors.New("failed append could not be undone")

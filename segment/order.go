@@ -62,7 +62,7 @@ func (c *Scanner) inOrder(h record.Summary) error {
 	case c.bound.Sealed && h.LastOffset >= upper && (h.BaseOffset >= upper || width(h) < upper-c.last):
 		// This case excludes a batch that begins below `upper` but spans more offsets than there are
 		// between the previous batch and `upper`. A corrupt base offset cannot explain such a batch.
-		// Instead the two segments overlap, which is reported elsewhere.
+		// Instead the two segments overlap, which CheckOverlap reports.
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper))
 	case c.suspect != 0 && c.suspect == c.pos:
 		return c.misplaced(h, fmt.Errorf("base offset %d contradicts the previous batch", h.BaseOffset))
@@ -71,6 +71,25 @@ func (c *Scanner) inOrder(h record.Summary) error {
 		return nil
 	}
 	return c.compare(h)
+}
+
+// CheckOverlap returns a *CorruptionError that matches ErrOverlap if a reader would continue in the next
+// segment after the current batch, although this segment has offsets of that one. Such a reader would miss
+// records of one of the two. Call it after Header or Checked has returned the batch.
+func (c *Scanner) CheckOverlap() error {
+	upper := c.bound.Upper
+	// A broker's remote segments may overlap, and then have the same records.
+	if !c.seen || !c.bound.Sealed || c.head.LastOffset < upper-1 || c.seg.source != nil {
+		return nil
+	}
+	offset := c.head.LastOffset
+	if next, ok := c.nextOffset(); ok && next < math.MaxInt64 {
+		offset = max(offset, next)
+	}
+	if offset < upper {
+		return nil
+	}
+	return c.misplaced(c.head, fmt.Errorf("%w: this one has offset %d, but the next one begins at %d", ErrOverlap, offset, upper))
 }
 
 func (c *Scanner) misplaced(h record.Summary, err error) error {

@@ -254,6 +254,9 @@ func (c *Scanner) Held() (record.Batch, bool) {
 		if err != nil || uint8(next.Magic) > uint8(record.MagicV2) || int64(next.Size) > left || next.Offset <= last {
 			return record.Batch{}, false
 		}
+		if c.bound.Sealed && next.Offset >= c.bound.Upper { // see CheckOverlap
+			return record.Batch{}, false
+		}
 	}
 	if first <= c.last || last < first || last-c.seg.base >= MaxSpan || c.bound.Sealed && last >= c.bound.Upper {
 		return record.Batch{}, false
@@ -270,7 +273,7 @@ func (c *Scanner) HeldSingles(limit int64) []byte {
 		return nil
 	}
 	if c.bound.Sealed {
-		limit = min(limit, c.bound.Upper)
+		limit = min(limit, c.bound.Upper-1) // see CheckOverlap
 	}
 	if limit-c.seg.base > MaxSpan {
 		limit = c.seg.base + MaxSpan

@@ -167,6 +167,9 @@ func (r *Reader) Measure(maxBytes int, limit int64, hard, verify bool) (e Extent
 		if err == nil && verify && fits && (h.LastOffset < limit || e.Bytes == 0) {
 			_, err = r.Scan.Checked()
 		}
+		if err == nil {
+			err = r.Scan.CheckOverlap()
+		}
 		switch {
 		case err != nil && e.Bytes == 0 && !errors.Is(err, io.EOF):
 			return e, err
