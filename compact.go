@@ -418,7 +418,7 @@ type Cleaner struct {
 	cleaner *compaction.Cleaner
 
 	// retry is the delay before an uncleanable log is retried. 0 means never. A damaged log is not
-	// retried.
+	// retried while it has the damaged segment.
 	retry time.Duration
 	// report is called after a log was compacted, or with an error after a log was marked
 	// uncleanable. It may be nil.
@@ -430,14 +430,16 @@ type Cleaner struct {
 }
 
 type putAside struct {
-	err       error
+	rewrite.Failure
 	at        time.Time
 	succeeded int64 // the log's count of successful compactions when it was set aside
 }
 
 // stands reports whether l is still set aside. A later successful compaction clears that state, and
-// so does a reopen, which creates another Log.
-func (a putAside) stands(l *Log) bool { return !l.closed() && l.rewriter.Compactions() == a.succeeded }
+// so do a reopen, which creates another Log, and the removal of a damaged segment.
+func (a putAside) stands(l *Log) bool {
+	return !l.closed() && l.rewriter.Compactions() == a.succeeded && l.rewriter.Remaining(a.Failure) != nil
+}
 
 // CleanerStats are the statistics of a Cleaner since it was created.
 type CleanerStats struct {
@@ -472,7 +474,8 @@ func NewCleaner(o CleanerOptions) (*Cleaner, error) {
 
 // CleanWorst compacts the dirtiest log that needs compaction, and returns that log. It returns nil if
 // no log needs compaction. If a compaction fails, CleanWorst sets the log aside until Retry is
-// called, and tries the next log. It skips a log that is closed, paused, already being compacted or
+// called or the damaged segment is removed, and tries the next log.
+// It skips a log that is closed, paused, already being compacted or
 // not configured for compaction, and a log whose compaction is aborted. It returns an error only if
 // ctx ends.
 func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
@@ -543,17 +546,17 @@ func (c *Cleaner) isAside(l *Log, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	aside, is := c.aside[l]
-	return is && (c.retry == 0 || errors.Is(aside.err, ErrCorrupt) || now.Sub(aside.at) < c.retry)
+	return is && (c.retry == 0 || errors.Is(aside.Err, ErrCorrupt) || now.Sub(aside.at) < c.retry)
 }
 
 // setAside marks l as uncleanable. It does not report a retry that fails with the same error.
 func (c *Cleaner) setAside(l *Log, err error) {
 	c.mu.Lock()
 	before, again := c.aside[l]
-	c.aside[l] = putAside{err: err, at: time.Now(), succeeded: l.rewriter.Compactions()}
+	c.aside[l] = putAside{Failure: l.rewriter.Failed(err), at: time.Now(), succeeded: l.rewriter.Compactions()}
 	c.stats.Failed++
 	c.mu.Unlock()
-	if again && before.err.Error() == err.Error() {
+	if again && before.Err.Error() == err.Error() {
 		return
 	}
 	l.logger().Error("compaction failed; the log is marked uncleanable", "cause", err)
@@ -563,7 +566,7 @@ func (c *Cleaner) setAside(l *Log, err error) {
 	}
 }
 
-// takeBack removes from c.aside the logs that have since been closed or compacted successfully.
+// takeBack removes from c.aside the logs that are no longer set aside.
 func (c *Cleaner) takeBack() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -609,7 +612,7 @@ func (c *Cleaner) Stats() CleanerStats {
 	s.Uncleanable = map[string]error{}
 	for l, aside := range c.aside {
 		if aside.stands(l) {
-			s.Uncleanable[l.files.Path] = aside.err
+			s.Uncleanable[l.files.Path] = aside.Err
 		}
 	}
 	return s

@@ -158,7 +158,7 @@ func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Di
 		FirstDirty: choice.FirstDirty, FirstUncleanable: choice.FirstUncleanable,
 		CleanBytes: choice.CleanBytes, DirtyBytes: choice.CleanableBytes,
 		Ratio: choice.Ratio(), Overdue: choice.Overdue, Due: due,
-		Uncleanable: w.uncleanable, Paused: w.paused > 0,
+		Uncleanable: w.Remaining(w.uncleanable), Paused: w.paused > 0,
 	}, nil
 }
 
@@ -171,7 +171,7 @@ func (w *Rewriter) SealIfDue(now time.Time) {
 	}
 	active, err := w.extentOf(w.log.Look().Set.Active, w.log.Settings().Policy, true)
 	w.mu.Lock()
-	stuck := w.paused > 0 || w.uncleanable != nil
+	stuck := w.paused > 0 || w.Remaining(w.uncleanable) != nil
 	w.mu.Unlock()
 	if err == nil && !stuck && choice.WaitsFor(active, w.log.Settings().Policy, now.UnixMilli()) {
 		_, _ = w.log.Roll()

@@ -93,7 +93,7 @@ func (w *Rewriter) sealActive() error {
 func (w *Rewriter) remember(outcome error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.uncleanable = outcome
+	w.uncleanable = w.Failed(outcome)
 	if outcome == nil {
 		w.succeeded++
 	}

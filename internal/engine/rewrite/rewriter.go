@@ -108,7 +108,7 @@ type Rewriter struct {
 	mu          sync.Mutex
 	abort       context.CancelCauseFunc // cancels the current run; nil if there is no run
 	paused      int                     // number of Pause calls not yet matched by Resume
-	uncleanable error                   // why the last compaction failed
+	uncleanable Failure                 // why the last compaction failed
 	succeeded   int64                   // number of successful compactions
 	tombstones  tombstones
 }

@@ -174,8 +174,13 @@ func (s *watched) damagedPartitions() (errs []error) {
 // cause explains that.
 func (s *watched) uncleanablePartitions() (errs []error) {
 	failed := s.dir.CleanerStats().Uncleanable
+	damaged := map[string]bool{}
+	for _, d := range s.dir.Damage() {
+		damaged[fmt.Sprintf("%s-%d", d.Topic, d.Partition)] = true
+	}
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
-		if err := failed[name]; !errors.Is(err, seglog.ErrCorrupt) && !vfs.IsNoSpace(err) {
+		err := failed[name]
+		if explained := vfs.IsNoSpace(err) || (damaged[name] && errors.Is(err, seglog.ErrCorrupt)); !explained {
 			errs = append(errs, fmt.Errorf("%s cannot be compacted: %w", name, err))
 		}
 	}
