@@ -56,8 +56,8 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 		if err := l.claimEpochLocked(epoch, false); err != nil {
 			return AppendResult{}, err
 		}
-	} else if l.epochs.Owner == checkpoint.EpochsBySource {
-		if err := l.setEpochOwnerLocked(checkpoint.EpochsByLog); err != nil {
+	} else if l.epochs.Owner == checkpoint.EpochsBySource && !l.epochs.Marks.Relabeling {
+		if err := l.setEpochOwnerLocked(checkpoint.EpochsByLog, false); err != nil {
 			return AppendResult{}, err
 		}
 	}

@@ -167,6 +167,10 @@ func (l *Log) retryWrite(ctx context.Context, wait bool, write func() (size int,
 		case err == nil, errors.Is(err, ErrFailed):
 			return err
 		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // the key of a condition is looked up again
+		case errors.Is(err, errRelabel):
+			if err := l.relabel(); err != nil {
+				return err
+			}
 		case vfs.IsShortage(err) && !closedFiles:
 			vfs.Relieve()
 			closedFiles = true

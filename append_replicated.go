@@ -10,7 +10,32 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file has the append of batches that already have their offsets.
+// This file has the append of batches that already have their offsets, and the start of a leader's epoch.
+
+// SetLeaderEpoch begins a leader epoch at the log end (KIP-101), and returns when the new epoch is on
+// disk. An epoch below the current epoch gives an *EpochError that matches ErrFencedLeaderEpoch.
+//
+// A log begins an epoch by itself after a crash, a truncation or a loss, until its program names one, here or in
+// AppendOptions.LeaderEpoch, or sets Options.ManualEpochs. The log remembers that. See also DirOptions.Served.
+// Such automatic epochs never fence the program's first one. If records have a higher one, the call first
+// rewrites their segments, so that they have the epoch that preceded the automatic ones.
+func (l *Log) SetLeaderEpoch(epoch int32) error {
+	err := l.retryWrite(context.Background(), false, func() (int, error) {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if err := l.writableLocked(); err != nil {
+			return 0, err
+		}
+		if err := l.claimEpochLocked(&epoch, true); err != nil {
+			return 0, err
+		}
+		return 0, l.epochs.Begin(epoch, l.writes.End())
+	})
+	if err != nil {
+		return fmt.Errorf("leader epoch %d: %w", epoch, err)
+	}
+	return nil
+}
 
 // AppendReplicated writes batches and preserves their offsets and leader epochs. It is meant for
 // followers and restores. The offsets must increase, and the first offset must be >= the log end.
@@ -19,6 +44,10 @@ import (
 // Unlike a Kafka follower, AppendReplicated refuses a partial batch at the end of b. It also refuses
 // a batch that decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing
 // else about records, sequences or transactions.
+//
+// If the log has begun an epoch by itself (see SetLeaderEpoch), the other log may have used that number for other
+// records. Where the two may therefore differ, the log gives up its automatic epochs, and the error matches
+// ErrFencedLeaderEpoch. Compare the epochs again, truncate, and repeat the call. Options.ManualEpochs prevents this.
 func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
 	at, err := l.appendReplicated(b, opts)
 	if err != nil {
@@ -41,10 +70,7 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 	err = l.retryWrite(context.Background(), false, func() (int, error) {
 		l.append.Lock()
 		defer l.append.Unlock()
-		if err := l.fenceLocked(opts.leaderEpoch(), true); err != nil {
-			return 0, err
-		}
-		return len(b), l.writeReplicatedLocked(w)
+		return len(b), l.writeReplicatedLocked(w, opts.leaderEpoch())
 	})
 	if err != nil {
 		return AppendResult{}, err
@@ -53,7 +79,13 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 	return t.AppendResult, l.finishAppend(&t, opts)
 }
 
-func (l *Log) writeReplicatedLocked(w write) error {
+func (l *Log) writeReplicatedLocked(w write, epoch *int32) error {
+	if err := l.fenceLocked(epoch, true); err != nil {
+		mayYield := *epoch >= l.epochs.Marks.Foreign && l.epochs.IsAutomatic(l.epochs.Current(), l.writes.End())
+		if !mayYield {
+			return err
+		}
+	}
 	if end := l.writes.End(); w.first < end {
 		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
 	}
@@ -65,7 +97,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 			return err
 		}
 	}
-	if err := l.followSourceLocked(w.epochs); err != nil {
+	if err := l.followSourceLocked(w.epochs, epoch); err != nil {
 		return err
 	}
 	err := l.epochs.Replicate(w.epochs, l.writes.End(), func() error { return l.noteFull(l.writeLocked(&w)) })

@@ -135,6 +135,7 @@ func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.LastState()
 	c.state.Epochs = st.Epochs
+	c.state.EpochMarks = st.Marks
 	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers
 	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.knownGaps(c.state.End)

@@ -72,7 +72,7 @@ func (d *Dir) change(do func() error) error {
 }
 
 // SetTopicOptions is like AlterTopic, but takes complete Options, which replace earlier changes.
-// Start from the result of TopicOptions, because these fields must not change: LeaderEpoch,
+// Start from the result of TopicOptions, because these fields must not change: LeaderEpoch, ManualEpochs,
 // Replicated, ProducerIDExpiration, TransactionMaxTimeout, StartOffset, MaxOpenSegments and
 // LookupBytes. Events and Logger are ignored.
 func (d *Dir) SetTopicOptions(topic string, o Options) error {
@@ -85,6 +85,7 @@ func (d *Dir) set(topic string, o Options) error {
 	next, err := d.opts.ofLog(o.forTopic(topic))
 	if err := errors.Join(err, topicOwner{d}.CheckChange(topic, now, next),
 		stays("LeaderEpoch", now.LeaderEpoch, next.LeaderEpoch),
+		stays("ManualEpochs", now.ManualEpochs, next.ManualEpochs),
 		stays("Replicated", now.Replicated, next.Replicated),
 		stays("ProducerIDExpiration", now.ProducerIDExpiration, next.ProducerIDExpiration),
 		stays("TransactionMaxTimeout", now.TransactionMaxTimeout, next.TransactionMaxTimeout),

@@ -63,6 +63,7 @@ type Log struct {
 	admission admission           // admit.go
 	producers producers           // producers.go
 	epochs    leaderepoch.History // producers_epochs.go
+	handshake handshake           // producers_epochs_owner.go
 	settled   settled             // producers_settled.go
 	sync      syncing             // sync.go
 	shipping  shipping            // sync_remote.go

@@ -264,7 +264,7 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	err = l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = start, base, base, false
 		st.FirstDirty, st.KnownGaps = 0, 0
-		st.Epochs = l.epochs.Owner
+		l.epochs.Record(st, base)
 	})
 	if err != nil {
 		return err
@@ -354,7 +354,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {
 		st.Producers = st.Producers || l.producers.any
-		st.Epochs = l.epochs.Owner
+		l.epochs.Record(st, end)
 		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}

@@ -184,6 +184,9 @@ type Options struct {
 	// a higher epoch, or SetLeaderEpoch sets one, the higher epoch is used. Only replicas need this
 	// option.
 	LeaderEpoch int32
+	// ManualEpochs says that the program chooses the leader epochs, so the log begins none after a crash or a
+	// truncation. Set it on every log that your program replicates. A LeaderEpoch above 0 implies it.
+	ManualEpochs bool
 	// StartOffset is the offset of the first record of a new log.
 	StartOffset int64
 	// RefuseCut makes Open fail with a *CorruptionError, and change nothing, if recovery would cut

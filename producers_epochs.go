@@ -1,7 +1,6 @@
 package seglog
 
 import (
-	"fmt"
 	"math"
 	"path/filepath"
 
@@ -30,42 +29,23 @@ type EpochEnd struct {
 func (l *Log) LeaderEpoch() int32 {
 	// A server asks all partitions for one Metadata response, which must not wait for a slow one.
 	if s := l.settledNow(); s.view != nil {
+		l.handshake.answered(s.automatic)
 		return s.epoch
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
+	l.handshake.answered(l.epochs.IsAutomatic(l.epochs.Current(), l.writes.End()))
 	return l.epochs.Current()
-}
-
-// SetLeaderEpoch begins a leader epoch at the log end (KIP-101), and returns when the new epoch is on
-// disk. An epoch below the current epoch gives an *EpochError that matches ErrFencedLeaderEpoch.
-//
-// A log begins an epoch by itself after a crash, a truncation or a loss, until its program names one: here, in
-// Options.LeaderEpoch or in AppendOptions.LeaderEpoch. The log remembers that. See also DirOptions.Served.
-func (l *Log) SetLeaderEpoch(epoch int32) error {
-	l.append.Lock()
-	defer l.append.Unlock()
-	err := l.writableLocked()
-	if err == nil {
-		err = l.claimEpochLocked(&epoch, true)
-	}
-	if err == nil {
-		err = l.epochs.Begin(epoch, l.writes.End())
-	}
-	if err != nil {
-		return fmt.Errorf("leader epoch %d: %w", epoch, err)
-	}
-	return nil
 }
 
 // EndOffsetForEpoch returns the offset at which a leader epoch ended. A follower uses the answer to
 // truncate its diverging records (KIP-101, KIP-279; OffsetsForLeaderEpoch).
 func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
 	l.append.Lock()
-	epochs := l.epochs.Cache
-	l.append.Unlock()
-	e, offset := epochs.EndOffsetFor(epoch, l.writes.End())
-	return EpochEnd{e, offset}
+	defer l.append.Unlock()
+	l.handshake.answered(false)
+	e, offset := l.epochs.EndOffsetFor(epoch, l.writes.End())
+	return EpochEnd{l.programEpochLocked(e, offset), offset}
 }
 
 // fenceLocked returns an *EpochError if epoch is older than the log's epoch. A newer epoch is an
@@ -82,51 +62,6 @@ func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 	return nil
 }
 
-// claimEpochLocked is fenceLocked for a call that changes the log. A program that names an epoch chooses the
-// epochs from then on.
-func (l *Log) claimEpochLocked(epoch *int32, newer bool) error {
-	if epoch == nil || l.epochs.Owner == checkpoint.EpochsByProgram {
-		return l.fenceLocked(epoch, newer)
-	}
-	served, err := l.isServed()
-	if err != nil {
-		return err
-	}
-	if !served && !l.opts.Replicated && l.epochs.Owner == checkpoint.EpochsByLog {
-		l.epochs.Withdraw(*epoch, l.writes.End())
-	}
-	if err := l.fenceLocked(epoch, newer); err != nil {
-		return err
-	}
-	return l.setEpochOwnerLocked(checkpoint.EpochsByProgram)
-}
-
-// followSourceLocked prepares for batches that keep the epochs of another log.
-func (l *Log) followSourceLocked(starts leaderepoch.Starts) error {
-	if l.epochs.Owner != checkpoint.EpochsByLog || len(starts) == 0 {
-		return nil
-	}
-	served, err := l.isServed()
-	if err != nil {
-		return err
-	}
-	if !served && !l.opts.Replicated {
-		l.epochs.Withdraw(starts[0].Epoch, l.writes.End())
-	}
-	return l.setEpochOwnerLocked(checkpoint.EpochsBySource)
-}
-
-func (l *Log) setEpochOwnerLocked(owner checkpoint.EpochOwner) error {
-	if err := l.files.BeforeWrite(); err != nil {
-		return err
-	}
-	if err := l.files.ChangeState(func(st *checkpoint.State) { st.Epochs = owner }); err != nil {
-		return err
-	}
-	l.epochs.Owner = owner
-	return nil
-}
-
 // isServed reports whether Kafka clients read the log.
 func (l *Log) isServed() (bool, error) {
 	if l.owner != nil && l.owner.served() {
@@ -139,8 +74,10 @@ func (l *Log) isServed() (bool, error) {
 // choosesEpochs reports whether the log may begin epochs by itself. A log that Kafka clients read always does,
 // because their protocol shows a lost end in no other way.
 func (l *Log) choosesEpochs(served bool) bool {
-	return !l.opts.Replicated && (served || l.epochs.Owner == checkpoint.EpochsByLog)
+	return !l.opts.Replicated && (served || (l.epochs.Owner == checkpoint.EpochsByLog && !l.hasManualEpochs()))
 }
+
+func (l *Log) hasManualEpochs() bool { return l.opts.ManualEpochs || l.opts.LeaderEpoch > 0 }
 
 // epochLimit returns the highest epoch with which the directory's Kafka broker can still load the log.
 func (l *Log) epochLimit() int32 {
@@ -178,8 +115,10 @@ func (l *Log) beginEpoch(least int32) error {
 // earlier release can have begun is the program's.
 func (l *Log) findEpochOwner(floor int32) checkpoint.EpochOwner {
 	latest, _ := l.epochs.Latest()
+	automatic := l.files.State.Epochs == checkpoint.EpochsByLog && latest.Epoch > l.epochs.Marks.Foreign
 	switch root := l.files.Root(); {
-	case l.opts.LeaderEpoch > 0:
+	case automatic && latest.Epoch > l.opts.LeaderEpoch: // it yields to the first epoch that a call names
+	case l.hasManualEpochs():
 		return checkpoint.EpochsByProgram
 	case l.files.State.Epochs != 0:
 		return l.files.State.Epochs
@@ -219,7 +158,11 @@ func (l *Log) readEpochs() error {
 			return err
 		}
 	}
+	e.Marks = l.files.State.Marks
 	e.Owner = l.findEpochOwner(floor)
+	if e.Marks.Relabeling {
+		e.MergeAutomatic()
+	}
 	return l.adoptEpochFloor(floor)
 }
 
@@ -245,6 +188,9 @@ func (l *Log) collectEpochs(segments []*segment.Segment) error {
 // noteEpoch records the epoch of a stored batch. It ignores a batch below the log start, because a
 // log that was emptied forgets its epochs, and may have continued with a lower epoch.
 func (l *Log) noteEpoch(epoch int32, first, last int64) {
+	if marks := &l.files.State.Marks; marks.Relabeling && first < marks.AutomaticEnd {
+		epoch = min(epoch, marks.Foreign)
+	}
 	if last >= l.files.State.LogStartOffset {
 		l.epochs.Found.Add(epoch, first)
 	}
@@ -254,8 +200,7 @@ func (l *Log) noteEpoch(epoch int32, first, last int64) {
 func (l *Log) LeaderEpochAt(offset int64) int32 {
 	l.append.Lock()
 	defer l.append.Unlock()
-	if epoch, ok := l.epochs.EpochForOffset(offset); ok {
-		return epoch
-	}
-	return -1
+	epoch, _ := l.epochs.EpochForOffset(offset)
+	l.handshake.answered(l.epochs.IsAutomatic(epoch, offset))
+	return epoch
 }

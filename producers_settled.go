@@ -23,6 +23,7 @@ type settledState struct {
 	activeSize int64
 	sizeErr    error
 	epoch      int32
+	automatic  bool                      // the log has begun that epoch by itself
 	queued     []*producerstate.Snapshot // not yet on disk
 	recent     []byte                    // see producerstate.RecentName; nil if the log has not read it
 	syncFirst  int64                     // see shipping.syncFirst
@@ -54,6 +55,7 @@ func (l *Log) settleLocked(end int64) {
 	s := &l.settled
 	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
 	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.writes.Failure() != nil
+	s.automatic = l.epochs.IsAutomatic(s.epoch, end)
 	s.syncFirst = min(l.shipping.syncFirst, end)
 	if !slices.Equal(s.queued, l.producers.snapshots) {
 		s.queued = slices.Clone(l.producers.snapshots)

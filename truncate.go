@@ -208,10 +208,12 @@ func endBelow(s *segment.Segment, offset int64) (end int64) {
 // the checkpoints at `end`. The manifest lists the segments until then, so a crash leaves a whole log.
 func (l *Log) recordTruncation(from, end int64, change func(*checkpoint.State)) error {
 	count := l.files.Manifest().Truncations + 1
+	l.epochs.Marks = l.cutEpochMarksLocked(end, l.writes.End())
 	err := l.files.RecordChange(manifest.Truncated, from, count)
 	if err == nil {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
 			change(st)
+			st.Marks = l.epochs.Marks
 			st.Truncations, st.TruncatedTo = count, from
 		})
 	}

@@ -94,6 +94,20 @@ func (p *Packer) Split(ctx context.Context, i int, offset int64) (Group, error) 
 	})
 }
 
+// LimitEpochs rewrites Round.Sources[i] so that no batch below the offset `end` has a leader epoch above `epoch`.
+func (p *Packer) LimitEpochs(ctx context.Context, i int, end int64, epoch int32) (Group, error) {
+	return p.rewrite(i, func(out *packed) error {
+		return p.eachBatch(ctx, i, func(b record.Batch) error {
+			if b.BaseOffset() < end && b.LeaderEpoch() > epoch {
+				if err := b.SetLeaderEpoch(epoch); err != nil { // b is the scanner's copy
+					return asUnreadable(err)
+				}
+			}
+			return out.put(b.Bytes())
+		})
+	})
+}
+
 func (p *Packer) source(i int) (s source, err error) {
 	if err := p.resolve(i); err != nil {
 		return s, err

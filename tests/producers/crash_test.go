@@ -296,6 +296,7 @@ func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
 			t.Parallel()
 			opts := testkit.Small
 			opts.SegmentBytes = 700
+			opts.ManualEpochs = true // the workload replicates batches in the current epoch
 			disk := logtest.NewDisk(logtest.DiskOptions{})
 			x := newTransactor(t, func(err error) { require.NoError(t, err) })
 			states := 0

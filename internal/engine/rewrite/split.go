@@ -41,6 +41,11 @@ func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error
 }
 
 func (w *Rewriter) split(offset int64) error {
+	return w.replace(offset, func(p *compaction.Packer) (compaction.Group, error) { return p.Split(w.life, 0, offset) })
+}
+
+// replace seals the segment that has offset, and swaps it for the result of rewrite. The caller holds w.turn.
+func (w *Rewriter) replace(offset int64, rewrite func(*compaction.Packer) (compaction.Group, error)) error {
 	if offset >= w.log.Look().Set.Active.Base() {
 		if _, err := w.log.Roll(); err != nil {
 			return err
@@ -61,7 +66,7 @@ func (w *Rewriter) split(offset int64) error {
 	if err != nil {
 		return err
 	}
-	g, err := (&compaction.Packer{Round: r}).Split(w.life, 0, offset)
+	g, err := rewrite(&compaction.Packer{Round: r})
 	if err != nil {
 		return err
 	}

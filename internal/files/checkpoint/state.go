@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"fmt"
 	"hash/crc32"
+	"math"
 	"strconv"
 	"strings"
 
@@ -27,6 +28,10 @@ const (
 	keyCleanCRC       = "clean-crc"
 	keyManifest       = "manifest"
 	keyEpochs         = "epochs"
+	keyForeignEpoch   = "foreign-epoch"
+	keyAutomaticEnd   = "automatic-end"
+	keyRelabeling     = "relabeling"
+	keyEpochZeroEnd   = "epoch0-end"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -107,6 +112,8 @@ type State struct {
 	Manifest int64
 	// Epochs says who chooses the leader epochs. A release before 0.6.0 drops the key.
 	Epochs EpochOwner
+	// Marks is dropped by a release before 0.7.0.
+	Marks EpochMarks
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
@@ -123,6 +130,18 @@ const (
 	EpochsByProgram EpochOwner = 2
 	EpochsBySource  EpochOwner = 3 // the last batch was copied from another log, with its epoch
 )
+
+// EpochMarks has the facts about leader epochs that Kafka's checkpoint lacks.
+type EpochMarks struct {
+	// Foreign is the last epoch that the log has not begun by itself. Those above it are automatic.
+	Foreign int32 `json:"foreign,omitempty"`
+	// AutomaticEnd is the offset at which the automatic epochs end, once the log has stopped choosing epochs.
+	AutomaticEnd int64 `json:"automatic_end,omitempty"`
+	// Relabeling is true while the batches of the automatic epochs are rewritten with the epoch Foreign.
+	Relabeling bool `json:"relabeling,omitempty"`
+	// ZeroEnd is 0 unless epoch 0 has lost records. It is then the offset that this epoch may have reached.
+	ZeroEnd int64 `json:"epoch0_end,omitempty"`
+}
 
 // A CleanClose records where the log ended when it was closed. The next write invalidates it.
 // Such a write is detected because it changes the size of the segment.
@@ -183,6 +202,7 @@ func knownStateKey(key string) bool {
 	switch key {
 	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked,
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
+		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -215,6 +235,12 @@ func stateOf(values map[string]int64) (State, error) {
 		Manifest:       values[keyManifest],
 		Epochs:         EpochOwner(values[keyEpochs]),
 		Sequence:       values[keySequence],
+		Marks: EpochMarks{
+			Foreign:      int32(min(values[keyForeignEpoch], math.MaxInt32)),
+			AutomaticEnd: values[keyAutomaticEnd],
+			Relabeling:   values[keyRelabeling] != 0,
+			ZeroEnd:      values[keyEpochZeroEnd],
+		},
 	}
 	end, hasEnd := values[keyCleanEndOffset]
 	segment, hasSegment := values[keyCleanSegment]
@@ -273,6 +299,12 @@ func AppendState(dst []byte, s State) []byte {
 	addUnlessZero(keyJoined, s.Joined)
 	addUnlessZero(keyPacked, s.Packed)
 	addUnlessZero(keyEpochs, int64(s.Epochs))
+	addUnlessZero(keyForeignEpoch, int64(s.Marks.Foreign))
+	addUnlessZero(keyAutomaticEnd, s.Marks.AutomaticEnd)
+	if s.Marks.Relabeling {
+		lines = append(lines, stateLine{keyRelabeling, "1"})
+	}
+	addUnlessZero(keyEpochZeroEnd, s.Marks.ZeroEnd)
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
@@ -291,8 +323,9 @@ func AppendState(dst []byte, s State) []byte {
 		s.Clean = &CleanClose{EndOffset: s.Clean.EndOffset, Segment: s.Clean.Segment, Size: s.Clean.Size}
 		return AppendState(dst, s)
 	}
-	if padding < 0 && s.Epochs != 0 {
+	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {
 		s.Epochs = 0
+		s.Marks = EpochMarks{}
 		return AppendState(dst, s)
 	}
 	lines[len(lines)-1].value = strings.Repeat(".", padding)

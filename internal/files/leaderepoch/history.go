@@ -18,6 +18,7 @@ type History struct {
 	Least      int32 // the lowest epoch for new batches
 	// Owner says who chooses the epochs.
 	Owner checkpoint.EpochOwner
+	Marks checkpoint.EpochMarks
 
 	*Cache // nil before Read
 	// Found collects the epochs of the batches that were read while the log was being opened.
@@ -115,18 +116,6 @@ func (h *History) Advance(epoch int32, end int64) error {
 	h.unsaved = true
 	_, err := h.Assign(epoch, end)
 	return err
-}
-
-// Withdraw gives up an epoch that the log has begun by itself in favour of a lower one that the program has chosen.
-// It does nothing if a record has a higher epoch than that one.
-func (h *History) Withdraw(epoch int32, end int64) {
-	last, _ := h.EpochForOffset(end - 1)
-	if max(last, 0) <= epoch && epoch < h.current {
-		h.Least = min(h.Least, epoch)
-		h.current = epoch
-		h.unsaved = true
-		h.TruncateFromEnd(end)
-	}
 }
 
 // Unsaved reports whether the file lacks the epoch that Advance began.
