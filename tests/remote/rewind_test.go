@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
@@ -356,7 +357,7 @@ func TestRewindResetsRunningConsumersAndPendingOffsets(t *testing.T) {
 		require.NoError(t, b.log("debit", 0).TruncateTo(5))
 		require.NoError(t, b.log("debit", 0).Close())
 		for range 2 {
-			require.NoError(t, backup.Rewind(b.disk.FS(), b.Path()+"/debit-0", 5))
+			require.NoError(t, rewound.Ledger{FS: b.disk.FS(), Dir: b.Path()}.RecordLoss("debit-0", 5))
 		}
 		b.add(8)
 		require.EqualValues(t, 1+backup.EpochsPerClaim, b.log("debit", 0).LeaderEpoch())

@@ -8,8 +8,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
@@ -144,7 +144,7 @@ func TestOpenSucceedsIfFencingTheProducersFindsALoss(t *testing.T) {
 		testkit.Roll(w, w.log(debit))
 		w.add("cut", 2)
 		w.stop()
-		w.must(backup.RewindInLog(w.disk, debitPath, debitPath, 3)) // as a repair in another place leaves it
+		w.must(rewound.InLog{FS: w.disk, Path: debitPath}.RecordLoss(3)) // as a repair in another place leaves it
 		w.must(vfs.MakeEmpty(w.disk, "data/"+layout.SyncedName))
 		w.start()
 		w.transact("next", seglog.Commit)

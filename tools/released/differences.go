@@ -1,0 +1,93 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// kinds are the only reasons for which the test of a release may fail.
+var kinds = []string{"corrected:", "wording:", "internal:"}
+
+// readTable returns the fields of each line of a file in .ci, without the comments.
+func readTable(root, name string, columns int) (rows [][]string, _ error) {
+	data, err := os.ReadFile(filepath.Join(root, ".ci", name))
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(data)) {
+		fields := strings.Fields(line)
+		if len(fields) == 0 || strings.HasPrefix(line, "#") {
+			continue
+		}
+		if len(fields) < columns {
+			return nil, fmt.Errorf(".ci/%s: want %d columns in %q", name, columns, line)
+		}
+		rows = append(rows, fields)
+	}
+	return rows, nil
+}
+
+// readReleases returns the commit of each version.
+func readReleases(root string) (map[string]string, error) {
+	rows, err := readTable(root, "releases", 2)
+	commits := map[string]string{}
+	for _, row := range rows {
+		commits[row[1]] = row[0]
+	}
+	return commits, err
+}
+
+// readDifferences returns the tests of a version that must fail.
+func readDifferences(root, version string, commits map[string]string) (accepted []test, _ error) {
+	rows, err := readTable(root, "differences", 5)
+	for _, row := range rows {
+		t := test{row[1], row[2]}
+		if !slices.Contains(kinds, row[3]) {
+			return nil, fmt.Errorf(".ci/differences: the reason for %s must begin with one of %q", t, kinds)
+		}
+		for v := range strings.SplitSeq(row[0], ",") {
+			if commits[v] == "" {
+				return nil, fmt.Errorf(".ci/differences: %s is not a release", v)
+			}
+			if v == version {
+				accepted = append(accepted, t)
+			}
+		}
+	}
+	return accepted, err
+}
+
+// compare returns an error for each failure that is not accepted, and for each entry that is not needed.
+func compare(found results, accepted []test) error {
+	var failures, skips []test
+	for t, r := range found {
+		switch r.outcome {
+		case failed:
+			failures = append(failures, t)
+		case skipped:
+			skips = append(skips, t)
+		}
+	}
+	slices.SortFunc(failures, func(a, b test) int { return strings.Compare(a.String(), b.String()) })
+	var errs []error
+	for _, t := range failures {
+		bySubtest := slices.ContainsFunc(failures, func(other test) bool { return other != t && t.includes(other) })
+		if !bySubtest && !anyIncludes(accepted, t) {
+			errs = append(errs, fmt.Errorf("--- FAIL: %s, which .ci/differences does not list\n%.4000s", t, found[t].output))
+		}
+	}
+	for _, t := range accepted {
+		if !slices.Contains(failures, t) && !anyIncludes(skips, t) {
+			errs = append(errs, fmt.Errorf("--- FAIL: %s passes or does not exist; remove it from .ci/differences", t))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func anyIncludes(tests []test, t test) bool {
+	return slices.ContainsFunc(tests, func(parent test) bool { return parent.includes(t) })
+}

@@ -1,0 +1,108 @@
+// Command released runs the tests of a release, unchanged, against the code of the working tree.
+//
+//	released [-run PATTERN] VERSION [PACKAGE...]
+//
+// Run it in the root of the repository. It fails if a test fails or does not compile, unless .ci/differences lists
+// that test, and if a listed test passes. Without packages it runs all that test the product as a user does.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+type options struct {
+	root        string // the repository
+	version     string
+	packages    []string // directories below root; empty means all
+	pattern     string
+	part, parts int
+	work        string
+}
+
+func main() {
+	o := options{root: "."}
+	flag.StringVar(&o.pattern, "run", "", "run only the tests that match this pattern")
+	flag.IntVar(&o.part, "part", 1, "run this part of the packages")
+	flag.IntVar(&o.parts, "parts", 1, "the number of parts")
+	flag.StringVar(&o.work, "work", "", "keep the combined tree below this directory, so that a second run compiles less")
+	flag.Parse()
+	if flag.NArg() == 0 || o.part < 1 || o.part > o.parts {
+		fmt.Fprintln(os.Stderr, "usage: released [flags] VERSION [PACKAGE...]")
+		os.Exit(2)
+	}
+	o.version = flag.Arg(0)
+	o.packages = flag.Args()[1:]
+	if err := run(o, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run(o options, out io.Writer) error {
+	commits, err := readReleases(o.root)
+	if err != nil {
+		return err
+	}
+	if commits[o.version] == "" {
+		return fmt.Errorf(".ci/releases has no version %s", o.version)
+	}
+	accepted, err := readDifferences(o.root, o.version, commits)
+	if err != nil {
+		return err
+	}
+	if o.work == "" {
+		o.work, err = os.MkdirTemp("", "released")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(o.work)
+	}
+	tree := filepath.Join(o.work, "tests-of-"+o.version)
+	all, err := combine(o.root, commits[o.version], tree)
+	if err != nil {
+		return err
+	}
+	chosen, err := o.choose(all)
+	if err != nil {
+		return err
+	}
+	found, err := runTests(tree, chosen, o.pattern, out)
+	if err != nil {
+		return err
+	}
+	accepted = slices.DeleteFunc(accepted, func(t test) bool {
+		inOtherPart := slices.Contains(all, t.dir) && !slices.Contains(chosen, t.dir)
+		notMatched := o.pattern != "" && found[t] == nil
+		return inOtherPart || notMatched
+	})
+	fmt.Fprintf(out, "%s: %d tests passed, %d failed, %d were skipped\n", o.version, found.count(passed), found.count(failed), found.count(skipped))
+	if found.count(passed)+found.count(failed) == 0 {
+		return errors.New("no test has run")
+	}
+	return compare(found, accepted)
+}
+
+// choose returns the packages of this run.
+func (o options) choose(all []string) (chosen []string, _ error) {
+	for _, dir := range o.packages {
+		dir = filepath.ToSlash(filepath.Clean(dir))
+		if !slices.Contains(all, dir) {
+			return nil, fmt.Errorf("%s is not one of these packages: %s", dir, strings.Join(all, " "))
+		}
+		chosen = append(chosen, dir)
+	}
+	if len(chosen) > 0 {
+		return chosen, nil
+	}
+	for i := o.part - 1; i < len(all); i += o.parts {
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
+}
