@@ -337,6 +337,9 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	if err := p.announceRewinds(false); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
+	if err := p.rewinds.Attach(tracked{l}); err != nil {
+		return nil, errors.Join(err, l.close())
+	}
 	if earlier := p.log.Load(); earlier != nil { // recovery may have shortened the log, but changes no record
 		l.writes.SetShipped(min(earlier.writes.Shipped(), l.writes.End()))
 	}

@@ -464,12 +464,16 @@ func (l *Log) closeLocked() error {
 	if err == nil {
 		err = l.sync.journal.Reset()
 	}
-	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.epochs.Save()); err != nil {
+	unsealed := l.sealAllLocked(active)
+	if l.owner == nil || !vfs.IsNoSpace(unsealed) { // in a Dir, the other logs may be about to release space
+		err = errors.Join(err, unsealed)
+	}
+	if err := errors.Join(err, l.retireAll(), l.keepProducersLocked(), l.epochs.Save()); err != nil {
 		return err
 	}
-	if l.epochs.Unsaved() {
-		// The disk is full; omit the clean-close state, so that the next open begins the unsaved epoch
-		// again.
+	if unsealed != nil || l.epochs.Unsaved() {
+		// The disk is full; omit the clean-close state, so that the next open completes the indexes, and begins the
+		// unsaved epoch again.
 		return nil
 	}
 	return l.markCleanLocked(active)

@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"errors"
+	"math"
 	"path/filepath"
 	"strings"
 
@@ -55,6 +56,11 @@ func (l *Log) applyRewinds(crashed bool) error {
 		if r.Concerns(rewound.ThisLog) {
 			epoch = max(epoch, r.Epoch)
 			doubtBelow = max(doubtBelow, min(r.End, l.writes.End()))
+		}
+		if r.Concerns(rewound.ThisLog) && !r.Opened {
+			if err := l.storeEpochMarksLocked(l.epochs.Owner, l.cutEpochMarksLocked(r.End, math.MaxInt64)); err != nil {
+				return err
+			}
 		}
 		if r.AwaitsDirectory() && l.files.Root() != "" {
 			if err := l.passToDirectory(r); err != nil {

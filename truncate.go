@@ -37,8 +37,8 @@ import (
 // a new leader epoch, unless you choose the epochs; see SetLeaderEpoch.
 //
 // In a log directory, the offsets that groups have committed beyond offset are lowered to it. If a
-// transaction loses a record or its marker, the coordinator aborts all open transactions, and writes
-// the lost markers again, so the log may end above offset. Coordinators that are not open do this when
+// transaction loses a record or its marker, the coordinator aborts this log's open transactions, and writes
+// the lost markers again with their results, so the log may end above offset. Coordinators that are not open do this when
 // they start. Without a coordinator, a transaction that loses its marker is open again: end it
 // before its producer goes on.
 //

@@ -8,7 +8,6 @@ import (
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/record"
 )
 
 // This file tells readers and coordinators of a truncation.
@@ -73,7 +72,8 @@ func (l *Log) storeTruncationLocked(r rewound.Rewind, fully bool) error {
 		return err
 	}
 	losesOpen := fully && l.firstUnstableLocked() < l.writes.End()
-	if !losesOpen && !l.cutsTransactionsLocked(r.End) {
+	r.Producers = rewound.Producers{}
+	if !l.cutsTransactionsLocked(r.End, r.Producers) && !losesOpen {
 		if r.End >= l.HighWatermark() && !detached {
 			return nil
 		}
@@ -100,25 +100,23 @@ func (l *Log) hasCoordinators() (bool, error) {
 }
 
 // cutsTransactionsLocked reports whether a transaction may lose a record, a marker or its state if the records
-// from offset on are removed.
-func (l *Log) cutsTransactionsLocked(offset int64) (found bool) {
+// from offset on are removed. It adds the producers of those that it can read to `found`.
+func (l *Log) cutsTransactionsLocked(offset int64, found rewound.Producers) bool {
 	switch {
 	case strings.HasPrefix(filepath.Base(l.files.Path), brokermeta.TransactionsTopic+"-"):
 		return true
 	case !l.producers.any:
 		return false
-	case offset < l.view.Load().local: // the offloaded segments go too
-		return true
 	}
 	for s := range l.set().From(offset) {
 		if l.acquireHere(s) != nil {
 			return true
 		}
-		err := s.Headers(func(h record.Summary) { found = found || h.LastOffset >= offset && h.Transactional })
+		err := found.Collect(s, offset)
 		s.Release()
-		if found || err != nil {
+		if err != nil {
 			return true
 		}
 	}
-	return false
+	return len(found) > 0 || offset < l.view.Load().local // the offloaded segments go too
 }

@@ -123,8 +123,13 @@ func (c *Consumer) consumedLocked(wanted func(*partition) bool) *commit {
 // wrong one would look like a truncation.
 func (c *Consumer) number(p *partition, offset int64, metadata string) numbered {
 	epoch := int32(-1)
-	if offset == p.position {
+	switch {
+	case offset == p.position && p.epoch >= 0:
 		epoch = p.epoch
+	case offset == p.position: // it may have been sought
+		c.reachedLocked(p.TopicPartition, offset, p.checked)
+	case offset > p.position, p.safe != nil: // the position lags inside a Records loop, and leads with MaxInFlight
+		epoch = p.epochs.before(offset)
 	}
 	return numbered{c.mu.calls, p.of, p.checked, offsetslog.Commit{
 		TopicPartition: p.TopicPartition, Offset: offset, LeaderEpoch: epoch, Metadata: metadata, TopicID: p.of.TopicID,

@@ -61,7 +61,8 @@ type Consumer struct {
 		autoCommit time.Time    // when the next is due
 		locateAt   time.Time    // when to ask again for committed offsets
 		group      membership
-		reported   map[offsetslog.TopicPartition]int64 // where the last reported truncation has left each partition
+		reported   map[offsetslog.TopicPartition]int64            // where the last reported truncation has left each partition
+		trackers   map[offsetslog.TopicPartition]*rewound.Tracker // those that it has joined
 
 		releaseOffsets func() // see holdOffsetsLocked
 	}
@@ -81,6 +82,8 @@ type partition struct {
 	of seglog.Incarnation
 	// checked is the moment up to which place takes the partition's rewinds into account.
 	checked rewound.Mark
+	// epochs has the leader epochs of what was read since place was set.
+	epochs epochRuns
 	// seeks counts the times that place was set by other means than reading.
 	seeks  int
 	paused bool
@@ -115,6 +118,7 @@ func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
 	c.mu.autoCommit = c.began.Add(opts.AutoCommitInterval)
 	c.mu.assigned = map[offsetslog.TopicPartition]*partition{}
 	c.mu.reported = map[offsetslog.TopicPartition]int64{}
+	c.mu.trackers = map[offsetslog.TopicPartition]*rewound.Tracker{}
 	c.mu.group.member = stranger
 	return c, nil
 }
@@ -326,6 +330,9 @@ func (c *Consumer) Close() error {
 	}
 	c.mu.Lock()
 	c.end()
+	for _, t := range c.mu.trackers {
+		t.Leave(c.opts.Group)
+	}
 	c.mu.Unlock()
 	c.background.Wait()
 	return err

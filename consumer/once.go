@@ -238,7 +238,7 @@ func passes(err error) bool {
 		return false
 	}
 	return slices.ContainsFunc([]error{
-		ErrStale, txn.ErrAborted, txn.ErrNotFound, txn.ErrNotAvailable, seglog.ErrNoSpace,
+		ErrStale, txn.ErrAborted, txn.ErrNotFound, txn.ErrNotAvailable, txn.ErrConcurrent, seglog.ErrNoSpace,
 		offsetslog.ErrUnknownMember, offsetslog.ErrIllegalGeneration, offsetslog.ErrRebalancing,
 	}, func(target error) bool { return errors.Is(err, target) })
 }

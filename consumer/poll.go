@@ -148,7 +148,7 @@ func (c *Consumer) yieldBatch(f fetched, yield func(Record, error) bool) (bool, 
 		one := f
 		one.records = f.records[i : i+1]
 		if i < len(f.records)-1 {
-			one.to = place{rec.Offset + 1, -1}
+			one.to = place{rec.Offset + 1, f.p.reader.epochs.before(rec.Offset + 1)}
 		}
 		if !c.holds(f) {
 			return true, nil
@@ -316,6 +316,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 		most = min(most, c.opts.MaxInFlight-p.safe.InFlight())
 	}
 	f.records, err = r.read(most, c.opts.MaxPartitionBytes)
+	c.noteRead(f)
 	if found, err := c.followRewinds(f, log); found {
 		f.records = nil
 		f.to = f.from

@@ -14,6 +14,7 @@ import (
 // setLocked sets the place by other means than reading, which ends what is in flight.
 func (p *partition) setLocked(to place) {
 	p.place, p.reset, p.of = to, nil, seglog.Incarnation{}
+	p.epochs = nil
 	p.seeks++
 	if p.safe != nil {
 		p.generation = p.safe.Reset(to.position)

@@ -26,6 +26,8 @@ type reader struct {
 	ready bool // the present record of it has not been returned yet
 	place
 
+	epochs epochRuns // of the last read
+
 	lately int // how many records the last read has returned: the next is like it
 }
 
@@ -60,6 +62,7 @@ func (r *reader) close() {
 // The records belong to the caller. With an error come those before it.
 func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 	var room []byte
+	r.epochs = r.epochs[:0]
 	defer func() { r.lately = len(records) }()
 	for {
 		switch ok, err := r.advance(); {
@@ -78,6 +81,7 @@ func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 		records = append(records, c)
 		bytes -= len(c.Key) + len(c.Value)
 		r.place = place{rec.Offset + 1, r.batch.LeaderEpoch()}
+		r.epochs.add(epochRun{rec.Offset, r.place})
 		r.ready = false
 	}
 }
@@ -142,6 +146,7 @@ func (r *reader) load() (bool, error) {
 // new leader may begin with the marker of a transaction.
 func (r *reader) pass(b record.Batch) {
 	r.place = place{max(r.position, b.NextOffset()), b.LeaderEpoch()}
+	r.epochs.add(epochRun{r.position - 1, r.place})
 }
 
 // end is where reading ends for now.

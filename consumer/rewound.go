@@ -16,6 +16,37 @@ func (c *Consumer) rewoundSince(tp offsetslog.TopicPartition, m rewound.Mark) in
 	return c.dir.Rewinds(tp.Topic, tp.Partition).Since(m)
 }
 
+// noteRead records what the last read has passed, for the commits that will refer to it. The caller holds turn.
+func (c *Consumer) noteRead(f *fetched) {
+	p := f.p
+	if c.opts.Group == "" || len(p.reader.epochs) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.seeks != f.seeks {
+		return
+	}
+	for _, run := range p.reader.epochs {
+		p.epochs.add(run)
+	}
+	p.epochs = p.epochs[max(0, len(p.epochs)-maxEpochRuns):]
+	c.reachedLocked(p.TopicPartition, p.reader.position, f.checked)
+}
+
+// reachedLocked tells the partition how far the group has come, so that the coordinator can judge commits.
+func (c *Consumer) reachedLocked(tp offsetslog.TopicPartition, position int64, checked rewound.Mark) {
+	t := c.dir.Rewinds(tp.Topic, tp.Partition)
+	if t == nil || c.life.Err() != nil {
+		return
+	}
+	if c.mu.trackers[tp] != t {
+		t.Join(c.opts.Group)
+		c.mu.trackers[tp] = t
+	}
+	t.Reached(c.opts.Group, position, checked)
+}
+
 // followRewinds applies the rewinds since the last read. It reports whether there was one; the caller must then
 // drop what it has read. The caller holds turn.
 func (c *Consumer) followRewinds(f *fetched, log *seglog.Log) (found bool, err error) {

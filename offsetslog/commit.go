@@ -22,7 +22,8 @@ type Commit struct {
 	// Offset is the offset of the next record to read, not of the last record read. A negative offset
 	// is stored, as in Kafka, and makes consumers apply their reset policy.
 	Offset int64
-	// LeaderEpoch is the leader epoch of the last record read, or -1 if unknown.
+	// LeaderEpoch is the leader epoch of the last record read, or -1 if unknown. A 0 counts as unknown if the
+	// offset cannot have been reached in epoch 0.
 	LeaderEpoch int32
 	Metadata    string
 	// TopicID is the id of the topic, or zero if unknown.
@@ -47,7 +48,8 @@ type CommitRequest struct {
 }
 
 // Commit commits offsets. It returns once they are on disk (unless Options.Sync is seglog.SyncNever)
-// and visible to Fetch. An offset may be lower than the previously committed offset.
+// and visible to Fetch. An offset may be lower than the previously committed offset. If a running
+// consumer of the group has reached an offset only before a truncation, the offset of that truncation is stored.
 //
 // Commit validates the member as Kafka does. If the error matches seglog.ErrUnconfirmed, the
 // outcome is unknown. A *PartitionsError lists offsets that were rejected individually
@@ -62,13 +64,20 @@ func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 	if err != nil {
 		return err
 	}
+	if r.Version != 0 { // a Kafka client knows epochs
+		return s.commit(ctx, p, r)
+	}
+	return s.commitChecked(r.Group, r.Offsets, func(offsets []Commit) error {
+		r.Offsets = offsets
+		return s.commit(ctx, p, r)
+	})
+}
+
+func (s *Store) commit(ctx context.Context, p *partition, r CommitRequest) error {
 	now := time.Now()
 	expire := int64(-1)
 	if r.Retention > 0 {
 		expire = now.Add(r.Retention).UnixMilli()
-	}
-	if r.Version == 0 { // not from a Kafka client that knows epochs
-		r.Offsets = s.withoutUnsetEpochs(r.Offsets)
 	}
 	e := newEncoder()
 	refused := s.encode(e, r.Group, r.Offsets, now.UnixMilli(), expire)
@@ -188,6 +197,9 @@ func (s *Store) encode(e *encoder, group string, offsets []Commit, now, expire i
 		if err := s.valid(c); err != nil {
 			refused.add(c.TopicPartition, err)
 			continue
+		}
+		if c.Offset > 0 && c.RewoundFrom == 0 && s.tracker(c.TopicPartition).Has(c.Offset) {
+			e.seen = append(e.seen, e.len())
 		}
 		e.offset(group, c.TopicPartition, Committed{
 			Offset: c.Offset, LeaderEpoch: max(c.LeaderEpoch, -1), Metadata: c.Metadata,

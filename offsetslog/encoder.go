@@ -14,6 +14,7 @@ type encoder struct {
 	ends    []int // end position in buf of each record's key and value; -1 for a null value
 	records []seglog.Record
 	headers map[int][]seglog.Header // by the number of the record; few have any
+	seen    []int                   // the numbers of the records that get seenHeaders
 }
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
@@ -28,6 +29,7 @@ func (e *encoder) free() {
 	}
 	clear(e.records)
 	e.headers = nil
+	e.seen = e.seen[:0]
 	e.buf, e.ends, e.records = e.buf[:0], e.ends[:0], e.records[:0]
 	encoders.Put(e)
 }
@@ -95,6 +97,9 @@ func (e *encoder) build(timestamp int64) []seglog.Record {
 			at = end
 		}
 		e.records = append(e.records, r)
+	}
+	for _, i := range e.seen {
+		e.records[i].Headers = seenHeaders
 	}
 	return e.records
 }

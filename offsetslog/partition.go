@@ -24,6 +24,8 @@ type partition struct {
 	// succeeded.
 	loading sync.Mutex
 	loaded  atomic.Bool
+	// `unchecked` is set from loading until the offsets have been compared with their logs.
+	unchecked atomic.Pointer[seenRecords]
 
 	// `order` is held from the validation of a change until its append, so that each change is
 	// validated after all earlier changes. Lock order: p.order, then p.mu, then the locks of the log.
@@ -125,7 +127,8 @@ func (p *partition) load(ctx context.Context) error {
 		return err
 	}
 	if end := log.Offsets(); end.Durable < end.End && p.store.opts.Sync != seglog.SyncNever && p.store.dir != nil {
-		if err := log.Sync(); err != nil { // offsets that are served must survive a crash
+		// Offsets that are served must survive a crash. On a full disk, it matters more that groups can read.
+		if err := log.Sync(); err != nil && (!errors.Is(err, seglog.ErrNoSpace) || errors.Is(err, seglog.ErrFailed)) {
 			return err
 		}
 	}
@@ -144,6 +147,9 @@ func (p *partition) load(ctx context.Context) error {
 	p.log.Store(log)
 	if p.store.dir != nil {
 		p.beginSessionsLocked()
+		if seen := l.seen; len(seen) > 0 {
+			p.unchecked.Store(&seen)
+		}
 	}
 	p.loaded.Store(true)
 	return nil
@@ -174,6 +180,7 @@ func (p *partition) checkPlace(s *state) error {
 type loader struct {
 	state       *state
 	it          record.Iterator
+	seen        seenRecords
 	undecodable int
 	damaged     int
 	problems    []error
@@ -242,6 +249,7 @@ func (l *loader) batch(b record.Batch) {
 		case b.IsControl():
 			l.control(b, r)
 		default:
+			l.seen.note(r)
 			if err := l.state.replay(r.Offset, b.ProducerID(), r.Key, r.Value, r.Headers...); err != nil {
 				l.undecoded(r.Offset, err)
 			}

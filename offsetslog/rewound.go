@@ -144,27 +144,6 @@ func rewoundFrom(headers []seglog.Header) int64 {
 	return 0
 }
 
-// withoutUnsetEpochs handles a program that leaves Commit.LeaderEpoch unset. It commits epoch 0, which
-// looks like a truncation once the log has begun another epoch. The result has -1 there. The argument is not changed.
-func (s *Store) withoutUnsetEpochs(offsets []Commit) []Commit {
-	cloned := false
-	for i, c := range offsets {
-		if c.LeaderEpoch != 0 || s.dir.Incarnation(c.Topic, c.Partition).Serial == 0 {
-			continue
-		}
-		log, err := s.dir.Partition(c.Topic, c.Partition)
-		if err != nil || log.LeaderEpoch() == 0 || log.LeaderEpochAt(c.Offset-1) <= 0 {
-			continue
-		}
-		if !cloned {
-			offsets = slices.Clone(offsets)
-			cloned = true
-		}
-		offsets[i].LeaderEpoch = -1
-	}
-	return offsets
-}
-
 // storedCommit is a committed offset, or the pending offset of a producer.
 type storedCommit struct {
 	entry

@@ -212,7 +212,7 @@ type Store struct {
 
 // Open opens the Store of a Dir, and creates __consumer_offsets if the topic does not exist. It fails
 // if the topic's cleanup policy is anything other than compact, because retention would delete
-// offsets. Partitions are loaded when they are first used; see Load.
+// offsets. Partitions are loaded when they are first used (see Load), or at once after an unclean stop.
 //
 // Closing the Store does not close the Dir. Close the Store first, and then the Dir.
 func Open(dir *seglog.Dir, opts Options) (*Store, error) {
@@ -243,6 +243,9 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	s.stop = func() { stop(); release(); s.rewinds.Watchers.Delete(s) }
 	s.rewinds.Watchers.Store(s, s.onRewind)
 	s.onRewind()
+	if !dir.Stats().Clean { // after a clean close, the checkpoints show a loss
+		_ = s.Load(ctx) // it compares the offsets with their logs; a request reports a partition that fails
+	}
 	if opts.RetentionCheckInterval > 0 {
 		s.done.Add(1)
 		go s.expireOnTheClock(ctx)
@@ -390,7 +393,12 @@ func (s *Store) Partitions() int32 { return int32(len(s.partitions)) }
 // keeps the log's live records in memory. If a partition fails to load, Load continues with the others
 // and returns all errors joined. It stops early when ctx ends.
 func (s *Store) Load(ctx context.Context) error {
-	return s.each(ctx, func(*partition) error { return nil })
+	return s.each(ctx, func(p *partition) error {
+		if p.unchecked.Load() != nil {
+			_ = p.awaitChecked(ctx) // the next request of a group tries again, and reports the error
+		}
+		return nil
+	})
 }
 
 // each loads every partition of this directory and calls the function `do` with the partition. It
@@ -454,7 +462,7 @@ func (s *Store) group(ctx context.Context, op Operation, group string) (*partiti
 	if err := p.ready(ctx, false); err != nil {
 		return nil, err
 	}
-	if err := p.awaitRewinds(ctx); err != nil {
+	if err := p.awaitChecked(ctx); err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -3,6 +3,9 @@ package offsetslog
 import (
 	"bytes"
 	"context"
+	"errors"
+
+	"github.com/seglog/seglog"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 )
@@ -98,7 +101,11 @@ func (p *partition) finishSync(g *group, c *classic, generation int32, assignmen
 	if p.mu.closed || g.classic != c || c.state != CompletingRebalance || c.generation != generation {
 		return
 	}
-	if err != nil {
+	// Members that end with this process need no record. Reading may be how their program frees the disk.
+	// Only the first join of a new group reports the full disk.
+	isNew := generation == 1 && g.offsets.len() == 0
+	needless := errors.Is(err, seglog.ErrNoSpace) && c.isInProcess() && !isNew
+	if err != nil && !needless {
 		c.propagate(nil, err)
 		p.prepareRebalance(g, "the assignment could not be stored")
 		return

@@ -47,10 +47,12 @@ func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRe
 	if err != nil {
 		return err
 	}
-	e := newEncoder()
-	refused := s.encode(e, r.Group, s.withoutUnsetEpochs(r.Offsets), time.Now().UnixMilli(), -1)
-	last, err := p.commitTransactional(&r, e)
-	return p.finishCommit(ctx, e, last, refused, err)
+	return s.commitChecked(r.Group, r.Offsets, func(offsets []Commit) error {
+		e := newEncoder()
+		refused := s.encode(e, r.Group, offsets, time.Now().UnixMilli(), -1)
+		last, err := p.commitTransactional(&r, e)
+		return p.finishCommit(ctx, e, last, refused, err)
+	})
 }
 
 func (p *partition) commitTransactional(r *TransactionalCommitRequest, e *encoder) (last int64, err error) {

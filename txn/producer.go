@@ -196,6 +196,9 @@ func (t *Tx) Commit(ctx context.Context) error {
 	} else if t.decided == nil {
 		errors.As(err, &t.decided)
 	}
+	if errors.Is(err, errSessionEnded) && t.decided == nil { // the next Begin takes the id again
+		return &AbortError{err}
+	}
 	return advise(t.afterDecision(err))
 }
 

@@ -22,8 +22,9 @@ import (
 type rewinds struct {
 	turn sync.Mutex // held while the clients are reset; taken before any entry.mu
 	// fenced has the rewinds since which no transaction from before is undecided.
-	fenced atomic.Pointer[[]rewound.Rewind]
-	reset  []rewound.Rewind // those for which resetClients has finished; guarded by turn
+	fenced   atomic.Pointer[[]rewound.Rewind]
+	reset    []rewound.Rewind // those for which resetClients has finished; guarded by turn
+	affected map[string]bool  // the transactional ids that are to be reset; guarded by turn
 
 	mu sync.Mutex // taken after entry.mu
 	// unsettled has the partitions in which transactions may be open because their markers are lost. Nothing is
@@ -72,7 +73,7 @@ func (c *Coordinator) fenceAll() error {
 	const reason = "the directory no longer waits for its remote store, and could not tell the store"
 	members := len(c.entries) > 0
 	for {
-		if err := c.resetClients(reason, c.forget, members, false); !errors.Is(err, errRewound) {
+		if err := c.resetClients(reason, func(*entry) bool { return true }, c.forget, members, false); !errors.Is(err, errRewound) {
 			return err
 		}
 		if err := c.awaitReset(); err != nil {
@@ -131,15 +132,28 @@ func (c *Coordinator) resetLocked(pending []rewound.Rewind) error {
 		if restored || slices.ContainsFunc(pending, rewindsState) {
 			reset = c.forget // raising the epoch would not do: the producer may have reached the next one already
 		}
-		err = c.resetClients("acknowledged writes may be lost", reset, restored, true)
+		err = c.resetClients("acknowledged writes may be lost", c.isAffected, reset, restored, true)
 	}
 	if err == nil {
 		c.rewinds.reset = pending
+		clear(c.rewinds.affected)
 	}
 	return err
 }
 
 func rewindsState(r rewound.Rewind) bool { return strings.HasPrefix(r.Log, Topic+"-") }
+
+// affects reports whether a rewind concerns the producer of e. A truncation has recorded whose records it removed.
+func affects(r rewound.Rewind, e *entry) bool {
+	if !r.Truncated || rewindsState(r) {
+		return true
+	}
+	writesThere := e.State.Open() && slices.ContainsFunc(e.Partitions, func(tp TopicPartition) bool { return tp.String() == r.Log })
+	_, lostRecords := r.Producers[e.ProducerID]
+	return writesThere || lostRecords
+}
+
+func (c *Coordinator) isAffected(e *entry) bool { return c.rewinds.affected[e.ID] }
 
 // endSession makes the producer of an id start again. The id keeps its producer id, by which a copy
 // recognizes the records that it has written.
@@ -154,12 +168,18 @@ func (c *Coordinator) endSession(e *entry) error {
 	return c.append(e, next)
 }
 
-// abortOpen decides to abort each open transaction, but writes no marker. It then lists the partitions
+// abortOpen decides to abort each affected transaction, but writes no marker. It then lists the partitions
 // that may have lost markers.
 func (c *Coordinator) abortOpen(pending []rewound.Rewind) error {
 	fresh := slices.DeleteFunc(c.unfenced(), func(r rewound.Rewind) bool { return !slices.ContainsFunc(pending, r.Is) })
+	if c.rewinds.affected == nil {
+		c.rewinds.affected = map[string]bool{}
+	}
 	err := c.each(func(e *entry) error {
-		if e.State.undecided() {
+		if slices.ContainsFunc(fresh, func(r rewound.Rewind) bool { return affects(r, e) }) {
+			c.rewinds.affected[e.ID] = true
+		}
+		if c.isAffected(e) && e.State.undecided() {
 			return c.decide(e, seglog.Abort, 2)
 		}
 		return c.settle(e) // a marker must not be more durable than its decision
@@ -176,8 +196,8 @@ func (c *Coordinator) abortOpen(pending []rewound.Rewind) error {
 	}
 	for _, p := range c.dir.Partitions() {
 		// If the state has lost records, any partition may have a transaction that the state does not know.
-		affects := func(r rewound.Rewind) bool { return r.Log == p.Name || rewindsState(r) }
-		if p.Topic != Topic && slices.ContainsFunc(fresh, affects) {
+		concerns := func(r rewound.Rewind) bool { return r.Log == p.Name || rewindsState(r) }
+		if p.Topic != Topic && slices.ContainsFunc(fresh, concerns) {
 			s.unsettled[TopicPartition{Topic: p.Topic, Partition: p.Partition}] = true
 		}
 	}
@@ -266,6 +286,9 @@ func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history, ope
 			}
 		}
 		if !known {
+			result, known = c.truncatedOutcome(tp, t)
+		}
+		if !known {
 			c.logger.Warn("aborted a transaction whose outcome is lost", "topic", tp.Topic, "partition", tp.Partition, "producer", t.ProducerID, "first_offset", t.FirstOffset)
 		}
 		p, _ := producerIn(log, t.ProducerID)
@@ -287,14 +310,26 @@ func (c *Coordinator) endLost(log *seglog.Log, tp TopicPartition, h history, ope
 	return log.SyncLocal(log.Offsets().End)
 }
 
-// resetClients aborts the open transactions, calls reset for each transactional id, and optionally removes the
+// truncatedOutcome returns the result in the marker of t, if a truncation has removed that.
+func (c *Coordinator) truncatedOutcome(tp TopicPartition, t seglog.Transaction) (result seglog.TransactionResult, known bool) {
+	m, known := rewound.MarkerOf(c.store.Rewinds().Pending(Topic), tp.String(), t.ProducerID, t.ProducerEpoch, t.FirstOffset)
+	if known && m.Commit {
+		return seglog.Commit, true
+	}
+	return seglog.Abort, known
+}
+
+// resetClients aborts the open transactions of the chosen ids, calls reset for each of them, and optionally removes the
 // members of all groups.
 //
 // With `lenient`, an id whose markers cannot be written yet is left to Maintain, so that one offline partition
 // does not stop all producers.
-func (c *Coordinator) resetClients(reason string, reset func(*entry) error, members, lenient bool) error {
+func (c *Coordinator) resetClients(reason string, chosen func(*entry) bool, reset func(*entry) error, members, lenient bool) error {
 	ids := 0
 	err := c.each(func(e *entry) error {
+		if !chosen(e) {
+			return nil
+		}
 		ids++
 		err := c.finish(e)
 		if err == nil && e.State.undecided() {

@@ -41,6 +41,9 @@ func (s Session) version() int16 {
 // errExpired answers a session whose id the coordinator does not know.
 var errExpired = fmt.Errorf("%w: %w", ErrUnknownProducer, ErrNotFound)
 
+// errSessionEnded answers a session that was ended because a partition has lost records.
+var errSessionEnded = fmt.Errorf("%w: a partition was truncated or has lost records, which aborts its transactions", errExpired)
+
 // enter begins a request. It locks the id and finishes what earlier requests left undone.
 func (c *Coordinator) enter(ctx context.Context, id string, create bool) (*entry, error) {
 	if err := waiting.Err(ctx); err != nil {
@@ -70,7 +73,7 @@ func (c *Coordinator) enterSession(ctx context.Context, s Session) (*entry, erro
 	e, err := c.enter(ctx, s.ID, false)
 	if err == nil && e.sessionEnded {
 		e.mu.Unlock()
-		return nil, errExpired
+		return nil, errSessionEnded
 	}
 	return e, err
 }

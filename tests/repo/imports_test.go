@@ -31,7 +31,7 @@ var allowedImports = map[string][]string{
 	"internal/vfs":                 {},
 	"internal/files/layout":        {},
 	"internal/base/fields":         {},
-	"internal/engine/rewound":      {"record", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch", "internal/files/partitionlist", "internal/vfs"},
+	"internal/engine/rewound":      {"record", "segment", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch", "internal/files/partitionlist", "internal/vfs"},
 	"internal/base/wire":           {},
 	"internal/base/version":        {},
 	"internal/broker/x500":         {},

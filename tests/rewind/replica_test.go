@@ -2,6 +2,8 @@ package rewind_test
 
 import (
 	"fmt"
+	"io/fs"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
+	"github.com/seglog/seglog/logtest"
 )
 
 func (s *single) another() *single {
@@ -213,5 +216,21 @@ func TestALogWithManualEpochsBeginsNone(t *testing.T) {
 			}
 			s.must(s.l.SetLeaderEpoch(1))
 		})
+	}
+}
+
+func TestAnAutomaticEpochNeedsNoRoomForItsCheckpoint(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
+	testkit.Put(t, l, "k", "before")
+	for epoch := range int32(3) {
+		disk = disk.Kill()
+		disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "leader-epoch-checkpoint.tmp"}, syscall.ENOSPC)
+		l = testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
+		testkit.Put(t, l, "k", "after")
+		testkit.Roll(t, l)
+		require.Equal(t, seglog.EpochEnd{Epoch: epoch, EndOffset: int64(epoch) + 1}, l.EndOffsetForEpoch(epoch))
+		_, err := disk.FS().Stat("log/leader-epoch-checkpoint")
+		require.ErrorIs(t, err, fs.ErrNotExist, "an outdated checkpoint would hide the epoch")
 	}
 }

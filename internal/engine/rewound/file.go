@@ -23,10 +23,11 @@ type Rewind struct {
 	Epoch     int32
 	Opened    bool
 	Done      []string
-	ID        int64 `json:",omitempty"`
-	Time      int64 `json:",omitempty"`
-	Truncated bool  `json:",omitempty"`
-	Emptying  bool  `json:",omitempty"`
+	ID        int64     `json:",omitempty"`
+	Time      int64     `json:",omitempty"`
+	Truncated bool      `json:",omitempty"`
+	Emptying  bool      `json:",omitempty"`
+	Producers Producers `json:",omitempty"`
 }
 
 const header = "version 1"

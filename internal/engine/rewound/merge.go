@@ -1,6 +1,7 @@
 package rewound
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -74,6 +75,14 @@ func merge(all []Rewind, limit int, eligible func(Rewind) bool) (left []Rewind) 
 // include gives r the effect of an earlier rewind too.
 func (r *Rewind) include(earlier Rewind) {
 	r.End = min(r.End, earlier.End)
+	joined := Producers{}
+	maps.Copy(joined, r.Producers)
+	for id, m := range earlier.Producers {
+		joined.add(id, m)
+	}
+	if len(joined) > 0 {
+		r.Producers = joined
+	}
 	if r.Time != 0 { // a rewind without a time spares nothing
 		r.Time = max(r.Time, earlier.Time)
 	}

@@ -29,8 +29,13 @@ type Tracker struct {
 	gate    sync.RWMutex // is taken before the log's locks
 	running atomic.Int64 // see Begin
 
-	mu   sync.Mutex
-	cuts []cut // both fields increase
+	mu     sync.Mutex
+	cuts   []cut // both fields increase
+	groups map[string]*progress
+
+	log       atomic.Pointer[opened]
+	comparing sync.Mutex // is taken before the log's locks
+	expected  int64      // see Expect; guarded by comparing
 }
 
 type cut struct {
@@ -44,6 +49,9 @@ func (t *Tracker) Note(end int64) {
 	defer t.mu.Unlock()
 	t.cuts = slices.DeleteFunc(t.cuts, func(c cut) bool { return c.end >= end })
 	t.cuts = append(t.cuts, cut{Mark(clock.Add(1)), end})
+	for _, p := range t.groups {
+		p.rewind(end)
+	}
 	if len(t.cuts) > maxCuts {
 		t.cuts[1].end = t.cuts[0].end
 		t.cuts = t.cuts[1:]
@@ -57,6 +65,10 @@ func (t *Tracker) Since(m Mark) int64 {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.sinceLocked(m)
+}
+
+func (t *Tracker) sinceLocked(m Mark) int64 {
 	for _, c := range t.cuts {
 		if c.at > m {
 			return c.end

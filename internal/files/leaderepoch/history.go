@@ -158,11 +158,28 @@ func (h *History) Begin(epoch int32, offset int64) error {
 	if _, err := h.Assign(epoch, offset); err != nil {
 		return err
 	}
-	if err := h.write(); err != nil {
+	err := h.write()
+	if vfs.IsNoSpace(err) && h.advanced && epoch == h.current {
+		err = h.replaceOnFullDisk()
+	}
+	if err != nil {
 		h.Restore(before)
 		return err
 	}
 	h.current = max(epoch, h.current)
+	return nil
+}
+
+// replaceOnFullDisk keeps an epoch that Advance began from blocking appends that still fit, such as a group's commits.
+// It removes the file to make room for the new one. While there is none, an open takes the epochs from the batches.
+func (h *History) replaceOnFullDisk() error {
+	if err := vfs.RemoveDurably(h.FS, h.Path); err != nil {
+		return err
+	}
+	if err := h.Save(); err != nil {
+		return err
+	}
+	h.unsaved = false
 	return nil
 }
 
