@@ -45,7 +45,7 @@ func run() error {
 	defer cancel()
 	for rec, err := range c.Records(ctx) {
 		if errors.Is(err, context.DeadlineExceeded) {
-			break // nothing new for a second
+			break // the second is over
 		}
 		if err != nil {
 			return err
