@@ -464,11 +464,11 @@ func (l *Log) closeLocked() error {
 	if err == nil {
 		err = l.sync.journal.Reset()
 	}
-	unsealed := l.sealAllLocked(active)
+	unsealed := errors.Join(l.sealAllLocked(active), l.retireAll())
 	if l.owner == nil || !vfs.IsNoSpace(unsealed) { // in a Dir, the other logs may be about to release space
 		err = errors.Join(err, unsealed)
 	}
-	if err := errors.Join(err, l.retireAll(), l.keepProducersLocked(), l.epochs.Save()); err != nil {
+	if err := errors.Join(err, l.keepProducersLocked(), l.epochs.Save()); err != nil {
 		return err
 	}
 	if unsealed != nil || l.epochs.Unsaved() {

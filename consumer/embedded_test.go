@@ -145,17 +145,19 @@ func TestABadSubscriptionHarmsNoOtherMember(t *testing.T) {
 	}
 }
 
-func TestJoiningOnAFullDiskSaysSo(t *testing.T) {
+func TestANewGroupReadsOnAFullDiskAndItsCommitSaysSo(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
 		h.write(orders, "a")
 		c := h.subscribed(AppOptions("g", h.store), "orders")
 		h.disk.Fail(logtest.Calls{Kind: logtest.Write}, syscall.ENOSPC)
 		limited, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_, err := c.Poll(limited)
-		require.ErrorIs(t, err, seglog.ErrNoSpace)
+		batches, err := c.Poll(limited)
+		require.NoError(t, err)
+		require.Len(t, batches[0].Records, 1)
+		require.ErrorIs(t, c.CommitSync(limited, nil), seglog.ErrNoSpace)
 		h.disk.Heal()
-		firstPoll(t, c)
+		require.NoError(t, c.Close())
 	})
 }
 

@@ -102,9 +102,7 @@ func (p *partition) finishSync(g *group, c *classic, generation int32, assignmen
 		return
 	}
 	// Members that end with this process need no record. Reading may be how their program frees the disk.
-	// Only the first join of a new group reports the full disk.
-	isNew := generation == 1 && g.offsets.len() == 0
-	needless := errors.Is(err, seglog.ErrNoSpace) && c.isInProcess() && !isNew
+	needless := errors.Is(err, seglog.ErrNoSpace) && c.isInProcess()
 	if err != nil && !needless {
 		c.propagate(nil, err)
 		p.prepareRebalance(g, "the assignment could not be stored")

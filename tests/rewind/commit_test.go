@@ -2,13 +2,16 @@ package rewind_test
 
 import (
 	"context"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/txn"
 )
@@ -217,4 +220,20 @@ func TestAGroupReadsItsBacklogAfterARestartOnAFullDisk(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestADirClosesWithoutRoomForAnIndexEntry(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	for range 2 {
+		dir, err := seglog.OpenDir("data", seglog.DirOptions{FS: disk.FS()})
+		require.NoError(t, err)
+		require.False(t, dir.Stats().Clean)
+		l, err := dir.EnsurePartition("short", 0)
+		require.NoError(t, err)
+		testkit.Put(t, l, "k", "v")
+		disk.Fail(logtest.Calls{Kind: logtest.Preallocate, Name: "*.timeindex"}, syscall.ENOSPC)
+		require.NoError(t, dir.Close())
+		disk.Heal()
+	}
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, "data/short-0", seglog.Options{FS: disk.FS()}), 0), 2)
 }
