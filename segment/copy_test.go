@@ -205,7 +205,7 @@ func truncateExternally(t *testing.T, s *Segment, size int64) {
 // After one fault, the segment stops using the mmap.
 func TestScanFallsBackToPreadAfterMmapFault(t *testing.T) {
 	if !vfs.KnowsResident {
-		return
+		t.Skip("scans use the mmap only on Linux")
 	}
 	f := newMmapFixture(t)
 	memory := f.s.mappedTo(int64(len(f.log)))

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"math"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -198,9 +199,8 @@ func TestLargeCacheAdmitsCompressedBatchOnFirstMissUntilNearlyFull(t *testing.T)
 
 // The hash table starts small and grows within the budget. Growing evicts nothing.
 func TestPositionCacheTableGrowsOnDemand(t *testing.T) {
-	if NewPlaces(1) == nil {
-		t.Log("NOT TESTED: this system has no position cache")
-		return
+	if strconv.IntSize < 64 || !vfs.MapsFiles {
+		t.Skip("this system has no position cache")
 	}
 	const n = 5000
 	p := NewPlaces(2 << 20)

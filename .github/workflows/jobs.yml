@@ -40,10 +40,12 @@ jobs:
         job: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-latest
     timeout-minutes: 120
-    # The steps install Debian's Wine, QEMU and Chromium, as root.
+    # The steps install Debian's Wine, QEMU and Chromium, as root. Only the jobs that must mount are privileged.
     container:
       image: golang:1.26-bookworm
-      options: --init --shm-size 6g --ulimit nofile=65536:65536
+      options: >-
+        --init --shm-size 6g --ulimit nofile=65536:65536
+        ${{ (matrix.job == 'filesystems' || startsWith(matrix.job, 'no-skips')) && '--privileged' || '' }}
     steps:
       - uses: actions/checkout@v5
         with:

@@ -55,8 +55,7 @@ func TestAServerGetsOutOfAFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=48m"); err != nil {
-		t.Logf("NOT TESTED: a small file system cannot be mounted here (user %d): %v", os.Getuid(), err)
-		return
+		t.Skipf("a small file system cannot be mounted here (user %d): %v", os.Getuid(), err)
 	}
 	t.Cleanup(func() { require.NoError(t, syscall.Unmount(disk, syscall.MNT_DETACH)) })
 	s := interop.StartServer(t, filepath.Join(disk, "data"), "--metrics", "127.0.0.1:0")

@@ -3,26 +3,31 @@ package append_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 )
 
 // openPreallocated opens a log and appends until it has preallocated space. If the file system does not support
-// mmap writes, it logs that and returns false.
-func openPreallocated(t *testing.T, opts seglog.Options) (l *seglog.Log, file string, ok bool) {
+// mmap writes, it skips the test.
+func openPreallocated(t *testing.T, opts seglog.Options) (l *seglog.Log, file string) {
 	t.Helper()
-	l = testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), opts)
+	dir := t.TempDir()
+	var system unix.Statfs_t
+	require.NoError(t, unix.Statfs(dir, &system))
+	if !slices.Contains([]uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC}, uint32(system.Type)) {
+		t.Skipf("%s is not on ext4, xfs or tmpfs", dir)
+	}
+	l = testkit.OpenLog(t, filepath.Join(dir, "orders-0"), opts)
 	testkit.AppendEach(t, l, testkit.Many(300, 1000)...)
 	file = testkit.SegmentFile(l.Dir(), 0, ".log")
-	if testkit.FileSize(t, file) == testkit.Stats(t, l).Size {
-		t.Logf("NOT TESTED: %s is not on a file system that supports mmap writes", l.Dir())
-		return l, file, false
-	}
-	return l, file, true
+	require.Greater(t, testkit.FileSize(t, file), testkit.Stats(t, l).Size, "nothing was preallocated")
+	return l, file
 }
 
 // Another process truncates the file under the writer's mmap. The next append returns an error, or at the latest
@@ -38,10 +43,7 @@ func TestExternalTruncationFailsMmapWriter(t *testing.T) {
 		{"in the last batch", func(size int64) int64 { return size - 3 }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			l, file, ok := openPreallocated(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
-			if !ok {
-				return
-			}
+			l, file := openPreallocated(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
 			left := row.left(testkit.Stats(t, l).Size)
 			require.NoError(t, os.Truncate(file, left))
 			_, err := l.Append(testkit.Many(1, 2000), nil)
@@ -72,10 +74,7 @@ func TestForeignBytesPastEndFailAppendAndAreKept(t *testing.T) {
 		usedUp bool
 	}{{"in the preallocated space", false}, {"where the next append preallocates", true}} {
 		t.Run(row.name, func(t *testing.T) {
-			l, file, ok := openPreallocated(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
-			if !ok {
-				return
-			}
+			l, file := openPreallocated(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
 			for size := int64(0); row.usedUp && testkit.FileSize(t, file)-testkit.Stats(t, l).Size >= size; {
 				before := testkit.Stats(t, l).Size
 				testkit.AppendEach(t, l, testkit.Many(1, 2000)...)
@@ -98,10 +97,7 @@ func TestForeignBytesPastEndFailAppendAndAreKept(t *testing.T) {
 
 // A read-only log and a copy of the files both have every record that was appended through the mmap.
 func TestMmapAppendsAreVisibleInFile(t *testing.T) {
-	l, _, ok := openPreallocated(t, seglog.Options{AheadBytes: 16 << 10, TimestampAfterMax: -1})
-	if !ok {
-		return
-	}
+	l, _ := openPreallocated(t, seglog.Options{AheadBytes: 16 << 10, TimestampAfterMax: -1})
 	for i := range 20 {
 		testkit.AppendEach(t, l, testkit.Many(30, int64(2000+i))...)
 		end := l.Offsets().End

@@ -57,7 +57,7 @@ func TestOpenFailsOnAnUnreadableDirectory(t *testing.T) {
 	require.NoError(t, os.Mkdir(dir, 0))
 	t.Cleanup(func() { os.Chmod(dir, 0o755) })
 	if _, err := os.ReadDir(dir); err == nil {
-		return // permissions are not enforced for this user or system
+		t.Skip("permissions are not enforced for this user or system")
 	}
 	for _, readOnly := range []bool{false, true} {
 		_, err := seglog.Open(dir, seglog.Options{ReadOnly: readOnly})

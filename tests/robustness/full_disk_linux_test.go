@@ -15,14 +15,13 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 )
 
-// smallDisk mounts a file system of 3 MiB and returns its directory, or "" with the
-// reason in the test's log: only root may mount, and not in every container.
+// smallDisk mounts a file system of 3 MiB and returns its directory, or skips the
+// test: only root may mount, and not in every container.
 func smallDisk(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=3m"); err != nil {
-		t.Logf("NOT TESTED: a small file system cannot be mounted here (user %d): %v", os.Getuid(), err)
-		return ""
+		t.Skipf("a small file system cannot be mounted here (user %d): %v", os.Getuid(), err)
 	}
 	t.Cleanup(func() { require.NoError(t, unix.Unmount(dir, 0)) })
 	return dir
@@ -44,9 +43,6 @@ func fill(t *testing.T, l *seglog.Log) error {
 // appends succeed again once there is space.
 func TestALogStaysUsableOnARealFullDisk(t *testing.T) {
 	disk := smallDisk(t)
-	if disk == "" {
-		return
-	}
 	dir := filepath.Join(disk, "orders-0")
 	opts := seglog.Options{SegmentBytes: 300_000, SegmentIndexBytes: 10_000, RetentionBytes: 1_000_000}
 	l := testkit.OpenLog(t, dir, opts)
@@ -104,9 +100,6 @@ func TestALogStaysUsableOnARealFullDisk(t *testing.T) {
 // Another file fills the disk and is then removed.
 func TestAppendsResumeWhenOtherFilesFreeDiskSpace(t *testing.T) {
 	disk := smallDisk(t)
-	if disk == "" {
-		return
-	}
 	// Three indexes at the default size limit would not fit, so they must grow on demand.
 	l := testkit.OpenLog(t, filepath.Join(disk, "orders-0"), seglog.Options{IndexIntervalBytes: 1, SegmentBytes: 400_000})
 	testkit.AppendEach(t, l, testkit.Many(10, 1)...)
@@ -127,9 +120,6 @@ func TestAppendsResumeWhenOtherFilesFreeDiskSpace(t *testing.T) {
 // A short segment has no time index entry yet, and no preallocated space that Close could free to write one.
 func TestAShortLogKeepsItsRecordsWhenClosedOnAFullDisk(t *testing.T) {
 	disk := smallDisk(t)
-	if disk == "" {
-		return
-	}
 	dir, ballast := filepath.Join(disk, "orders-0"), filepath.Join(disk, "ballast")
 	l := testkit.OpenLog(t, dir, seglog.Options{})
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)

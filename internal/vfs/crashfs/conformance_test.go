@@ -219,8 +219,7 @@ func (m *machine) end() {
 // error, sizes, bytes, names.
 func TestBehavesLikeTheOperatingSystem(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Log("this file system is a unix one")
-		return
+		t.Skip("the simulated file system follows Unix")
 	}
 	names := rapid.SampledFrom([]string{"a", "b", "d/a", "d/e/b", "d", "d/e", "a/x", "none/x"})
 	sizes := rapid.SampledFrom([]int64{0, 1, 5, 511, 4095, 4096, 4097, 9000})

@@ -229,7 +229,7 @@ func TestOnlyTheServersUserMayUseItsSocket(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, os.ModeSocket|0o600, info.Mode())
 	if os.Geteuid() != 0 || os.Getenv("SEGLOG_EMULATED") != "" {
-		return // only root can start a process as another user
+		t.Skip("only root can start a process as another user")
 	}
 	self, err := os.Executable()
 	require.NoError(t, err)

@@ -82,8 +82,7 @@ func TestMissingFileIsAnErrorOfReading(t *testing.T) {
 
 func TestPathsAreThoseOfJava(t *testing.T) {
 	if filepath.Separator != '/' {
-		t.Log("separators are others here")
-		return
+		t.Skip("the paths are those of Unix")
 	}
 	for path, want := range map[string]string{
 		"a.log": "a.log", "./a.log": "./a.log", "x//y///a.log": "x/y/a.log", "x/": "x", "/": "/", "//": "/", "x/../a.log": "x/../a.log",
