@@ -1,6 +1,7 @@
 package remote_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -133,4 +134,69 @@ func TestTruncatingAServedLogStartsANewLeaderEpoch(t *testing.T) {
 		w.write(l, 5)
 		require.Equal(t, seglog.EpochEnd{Epoch: 0, EndOffset: end}, l.EndOffsetForEpoch(0))
 	})
+}
+
+func TestAnOlderCopyOfAPartitionContinuesTheEpochsOfTheStore(t *testing.T) {
+	for i := range 32 {
+		served, appends, copiedOpen, killed, outage := i&1 != 0, i&2 != 0, i&4 != 0, i&8 != 0, i&16 != 0
+		if outage && !appends { // only the store knows of the newer epochs
+			continue
+		}
+		name := fmt.Sprintf("served=%v,appends=%v,copiedOpen=%v,killed=%v,outage=%v", served, appends, copiedOpen, killed, outage)
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := started(t, func(o *seglog.DirOptions) { o.Served = served })
+				w.write(w.log("plain", 0), 1)
+				w.ship()
+				if copiedOpen {
+					w.killProcess()
+				} else {
+					require.NoError(t, w.Close())
+				}
+				w.copyPartition("plain-0", "older")
+				require.NoError(t, w.open())
+				for epoch := range int32(2) {
+					if served {
+						w.killProcess()
+						require.NoError(t, w.open())
+					} else {
+						require.NoError(t, w.log("plain", 0).SetLeaderEpoch(5+epoch))
+					}
+					if appends {
+						w.write(w.log("plain", 0), 1)
+					}
+				}
+				epochsOfRecords := func() (all []int32) {
+					for offset := range w.log("plain", 0).Offsets().End {
+						all = append(all, w.log("plain", 0).LeaderEpochAt(offset))
+					}
+					return all
+				}
+				want, last := epochsOfRecords(), w.log("plain", 0).LeaderEpoch()
+				w.ship()
+				if killed {
+					w.killProcess()
+				} else {
+					require.NoError(t, w.Close())
+				}
+				w.remove("data/plain-0")
+				w.move("older", "data/plain-0")
+				if outage {
+					w.client.SetFaults(storeDown)
+				}
+				require.NoError(t, w.open())
+				if outage {
+					_, _ = w.Partition("plain", 0) // it opens unless the directory shows a loss
+					w.client.SetFaults(nil)
+					advanceClock(time.Minute)
+				}
+				require.Equal(t, want, epochsOfRecords())
+				if served {
+					require.GreaterOrEqual(t, w.log("plain", 0).LeaderEpoch(), last)
+				} else {
+					require.Equal(t, last, w.log("plain", 0).LeaderEpoch())
+				}
+			})
+		})
+	}
 }

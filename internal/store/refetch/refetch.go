@@ -104,7 +104,7 @@ func (l *Log) validBelow() int64 {
 // too. Call Compare first. If a file has changed, call Resurvey and then Accept.
 func (l *Log) Fetch(found logfiles.Segments, end int64, damaged ...manifest.Range) error {
 	l.bases = slices.Clone(found.Bases)
-	if err := errors.Join(l.fetchList(), l.adoptStart(found)); err != nil {
+	if err := errors.Join(l.fetchList(), l.adoptStart(found), l.fetchEpochs(end)); err != nil {
 		return err
 	}
 	m, sources, cleaned := l.Files.Manifest(), l.sources(), l.Files.State.FirstDirty
