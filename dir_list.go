@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 )
@@ -104,8 +105,12 @@ func (d *Dir) warnOfMissingPartitions() error {
 		return err
 	}
 	for _, p := range missing {
+		advice := "put it back and restart, or delete the topic"
+		if brokermeta.IsInternal(p.Topic) {
+			advice = "put it back and restart; to give up its groups or transactions, make an empty directory of that name and restart"
+		}
 		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
-			"advice", "put it back and restart, or delete the topic", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
+			"advice", advice, "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
 	}
 	missing, err = journal.KeptFor(d.opts.FS, d.path)
 	for _, p := range missing {

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -73,6 +74,14 @@ func (d *Dir) LostPartitions(topic string) (lost []int32) {
 	}
 	slices.Sort(lost)
 	return lost
+}
+
+// lostTopicID returns the id that the lost partitions of a topic had, or zero.
+func (d *Dir) lostTopicID(topic string) (id [16]byte) {
+	for _, n := range d.LostPartitions(topic) {
+		id = cmp.Or(id, d.remote.expected.Get(topicPartition{topic, n}.String()).TopicID)
+	}
+	return id
 }
 
 // lostAmong returns the lost partitions that a deletion of the given partitions includes. The deletion of all that

@@ -139,6 +139,9 @@ type DirOptions struct {
 	// Served says that Kafka clients read the directory. They detect lost records only by leader epochs
 	// (KIP-320), so a log then begins an epoch after a crash or a truncation even if the program has chosen
 	// epochs too. A directory that a server has used before counts as served without this option.
+	//
+	// With Served, the coordinators of groups and transactions also wait for their [Dir.LostPartitions]. Otherwise
+	// they start those partitions empty.
 	Served bool
 
 	// Identity, if not nil, must match the directory's meta.properties. If the file is missing,

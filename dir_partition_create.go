@@ -63,10 +63,12 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 		return nil, err
 	}
 	defer d.working.Done()
+	id := cmp.Or(opts, &CreateOptions{}).TopicID
 	if brokermeta.IsInternal(topic) {
 		d.reserve.Release()
+		id = cmp.Or(d.lostTopicID(topic), id) // or the lost directories would be refused when they are put back
 	}
-	parts, err := d.register(topic, numbers, cmp.Or(opts, &CreateOptions{}).TopicID)
+	parts, err := d.register(topic, numbers, id)
 	if err == nil {
 		err = d.clearNames(topic, parts)
 	}
@@ -87,7 +89,7 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 		}
 		return nil
 	}, d.path)
-	recordErr := d.recordCreated(parts, cmp.Or(opts, &CreateOptions{}).TopicID)
+	recordErr := d.recordCreated(parts, id)
 	if recordErr == nil && d.remote.expected.brokers { // there the checkpoints tell a lost partition from a deleted one
 		recordErr = d.write(&d.checkpoints.high, highWatermark)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,6 +115,9 @@ func (p *partition) load(ctx context.Context) error {
 	if errors.Is(err, seglog.ErrNoPartition) {
 		if p.store.opts.Elsewhere {
 			return fmt.Errorf("%s-%d: %w", Topic, p.n, errElsewhere)
+		}
+		if p.store.awaits(p.n) {
+			return err
 		}
 		p.loaded.Store(true)
 		return nil
@@ -278,7 +282,13 @@ func (p *partition) writable() (*seglog.Log, error) {
 	if dir == nil {
 		return nil, errReadOnly
 	}
-	log, err := dir.CreatePartition(Topic, p.n, &seglog.CreateOptions{TopicID: p.store.opts.TopicID})
+	opts := &seglog.CreateOptions{TopicID: p.store.opts.TopicID}
+	if last := p.store.Partitions() - 1; slices.Contains(dir.LostPartitions(Topic), last) && !p.store.awaits(last) && !p.store.opts.Elsewhere {
+		if _, err := dir.CreatePartition(Topic, last, opts); err != nil && !errors.Is(err, seglog.ErrPartitionExists) {
+			return nil, coordinatorError(err)
+		}
+	}
+	log, err := dir.CreatePartition(Topic, p.n, opts)
 	if errors.Is(err, seglog.ErrPartitionExists) {
 		log, err = dir.Partition(Topic, p.n) // an earlier attempt failed after creating it
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -262,7 +263,7 @@ const defaultPartitions = 50
 
 // open determines the partition count. It creates the highest-numbered partition immediately, so that
 // the count can always be inferred from the directory. The other partitions are created on their first
-// write.
+// write. A lost last partition waits for a write too, so that its directory can be put back.
 func (s *Store) open() error {
 	topic := s.dir.TopicOptions(Topic)
 	if topic.ReadOnly {
@@ -279,11 +280,18 @@ func (s *Store) open() error {
 			last = max(last, p.Partition)
 		}
 	}
+	lost := s.dir.LostPartitions(Topic)
+	for _, n := range lost {
+		if s.awaits(n) && (n < s.opts.Partitions || s.opts.Partitions == 0) {
+			exists[n] = true
+			last = max(last, n)
+		}
+	}
 	n, err := s.opts.count(int32(len(exists)), last)
 	if err != nil {
 		return err
 	}
-	if !exists[n-1] && !s.opts.Elsewhere {
+	if !exists[n-1] && !s.opts.Elsewhere && !slices.Contains(lost, n-1) {
 		if _, err := s.dir.CreatePartition(Topic, n-1, &seglog.CreateOptions{TopicID: s.opts.TopicID}); err != nil {
 			return err
 		}
@@ -293,6 +301,12 @@ func (s *Store) open() error {
 	}
 	s.dir.OnRewind(s.rewinds.Changed)
 	return s.rewinds.Load()
+}
+
+// awaits reports whether partition n is lost, and its groups must wait for it. A Kafka client without its offsets
+// would by default skip to the log end.
+func (s *Store) awaits(n int32) bool {
+	return s.dir != nil && s.dir.Options().Served && slices.Contains(s.dir.LostPartitions(Topic), n)
 }
 
 // count infers the topic's partition count from the number of partitions present (`are`) and the

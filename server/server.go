@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -171,6 +172,9 @@ func (s *Server) openGroups() (err error) {
 		if t.Partitions == s.topics.OffsetsPartitions() {
 			opts.Partitions = t.Partitions
 		}
+	}
+	if n := s.topics.OffsetsPartitions(); s.dir.Options().Served && slices.Contains(s.dir.LostPartitions(offsetslog.Topic), n-1) {
+		opts.Partitions = n
 	}
 	s.groups, err = offsetslog.Open(s.dir, opts)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/seglog/seglog"
@@ -39,6 +40,10 @@ func statePartitions(dir *seglog.Dir) (numbers []int32) {
 func loadStateLog(dir *seglog.Dir, cluster cluster, opts Options) (*stateLog, []Metadata) {
 	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, logs: map[int32]*seglog.Log{}}
 	numbers := statePartitions(dir)
+	if dir.Options().Served { // they fail to load, and so are not created again
+		numbers = append(numbers, dir.LostPartitions(Topic)...)
+		slices.Sort(numbers)
+	}
 	if len(numbers) > 0 {
 		last := numbers[len(numbers)-1]
 		s.count, s.topicID = min(last, maxPartitions)+1, dir.Incarnation(Topic, last).TopicID

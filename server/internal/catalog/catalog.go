@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/files/serverfile"
 )
 
@@ -175,7 +176,13 @@ func (c *Catalog) Log(t *Topic, n int32) (*seglog.Log, error) {
 }
 
 // Unused reports a partition of an internal topic that its coordinator has not yet made.
-func (c *Catalog) Unused(t *Topic, n int32) bool { return Internal(t.Name) && c.serial(t.Name, n) == 0 }
+func (c *Catalog) Unused(t *Topic, n int32) bool {
+	if !Internal(t.Name) || c.serial(t.Name, n) != 0 {
+		return false
+	}
+	_, err := c.dir.Partition(t.Name, n)
+	return !errors.Is(err, partitionlist.ErrLost)
+}
 
 // Internal reports whether only a coordinator may write to the topic.
 func Internal(name string) bool {
