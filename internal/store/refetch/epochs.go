@@ -34,7 +34,7 @@ func (l *Log) fetchEpochs(end int64) error {
 		err = vfs.RemoveDurably(f.FS, path) // the open then takes the epochs from the batches
 	}
 	if err == nil && f.HasOwnState() && theirs.Epochs != 0 {
-		err = f.ChangeState(func(st *checkpoint.State) { st.Epochs = theirs.Epochs })
+		err = f.ChangeState(func(st *checkpoint.State) { st.Epochs, st.Marks = theirs.Epochs, theirs.EpochMarks })
 	}
 	if vfs.IsNoSpace(err) && end == theirs.End {
 		return nil
