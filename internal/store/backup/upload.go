@@ -265,23 +265,30 @@ func (s *shipment) uploadLarge(ctx context.Context) error {
 	}
 	finished := make(chan *upload, len(uploads))
 	var changed atomic.Pointer[error]
-	err := waiting.InParallel(ctx, 2, 2, func(ctx context.Context, part int) error {
-		if part == 1 {
-			return s.record(ctx, finished, items)
-		}
-		defer close(finished)
-		return waiting.InParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
-			switch err := s.put(ctx, uploads[i], p.add); {
-			case err == nil:
-				finished <- uploads[i]
-			case errors.Is(err, ErrChanged):
-				changed.Store(&err)
-			default:
-				return err
-			}
-			return nil
-		})
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var recordErr error
+	var recording sync.WaitGroup
+	recording.Go(func() {
+		recordErr = s.record(ctx, finished, items)
+		cancel(recordErr)
 	})
+	err := waiting.InParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
+		switch err := s.put(ctx, uploads[i], p.add); {
+		case err == nil:
+			finished <- uploads[i]
+		case errors.Is(err, ErrChanged):
+			changed.Store(&err)
+		default:
+			return err
+		}
+		return nil
+	})
+	close(finished)
+	recording.Wait()
+	if recordErr != nil {
+		return recordErr
+	}
 	if err == nil && changed.Load() != nil {
 		return *changed.Load()
 	}
