@@ -22,6 +22,8 @@ type OffsetAndMetadata struct {
 type commit struct {
 	offsets map[*partition]numbered
 	done    func(error) // nil if nobody wants to know
+	// periodic says that only Options.AutoCommitInterval asks for the commit, so unchanged offsets are not written.
+	periodic bool
 }
 
 // numbered is an offset with the number of the call: of two for the same partition the
@@ -226,10 +228,12 @@ func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 		}
 		req.Offsets = append(req.Offsets, offset)
 	}
-	if len(req.Offsets) == 0 {
-		return failed, nil
+	if r.periodic {
+		req.Offsets = c.withoutStored(ctx, req.Offsets)
 	}
-	err = c.explain(c.opts.Coordinator.Commit(ctx, req))
+	if len(req.Offsets) > 0 {
+		err = c.explain(c.opts.Coordinator.Commit(ctx, req))
+	}
 	var some *offsetslog.PartitionsError
 	if err != nil && !errors.As(err, &some) {
 		c.noteGroupError(err, member)
@@ -250,6 +254,41 @@ func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 		}
 	}
 	return failed, nil
+}
+
+// renewals is how often an unchanged offset is committed within its retention. If the process is killed, the
+// offset then lasts almost as long as one that was committed at that moment.
+const renewals = 100
+
+// withoutStored drops the offsets that the group has already, and that need no renewal. It asks the coordinator,
+// because others can change or remove them. It drops nothing if the coordinator does not tell its retention.
+func (c *Consumer) withoutStored(ctx context.Context, offsets []offsetslog.Commit) (changed []offsetslog.Commit) {
+	store, ok := c.opts.Coordinator.(interface {
+		OffsetRetention(topic string) time.Duration
+	})
+	if !ok || len(offsets) == 0 {
+		return offsets
+	}
+	partitions := make([]offsetslog.TopicPartition, len(offsets))
+	for i, o := range offsets {
+		partitions[i] = o.TopicPartition
+	}
+	stored, err := c.fetch(ctx, partitions)
+	if err != nil || len(stored) != len(offsets) { // the commit reports the error
+		return offsets
+	}
+	for i, s := range stored {
+		same := s.Err == nil && offsets[i] == offsetslog.Commit{
+			TopicPartition: s.TopicPartition, Offset: s.Offset, LeaderEpoch: s.LeaderEpoch,
+			Metadata: s.Metadata, TopicID: s.TopicID, RewoundFrom: s.RewoundFrom,
+		}
+		retention := store.OffsetRetention(s.Topic)
+		aging := retention >= 0 && time.Since(time.UnixMilli(s.CommitTimestamp)) >= retention/renewals
+		if !same || aging || s.ExpireTimestamp >= 0 {
+			changed = append(changed, offsets[i])
+		}
+	}
+	return changed
 }
 
 // onDisk makes sure that an offset that is committed cannot lie above the end of the log
@@ -290,8 +329,9 @@ func (c *Consumer) sendQueued() {
 		if len(queue) == 0 {
 			return
 		}
-		all := &commit{offsets: map[*partition]numbered{}}
+		all := &commit{offsets: map[*partition]numbered{}, periodic: true}
 		for _, r := range queue {
+			all.periodic = all.periodic && r.periodic
 			for p, o := range r.offsets {
 				if all.offsets[p].call <= o.call { // they may have come here in another order
 					all.offsets[p] = o
@@ -341,6 +381,7 @@ func (c *Consumer) maybeAutoCommit() {
 	}
 	c.mu.autoCommit = now.Add(c.opts.AutoCommitInterval)
 	r := c.consumedLocked(func(*partition) bool { return true })
+	r.periodic = true
 	r.done = func(err error) {
 		if retriable(err) {
 			c.mu.Lock()

@@ -115,7 +115,8 @@ type Options struct {
 	// ManualCommit is enable.auto.commit=false. Otherwise everything that Poll has
 	// returned counts as done at the next Poll, and at Close.
 	ManualCommit bool
-	// AutoCommitInterval is auto.commit.interval.ms. 0 means 5 seconds.
+	// AutoCommitInterval is auto.commit.interval.ms. 0 means 5 seconds. With an *offsetslog.Store, an
+	// unchanged offset is written again only after a hundredth of its retention.
 	AutoCommitInterval time.Duration
 	// MaxInFlight, if above 0, has each partition track the records that it has delivered
 	// and that are not finished, in a SafePosition: only what Batch.Complete, or

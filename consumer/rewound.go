@@ -41,10 +41,24 @@ func (c *Consumer) reachedLocked(tp offsetslog.TopicPartition, position int64, c
 		return
 	}
 	if c.mu.trackers[tp] != t {
+		c.forgetDeletedLocked()
 		t.Join(c.opts.Group)
 		c.mu.trackers[tp] = t
 	}
 	t.Reached(c.opts.Group, position, checked)
+}
+
+// forgetDeletedLocked drops the trackers of deleted partitions, each of which keeps a closed log in memory.
+func (c *Consumer) forgetDeletedLocked() {
+	if len(c.mu.trackers) <= 2*len(c.mu.assigned) {
+		return
+	}
+	for tp, t := range c.mu.trackers {
+		if c.dir.Rewinds(tp.Topic, tp.Partition) != t {
+			delete(c.mu.trackers, tp)
+			delete(c.mu.reported, tp)
+		}
+	}
 }
 
 // followRewinds applies the rewinds since the last read. It reports whether there was one; the caller must then

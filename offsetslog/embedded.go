@@ -1,6 +1,9 @@
 package offsetslog
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // AppOptions returns the settings that suit a Store inside an application: committed
 // offsets never expire, and the first member of a group does not wait for others.
@@ -49,6 +52,10 @@ func (s *Store) HoldOffsets(group string) (release func()) {
 	add(1)
 	return sync.OnceFunc(func() { add(-1) })
 }
+
+// OffsetRetention returns the effective Options.Retention for the offsets of a topic. A negative result, or
+// seglog.KeepForever, means that they never expire.
+func (s *Store) OffsetRetention(topic string) time.Duration { return s.retention(topic) }
 
 // Closed reports whether Close was called.
 func (s *Store) Closed() bool { return s.closed.Load() }
