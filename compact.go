@@ -82,6 +82,7 @@ type Dirtiness struct {
 	Overdue time.Duration
 	// Due is true if the log needs compaction: it exceeds Options.MinCleanableDirtyRatio or
 	// MaxCompactionLag, or Options.DeleteRetention has passed for the tombstones in the clean part.
+	// A writable log of up to 16 MiB is also due if a dirty tombstone is older than Options.SegmentAge.
 	Due bool
 	// Uncleanable is why the last Compact failed, or nil.
 	Uncleanable error
@@ -152,7 +153,8 @@ func (l *Log) ResumeCompaction() { l.rewriter.Resume() }
 
 // Dirtiness reports how much of the log needs compaction. It reads each segment's size and, if a
 // compaction lag is set, the ends of the dirty segments. If a writable log has no other reason for
-// compaction, Dirtiness also reads the clean part once, to learn when its tombstones expire.
+// compaction, Dirtiness also reads the clean part once, to learn when its tombstones expire. In a
+// small log it reads the dirty part once too.
 func (l *Log) Dirtiness() (Dirtiness, error) {
 	d, err := l.rewriter.Dirtiness(context.Background(), time.Now(), false)
 	return Dirtiness(d), err
@@ -257,8 +259,14 @@ func (l rewritten) Settings() rewrite.Settings {
 	return rewrite.Settings{
 		Policy:   compaction.Policy{MinDirtyRatio: max(0, o.MinCleanableDirtyRatio), MinLag: o.MinCompactionLag, MaxLag: o.MaxCompactionLag},
 		ReadOnly: l.opts.ReadOnly, Deletes: o.CleanupPolicy.Deletes(), DeleteRetention: max(0, o.DeleteRetention),
-		SegmentBytes: o.SegmentBytes, IndexBytes: int64(o.SegmentIndexBytes),
+		SegmentBytes: o.SegmentBytes, IndexBytes: int64(o.SegmentIndexBytes), SegmentAge: o.SegmentAge,
 	}
+}
+
+func (l rewritten) RollAnchor() int64 {
+	l.append.Lock()
+	defer l.append.Unlock()
+	return l.set().Active.RollAnchor()
 }
 
 func (l rewritten) Stored(ctx context.Context, from, to int64) iter.Seq2[record.Batch, error] {
@@ -362,6 +370,7 @@ func (l rewritten) Publish(old, fresh []*segment.Segment) {
 	l.publish(func(v *view) {
 		v.set, v.swaps, v.point = v.set.Replace(old, fresh...), v.swaps+1, l.files.Manifest().Now()
 	})
+	l.arrivals.Ring() // for the key index
 }
 
 func (l rewritten) Dispose(paths []string, snapshots []int64) error {

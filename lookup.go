@@ -309,7 +309,17 @@ func (l *Log) keyIndex() *keyindex.Index {
 }
 
 // keepKeyIndex keeps the key index up to date until the log is closed.
-func (l *Log) keepKeyIndex() { l.keyIndex().Follow(l.life.stop, l.writes.End) }
+func (l *Log) keepKeyIndex() {
+	seen, end := l.view.Load(), l.writes.End()
+	l.keyIndex().Follow(l.life.stop, l.writes.End, func() {
+		changed := l.arrivals.Subscribe()
+		defer l.arrivals.Unsubscribe()
+		if seen == l.view.Load() && end == l.writes.End() && !l.closed() {
+			<-changed
+		}
+		seen, end = l.view.Load(), l.writes.End()
+	})
+}
 
 // indexedLog implements keyindex.Log. The fields generation, swaps and set record what the last call
 // of Look saw.

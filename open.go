@@ -121,6 +121,7 @@ func (l *Log) open() (opened *Log, err error) {
 		return nil, errors.Join(err, l.retireAll(), l.files.Unlock())
 	}
 	l.notified.sealed.Store(l.set().Active.Base())
+	l.rewriter.Opened()
 	if o.toRecover != nil {
 		l.savePointLocked()
 	}

@@ -108,7 +108,8 @@ type Options struct {
 
 	// SegmentAge is segment.ms. Once the active segment is this old, the next append seals it. The
 	// age is measured with record timestamps, starting at the segment's first batch. If the records
-	// have no timestamps, the wall clock is used. Default: 7 days.
+	// have no timestamps, the wall clock is used. A Dir also seals such a segment without an append, if
+	// compaction is then due; see Dirtiness.Due. Default: 7 days.
 	SegmentAge time.Duration
 	// SegmentJitter is segment.jitter.ms. For each segment, a random duration of up to SegmentJitter
 	// is subtracted from SegmentAge, so that logs do not all roll at once. Default: none.

@@ -272,19 +272,22 @@ func (x *Index) searchRun(r *run, hash uint32, q Query) (offsets []int64, err er
 	return offsets, err
 }
 
-// followInterval is how often the index catches up. Appends do not wake the indexer, because that
-// would slow them down.
+// followInterval is how often the index catches up with a log that changes. Only the first append of an
+// interval wakes the indexer, because that slows an append down.
 const followInterval = 250 * time.Millisecond
 
-// Follow keeps the index up to date until stop is closed. logEnd returns the log end offset.
-func (x *Index) Follow(stop <-chan struct{}, logEnd func() int64) {
+// Follow keeps the index up to date until stop is closed. logEnd returns the log end offset. awaitChange
+// blocks until the log has changed since its previous call returned, or until stop is closed.
+func (x *Index) Follow(stop <-chan struct{}, logEnd func() int64, awaitChange func()) {
 	defer x.Flush()
 	for {
 		wait, began, end := followInterval, time.Now(), logEnd()
 		switch done, err := x.Step(context.Background()); {
 		case errors.Is(err, segment.ErrCorrupt): // a look-up hits the error again, and returns it
 			wait = time.Hour
-		case done || err != nil:
+		case err != nil:
+		case done:
+			awaitChange()
 		case logEnd() == end:
 			wait = 0
 		default: // appends have priority: use at most a fifth of a core

@@ -44,7 +44,7 @@ func topicRows() []*Setting {
 		{Name: "internal.segment.bytes", Type: Int, Default: Null, In: ints(14), Log: "SegmentBytes", Origin: Internal,
 			Doc: "Replaces segment.bytes. Kafka's tests use it for segments below 1 MiB."},
 		{Name: "segment.ms", Type: Long, Default: "604800000", In: longs(1), Log: "SegmentAge",
-			Doc: "Age after which the next append seals a segment."},
+			Doc: "Age after which the next append seals a segment. In a compacted topic the cleaner does too, if it has work there."},
 		{Name: "segment.jitter.ms", Type: Long, Default: "0", In: longs(0), Log: "SegmentJitter",
 			Doc: "Maximum random jitter subtracted from segment.ms."},
 		{Name: "segment.index.bytes", Type: Int, Default: "10485760", In: ints(4), Log: "SegmentIndexBytes", Store: atLeast(MinIndexBytes),

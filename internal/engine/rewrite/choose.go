@@ -151,7 +151,7 @@ func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Di
 	if reset && choice.Reset {
 		w.log.Cleaned()
 	}
-	due := choice.Due(w.log.Settings().Policy) || w.expiredHorizon(ctx, now) > 0
+	due := choice.Due(w.log.Settings().Policy) || w.expiredHorizon(ctx, now) > 0 || w.hasOldTombstone(ctx, choice, now)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return Dirtiness{
@@ -173,7 +173,10 @@ func (w *Rewriter) SealIfDue(now time.Time) {
 	w.mu.Lock()
 	stuck := w.paused > 0 || w.Remaining(w.uncleanable) != nil
 	w.mu.Unlock()
-	if err == nil && !stuck && choice.WaitsFor(active, w.log.Settings().Policy, now.UnixMilli()) {
+	if err != nil || stuck {
+		return
+	}
+	if choice.WaitsFor(active, w.log.Settings().Policy, now.UnixMilli()) || w.waitsForOld(choice, active, now) {
 		_, _ = w.log.Roll()
 	}
 }

@@ -60,6 +60,8 @@ type Log interface {
 	Aborted(set *segmentset.Set, from *segment.Segment, upper int64) ([]segment.AbortedTxn, error)
 
 	Roll() (int64, error)
+	// RollAnchor returns the timestamp from which the age of the active segment counts, or -1.
+	RollAnchor() int64
 	// FlushSealed tries to move the recovery point past the sealed segments.
 	FlushSealed() error
 	// Announce is called, without the lock, when the .cleaned segments with these base offsets are
@@ -93,6 +95,7 @@ type Settings struct {
 	ReadOnly, Deletes        bool
 	SegmentBytes, IndexBytes int64
 	DeleteRetention          time.Duration
+	SegmentAge               time.Duration
 }
 
 // Rewriter serializes the runs that rewrite a log. Other goroutines can abort or pause them.
@@ -111,6 +114,7 @@ type Rewriter struct {
 	uncleanable Failure                 // why the last compaction failed
 	succeeded   int64                   // number of successful compactions
 	tombstones  tombstones
+	idle        idleState
 }
 
 // New returns the Rewriter of a log.

@@ -25,6 +25,7 @@ type tombstones struct {
 func (w *Rewriter) noteCleaned(horizon time.Time, swept int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.idle.since = time.Now()
 	t := &w.tombstones
 	*t = tombstones{lookAt: horizon.UnixMilli(), swept: max(t.swept, swept)}
 }
