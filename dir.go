@@ -233,6 +233,9 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.forgetDeleted(); err != nil {
 		return err
 	}
+	if !d.hasTopic(brokermeta.ShareTopic) { // that would open logs, so it waits for the next deletion
+		d.pruneList()
+	}
 	d.startMaintenance()
 	d.startScrubber()
 	d.logger().Info("opened", "clean", d.wasClean, "partitions", len(d.mu.partitions))
@@ -401,10 +404,11 @@ func (d *Dir) logs(yield func(*partition, *Log) bool) {
 // Unless ManualMaintenance is set, Close first applies the retention limits that you have set
 // explicitly, and opens logs to do so. It never applies the default retention of 7 days. Close also
 // spends up to 5 seconds on compaction, of logs that this Dir appended to, that need compaction, and
-// that are at most 256 MiB.
+// that are at most 256 MiB. After a short run with appends, that includes other logs of up to 16 MiB.
 //
 // With a remote store, Close uploads the remaining changes. ErrNotShipped means that this upload
-// failed. The directory is still closed, and the upload resumes after the next OpenDir.
+// failed. The directory is still closed, and the upload resumes after the next OpenDir. After a run of
+// less than a minute, Close also spends up to Remote.Timeout on overdue offloading and clean-up.
 func (d *Dir) Close() error {
 	d.ending.Do(func() { d.ending.err = d.closeOnce() })
 	return d.ending.err
@@ -413,6 +417,9 @@ func (d *Dir) Close() error {
 func (d *Dir) closeOnce() error {
 	d.stop(ErrClosed)
 	d.background.Wait()
+	if d.remote.Shipper != nil {
+		d.remote.BeginClose()
+	}
 	d.finishMaintenance()
 	d.stopShipping()
 	d.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -34,6 +35,8 @@ type expectations struct {
 	brokers bool
 	// found says that the list had entries when the directory was opened.
 	found bool
+	// needed is how many deleted partitions pruneList has had to keep.
+	needed atomic.Int64
 }
 
 // OfflinePartitions returns the partitions that OpenDir would keep offline because their directories are absent,
@@ -316,6 +319,7 @@ func (s *dirSource) describeAbsent(m *backup.Capture) {
 	deleted := slices.Collect(maps.Keys(x.Unshipped()))
 	if !s.continuous {
 		deleted, m.LeftOut, m.Unrecorded = append(deleted, x.Names(partitionlist.Gone)...), x.Names(partitionlist.Lost), x.brokers
+		m.Pruned = x.Pruned()
 	}
 	m.Deleted = map[string]bool{}
 	for _, name := range deleted {

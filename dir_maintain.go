@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/engine/upkeep"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -179,7 +181,11 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 	if !closing {
 		d.warnOfDefaultRetention(p, l)
 	}
+	d.warnOfLargeSegments(p, l.settings())
 	_, err := l.applyLimits(ctx, !closing)
+	if err == nil && closing && d.remote.Shipper != nil && d.remote.CatchesUp() {
+		err = l.rollForLocalRetention(ctx)
+	}
 	l.closeExcessFiles()
 	if errors.Is(err, ErrFailed) || errors.Is(err, ErrClosed) {
 		return nil
@@ -200,6 +206,26 @@ func (d *Dir) warnOfDefaultRetention(p *partition, l *Log) {
 	if f := d.opts.Events.DefaultRetention; f != nil {
 		f(p.topic, p.partition)
 	}
+}
+
+// warnOfLargeSegments warns, once for each topic and limit, if a size limit cannot hold because a segment is larger.
+func (d *Dir) warnOfLargeSegments(p *partition, o *Options) {
+	setting, limit := "retention.bytes", o.retentionPolicy().Bytes
+	if local := o.localPolicy().Bytes; o.offloadsMore() && local >= 0 && local != limit {
+		setting, limit = "local.retention.bytes", local
+	}
+	advised := max(limit/4, int64(o.MaxMessageBytes), defaultMaxMessageBytes) // a segment must hold the largest batch
+	// The lowest limits ask to keep only the newest segment.
+	if limit <= 1 || o.SegmentBytes <= max(limit, advised) || p.warnedLimit == limit {
+		return
+	}
+	for _, other := range d.all() {
+		if other.topic == p.topic {
+			other.warnedLimit = limit
+		}
+	}
+	d.logger().Warn("a topic can exceed its size limit by a whole segment, which is larger than the limit; lower segment.bytes",
+		"topic", p.topic, "setting", setting, "limit", limit, "segment_bytes", o.SegmentBytes, "advice", fmt.Sprintf("segment.bytes=%d", advised))
 }
 
 // finishMaintenance runs maintenance during Close, because a short-lived process never reaches the
@@ -323,7 +349,8 @@ func (d *Dir) keepClean() {
 // itself fails only if ctx ends, or the Dir is closed or read-only.
 //
 // Clean first seals an active segment if the log would then need compaction. For the dirty ratio this
-// applies once the segment has 64 KiB. For MaxCompactionLag it applies at any size.
+// applies once the segment has 64 KiB, or is older than SegmentAge. For the other reasons in
+// Dirtiness.Due it applies at any size.
 //
 // After compacting, Clean packs the logs that have Options.Pack. Clean opens every log that is
 // configured for compaction or packing.
@@ -397,22 +424,49 @@ func (d *Dir) packDue(ctx context.Context) {
 const (
 	closeCleaningTime  = 5 * time.Second
 	closeCleaningBytes = 256 << 20
+	// closeSearchTime is how long Close looks for work in the logs that were not appended to.
+	closeSearchTime = 250 * time.Millisecond
 )
 
-// cleanBriefly compacts the small logs that this Dir has appended to, if they need compaction.
+// cleanBriefly compacts the small logs that this Dir has appended to, if they need compaction. If the cleaner has
+// never run, a Dir that has appended anything then turns to the other logs.
 func (d *Dir) cleanBriefly() {
 	if d.opts.ManualCleaning || d.opts.Cleaner.BytesPerSecond > 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeCleaningTime)
 	defer cancel()
-	for _, l := range d.logs {
-		if l.writes.Bytes() == 0 || !l.settings().CleanupPolicy.Compacts() {
-			continue
-		}
-		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
+	clean := func(l *Log, maxBytes int64) {
+		if size, err := l.Size(); err == nil && size <= maxBytes && ctx.Err() == nil {
 			l.rewriter.SealIfDue(time.Now())
 			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the only possible error is the timeout
+		}
+	}
+	hasRun, appended := !d.cleaner.Stats().Looked.IsZero(), false
+	var others []*partition
+	for _, p := range d.all() {
+		l := p.log.Load()
+		written := l != nil && l.writes.Bytes() > 0
+		appended = appended || written
+		switch {
+		case !d.TopicOptions(p.topic).CleanupPolicy.Compacts():
+		case written:
+			clean(l, closeCleaningBytes)
+		default:
+			others = append(others, p)
+		}
+	}
+	if hasRun || !appended || d.remote.expected.brokers {
+		return
+	}
+	began := time.Now()
+	order := rand.New(rand.NewPCG(uint64(began.UnixNano()), 0)) // so that each log gets its turn in some run
+	for _, i := range order.Perm(len(others)) {
+		if ctx.Err() != nil || time.Since(began) > closeSearchTime {
+			return
+		}
+		if l := others[i].openForMaintenance(); l != nil {
+			clean(l, rewrite.SmallLogBytes)
 		}
 	}
 }

@@ -65,6 +65,8 @@ type partition struct {
 
 	warned    bool      // the default retention warning was given; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
+
+	warnedLimit int64 // see warnOfLargeSegments; guarded by maintenance
 }
 
 func numbersOf(parts []*partition) []int32 {

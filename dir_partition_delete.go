@@ -63,7 +63,9 @@ func (d *Dir) delete(topic string, numbers []int32) error {
 		return err
 	}
 	defer d.working.Done()
+	defer d.topics.Release(topic) // after the partitions are unlocked
 	d.reserve.Release()
+	d.pruneList()
 	for _, p := range parts {
 		p.lockOnline()
 		defer p.mu.Unlock()

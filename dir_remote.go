@@ -120,10 +120,20 @@ func (d *Dir) keepTiers(ctx context.Context) {
 	waiting.ForEach(parallelTiering, len(logs), func(i int) { logs[i].keepTiers(ctx, filepath.Base(logs[i].files.Path)) })
 }
 
-// stopShipping stops the background uploads, and opens the logs that the final shipment needs.
+func (d *Dir) prepareOffload() (overdue bool) {
+	for _, l := range d.logs {
+		if l.prepareOffload() {
+			overdue = true
+		}
+	}
+	return overdue
+}
+
+// stopShipping stops the background uploads, does their overdue work, and opens the logs that the final shipment needs.
 func (d *Dir) stopShipping() {
 	if d.remote.Shipper != nil {
 		d.remote.Stop(ErrClosed)
+		d.remote.CatchUp(d.prepareOffload)
 		_, _, _ = d.remote.source.newSelection(true).openAll(d.remote.source.present(), true) // finishShipping reports the same errors
 	}
 }

@@ -187,7 +187,9 @@ func (l *Log) claimStore(list *tier.List, offloads bool) error {
 
 // closeStandalone closes a standalone log that ships, and ships its last point.
 func (s *logSource) closeStandalone() error {
+	s.BeginClose()
 	s.Stop(ErrClosed)
+	s.CatchUp(s.prepareOffload)
 	err := s.closeOnce(func() error { return nil })
 	s.shut = true
 	err = errors.Join(err, s.finishShipping(s.hasUnshipped))

@@ -70,6 +70,24 @@ func (l *Log) offload(ctx context.Context) error {
 	return err
 }
 
+// prepareOffload reports whether sealed segments exceed the local limits, and makes them ready for the next round
+// of tiering. That round, or Close, reports the errors.
+func (l *Log) prepareOffload() (overdue bool) {
+	if !l.settings().offloadsMore() {
+		return false
+	}
+	_ = l.maintaining(func(v *view) error {
+		past, err := l.pastLocalRetention(context.Background(), v)
+		overdue = len(past) > 0 && !past[0].Active
+		return err
+	})
+	if overdue {
+		_, _ = l.flushSealed()
+		l.tiers.asked.Store(true)
+	}
+	return overdue
+}
+
 // hasTiering reports whether keepTiers may have work to do, or an earlier error to clear.
 func (l *Log) hasTiering() bool {
 	return l.settings().Tiered || l.view.Load().remote != nil || l.tiers.unsaved.Load() || l.tiers.failed.Load() != nil

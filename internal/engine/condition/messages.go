@@ -54,6 +54,8 @@ var messages = map[string]treatment{
 	"deleting records older than 7 days, which is the default; set retention.ms to change that": notice,
 	"the broker's retention for these topics is unknown, so none is applied":                    notice,
 
+	"a topic can exceed its size limit by a whole segment, which is larger than the limit; lower segment.bytes": notice,
+
 	// The remote store
 	"cannot reach the remote store; shipping begins when it answers":         checkedBy("remote_store"),
 	"cannot ship to the remote store":                                        checkedBy("remote_store"),

@@ -4,6 +4,7 @@
 package partitionlist
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/vfs"
@@ -43,7 +45,7 @@ const (
 	Discarded State = "discarded"
 	// Recreated is like Present, for a partition that was created in the place of a lost one.
 	Recreated State = "recreated"
-	// Gone and Lost last until the name is used again.
+	// Gone and Lost last until the name is used again. Prune also ends Gone.
 	Gone State = "gone" // deleted, and no shipment needs to know that
 	Lost State = "lost" // absent without a deletion, from a directory that does not ship
 )
@@ -203,6 +205,40 @@ func (l *List) Change(names []string, to func(name string, e Entry) Entry) error
 		return l.replace()
 	}
 	return nil
+}
+
+// prunedName is the entry that has the time of the last Prune in place of an id. Its state is Gone, so that
+// earlier releases keep and ignore it.
+const prunedName = "seglog.pruned"
+
+// Prune drops those of the names that are Gone, and replaces the file.
+func (l *List) Prune(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	marker := Entry{State: Gone}
+	binary.BigEndian.PutUint64(marker.TopicID[8:], uint64(time.Now().UnixNano()))
+	l.mu.Lock()
+	for _, name := range names {
+		if l.entries[name].State == Gone {
+			delete(l.entries, name)
+		}
+	}
+	l.entries = maps.Collect(maps.All(l.entries)) // a map does not shrink
+	l.entries[prunedName] = marker
+	l.mu.Unlock()
+	return l.replace()
+}
+
+// Pruned returns the time of the last Prune, or zero.
+func (l *List) Pruned() time.Time {
+	e := l.Get(prunedName)
+	if e.State != Gone {
+		return time.Time{}
+	}
+	return time.Unix(0, int64(binary.BigEndian.Uint64(e.TopicID[8:])))
 }
 
 // Flush writes the changes that an earlier error has left in memory.

@@ -29,6 +29,7 @@ const (
 // tidying is the state of the work that Tidy does: merging, snapshots and the clean-up.
 type tidying struct {
 	snapshots []snapshotRef // in the store, oldest first
+	claimed   int64         // the number of the writer's first entry
 	changed   time.Time     // when Tidy first saw an entry after the newest snapshot
 	cleaned   time.Time     // when the last clean-up finished
 	listed    time.Time     // when findLostEntries last listed the entries
@@ -75,13 +76,9 @@ func (w *Writer) whileTidying(ctx context.Context, do func() error) error {
 	return do()
 }
 
-func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
-	var snapshot, clean bool
-	var listErr error
-	if !failing {
-		listErr = w.findLostEntries(ctx)
-	}
-	err := w.inTurn(ctx, func() error {
+// due reports whether it is time for a snapshot, and for the clean-up.
+func (w *Writer) due(ctx context.Context, failing bool) (snapshot, clean bool, err error) {
+	err = w.inTurn(ctx, func() error {
 		t, now := &w.tidy, time.Now()
 		if w.state == nil || w.state.salvaged {
 			return nil
@@ -96,12 +93,22 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 		// old. Without this rule, a writer that is always restarted within one period would never write a
 		// snapshot.
 		old := t.cleaned.IsZero() && now.Sub(t.snapshots[len(t.snapshots)-1].written) >= w.period()
-		many := entries >= maxEntries || entries >= snapshotEntries && now.Sub(t.changed) >= snapshotPause
+		inherited := t.claimed - t.snapshots[len(t.snapshots)-1].seq // earlier writers have ended before snapshotPause
+		many := entries >= maxEntries || inherited >= snapshotEntries || (entries >= snapshotEntries && now.Sub(t.changed) >= snapshotPause)
 		snapshot = many || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
 		snapshot = snapshot && w.local != nil && !failing
 		clean = (snapshot || w.horizon(t.snapshots, now) > 0) && now.Sub(t.cleaned) >= w.period()
 		return nil
 	})
+	return snapshot, clean, err
+}
+
+func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
+	var listErr error
+	if !failing {
+		listErr = w.findLostEntries(ctx)
+	}
+	snapshot, clean, err := w.due(ctx, failing)
 	if err != nil {
 		return err
 	}

@@ -63,6 +63,29 @@ func keepFirstSegments(stored *Folder, captured *FolderCapture) {
 	}
 }
 
+// judgeUnlisted decides about the stored logs that the directory neither has, nor lists as deleted or lost. A
+// directory forgets deletions, but no losses. So such a log was deleted if the directory had it at the last point,
+// continues that point, and has pruned its list since. Any other is left out, which later backups remember.
+func (s *shipment) judgeUnlisted() {
+	if s.state.Claim.Owner != "" || s.AllFolders == nil {
+		return
+	}
+	pruned := !s.Pruned.Before(s.state.Time) && s.Refusal == nil && slices.ContainsFunc(s.Folders, func(f FolderCapture) bool {
+		stored := s.state.Folders[f.Path]
+		return stored != nil && stored.Log != nil && f.Manifest != nil && f.Manifest.ID == stored.Log.Manifest
+	})
+	for _, dir := range absent(s.state.Folders, s.AllFolders, func(dir string) string { return dir }) {
+		switch {
+		case s.isDeleted(dir), slices.Contains(s.LeftOut, dir):
+		case pruned && !slices.Contains(s.state.LeftOut, dir):
+			s.Deleted[dir] = true
+		default:
+			s.LeftOut = append(s.LeftOut, dir)
+		}
+	}
+	slices.Sort(s.LeftOut)
+}
+
 // leaveOut takes the refused logs out of the shipment, so that the store keeps their copies. It returns the
 // refusal if no other log remains.
 func (s *shipment) leaveOut(refused []*RefusedError) error {

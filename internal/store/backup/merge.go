@@ -40,10 +40,10 @@ func (w *Writer) merge(ctx context.Context, repack bool) error {
 		var moves map[*reader]move
 		var uploads []*upload
 		err := w.inTurn(ctx, func() error {
-			if first { // begin with the oldest segments, because a log is tiered in order
-				sealed = slices.SortedFunc(maps.Keys(w.unmerged), func(a, b fileKey) int { return strings.Compare(a.name, b.name) })
+			if first {
+				sealed = w.sortedUnmerged()
 			}
-			moves, uploads, sealed = w.planSealed(sealed)
+			moves, uploads, sealed = w.planSealed(sealed, maxMerged)
 			if len(uploads) == 0 && repack && w.state != nil {
 				moves, uploads = w.planRepack()
 				repack = false
@@ -62,13 +62,18 @@ func (w *Writer) merge(ctx context.Context, repack bool) error {
 	}
 }
 
+// sortedUnmerged begins with the oldest segments, because a log is tiered in order.
+func (w *Writer) sortedUnmerged() []fileKey {
+	return slices.SortedFunc(maps.Keys(w.unmerged), func(a, b fileKey) int { return strings.Compare(a.name, b.name) })
+}
+
 func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
 	return move{key, piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
 }
 
 // planSealed plans one round of uploads. It takes segments from the start of `sealed` until the round reaches
 // its limit on segments or bytes. The result `rest` has the remaining segments.
-func (w *Writer) planSealed(sealed []fileKey) (moves map[*reader]move, uploads []*upload, rest []fileKey) {
+func (w *Writer) planSealed(sealed []fileKey, maxSegments int) (moves map[*reader]move, uploads []*upload, rest []fileKey) {
 	moves = map[*reader]move{}
 	var size int64
 	for i, key := range sealed {
@@ -82,7 +87,7 @@ func (w *Writer) planSealed(sealed []fileKey) (moves map[*reader]move, uploads [
 		topicID, _ := id.(checkpoint.UUID)
 		moves[m.from] = m
 		uploads = append(uploads, &upload{newKey: w.naming().segment(key, topicID), pieces: []piece{m.piece}})
-		if size += f.Size; len(uploads) == maxMerged || size > 16*packBytes {
+		if size += f.Size; len(uploads) == maxSegments || size > 16*packBytes {
 			return moves, uploads, sealed[i+1:]
 		}
 	}

@@ -89,6 +89,7 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	if err := s.gate(); err != nil {
 		return err
 	}
+	s.judgeUnlisted()
 	if err := s.uploadStripes(ctx); err != nil {
 		return err
 	}

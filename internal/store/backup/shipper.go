@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
@@ -29,16 +30,22 @@ type Shipper struct {
 	Stopped func(error)
 
 	requested, tidyDue chan struct{}
+	progressed         chan struct{} // Status.Entries has changed
 	gatherer           gatherer
 	ctx                context.Context // ends with Stop
 	stop               context.CancelCauseFunc
 	running            sync.WaitGroup
 
+	// See catch_up.go.
+	attempted chan struct{} // has a value once a shipment has succeeded, a request has failed, or shipping has ended
+	catchesUp atomic.Bool
+
 	mu struct {
 		sync.Mutex
 		Status
-		next     *round    // the next round, which has not begun yet
-		reported time.Time // when the current outage was last logged
+		next         *round    // the next round, which has not begun yet
+		firstShipped time.Time // when the first shipment ended
+		reported     time.Time // when the current outage was last logged
 	}
 }
 
@@ -68,6 +75,8 @@ type Status struct {
 func NewShipper(c Config, live Live, interval time.Duration) *Shipper {
 	s := &Shipper{Writer: NewWriter(c), live: live, interval: interval, requested: make(chan struct{}, 1), tidyDue: make(chan struct{}, 1)}
 	s.mu.Current, s.mu.next = time.Now(), &round{done: make(chan struct{})}
+	s.progressed = make(chan struct{}, 1)
+	s.attempted = make(chan struct{}, 1)
 	s.gatherer.appended = make(chan struct{}, 1)
 	if c.Urgent {
 		s.hedger = newHedger(c.Store)
@@ -132,6 +141,7 @@ func (s *Shipper) Status() Status {
 func (s *Shipper) keepShipping(ctx context.Context) {
 	ticker := time.NewTicker(s.interval)
 	defer ticker.Stop()
+	defer waiting.Nudge(s.attempted)
 	for ctx.Err() == nil && s.Fenced() == nil {
 		select {
 		case <-ctx.Done():
@@ -210,8 +220,15 @@ func (s *Shipper) ship(ctx context.Context, closes bool) error {
 	if !s.mu.reported.IsZero() {
 		s.Logger.Warn("shipping has caught up", "after", time.Since(s.mu.Current).Round(time.Second))
 	}
+	if point.Entries != s.mu.Entries {
+		waiting.Nudge(s.progressed)
+	}
 	point.Current, point.TidyErr = began, s.mu.TidyErr
 	s.mu.Status, s.mu.reported = point, time.Time{}
+	if s.mu.firstShipped.IsZero() {
+		s.mu.firstShipped = time.Now()
+		waiting.Nudge(s.attempted)
+	}
 	return nil
 }
 
@@ -239,6 +256,7 @@ func (s *Shipper) noteFailure(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.Err = err
+	waiting.Nudge(s.attempted)
 	if since := time.Since(s.mu.Current); since > 3*s.interval && time.Since(s.mu.reported) > outageReport {
 		s.mu.reported = time.Now()
 		s.Logger.Warn("cannot ship to the remote store", "for", since.Round(time.Second), "cause", err)
@@ -256,6 +274,9 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 			return
 		case <-s.tidyDue:
 		case <-check:
+		}
+		if s.CatchesUp() {
+			return
 		}
 		err := s.Tidy(ctx, s.Status().Err != nil)
 		if ctx.Err() != nil || s.Fenced() != nil {

@@ -39,6 +39,8 @@ type Capture struct {
 	Deleted map[string]bool
 	// Unrecorded is true for a Kafka broker's directory, where the broker deletes logs without such a record.
 	Unrecorded bool
+	// Pruned is, for a one-time backup, when the directory last dropped records of deletions.
+	Pruned time.Time
 	// LeftOut has the sorted paths of the logs that may have changed but are not shipped. Such a log either
 	// cannot be read, or depends on a log that cannot be read.
 	LeftOut []string

@@ -52,6 +52,7 @@
 //	upload.go          uploading packs and segment objects
 //	merge.go           merging
 //	clean.go           snapshots and the clean-up
+//	catch_up.go        doing that work at the end of a short run
 //	inventory.go       what the clean-up knows of the store without a listing
 //	tiers.go           tiered segments, whose format is in package tier
 //	listed.go          protecting the tiered segments of a directory restored to an earlier point

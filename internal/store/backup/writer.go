@@ -189,6 +189,7 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	w.stateMu.Lock()
 	defer w.stateMu.Unlock()
 	w.state, w.tidy.snapshots, w.attempts, w.freshnessTime = s, h.snapshots, 0, time.Now()
+	w.tidy.claimed = s.Seq
 	w.origin.Store(&tier.Origin{History: s.History, Store: w.Store.String()})
 	return nil
 }

@@ -76,7 +76,14 @@ func (w *Writer) skipYieldRequests(ctx context.Context, uploads map[string]int64
 func (s *Shipper) keepYielding(ctx context.Context) {
 	for seen := s.Status().Entries; waiting.Sleep(ctx, yieldCheck) == nil; {
 		before := seen
-		if seen = s.Status().Entries; before == 0 || seen-before < busyEntries {
+		seen = s.Status().Entries
+		if seen == before { // sleep while the writer is idle
+			select {
+			case <-s.progressed:
+			case <-ctx.Done():
+			}
+		}
+		if before == 0 || seen-before < busyEntries {
 			continue
 		}
 		key := yieldKey(s.yielded.Load())
