@@ -61,24 +61,35 @@ func readDifferences(root, version string, commits map[string]string) (accepted 
 	return accepted, err
 }
 
-// compare returns an error for each failure that is not accepted, and for each entry that is not needed.
-func compare(found results, accepted []test) error {
-	var failures, skips []test
-	for t, r := range found {
-		switch r.outcome {
-		case failed:
-			failures = append(failures, t)
-		case skipped:
-			skips = append(skips, t)
+// with returns the tests that have an outcome, in order.
+func (all results) with(outcome string) (tests []test) {
+	for t, r := range all {
+		if r.outcome == outcome {
+			tests = append(tests, t)
 		}
 	}
-	slices.SortFunc(failures, func(a, b test) int { return strings.Compare(a.String(), b.String()) })
-	var errs []error
+	slices.SortFunc(tests, func(a, b test) int { return strings.Compare(a.String(), b.String()) })
+	return tests
+}
+
+// unlisted returns the failures that are not accepted. A subtest stands for its parent.
+func unlisted(found results, accepted []test) (tests []test) {
+	failures := found.with(failed)
 	for _, t := range failures {
 		bySubtest := slices.ContainsFunc(failures, func(other test) bool { return other != t && t.includes(other) })
 		if !bySubtest && !anyIncludes(accepted, t) {
-			errs = append(errs, fmt.Errorf("--- FAIL: %s, which .ci/differences does not list\n%.4000s", t, found[t].output))
+			tests = append(tests, t)
 		}
+	}
+	return tests
+}
+
+// compare returns an error for each failure that is not accepted, and for each entry that is not needed.
+func compare(found results, accepted []test) error {
+	failures, skips := found.with(failed), found.with(skipped)
+	var errs []error
+	for _, t := range unlisted(found, accepted) {
+		errs = append(errs, fmt.Errorf("--- FAIL: %s, which .ci/differences does not list", t))
 	}
 	for _, t := range accepted {
 		if !slices.Contains(failures, t) && !anyIncludes(skips, t) {

@@ -73,7 +73,11 @@ func run(o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	found, err := runTests(tree, chosen, o.pattern, out)
+	found, err := runTests(tree, chosen, o.pattern, out, func(some results) {
+		for _, t := range unlisted(some, accepted) {
+			fmt.Fprintf(out, "--- FAIL: %s\n%s\n", t, excerpt(some[t].output))
+		}
+	})
 	if err != nil {
 		return err
 	}

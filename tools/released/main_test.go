@@ -59,7 +59,7 @@ func TestAChangeFailsUntilItsDifferencesAreListed(t *testing.T) {
 	put("p.go", "package p\nvar Default = 8\n")
 	put("p_test.go", "package p\n") // today's tests hide the change
 	err = check("")
-	require.ErrorContains(t, err, "TestName, which .ci/differences does not list\ndoes not compile")
+	require.ErrorContains(t, err, "TestName, which .ci/differences does not list")
 	require.ErrorContains(t, err, "TestPanics, which")
 	require.ErrorContains(t, err, "TestDefault/seven, which", "the tests after a panic run too")
 	require.NoError(t, check(`

@@ -49,7 +49,8 @@ func (all results) count(outcome string) (n int) {
 }
 
 // runTests compiles one package at a time, because that may edit helpers which they share. The tests run concurrently.
-func runTests(tree string, packages []string, pattern string, out io.Writer) (results, error) {
+// It calls done with the results of each package.
+func runTests(tree string, packages []string, pattern string, out io.Writer, done func(results)) (results, error) {
 	tree, err := filepath.Abs(tree)
 	if err != nil {
 		return nil, err
@@ -71,6 +72,7 @@ func runTests(tree string, packages []string, pattern string, out io.Writer) (re
 				errs[i] = runPackage(tree, dir, program, pattern, found[i])
 			}
 			fmt.Fprintf(out, "%-28s %4d passed %3d failed %5.0f s\n", dir, found[i].count(passed), found[i].count(failed), time.Since(began).Seconds())
+			done(found[i])
 		})
 	}
 	running.Wait()
@@ -98,7 +100,7 @@ func runPackage(tree, dir, program, pattern string, found results) error {
 			return nil
 		}
 		if now.count(failed) == 0 {
-			return fmt.Errorf("--- FAIL: %s, outside a test: %w\n%s", dir, exit, fromPanic(output))
+			return fmt.Errorf("--- FAIL: %s, outside a test: %w\n%s", dir, exit, excerpt(output))
 		}
 		for t, r := range now {
 			if r.outcome != "" && !t.isSubtest() {
@@ -108,9 +110,9 @@ func runPackage(tree, dir, program, pattern string, found results) error {
 	}
 }
 
-// fromPanic returns the start of a panic's report, or else the end of the output.
-func fromPanic(output []byte) []byte {
-	const most = 6000
+// excerpt returns the start of a panic's report, or else the end of the output.
+func excerpt(output []byte) []byte {
+	const most = 3000
 	if i := bytes.Index(output, []byte("panic: ")); i >= 0 {
 		return output[i:min(i+most, len(output))]
 	}
