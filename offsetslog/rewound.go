@@ -31,7 +31,17 @@ func (p *partition) pendingRewinds() []rewound.Rewind { return p.store.rewinds.P
 func (s *Store) followRewinds(ctx context.Context) (err error) {
 	s.rewinding.Lock()
 	defer s.rewinding.Unlock()
-	for _, r := range s.rewinds.Peek(Topic) {
+	all := s.rewinds.Peek(Topic)
+	awaited := map[int64]bool{} // by ID; the others wait for another coordinator
+	for _, p := range s.partitions {
+		for _, r := range p.pendingRewinds() {
+			awaited[r.ID] = true
+		}
+	}
+	for _, r := range all {
+		if !awaited[r.ID] {
+			continue
+		}
 		var done []string
 		for _, p := range s.partitions {
 			if !slices.ContainsFunc(p.pendingRewinds(), r.Is) {

@@ -1,13 +1,16 @@
 package rewind_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/share"
 )
 
 func TestRewindsDoNotPileUpForACoordinatorThatDoesNotRun(t *testing.T) {
@@ -68,4 +71,28 @@ func TestAMergedRewindIsNotAppliedAgain(t *testing.T) {
 		w.start()
 		require.EqualValues(w, 4, w.offset("billing"))
 	})
+}
+
+// The time of one truncation must not depend on -benchtime.
+func BenchmarkTruncationWithoutTheShareCoordinator(b *testing.B) {
+	for _, partitions := range []int32{1, 100} {
+		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {
+			node, err := embedded.Open(b.TempDir())
+			require.NoError(b, err)
+			defer node.Close()
+			add := func(topic string, n int32) *seglog.Log {
+				l, err := node.Dir().EnsurePartition(topic, n)
+				require.NoError(b, err)
+				_, err = l.Append([]seglog.Record{{Key: []byte("key")}}, nil)
+				require.NoError(b, err)
+				return l
+			}
+			add(share.Topic, 0)
+			for n := int32(0); b.Loop(); n++ {
+				add("debit", n%partitions)
+				l := add("debit", n%partitions)
+				require.NoError(b, l.TruncateTo(l.Offsets().End-1))
+			}
+		})
+	}
 }

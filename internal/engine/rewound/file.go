@@ -1,6 +1,7 @@
 package rewound
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/files/layout"
@@ -51,6 +53,15 @@ func (r Rewind) Is(other Rewind) bool {
 // pathIn returns the path of the file of rewinds in a log directory, or in a log's directory.
 func pathIn(dir string) string { return filepath.Join(dir, layout.RewoundName) }
 
+// lastWritten saves parsing the file, which one truncation reads several times. Its entries are copied shallowly, so
+// nobody may change the elements of their slices.
+var lastWritten atomic.Pointer[content]
+
+type content struct {
+	data []byte
+	all  []Rewind
+}
+
 // read returns the rewinds of a directory.
 func read(fsys vfs.FS, dir string) (all []Rewind, _ error) {
 	data, err := vfs.ReadFile(fsys, pathIn(dir), 1<<30)
@@ -61,6 +72,9 @@ func read(fsys vfs.FS, dir string) (all []Rewind, _ error) {
 		return nil, err
 	case len(data) == 0:
 		return []Rewind{{}}, nil
+	}
+	if last := lastWritten.Load(); last != nil && bytes.Equal(last.data, data) {
+		return slices.Clone(last.all), nil
 	}
 	if list, ok := strings.CutPrefix(string(data), header+"\n"); !ok || json.Unmarshal([]byte(list), &all) != nil {
 		return nil, fmt.Errorf("%s is %w; empty it to go on, and check the offsets of all groups", pathIn(dir), ErrDamaged)
@@ -77,7 +91,9 @@ func write(fsys vfs.FS, dir string, all []Rewind) error {
 		return vfs.WriteFileAtomic(fsys, pathIn(dir), nil)
 	}
 	data, _ := json.Marshal(all) // cannot fail for this type
-	return vfs.WriteFileAtomic(fsys, pathIn(dir), fmt.Appendf(nil, "%s\n%s\n", header, data))
+	data = fmt.Appendf(nil, "%s\n%s\n", header, data)
+	lastWritten.Store(&content{data, slices.Clone(all)})
+	return vfs.WriteFileAtomic(fsys, pathIn(dir), data)
 }
 
 // update durably replaces the rewinds of a directory with the result of edit, and returns that.

@@ -42,10 +42,14 @@ func merge(all []Rewind, limit int, eligible func(Rewind) bool) (left []Rewind) 
 		log, done string
 		truncated bool
 	}
+	perLog := map[string]int{}
+	for _, r := range all {
+		perLog[r.Log]++
+	}
 	similar := map[class][]int{} // indexes of all
 	joined := make([]bool, len(all))
 	for i, r := range all {
-		if !eligible(r) {
+		if perLog[r.Log] <= limit || !eligible(r) {
 			continue
 		}
 		c := class{r.Log, strings.Join(slices.Sorted(slices.Values(r.Done)), " "), r.Truncated}

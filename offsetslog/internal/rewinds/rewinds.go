@@ -31,8 +31,18 @@ type List struct {
 
 // snapshot is the pending rewinds at one moment.
 type snapshot struct {
-	all     []rewound.Rewind
+	all []rewound.Rewind
+	// like has true for each rewind that concerns the same parties as the one before it.
+	like    []bool
 	byParty sync.Map // caches the results of Peek, which each request needs
+}
+
+func newSnapshot(all []rewound.Rewind) *snapshot {
+	s := &snapshot{all: all, like: make([]bool, len(all))}
+	for i := 1; i < len(all); i++ {
+		s.like[i] = all[i].Log != "" && all[i-1].Log != "" && slices.Equal(all[i].Done, all[i-1].Done)
+	}
+	return s
 }
 
 // New returns the list of a Dir. Call Load next.
@@ -50,7 +60,7 @@ func (l *List) refresh(f func(rewound.Ledger) ([]rewound.Rewind, error)) error {
 	all, err := f(rewound.Ledger{FS: l.Dir.TopicOptions(brokermeta.OffsetsTopic).FS, Dir: l.Dir.Path(), Exclusive: true, InUse: l.inUseLocked})
 	if err == nil {
 		all = slices.DeleteFunc(all, l.isRunning)
-		l.known.Store(&snapshot{all: all})
+		l.known.Store(newSnapshot(all))
 	}
 	return err
 }
@@ -113,9 +123,13 @@ func (l *List) Peek(party string) (pending []rewound.Rewind) {
 	if cached, ok := known.byParty.Load(party); ok {
 		return cached.([]rewound.Rewind)
 	}
-	for _, r := range known.all {
-		if r.Concerns(party) {
-			pending = append(pending, r)
+	concerns := false
+	for i := range known.all {
+		if !known.like[i] {
+			concerns = known.all[i].Concerns(party)
+		}
+		if concerns {
+			pending = append(pending, known.all[i])
 		}
 	}
 	known.byParty.Store(party, pending)
