@@ -42,6 +42,14 @@ func TestAKillInsideADeliberateChangeIsNoLoss(t *testing.T) {
 			_, err := w.node.Dir().CreatePartition(debit.Topic, 0, &seglog.CreateOptions{TopicID: [16]byte{1}})
 			w.must(err)
 		},
+		"delete, ship and create": func(w *world) {
+			w.must(w.node.Dir().DeletePartition(debit.Topic, 0))
+			if w.kind == shipping {
+				w.must(w.node.Dir().Ship(w.Context()))
+			}
+			_, err := w.node.Dir().CreatePartition(debit.Topic, 0, &seglog.CreateOptions{TopicID: [16]byte{1}})
+			w.must(err)
+		},
 		"truncate": func(w *world) { w.must(w.log(debit).TruncateTo(2)) },
 	}
 	for _, start := range []int64{0, 4, 100} {

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/offsetslog"
@@ -21,13 +22,14 @@ import (
 // killAtEachStep runs work, and then calls check on the state that a kill at each disk operation would
 // leave.
 func (w *world) killAtEachStep(work, check func()) {
-	store := w.store.Clone()
-	disks := killsDuring(w.disk, work)
+	store := w.store
+	stores := map[*crashfs.FS]*simstore.Store{} // a shipment may run meanwhile
+	disks := killsDuring(w.disk, func(left *crashfs.FS) { stores[left] = store.Clone() }, work)
 	w.kill()
 	require.Greater(w, len(disks), 10)
 	for left := range effort.Some(slices.Values(disks)) {
 		w.disk = left
-		w.store = store.Clone()
+		w.store = stores[left]
 		check()
 		w.kill()
 	}

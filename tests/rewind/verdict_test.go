@@ -225,7 +225,7 @@ func TestToolsChangeNothingVisibleInAHealthyLog(t *testing.T) {
 				w.must(err)
 			}
 			add(nil)
-			for step, killed := range killsDuring(w.disk, func() {
+			for step, killed := range killsDuring(w.disk, func(*crashfs.FS) {}, func() {
 				for i, p := range producers {
 					add(p)
 					testkit.Roll(w, l)
@@ -251,14 +251,15 @@ func TestToolsChangeNothingVisibleInAHealthyLog(t *testing.T) {
 	}
 }
 
-// killsDuring returns what a kill at each disk operation of work would leave.
-func killsDuring(disk *crashfs.FS, work func()) []*crashfs.FS {
+// killsDuring returns what a kill at each disk operation of work would leave. It passes each to `each` at once.
+func killsDuring(disk *crashfs.FS, each func(*crashfs.FS), work func()) []*crashfs.FS {
 	var mu sync.Mutex
 	var all []*crashfs.FS
 	disk.OnOp(func(crashfs.Op) {
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, disk.Kill())
+		each(all[len(all)-1])
 	})
 	work()
 	disk.OnOp(nil)
