@@ -109,6 +109,9 @@ func (l *Log) open() (opened *Log, err error) {
 		l.files.Ships = l.files.Ships || l.shipping.to != nil
 		err = o.compare(nil) // the store is claimed only now
 	}
+	if err == nil && o.toRecover != nil {
+		err = l.unlessFullAndUnused(l.files.RecordMissingJournal(o.endsAt))
+	}
 	if err == nil {
 		if err = o.inDoubt(l.files.Prepare(o.found, o.apply)); err != nil && o.toRecover != nil { // a sync may have failed
 			err = errors.Join(err, l.files.Points.Forget())

@@ -175,11 +175,19 @@ func TestNoToolHidesThatAJournalIsLost(t *testing.T) {
 			testkit.AppendEach(t, l, seglog.Record{}, seglog.Record{}, seglog.Record{})
 			w.disk = w.disk.Kill()
 			w.must(vfs.RemoveTree(w.disk, "data/"+layout.JournalDirName))
+			disks := []*crashfs.FS{w.disk}
+			if name != "recover" { // the test moves its copy file by file
+				w.disk.OnOp(func(crashfs.Op) { disks = append(disks, w.disk.Kill()) })
+			}
 			tool(w)
-			w.must(testkit.OpenLog(t, debitPath, w.logOptions()).Close())
-			pending, err := rewound.Ledger{FS: w.disk, Dir: "data"}.Pending()
-			w.must(err)
-			require.NotEmpty(t, pending)
+			w.disk.OnOp(nil)
+			for i, disk := range disks {
+				w.disk = disk
+				w.must(testkit.OpenLog(t, debitPath, w.logOptions()).Close())
+				pending, err := rewound.Ledger{FS: w.disk, Dir: "data"}.Pending()
+				w.must(err)
+				require.NotEmpty(t, pending, "kill %d", i)
+			}
 		})
 	}
 }

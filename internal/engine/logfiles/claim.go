@@ -168,6 +168,15 @@ func JournalDirectory(fsys vfs.FS, dir string) string {
 	return filepath.Join(vfs.Resolve(fsys, dir), "..")
 }
 
+// RecordMissingJournal records a loss at the offset `end` if the journal is missing. Call it between Survey and
+// Prepare, which removes the tag that shows this.
+func (d *Dir) RecordMissingJournal(end int64) error {
+	if d.listed == nil || !d.JournalMissing(d.listed.all) {
+		return nil
+	}
+	return d.Rewinds().RecordLoss(end)
+}
+
 // LacksJournal is JournalMissing for the log in dir. It returns false if dir cannot be listed.
 func LacksJournal(fsys vfs.FS, dir string) bool {
 	dir, err := vfs.Abs(fsys, dir)
