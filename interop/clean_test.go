@@ -6,7 +6,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -207,6 +209,11 @@ func compareCleaned(t *testing.T, kafka, ours string) (batches, records int) {
 	for _, name := range logs {
 		want, got := storedBatches(t, filepath.Join(kafka, name)), storedBatches(t, filepath.Join(ours, name))
 		require.Equal(t, summaries(want), summaries(got), "%s %s", ours, name)
+		// Compressed batches have other sizes, and so other positions.
+		if slices.EqualFunc(want, got, func(a, b record.Batch) bool { return a.Size() == b.Size() }) {
+			index := strings.TrimSuffix(name, ".log") + ".index"
+			require.Equal(t, readFiles(t, kafka, index), readFiles(t, ours, index), "%s %s", ours, index)
+		}
 		for i := range want {
 			w, g := recordsIn(t, want[i]), recordsIn(t, got[i])
 			require.Equal(t, w, g, "%s %s, batch %d", ours, name, want[i].BaseOffset())
