@@ -557,7 +557,7 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 // state after the newest entry, or nil.
 func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) error {
 	path := filepath.Join(r.Target, dir)
-	opts := Options{FS: r.FS, ProducerIDExpiration: noTimeLimit, Remote: RemoteOptions{Store: r.store, NoShipping: true}}
+	opts := Options{FS: r.FS, ProducerIDExpiration: noTimeLimit, keepsPolicy: true, Remote: RemoteOptions{Store: r.store, NoShipping: true}}
 	if offsets := want.End - want.RecoveryPoint; offsets >= 0 && offsets < 1<<16 {
 		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
 	}

@@ -180,7 +180,7 @@ func Promote(ctx context.Context, path string, opts PromoteOptions) (Promotion, 
 	p, err := standby.Promote(ctx, standby.PromoteConfig{
 		Restore: &backup.Restore{FS: fsys, Target: path}, DryRun: opts.DryRun, DropTiered: opts.DropTiered,
 		OpenLog: func(path string) error {
-			l, err := open(path, Options{FS: fsys, ProducerIDExpiration: noTimeLimit})
+			l, err := open(path, Options{FS: fsys, keepsPolicy: true, ProducerIDExpiration: noTimeLimit})
 			if errors.Is(err, ErrNeedsStore) {
 				return nil
 			} else if err != nil {

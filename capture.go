@@ -134,6 +134,7 @@ func (l *Log) captureSettled() (c capture, err error) {
 func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.LastState()
+	c.state.Compaction = st.Compaction
 	c.state.Epochs = st.Epochs
 	c.state.EpochMarks = st.Marks
 	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers

@@ -407,7 +407,9 @@ func (d *Dir) recallTopics(given DirOptions) topicfile.Remembered {
 		})
 	}
 	d.opts.Log = topicconfig.Keep(topicOwner{d}, d.opts.Log, d.omitted(d.opts.Log, earlier.Defaults, defaults))
-	newDefault := len(topicconfig.Changed(earlier.Defaults, defaults)) > 0
+	changed := topicconfig.Changed(earlier.Defaults, defaults)
+	// A new limit must not bring compaction to a topic that the program has exempted from it.
+	newDefault := len(changed) > 0 && (!d.opts.Log.CleanupPolicy.Compacts() || topicconfig.Compacts(changed))
 	for topic, settings := range earlier.Topics {
 		if len(settings) == 0 && newDefault { // as in Kafka, only a topic's own settings outrank a default
 			continue

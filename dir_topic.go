@@ -159,7 +159,7 @@ func (d *Dir) adoptSettings(given DirOptions) error {
 		defaults.CleanupPolicy = CleanupNone
 	}
 	d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, defaults, d.opts.Topics, kafka)
-	d.topics.Remember(remembered, d.opts.ReadOnly || d.opts.TransientSettings)
+	d.topics.Remember(remembered, d.opts.ReadOnly || d.opts.TransientSettings, d.opts.Served)
 	err := d.topics.Load()
 	if err == nil {
 		err = d.topics.Save()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/vfs"
@@ -21,45 +22,58 @@ import (
 //
 // Compact removes nothing from a log that is open for writing (ErrLocked), or that is evidently not meant
 // for compaction (ErrOption): one that has a record without a key, or a partition of a log directory whose
-// topic is not compacted. The settings of a compacted topic replace the defaults.
+// topic is not compacted. The recorded settings of a compacted topic or log replace the defaults. A damaged
+// end is not cut off, but gives a *CorruptionError.
+//
+// A directory that segment.File has written can be continued with a File afterwards.
 func Compact(ctx context.Context, dir string, opts *CompactOptions) (CompactResult, error) {
 	o := *cmp.Or(opts, &CompactOptions{})
 	o.Active = true
-	l, err := openToCompact(dir, o.DryRun)
+	l, err := openToCompact(ctx, dir, o.DryRun)
 	if err != nil {
-		return CompactResult{}, fmt.Errorf("compact: %w", err)
-	}
-	if err := l.requireKeys(ctx); err != nil {
-		return CompactResult{}, errors.Join(fmt.Errorf("compact %s: %w", dir, err), l.Close())
+		return CompactResult{}, fmt.Errorf("compact %s: %w", dir, err)
 	}
 	res, err := l.Compact(ctx, &o)
 	return res, errors.Join(err, l.Close())
 }
 
-// openToCompact opens an existing log. The first open is read-only, because any other would create the log.
-func openToCompact(dir string, readOnly bool) (*Log, error) {
+// openToCompact opens an existing log whose records have keys. The first open is read-only, because any other
+// would create the log, or change one that is then refused.
+func openToCompact(ctx context.Context, dir string, readOnly bool) (*Log, error) {
 	topic, err := compactedTopicOf(dir)
 	if err != nil {
 		return nil, err
 	}
 	opts := Options{
-		ReadOnly: true, RefuseCut: true, CleanupPolicy: CleanupCompact,
+		ReadOnly: true, RefuseCut: true, CompactOnly: true, CleanupPolicy: CleanupCompact,
 		MinCompactionLag: topic.MinCompactionLag, DeleteRetention: topic.DeleteRetention,
 		SegmentBytes: topic.SegmentBytes, SegmentIndexBytes: topic.SegmentIndexBytes,
 		IndexIntervalBytes: topic.IndexIntervalBytes, ProducerIDExpiration: topic.ProducerIDExpiration,
 	}
-	l, err := Open(dir, opts)
+	l, err := openWithKeys(ctx, dir, opts, 0)
 	if err != nil || readOnly {
 		return l, err
 	}
+	checked := l.Offsets().End
 	if err := l.Close(); err != nil {
 		return nil, err
 	}
 	opts.ReadOnly = false
-	return Open(dir, opts)
+	return openWithKeys(ctx, dir, opts, checked)
 }
 
-// compactedTopicOf returns the settings of the topic that dir is a partition of, or none for a standalone log.
+func openWithKeys(ctx context.Context, dir string, opts Options, checked int64) (*Log, error) {
+	l, err := Open(dir, opts)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.requireKeys(ctx, checked); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// compactedTopicOf returns the settings of the topic that dir is a partition of, or those of a standalone log.
 func compactedTopicOf(dir string) (Options, error) {
 	dir, err := vfs.Abs(vfs.OS, dir)
 	if err != nil {
@@ -69,7 +83,7 @@ func compactedTopicOf(dir string) (Options, error) {
 	partition, notPartition := layout.ParseDir(name)
 	_, err = vfs.OS.Stat(filepath.Join(parent, layout.RecoveryPointName))
 	if notPartition != nil || errors.Is(err, fs.ErrNotExist) {
-		return Options{}, nil
+		return OptionsFromProperties(Options{}, checkpoint.ReadCompaction(vfs.OS, dir).Settings())
 	}
 	opts, err := recordedOptions(parent, partition.Topic)
 	if err != nil {
@@ -106,13 +120,15 @@ func recordedOptions(dir, topic string) (DirOptions, error) {
 	return opts, err
 }
 
-// requireKeys returns an error if the dirty part of the log has a record without a key.
-func (l *Log) requireKeys(ctx context.Context) error {
+// requireKeys returns an error if the dirty part of the log has a record without a key, from the offset
+// `from` on.
+func (l *Log) requireKeys(ctx context.Context, from int64) error {
 	dirty, err := l.Dirtiness()
 	if err != nil {
 		return err
 	}
-	for r, err := range l.Records(ctx, dirty.FirstDirty, nil) {
+	from = min(max(from, dirty.FirstDirty), l.Offsets().End)
+	for r, err := range l.Records(ctx, from, &IterOptions{Isolation: ReadLogEnd}) {
 		if err != nil {
 			return err
 		}

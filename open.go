@@ -44,7 +44,7 @@ import (
 // If the log is a partition of a Dir, Open finds the records that a power cut has left only in the
 // Dir's journal. It does so with Options.ReadOnly too, and then changes no file.
 //
-// ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
+// ErrLocked means that another Log, a Dir, a segment.File or a Kafka broker has the directory open for
 // writing.
 func Open(dir string, opts Options) (*Log, error) {
 	if err := refuseChangeOfCopy(dir, opts); err != nil {
@@ -170,6 +170,7 @@ type opening struct {
 
 // apply makes the log ready for appends.
 func (o *opening) apply(entries []fs.DirEntry) (err error) {
+	o.notePolicy()
 	if len(o.found.Bases) == 0 {
 		if err := o.createFirstSegment(o.remote.End(), o.clean == nil); err != nil {
 			return err

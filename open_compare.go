@@ -49,6 +49,9 @@ func (o *opening) examine() (err error) {
 	if err == nil && !closed && (o.owner == nil || !o.owner.BrokerClosed()) {
 		o.toRecover, err = o.recoverer().Plan(o.files.Open(o.found))
 	}
+	if err == nil && o.opts.CompactOnly {
+		err = o.refuseLostTail()
+	}
 	if base := o.files.Findings.LostSegment; base > 0 && err == nil {
 		err = o.lostFile(layout.LogName(base), OffsetRange{First: base}, errors.New("the segment is lost"))
 	}

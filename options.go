@@ -194,6 +194,10 @@ type Options struct {
 	// off valid batches that follow damage. By default Open cuts off such batches if they were not
 	// synced, and saves them in a separate file: see Recovery.SetAside.
 	RefuseCut bool
+	// CompactOnly is for a tool that opens another program's log only to compact it, as [Compact] does. The
+	// log does not record this CleanupPolicy, and a directory of segment.File stays writable by a File. Open
+	// fails with a *CorruptionError if recovery would cut records that may have been acknowledged.
+	CompactOnly bool
 
 	// MaxOpenSegments limits how many segments keep their files open. An open segment uses one to
 	// three file descriptors, and two or three memory mappings. Other segments are opened on demand.
@@ -223,7 +227,9 @@ type Options struct {
 	// simulates I/O errors and power loss.
 	FS FS
 
-	retentionUnset bool // RetentionTime was 0; see DirEvents.DefaultRetention
+	retentionUnset bool
+	// keepsPolicy leaves the recorded policy as it is, for an open that only checks a copy.
+	keepsPolicy bool // RetentionTime was 0; see DirEvents.DefaultRetention
 }
 
 // FS is a file system; see Options.FS. To write one, embed the result of OSFS and

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -13,12 +14,14 @@ import (
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/plaindir"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
-// File is an open segment: a .log file and its indexes. It is safe for concurrent use. It takes no file
-// lock, so open a segment for writing only once at a time. After Close, its methods return fs.ErrClosed.
+// File is an open segment: a .log file and its indexes. It is safe for concurrent use. A writable File
+// locks its .log file, so another writer of the segment, seglog.Open and seglog.Compact get seglog.ErrLocked.
+// After Close, its methods return fs.ErrClosed.
 //
 // The zero File is not usable: get one from CreateFile, ResumeFile or OpenFile.
 type File struct {
@@ -29,7 +32,8 @@ type File struct {
 	writing sync.Mutex // guards the fields below, and makes its holder the segment's writer
 	codec   record.Codec
 	builder record.Builder
-	failed  error // the error that ended all writing
+	failed  error     // the error that ended all writing
+	lock    io.Closer // nil if the File is read-only or closed
 }
 
 // FileOptions are choices for writing a File. nil means none.
@@ -44,10 +48,14 @@ type FileOptions struct {
 }
 
 // CreateFile creates an empty segment whose first record gets the offset base. The directory must exist.
-// If the segment exists too, the error matches fs.ErrExist.
+// If the segment exists too, the error matches fs.ErrExist. After seglog.Compact, base must be the offset
+// after the last record that was appended.
 func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 	opts = cmp.Or(opts, &FileOptions{})
-	o, err := opts.forWritingIn(dir)
+	o, err := opts.forWriting()
+	if err == nil {
+		err = claimDirectory(o.FS, dir, -1, func() (int64, error) { return base, nil })
+	}
 	if err != nil {
 		return nil, fmt.Errorf("create segment %d: %w", base, err)
 	}
@@ -58,7 +66,11 @@ func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 	if err := o.FS.SyncDir(dir); err != nil {
 		return nil, errors.Join(err, s.Discard())
 	}
-	return newFile(s, base, opts.Compression), nil
+	f := newFile(s, base, opts.Compression)
+	if f.lock, err = s.lockForFile(); err != nil {
+		return nil, errors.Join(err, s.Retire())
+	}
+	return f, nil
 }
 
 // ResumeFile opens the .log file at path for appending. It checks every batch and rebuilds the indexes. An
@@ -66,7 +78,7 @@ func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 // nothing is changed.
 func ResumeFile(path string, opts *FileOptions) (*File, error) {
 	opts = cmp.Or(opts, &FileOptions{})
-	o, err := opts.forWritingIn(filepath.Dir(path))
+	o, err := opts.forWriting()
 	if err != nil {
 		return nil, fmt.Errorf("resume %s: %w", path, err)
 	}
@@ -75,14 +87,27 @@ func ResumeFile(path string, opts *FileOptions) (*File, error) {
 		return nil, err
 	}
 	recovery := RecoverOptions{Durable: math.MaxInt64, Visit: refuseTransactions}
-	plan, err := s.Plan(recovery)
+	err = claimDirectory(o.FS, s.dir, s.base, func() (int64, error) {
+		plan, err := s.Plan(recovery)
+		return plan.NextOffset, err
+	})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("resume %s: %w", path, err)
 	}
-	if _, err := s.Apply(plan, recovery); err != nil {
-		return nil, err
+	lock, err := s.lockForFile()
+	if err != nil {
+		return nil, fmt.Errorf("resume %s: %w", path, err)
 	}
-	return newFile(s, plan.NextOffset, opts.Compression), nil
+	plan, err := s.Plan(recovery)
+	if err == nil {
+		_, err = s.Apply(plan, recovery)
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	f := newFile(s, plan.NextOffset, opts.Compression)
+	f.lock = lock
+	return f, nil
 }
 
 // refuseTransactions protects the transaction index, which cannot be rebuilt from one segment.
@@ -91,30 +116,6 @@ func refuseTransactions(h record.Summary, _ func() (record.Batch, error)) error 
 		return errors.New("the segment has transactions: append to it with seglog.Open")
 	}
 	return nil
-}
-
-// OpenFile opens the .log file at path for reading, and changes no file. The File has the records that the
-// segment has now. If an index is missing or damaged, look-ups scan the log.
-func OpenFile(path string) (*File, error) {
-	s, err := openPath(path, Options{ReadOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	if err := s.Acquire(); err != nil {
-		return nil, err
-	}
-	last, err := s.LastOffset(new(Scanner))
-	lost := s.open.lostOffset
-	s.Release()
-	if err != nil {
-		return nil, errors.Join(err, s.Retire())
-	}
-	f := newFile(s, last+1, record.None)
-	// An index entry past the end shows that the file was truncated, unless a writer has just added it.
-	if changed, _ := s.Changed(); lost > 0 && !changed {
-		f.bound = Bound{Upper: lost + 1, Sealed: true}
-	}
-	return f, nil
 }
 
 func newFile(s *Segment, next int64, codec record.Codec) *File {
@@ -132,19 +133,33 @@ func openPath(path string, o Options) (*Segment, error) {
 	return Open(filepath.Dir(path), name.Base, o), nil
 }
 
-// forWritingIn returns the options of a segment in dir. It refuses the directory of a seglog.Log or of a
-// broker's partition, whose other files would no longer match the segments.
-func (o *FileOptions) forWritingIn(dir string) (Options, error) {
+func (o *FileOptions) forWriting() (Options, error) {
 	opts := Options{FS: o.FS, IndexIntervalBytes: o.IndexIntervalBytes}.withDefaults()
 	if !o.Compression.Valid() {
 		return opts, &fault.OptionError{Field: "Compression", Value: o.Compression.String(), Want: "none to zstd"}
 	}
-	for _, name := range []string{layout.SeglogStateName, layout.ManifestName, layout.LeaderEpochCheckpointName} {
-		if _, err := opts.FS.Stat(filepath.Join(dir, name)); err == nil {
-			return opts, fmt.Errorf("%s has %s, so it belongs to a log: write to it with seglog.Open", dir, name)
-		}
-	}
 	return opts, nil
+}
+
+// claimDirectory refuses the directory of a seglog.Log or of a broker's partition, whose other files would no
+// longer match the segments. For its arguments, see plaindir.Reclaim.
+func claimDirectory(fsys vfs.FS, dir string, resumed int64, next func() (int64, error)) error {
+	if err := plaindir.Reclaim(fsys, dir, resumed, next); err != nil {
+		return err
+	}
+	return plaindir.Check(fsys, dir)
+}
+
+// lockForFile locks the .log file, and checks that no Log has taken the directory meanwhile.
+func (s *Segment) lockForFile() (io.Closer, error) {
+	lock, err := vfs.LockData(s.opts.FS, s.LogPath())
+	if err != nil {
+		return nil, err
+	}
+	if err := plaindir.Check(s.opts.FS, s.dir); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
 }
 
 // Path returns the path of the .log file.
@@ -243,5 +258,10 @@ func (f *File) Close() error {
 	if f.seg.is(active) {
 		err = errors.Join(f.seg.Sync(), f.seg.Seal(), f.seg.Trim())
 	}
-	return errors.Join(err, f.seg.Retire())
+	err = errors.Join(err, f.seg.Retire())
+	if f.lock != nil {
+		err = errors.Join(err, f.lock.Close())
+		f.lock = nil
+	}
+	return err
 }

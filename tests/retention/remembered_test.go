@@ -203,3 +203,34 @@ func TestOnlyAnExplicitValueShortensTheWindowOfAStore(t *testing.T) {
 		})
 	}
 }
+
+func TestAProgramsTopicStaysCompactedUntilAStartEndsThat(t *testing.T) {
+	var omits start
+	server := start{opts: seglog.DirOptions{Served: true}}
+	compacts := forTopic(seglog.Options{}, seglog.Options{CleanupPolicy: seglog.CleanupCompact})
+	alters := func(s start, policy string) start {
+		s.then = func(d *seglog.Dir) error { return d.AlterTopic("audit", map[string]string{"cleanup.policy": policy}) }
+		return s
+	}
+	for name, c := range map[string]struct {
+		starts []start
+		want   seglog.CleanupPolicy
+	}{
+		"omitted":                {[]start{compacts, omits, server, omits}, seglog.CleanupCompact},
+		"with retention":         {[]start{forTopic(seglog.Options{}, seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete}), server}, seglog.CleanupCompactDelete},
+		"dropped by the program": {[]start{compacts, forTopic(seglog.Options{}, seglog.Options{}), server}, seglog.CleanupNone},
+		"ended at run time":      {[]start{alters(compacts, "delete"), server}, seglog.CleanupDelete},
+		"begun at run time":      {[]start{alters(omits, "compact"), server, server}, seglog.CleanupCompact},
+		"until Close":            {[]start{alters(omits, "compact"), omits, server}, seglog.CleanupNone},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := c.starts[0].open(t, t.TempDir())
+			appendOld(t, d)
+			for _, s := range c.starts[1:] {
+				require.NoError(t, d.Close())
+				d = s.open(t, d.Path())
+			}
+			require.Equal(t, c.want, d.TopicOptions("audit").CleanupPolicy)
+		})
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/plaindir"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -25,7 +26,7 @@ func (d *Dir) Claim(plan func() error) error {
 	if err := vfs.MakeDirectory(d.FS, d.Path); err != nil {
 		return err
 	}
-	if err := errors.Join(d.noteLockFile(), d.checkDirectory()); err != nil {
+	if err := errors.Join(d.noteLockFile(), d.checkDirectory(), d.notePlain()); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(d.journalRoots(), func(root string) bool { return journal.Exists(d.FS, root) }) {
@@ -42,7 +43,8 @@ func (d *Dir) Claim(plan func() error) error {
 			return err
 		}
 	}
-	if err := d.lockOwn(); err != nil || !d.hadLockFile {
+	planned := d.plainSegments // a segment.File may add one until the directory is locked
+	if err := d.lockOwn(); err != nil || (!d.hadLockFile && d.plainSegments == planned) {
 		return err
 	}
 	return plan()
@@ -55,6 +57,15 @@ func (d *Dir) noteLockFile() (err error) {
 	d.hadLockFile, err = d.has(layout.LockFileName)
 	return err
 }
+
+// notePlain returns an error if a segment.File is writing in the directory.
+func (d *Dir) notePlain() (err error) {
+	d.plainSegments, err = plaindir.Idle(d.FS, d.Path)
+	return err
+}
+
+// WasPlain reports whether the directory had segments, but no other file of a log, when it was locked.
+func (d *Dir) WasPlain() bool { return d.plainSegments > 0 }
 
 // checkDirectory rejects a directory that is not a log: a backup, a log directory, or a directory
 // that holds only unrelated files.
@@ -118,6 +129,9 @@ func refuseLogDirectory(entries []fs.DirEntry) (err error) {
 // Lock locks the directory for this Log. The caller must call RemoveCleanMarker before any change.
 func (d *Dir) Lock() error {
 	if err := d.lockParent(); err != nil {
+		return err
+	}
+	if err := d.notePlain(); err != nil { // before a lock file is created
 		return err
 	}
 	return d.lockAndReplay()
@@ -240,8 +254,8 @@ func (d *Dir) lockOwn() error {
 		return err
 	}
 	d.locks, d.own = append(d.locks, own), own
-	if len(d.locks) > 1 {
-		return nil
+	if err := d.notePlain(); err != nil || len(d.locks) > 1 {
+		return err
 	}
 	return d.lockParent() // a new Dir may have opened the parent and checked this lock before we took it
 }

@@ -65,6 +65,7 @@ type Dir struct {
 	brokerCleaned bool
 
 	hadLockFile   bool // seglog has opened the directory for writing before
+	plainSegments int  // see WasPlain
 	lastWriter    writer
 	noBrokerSince bool // the marker file of markNoBrokerSince exists
 	// GapsBelow is the offset up to which seglog or a broker has synced the log. Gaps between

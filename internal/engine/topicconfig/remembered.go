@@ -100,6 +100,28 @@ func Omitted(earlier, now, given Settings) Settings {
 	return kept
 }
 
+// Compacts reports whether the policy in s includes compaction.
+func Compacts(s Settings) bool { return strings.Contains(s[policy], "compact") }
+
+// stillCompacted returns the value of r.Compacted for this start. r.Used is that of the previous start. A
+// topic that has been without compaction since is left out, because it may have records without keys.
+func (s *Set[O]) stillCompacted(r topicfile.Remembered, served bool) map[string]bool {
+	topics := map[string]bool{}
+	for topic, earlier := range r.Topics {
+		compacted := r.Compacted[topic]
+		if o, fixed := s.fixed[topic]; fixed {
+			compacted = Compacts(s.owner.Format(o))
+		} else if used, ok := r.Used.Topics[topic]; ok {
+			// For the program itself, a change at run time ends with Close.
+			compacted = Compacts(used) && (compacted || served)
+		}
+		if compacted && Compacts(earlier) {
+			topics[topic] = true
+		}
+	}
+	return topics
+}
+
 func keepsMore(limit, than string) bool {
 	a, _ := strconv.ParseInt(limit, 10, 64)
 	b, _ := strconv.ParseInt(than, 10, 64)
@@ -128,19 +150,25 @@ func Keep[O any](owner Owner[O], o O, kept Settings) O {
 }
 
 // Remember sets what the directory remembers. Call it before Load, and Save after it. With transient, the
-// file keeps what it has.
-func (s *Set[O]) Remember(next topicfile.Remembered, transient bool) {
+// file keeps what it has. served says that the start is a server's.
+func (s *Set[O]) Remember(next topicfile.Remembered, transient, served bool) {
+	next.Compacted = s.stillCompacted(next, served)
 	next.Used = s.used()
 	s.remembered = next
 	s.transient = transient
 }
 
 // inherit gives each topic that a program has configured earlier, but not now, the settings that keep its records.
+// A compacted topic stays compacted. Otherwise it would accept records without keys, which the program deletes.
 func (b *baseline[O]) inherit() {
 	b.inherited = map[string]O{}
 	for topic, earlier := range b.remembered.Topics {
 		if _, fixed := b.fixed[topic]; !fixed {
-			b.inherited[topic] = Keep(b.owner, b.defaults, Omitted(earlier, b.owner.Format(b.defaults), nil))
+			kept := Omitted(earlier, b.owner.Format(b.defaults), nil)
+			if b.remembered.Compacted[topic] && Compacts(earlier) {
+				kept[policy] = earlier[policy]
+			}
+			b.inherited[topic] = Keep(b.owner, b.defaults, kept)
 		}
 	}
 }

@@ -142,6 +142,9 @@ func (s *Set[O]) write(topic string, settings Settings) error {
 	if outdatesUsed {
 		s.remembered.Used = remembered.Used.WithTopic(topic, nil)
 		s.saved.Used = saved.Used.WithTopic(topic, nil)
+		if remembered.Compacted[topic] { // Used may have been the only record of that
+			s.saved = s.saved.WithCompacted(topic)
+		}
 	}
 	if err := s.writeFile(next, s.Broker()); err != nil {
 		s.remembered, s.saved = remembered, saved

@@ -114,6 +114,10 @@ type State struct {
 	Epochs EpochOwner
 	// Marks is dropped by a release before 0.7.0.
 	Marks EpochMarks
+	// Compaction is for tools. SegmentFiles is true if the directory had only segments, and has since been
+	// opened only for compactions; see package plaindir. A release before 0.7.0 drops both.
+	Compaction   Compaction
+	SegmentFiles bool
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
@@ -203,6 +207,7 @@ func knownStateKey(key string) bool {
 	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked,
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
+		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -234,6 +239,8 @@ func stateOf(values map[string]int64) (State, error) {
 		TruncatedTo:    values[keyTruncatedTo],
 		Manifest:       values[keyManifest],
 		Epochs:         EpochOwner(values[keyEpochs]),
+		Compaction:     Compaction{values[keyCompact], values[keyCompactLag], values[keyTombstones]},
+		SegmentFiles:   values[keySegmentFiles] != 0,
 		Sequence:       values[keySequence],
 		Marks: EpochMarks{
 			Foreign:      int32(min(values[keyForeignEpoch], math.MaxInt32)),
@@ -305,6 +312,12 @@ func AppendState(dst []byte, s State) []byte {
 		lines = append(lines, stateLine{keyRelabeling, "1"})
 	}
 	addUnlessZero(keyEpochZeroEnd, s.Marks.ZeroEnd)
+	addUnlessZero(keyCompact, s.Compaction.Policy)
+	addUnlessZero(keyCompactLag, s.Compaction.MinLag)
+	addUnlessZero(keyTombstones, s.Compaction.DeleteRetention)
+	if s.SegmentFiles {
+		lines = append(lines, stateLine{keySegmentFiles, "1"})
+	}
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
@@ -321,6 +334,11 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	if padding < 0 && s.Clean != nil && s.Clean.LastCRC != 0 {
 		s.Clean = &CleanClose{EndOffset: s.Clean.EndOffset, Segment: s.Clean.Segment, Size: s.Clean.Size}
+		return AppendState(dst, s)
+	}
+	if padding < 0 && (s.SegmentFiles || s.Compaction != Compaction{}) {
+		s.Compaction = Compaction{}
+		s.SegmentFiles = false
 		return AppendState(dst, s)
 	}
 	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {

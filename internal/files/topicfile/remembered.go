@@ -16,6 +16,8 @@ type Remembered struct {
 	// Defaults and Topics have Kafka's names for the settings of topics.
 	Defaults map[string]string            `json:"defaults,omitempty"`
 	Topics   map[string]map[string]string `json:"topics,omitempty"`
+	// Compacted has the topics of Topics that every start has compacted since a program asked for that.
+	Compacted map[string]bool `json:"compacted,omitempty"`
 	// Limits are other times, in milliseconds. -1 means no limit.
 	Limits map[string]int64 `json:"limits,omitempty"`
 	// Used is for tools.
@@ -31,7 +33,7 @@ func (r Remembered) HasExplicit() bool { return len(r.Defaults)+len(r.Topics)+le
 // Equal reports whether both have the same content.
 func (r Remembered) Equal(other Remembered) bool {
 	return maps.Equal(r.Defaults, other.Defaults) && maps.Equal(r.Limits, other.Limits) &&
-		maps.EqualFunc(r.Topics, other.Topics, maps.Equal) && r.Used.Equal(other.Used)
+		maps.EqualFunc(r.Topics, other.Topics, maps.Equal) && maps.Equal(r.Compacted, other.Compacted) && r.Used.Equal(other.Used)
 }
 
 // WithTopic returns r with the settings of a topic. A nil map removes them.
@@ -40,6 +42,12 @@ func (r Remembered) WithTopic(topic string, settings map[string]string) Remember
 	if settings == nil {
 		delete(r.Topics, topic)
 	}
+	return r
+}
+
+// WithCompacted returns r with a topic added to Compacted.
+func (r Remembered) WithCompacted(topic string) Remembered {
+	r.Compacted = with(r.Compacted, topic, true)
 	return r
 }
 

@@ -171,6 +171,7 @@ type Log struct {
 	LeaderEpoch   int32                 `json:"leader_epoch,omitempty"`
 	Epochs        checkpoint.EpochOwner `json:"epochs,omitempty"`
 	EpochMarks    checkpoint.EpochMarks `json:"epoch_marks,omitzero"`
+	Compaction    checkpoint.Compaction `json:"compaction,omitzero"`
 	// LocalStart is 0, or the offset below which the records are only in remote segments.
 	LocalStart int64 `json:"local_start,omitempty"`
 	// Truncations is checkpoint.State.Truncations.
@@ -192,7 +193,7 @@ func (l *Log) State() checkpoint.State {
 	return checkpoint.State{
 		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
 		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
-		Epochs: l.Epochs, Marks: l.EpochMarks,
+		Compaction: l.Compaction, Epochs: l.Epochs, Marks: l.EpochMarks,
 	}
 }
 

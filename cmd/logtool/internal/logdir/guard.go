@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -60,8 +61,13 @@ func (g *Guard) Refuse(a *app.App, reason, try string) error {
 	return app.Hint(errors.New("refused: "+reason), try)
 }
 
-// Forces reports whether --force names the topic of t.
-func (g *Guard) Forces(t Target) bool { return slices.Contains(g.force, t.Topic) }
+// Forces reports whether --force names t.
+func (g *Guard) Forces(t Target) bool {
+	return slices.Contains(g.force, t.Topic) || slices.Contains(g.force, t.ForceName())
+}
+
+// ForceName is the argument of --force for t: its topic, or else the name of its directory.
+func (t Target) ForceName() string { return cmp.Or(t.Topic, filepath.Base(t.Path)) }
 
 // UnlessForced refuses to change t for the given reason, unless --force names its topic.
 func (g *Guard) UnlessForced(t Target, reason string) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -36,6 +37,8 @@ type Target struct {
 	Implicit   bool   // it was selected by naming its log directory, or its broker
 	// Broker is set for a partition of a running broker. Path is then its URL.
 	Broker *kafka.Partition
+
+	compaction checkpoint.Compaction // of a standalone log
 }
 
 // Name is "topic-partition", or the path if the directory is not named like a partition.
@@ -278,9 +281,10 @@ func TargetAt(a *app.App, path string) Target {
 		t.Dir = name
 		if d := At(a, filepath.Dir(place)); d != nil && d.Marked {
 			t.Home = d
-			break
+			return t
 		}
 	}
+	t.compaction = checkpoint.ReadCompaction(a.FS, path)
 	return t
 }
 

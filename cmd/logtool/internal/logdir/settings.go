@@ -55,6 +55,9 @@ func (d *Dir) defaults() seglog.Options {
 	return d.App.Broker.Defaults
 }
 
+// DefaultPolicy returns the cleanup policy of a topic without settings of its own.
+func (d *Dir) DefaultPolicy() seglog.CleanupPolicy { return d.defaults().CleanupPolicy }
+
 // TopicSettings are a topic's settings. PolicyKnown and TimeKnown are false if the cleanup policy or
 // the retention time is only assumed from Kafka's defaults.
 type TopicSettings struct {
@@ -64,11 +67,15 @@ type TopicSettings struct {
 	ByProgram bool
 }
 
-// Settings returns the topic's settings as the log directory records them, with Kafka's defaults for
-// the rest.
+// Settings returns the topic's settings as the log directory or a single log records them, with
+// Kafka's defaults for the rest.
 func (t Target) Settings() TopicSettings {
 	s := TopicSettings{Options: seglog.Options{RetentionTime: kafkaRetention, RetentionBytes: -1}}
 	d := t.Home
+	if d == nil && t.compaction.Policy != 0 {
+		s.Options, _ = optionsOf(t.compaction.Settings()) // they are valid
+		s.PolicyKnown = true
+	}
 	if d == nil || d.Open() != nil {
 		return s
 	}

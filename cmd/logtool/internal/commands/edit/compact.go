@@ -24,7 +24,8 @@ func newCompactCommand(a *app.App) *cobra.Command {
 		Use:   "compact PATH...",
 		Short: "run compaction now",
 		Long: `Keep only the last record of each key, as Kafka's log cleaner does. The active segment is left
-out, unless --active seals it. Offsets do not change. Records without a key are removed.
+out, unless --active seals it. Offsets do not change. Compaction removes records without a
+key, so a log that has one is refused without --force, unless its policy is compact.
 
 A tombstone (a record with a null value) is kept for --delete-retention after the first
 compaction that sees it, and is removed by the next compaction after that.
@@ -74,6 +75,7 @@ type compactOptions struct {
 	logdir.Guard
 
 	opened map[*logdir.Dir]*seglog.Dir
+	keys   map[string]*keyCheck // by path
 }
 
 func (o *compactOptions) run(ctx context.Context, args []string) error {
@@ -85,7 +87,9 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 		return err
 	}
 	o.skipUncompacted(s)
-	if err := o.Allow(s.Logs, o.CheckCompacted); err != nil {
+	o.keys = map[string]*keyCheck{}
+	checkKeys := func(t logdir.Target) error { return o.checkKeysOf(ctx, t) }
+	if err := o.Allow(s.Logs, o.CheckCompacted, checkKeys); err != nil {
 		return err
 	}
 	o.opened = map[*logdir.Dir]*seglog.Dir{}
@@ -132,7 +136,7 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 	if err != nil {
 		return err
 	}
-	return o.print(res, s.Label(t))
+	return o.print(res, s.Label(t), uncompacted(res, o.keys[t.Path]))
 }
 
 // openInDir opens a log through its log directory, so that the cleaner checkpoint is updated.
@@ -192,6 +196,9 @@ func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t log
 	if err != nil {
 		return res, err
 	}
+	if err := o.checkKeys(ctx, t, log); err != nil { // a writer may have appended since the first check
+		return res, errors.Join(err, log.Close())
+	}
 	res, err = control.Compact(ctx, log, opts, progress.Update)
 	if err = errors.Join(err, log.Close()); err == nil && !o.DryRun && t.Implicit {
 		err = o.removeMarked(t.Path)
@@ -226,6 +233,7 @@ func openExisting(a *app.App, path string, opts seglog.Options) (*seglog.Log, er
 func (o *compactOptions) options(t logdir.Target) seglog.Options {
 	opts := t.WriteOptions()
 	opts.ReadOnly = o.DryRun
+	opts.CompactOnly = true
 	opts.SegmentBytes = cmp.Or(o.segmentBytes, opts.SegmentBytes)
 	if !opts.CleanupPolicy.Compacts() {
 		opts.CleanupPolicy = seglog.CleanupCompact
@@ -234,8 +242,8 @@ func (o *compactOptions) options(t logdir.Target) seglog.Options {
 	return opts
 }
 
-// print prints the result. partition labels the log, or is "" if there is only one.
-func (o *compactOptions) print(r seglog.CompactResult, partition string) error {
+// print prints the result. partition labels the log, or is "" if there is only one. rest is from uncompacted.
+func (o *compactOptions) print(r seglog.CompactResult, partition, rest string) error {
 	out := o.app.Out
 	o.app.LogHeading(partition)
 	if err := o.printSegments(r, partition); err != nil {
@@ -249,7 +257,6 @@ func (o *compactOptions) print(r seglog.CompactResult, partition string) error {
 			Int("without_key", r.Keyless).Int("markers", r.Markers).Int("keys", int64(r.Keys)).
 			Int("first_dirty_offset", r.FirstDirty).String("limit", string(r.Limit)).Bool("dry_run", o.DryRun))
 	}
-	rest := uncompacted(r)
 	if r.Passes == 0 {
 		return out.Linef("nothing to compact: %s", cmp.Or(rest, "no record was appended since the last compaction"))
 	}
@@ -280,11 +287,14 @@ func (o *compactOptions) print(r seglog.CompactResult, partition string) error {
 }
 
 // uncompacted says which records a compaction has left out, and why. It returns "" if there are none.
-func uncompacted(r seglog.CompactResult) string {
+func uncompacted(r seglog.CompactResult, keys *keyCheck) string {
 	var why string
 	switch r.Limit {
 	case seglog.LimitActiveSegment:
 		why = "are in the active segment; --active includes it"
+		if keys != nil && keys.keyless {
+			why = "are in the active segment, which has records without a key"
+		}
 	case seglog.LimitLastStable:
 		why = "wait for an open transaction; see logtool transactions"
 	case seglog.LimitRecoveryPoint:

@@ -216,6 +216,9 @@ func (h *handover) topicSettings(dir *seglog.Dir, topic string, hadDefaults bool
 		inherit(defaults)
 		if own, ok := remembered.Topics[topic]; ok {
 			keep(own)
+			if topicconfig.Compacts(own) && dir.TopicOptions(topic).CleanupPolicy.Compacts() {
+				settings[policy] = own[policy]
+			}
 		}
 	}
 	maps.Copy(settings, brokermeta.InternalTopics()[topic])

@@ -34,6 +34,8 @@ const (
 
 type serve struct {
 	logdir.Guard
+
+	policyGiven            bool // log.cleanup.policy is set
 	app                    *app.App
 	listen, advertise, set []string
 	config                 string

@@ -40,6 +40,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 		}
 	}
 	given := maps.Clone(props)
+	_, s.policyGiven = props["log.cleanup.policy"]
 	if len(s.listen) > 0 {
 		for _, key := range []string{"listeners", "advertised.listeners"} {
 			s.variables.drop(key)
@@ -265,15 +266,24 @@ func (s *serve) protect(config *server.Config) error {
 }
 
 // keepProgramsRecords disables the default retention if an embedding program created a topic: that
-// program sets retention in its code, possibly to forever. Only topics created by a server have topic
+// program sets retention in its code, possibly to forever. If the program compacts by default, so does the
+// server, which would otherwise accept records without keys. Only topics created by a server have topic
 // ids. The list of partitions has the id of one that has lost its files.
 func (s *serve) keepProgramsRecords(home *logdir.Dir, defaults *seglog.Options) {
 	list, _ := partitionlist.Read(s.app.FS, home.Path) // the start reports the error
+	policy := home.DefaultPolicy()
 	for _, p := range home.Partitions {
 		listed := list.Get(home.Target(p).Name())
 		servers := home.Logs.Incarnation(p.Topic, p.Partition).TopicID != [16]byte{} ||
 			listed.TopicID != [16]byte{} && !listed.WasDeleted()
-		if defaults.RetentionTime == 0 && !servers && !brokermeta.IsInternal(p.Topic) {
+		if servers || brokermeta.IsInternal(p.Topic) {
+			continue
+		}
+		if policy.Compacts() && defaults.CleanupPolicy != policy && !s.policyGiven && !defaults.Tiered {
+			defaults.CleanupPolicy = policy
+			s.app.Warnf("another program created the topic %s, so its default log.cleanup.policy=%s applies", p.Topic, policy)
+		}
+		if defaults.RetentionTime == 0 {
 			defaults.RetentionTime = -1
 			s.app.Warnf("another program created the topic %s, so records do not expire by default; see --set log.retention.hours=168", p.Topic)
 		}

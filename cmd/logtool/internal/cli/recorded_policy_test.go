@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/remote"
+	"github.com/seglog/seglog/segment"
+)
+
+func TestCompactRefusesRecordsWithoutKeysUnlessForced(t *testing.T) {
+	for name, path := range map[string]string{
+		"x":       filepath.Join(t.TempDir(), "x-0"),
+		"plain":   filepath.Join(t.TempDir(), "plain"),
+		"history": filepath.Join(programsDirectory(t), "history-0"),
+	} {
+		require.Zero(t, runWithInput(t, "no key\nno key\n", "append", path, "--create").status)
+		sealedOnly := run(t, "compact", path)
+		require.Zero(t, sealedOnly.status, sealedOnly.stderr)
+		require.NotContains(t, sealedOnly.stdout, "--active")
+		require.Contains(t, run(t, "compact", path, "--active", "--dry-run").stderr, "a real run would be refused")
+
+		got := run(t, "compact", path, "--active")
+		require.Equal(t, 1, got.status)
+		require.Contains(t, got.stderr, "--force "+name)
+		succeeds(t, "pack", path, "--active")
+		require.Equal(t, 1, run(t, "compact", path).status, "the records are in a sealed segment now")
+		require.Equal(t, 2, strings.Count(succeeds(t, "cat", path), "no key"))
+
+		require.Contains(t, succeeds(t, "compact", path, "--force", name), "2 without a key")
+		require.Zero(t, runWithInput(t, "no key\n", "append", path).status, "one compaction does not change the policy")
+		require.Equal(t, 1, run(t, "compact", path, "--active").status)
+	}
+}
+
+func TestCommandsApplyThePolicyOfASingleLog(t *testing.T) {
+	data := t.TempDir()
+	write := func(topic string, opts seglog.Options) {
+		log, err := seglog.Open(filepath.Join(data, topic+"-0"), opts)
+		require.NoError(t, err)
+		appendOldRecords(t, log)
+		require.NoError(t, log.Close())
+	}
+	store, err := remote.NewDirectory(t.TempDir(), nil)
+	require.NoError(t, err)
+	write("state", seglog.Options{CleanupPolicy: seglog.CleanupCompact, Remote: seglog.RemoteOptions{Store: store}})
+	write("lagging", seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete, MinCompactionLag: 200 * 365 * 24 * time.Hour})
+	write("history", seglog.Options{CleanupPolicy: seglog.CleanupCompact})
+	write("history", seglog.AppOptions())
+	state := filepath.Join(data, "state-0")
+	_, err = seglog.RestoreFrom(t.Context(), store, filepath.Join(data, "restored-0"), seglog.RestoreFromOptions{})
+	require.NoError(t, err)
+	_, err = seglog.Recover(t.Context(), state, filepath.Join(data, "recovered-0"), seglog.RecoverOptions{})
+	require.NoError(t, err)
+	succeeds(t, "pack", state)
+	succeeds(t, "reindex", state)
+
+	got := run(t, "compact", filepath.Join(data, "*-0"))
+	require.Zero(t, got.status, got.stderr)
+	require.Contains(t, got.stderr, "skipped history:")
+	for topic, want := range map[string]int{"state": 10, "restored": 10, "recovered": 10, "lagging": 100, "history": 201} {
+		for _, mode := range []string{"--dry-run", "--yes"} {
+			got := runWithInput(t, "no key\n", "append", filepath.Join(data, topic+"-0"), mode)
+			require.Equal(t, topic == "history", got.status == 0, "%s: %s", topic, got.stderr)
+		}
+		require.Equal(t, want, countRecords(t, data, topic), topic)
+	}
+	res, err := seglog.Compact(t.Context(), filepath.Join(data, "lagging-0"), nil)
+	require.NoError(t, err)
+	require.Equal(t, seglog.LimitMinLag, res.Limit)
+}
+
+func TestTheServerKeepsTheCompactionOfAProgramsTopics(t *testing.T) {
+	compactedByDefault := func(policy seglog.CleanupPolicy) string {
+		d, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{Log: seglog.Options{CleanupPolicy: policy}, Topics: map[string]seglog.Options{"history": {}}})
+		require.NoError(t, err)
+		for _, topic := range []string{"history", "state", "altered"} {
+			_, err := d.EnsurePartition(topic, 0)
+			require.NoError(t, err)
+		}
+		require.NoError(t, d.Close())
+		return d.Path()
+	}
+	for _, data := range []string{programsDirectory(t), compactedByDefault(seglog.CleanupCompact), compactedByDefault(seglog.CleanupCompactDelete)} {
+		requireKeys := func(prefix, suffix string) {
+			for topic, status := range map[string]int{"history": 0, "state": 1, "altered": 1} {
+				got := runWithInput(t, "no key\n", "append", prefix+topic+suffix)
+				require.Equal(t, status, got.status, "%s: %s", prefix+topic, got.stderr)
+			}
+		}
+		for _, flags := range [][]string{nil, {"--set", "log.retention.hours=1000"}, nil} {
+			succeeds(t, "topics", "alter", data, "altered", "--set", "segment.bytes=2000000")
+			s := startServing(t, append([]string{data}, flags...)...)
+			requireKeys("kafka://"+s.addr+"/", "/0")
+			require.Zero(t, s.stop())
+			requireKeys(data+string(os.PathSeparator), "-0")
+		}
+		succeeds(t, "topics", "alter", data, "state", "--set", "cleanup.policy=delete")
+		require.Zero(t, runWithInput(t, "no key\n", "append", filepath.Join(data, "state-0")).status)
+	}
+}
+
+func writeSegmentFile(t *testing.T, dir string, base int64) {
+	f, err := segment.CreateFile(dir, base, nil)
+	require.NoError(t, err)
+	r := seglog.Record{Key: []byte("k"), Value: []byte("v")}
+	_, err = f.Append(r, r, r, r)
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+}
+
+func TestSegmentFilesAreWrittenAgainAfterCompact(t *testing.T) {
+	dir := t.TempDir()
+	for _, base := range []int64{0, 4} {
+		writeSegmentFile(t, dir, base)
+		succeeds(t, "compact", dir, "--active")
+		require.Equal(t, 1, strings.Count(succeeds(t, "cat", dir), "\n"))
+	}
+	writeSegmentFile(t, dir, 8)
+	succeeds(t, "compact", dir)
+	writeSegmentFile(t, dir, 12)
+	require.NoError(t, os.Truncate(filepath.Join(dir, "00000000000000000012.log"), 70))
+	require.Equal(t, 3, run(t, "compact", dir, "--active").status)
+}
+
+func TestCatReportsOverlappingSegments(t *testing.T) {
+	dir := t.TempDir()
+	writeSegmentFile(t, dir, 0)
+	writeSegmentFile(t, dir, 1)
+	got := run(t, "cat", dir)
+	require.Equal(t, 3, got.status)
+	require.Contains(t, got.stderr, "segments overlap")
+}

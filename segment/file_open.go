@@ -1,0 +1,89 @@
+package segment
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// openAttempts limits how often OpenFile starts again because a writer has changed the file.
+const openAttempts = 4
+
+// OpenFile opens the .log file at path for reading, and changes no file. The File has the records that the
+// segment has now, without a batch that a writer has only begun. If an index is missing or damaged, look-ups
+// scan the log.
+func OpenFile(path string) (*File, error) {
+	for attempt := 1; ; attempt++ {
+		s, err := openPath(path, Options{ReadOnly: true})
+		if err != nil {
+			return nil, err
+		}
+		written := attempt > 1 || s.hasWriter()
+		open := s.openWhole
+		if written {
+			open = s.openBesideWriter
+		}
+		f, err := open()
+		changed, _ := s.Changed()
+		if err == nil && (written || !changed) {
+			return f, nil
+		}
+		// A writer may have begun meanwhile, or have removed its preallocated space.
+		if err = errors.Join(err, s.Retire()); !changed || attempt == openAttempts {
+			return nil, err
+		}
+	}
+}
+
+// hasWriter reports whether a File has locked the segment, or whether it is the last one of a log that a Log,
+// a Dir or a broker has locked.
+func (s *Segment) hasWriter() bool {
+	fsys := s.opts.FS
+	held := func(path ...string) bool {
+		held, _ := vfs.LockHeld(fsys, filepath.Join(path...)) // in doubt, an incomplete batch is reported
+		return held
+	}
+	if !held(s.dir, layout.LockFileName) && !held(s.dir, "..", layout.LockFileName) {
+		return held(s.LogPath())
+	}
+	entries, err := fsys.ReadDir(s.dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		f, _ := layout.ParseFile(e.Name())
+		return f.Kind == layout.Log && f.State == layout.Live && f.Base > s.base
+	})
+}
+
+// openWhole returns a File for a segment that has no writer, so that all its bytes must be batches.
+func (s *Segment) openWhole() (*File, error) {
+	if err := s.Acquire(); err != nil {
+		return nil, err
+	}
+	defer s.Release()
+	last, err := s.LastOffset(new(Scanner))
+	f := newFile(s, last+1, record.None)
+	if lost := s.open.lostOffset; lost > 0 { // an index entry past the end shows that the file was truncated
+		f.bound = Bound{Upper: lost + 1, Sealed: true}
+	}
+	return f, err
+}
+
+// openBesideWriter returns a File that ends with the last complete batch.
+func (s *Segment) openBesideWriter() (*File, error) {
+	tail, err := s.BoundTail(0)
+	if err != nil {
+		return nil, err
+	}
+	// A write in progress is shorter than its batch, or has preallocated space after it.
+	var c Scanner
+	c.Reset(s, tail.Bytes, tail.Bytes+tail.Cut)
+	if h, err := c.header(); err == nil && int64(h.Size) == tail.Cut {
+		s.size.Store(tail.Bytes + tail.Cut)
+		return newFile(s, h.LastOffset+1, record.None), nil
+	}
+	return newFile(s, s.nextOffset, record.None), nil
+}
