@@ -329,7 +329,9 @@ func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 		if !errors.Is(err, ErrFull) {
 			return err
 		}
+		l.readGroupPositions()
 		facts := l.retentionFacts(set)
+		facts.Groups = l.groupHolds()
 		first, _ := l.plannerSegment(set, set.First()) // removePassed reports the error
 		switch {
 		case !l.settings().CleanupPolicy.Deletes():
@@ -339,6 +341,7 @@ func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 		}
 		removed, err := l.removePassed(ctx, n)
 		l.notifyRemoved(removed)
+		l.reportRetention(facts.Start)
 		if err != nil {
 			return err
 		}
@@ -354,7 +357,7 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	size, err := l.size()
-	if err = errors.Join(err, l.mayMaintain()); err == nil && (l.removalIsUrgent() || l.queuedBytes() > l.settings().MaxBytes/2) {
+	if err = errors.Join(err, l.mayRetain()); err == nil && (l.removalIsUrgent() || l.queuedBytes() > l.settings().MaxBytes/2) {
 		err = l.finishRemoval()
 	}
 	if err != nil {
@@ -362,6 +365,7 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	}
 	set := l.set()
 	facts := l.retentionFacts(set)
+	facts.Groups = l.groupHolds()
 	chosen, chooseErr := facts.Choose(ctx, func(s retention.Segment) (bool, error) {
 		remove := size+int64(n) > l.settings().MaxBytes && facts.Passed(s, size)
 		size -= s.Size

@@ -40,8 +40,15 @@ func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownPrope
 //
 // An unknown key gives an *UnknownPropertyError. A value that Kafka rejects or seglog does not
 // support gives an *OptionError whose Field is the key. The returned error joins the errors for all
-// keys.
+// keys. Options cannot hold seglog.retention.groups: pass that to [Dir.StoreTopicSettings].
 func OptionsFromProperties(base Options, props map[string]string) (Options, error) {
+	if props[properties.RetentionGroups] != "" {
+		return base, properties.RefuseUnstoredGroups()
+	}
+	return applyProperties(base, props)
+}
+
+func applyProperties(base Options, props map[string]string) (Options, error) {
 	o := base
 	errs := checkProperties(properties.OfTopics(), props)
 	if err := errors.Join(append(errs, properties.ApplyTopic(&o, props))...); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/engine/topicconfig"
 	"github.com/seglog/seglog/internal/engine/upkeep"
@@ -42,6 +43,7 @@ import (
 //   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
 //     [Dir.StoreTopicSettings] permanently.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
+//   - Keep until consumed: [Dir.RetentionGroups], [Dir.GroupHolds].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.CheckSpace],
 //     [Dir.HealthProblems], [Dir.KeepSynced], [Dir.Close].
 //   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
@@ -50,7 +52,8 @@ import (
 //
 // These methods are hooks for the coordinators of groups and transactions, and for the server. An
 // application does not need them: [Dir.KeepOffsets], [Dir.KeepOffsetsInBulk], [Dir.Incarnation],
-// [Dir.OnRewind], [Dir.Rewinds], [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger].
+// [Dir.OnRewind], [Dir.Rewinds], [Dir.Revision], [Dir.RememberedLimit], [Dir.ReportingLogger],
+// [Dir.GroupPositions].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
@@ -82,6 +85,7 @@ type Dir struct {
 	cleaner      *Cleaner
 	scrubber     *scrub.Scrubber
 	conditions   condition.Board
+	groups       retention.Groups
 	topics       *topicconfig.Set[Options]
 	journal      *journal.Journal // nil if the Dir uses none
 	deletions    *deletions.List
@@ -136,6 +140,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d := &Dir{path: path, opts: opts, places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
 	d.conditions.Checked = isChecked
+	d.groups.Moved = d.groupMoved
 	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
 	d.unsynced.added = make(chan struct{}, 1)
 	d.deletions = deletions.New(opts.FS, path)

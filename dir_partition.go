@@ -61,6 +61,9 @@ type partition struct {
 
 	rewinds rewound.Tracker
 
+	positions atomic.Pointer[groupPositions] // see readPositions
+	resets    atomic.Int64                   // counts the moves back of the groups that hold the partition
+
 	discarded bool // the partition was deleted while its directory was absent; set when the Dir is opened
 
 	warned    bool      // the default retention warning was given; guarded by maintenance

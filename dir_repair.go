@@ -390,6 +390,9 @@ type HealthProblem struct {
 	Text string
 	// Since is when the problem was first logged.
 	Since time.Time
+	// Advisory marks a problem of a group, such as one that retention has overtaken. The directory works as it
+	// was configured, so a probe should not fail.
+	Advisory bool
 }
 
 // HealthProblems is meant for health checks. It lists the logged problems that last: those of the Dir and its
@@ -398,9 +401,10 @@ type HealthProblem struct {
 //
 // It leaves out what CheckFiles, CheckSpace, Partitions, Damage, CleanerStats and RemoteStats show.
 func (d *Dir) HealthProblems() []HealthProblem {
+	d.checkHeldSpace()
 	var all []HealthProblem
 	for _, r := range d.conditions.Reports() {
-		all = append(all, HealthProblem{Cause: string(r.Cause), Text: r.Text, Since: r.Since})
+		all = append(all, HealthProblem{Cause: string(r.Cause), Text: r.Text, Since: r.Since, Advisory: r.Cause.IsAdvisory()})
 	}
 	return all
 }

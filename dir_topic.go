@@ -124,8 +124,9 @@ func (d *Dir) CheckTopicSettings(topic string, settings map[string]string) (Opti
 //
 // Stored settings override the topic's settings in a broker's metadata, until the broker changes the
 // topic's settings. For a topic listed in DirOptions.Topics, stored settings are ignored and new
-// settings are refused.
+// settings are refused, except for seglog.retention.groups: see [Dir.RetentionGroups].
 func (d *Dir) StoreTopicSettings(topic string, settings map[string]string) error {
+	defer d.awaitNewGroups(topic, d.topics.Groups())
 	return d.changeTopic("store settings of", topic, func() error { return d.topics.Store(topic, settings) })
 }
 
@@ -224,7 +225,7 @@ func (d topicOwner) With(base Options, settings map[string]string) (Options, err
 	if _, given := settings[properties.Tiered]; !given && strings.Contains(settings["cleanup.policy"], "compact") && d.opts.Log.Tiered {
 		base.Tiered = false // DirOptions.Log.Tiered applies only to the topics that can have tiers
 	}
-	o, err := OptionsFromProperties(base, settings)
+	o, err := applyProperties(base, settings)
 	if s := properties.LevelOf(o.Compression); err == nil && o.Compression != base.Compression && s != nil && settings[s.Name] == "" {
 		o, err = OptionsFromProperties(o, map[string]string{s.Name: cmp.Or(d.opts.levels[o.Compression], s.Default)})
 	}

@@ -256,6 +256,11 @@ type dirServices interface {
 	truncated(end int64) error
 	announceRewinds(wait bool) error
 
+	// The following methods connect retention with the groups; see dir_groups.go.
+	readPositions(*Log)
+	groupHolds(*Log) []retention.Info
+	retained(l *Log, earlierStart int64)
+
 	// served says whether Kafka clients read the log, and leaderEpochLimit bounds a new epoch.
 	served() bool
 	leaderEpochLimit() int32

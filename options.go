@@ -54,7 +54,8 @@ type Options struct {
 	// When the log is at the limit, an append removes the oldest segments that every Hold has moved
 	// past. If that does not free enough space, Append returns ErrFull and AppendContext waits.
 	// Nothing is removed for this limit if the log has no holds, or if its CleanupPolicy does not
-	// delete. Transaction markers and replicated batches are always accepted.
+	// delete. Transaction markers and replicated batches are always accepted. Each of a topic's
+	// [Dir.RetentionGroups] counts as a hold.
 	//
 	// With MaxBytes set, segments are sealed at MaxBytes/8, and FileDeleteDelay defaults to no delay.
 	// On a slow disk, removed segments can occupy about MaxBytes/2 more until their files are

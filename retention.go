@@ -26,6 +26,8 @@ type maintaining struct {
 
 	rolled   atomic.Bool   // the log has rolled since the last RetentionBytes check; see retainAfterRoll
 	checking chan struct{} // semaphore, held during a RetentionBytes check
+
+	groups atomic.Pointer[[]string] // see storedGroups
 }
 
 // DeleteBefore moves the log start to offset, as Kafka's DeleteRecords does. Records below offset
@@ -181,6 +183,13 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 // applyLimits implements ApplyRetention. The default RetentionTime of 7 days applies only if
 // defaultTime is set.
 func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
+	l.readGroupPositions()
+	defer l.reportRetention(l.logStart())
+	return l.applyLimitsAlone(ctx, defaultTime)
+}
+
+// applyLimitsAlone is applyLimits without a call to a coordinator. It uses the positions that were read last.
+func (l *Log) applyLimitsAlone(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	res, err := l.applyRetention(ctx, defaultTime)
 	if err == nil && defaultTime {
 		err = l.rollForLocalRetention(ctx)
@@ -196,7 +205,7 @@ func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResul
 func (l *Log) applyRetention(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	if err := l.mayMaintain(); err != nil {
+	if err := l.mayRetain(); err != nil {
 		return RetentionResult{}, err
 	}
 	o := l.settings()
@@ -292,7 +301,11 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 		return RetentionResult{Start: l.logStart()}, err
 	}
 	v := l.view.Load()
-	plan, planErr := l.bothTiers(v).Plan(ctx, policy, time.Now().UnixMilli())
+	facts := l.bothTiers(v)
+	if policy != retention.Unlimited {
+		facts.Groups = l.groupHolds()
+	}
+	plan, planErr := facts.Plan(ctx, policy, time.Now().UnixMilli())
 	res, err := l.detachFromBoth(v, l.shippedOf(plan.Segments, policy))
 	if res.Segments > 0 && plan.Reason != retention.BelowStart {
 		l.holds.Lose(min(l.logStart(), l.set().First().Base()))
@@ -463,6 +476,8 @@ func (l *Log) retainAfterRoll() {
 		return
 	}
 	l.start(func() {
+		l.readGroupPositions()
+		defer l.reportRetention(l.logStart())
 		removed, err := l.applyRetentionBytes()
 		<-l.maintain.checking // release the semaphore before the event, because the callback may append
 		l.notifyRemoved(removed)

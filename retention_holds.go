@@ -2,8 +2,12 @@ package seglog
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/topicfile"
 )
 
 // This file has the holds that prevent the deletion of records.
@@ -22,6 +26,8 @@ type HoldInfo struct {
 	// Lost is true once retention has removed records at or above Offset, because keeping them would
 	// have exceeded MaxBytes.
 	Lost bool
+	// Group is true if Name is one of the topic's [Dir.RetentionGroups].
+	Group bool
 }
 
 // Hold prevents retention from deleting the records at or above offset, until you advance or release
@@ -34,6 +40,7 @@ type HoldInfo struct {
 //
 // With Options.MaxBytes, an append to a full log removes the segments that every hold has moved past.
 // Holds are not stored on disk, so after a restart create all holds before you append.
+// For a hold that is stored and follows the commits of a group, see [Dir.RetentionGroups].
 func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	if maxBytes < 0 {
 		return nil, fmt.Errorf("hold %q: %w", name, &OptionError{Field: "maxBytes", Value: fmt.Sprint(maxBytes), Want: "0 or above"})
@@ -57,11 +64,70 @@ func (h *Hold) Release() { h.hold.Release() }
 // Info describes the hold now.
 func (h *Hold) Info() HoldInfo { return HoldInfo(h.hold.Info()) }
 
-// Holds describes the holds of a log, in the order in which they were made.
+// Holds describes the holds of a log, in the order in which they were made, and then those of its groups.
 func (l *Log) Holds() []HoldInfo {
 	infos := []HoldInfo{}
 	for info := range l.holds.All {
 		infos = append(infos, HoldInfo(*info))
 	}
+	l.readGroupPositions()
+	for _, info := range l.groupHolds() {
+		infos = append(infos, HoldInfo(info))
+	}
 	return infos
+}
+
+// readGroupPositions brings the result of groupHolds up to date. The caller holds no lock of a log or a coordinator.
+func (l *Log) readGroupPositions() {
+	if l.owner != nil {
+		l.owner.readPositions(l)
+	}
+}
+
+// reportRetention reports the groups that retention has passed or waits for. The caller holds no lock of a log or a
+// coordinator.
+func (l *Log) reportRetention(earlierStart int64) {
+	if l.owner != nil {
+		l.owner.retained(l, earlierStart)
+	}
+}
+
+// groupHolds returns the holds of the topic's groups. A caller that removes records holds the maintain lock. If a
+// partition is opened without its Dir, the offsets are unknown, so its groups hold everything.
+func (l *Log) groupHolds() (holds []retention.Info) {
+	if l.owner != nil {
+		return l.owner.groupHolds(l)
+	}
+	groups, _ := l.storedGroups() // mayRetain returns the error
+	for _, group := range groups {
+		holds = append(holds, retention.Info{Name: group, Offset: l.logStart(), Group: true})
+	}
+	return holds
+}
+
+// storedGroups returns the groups of a partition that is opened without its Dir. The log's lock keeps a Dir from
+// changing them.
+func (l *Log) storedGroups() ([]string, error) {
+	if known := l.maintain.groups.Load(); known != nil {
+		return *known, nil
+	}
+	var groups []string
+	if name, err := layout.ParseDir(filepath.Base(l.files.Path)); err == nil && l.files.Root() != "" {
+		stored, err := topicfile.Read(l.opts.FS, l.files.Root(), nil)
+		if err != nil {
+			return nil, fmt.Errorf("the groups that hold the log are unknown: %w", err)
+		}
+		groups = topicconfig.GroupsIn(stored.Topics).Of(name.Topic)
+	}
+	l.maintain.groups.Store(&groups)
+	return groups, nil
+}
+
+// mayRetain is mayMaintain for a removal that respects holds.
+func (l *Log) mayRetain() error {
+	err := l.mayMaintain()
+	if err == nil && l.owner == nil {
+		_, err = l.storedGroups()
+	}
+	return err
 }

@@ -48,7 +48,10 @@ func (l *Log) overtakeShipping() bool {
 	}
 	l.shipping.overtake.Store(true)
 	defer l.shipping.overtake.Store(false)
-	removed, _ := l.applyLimits(context.Background(), l.shipping.byTime.Load()) // the next round of retention reports an error
+	// The caller may be a coordinator, whose append has found the disk full.
+	start := l.logStart()
+	defer l.start(func() { l.reportRetention(start) })
+	removed, _ := l.applyLimitsAlone(context.Background(), l.shipping.byTime.Load()) // the next round of retention reports an error
 	if l.shipping.overtaken.Load() && removed.Segments > 0 {
 		l.logger().Error("the disk is full, so retention has removed records that the remote store does not have; its history will have a gap",
 			"log_start", removed.Start, "shipped_end", l.writes.Shipped())

@@ -35,6 +35,7 @@ type Processor struct {
 	// Consumer tunes the reading: MaxPollRecords, for example, bounds a transaction.
 	// ExactlyOnce sets Group, Coordinator, ClientID, Isolation, ManualCommit and MaxInFlight
 	// itself. It turns OffsetReset Latest into Earliest, because Latest can skip records.
+	// Its Events.Overtaken reports input that was deleted before it was processed.
 	Consumer Options
 	// Done, if not nil, is called after each run of Work: with nil if its output was
 	// committed, or with the error. Use it to keep or drop state that Work built in memory.

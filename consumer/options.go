@@ -88,6 +88,9 @@ type Events struct {
 	// to where the log was cut. from is -1 if there was none. Records between the two are
 	// read again, or never.
 	Reset func(tp offsetslog.TopicPartition, from, to int64, cause error)
+	// Overtaken: records were deleted before the consumer had read them, so it skips the offsets
+	// [from, to). To prevent that, see [seglog.Dir.RetentionGroups].
+	Overtaken func(tp offsetslog.TopicPartition, from, to int64)
 	// CommitFailed: a commit on the clock, or when partitions were revoked, has failed.
 	CommitFailed func(error)
 }
@@ -153,8 +156,8 @@ type Options struct {
 
 	Listener Listener
 	Events   Events
-	// Logger gets one warning for each subscribed topic that does not exist. Default: the
-	// Logger of the Dir, or else slog.Default().
+	// Logger gets one warning for each subscribed topic that does not exist, and the warnings
+	// about Events.Overtaken. Default: the Logger of the Dir, or else slog.Default().
 	Logger *slog.Logger
 }
 

@@ -1,12 +1,15 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -222,7 +225,12 @@ func (c *Consumer) locateOne(p unlocated, f offsetslog.Fetched) error {
 		return c.reset(p.partition, p.seeks, log, -1, ErrNoOffset)
 	}
 	if f.RewoundFrom > f.Offset && !c.hasReported(f) {
-		return c.rewind(p.partition, p.seeks, log, f.RewoundFrom, max(f.Offset, log.Offsets().Start))
+		to := max(f.Offset, log.Offsets().Start)
+		err := c.rewind(p.partition, p.seeks, log, f.RewoundFrom, to)
+		if err == nil {
+			c.reportOvertaken(p.TopicPartition, f.Offset, to)
+		}
+		return err
 	}
 	at := place{f.Offset, f.LeaderEpoch}
 	if divergent, cut := truncated(log, at); cut {
@@ -269,7 +277,13 @@ func (c *Consumer) reset(p *partition, seeks int, log *seglog.Log, from int64, c
 		return &PartitionError{p.TopicPartition, from, cause}
 	}
 	to := target(log, c.opts.OffsetReset, c.opts.Isolation)
-	if c.settle(p, seeks, place{to, -1}) && c.opts.Events.Reset != nil {
+	if !c.settle(p, seeks, place{to, -1}) {
+		return nil
+	}
+	if 0 <= from && from < log.Offsets().Start {
+		c.reportOvertaken(p.TopicPartition, from, to)
+	}
+	if c.opts.Events.Reset != nil {
 		c.opts.Events.Reset(p.TopicPartition, from, to, &PartitionError{p.TopicPartition, from, cause})
 	}
 	return nil
@@ -295,4 +309,16 @@ func (c *Consumer) rewind(p *partition, seeks int, log *seglog.Log, from, to int
 		c.opts.Events.Reset(p.TopicPartition, from, to, cause)
 	}
 	return nil
+}
+
+// reportOvertaken reports that the consumer skips the offsets [from, to), if there are any.
+func (c *Consumer) reportOvertaken(tp offsetslog.TopicPartition, from, to int64) {
+	if from >= to {
+		return
+	}
+	log := c.dir.ReportingLogger(cmp.Or(c.opts.Logger, c.dir.Options().Logger, slog.Default()))
+	condition.Overtaken(log, c.opts.Group, tp.Topic, tp.Partition, from, to)
+	if c.opts.Events.Overtaken != nil {
+		c.opts.Events.Overtaken(tp, from, to)
+	}
 }

@@ -31,6 +31,8 @@ type Queue struct {
 	// MaxInFlight is how many jobs of a partition may start after its oldest unfinished one.
 	// They are held in memory. Default: 256, or twice Workers if that is more.
 	MaxInFlight int
+	// Events are those of the queue's consumer. Overtaken reports jobs that were deleted before they ran.
+	Events Events
 }
 
 // Job is one attempt at a record. Partition, offset and timestamp are those of the original
@@ -127,6 +129,7 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 	}
 	defer runningQueues.Delete(key)
 	opts := AppOptions(r.Group, store)
+	opts.Events = r.Events
 	opts.MaxInFlight, opts.AutoCommitInterval = r.MaxInFlight, time.Hour
 	r.consumer, err = New(r.dir, opts)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -29,7 +30,7 @@ const (
 	headerPrefix  = "seglog.queue."
 )
 
-func (q Queue) retryPrefix() string { return q.Topic + "." + q.Group + ".retry." }
+func (q Queue) retryPrefix() string { return topicconfig.RetryPrefix(q.Topic, q.Group) }
 
 // partitions lists those of Topic and of the retry topics. The latter include what a run with
 // more Delays has left.
@@ -95,13 +96,23 @@ func (r *queueRun) upkeep(ctx context.Context) error {
 	for _, c := range committed {
 		log, err := r.dir.Partition(c.Topic, c.Partition)
 		if err == nil && c.Offset > log.Offsets().Start {
-			err = log.DeleteBefore(c.Offset)
+			err = deleteUnheld(log, c.Offset)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// deleteUnheld deletes the records below an offset, except those that a group holds.
+func deleteUnheld(log *seglog.Log, offset int64) error {
+	for _, h := range log.Holds() {
+		if h.Group {
+			offset = min(offset, h.Offset)
+		}
+	}
+	return log.DeleteBefore(offset)
 }
 
 // putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,9 @@ import (
 )
 
 var kills = flag.Int("kills", 3, "how often each program is killed")
+
+// interruptedWrite is the warning of a start after a kill inside a write.
+var interruptedWrite = regexp.MustCompile(`.* WARN opened .*: incomplete batch"\n`)
 
 // program is an example, built, and the directory that it works in.
 type program struct {
@@ -79,7 +83,7 @@ func (p program) kill(input func(i int) string, enough func(n int, line string) 
 	}
 	require.Error(p.t, cmd.Wait())
 	<-fed
-	require.Empty(p.t, stderr.String())
+	require.Empty(p.t, interruptedWrite.ReplaceAllString(stderr.String(), ""))
 	require.ErrorIs(p.t, ctx.Err(), context.Canceled)
 	return lines
 }

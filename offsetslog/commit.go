@@ -74,6 +74,7 @@ func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 }
 
 func (s *Store) commit(ctx context.Context, p *partition, r CommitRequest) error {
+	defer s.announceMoves(r.Group, p.heldMoves(r.Group, r.Offsets))
 	now := time.Now()
 	expire := int64(-1)
 	if r.Retention > 0 {

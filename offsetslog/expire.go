@@ -26,7 +26,8 @@ type Expired struct {
 //   - the commit, if the group is stable and not subscribed to the topic.
 //
 // An offset that has its own expire timestamp expires at that time. An offset does not expire while an
-// open transaction has a pending offset for the same partition. Nothing expires while a group is
+// open transaction has a pending offset for the same partition, or while its topic names the group in
+// seglog.retention.groups. Nothing expires while a group is
 // rebalancing, has members whose protocol type is not "consumer", or is held by HoldOffsets. Share
 // groups never expire. If the wall clock jumps forward while the Store is open, the jump does not count
 // toward the age of offsets. (ClassicGroup.offsetExpirationCondition,
@@ -88,7 +89,7 @@ func (s *Store) ExpiryTimes(ctx context.Context, group string, retention time.Du
 		if kept == 0 {
 			kept = followingRecords(tp.Topic, topicOptions)
 		}
-		if base == nil || g.isSubscribed(tp.Topic) || g.isPending(tp) {
+		if base == nil || g.isSubscribed(tp.Topic) || g.isPending(tp) || s.holds(group, tp.Topic) {
 			continue
 		}
 		if at, expires := expiryTime(o.Committed, base(o.Committed), kept); expires {
@@ -158,7 +159,7 @@ func (p *partition) findExpired(e *encoder, ids []string, now int64) Expired {
 func (p *partition) findExpiredLocked(e *encoder, ids []string, now int64) (n Expired) {
 	for _, id := range ids {
 		if g := p.mu.groups[id]; g != nil && p.mu.held[id] == 0 {
-			n.add(g.expire(e, now, p.store.retention))
+			n.add(g.expire(e, now, p.store))
 		}
 	}
 	return n
@@ -170,13 +171,14 @@ func (n *Expired) add(m Expired) {
 }
 
 // expire adds tombstones to e for the expired offsets, and for the group itself if nothing remains.
-func (g *group) expire(e *encoder, now int64, retention func(topic string) time.Duration) (n Expired) {
+func (g *group) expire(e *encoder, now int64, s *Store) (n Expired) {
 	base := g.expiryBase()
 	if base == nil {
 		return n
 	}
 	for tp, o := range g.offsets.all() {
-		if !g.isSubscribed(tp.Topic) && hasExpired(o.Committed, base(o.Committed), now, retention(tp.Topic)) && !g.isPending(tp) {
+		needed := g.isSubscribed(tp.Topic) || g.isPending(tp) || s.holds(g.id, tp.Topic)
+		if !needed && hasExpired(o.Committed, base(o.Committed), now, s.retention(tp.Topic)) {
 			e.remove(g, tp)
 			n.Offsets++
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/offsetslog/internal/rewinds"
 )
@@ -235,6 +236,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	if _, taken := inUse.LoadOrStore(weak.Make(dir), nil); taken {
 		return nil, fmt.Errorf("open offsets: %w: the Dir has a Store already; share that one, or close it first", seglog.ErrLocked)
 	}
+	dir.GroupPositions().Attach(retention.Coordinators{}) // those of an earlier Store miss what happens from now on
 	if err := s.open(); err != nil {
 		inUse.Delete(weak.Make(dir))
 		return nil, fmt.Errorf("open offsets: %w", err)
@@ -244,6 +246,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	s.stop = func() { stop(); release(); s.rewinds.Watchers.Delete(s) }
 	s.rewinds.Watchers.Store(s, s.onRewind)
 	s.onRewind()
+	s.attachToRetention()
 	if !dir.Stats().Clean { // after a clean close, the checkpoints show a loss
 		_ = s.Load(ctx) // it compares the offsets with their logs; a request reports a partition that fails
 	}
@@ -388,6 +391,7 @@ func (s *Store) closeOnce() error {
 	defer inUse.Delete(weak.Make(s.dir))
 	s.stop()
 	s.remote.EndAfter(closeGrace)
+	s.loadHoldingGroups()
 	s.closed.Store(true)
 	s.done.Wait()
 	s.rewinding.Lock()

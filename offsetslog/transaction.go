@@ -48,6 +48,7 @@ func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRe
 		return err
 	}
 	return s.commitChecked(r.Group, r.Offsets, func(offsets []Commit) error {
+		defer s.announceMoves(r.Group, p.heldMoves(r.Group, offsets))
 		e := newEncoder()
 		refused := s.encode(e, r.Group, offsets, time.Now().UnixMilli(), -1)
 		last, err := p.commitTransactional(&r, e)

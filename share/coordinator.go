@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -32,6 +33,7 @@ type Coordinator struct {
 	groups     map[string]map[Partition]*partition
 
 	deadLetters deadLetters
+	givenUp     atomic.Int64
 	rewinding   sync.Mutex // held by followRewinds, before mu and partition.mu
 
 	running context.Context
@@ -124,6 +126,7 @@ func open(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics, op
 	if err := c.load(); err != nil {
 		return nil, fmt.Errorf("open share groups: %w", errors.Join(err, c.Close()))
 	}
+	c.attachToRetention()
 	return c, nil
 }
 
@@ -135,7 +138,7 @@ func (c *Coordinator) load() error {
 	}
 	for k, s := range all.states {
 		home := state.logs[k.home(state.count)]
-		c.add(&partition{key: k, c: c, home: home, stored: *s, savedStart: s.start, written: home.Offsets().End})
+		c.add(&partition{key: k, c: c, home: home, stored: *s, savedStart: s.start, written: home.Offsets().End, doubtful: len(all.problems) > 0})
 	}
 	if len(state.logs) == 0 {
 		return nil

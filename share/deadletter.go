@@ -71,6 +71,9 @@ func (c *Coordinator) DeadLetters() (written, dropped int64) {
 	return c.deadLetters.written.Load(), c.deadLetters.dropped.Load()
 }
 
+// GivenUp counts the records that have reached their group's delivery limit since Open, with or without a dead letter.
+func (c *Coordinator) GivenUp() int64 { return c.givenUp.Load() }
+
 // writeDeadLetters runs in the background until the Coordinator is closed. It calls Coordinator.archive for
 // each partition in c.deadLetters.
 func (c *Coordinator) writeDeadLetters() {

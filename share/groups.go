@@ -115,6 +115,7 @@ func (c *Coordinator) initStates(ctx context.Context, keys []key, starts []int64
 		err := p.save()
 		points[i] = p.syncPoint()
 		p.mu.Unlock()
+		c.dir.GroupPositions().Moved(k.group, c.topics.Name(k.TopicID), k.Number, true)
 		if err != nil {
 			return err
 		}

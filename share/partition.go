@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -37,6 +38,9 @@ type partition struct {
 	// serial identifies the log that the group reads; see seglog.Incarnation.Serial. After Open, this field is
 	// 0 until the Coordinator first looks up that log.
 	serial int64
+	topic  string // the name of that log's topic, for messages
+	// doubtful means that an unreadable record may have lowered the start offset. The next save ends that.
+	doubtful bool
 	// resets counts how often the window was replaced or truncated. Coordinator.archive uses it to detect
 	// such a change while p.mu was unlocked.
 	resets int
@@ -85,6 +89,7 @@ func (p *partition) adjustToLog(src source) {
 		p.replace(noStart)
 	}
 	p.serial = src.serial
+	p.topic = src.topic
 	p.adjustToRewinds(src.topic)
 	if p.start == noStart {
 		return
@@ -95,8 +100,9 @@ func (p *partition) adjustToLog(src source) {
 		p.resets++
 	}
 	if n := p.skip(p.start, at.Start-1); n > 0 {
-		p.c.opts.Logger.Warn("records were deleted before a share group had finished them",
-			"group", p.group, "topic", src.topic, "partition", p.Number, "offsets", n, "log_start_offset", at.Start)
+		condition.Advise(p.c.opts.Logger, condition.OvertakenGroup, p.group, src.topic, p.Number, nil,
+			"records were deleted before a share group had finished them",
+			"offsets", n, "log_start_offset", at.Start, "first_offset", p.start, "last_offset", at.Start-1)
 	}
 }
 
@@ -104,6 +110,12 @@ func (p *partition) adjustToLog(src source) {
 // reached the delivery limit are archived, after their dead letters if the group has a dead-letter topic. All
 // other records become available again.
 func (p *partition) fail(s *span, set *Settings, rejected bool) {
+	if !rejected && int(s.count) >= set.DeliveryLimit {
+		p.c.givenUp.Add(s.len())
+		condition.Advise(p.c.opts.Logger, condition.DeliveryLimit, p.group, p.topic, p.Number, nil,
+			"a share group has given up records at its delivery limit",
+			"first_offset", s.first, "last_offset", s.last, "deliveries", s.count, "dead_letter_topic", set.DeadLetterTopic)
+	}
 	switch {
 	case !rejected && int(s.count) < set.DeliveryLimit:
 		s.become(available)
@@ -255,6 +267,7 @@ func (p *partition) append(key, value []byte) error {
 		return fmt.Errorf("store the state of share group %.200q: %w", p.group, err)
 	}
 	p.written = at.LastOffset + 1
+	p.doubtful = false
 	return nil
 }
 

@@ -1,5 +1,7 @@
 // Command workqueue queues each line of its input as a job, and works until Ctrl-C. A job
 // that starts with "flaky" fails once. One that starts with "bad" becomes a dead letter.
+// One that starts with "slow" takes a while. A job stays on disk until it is done, and the
+// input waits while 2 MiB of jobs are left.
 //
 //	printf 'mail ada\nflaky export\nbad address\n' | go run ./examples/workqueue
 package main
@@ -28,13 +30,27 @@ func main() {
 	}
 }
 
+func forSmallDisk(o *embedded.Options) {
+	o.Dir.Log.SegmentBytes = 1 << 20
+	o.Dir.Log.SegmentIndexBytes = 16 << 10
+	o.Dir.Log.AheadBytes = -1
+	o.Dir.AutoJournal = false
+	jobs := o.Dir.Log
+	jobs.MaxBytes = 2 << 20
+	jobs.RetentionTime = time.Minute // for the jobs that are done
+	o.Dir.Topics["jobs"] = jobs
+}
+
 func run(ctx context.Context) error {
-	node, err := embedded.Open("workqueue-data")
+	node, err := embedded.Open("workqueue-data", forSmallDisk)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 	dir := node.Dir()
+	if err := dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers"}); err != nil {
+		return err
+	}
 	jobs, err := dir.EnsurePartition("jobs", 0)
 	if err != nil {
 		return err
@@ -49,7 +65,7 @@ func run(ctx context.Context) error {
 		Topic: "jobs", Group: "workers", Workers: 4,
 		Delays: []time.Duration{100 * time.Millisecond, 300 * time.Millisecond},
 	}
-	go func() { check(enqueue(jobs)) }()
+	go func() { check(enqueue(ctx, jobs)) }()
 	go func() { check(showDeadLetters(ctx, dir, queue.DeadLetterTopic())) }()
 	return queue.Run(ctx, dir, node.Groups(), work)
 }
@@ -61,18 +77,20 @@ func work(_ context.Context, job consumer.Job) error {
 		return errors.New("it never works")
 	case bytes.HasPrefix(job.Value, []byte("flaky")) && job.Attempt == 1:
 		return errors.New("not yet")
+	case bytes.HasPrefix(job.Value, []byte("slow")):
+		time.Sleep(20 * time.Millisecond)
 	}
-	fmt.Printf("done %s: attempt %d\n", job.Value, job.Attempt)
+	fmt.Printf("done %.80s: attempt %d\n", job.Value, job.Attempt)
 	return nil
 }
 
-func enqueue(jobs *seglog.Log) error {
+func enqueue(ctx context.Context, jobs *seglog.Log) error {
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		if _, err := jobs.Append([]seglog.Record{{Value: lines.Bytes()}}, nil); err != nil {
+		if _, err := jobs.AppendContext(ctx, []seglog.Record{{Value: lines.Bytes()}}, nil); err != nil {
 			return err
 		}
-		fmt.Println("queued", lines.Text())
+		fmt.Printf("queued %.80s\n", lines.Bytes())
 	}
 	return lines.Err()
 }
@@ -89,7 +107,7 @@ func showDeadLetters(ctx context.Context, dir *seglog.Dir, topic string) error {
 		}
 		for _, h := range rec.Headers {
 			if h.Key == consumer.HeaderError {
-				fmt.Printf("dead %s: %s\n", rec.Value, h.Value)
+				fmt.Printf("dead %.80s: %s\n", rec.Value, h.Value)
 			}
 		}
 	}

@@ -57,6 +57,7 @@ func recordFor(w *write) seglog.Record {
 // resume does what the application does after each start.
 func (m *machine) resume() {
 	m.teller, m.copier, m.tx = nil, nil, nil
+	m.openQueue()
 	for _, p := range allPartitions {
 		log, err := m.node.Dir().EnsurePartition(p.topic, p.n)
 		m.must(err)
@@ -115,6 +116,7 @@ func (m *machine) work(operation func()) {
 	})
 	start(func(*rand.Rand) { _ = m.process() })
 	start(func(*rand.Rand) { m.follow() })
+	clients.Go(func() { _ = m.useQueue() })
 	operation()
 	clients.Wait()
 }
@@ -314,6 +316,7 @@ func (m *machine) drain() {
 	m.syncAll()
 	m.follow()
 	m.audit()
+	m.finishQueue()
 }
 
 func (m *machine) syncAll() {

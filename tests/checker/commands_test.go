@@ -67,6 +67,7 @@ var commands = []action{
 	}},
 	{"partition of a deleted topic", nil, (*world).moveInDeletedPartition},
 	{"alter a topic", []string{"topics alter"}, (*world).alterTopic},
+	{"keep until consumed", nil, (*world).keepUntilConsumed},
 	{"change offsets", []string{"offsets set", "offsets reset", "offsets import", "offsets delete"}, (*world).changeOffsets},
 	{"send in the console", []string{"console send"}, (*world).sendInConsole},
 	{"re-create a topic in the console", []string{"console delete", "console new-topic", "console empty"}, (*world).recreateTopicInConsole},

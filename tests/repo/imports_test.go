@@ -87,10 +87,10 @@ var allowedImports = map[string][]string{
 		"internal/engine/handles", "internal/engine/topicconfig", "internal/files/topicfile", "internal/engine/keyindex", "internal/store/backup", "internal/engine/retention", "internal/engine/lookup", "internal/engine/replay", "internal/base/waiting",
 		"internal/files/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/files/layout", "internal/files/checkpoint",
 		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/linger", "internal/engine/durability"},
-	"offsetslog": {"internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/engine/rewound", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
+	"offsetslog": {"internal/engine/retention", "internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/engine/rewound", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/files/partitionlist", "internal/base/fields", "internal/engine/rewound", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
-	"share":      {"internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
-	"consumer":   {"internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
+	"share":      {"internal/engine/retention", "internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
+	"consumer":   {"internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
@@ -176,6 +177,9 @@ func (s *clusterSink) hasPosition(t Topic) bool {
 // wantedSettings returns the settings that a topic should have in the target.
 func (s *clusterSink) wantedSettings(ctx context.Context, topic string) (map[string]string, error) {
 	wanted, err := s.c.source.Settings(ctx, topic)
+	if groups := wanted[properties.RetentionGroups]; groups != "" {
+		s.c.warnf("the topic %s has %s=%.200s, which is not copied: %s", topic, properties.RetentionGroups, groups, properties.NoGroupsInKafka)
+	}
 	wanted = portable(wanted)
 	wanted["message.timestamp.type"] = "CreateTime"
 	return wanted, err

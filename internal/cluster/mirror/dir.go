@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -129,7 +130,11 @@ func (s *dirSink) storeSettings(ctx context.Context, topic string) error {
 	if err != nil {
 		return err
 	}
+	groups := settings[properties.RetentionGroups]
 	settings, accepted := portable(settings), map[string]string{}
+	if groups != "" { // the copied retention may rely on them
+		settings[properties.RetentionGroups] = groups
+	}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		accepted[key] = settings[key]
 		if _, err := s.dir.CheckTopicSettings(topic, accepted); err != nil {

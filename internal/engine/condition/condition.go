@@ -84,6 +84,9 @@ type Board struct {
 
 	mu      sync.Mutex
 	entries map[key]*entry
+
+	advising sync.Mutex // guards budgets; taken before mu
+	budgets  map[Cause]lineBudget
 }
 
 type key struct {
@@ -93,8 +96,9 @@ type key struct {
 
 type entry struct {
 	Report
-	lasts func() bool
-	out   slog.Handler // gets the line about the end; nil if the entry only expires
+	lasts   func() bool
+	out     slog.Handler // gets the line about the end; nil if the entry only expires
+	advised time.Time    // when an advisory was last raised
 }
 
 // Logger returns a logger that reports to b, and writes to log unless that is nil.
@@ -181,8 +185,16 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	}
 	switch {
 	case r.Level < slog.LevelWarn || o.handled:
+	case raised && o.Cause.IsAdvisory():
+		write, skipped := h.board.advise(key{o.Cause, o.Subject}, &entry{Report: Report{o.Cause, h.text(r), r.Time}, lasts: o.Lasts})
+		if !write {
+			return nil
+		}
+		if skipped > 0 {
+			r.Add("skipped_lines", skipped)
+		}
 	case raised:
-		isNew := h.board.put(key{o.Cause, o.Subject}, &entry{Report{o.Cause, h.text(r), r.Time}, o.Lasts, h.out})
+		isNew := h.board.put(key{o.Cause, o.Subject}, &entry{Report: Report{o.Cause, h.text(r), r.Time}, lasts: o.Lasts, out: h.out})
 		if !isNew && !o.Repeats {
 			return nil
 		}

@@ -115,7 +115,6 @@ var messages = map[string]treatment{
 	"the state of a share group is only in memory":                 recent(Logged),
 	"cannot prune the states of share groups":                      recent(Logged),
 	"archived records without dead letters":                        recent(Logged),
-	"records were deleted before a share group had finished them":  notice, // retention, as for any consumer
 	"a share group would give up records without dead letters":     notice,
 
 	// The server

@@ -74,6 +74,8 @@ func (t *Table) notForKafka(key string, settings map[string]string) string {
 	switch want, valid := s.Check(value); {
 	case !valid:
 		return "want " + want
+	case key == RetentionGroups && len(Items(value)) > 0:
+		return NoGroupsInKafka
 	case s.Origin == Seglog:
 		return "only seglog has it"
 	case s.Origin == Kafka3 && !strings.HasSuffix(s.Name, timestampDifference):

@@ -24,6 +24,7 @@ type Info struct {
 	Offset   int64
 	MaxBytes int64
 	Lost     bool
+	Group    bool
 }
 
 // Hold is a handle for one entry of Holds.
@@ -80,6 +81,12 @@ func (l Log) keep(s Segment, bytes int64) (by Info, kept, some bool) {
 	if l.Holds == nil {
 		return by, false, false
 	}
+	for _, info := range l.Groups {
+		some = true
+		if info.Offset < s.Next {
+			return info, true, true
+		}
+	}
 	var inside []Info // holds that are within their limits only if enough of s lies before them
 	for info := range l.Holds.All {
 		some = true
@@ -109,6 +116,8 @@ func (l Log) Passed(s Segment, bytes int64) bool {
 // Remedy returns advice on how to free a segment for which Passed is false.
 func (l Log) Remedy(s Segment, bytes int64) string {
 	switch by, kept, some := l.keep(s, bytes); {
+	case kept && by.Group:
+		return fmt.Sprintf("the group %.64q holds the records from offset %d, and makes room when it commits offset %d", by.Name, by.Offset, s.Next)
 	case kept:
 		return fmt.Sprintf("advance the hold %.64q from offset %d to %d, or call DeleteBefore", by.Name, by.Offset, s.Next)
 	case !some:

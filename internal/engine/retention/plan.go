@@ -33,6 +33,8 @@ type Log struct {
 	HighWatermark int64
 
 	Holds *Holds // may be nil
+	// Groups are the holds of the groups that the topic names. They count only if Holds is not nil.
+	Groups []Info
 	// Position returns how many bytes of a segment precede the batch with an offset, or the segment's size
 	// if that is not known. It may cost I/O, and is needed only with Holds.
 	Position func(s Segment, offset int64) int64

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -57,6 +58,7 @@ type Set[O any] struct {
 	mu      sync.Mutex // held during a change
 	configs sync.Map   // topic -> *config[O], created on demand
 	stored  map[string]topicfile.Topic
+	groups  atomic.Pointer[Groups] // of stored
 	// remembered is in effect, and saved is in the file. See remembered.go.
 	remembered, saved topicfile.Remembered
 	transient         bool
@@ -119,6 +121,7 @@ func (s *Set[O]) All(topic string) Settings {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	applied := s.owner.Format(s.Options(topic))
+	maps.Copy(applied, onlyGroups(s.stored[topic].Settings))
 	if c, ok := s.configs.Load(topic); ok {
 		c := c.(*config[O])
 		if _, kept := c.kept[properties.Tiered]; kept { // a broker's tiers, which the options do not show
@@ -142,6 +145,10 @@ func merged(layers ...Settings) Settings {
 func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	groups, setsGroups := set[properties.RetentionGroups]
+	if (setsGroups || slices.Contains(unset, properties.RetentionGroups)) && groups != s.own(topic)[properties.RetentionGroups] {
+		return properties.RefuseUnstoredGroups()
+	}
 	c := s.config(topic)
 	given, defaults, base := merged(c.given), s.owner.Format(s.base.Load().defaultsOf(topic)), s.owner.Format(c.base)
 	var errs []error

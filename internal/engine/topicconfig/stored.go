@@ -29,6 +29,7 @@ func (s *Set[O]) Load() error {
 		s.config(topic).kept = kept
 	}
 	s.stored = content.Topics
+	s.groups.Store(GroupsIn(s.stored))
 	for topic, t := range s.stored {
 		if _, fixed := s.fixed[topic]; !fixed {
 			c := s.config(topic)
@@ -60,7 +61,7 @@ func (s *Set[O]) Own(topic string) Settings {
 
 func (s *Set[O]) own(topic string) Settings {
 	if _, fixed := s.fixed[topic]; fixed {
-		return nil
+		return onlyGroups(s.stored[topic].Settings)
 	}
 	if t, ok := s.stored[topic]; ok {
 		return t.Settings
@@ -81,8 +82,10 @@ func (s *Set[O]) Check(topic string, settings Settings) (O, error) {
 
 func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err error) {
 	if o, fixed := s.fixed[topic]; fixed {
-		if len(settings) > 0 {
+		if len(settings) > len(onlyGroups(settings)) {
 			err = &fault.OptionError{Field: "settings of " + topic, Value: "given", Want: "none: the program sets this topic in DirOptions.Topics"}
+		} else if len(settings) > 0 {
+			_, err = s.owner.With(o, settings)
 		}
 		return o, nil, err
 	}
@@ -151,5 +154,6 @@ func (s *Set[O]) write(topic string, settings Settings) error {
 		return err
 	}
 	s.stored = next
+	s.groups.Store(GroupsIn(next))
 	return nil
 }

@@ -42,6 +42,7 @@ type Strip struct {
 	Size     int64
 	Blocks   []Block
 	Pins     []Pin
+	Holds    []seglog.GroupHold
 	Damage   []Finding
 	Err      error
 }

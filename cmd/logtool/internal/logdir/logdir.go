@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
@@ -38,6 +39,7 @@ type Dir struct {
 	Cluster     func() (*brokermeta.Metadata, error) // read once
 	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
 	used        func() topicfile.Used                // read once
+	groups      func() *topicconfig.Groups
 
 	offline map[string]error // see Offline
 }
@@ -55,6 +57,7 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 	d := &Dir{App: a, Path: path, checkpoints: map[string]map[layout.Dir]int64{}}
 	d.Cluster = sync.OnceValues(d.readCluster)
 	d.used = sync.OnceValue(d.readUsed)
+	d.groups = sync.OnceValue(d.readGroups)
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && !e.IsDir() {
 			if f.Kind == layout.Log {

@@ -51,6 +51,11 @@ func (l *ReadOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
 	return home.Logs.Incarnation(topic, n)
 }
 
+// RetentionGroups tells the store which offsets do not expire.
+func (l *ReadOnlyLogs) RetentionGroups(topic string) []string {
+	return l.targets[offsetslog.TopicPartition{Topic: topic}].RetentionGroups()
+}
+
 // Close closes the logs that were opened.
 func (l *ReadOnlyLogs) Close() error {
 	var errs []error

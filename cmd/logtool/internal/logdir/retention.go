@@ -7,6 +7,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
+	"github.com/seglog/seglog/internal/files/topicfile"
 )
 
 // RetentionFacts describes a log to the library's retention planner. segments is the result of
@@ -39,4 +41,18 @@ func RetentionFacts(a *app.App, log *seglog.Log, segments []seglog.SegmentInfo) 
 			return info.ModTime().UnixMilli(), nil
 		},
 	}
+}
+
+// RetentionGroups returns the groups that hold the log's topic.
+func (t Target) RetentionGroups() []string {
+	if t.Home == nil {
+		return nil
+	}
+	return t.Home.groups().Of(t.Topic)
+}
+
+func (d *Dir) readGroups() *topicconfig.Groups {
+	cluster, _ := d.Cluster()
+	stored, _ := topicfile.Read(d.App.FS, d.Path, cluster) // CheckSettings reports the error
+	return topicconfig.GroupsIn(stored.Topics)
 }

@@ -94,7 +94,9 @@ func (t Target) Settings() TopicSettings {
 
 	cluster, _ := d.Cluster()
 	inCluster := cluster.Topic(t.Topic) != nil
-	hasOwn := len(d.Logs.TopicSettings(t.Topic)) > 0
+	own := d.Logs.TopicSettings(t.Topic)
+	delete(own, properties.RetentionGroups) // a program stores them beside its options
+	hasOwn := len(own) > 0
 	declared := inCluster || hasOwn || s.CleanupPolicy.Compacts() || t.Internal() || d.isServers()
 	s.PolicyKnown = declared || recorded
 	s.ByProgram = recorded && !declared

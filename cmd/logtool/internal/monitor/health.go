@@ -68,6 +68,11 @@ func (s *watched) reasons() map[string][]error {
 		}
 	}
 	for _, c := range s.dir.HealthProblems() {
+		if c.Cause == string(condition.HeldSpace) && len(found["disk_full"]) > 0 {
+			c.Cause = "disk_full"
+		} else if c.Advisory {
+			continue
+		}
 		if _, known := found[c.Cause]; !known {
 			c.Cause = string(condition.Logged)
 		}

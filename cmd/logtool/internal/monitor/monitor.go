@@ -49,7 +49,7 @@ func Start(l net.Listener, config *server.Config, standby *Standby) *Monitor {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
 		ErrorLog: logger, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 4,
 	}))
-	mux.HandleFunc("GET /healthz", m.health)
+	mux.HandleFunc("GET /healthz", m.healthAndWarnings)
 	mux.HandleFunc("GET /readyz", m.ready)
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {

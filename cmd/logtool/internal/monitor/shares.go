@@ -13,6 +13,7 @@ var (
 	shareInFlight = describe("seglog_share_records_in_flight", "Records of a topic that the members of a share group hold.", "group", "topic")
 	shareOldest   = describe("seglog_share_oldest_unfinished_seconds", "Age of the oldest record of a topic that a share group has not finished, or 0.", "group", "topic")
 	deadLetters   = describe("seglog_share_dead_letters_total", "Records that share groups with a dead-letter topic have given up on.", "result")
+	givenUp       = describe("seglog_share_given_up_total", "Records that share groups have given up at their delivery limit.")
 )
 
 func (s *watched) collectShareGroup(ctx context.Context, out scrape, group string) {
@@ -40,4 +41,5 @@ func (s *watched) collectDeadLetters(out scrape) {
 	written, dropped := s.srv.Shares().DeadLetters()
 	out <- prometheus.MustNewConstMetric(deadLetters, prometheus.CounterValue, float64(written), "written")
 	out <- prometheus.MustNewConstMetric(deadLetters, prometheus.CounterValue, float64(dropped), "dropped")
+	out <- prometheus.MustNewConstMetric(givenUp, prometheus.CounterValue, float64(s.srv.Shares().GivenUp()))
 }

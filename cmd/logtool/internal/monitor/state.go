@@ -74,6 +74,8 @@ func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
 		s.collectForwarding(out)
 		s.collectLogs(out)
 		s.collectGroups(out)
+		s.collectHolds(out)
+		s.collectWarnings(out)
 		s.collectDeadLetters(out)
 		s.collectTransactions(out)
 		s.collectScrub(out)

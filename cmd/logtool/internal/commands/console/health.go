@@ -136,6 +136,7 @@ func (r *request) healthPage() (*response, error) {
 	}
 	d := data{"Problems": problems, "Running": r.live != nil || kafka.IsURL(r.path), "HasFiles": r.live != nil || !kafka.IsURL(r.path)}
 	if r.live != nil {
+		d["Warnings"] = monitor.Warnings(r.live.Dir)
 		d["Scrub"], d["Heartbeat"] = r.live.Dir.ScrubStats(), r.live.Dir.Heartbeat().Interval
 	}
 	if r.query.Has("check") && d["HasFiles"] == true {

@@ -3,8 +3,11 @@ package console
 import (
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -49,6 +52,36 @@ func (r *request) draw(p *browse.Partition, groups map[offsetslog.TopicPartition
 	return r.counting.Draw(r.open(p), r.damageOf(p), groups[offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}])
 }
 
+// addHolds gives the strips the holds of the groups that the user may see.
+func (r *request) addHolds(strips ...*browse.Strip) {
+	for _, h := range r.holdsIn(strips) {
+		for _, s := range strips {
+			if s.P.Topic == h.Topic && s.P.Partition == h.Partition && r.may(describe, onGroup, h.Group) {
+				s.Holds = append(s.Holds, h)
+			}
+		}
+	}
+}
+
+// holdsIn may also return the holds in other partitions.
+func (r *request) holdsIn(strips []*browse.Strip) (all []seglog.GroupHold) {
+	if r.live != nil {
+		return r.live.Dir.GroupHolds()
+	}
+	var logs []logdir.Target
+	for _, s := range strips {
+		logs = append(logs, s.P.Target)
+	}
+	holds := offsets.ReadHolds(r.ctx, r.run, logs)
+	for _, s := range strips {
+		if s.Err == nil && len(s.P.RetentionGroups()) > 0 {
+			segments, _ := s.P.Log.Segments() // the strip was drawn from them
+			all = append(all, holds.Of(s.P.Target, s.P.Log, segments)...)
+		}
+	}
+	return all
+}
+
 func (r *request) storagePage() (*response, error) {
 	listed, hidden, err := r.listedTopics()
 	if err != nil {
@@ -67,6 +100,7 @@ func (r *request) storagePage() (*response, error) {
 	for _, p := range partitions[from:to] {
 		strips = append(strips, r.draw(p, groups))
 	}
+	r.addHolds(strips...)
 	return r.page("storage", "Storage", data{"Strips": strips, "Pager": pager, "Hidden": hidden, "Summary": r.summary()})
 }
 
@@ -86,6 +120,7 @@ func (r *request) partitionPage() (*response, error) {
 		}
 	}
 	s := r.draw(p, r.groupPins())
+	r.addHolds(s)
 	from, to, pager := website.Paged(r.http, "page", len(s.Segments), pageRows)
 	d["Strip"], d["Rows"], d["Pager"] = s, s.Segments[from:to], pager
 	if text := r.query.Get("find"); text != "" && s.Err == nil {

@@ -42,6 +42,9 @@ In a tiered log the limits cover both tiers, and no store is needed. The objects
 segments are removed by the next server that uses the store. To give up a store that is lost,
 pass the local start (see stat) to --before. --free skips tiered logs.
 
+Groups in seglog.retention.groups do not prevent a trim. It names those that lose records,
+and --free deletes their segments last.
+
 Internal topics are refused without --force. On a terminal it asks for confirmation. In a
 script, pass --yes.`,
 		Example:           "  logtool trim orders-0 --before 41022 --dry-run\n  logtool trim orders-0 --older-than 7d --yes\n  logtool trim /var/lib/kafka/data --free 20GB",
@@ -75,6 +78,7 @@ type trimOptions struct {
 	keepSize  int64         // likewise
 	free      int64
 	topics    []string
+	holds     offsets.Holds
 	logdir.Guard
 }
 
@@ -83,10 +87,12 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	o.holds = offsets.ReadHolds(ctx, o.app, s.Logs)
 	plans, err := o.planAll(ctx, s)
 	if err != nil {
 		return err
 	}
+	o.warnOfHolds(plans)
 	o.warnOfUnread(ctx, plans)
 	if err := o.ask(ctx, plans); err != nil {
 		return err
@@ -159,6 +165,17 @@ func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
 	}
 }
 
+// warnOfHolds warns even with -q, because the topic was set up to keep these records.
+func (o *trimOptions) warnOfHolds(plans []trimmed) {
+	for _, p := range plans {
+		for _, h := range p.holds {
+			if h.Offset < p.start {
+				o.app.Notef("warning: group %q holds offsets %d to %d of %s, and would lose them", h.Group, h.Offset, p.start-1, p.Name())
+			}
+		}
+	}
+}
+
 // warnOfUnread warns of groups that would lose unread records. It sees only the offsets stored in the
 // same log directory.
 func (o *trimOptions) warnOfUnread(ctx context.Context, plans []trimmed) {
@@ -197,6 +214,7 @@ func (o *trimOptions) printTotal(total trimmed) error {
 type trimmed struct {
 	logdir.Target
 	segments   []seglog.SegmentInfo
+	holds      []seglog.GroupHold
 	start, end int64
 	changes    bool // the start moves
 	removed    int  // how many of the segments freeFullDisks has removed
@@ -237,7 +255,8 @@ func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log
 	if err == nil && plan.HeldBy != nil {
 		err = o.warnOfFuture(log, all[n].BaseOffset, plan.HeldBy.Timestamp)
 	}
-	return trimmed{Target: t, segments: all[:n], start: plan.Start, end: bounds.End, changes: plan.Start != bounds.Start}, err
+	holds := o.holds.Of(t, log, all)
+	return trimmed{Target: t, segments: all[:n], holds: holds, start: plan.Start, end: bounds.End, changes: plan.Start != bounds.Start}, err
 }
 
 // warnOfFuture names the record whose future timestamp keeps the segment at base and all later ones.
@@ -354,7 +373,7 @@ func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trim
 		deadline int64
 	}
 	var plans []trimmed
-	var candidates []candidate
+	var candidates, held []candidate
 	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool { return !o.mayFree(t) })
 	err := s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
 		segments, err := log.Segments()
@@ -369,10 +388,16 @@ func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trim
 		if err != nil {
 			return err
 		}
-		plans = append(plans, trimmed{Target: t, end: log.Offsets().End})
+		holds := o.holds.Of(t, log, segments)
+		plans = append(plans, trimmed{Target: t, holds: holds, end: log.Offsets().End})
 		for i, segment := range segments {
-			if deadline := outlook[i].Deadline; deadline != retention.Never {
-				candidates = append(candidates, candidate{len(plans) - 1, segment, deadline})
+			c := candidate{len(plans) - 1, segment, outlook[i].Deadline}
+			switch {
+			case c.deadline == retention.Never:
+			case offsets.Keeps(holds, segment):
+				held = append(held, c)
+			default:
+				candidates = append(candidates, c)
 			}
 		}
 		return nil
@@ -380,9 +405,11 @@ func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trim
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.deadline, b.deadline) })
+	byAge := func(a, b candidate) int { return cmp.Compare(a.deadline, b.deadline) }
+	slices.SortStableFunc(candidates, byAge)
+	slices.SortStableFunc(held, byAge)
 	freed := int64(0)
-	for _, c := range candidates {
+	for _, c := range slices.Concat(candidates, held) {
 		if freed >= o.free {
 			break
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -288,6 +289,7 @@ func (d *Dir) show(group string, l offsetslog.Lag) error {
 }
 
 // WarnOfUnread warns of each group that would lose unread records if the logs started at these offsets.
+// It leaves out the groups that hold a log; see ReadHolds.
 func (d *Dir) WarnOfUnread(ctx context.Context, starts map[offsetslog.TopicPartition]int64) error {
 	groups, unreadable := d.Groups(ctx)
 	for _, g := range groups {
@@ -297,6 +299,9 @@ func (d *Dir) WarnOfUnread(ctx context.Context, starts map[offsetslog.TopicParti
 		}
 		unreadable = cmp.Or(unreadable, err)
 		for _, l := range lags {
+			if slices.Contains(d.targets[l.TopicPartition].RetentionGroups(), g.Group) {
+				continue
+			}
 			if from, to := max(l.Offset, l.Start), starts[l.TopicPartition]; l.Err == nil && from < to {
 				d.app.Warnf("group %q has not read offsets %d to %d of %s-%d, and would lose them", g.Group, from, to-1, l.Topic, l.Partition)
 			}

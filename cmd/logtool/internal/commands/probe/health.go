@@ -33,6 +33,7 @@ func newHealthCommand(a *app.App) *cobra.Command {
 
 http://HOST:PORT is the --metrics address of logtool serve. That server reports every cause,
 such as a full disk, a damaged segment or a failing backup. With --standby it also reports its role.
+Its warnings, such as a group that retention has overtaken, do not change the exit status.
 
 kafka://HOST:PORT works with any broker, but checks only what a client can see: the login
 succeeds, each broker answers at its advertised address, and each partition has a leader.
@@ -50,18 +51,21 @@ A server that does not answer within --timeout, here 5s by default, is unhealthy
 func checkHealth(ctx context.Context, a *app.App, target string) error {
 	a.Timeout = cmp.Or(a.Timeout, healthTimeout)
 	var role string
-	var reasons []string
+	var reasons, warnings []string
 	var err error
 	if kafka.IsURL(target) {
 		reasons, err = askBroker(ctx, a, target)
 	} else {
-		reasons, err = askMonitor(ctx, a, target, &role)
+		reasons, err = askMonitor(ctx, a, target, &role, &warnings)
 	}
 	switch {
 	case errors.Is(err, app.ErrUsage) || ctx.Err() != nil:
 		return cmp.Or(app.Interrupted(ctx), err)
 	case err != nil:
 		reasons = []string{err.Error()}
+	}
+	for _, warning := range warnings {
+		a.Warnf("%s", warning)
 	}
 	out := a.Out
 	if role != "" && !out.JSON() {
@@ -72,6 +76,9 @@ func checkHealth(ctx context.Context, a *app.App, target string) error {
 		object := out.Object("health").Bool("healthy", len(reasons) == 0).Value("reasons", append([]string{}, reasons...))
 		if role != "" {
 			object = object.Value("role", role)
+		}
+		if len(warnings) > 0 {
+			object = object.Value("warnings", warnings)
 		}
 		err = out.Emit(object)
 	case len(reasons) == 0:
@@ -100,14 +107,17 @@ func askBroker(ctx context.Context, a *app.App, target string) (reasons []string
 }
 
 // askMonitor asks /healthz, unless the URL has another path. It uses no proxy and follows no redirect,
-// because the answer must be that of this server. It sets role if the server has one.
-func askMonitor(ctx context.Context, a *app.App, target string, role *string) (reasons []string, err error) {
+// because the answer must be that of this server. It sets role and warnings if the server has them.
+func askMonitor(ctx context.Context, a *app.App, target string, role *string, warnings *[]string) (reasons []string, err error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
 		return nil, app.UsageErrorf("want http://HOST:PORT of --metrics, or kafka://HOST:PORT")
 	}
 	if u.Path == "" || u.Path == "/" || u.Path == "/metrics" { // logtool serve prints the last
 		u.Path = "/healthz"
+	}
+	if u.Path == "/healthz" && u.RawQuery == "" {
+		u.RawQuery = "verbose"
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
@@ -122,7 +132,9 @@ func askMonitor(ctx context.Context, a *app.App, target string, role *string) (r
 		*role = resp.Header.Get(monitor.RoleHeader)
 		body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	}
-	text := strings.TrimSpace(string(body))
+	parts := strings.Split(strings.TrimSpace(string(body)), "\n"+monitor.WarningPrefix)
+	text := parts[0]
+	*warnings = parts[1:]
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil, fmt.Errorf("%s: no answer within %v", u.Host, a.Timeout)

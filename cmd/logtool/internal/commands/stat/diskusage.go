@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -34,6 +35,7 @@ type segmentUse struct {
 type logUse struct {
 	logdir.Target
 	segments []segmentUse
+	holds    []seglog.GroupHold
 	held     string // what holds up retention or compaction, or ""
 }
 
@@ -49,6 +51,7 @@ type topicUse struct {
 	dueNow, dueInDay  int64 // bytes that retention frees
 	nextDue, nextSize int64
 	held              app.OrderedSet
+	groupBytes        map[string]int64 // what each group of seglog.retention.groups holds
 }
 
 // diskUse is what top and report print.
@@ -62,13 +65,14 @@ type diskUse struct {
 func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) {
 	now := s.App.Now().UnixMilli()
 	use, topics := &diskUse{until: never}, map[string]*topicUse{}
+	holds := offsets.ReadHolds(ctx, s.App, s.Logs)
 	err := s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
 		name := cmp.Or(t.Topic, t.Path)
 		if topics[name] == nil {
-			topics[name] = &topicUse{name: name, settings: retentionOf(s.App, t), nextDue: never}
+			topics[name] = &topicUse{name: name, settings: retentionOf(s.App, t), nextDue: never, groupBytes: map[string]int64{}}
 			use.topics = append(use.topics, topics[name])
 		}
-		l, err := forecastOf(s.App, t, log, topics[name].settings, now)
+		l, err := forecastOf(s.App, t, log, topics[name].settings, holds, now)
 		if err != nil {
 			return err
 		}
@@ -111,6 +115,9 @@ func retentionOf(a *app.App, t logdir.Target) logdir.TopicSettings {
 
 func (u *topicUse) add(l logUse, now int64) {
 	u.logs = append(u.logs, l)
+	for _, h := range l.holds {
+		u.groupBytes[h.Group] += h.Bytes
+	}
 	u.held.AddIf(l.held != "", l.Name()+": "+l.held)
 	for _, s := range l.segments {
 		if s.Offloaded {
@@ -135,12 +142,13 @@ func (u *topicUse) add(l logUse, now int64) {
 }
 
 // forecastOf asks the library's retention planner when each segment expires, if nothing more is written.
-func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSettings, now int64) (logUse, error) {
+func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSettings, holds offsets.Holds, now int64) (logUse, error) {
 	l := logUse{Target: t}
 	infos, err := log.Segments()
 	if err != nil {
 		return l, err
 	}
+	l.holds = holds.Of(t, log, infos)
 	list := listing{app: a, dir: t.Path, compacted: o.CleanupPolicy.Compacts()}
 	defer list.it.Close()
 	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Tiers().LocalStart {
@@ -177,6 +185,9 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 			s.first = info.MaxTimestamp
 		}
 		deadline := outlook[i].Deadline
+		if offsets.Keeps(l.holds, info) {
+			deadline = retention.Never
+		}
 		if local != nil && i >= first && local[i-first].Deadline < deadline {
 			deadline, s.offloads = local[i-first].Deadline, true
 		}

@@ -3,6 +3,7 @@ package stat
 import (
 	"cmp"
 	"context"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,6 +37,7 @@ SIZE counts the .log files. LAST HOUR is the size written in the last hour, by r
 timestamps, and PER HOUR is the average over the last day. If no writer is running, both
 count back from the last write. DUE NOW is what the next retention check deletes. IN 24H
 includes DUE NOW. NEXT is the first deletion after that, if nothing more is written.
+Nothing is due that a group of seglog.retention.groups holds; a line gives its size.
 
 For a tiered topic, SIZE and what is due count the local disk, and include what local
 retention offloads. OFFLOADED is the size that is only in the store, which top does not read.
@@ -120,6 +122,9 @@ func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 		if lastHour, dueNow = lastHour+u.lastHour, dueNow+u.dueNow; len(u.held.List) > 0 {
 			out.Linef("%s %s", out.Paint(app.Bad, "held up:"), &u.held)
 		}
+		for _, group := range slices.Sorted(maps.Keys(u.groupBytes)) {
+			out.Linef("group %q holds %s of %s", group, out.Size(u.groupBytes[group]), u.name)
+		}
 	}
 	out.Linef("%s in total; %s written in the hour before %s; %s due now", out.Size(use.size), out.Size(lastHour), app.TimeTextSeconds(use.until), out.Size(dueNow))
 	if offloaded > 0 {
@@ -156,6 +161,9 @@ func (o *topOptions) emit(shown []*topicUse, use *diskUse) {
 			Int("due_now", u.dueNow).Int("due_in_24h", u.dueInDay).Time("next_due", u.nextDue).Int("next_size", u.nextSize)
 		if u.offloaded > 0 {
 			obj.Int("offloaded_size", u.offloaded)
+		}
+		if len(u.groupBytes) > 0 {
+			obj.Value("group_held_bytes", u.groupBytes)
 		}
 		o.app.Out.Emit(obj.Value("held_by", append([]string{}, u.held.List...)))
 	}

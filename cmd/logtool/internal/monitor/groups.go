@@ -1,0 +1,62 @@
+package monitor
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/condition"
+)
+
+// This file reports what groups hold, and the problems of groups, which fail no probe.
+
+var (
+	groupHeld = describe("seglog_group_held_bytes", "Size of the segments of a topic that a group of seglog.retention.groups holds.", "group", "topic")
+	warned    = describe("seglog_health_warning", "1 if /healthz?verbose has a warning of this cause.", "cause")
+)
+
+// WarningPrefix begins the lines of /healthz?verbose that are no reason for a 503.
+const WarningPrefix = "warning: "
+
+// Warnings returns the first advisory problems of each cause.
+func Warnings(dir *seglog.Dir) (all []seglog.HealthProblem) {
+	listed := map[string]int{}
+	for _, p := range dir.HealthProblems() {
+		if p.Advisory && listed[p.Cause] < maxReasons {
+			listed[p.Cause]++
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// healthAndWarnings adds the warnings only on request, because a probe may compare the plain answer with "ok".
+func (m *Monitor) healthAndWarnings(w http.ResponseWriter, r *http.Request) {
+	m.health(w, r)
+	if s := m.watched.Load(); s != nil && r.URL.Query().Has("verbose") {
+		for _, p := range Warnings(s.dir) {
+			fmt.Fprintln(w, WarningPrefix+p.Text)
+		}
+	}
+}
+
+func (s *watched) collectWarnings(out scrape) {
+	found := map[string]bool{}
+	for _, p := range Warnings(s.dir) {
+		found[p.Cause] = true
+	}
+	for _, cause := range condition.Advisories {
+		out.gauge(warned, oneIf(found[string(cause)]), string(cause))
+	}
+}
+
+func (s *watched) collectHolds(out scrape) {
+	type series struct{ group, topic string }
+	sums := map[series]int64{}
+	for _, h := range s.dir.GroupHolds() {
+		sums[series{h.Group, h.Topic}] += h.Bytes
+	}
+	for of, sum := range sums {
+		out.gauge(groupHeld, float64(sum), of.group, of.topic)
+	}
+}

@@ -1,0 +1,205 @@
+package seglog
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file turns the positions of groups into holds, and reports the groups that retention passes or waits for.
+
+// RetentionGroups returns the sorted groups that hold a topic. Name them in its setting seglog.retention.groups:
+//
+//	dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers,audit"})
+//
+// Retention and Options.MaxBytes then remove only the records that all of them have committed durably. A group holds
+// everything if it has no commit, or if no coordinator can read its offsets. It also holds the retry topics of its
+// consumer.Queue. DeleteBefore, truncation and compaction ignore the groups.
+func (d *Dir) RetentionGroups(topic string) []string { return d.topics.Groups().Of(topic) }
+
+// GroupHold is what one of [Dir.RetentionGroups] keeps in a partition.
+type GroupHold struct {
+	Group, Topic string
+	Partition    int32
+	// Offset is the first offset that is kept.
+	Offset int64
+	// Bytes is the size of the segments, in both tiers, that have a record at or above Offset.
+	Bytes int64
+}
+
+// GroupHolds lists the holds of all groups, sorted by topic, partition and group. It opens their partitions, and
+// leaves out those that cannot be opened.
+func (d *Dir) GroupHolds() (all []GroupHold) {
+	for p, l := range d.heldLogs {
+		p.readPositions(l)
+		all = append(all, p.measureHolds(l)...)
+	}
+	return all
+}
+
+// GroupPositions is a hook for the coordinators of groups. An application does not need it.
+func (d *Dir) GroupPositions() *retention.Groups { return &d.groups }
+
+// heldLogs opens and yields the partitions that groups hold.
+func (d *Dir) heldLogs(yield func(*partition, *Log) bool) {
+	for _, p := range d.all() {
+		if len(d.RetentionGroups(p.topic)) == 0 {
+			continue
+		}
+		if l := p.openForMaintenance(); l != nil && !yield(p, l) {
+			return
+		}
+	}
+}
+
+// groupPositions are the offsets of a partition's groups at one moment. They cannot be read under the lock of a
+// removal, because a coordinator takes that lock on a full disk. So the other fields show whether they are still valid.
+type groupPositions struct {
+	offsets map[string]int64
+	read    rewound.Mark
+	resets  int64
+}
+
+func (p *partition) forGroups() retention.Partition {
+	return retention.Partition{Topic: p.topic, Number: p.partition, Serial: p.serial}
+}
+
+// readPositions asks the coordinators how far the groups are.
+func (p *partition) readPositions(l *Log) {
+	groups := p.dir.RetentionGroups(p.topic)
+	if len(groups) == 0 {
+		return
+	}
+	now := &groupPositions{offsets: map[string]int64{}, read: rewound.Now(), resets: p.resets.Load()}
+	for _, group := range groups {
+		at := p.dir.groups.Position(group, p.forGroups())
+		// A client may commit what it has read before a truncation. Some clients commit epoch 0 for "unknown".
+		if at.Epoch > 0 || (at.Epoch == 0 && p.rewinds.MayBeOfEpochZero(group, at.Offset)) {
+			if shared := l.EndOffsetForEpoch(at.Epoch); shared.Epoch >= 0 && shared.EndOffset < l.writes.End() {
+				at.Offset = min(at.Offset, shared.EndOffset)
+			}
+		}
+		now.offsets[group] = retention.HeldFrom(at.Offset, 0, l.writes.End())
+	}
+	p.positions.Store(now)
+}
+
+// groupHolds returns a hold for each group, from the last result of readPositions.
+func (p *partition) groupHolds(l *Log) (holds []retention.Info) {
+	known := p.positions.Load()
+	for _, group := range p.dir.RetentionGroups(p.topic) {
+		offset := l.logStart()
+		if known != nil && known.resets == p.resets.Load() {
+			offset = max(offset, min(known.offsets[group], p.rewinds.Since(known.read)))
+		}
+		holds = append(holds, retention.Info{Name: group, Offset: offset, Group: true})
+	}
+	return holds
+}
+
+func (p *partition) measureHolds(l *Log) (all []GroupHold) {
+	for _, h := range p.groupHolds(l) {
+		held := l.bothTiers(l.view.Load()).BytesFrom(h.Offset)
+		all = append(all, GroupHold{Group: h.Name, Topic: p.topic, Partition: p.partition, Offset: h.Offset, Bytes: held})
+	}
+	return all
+}
+
+// groupMoved is retention.Groups.Moved.
+func (d *Dir) groupMoved(group, topic string, n int32, back bool) {
+	if !slices.Contains(d.RetentionGroups(topic), group) {
+		return
+	}
+	if p, err := d.partition(topicPartition{topic, n}); err == nil {
+		p.holdsMoved(back)
+	}
+}
+
+// holdsMoved wakes the writers that wait for room. After a move back it waits for a removal that is under way.
+func (p *partition) holdsMoved(back bool) {
+	if back {
+		p.resets.Add(1)
+	}
+	l := p.log.Load()
+	if l == nil {
+		return
+	}
+	if back {
+		l.maintain.Lock()
+		defer l.maintain.Unlock()
+	}
+	l.holds.Moved.Ring()
+}
+
+// awaitNewGroups follows a change of a topic's settings. It returns when every removal respects the topic's groups.
+func (d *Dir) awaitNewGroups(topic string, earlier *topicconfig.Groups) {
+	changed := func(topic string) bool { return !slices.Equal(earlier.Of(topic), d.RetentionGroups(topic)) }
+	if !changed(topic) {
+		return
+	}
+	for _, p := range d.all() {
+		if changed(p.topic) { // also its retry topics
+			p.holdsMoved(true)
+		}
+	}
+}
+
+// retained follows each application of retention.
+func (p *partition) retained(l *Log, earlierStart int64) {
+	if start := l.logStart(); start > earlierStart && !brokermeta.IsInternal(p.topic) {
+		for group, offset := range p.dir.groups.Behind(p.forGroups(), start) {
+			condition.Overtaken(p.dir.groupLogger(), group, p.topic, p.partition, offset, start)
+		}
+	}
+	if len(p.dir.RetentionGroups(p.topic)) > 0 && p.dir.isLowOnSpace() {
+		p.reportHeldSpace(l)
+	}
+}
+
+// groupLogger returns the logger of the coordinators, if they have one.
+func (d *Dir) groupLogger() *slog.Logger {
+	return d.ReportingLogger(cmp.Or(d.groups.Attached().Logger, d.opts.Logger))
+}
+
+// isLowOnSpace reports whether the disk is full, or less than a tenth of it is free.
+func (d *Dir) isLowOnSpace() bool {
+	free, err := d.opts.FS.FreeSpace(d.path)
+	return (err == nil && free < vfs.TotalSpaceOf(d.opts.FS, d.path)/10) || errors.Is(d.CheckSpace(), ErrNoSpace)
+}
+
+// checkHeldSpace lets a health check name the groups without waiting for the next round of retention.
+func (d *Dir) checkHeldSpace() {
+	if !d.topics.Groups().Any() || d.opts.ReadOnly || !d.isLowOnSpace() {
+		return
+	}
+	for p, l := range d.heldLogs {
+		p.readPositions(l)
+		p.reportHeldSpace(l)
+	}
+}
+
+// reportHeldSpace names the groups that keep retention from freeing a disk that is low on space.
+func (p *partition) reportHeldSpace(l *Log) {
+	if o := l.settings(); !o.CleanupPolicy.Deletes() || (o.offloadsMore() && l.shipping.to != nil) {
+		return
+	}
+	for _, h := range p.measureHolds(l) {
+		if h.Bytes == 0 {
+			continue
+		}
+		lags := func(now retention.Info) bool { return now.Name == h.Group && now.Offset < l.writes.End() }
+		lasts := func() bool { return !l.closed() && slices.ContainsFunc(p.groupHolds(l), lags) && p.dir.isLowOnSpace() }
+		condition.Advise(p.dir.groupLogger(), condition.HeldSpace, h.Group, p.topic, p.partition, lasts,
+			"the disk is low on space, and a group holds records", "bytes", h.Bytes, "first_offset", h.Offset,
+			"advice", "run its consumers, or give up its records by removing it from "+properties.RetentionGroups)
+	}
+}

@@ -1,0 +1,94 @@
+package condition
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/seglog/seglog/internal/engine/properties"
+)
+
+// This file has the problems of groups. They follow from the operator's settings, so they fail no probe. Clients can
+// cause any number of them, so their lines are limited.
+
+// The causes of advisories.
+const (
+	OvertakenGroup Cause = "overtaken_group"
+	DeliveryLimit  Cause = "delivery_limit"
+	HeldSpace      Cause = "held_space"
+)
+
+// Advisories lists the causes that fail no probe.
+var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace}
+
+// IsAdvisory reports whether c is in Advisories.
+func (c Cause) IsAdvisory() bool { return slices.Contains(Advisories, c) }
+
+// subjectsPerMinute is how many subjects of one cause get a line and a report in a minute.
+const subjectsPerMinute = 50
+
+// Advise logs a warning about a group in a partition, at most once a minute. The latest one is reported for the time
+// Recent, or until lasts, which may be nil, returns false.
+func Advise(log *slog.Logger, cause Cause, group, topic string, partition int32, lasts func() bool, message string, args ...any) {
+	raised := time.Now()
+	c := Condition{
+		Cause: cause, Subject: fmt.Sprintf("%s-%d %s", topic, partition, group),
+		Lasts: func() bool { return time.Since(raised) < Recent && (lasts == nil || lasts()) },
+	}
+	if quoted := strconv.Quote(group); quoted != `"`+group+`"` { // a client chooses the name, and a terminal may show it
+		group = quoted
+	}
+	c.Raise(log.With("group", group, "topic", topic, "partition", partition), message, args...)
+}
+
+// Overtaken reports that a group will never get the offsets [from, to).
+func Overtaken(log *slog.Logger, group, topic string, partition int32, from, to int64) {
+	Advise(log, OvertakenGroup, group, topic, partition, nil, "records were deleted before a group had consumed them",
+		"first_offset", from, "last_offset", to-1, "advice", "to keep records for a group, name it in the topic's "+properties.RetentionGroups)
+}
+
+// lineBudget limits the lines of one cause.
+type lineBudget struct {
+	since    time.Time       // the start of the current minute
+	subjects map[string]bool // those that have had their line since then
+	skipped  int
+}
+
+// advise adds or replaces an entry. It reports whether to write its line, and how many were skipped before it.
+func (b *Board) advise(k key, e *entry) (write bool, skipped int) {
+	b.advising.Lock()
+	defer b.advising.Unlock()
+	if b.budgets == nil {
+		b.budgets = map[Cause]lineBudget{}
+	}
+	budget := b.budgets[k.cause]
+	if time.Since(budget.since) >= time.Minute {
+		budget.since = time.Now()
+		budget.subjects = map[string]bool{}
+		b.dropExpired()
+	}
+	write = !budget.subjects[k.subject] && len(budget.subjects) < subjectsPerMinute
+	if write {
+		budget.subjects[k.subject] = true
+		skipped = budget.skipped
+		budget.skipped = 0
+	} else {
+		budget.skipped++
+	}
+	if budget.subjects[k.subject] {
+		e.advised = time.Now()
+		b.put(k, e)
+	}
+	b.budgets[k.cause] = budget
+	return write, skipped
+}
+
+// dropExpired bounds the memory of a program that never checks its health.
+func (b *Board) dropExpired() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.entries, func(k key, e *entry) bool { return k.cause.IsAdvisory() && time.Since(e.advised) >= Recent })
+}

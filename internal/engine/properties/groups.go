@@ -1,0 +1,31 @@
+package properties
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog/fault"
+)
+
+// RetentionGroups names the groups that hold a topic. It is only stored and has no option, so no start can omit it.
+const RetentionGroups = "seglog.retention.groups"
+
+// NoGroupsInKafka says what a topic with RetentionGroups loses on its way to Kafka.
+const NoGroupsInKafka = "Kafka has no such setting, so its retention also deletes records that these groups have not consumed"
+
+// RefuseUnstoredGroups is the error for RetentionGroups among settings that are not stored.
+func RefuseUnstoredGroups() error {
+	return &fault.OptionError{Field: RetentionGroups, Value: "given", Want: "a stored setting of the topic: use Dir.StoreTopicSettings or logtool topics"}
+}
+
+// groupNames refuses the usual mistakes in a list, after which a group that does not exist would hold the topic.
+func groupNames(value string) (want string, ok bool) {
+	wrong := func(name string) bool {
+		return name == "" || strings.Trim(name, quotes+"[]") != name || strings.ContainsFunc(name, unicode.IsControl)
+	}
+	ok = len(value) <= math.MaxInt16 && utf8.ValidString(value) && !slices.ContainsFunc(Items(value), wrong)
+	return "names of groups with commas between them, without quotes or brackets, in at most 32767 bytes", ok
+}

@@ -1,0 +1,59 @@
+package topicconfig
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/topicfile"
+)
+
+// Groups says which groups hold each topic. It never changes.
+type Groups struct {
+	named   map[string][]string // by topic
+	retries map[string][]string // by RetryPrefix
+}
+
+// RetryPrefix, followed by a number, is the name of a retry topic of a consumer.Queue.
+func RetryPrefix(topic, group string) string { return topic + "." + group + ".retry." }
+
+// GroupsIn finds the groups in the stored settings of all topics.
+func GroupsIn(stored map[string]topicfile.Topic) *Groups {
+	g := &Groups{named: map[string][]string{}, retries: map[string][]string{}}
+	for topic, t := range stored {
+		if brokermeta.IsInternal(topic) { // a coordinator must not wait for itself
+			continue
+		}
+		for _, group := range properties.Items(t.Settings[properties.RetentionGroups]) {
+			prefix := RetryPrefix(topic, group)
+			g.named[topic] = append(g.named[topic], group)
+			g.retries[prefix] = append(g.retries[prefix], group)
+		}
+	}
+	return g
+}
+
+// Any reports whether any topic names a group.
+func (g *Groups) Any() bool { return g != nil && len(g.named) > 0 }
+
+// Of returns the sorted groups that hold a topic. A group that holds a topic also holds its retry topics for it.
+func (g *Groups) Of(topic string) []string {
+	if !g.Any() {
+		return nil
+	}
+	names := slices.Concat(g.named[topic], g.retries[strings.TrimRight(topic, "0123456789")])
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Groups takes no lock.
+func (s *Set[O]) Groups() *Groups { return s.groups.Load() }
+
+// onlyGroups returns the part of the stored settings that applies whatever options the program gives the topic.
+func onlyGroups(settings Settings) Settings {
+	if names, ok := settings[properties.RetentionGroups]; ok {
+		return Settings{properties.RetentionGroups: names}
+	}
+	return nil
+}

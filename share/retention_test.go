@@ -1,0 +1,51 @@
+package share
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func TestANamedGroupHoldsItsTopicFromItsStartOffset(t *testing.T) {
+	clocked(t, fromStart, func(t *testing.T, w *world) {
+		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "g", "retention.ms": "1", "segment.bytes": "100"}))
+		retains := func(start int64) {
+			t.Helper()
+			result, err := w.log("jobs").ApplyRetention(ctx)
+			require.NoError(t, err)
+			require.Equal(t, start, result.Start)
+		}
+		w.add(1, 1, 1, 1)
+		pass(time.Second)
+		retains(0)
+		w.fetch("a", 4)
+		w.ack("a", 0, 0, Accept)
+		w.ack("a", 2, 3, Accept)
+		retains(1)
+		w.ack("a", 1, 1, Accept)
+		w.leave("a")
+		require.NoError(t, w.SetStarts(ctx, "g", []Start{{TopicPartition: offsetslog.TopicPartition{Topic: "jobs"}, Offset: 2}}))
+		w.cutPower(0)
+		retains(2)
+
+		w.join("a")
+		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"retention.ms": "1"}))
+		retains(4)
+		require.Contains(t, fmt.Sprint(w.dir.HealthProblems()), "group=g, topic=jobs, partition=0, first_offset=2, last_offset=3")
+	})
+}
+
+func TestRecordsThatReachTheDeliveryLimitAreCountedAndLogged(t *testing.T) {
+	clocked(t, Settings{Lookback: -1, DeliveryLimit: 1}, func(t *testing.T, w *world) {
+		w.add(3)
+		w.fetch("a", 3)
+		w.ack("a", 0, 0, Reject)
+		w.ack("a", 1, 2, Release)
+		require.EqualValues(t, 2, w.GivenUp())
+		require.Contains(t, fmt.Sprint(w.dir.HealthProblems()), "delivery limit (group=g, topic=jobs, partition=0, first_offset=1, last_offset=2")
+	})
+}

@@ -1,0 +1,115 @@
+package checker
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// This file has a topic whose retention would delete everything at once, so that only its group keeps its records.
+// The history does not have them.
+
+const (
+	queued  = "queued"
+	drainer = "drainer" // the group
+)
+
+var queuedPartition = offsetslog.TopicPartition{Topic: queued}
+
+// openQueue names the group only when it creates the topic, so a fault that loses the setting is noticed.
+func (m *machine) openQueue() {
+	dir := m.node.Dir()
+	if !slices.Contains(dir.Topics(), queued) {
+		m.must(dir.StoreTopicSettings(queued, map[string]string{"seglog.retention.groups": drainer}))
+	}
+	m.must(errorOf(dir.EnsurePartition(queued, 0)))
+	m.checkQueue()
+}
+
+func (m *machine) queueState() (log *seglog.Log, committed int64, err error) {
+	log, err = m.node.Dir().Partition(queued, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	fetched, err := m.node.Groups().Fetch(m.t.Context(), offsetslog.FetchRequest{Group: drainer, Partitions: []offsetslog.TopicPartition{queuedPartition}})
+	if err != nil {
+		return nil, 0, err
+	}
+	return log, max(fetched[0].Offset, 0), nil
+}
+
+// checkQueue checks that no crash or restore has kept a removal and lost the commit that allowed it.
+func (m *machine) checkQueue() {
+	m.must(m.node.Groups().Load(m.t.Context()))
+	log, committed, err := m.queueState()
+	m.must(err)
+	if start := log.Offsets().Start; start > committed {
+		m.found.add(skipped, "%s is at %d, but %s starts at %d", drainer, committed, queued, start)
+	}
+}
+
+// useQueue appends two segments, consumes half of the backlog, and applies retention.
+func (m *machine) useQueue() error {
+	log, committed, err := m.queueState()
+	for i := 0; i < 2 && err == nil; i++ {
+		_, err = log.AppendContext(m.t.Context(), []seglog.Record{{Value: make([]byte, 800)}}, nil)
+	}
+	if err != nil {
+		return err
+	}
+	next := offsetslog.Commit{TopicPartition: queuedPartition, Offset: (committed + log.Offsets().End) / 2, LeaderEpoch: -1}
+	if err := m.node.Groups().Commit(m.t.Context(), offsetslog.CommitRequest{Group: drainer, Offsets: []offsetslog.Commit{next}}); err != nil {
+		return err
+	}
+	return errorOf(log.ApplyRetention(m.t.Context()))
+}
+
+// finishQueue also checks that the consumed records go.
+func (m *machine) finishQueue() {
+	m.must(m.useQueue())
+	if !m.alone {
+		m.must(m.node.Dir().Ship(m.t.Context()))
+	}
+	log, committed, err := m.queueState()
+	m.must(err)
+	m.must(errorOf(log.ApplyRetention(m.t.Context())))
+	m.checkQueue()
+	if start := log.Offsets().Start; start < committed {
+		m.found.add(stuck, "%s is at %d, but %s still starts at %d", drainer, committed, queued, start)
+	}
+}
+
+// keepUntilConsumed consumes a topic record by record, with a kill and a lost disk in between.
+func (w *world) keepUntilConsumed() {
+	w.useSync("remote")
+	w.run("topics create", w.server.url(), queued, "--partitions", 1,
+		"--set", "seglog.retention.groups="+drainer, "--set", "retention.ms=1", "--set", "segment.bytes=1000")
+	kill := func() {
+		w.withoutAnswers(w.server.kill)
+		w.start()
+	}
+	between := []func(){kill, w.loseDisk, func() {}}
+	for range between {
+		w.pipe(strings.Repeat("x", 800)+"\n", "append", w.server.url()+"/"+queued+"/0")
+	}
+	expect := func(want int) {
+		var left int
+		w.await("retention removes what is consumed", func() bool {
+			left = strings.Count(w.lookUp("cat", w.server.url()+"/"+queued), "\n")
+			return left <= want
+		})
+		if left < want {
+			w.abandon(skipped, "%s has %d records, but %s has yet to consume %d", queued, left, drainer, want)
+		}
+	}
+	for i, disturb := range between {
+		disturb()
+		w.progress(producer)
+		expect(len(between) - i)
+		w.run("offsets set", w.server.url(), drainer, queued, 0, "--offset", i+1)
+	}
+	expect(0)
+	w.run("topics delete", w.server.url(), queued, "--yes")
+}
