@@ -159,7 +159,7 @@ func (p *partition) findExpired(e *encoder, ids []string, now int64) Expired {
 func (p *partition) findExpiredLocked(e *encoder, ids []string, now int64) (n Expired) {
 	for _, id := range ids {
 		if g := p.mu.groups[id]; g != nil && p.mu.held[id] == 0 {
-			n.add(g.expire(e, now, p.store))
+			n.add(g.expire(e, now, func(topic string) time.Duration { return p.store.retentionFor(id, topic) }))
 		}
 	}
 	return n
@@ -170,15 +170,26 @@ func (n *Expired) add(m Expired) {
 	n.Groups += m.Groups
 }
 
+// whileNamed is the retention of an offset whose topic names the group. It also overrides an expire timestamp.
+const whileNamed time.Duration = -1 << 63
+
+func (s *Store) retentionFor(group, topic string) time.Duration {
+	if s.holds(group, topic) {
+		return whileNamed
+	}
+	return s.retention(topic)
+}
+
 // expire adds tombstones to e for the expired offsets, and for the group itself if nothing remains.
-func (g *group) expire(e *encoder, now int64, s *Store) (n Expired) {
+func (g *group) expire(e *encoder, now int64, retention func(topic string) time.Duration) (n Expired) {
 	base := g.expiryBase()
 	if base == nil {
 		return n
 	}
 	for tp, o := range g.offsets.all() {
-		needed := g.isSubscribed(tp.Topic) || g.isPending(tp) || s.holds(g.id, tp.Topic)
-		if !needed && hasExpired(o.Committed, base(o.Committed), now, s.retention(tp.Topic)) {
+		kept := retention(tp.Topic)
+		needed := g.isSubscribed(tp.Topic) || g.isPending(tp) || kept == whileNamed
+		if !needed && hasExpired(o.Committed, base(o.Committed), now, kept) {
 			e.remove(g, tp)
 			n.Offsets++
 		}
