@@ -54,6 +54,7 @@ type Dir struct {
 
 	manifest    manifest.File
 	recorded    bool // the manifest describes the log, because it was valid or has been rebuilt
+	wasClosed   bool // the state recorded a clean close when it was read
 	brokerHadIt bool // a broker may have changed the log since the manifest was written
 	checked     bool // Findings has the results of Check
 	unlocked    bool

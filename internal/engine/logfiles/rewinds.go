@@ -62,6 +62,7 @@ func (d *Dir) Synced() rewound.Synced {
 		synced.RecoveryPoint = d.State.RecoveryPoint
 	}
 	if d.Untouched() {
+		synced.Closed = d.wasClosed
 		return synced
 	}
 	if point := d.BrokerState().RecoveryPoint; point < UnknownOffset {

@@ -65,6 +65,7 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 	if !d.HasOwnState() {
 		state = checkpoint.State{RecoveryPoint: UnknownOffset}
 	}
+	d.wasClosed = state.Clean != nil
 	d.GapsBelow = broker.FirstDirty
 	for _, point := range []int64{state.RecoveryPoint, broker.RecoveryPoint} {
 		if point < UnknownOffset {

@@ -26,6 +26,8 @@ type Synced struct {
 	Start, End int64
 	// No write below RecoveryPoint was interrupted. After a truncation the log may end below it.
 	RecoveryPoint int64
+	// Closed says that the log was closed cleanly at End.
+	Closed bool
 }
 
 // Tail is what follows the last valid batch of a log: the bytes [Position, Size) of a file, which may be none.
@@ -58,6 +60,12 @@ func (t Tail) LosesRecords(synced Synced) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
+	if synced.Closed && t.End == synced.End { // the tail counts only if it begins like the next batch
+		var base [lengthAt]byte
+		if _, err := vfs.ReadFull(f, base[:], t.Position); err != nil || int64(binary.BigEndian.Uint64(base[:])) != t.End {
+			return false, err
+		}
+	}
 	return wasWritten(f, t.Position, t.Size)
 }
 
