@@ -33,6 +33,9 @@ type tombstoneSearch struct {
 // Opened is called once a writable log is open, before its first append.
 func (w *Rewriter) Opened() {
 	end := w.log.Look().End
+	if w.files.Foreign() { // a broker may get its log back soon, so its records count as just appended
+		end = 0
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.idle = idleState{openedEnd: end, since: time.Now()}
