@@ -67,7 +67,8 @@ func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 		return nil, errors.Join(err, s.Discard())
 	}
 	f := newFile(s, base, opts.Compression)
-	if f.lock, err = s.lockForFile(); err != nil {
+	f.lock, err = s.lockForFile()
+	if err != nil {
 		return nil, errors.Join(err, s.Retire())
 	}
 	return f, nil
