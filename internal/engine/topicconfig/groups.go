@@ -15,7 +15,7 @@ type Groups struct {
 	retries map[string][]string // by RetryPrefix
 }
 
-// RetryPrefix, followed by a number, is the name of a retry topic of a consumer.Queue.
+// RetryPrefix returns the name of a retry topic of a consumer.Queue, without its number.
 func RetryPrefix(topic, group string) string { return topic + "." + group + ".retry." }
 
 // GroupsIn finds the groups in the stored settings of all topics.
