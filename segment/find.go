@@ -260,11 +260,15 @@ func (c *Scanner) passChecked() error {
 	return nil
 }
 
-// recordsConfirmTime reports whether the records of a damaged batch have the largest timestamp that its header
-// states. The two are stored apart, so the damage is then elsewhere, such as in a value.
 func (c *Scanner) recordsConfirmTime() bool {
 	b, err := c.Batch()
-	if err != nil || b.Magic() != record.MagicV2 || b.TimestampType() != record.CreateTime {
+	return err == nil && confirmsTime(b)
+}
+
+// confirmsTime reports whether the records of a damaged batch have the largest timestamp that its header
+// states. The two are stored apart, so the damage is then elsewhere, such as in a value.
+func confirmsTime(b record.Batch) bool {
+	if b.Magic() != record.MagicV2 || b.TimestampType() != record.CreateTime {
 		return false
 	}
 	largest := record.NoTimestamp

@@ -25,6 +25,7 @@ type replay struct {
 
 	out         Recovery
 	newest      TimestampOffset
+	unknownTime *int64 // the first offset whose timestamp is lost, if any; see skip
 	lastIndexed int64
 	planned     []plannedEntry // the index entries that a recovery will write
 	walk        Walker
@@ -67,13 +68,33 @@ func (p *replay) run(end int64) error {
 			}
 			break
 		}
+		p.skip(part)
 	}
 	if err := p.s.CutShort(p.walk.Err()); err != nil {
 		return err
 	}
 	p.out.Cut = end - p.out.Bytes
+	if p.unknownTime != nil {
+		p.newest.Offset = min(p.newest.Offset, *p.unknownTime)
+	}
 	s.setNewest(p.newest)
 	return p.finish()
+}
+
+// skip keeps the time index from leading a look-up past damaged records that it may want. Their timestamp counts if
+// the batch confirms it. Otherwise no entry may claim that they are older, so only the closing entry follows. It has
+// the largest timestamp, which retention needs, and an offset that is not above the damage.
+func (p *replay) skip(part Part) {
+	first := p.s.nextOffset
+	if part.Kind == Damaged && p.s.Fits(first) {
+		if b, err := p.walk.Batch(); err == nil && confirmsTime(b) {
+			p.newest.raise(b.MaxTimestamp(), first)
+			return
+		}
+	}
+	if p.unknownTime == nil {
+		p.unknownTime = &first
+	}
 }
 
 // finish adds the closing time index entry and counts the entries of both indexes.
@@ -229,7 +250,7 @@ func (p *replay) index(lastOffset, pos int64) error {
 			return err
 		}
 	}
-	if p.times != nil && p.newest.Timestamp >= 0 {
+	if p.times != nil && p.newest.Timestamp >= 0 && p.unknownTime == nil {
 		err := p.tolerateNoSpace(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, false))
 		if !errors.Is(err, timeindex.ErrFull) {
 			return err

@@ -32,12 +32,31 @@ func (s *Segment) findEndLocked() error {
 	}
 	// The last time index entry may be older than the last offset index entry. The batches after it may
 	// have larger timestamps, so the scan must include them.
+	var untimed int64
 	if timed {
-		from = min(from, s.floor(newest.Offset).Position)
-	} else {
-		from = 0
+		untimed = min(from, s.floor(newest.Offset).Position)
 	}
-	c.Reset(s, from, size)
+	err := s.scanToEnd(&c, untimed, newest)
+	if errors.Is(err, ErrCorrupt) && timed && s.isDamagedAt(&c, newest.Offset) { // a rebuild writes such an entry; see replay.skip
+		if err := s.newestAfter(&c, &newest); err != nil {
+			return err
+		}
+		return s.scanToEnd(&c, from, newest)
+	}
+	return err
+}
+
+func (s *Segment) isDamagedAt(c *Scanner, offset int64) bool {
+	err := s.SeekOffset(c, offset)
+	if err == nil {
+		_, err = c.Checked()
+	}
+	return errors.Is(err, ErrCorrupt)
+}
+
+// scanToEnd sets the next offset and the largest timestamp from the headers at the position `from` and later.
+func (s *Segment) scanToEnd(c *Scanner, from int64, newest TimestampOffset) error {
+	c.Reset(s, from, s.size.Load())
 	for {
 		h, err := c.header()
 		if errors.Is(err, io.EOF) {

@@ -58,10 +58,42 @@ func TestAFlippedMaxTimestampGivesTheRightOffsetOrAnError(t *testing.T) {
 				check(seglog.Options{LookupBytes: -1})
 				require.NoError(t, os.Remove(testkit.SegmentFile(dir, base, ".timeindex")))
 				check(seglog.Options{ReadOnly: true})
-				if slices.IsSorted(times) { // a rebuilt index does not know the time of the damaged batch
-					check(seglog.Options{})
-					check(seglog.Options{ReadOnly: true})
+				check(seglog.Options{})
+				check(seglog.Options{ReadOnly: true})
+			}
+		}
+	}
+}
+
+func TestARebuiltTimeIndexHidesNoDamagedBatch(t *testing.T) {
+	times := []int64{901, 900, 919, 902, 903, 904, 905, 912, 906, 907, 908, 920, 910, 911, 913, 914, 930, 915, 916, 940}
+	opts := seglog.Options{IndexIntervalBytes: 100, SegmentBytes: 740}
+	l := logOfTimes(t, opts, times)
+	require.Equal(t, []int64{0, 10}, testkit.Bases(t, l))
+	require.NoError(t, l.Close())
+	for name, damage := range map[string]func(batch []byte){
+		"value":       func(b []byte) { b[len(b)-2] ^= 1 },
+		"base offset": func(b []byte) { b[6] ^= 1 },
+		"length":      func(b []byte) { b[9] ^= 1 },
+		"zeros":       func(b []byte) { clear(b) },
+	} {
+		for _, batch := range []int{0, 2, 4, 7, 11, 16} {
+			dir := testkit.CopyDir(t, l.Dir(), t.TempDir())
+			base := int64(batch / 10 * 10)
+			testkit.Edit(t, testkit.SegmentFile(dir, base, ".log"), func(b []byte) []byte {
+				starts := startsOf(t, b)
+				damage(b[starts[batch%10]:starts[batch%10+1]])
+				return b
+			})
+			require.NoError(t, os.Remove(testkit.SegmentFile(dir, base, ".timeindex")))
+			for range 2 { // the second open finds the rebuilt index
+				damaged := testkit.OpenLog(t, dir, opts)
+				requireRightOrCorrupt(t, damaged, times, fmt.Sprint(name, ", batch ", batch))
+				if name == "value" {
+					_, _, err := damaged.OffsetForTime(940)
+					require.NoError(t, err, "the time of batch %d is known", batch)
 				}
+				require.NoError(t, damaged.Close())
 			}
 		}
 	}
