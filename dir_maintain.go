@@ -198,7 +198,7 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 
 func (d *Dir) warnOfDefaultRetention(p *partition, l *Log) {
 	o := l.settings()
-	if p.warned || !o.retentionUnset || o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() || !l.nearsRetentionTime() {
+	if p.warned || !o.retentionUnset || o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() || l.wasOnlyCompacted() || !l.nearsRetentionTime() {
 		return
 	}
 	p.warned = true

@@ -390,7 +390,7 @@ type HealthProblem struct {
 	Text string
 	// Since is when the problem was first logged.
 	Since time.Time
-	// Advisory marks a problem of a group, such as one that retention has overtaken. The directory works as it
+	// Advisory marks an effect of the settings, such as a group that retention has overtaken. The directory works as it
 	// was configured, so a probe should not fail.
 	Advisory bool
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 )
@@ -13,16 +14,24 @@ import (
 // This file has what an open records about compaction, and the check of Options.CompactOnly.
 
 // notePolicy puts the compaction settings of a single log into the state that the open will write. A log
-// directory records those of its topics itself.
+// directory records those of its topics itself. A single log that was moved into one keeps its settings until its
+// topic is compacted too.
 func (o *opening) notePolicy() {
 	st := &o.files.State
 	single := o.owner == nil && o.files.Root() == ""
 	st.SegmentFiles = single && o.opts.CompactOnly && o.opts.Remote.Store == nil && (st.SegmentFiles || o.files.WasPlain())
-	if !single || o.opts.CompactOnly || o.opts.keepsPolicy {
+	if o.opts.CompactOnly || o.opts.keepsPolicy {
 		return
 	}
-	st.Compaction = checkpoint.Compaction{}
-	if !o.opts.CleanupPolicy.Compacts() {
+	compacts := o.settings().CleanupPolicy.Compacts()
+	if st.Compaction.Policy != 0 && !compacts {
+		condition.AdviseOfPolicy(o.logger(), o.files.Path, "a compacted log is opened without compaction",
+			"advice", "set its cleanup policy: retention can delete the last value of a key, and a later compaction deletes records without keys")
+	}
+	if single || (compacts && o.owner != nil) {
+		st.Compaction = checkpoint.Compaction{}
+	}
+	if !single || !compacts {
 		return
 	}
 	st.Compaction = checkpoint.Compaction{
@@ -31,6 +40,12 @@ func (o *opening) notePolicy() {
 	if o.opts.CleanupPolicy.Deletes() {
 		st.Compaction.Policy = checkpoint.PolicyCompactDelete
 	}
+}
+
+// wasOnlyCompacted reports whether the recorded policy deletes nothing by age. The default retention time then does
+// not apply, because nobody has chosen it for this log.
+func (l *Log) wasOnlyCompacted() bool {
+	return l.files.LastState().Compaction.Policy == checkpoint.PolicyCompact
 }
 
 // refuseLostTail returns an error if the planned recovery gives up records, whose keys would then have their

@@ -210,7 +210,7 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool) (RetentionRe
 	}
 	o := l.settings()
 	policy := o.retentionPolicy()
-	if o.retentionUnset && !defaultTime {
+	if o.retentionUnset && (!defaultTime || l.wasOnlyCompacted()) {
 		policy.Time = Forever
 	}
 	res, err := l.retain(ctx, policy)

@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/properties"
 )
 
-// This file has the problems of groups. They follow from the operator's settings, so they fail no probe. Clients can
+// This file has the problems that follow from the operator's settings, and therefore fail no probe. Clients can
 // cause any number of them, so their lines are limited.
 
 // The causes of advisories.
@@ -19,10 +19,11 @@ const (
 	OvertakenGroup Cause = "overtaken_group"
 	DeliveryLimit  Cause = "delivery_limit"
 	HeldSpace      Cause = "held_space"
+	ChangedPolicy  Cause = "changed_policy"
 )
 
 // Advisories lists the causes that fail no probe.
-var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace}
+var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy}
 
 // IsAdvisory reports whether c is in Advisories.
 func (c Cause) IsAdvisory() bool { return slices.Contains(Advisories, c) }
@@ -33,15 +34,24 @@ const subjectsPerMinute = 50
 // Advise logs a warning about a group in a partition, at most once a minute. The latest one is reported for the time
 // Recent, or until lasts, which may be nil, returns false.
 func Advise(log *slog.Logger, cause Cause, group, topic string, partition int32, lasts func() bool, message string, args ...any) {
-	raised := time.Now()
-	c := Condition{
-		Cause: cause, Subject: fmt.Sprintf("%s-%d %s", topic, partition, group),
-		Lasts: func() bool { return time.Since(raised) < Recent && (lasts == nil || lasts()) },
-	}
+	c := advisory(cause, fmt.Sprintf("%s-%d %s %s", topic, partition, group, message), lasts)
 	if quoted := strconv.Quote(group); quoted != `"`+group+`"` { // a client chooses the name, and a terminal may show it
 		group = quoted
 	}
 	c.Raise(log.With("group", group, "topic", topic, "partition", partition), message, args...)
+}
+
+func advisory(cause Cause, subject string, lasts func() bool) Condition {
+	raised := time.Now()
+	return Condition{
+		Cause: cause, Subject: subject,
+		Lasts: func() bool { return time.Since(raised) < Recent && (lasts == nil || lasts()) },
+	}
+}
+
+// AdviseOfPolicy is like Advise, for the effects of a change of the cleanup policy on the log at path.
+func AdviseOfPolicy(log *slog.Logger, path, message string, args ...any) {
+	advisory(ChangedPolicy, path+" "+message, nil).Raise(log, message, args...)
 }
 
 // Overtaken reports that a group will never get the offsets [from, to).

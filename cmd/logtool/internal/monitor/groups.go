@@ -8,7 +8,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/condition"
 )
 
-// This file reports what groups hold, and the problems of groups, which fail no probe.
+// This file reports what groups hold, and the advisory problems, which fail no probe.
 
 var (
 	groupHeld = describe("seglog_group_held_bytes", "Size of the segments of a topic that a group of seglog.retention.groups holds.", "group", "topic")
