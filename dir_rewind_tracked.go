@@ -5,6 +5,8 @@ import "github.com/seglog/seglog/internal/files/checkpoint"
 // tracked is a partition's log, as the partition's rewound.Tracker uses it.
 type tracked struct{ log *Log }
 
+func (t tracked) Start() int64 { return t.log.logStart() }
+
 func (t tracked) End() int64 { return t.log.writes.End() }
 
 func (t tracked) EpochZeroEnd() int64 { return t.log.files.StateNow().Marks.ZeroEnd }

@@ -285,3 +285,31 @@ func TestNoReaderIsOvertakenInSilence(t *testing.T) {
 		})
 	}
 }
+
+// A Kafka client resets its position by itself, and only its next commit shows that.
+func TestHealthNamesAHoldingGroupWhoseRecordsWereDeletedBetweenRuns(t *testing.T) {
+	for name, next := range map[string]func(*queue){
+		"retention": func(q *queue) { q.retains(5) },
+		"commit":    func(q *queue) { q.commit("behind", 6) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			q := fullQueue(t, "behind,level,new")
+			q.commit("behind", 2)
+			q.commit("level", 5)
+			q.retains(0)
+			require.Empty(t, q.Dir().HealthProblems())
+			require.NoError(t, q.Close())
+			l, err := seglog.Open(q.log.Dir(), seglog.Options{FS: q.disk.FS()})
+			require.NoError(t, err)
+			require.NoError(t, l.DeleteBefore(5))
+			require.NoError(t, l.Close())
+
+			q = openQueue(t, q.disk)
+			next(q)
+			problems := q.Dir().HealthProblems()
+			require.Len(t, problems, 1)
+			require.True(t, problems[0].Advisory)
+			require.Contains(t, problems[0].Text, "group=behind, topic=jobs, partition=0, first_offset=2, last_offset=4")
+		})
+	}
+}

@@ -1,10 +1,12 @@
 package offsetslog
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/retention"
 )
 
@@ -54,9 +56,23 @@ func (s *Store) durablePosition(group string, of retention.Partition) retention.
 	if !p.makeCurrent() {
 		return retention.Unknown
 	}
-	at := p.position(group, TopicPartition{of.Topic, of.Number})
+	at := p.heldPosition(group, TopicPartition{of.Topic, of.Number})
 	if log := p.log.Load(); log == nil || log.SyncLocal(log.Offsets().End) != nil {
 		return retention.Unknown
+	}
+	return at
+}
+
+// heldPosition is position for a group that holds the partition. It reports the records that were deleted despite the
+// hold: by DeleteBefore, or by a release or a broker that ignores the setting.
+func (p *partition) heldPosition(group string, tp TopicPartition) retention.Position {
+	s := p.store
+	start := s.tracker(tp).Start() // first, because retention may follow a commit meanwhile
+	at := p.position(group, tp)
+	if !at.Share && 0 <= at.Offset && at.Offset < start {
+		log := s.dir.ReportingLogger(cmp.Or(s.opts.Logger, s.dir.Options().Logger))
+		condition.Advise(log, condition.OvertakenGroup, group, tp.Topic, tp.Partition, nil,
+			"records were deleted before a group that holds the topic had committed them", "first_offset", at.Offset, "last_offset", start-1)
 	}
 	return at
 }
@@ -124,7 +140,7 @@ type heldMove struct {
 func (p *partition) heldMoves(group string, commits []Commit) (moves []heldMove) {
 	for _, c := range commits {
 		if p.store.holds(group, c.Topic) {
-			moves = append(moves, heldMove{c.TopicPartition, c.Offset < p.position(group, c.TopicPartition).Offset})
+			moves = append(moves, heldMove{c.TopicPartition, c.Offset < p.heldPosition(group, c.TopicPartition).Offset})
 		}
 	}
 	return moves

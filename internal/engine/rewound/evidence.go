@@ -5,6 +5,7 @@ package rewound
 
 // Log is the open log of a Tracker's partition.
 type Log interface {
+	Start() int64
 	End() int64
 	// EpochZeroEnd is checkpoint.EpochMarks.ZeroEnd.
 	EpochZeroEnd() int64
@@ -41,6 +42,14 @@ func (t *Tracker) Attach(log Log) error {
 func (t *Tracker) FirstEnd() int64 {
 	if log := t.attached(); log != nil {
 		return log.firstEnd
+	}
+	return 0
+}
+
+// Start returns the log start offset, or 0 before the partition is opened.
+func (t *Tracker) Start() int64 {
+	if log := t.attached(); log != nil {
+		return log.Start()
 	}
 	return 0
 }
