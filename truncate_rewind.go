@@ -5,8 +5,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -37,6 +39,12 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		l.owner.tracker().Begin(r.ID)
 		defer l.owner.tracker().End()
 	}
+	target := l.files.LinkTarget()
+	if target != nil {
+		if err := l.tellLinkTargetLocked(target, r, fully); err != nil {
+			return err
+		}
+	}
 	if err := l.storeTruncationLocked(r, fully); err != nil {
 		return err
 	}
@@ -46,6 +54,9 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		err = l.files.Rewinds().WhileEmptying(cut)
 	} else {
 		err = cut()
+	}
+	if err == nil && target != nil {
+		err = target.LowerLines(offset, layout.LogStartName)
 	}
 	if err == nil && reusesOffsets {
 		err = l.beginEpoch(0)
@@ -71,17 +82,38 @@ func (l *Log) storeTruncationLocked(r rewound.Rewind, fully bool) error {
 	if used, err := l.hasCoordinators(); err != nil || (!used && !detached) {
 		return err
 	}
-	losesOpen := fully && l.firstUnstableLocked() < l.writes.End()
-	r.Producers = rewound.Producers{}
-	if !l.cutsTransactionsLocked(r.End, r.Producers) && !losesOpen {
-		if r.End >= l.HighWatermark() && !detached {
-			return nil
-		}
-		r.Done = []string{brokermeta.TransactionsTopic}
+	r, needed := l.describeTruncationLocked(r, fully)
+	if !needed && !detached {
+		return nil
 	}
+	return l.addRewind(r)
+}
+
+// tellLinkTargetLocked prepares the log directory of a link's target for the truncation r.
+func (l *Log) tellLinkTargetLocked(target *logfiles.Dir, r rewound.Rewind, fully bool) error {
+	if err := target.LowerLines(r.End, layout.RecoveryPointName, layout.CleanerOffsetName); err != nil {
+		return err
+	}
+	if used, err := target.HasCoordinators(); err != nil || !used {
+		return err
+	}
+	if r, needed := l.describeTruncationLocked(r, fully); needed {
+		return target.AddRewind(r)
+	}
+	return nil
+}
+
+// describeTruncationLocked completes r, and reports whether a group or a transaction can depend on the records that go.
+func (l *Log) describeTruncationLocked(r rewound.Rewind, fully bool) (_ rewound.Rewind, needed bool) {
 	r.Truncated = true
 	r.Opened = true
-	return l.addRewind(r)
+	losesOpen := fully && l.firstUnstableLocked() < l.writes.End()
+	r.Producers = rewound.Producers{}
+	if l.cutsTransactionsLocked(r.End, r.Producers) || losesOpen {
+		return r, true
+	}
+	r.Done = []string{brokermeta.TransactionsTopic}
+	return r, r.End < l.HighWatermark()
 }
 
 func (l *Log) addRewind(r rewound.Rewind) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // Root returns the log directory that contains the log, or "". The log must be locked.
@@ -21,6 +22,19 @@ func (d *Dir) Root() string {
 // IsDetached reports whether the log is a partition that was opened outside its log directory: through the target of a
 // link, or after a move. The log must be locked.
 func (d *Dir) IsDetached() bool { return d.noBrokerSince && d.Root() == "" }
+
+// LinkTarget returns the log as a partition of its second log directory, if it is a link from one into another.
+// Otherwise it returns nil. The result has no state, and serves only to update that directory. The log must be locked.
+func (d *Dir) LinkTarget() *Dir {
+	for _, root := range d.logDirectories {
+		if root != d.Root() {
+			target := New(d.FS, vfs.Resolve(d.FS, d.Path), true)
+			target.logDirectories = []string{root}
+			return target
+		}
+	}
+	return nil
+}
 
 // HasCoordinators reports whether the log directory has a partition of a coordinator.
 func (d *Dir) HasCoordinators() (bool, error) {

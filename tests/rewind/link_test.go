@@ -1,0 +1,56 @@
+package rewind_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+func TestATruncationThroughALinkReachesTheGroupsOfItsTarget(t *testing.T) {
+	for _, inDir := range []bool{false, true} {
+		for _, appended := range []int{12, 1} {
+			w := &world{T: t}
+			home, other := t.TempDir(), t.TempDir()
+			start := func(root string) {
+				var err error
+				w.node, err = embedded.Open(root)
+				w.must(err)
+			}
+			start(home)
+			w.add("old", 10)
+			w.commit("billing", 10)
+			w.must(w.node.Close())
+			start(other)
+			w.must(w.node.Close())
+			link := filepath.Join(other, "debit-0")
+			if err := os.Symlink(filepath.Join(home, "debit-0"), link); err != nil {
+				t.Skip(err)
+			}
+			change := func(l *seglog.Log) {
+				w.must(l.TruncateTo(5))
+				testkit.AppendEach(t, l, make([]seglog.Record, appended)...)
+			}
+			if inDir {
+				start(other)
+				change(w.log(debit))
+				w.must(w.node.Close())
+			} else {
+				l := testkit.OpenLog(t, link, seglog.AppOptions())
+				change(l)
+				w.must(l.Close())
+			}
+
+			start(home)
+			w.log(debit)
+			require.EqualValues(t, 5, w.offset("billing"))
+			require.Empty(t, w.problems())
+			w.must(w.node.Close())
+		}
+	}
+}
