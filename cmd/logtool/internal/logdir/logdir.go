@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/topicconfig"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -176,9 +177,13 @@ func (s *Selection) HandleError(ctx context.Context, t Target, err error) error 
 }
 
 // CannotRead prints why a partition cannot be read, and returns its state. A partition that has
-// disappeared counts as deleted, because a broker may be running.
+// disappeared counts as deleted, because a broker may be running. So does one whose creation is unfinished.
 func (s *Selection) CannotRead(t Target, err error) (state string) {
 	if _, serr := s.App.FS.Stat(t.Path); t.Broker == nil && errors.Is(serr, fs.ErrNotExist) || errors.As(err, new(*kafka.MissingError)) {
+		return layout.Deleted.String()
+	}
+	if errors.Is(err, seglog.ErrNotALog) && logfiles.New(s.App.FS, t.Path, true).IsUnfinished() {
+		s.App.WarnOnce("%s is left out: its creation or truncation is unfinished, and it has no records", t.Path)
 		return layout.Deleted.String()
 	}
 	s.App.Report(fmt.Errorf("%s: %w", t.Path, err))
