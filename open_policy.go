@@ -42,12 +42,6 @@ func (o *opening) notePolicy() {
 	}
 }
 
-// wasOnlyCompacted reports whether the recorded policy deletes nothing by age. The default retention time then does
-// not apply, because nobody has chosen it for this log.
-func (l *Log) wasOnlyCompacted() bool {
-	return l.files.LastState().Compaction.Policy == checkpoint.PolicyCompact
-}
-
 // refuseLostTail returns an error if the planned recovery gives up records, whose keys would then have their
 // earlier values.
 func (o *opening) refuseLostTail() error {

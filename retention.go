@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -216,6 +217,12 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool) (RetentionRe
 	res, err := l.retain(ctx, policy)
 	l.notifyHeld(res.HeldBy)
 	return res, err
+}
+
+// wasOnlyCompacted reports whether the recorded policy deletes nothing by age. The default retention time then does
+// not apply, because nobody has chosen it for this log.
+func (l *Log) wasOnlyCompacted() bool {
+	return l.files.LastState().Compaction.Policy == checkpoint.PolicyCompact
 }
 
 // retentionPolicy returns the limits that apply under the CleanupPolicy.
