@@ -3,9 +3,9 @@ package seglog
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
+	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -19,8 +19,8 @@ import (
 // is at or above the log end, nothing is removed. If offset is below the first segment, the log
 // becomes empty and starts at offset.
 //
-// If offset falls inside a batch, the batch is split. Splitting copies the segment, so it needs disk
-// space, and fails on a damaged segment. Three kinds of batches cannot be split:
+// If offset falls inside a batch, the batch is split. That needs disk space for a copy of the batch.
+// Three kinds of batches cannot be split:
 //
 //   - a batch with a producer id, unless Pack has rewritten its part of the log;
 //   - a batch in an old message format;
@@ -29,6 +29,10 @@ import (
 // If such a batch has records below both offset and the high watermark, TruncateTo returns
 // ErrCommitted and changes nothing. Otherwise it removes the whole batch, which leaves a gap below
 // offset.
+//
+// The cost does not depend on the size of the segment, with two exceptions. In a log that has had a batch with a
+// producer id, TruncateTo reads the segment up to offset, to rebuild the producers' state. And it reads the
+// batch headers from the first record with the largest remaining timestamp on.
 //
 // An offset between the log start and Tiers.LocalStart is refused with ErrOffloaded.
 //
@@ -56,15 +60,10 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
 	defer l.excludeCoordinators()()
-	unlock, err := l.rewriter.LockToCut(offset, l.lockForTruncation, func() (bool, error) { return l.judgeCutLocked(offset, force) })
-	if err != nil {
-		return fmt.Errorf("truncate to offset %d: %w", offset, err)
-	}
-	defer unlock()
-	if offset < l.writes.End() {
-		err = l.rewindLocked(offset, false, func() error { return l.cutLocked(offset) })
-	} else if err = l.forgetEmptyEpochsLocked(); err != nil {
-		err = l.failLocked(err)
+	unlock, err := l.lockForTruncation()
+	if err == nil {
+		defer unlock()
+		err = l.truncateToLocked(offset, force)
 	}
 	if err != nil {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
@@ -72,8 +71,31 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	return nil
 }
 
-// cutLocked removes the records from offset on, in both tiers.
-func (l *Log) cutLocked(offset int64) error {
+func (l *Log) truncateToLocked(offset int64, force bool) error {
+	if offset >= l.writes.End() {
+		if err := l.forgetEmptyEpochsLocked(); err != nil {
+			return l.failLocked(err)
+		}
+		return nil
+	}
+	split, err := l.judgeCutLocked(offset, force)
+	if err != nil {
+		return err
+	}
+	if split != nil {
+		err = l.prepareSplitLocked(split)
+	}
+	if err == nil {
+		err = l.rewindLocked(offset, false, func() error { return l.cutLocked(offset, split) })
+	}
+	if err != nil && split != nil && l.files.CheckPath() == nil {
+		journal.DiscardTail(l.opts.FS, l.files.Path)
+	}
+	return err
+}
+
+// cutLocked removes the records from offset on, in both tiers. split is nil unless offset is inside a batch.
+func (l *Log) cutLocked(offset int64, split *batchSplit) error {
 	set := l.set()
 	if offset < set.First().Base() || offset < l.view.Load().local {
 		return l.restartWithoutRemote(offset)
@@ -81,7 +103,7 @@ func (l *Log) cutLocked(offset int64) error {
 	if err := l.truncateRemote(offset); err != nil {
 		return err
 	}
-	return l.truncateLocked(set, offset)
+	return l.truncateLocked(set, offset, split)
 }
 
 // forgetEmptyEpochsLocked handles a truncation that removes no records. It still drops a leader epoch
@@ -143,7 +165,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 
 // truncateLocked truncates at an offset inside the log. It removes segments from last to first, so
 // that a crash midway leaves no hole.
-func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
+func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSplit) error {
 	// Rewrite the recovered tail first, because the truncation may cut off part of its byte range.
 	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
 		return err
@@ -151,16 +173,25 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	all := set.Slice()
 	keep := slices.Index(all, set.Floor(offset)) + 1
 	last := all[keep-1]
-	if err := l.lowerState(last, offset); err != nil {
+	// Readers do not see a batch that reaches past the log end, so the end stays after a batch until that is split.
+	var end, keptEnd int64
+	if split != nil {
+		end, keptEnd = split.next, split.kept.NextOffset()
+	} else {
+		end, keptEnd = offset, endBelow(last, offset)
+	}
+	l.writes.Unsync(end)
+	if err := l.lowerState(last, keptEnd, offset); err != nil {
 		return err
 	}
 	if err := l.truncateProducers(all[:keep], offset); err != nil {
 		return err
 	}
-	l.lowerUnstable(min(offset, l.firstUnstableLocked()))
-	l.publishTruncated(all[:keep], offset, offset)
-	l.publishStableLocked(l.HighWatermark())
-	if err := l.cutFiles(last, all[keep:], offset); err != nil {
+	if split != nil {
+		l.applyKeptLocked(split, offset)
+	}
+	l.publishEndLocked(all[:keep], end, offset)
+	if err := l.cutFiles(last, all[keep:], offset, split); err != nil {
 		return err
 	}
 	if last.NextOffset() < offset {
@@ -170,11 +201,17 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	return nil
 }
 
+// publishEndLocked is publishTruncated for a log whose producers are truncated already.
+func (l *Log) publishEndLocked(keep []*segment.Segment, end, lowest int64) {
+	l.lowerUnstable(min(end, l.firstUnstableLocked()))
+	l.publishTruncated(keep, end, lowest)
+	l.publishStableLocked(l.HighWatermark())
+}
+
 // lowerState caps the offsets in the state file and in the checkpoints at offset. The argument `last`
-// is the segment that contains offset.
-func (l *Log) lowerState(last *segment.Segment, offset int64) error {
-	l.writes.Unsync(offset)
-	return l.recordTruncation(endBelow(last, offset), offset, func(st *checkpoint.State) {
+// is the segment that contains offset, and its remaining batches end at keptEnd.
+func (l *Log) lowerState(last *segment.Segment, keptEnd, offset int64) error {
+	return l.recordTruncation(keptEnd, offset, func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
@@ -227,7 +264,7 @@ func (l *Log) recordTruncation(from, end int64, change func(*checkpoint.State)) 
 }
 
 // cutFiles removes the segments in `later`, and truncates the segment `last` at offset.
-func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset int64) error {
+func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset int64, split *batchSplit) error {
 	if err := removeBackwards(later); err != nil {
 		return err
 	}
@@ -236,7 +273,13 @@ func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset i
 			return err
 		}
 	}
-	if err := last.TruncateTo(offset); err != nil {
+	var err error
+	if split != nil {
+		err = l.splitLocked(last, split, offset)
+	} else {
+		err = last.TruncateTo(offset)
+	}
+	if err != nil {
 		return err
 	}
 	// Increment the generation again, because a reader may have loaded the previous increment and
@@ -468,83 +511,4 @@ func (l *Log) raiseStart(offset int64) {
 	// An epoch list that begins below the log start is still correct, so the checkpoint file is not
 	// rewritten until the list changes again.
 	l.epochs.TruncateFromStart(offset)
-}
-
-// judgeCutLocked reports whether a batch must be split before the log is truncated to offset. It
-// returns an error if the truncation is not allowed.
-func (l *Log) judgeCutLocked(offset int64, force bool) (split bool, err error) {
-	start, watermark := l.logStart(), l.HighWatermark()
-	switch {
-	case offset >= l.writes.End():
-		return false, nil
-	case l.opts.Replicated && !force && offset < watermark:
-		return false, fmt.Errorf("%w, which is %d", ErrCommitted, watermark)
-	case offset <= start:
-		return false, nil
-	}
-	if err := l.view.Load().refuseOffloaded(offset); err != nil {
-		return false, err
-	}
-	s := l.set().Floor(offset)
-	if err := l.acquireHere(s); err != nil {
-		return false, err
-	}
-	defer s.Release()
-	b, inside, err := batchAround(s, offset)
-	if !inside {
-		return false, err
-	}
-	whose := l.whyWholeLocked(b, offset)
-	if whose == "" || force {
-		return whose == "", nil
-	}
-	it := record.NewIterator(record.DecodeOptions{MaxDecompressed: l.settings().MaxDecompressedBytes})
-	defer it.Close()
-	first, err := b.FirstOffset(it)
-	if err != nil {
-		return false, err
-	}
-	for r, err := range b.Records(it) {
-		if err != nil {
-			return false, err
-		}
-		if r.Offset >= start && r.Offset < min(offset, watermark) {
-			return false, fmt.Errorf("the batch of offsets %d to %d cannot be split, since %s, and its offset %d is %w",
-				first, b.LastOffset(), whose, r.Offset, ErrCommitted)
-		}
-	}
-	return false, nil
-}
-
-// batchAround returns the batch of s that may have offsets on both sides of offset. It ignores a
-// damaged batch, since none of its records can be kept.
-func batchAround(s *segment.Segment, offset int64) (b record.Batch, found bool, err error) {
-	var c segment.Scanner
-	var h record.Summary
-	if err = s.SeekOffset(&c, offset); err == nil {
-		h, err = c.Header()
-	}
-	// The header of an old-format wrapper has only its last offset.
-	if found = err == nil && (h.BaseOffset < offset || h.Magic != record.MagicV2); found {
-		b, err = c.Checked()
-	}
-	if err == io.EOF || errors.Is(err, ErrCorrupt) {
-		return b, false, nil
-	}
-	return b, found && err == nil, err
-}
-
-// whyWholeLocked returns the reason why b cannot be split at offset, or "" if it can be split.
-func (l *Log) whyWholeLocked(b record.Batch, offset int64) string {
-	switch copied := l.append.replicated; {
-	case b.Magic() != record.MagicV2:
-		return "it has an old format"
-	case offset < l.files.StateNow().Joined: // producers never retry a batch that has been packed
-		return ""
-	case b.ProducerID() >= 0:
-		return "its producer may send it again"
-	case b.BaseOffset() >= copied.First && b.BaseOffset() < copied.Next:
-		return "it was replicated from another log, or lies between such batches"
-	}
-	return ""
 }

@@ -363,65 +363,6 @@ func (s *Segment) openForWritingLocked() error {
 	return nil
 }
 
-// TruncateTo waits for reads in progress, then removes every batch whose last offset is >= offset. A
-// batch that contains offset is removed entirely. The file is fsynced, because if a crash undid the
-// truncation, a later append and an old batch could claim the same offsets.
-func (s *Segment) TruncateTo(offset int64) error {
-	s.open.Lock()
-	defer s.open.Unlock()
-	if err := s.truncateLocked(offset); err != nil {
-		return fmt.Errorf("truncate segment %d to offset %d: %w", s.base, offset, err)
-	}
-	return nil
-}
-
-func (s *Segment) truncateLocked(offset int64) error {
-	if err := s.wakeLocked(); err != nil {
-		return err
-	}
-	if !s.filesWritable() {
-		return s.checkActive()
-	}
-	end := s.size.Load()
-	pos, err := s.positionLocked(offset)
-	if err != nil {
-		return err
-	}
-	if err := s.memory.reset(); err != nil {
-		return err
-	}
-	s.runs.Clear()
-	if pos < end {
-		if err := s.open.writer.cut(s.open.log, pos); err != nil {
-			return err
-		}
-		s.size.Store(pos)
-		if err := s.syncLog(); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(s.truncateIndex(offset, pos), s.open.time.TruncateTo(offset), s.truncateAborted(offset)); err != nil {
-		return err
-	}
-	return s.findEndLocked()
-}
-
-// truncateIndex removes the offset index entries whose offset is >= offset or whose position is >= pos.
-// Both conditions are needed because an entry may hold any offset of its batch. So an entry may point
-// at a removed batch even though the entry's offset is below the argument `offset`.
-func (s *Segment) truncateIndex(offset, pos int64) error {
-	for {
-		if err := s.open.index.TruncateTo(offset); err != nil {
-			return err
-		}
-		last, ok := s.open.index.Last()
-		if !ok || last.Position < pos {
-			return nil
-		}
-		offset = last.Offset
-	}
-}
-
 // rebuildFaultedIndexes rebuilds the indexes of the active segment after their files were truncated
 // externally while mapped. If it fails, the segment accepts no more appends.
 func (s *Segment) rebuildFaultedIndexes() error {

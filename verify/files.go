@@ -108,6 +108,8 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		case e.Name() == layout.RewoundName, e.Name() == layout.RecreatedName: // the next open acts on them
 		// Damage to these files loses no records.
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), producerstate.IsRecentFile(e.Name()), e.Name() == layout.GapsName:
+		case e.Name() == layout.TailName:
+			err = v.fileProblem(Warning, "truncation_pending", e.Name(), "a truncation has not finished: keep this file, and open the log for writing")
 		case journal.IsTag(e.Name()) && pinned.InJournal > 0:
 			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records are only in the journal of the log directory: run logtool replay there")
 		case journal.IsTag(e.Name()) && v.files().JournalMissing(found.Entries):

@@ -32,6 +32,11 @@ func (m *machine) stops() []step {
 		{"kill", func() { m.crash((*crashfs.FS).Kill) }},
 		killInside("a creation", func(d *seglog.Dir) error { return d.CreatePartitions(transient, []int32{1, 2}, nil) }),
 		killInside("a deletion", func(d *seglog.Dir) error { return d.DeletePartition(transient, 0) }),
+		killInside("the split of a batch", func(d *seglog.Dir) error {
+			log, err := d.Partition(transient, 0)
+			m.must(err)
+			return log.TruncateTo(log.Offsets().End - 1)
+		}),
 		killInside("a full truncation", func(d *seglog.Dir) error {
 			log, err := d.Partition(transient, 0)
 			m.must(err)

@@ -30,7 +30,7 @@ type Replayed struct {
 	Err       error
 
 	tags []tag
-	lost []patch // what Writes counts, if it was not restored
+	lost map[string][]patch // by file name: what Writes counts, if it was not restored
 }
 
 // Exists reports whether a log directory has a journal.
@@ -220,7 +220,7 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 		}
 	}
 	if len(lost) > 0 {
-		r.lost = append(r.lost, patch{t, lost})
+		r.noteLost(fsys, t, lost)
 	}
 	if countOnly {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,18 +72,29 @@ func View(fsys vfs.FS, roots []string, dir string) (vfs.FS, int64, error) {
 	if log.Writes == 0 || log.Overtaken {
 		return fsys, log.Writes, nil
 	}
-	v := &view{FS: fsys, patches: map[string][]patch{}}
-	for _, p := range log.lost {
-		name := layout.LogName(p.tag.segment)
-		v.patches[name] = append(v.patches[name], p)
-	}
-	return v, log.Writes, nil
+	return &view{FS: fsys, patches: log.lost}, log.Writes, nil
 }
 
-// A patch is the entries of one tag that the segment lacks, in ascending order. It has at least one.
+// A patch is entries that a segment lacks, in ascending order. It has at least one.
 type patch struct {
-	tag     tag
-	entries []entry
+	// pending reports whether the patch belongs to the log in dir, and has yet to be replayed. It identifies
+	// the directory by a random id, so any path to it will do.
+	pending   func(dir string) bool
+	entries   []entry
+	truncates bool // the segment ends with the last entry
+}
+
+// noteLost adds a patch for the entries of a tag.
+func (r *Replayed) noteLost(fsys vfs.FS, t tag, entries []entry) {
+	pending := func(dir string) bool {
+		_, err := fsys.Stat(t.path(dir))
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	if r.lost == nil {
+		r.lost = map[string][]patch{}
+	}
+	name := layout.LogName(t.segment)
+	r.lost[name] = append(r.lost[name], patch{pending: pending, entries: entries})
 }
 
 func (e entry) end() int64 { return e.position + int64(len(e.data)) }
@@ -93,15 +105,11 @@ type view struct {
 	patches map[string][]patch // by the base name of the segment file
 }
 
-// patchesOf returns the patches that a file needs now. A tag disappears only after a replay has written
-// its entries, and before the writer can change them. So the caller must read the file after this call.
+// patchesOf returns the patches that a file needs now. A patch stops being pending only after its entries are
+// written, and before the writer can change them. So the caller must read the file after this call.
 func (v *view) patchesOf(name string) []patch {
 	all := v.patches[filepath.Base(name)]
-	return slices.DeleteFunc(slices.Clone(all), func(p patch) bool {
-		// The tag's random name also identifies the directory, by whichever path it is reached.
-		_, err := v.FS.Stat(p.tag.path(filepath.Dir(name)))
-		return errors.Is(err, fs.ErrNotExist)
-	})
+	return slices.DeleteFunc(slices.Clone(all), func(p patch) bool { return !p.pending(filepath.Dir(name)) })
 }
 
 // OpenFile implements vfs.FS.
@@ -146,14 +154,17 @@ func (v *view) describe(name string, stat func() (fs.FileInfo, error)) (fs.FileI
 	if err != nil || len(patches) == 0 {
 		return info, err
 	}
-	return vfs.Resized(info, max(info.Size(), endOf(patches))), nil
+	return vfs.Resized(info, patchedSize(info.Size(), patches)), nil
 }
 
-func endOf(patches []patch) (end int64) {
+// patchedSize returns the size that a file has with the patches.
+func patchedSize(size int64, patches []patch) int64 {
 	for _, p := range patches {
-		end = max(end, p.entries[len(p.entries)-1].end())
+		if end := p.entries[len(p.entries)-1].end(); end > size || p.truncates {
+			size = end
+		}
 	}
-	return end
+	return size
 }
 
 type patchedEntry struct {
@@ -183,11 +194,14 @@ func (f patchedFile) ReadAt(b []byte, at int64) (int, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return n, err
 	}
-	if longer := int(max(0, min(int64(len(b)), endOf(patches)-at))); err != nil && longer > n {
+	if longer := int(max(0, min(int64(len(b)), patchedSize(0, patches)-at))); err != nil && longer > n {
 		clear(b[n:longer]) // a replay leaves a hole where no entry lies
 		if n = longer; n == len(b) {
 			err = nil
 		}
+	}
+	if end := patchedSize(math.MaxInt64, patches); end-at < int64(n) {
+		n, err = int(max(0, end-at)), io.EOF
 	}
 	for _, p := range patches {
 		first := sort.Search(len(p.entries), func(i int) bool { return p.entries[i].end() > at })

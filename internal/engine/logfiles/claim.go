@@ -29,7 +29,8 @@ func (d *Dir) Claim(plan func() error) error {
 	if err := errors.Join(d.noteLockFile(), d.checkDirectory(), d.notePlain()); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(d.journalRoots(), func(root string) bool { return journal.Exists(d.FS, root) }) {
+	hasJournal := slices.ContainsFunc(d.journalRoots(), func(root string) bool { return journal.Exists(d.FS, root) })
+	if hasJournal || (!d.hadLockFile && journal.HasTail(d.FS, d.Path)) {
 		if err := d.lockAndReplay(); err != nil { // plan must see the replayed records
 			return err
 		}
@@ -45,6 +46,9 @@ func (d *Dir) Claim(plan func() error) error {
 	}
 	planned := d.plainSegments // a segment.File may add one until the directory is locked
 	if err := d.lockOwn(); err != nil || (!d.hadLockFile && d.plainSegments == planned) {
+		return err
+	}
+	if err := journal.ReplayTail(d.FS, d.Path); err != nil {
 		return err
 	}
 	return plan()
@@ -138,7 +142,7 @@ func (d *Dir) Lock() error {
 }
 
 // lockAndReplay locks the log, then restores the writes that survive only in a journal after a
-// power cut or a failed fsync.
+// power cut or a failed fsync, and completes an interrupted truncation.
 func (d *Dir) lockAndReplay() error {
 	err := d.lockOwn()
 	for _, root := range d.journalRoots() {
@@ -146,17 +150,24 @@ func (d *Dir) lockAndReplay() error {
 			err = journal.ReplayOne(d.FS, root, d.Path)
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return journal.ReplayTail(d.FS, d.Path)
 }
 
 // WithJournal returns the file system through which to read the log in dir without a replay, and the
-// number of appends that only a journal has. See journal.View.
+// number of appends that only a journal has. See journal.View and journal.ViewTail.
 func WithJournal(fsys vfs.FS, dir string) (vfs.FS, int64, error) {
 	if p, ok := fsys.(*Pinned); ok && p.isLog(dir) {
 		return p, p.InJournal, nil
 	}
 	if abs, err := vfs.Abs(fsys, dir); err == nil { // "." has no parent in its name
 		dir = abs
+	}
+	fsys, err := journal.ViewTail(fsys, dir)
+	if err != nil {
+		return nil, 0, err
 	}
 	return journal.View(fsys, logDirectories(fsys, dir), dir)
 }

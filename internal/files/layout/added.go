@@ -24,6 +24,7 @@ var AddedFiles = []Added{
 	{"seglog.resume.*.deleted", InLog, "log", false, true, "[Resume points](resume-points.md), which shorten recovery."},
 	{"seglog.producers", InLog, "log", true, true, "Each producer's [last batches](producer-snapshot.md), to recognize retries."},
 	{"seglog.spare.*.tmp", InLog, "log", false, true, "The files of the next segment."},
+	{TailName, InLog, "log", false, false, "The record of an [interrupted truncation](truncation.md)."},
 	{"*.keyindex", InLog, "log", false, true, "The [key index](key-index.md)."},
 	{".lock", InLog, "log", false, true, "A `Log` that is opened alone [locks it](lock-file.md)."},
 	{"seglog.rewound", InLog, "log", false, false, "A [loss of records](rewound.md#in-a-log) on which the next open must act."},

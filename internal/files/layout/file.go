@@ -436,3 +436,10 @@ const (
 	ProducerIDsName      = "seglog.producer-ids"
 	SocketName           = "seglog.sock"
 )
+
+// The names of the redo record of a truncation. Kafka and earlier releases cannot replay it, so they must remove it
+// before they append. They do that because they take it for the leftover of a producer snapshot.
+const (
+	TailName     = "09223372036854775807.snapshot" + DeletedSuffix
+	TailTempName = "09223372036854775807.snapshot" + TempSuffix
+)

@@ -2,47 +2,12 @@ package rewrite
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/segment"
 )
-
-// LockToCut prepares a truncation at offset, and returns with the log locked. The function `lock`
-// must lock the log and abort the current run. The function mustSplit, which is called with the log
-// locked, reports whether offset is inside a batch. Because a truncation removes only whole batches,
-// LockToCut then unlocks the log, splits that batch, and tries again.
-func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error), mustSplit func() (bool, error)) (func(), error) {
-	for hasTurn := false; ; hasTurn = true {
-		unlock, err := lock()
-		if err != nil {
-			return nil, err
-		}
-		split, err := mustSplit()
-		if err == nil && !split {
-			return unlock, nil
-		}
-		if unlock(); err != nil {
-			return nil, err
-		}
-		if !hasTurn { // hold w.turn until return, so that packing cannot rejoin the halves
-			if err := w.takeTurn(context.Background()); err != nil {
-				return nil, err
-			}
-			defer func() { <-w.turn }()
-		}
-		if err := w.split(offset); err != nil && !errors.Is(err, ErrAborted) && !errors.Is(err, segment.ErrRetired) {
-			return nil, fmt.Errorf("split the batch at that offset: %w", err)
-		}
-	}
-}
-
-func (w *Rewriter) split(offset int64) error {
-	return w.replace(offset, func(p *compaction.Packer) (compaction.Group, error) { return p.Split(w.life, 0, offset) })
-}
 
 // replace seals the segment that has offset, and swaps it for the result of rewrite. The caller holds w.turn.
 func (w *Rewriter) replace(offset int64, rewrite func(*compaction.Packer) (compaction.Group, error)) error {
