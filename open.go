@@ -439,6 +439,9 @@ func (l *Log) closeOnce(unlock func() error) error {
 	if l.owner == nil {
 		l.tiers.cache.Close()
 	}
+	if l.opts.KeyIndex {
+		l.keyIndex().Close()
+	}
 
 	l.maintain.Lock()
 	defer l.maintain.Unlock()

@@ -234,8 +234,11 @@ func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 		return rec, buf, false
 	}
 	v := l.view.Load()
-	set := v.set
-	s := set.Floor(offset)
+	return l.getCachedIn(v, v.set.Floor(offset), r, offset, buf)
+}
+
+// getCachedIn is getCached for the segment s of v that has offset.
+func (l *Log) getCachedIn(v *view, s *segment.Segment, r *lookup.Reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
 	if s == nil || offset < v.local || l.acquire(s) != nil {
 		return rec, buf, false
 	}
@@ -251,7 +254,7 @@ func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 	}
 	if unknown {
 		r.Records.SetOptions(l.decodeOptions(false))
-		return s.RememberRecord(&r.Scan, &r.Records, offset, l.boundOf(set, s), buf)
+		return s.RememberRecord(&r.Scan, &r.Records, offset, l.boundOf(v.set, s), buf)
 	}
 	return rec, buf, found
 }

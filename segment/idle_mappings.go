@@ -36,6 +36,26 @@ func (p *Places) addResting(n int64) bool {
 	return own <= p.budget/budgetPerResting && all <= maxResting
 }
 
+// ReserveMapping counts the mapping of another file of a log against the limit on idle segments, and reports
+// whether there was room. p may be nil.
+func (p *Places) ReserveMapping() bool {
+	if p == nil || !p.mayRest {
+		return false
+	}
+	if !p.addResting(1) {
+		p.addResting(-1)
+		return false
+	}
+	return true
+}
+
+// ReleaseMapping undoes a successful ReserveMapping.
+func (p *Places) ReleaseMapping() {
+	if p != nil {
+		p.addResting(-1)
+	}
+}
+
 // idleLocked closes the descriptors of an open segment that was not used recently. It opens
 // nothing, since the process may be out of descriptors.
 func (s *Segment) idleLocked() error {

@@ -48,6 +48,9 @@ func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec r
 	return rec, buf, found, false
 }
 
+// CachesTransactions reports whether a record that RecordAt or RememberRecord has returned may be transactional.
+func (s *Segment) CachesTransactions() bool { return s.memory.transactional.Load() }
+
 // placeOf returns the table index of offset, and whether that offset has a record.
 func (v *interval) placeOf(offset int64) (int, bool) {
 	i := offset - v.first
@@ -257,6 +260,9 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 		if batch.Codec() != record.None && w.copyLimit == 0 {
 			w.compressed = true
 			return false
+		}
+		if batch.IsTransactional() {
+			c.seg.memory.transactional.Store(true)
 		}
 		if batch.IsControl() {
 			// Look-ups by time need the timestamp of a control batch, but its position is not cached.

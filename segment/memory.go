@@ -17,6 +17,8 @@ type logMemory struct {
 	failed  atomic.Bool
 	// compressed is set if the last interval that Remember has read had a compressed batch.
 	compressed atomic.Bool
+	// transactional is set before an interval with a transactional batch is cached.
+	transactional atomic.Bool
 
 	found atomic.Int32 // number of consecutive page cache hits; see resident
 

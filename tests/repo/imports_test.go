@@ -47,7 +47,7 @@ var allowedImports = map[string][]string{
 	"internal/files/leaderepoch":   {"internal/vfs", "internal/files/layout", "internal/files/checkpoint"},
 	"internal/files/txnindex":      {"internal/vfs", "internal/files/layout"},
 	"internal/files/producerstate": {"record", "internal/vfs", "internal/files/layout"},
-	"internal/engine/keyindex":     {"internal/base/waiting", "record", "segment", "internal/vfs"},
+	"internal/engine/keyindex":     {"internal/base/waiting", "internal/files/mapped", "record", "segment", "internal/vfs"},
 	"remote":                       {"internal/base/waiting", "internal/vfs", "internal/files/layout"},
 	"remote/s3":                    {"internal/store/pages", "internal/vfs", "internal/base/waiting", "remote"},
 	"internal/store/pages":         {},

@@ -1,7 +1,6 @@
 package keyindex
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -49,19 +48,6 @@ func (x *Index) loadRun(name string) (*run, error) {
 	return readRun(f)
 }
 
-// read visits the entries in the blocks [from, to) of a sealed run.
-func (x *Index) read(r *run, from, to int, visit func(entry)) error {
-	if r.image != nil {
-		return r.readBlocks(bytes.NewReader(r.image), x.buf[:], from, to, visit)
-	}
-	f, err := x.fs.OpenFile(filepath.Join(x.dir, r.name()), os.O_RDONLY, 0)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return r.readBlocks(f, x.buf[:], from, to, visit)
-}
-
 // reopen makes r an open run, by loading its entries back into memory if r is sealed, and reports
 // whether that succeeded. Reopening lets the last run keep growing; otherwise every restart would
 // leave one more small file.
@@ -70,9 +56,17 @@ func (x *Index) reopen(r *run) bool {
 		return true
 	}
 	t := new(table)
-	if x.read(r, 0, len(r.blocks), func(e entry) { t.entries = append(t.entries, e) }) != nil {
-		return false
+	buf := new(blockBuffer)
+	for i := range r.blocks {
+		entries, err := x.readBlock(r, i, buf)
+		if err != nil {
+			return false
+		}
+		for j := range entries.len() {
+			t.entries = append(t.entries, entries.at(j))
+		}
 	}
+	x.unmap(r)
 	r.open, r.image = t, nil
 	return true
 }

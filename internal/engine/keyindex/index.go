@@ -11,9 +11,8 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math"
 	"slices"
-	"sort"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
@@ -22,10 +21,13 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Log is the interface through which an Index reads the log. The Index never makes concurrent calls.
+// Log is the interface through which an Index reads the log. Only calls of Unchanged overlap, and only with
+// each other.
 type Log interface {
 	// Look returns the current state of the log.
 	Look() View
+	// Unchanged reports whether the log has only grown since the last call of Look.
+	Unchanged() bool
 	// Records yields all records in [from, to), committed or not.
 	Records(ctx context.Context, from, to int64) iter.Seq2[record.Record, error]
 	// BatchID identifies the first batch whose last offset is >= offset. It returns the zero BatchID if
@@ -42,6 +44,8 @@ type View struct {
 	Cut int64
 	// Rewritten is true if segments may have been replaced.
 	Rewritten bool
+	// OnlyGrown is true if there were no changes but appends.
+	OnlyGrown bool
 }
 
 // BatchID identifies a stored batch. It changes when the batch is replaced, or moved by
@@ -57,28 +61,47 @@ type Index struct {
 	dir string
 	log Log
 
-	turn    chan struct{} // a cancelable lock that guards the fields below
-	runs    []*run        // sorted by offset and disjoint; only the last run may be open
+	places *segment.Places // limits the mappings; nil if files are not to be mapped
+
+	// An update takes `turn`, which can be canceled, and then mu. A search holds only mu, shared.
+	turn    chan struct{}
+	mu      sync.RWMutex // guards the fields below
+	runs    []*run       // sorted by offset and disjoint; only the last run may be open
+	covered int64        // the log end if the last update was complete, and otherwise 0
 	loaded  bool
 	checked bool // the LastBatch of each run was compared with the log
-	buf     [blockEntries * entrySize]byte
+	closed  bool
 }
 
 // New returns the index whose files are in dir. It reads nothing yet.
-func New(fsys vfs.FS, dir string, log Log) *Index {
-	return &Index{fs: fsys, dir: dir, log: log, turn: make(chan struct{}, 1)}
+func New(fsys vfs.FS, dir string, log Log, places *segment.Places) *Index {
+	return &Index{fs: fsys, dir: dir, log: log, places: places, turn: make(chan struct{}, 1)}
 }
 
 func (x *Index) lock(ctx context.Context) error {
 	select {
 	case x.turn <- struct{}{}:
+		x.mu.Lock()
 		return nil
 	case <-ctx.Done():
 		return waiting.Err(ctx)
 	}
 }
 
-func (x *Index) unlock() { <-x.turn }
+func (x *Index) unlock() {
+	x.mu.Unlock()
+	<-x.turn
+}
+
+// Close unmaps the files. A look-up that is still running reads them with pread.
+func (x *Index) Close() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.closed = true
+	for _, r := range x.runs {
+		x.unmap(r)
+	}
+}
 
 // Step indexes at most one run's worth of records, and reports whether the index now covers the whole
 // log.
@@ -92,7 +115,7 @@ func (x *Index) Step(ctx context.Context) (done bool, err error) {
 
 // Flush writes the open run. It does not read the log, which may be closing.
 func (x *Index) Flush() {
-	x.turn <- struct{}{}
+	_ = x.lock(context.Background()) // fails only if the context ends
 	defer x.unlock()
 	if _, err := x.look(); err != nil {
 		return
@@ -114,16 +137,21 @@ func (x *Index) look() (View, error) {
 		}
 	}
 	v := x.log.Look()
+	if v.OnlyGrown && x.covered > 0 && x.covered <= v.End {
+		return v, nil
+	}
 	x.checked = x.checked && !v.Rewritten
 	x.drop(func(r *run) bool { return r.To <= max(v.Start, r.From) || r.To > min(v.End, v.Cut) })
 	return v, nil
 }
 
 func (x *Index) drop(outdated func(*run) bool) {
+	x.covered = 0
 	x.runs = slices.DeleteFunc(x.runs, func(r *run) bool {
 		if !outdated(r) {
 			return false
 		}
+		x.unmap(r)
 		x.remove(r.name())
 		return true
 	})
@@ -148,7 +176,12 @@ func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
 	if err == nil && !x.checked {
 		err = x.check()
 	}
-	for i, at := 0, v.Start; err == nil && at < v.End; i++ {
+	i, at := 0, v.Start
+	if x.covered > 0 {
+		i, at = len(x.runs), x.covered
+	}
+	x.covered = 0
+	for ; err == nil && at < v.End; i++ {
 		to := v.End
 		if i < len(x.runs) {
 			to = x.runs[i].From
@@ -160,6 +193,9 @@ func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
 			i, err = x.fill(ctx, i, at, to)
 		}
 		at = x.runs[i].To
+	}
+	if err == nil {
+		x.covered = v.End
 	}
 	return err == nil, err
 }
@@ -195,81 +231,6 @@ func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
 		x.save()
 	}
 	return i, err
-}
-
-// Query asks for the offsets of a key in [From, To).
-type Query struct {
-	Key         []byte
-	From, To    int64
-	NewestFirst bool
-	// Enough, if > 0, allows a NewestFirst search to stop once it has found that many offsets.
-	Enough int
-}
-
-// Find brings the index up to date and returns the first few offsets that may match q, in the order
-// that q requests. To get more offsets, the caller repeats the query for the remaining range until
-// the result is empty.
-func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) {
-	if err := x.lock(ctx); err != nil {
-		return nil, err
-	}
-	defer x.unlock()
-	for failed := map[int64]bool{}; ; {
-		if _, err := x.update(ctx, math.MaxInt); err != nil {
-			return nil, err
-		}
-		offsets, bad, err := x.search(q)
-		if err == nil || failed[bad.From] { // even the rebuilt file cannot be read
-			return offsets, err
-		}
-		failed[bad.From] = true
-		x.drop(func(r *run) bool { return r == bad })
-	}
-}
-
-// search returns the matching offsets from the first run that has a match. On an error it returns the
-// run that could not be read.
-func (x *Index) search(q Query) ([]int64, *run, error) {
-	runs := x.runs[sort.Search(len(x.runs), func(i int) bool { return x.runs[i].To > q.From }):]
-	runs = runs[:sort.Search(len(runs), func(i int) bool { return runs[i].From >= q.To })]
-	hash := checksum(q.Key)
-	for i, r := range runs {
-		if q.NewestFirst {
-			r = runs[len(runs)-1-i]
-		}
-		if r.open == nil && !r.filter.mayHave(hash) {
-			continue
-		}
-		if offsets, err := x.searchRun(r, hash, q); err != nil || len(offsets) > 0 {
-			return offsets, r, err
-		}
-	}
-	return nil, nil, nil
-}
-
-func (x *Index) searchRun(r *run, hash uint32, q Query) (offsets []int64, err error) {
-	more := func() bool { return !q.NewestFirst || q.Enough == 0 || len(offsets) < q.Enough }
-	take := func(e entry) {
-		if offset := r.Base + int64(uint32(e)); e.hash() == hash && q.From <= offset && offset < q.To {
-			offsets = append(offsets, offset)
-		}
-	}
-	if r.open != nil {
-		r.open.backwards(hash, func(e entry) bool {
-			take(e)
-			return more() && r.Base+int64(uint32(e)) > q.From
-		})
-	} else {
-		for from, to := r.blocksOf(hash); from < to && err == nil && more(); to-- {
-			n := len(offsets)
-			err = x.read(r, to-1, to, take)
-			slices.Reverse(offsets[n:])
-		}
-	}
-	if !q.NewestFirst {
-		slices.Reverse(offsets)
-	}
-	return offsets, err
 }
 
 // followInterval is how often the index catches up with a log that changes. Only the first append of an

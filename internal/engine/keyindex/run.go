@@ -7,16 +7,14 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
-	"slices"
 	"sort"
-
-	"github.com/seglog/seglog/internal/vfs"
 )
 
 // The file format is described in docs/reference/format/key-index.md.
 const (
 	magic        = 0x534c4b49 // "SLKI"
 	version      = 1
+	headerSize   = 72
 	entrySize    = 8
 	blockEntries = 512
 
@@ -59,6 +57,7 @@ type run struct {
 	filter filter
 	blocks []block
 	image  []byte // the contents of the file, kept until the file has been written
+	file   mappedFile
 }
 
 func newRun(from int64) *run {
@@ -82,7 +81,7 @@ func (r *run) add(key []byte, offset int64) {
 
 // entriesAt is the position of the first entry in the file.
 func (r *run) entriesAt() int {
-	return binary.Size(r.header) + 8*len(r.filter) + 8*len(r.blocks) + 4
+	return headerSize + 8*len(r.filter) + 8*len(r.blocks) + 4
 }
 
 func blocksFor(entries uint32) []block {
@@ -136,19 +135,20 @@ func (r *run) blocksOf(hash uint32) (from, to int) {
 	return max(0, from-1), to
 }
 
-// readBlocks visits the entries of the blocks [from, to).
-func (r *run) readBlocks(f io.ReaderAt, buf []byte, from, to int, visit func(entry)) error {
-	for i := from; i < to; i++ {
-		b := buf[:entrySize*min(blockEntries, int(r.Entries)-i*blockEntries)]
-		if _, err := vfs.ReadFull(f, b, int64(r.entriesAt()+i*blockEntries*entrySize)); err != nil {
-			return err
-		}
-		if checksum(b) != r.blocks[i].CRC {
-			return errDamaged
-		}
-		for e := range slices.Chunk(b, entrySize) {
-			visit(entry(be.Uint64(e)))
+// sortedEntries is the content of a block.
+type sortedEntries []byte
+
+func (b sortedEntries) len() int { return len(b) / entrySize }
+
+func (b sortedEntries) at(i int) entry { return entry(be.Uint64(b[i*entrySize:])) }
+
+// backwards visits the entries of a hash, newest first. It stops and returns false if visit does.
+func (b sortedEntries) backwards(hash uint32, visit func(entry) bool) bool {
+	i := sort.Search(b.len(), func(i int) bool { return b.at(i).hash() > hash })
+	for ; i > 0 && b.at(i-1).hash() == hash; i-- {
+		if !visit(b.at(i - 1)) {
+			return false
 		}
 	}
-	return nil
+	return true
 }

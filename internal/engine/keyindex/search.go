@@ -27,6 +27,8 @@ type Reader interface {
 	Segment(offset int64) (from, to int64)
 	// Records yields the records in [from, to).
 	Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Record, error]
+	// Cached returns a copy of the record at offset, if the position cache can serve it.
+	Cached(offset int64, committed bool) (record.Record, bool)
 	// Changed reports whether err was caused by retention or a truncation.
 	Changed(err error) bool
 	// Err returns an error if the search must stop, because the log was closed or the searched range
@@ -41,29 +43,22 @@ const nearOffsets = 64
 // Run calls yield for each record that matches q, until yield returns false. yield may keep the
 // records.
 func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool) error {
+	var buf [8]int64
 	for q.Enough = 1; ; q.Enough = 0 { // most callers want only the newest record
-		offsets, err := s.offsets(ctx, q)
+		offsets, err := s.offsets(ctx, &q, buf[:])
 		if err != nil || len(offsets) == 0 {
 			return cmp.Or(s.Log.Err(), err)
 		}
 		for len(offsets) > 0 {
-			n := 1
-			for n < len(offsets) && max(offsets[n]-offsets[0], offsets[0]-offsets[n]) < nearOffsets {
-				n++
+			r, cached := s.Log.Cached(offsets[0], s.Committed)
+			found, n := []record.Record{r}, 1
+			if !cached || r.Key == nil || !bytes.Equal(r.Key, q.Key) || ctx.Err() != nil {
+				found, n, err = s.readNear(ctx, q, offsets)
 			}
-			low, high := min(offsets[0], offsets[n-1]), max(offsets[0], offsets[n-1])+1
-			offsets = offsets[n:]
-			var found []record.Record
-			err := s.scan(ctx, q.Key, low, high, s.Committed, func(r record.Record) { found = append(found, r.Clone()) })
 			if err := cmp.Or(s.Log.Err(), err); err != nil {
 				return err
 			}
-			if q.NewestFirst {
-				q.To = low
-				slices.Reverse(found)
-			} else {
-				q.From = high
-			}
+			offsets = offsets[n:]
 			for _, r := range found {
 				if !yield(r) {
 					return nil
@@ -73,17 +68,36 @@ func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool
 	}
 }
 
-// offsets returns the next offsets that may match q. An empty result means that the search is
-// finished.
-func (s Search) offsets(ctx context.Context, q Query) (offsets []int64, err error) {
+// readNear reads the first n offsets, which are close together, and returns the matching records in the order of q.
+func (s Search) readNear(ctx context.Context, q Query, offsets []int64) (found []record.Record, n int, err error) {
+	for n < len(offsets) && max(offsets[n]-offsets[0], offsets[0]-offsets[n]) < nearOffsets {
+		n++
+	}
+	low, high := min(offsets[0], offsets[n-1]), max(offsets[0], offsets[n-1])+1
+	err = s.scan(ctx, q.Key, low, high, s.Committed, func(r record.Record) { found = append(found, r.Clone()) })
+	if q.NewestFirst {
+		slices.Reverse(found)
+	}
+	return found, n, err
+}
+
+// offsets is like Index.Find, also without an index.
+func (s Search) offsets(ctx context.Context, q *Query, buf []int64) ([]int64, error) {
 	if err := s.Log.Err(); err != nil {
 		return nil, err
 	}
-	for s.Index != nil && q.From < q.To {
-		if offsets, err = s.Index.Find(ctx, q); !s.Log.Changed(err) {
+	if s.Index == nil {
+		return s.scanForOffsets(ctx, q)
+	}
+	for q.From < q.To {
+		if offsets, err := s.Index.Find(ctx, q, buf); err == nil || !s.Log.Changed(err) {
 			return offsets, err
 		}
 	}
+	return nil, nil
+}
+
+func (s Search) scanForOffsets(ctx context.Context, q *Query) (offsets []int64, err error) {
 	for err == nil && len(offsets) == 0 && max(q.From, s.Log.Start()) < q.To { // a segment at a time
 		from, to := q.From, q.To
 		if q.NewestFirst {

@@ -1,5 +1,7 @@
 package keyindex
 
+import "slices"
+
 // A table holds the entries of the open run. Entries with the same hash are in offset order.
 type table struct {
 	entries []entry
@@ -10,14 +12,29 @@ type table struct {
 	before []int32
 }
 
-// backwards visits the entries of a hash, newest first, while visit returns true.
-func (t *table) backwards(hash uint32, visit func(entry) bool) {
+// linked reports whether the lists have all entries. t may be nil.
+func (t *table) linked() bool { return t == nil || len(t.before) == len(t.entries) }
+
+// link adds the new entries to the lists.
+func (t *table) link() {
+	if t.linked() {
+		return
+	}
 	if t.newest == nil {
 		t.newest = map[uint32]int32{}
 	}
 	for _, e := range t.entries[len(t.before):] {
 		t.before = append(t.before, t.newest[e.hash()])
 		t.newest[e.hash()] = int32(len(t.before))
+	}
+}
+
+// backwards visits the entries of a hash, newest first, while visit returns true.
+func (t *table) backwards(hash uint32, visit func(entry) bool) {
+	for _, e := range slices.Backward(t.entries[len(t.before):]) { // not linked yet
+		if e.hash() == hash && !visit(e) {
+			return
+		}
 	}
 	for at := t.newest[hash]; at > 0 && visit(t.entries[at-1]); {
 		at = t.before[at-1]
