@@ -6,14 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
+	"sync"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/replay"
 )
 
-// backwardBytes limits the memory for the records that RecordsBackward has read but not yet yielded.
-const backwardBytes = 8 << 20
+const (
+	// backwardBytes limits the memory for the records that RecordsBackward has read but not yet yielded.
+	backwardBytes = 8 << 20
+	// A step in local segments has about stepRecords records, which stay in the CPU's cache until they are yielded.
+	// It has at least stepBatches batches, because the batch at each boundary is read twice.
+	stepRecords, stepBatches = 1024, 8
+	// sharedBytes is the size of an allocation that small records share.
+	sharedBytes = 2 << 10
+)
 
 // RecordsBackward yields the same records as [Log.Records], but newest first. It begins at the end of the
 // log, or below IterOptions.To, and goes back to the offset `from`. The caller owns the records.
@@ -23,11 +32,14 @@ const backwardBytes = 8 << 20
 // gives ErrTruncated. Damage is reported in its place, after the newer records. IterOptions.Follow is an error.
 //
 // It reads in growing steps, so the last few records are cheap in a log of any size. Besides one batch, it
-// holds at most 8 MiB of records, or one larger record.
+// holds at most 8 MiB of records, or one larger record. Small records share allocations of 2 KiB, so clone
+// them if you keep a few of many.
 func (l *Log) RecordsBackward(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
 	opts = cmp.Or(opts, &IterOptions{})
 	return func(yield func(Record, error) bool) {
-		w := backwardWalk{log: l, ctx: ctx, opts: *opts}
+		w := backwardWalks.Get().(*backwardWalk)
+		defer w.release()
+		w.log, w.ctx, w.opts = l, ctx, *opts
 		if err := w.run(from, yield); err != nil {
 			yield(Record{}, fmt.Errorf("backward: %w", err))
 		}
@@ -44,6 +56,16 @@ type backwardWalk struct {
 	generation int64
 	items      lookup.Backward[backwardItem]
 	reported   *CorruptionError // the damage that was yielded last
+	step       IterOptions      // of the current step
+	spare      []byte           // the unused part of the last shared allocation
+}
+
+var backwardWalks = sync.Pool{New: func() any { return new(backwardWalk) }}
+
+func (w *backwardWalk) release() {
+	w.items.Reset()
+	*w = backwardWalk{items: w.items, spare: w.spare}
+	backwardWalks.Put(w)
 }
 
 // backwardItem is a record, or the damage that takes the place of records.
@@ -57,13 +79,13 @@ func (w *backwardWalk) run(from int64, yield func(Record, error) bool) error {
 		return err
 	}
 	for {
-		item, ok, err := w.next()
+		item, err := w.next()
 		switch {
 		case err != nil:
 			return err
-		case !ok && from != FromStart && w.items.To > from:
+		case item == nil && from != FromStart && w.items.To > from:
 			return w.log.overtaken(from)
-		case !ok:
+		case item == nil:
 			return nil
 		case item.damage == nil:
 			if !yield(item.record, nil) {
@@ -90,19 +112,20 @@ func (w *backwardWalk) start(from int64) error {
 	err := forward.start()
 	w.to = forward.to
 	w.generation = forward.generation
-	w.items = lookup.Backward[backwardItem]{From: forward.from, To: forward.to, Budget: backwardBytes, Scan: w.scan}
+	w.items.From, w.items.To = forward.from, forward.to
+	w.items.Budget, w.items.Stride, w.items.Scan = backwardBytes, firstPage, w.scan
 	return err
 }
 
 // next returns the next older item. If retention has moved the log start, it continues with what is left.
-func (w *backwardWalk) next() (item backwardItem, ok bool, err error) {
+func (w *backwardWalk) next() (*backwardItem, error) {
 	for {
-		item, ok, err = w.items.Next()
+		item, err := w.items.NextInPlace()
 		if interrupted := w.interrupted(); interrupted != nil {
-			return item, false, interrupted
+			return nil, interrupted
 		}
-		if !errors.Is(err, ErrOffsetOutOfRange) || w.log.logStart() <= w.items.From {
-			return item, ok, err
+		if err == nil || !errors.Is(err, ErrOffsetOutOfRange) || w.log.logStart() <= w.items.From {
+			return item, err
 		}
 		w.items.From = w.log.logStart()
 	}
@@ -120,26 +143,66 @@ func (w *backwardWalk) interrupted() error {
 }
 
 // scan reads one step. It always continues after damage, because the records after it come first.
-func (w *backwardWalk) scan(from, to int64) (bytes int, _ error) {
-	opts := w.opts
-	opts.To = to
-	opts.SkipDamaged = true
+func (w *backwardWalk) scan(from, to int64) (bytes int, failed error) {
+	w.step = w.opts
+	w.step.To = to
+	w.step.SkipDamaged = true
+	forward := w.log.walk(w.ctx, from, &w.step)
+	defer walks.Put(forward)
 	next := from
-	for r, err := range w.log.Records(w.ctx, from, &opts) {
+	w.items.Enough = stepRecords
+	forward.yieldAll(func(r Record, err error) bool {
 		if err != nil {
-			var damage *CorruptionError
-			if !errors.As(err, &damage) || errors.Is(err, replay.ErrOutcomeUnknown) {
-				return bytes, err
-			}
-			w.items.Keep(backwardItem{damage: damage}, next, 0)
-			continue
+			failed = w.keepDamage(err, next)
+			return failed == nil
+		}
+		if next == from { // the first batch of a step is never one of yieldSingles
+			w.items.Enough = max(stepRecords, stepBatches*min(int(forward.batch.Count()), backwardBytes))
 		}
 		size := lookup.MemoryOf(&r)
-		w.items.Keep(backwardItem{record: r.Clone()}, r.Offset, size)
+		w.clone(&w.items.KeepInPlace(r.Offset, size).record, &r, size)
 		bytes += size
 		next = r.Offset + 1
+		return true
+	})
+	if w.log.view.Load().isOffloaded(from) { // each step costs a request
+		w.items.Enough = math.MaxInt
 	}
-	return bytes, nil
+	return bytes, failed
+}
+
+// keepDamage holds err in the place of offset, or returns it if the iteration cannot continue.
+func (w *backwardWalk) keepDamage(err error, offset int64) error {
+	var damage *CorruptionError
+	if !errors.As(err, &damage) || errors.Is(err, replay.ErrOutcomeUnknown) {
+		return err
+	}
+	w.items.Keep(backwardItem{damage: damage}, offset, 0)
+	return nil
+}
+
+// clone copies r, which has at most `size` bytes, into a zero record.
+func (w *backwardWalk) clone(into, r *Record, size int) {
+	if size > sharedBytes/4 || r.Headers != nil {
+		*into = r.Clone()
+		return
+	}
+	if len(w.spare) <= size {
+		w.spare = make([]byte, sharedBytes)
+	}
+	into.Offset, into.Timestamp = r.Offset, r.Timestamp
+	into.Key = w.share(r.Key)
+	into.Value = w.share(r.Value)
+}
+
+// share copies b into w.spare. An append to the copy cannot reach another record.
+func (w *backwardWalk) share(b []byte) []byte {
+	if b == nil {
+		return nil
+	}
+	n := copy(w.spare, b)
+	b, w.spare = w.spare[:n:n], w.spare[n:]
+	return b
 }
 
 // isNew reports whether damage lies before the damage that was yielded last. Several steps can meet the same.

@@ -1,0 +1,498 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+	"sync"
+
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// walk iterates over the batches of a log, across segments, rolls, removals and truncations. It
+// acquires a segment only while it fills its read-ahead buffer.
+type walk struct {
+	log  *Log
+	ctx  context.Context
+	opts *IterOptions
+
+	from, to   int64 // to is exclusive
+	generation int64
+	phase      phase
+	atStart    bool            // the walk began at FromStart, and has yielded nothing yet
+	hadSingles bool            // see heldSingles
+	sealed     bool            // the current segment is sealed
+	boundIn    *segmentset.Set // the segment set that the scanner's bound came from
+
+	overlapsFrom int64 // the overlaps of segments with a lower base offset have been reported
+
+	scan     segment.Scanner
+	batch    record.Batch // the current batch, if phase is loaded
+	position int64        // the file position of the current batch
+	err      error        // the error to yield instead of a batch
+	aborted  replay.Aborted
+}
+
+// phase is the state of a walk between two calls of walk.next.
+type phase uint8
+
+const (
+	unstarted  phase = iota
+	failing          // err is still to be yielded
+	atEnd            // nothing is left to read: wait before the next attempt
+	seeking          // the next batch has to be found by its offset
+	positioned       // scan is where the next batch is, or will be
+	loaded           // scan is at batch
+)
+
+func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
+	w := walks.Get().(*walk)
+	*w = walk{log: l, ctx: ctx, opts: opts, from: from, scan: w.scan, aborted: w.aborted}
+	w.aborted.Forget()
+	return w
+}
+
+// walks pools finished walks, to reuse their buffers.
+var walks = sync.Pool{New: func() any { return new(walk) }}
+
+// start fixes the bounds at the first step of the iteration, not when the iterator is created.
+func (w *walk) start() error {
+	if w.opts.To < 0 {
+		return &OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
+	}
+	if err := w.opts.Isolation.check(); err != nil {
+		return err
+	}
+	if w.opts.Isolation == ReadCommitted {
+		if _, err := w.log.LastStableOffset(); err != nil { // makes a read-only log load its producers
+			return err
+		}
+	}
+	w.generation = w.log.generation()
+	w.to = int64(1<<63 - 1)
+	if !w.opts.Follow {
+		w.to = w.limit()
+	}
+	if w.opts.To > 0 {
+		w.to = min(w.to, w.opts.To)
+	}
+	w.atStart = w.from == FromStart
+	if w.atStart {
+		w.from = w.log.orStart(w.from)
+		if !w.log.closed() {
+			return nil
+		}
+	}
+	return w.log.check(w.from)
+}
+
+// next moves to the next batch, or to an error. It reports false at the end.
+func (w *walk) next() (more bool) {
+	if w.phase == failing {
+		w.phase = seeking
+		return true
+	}
+	if w.err != nil && !w.recoverable() {
+		return false
+	}
+	w.err = w.leavePhase()
+	if w.err == nil {
+		more, w.err = w.step()
+	}
+	return more || w.err != nil
+}
+
+// leavePhase gets the walk ready to load a batch.
+func (w *walk) leavePhase() error {
+	switch w.phase {
+	case loaded:
+		w.leaveBatch()
+	case atEnd:
+		w.phase = seeking
+		return w.await()
+	case unstarted:
+		w.phase = seeking
+		if err := w.start(); err != nil {
+			return fmt.Errorf("records: %w", err)
+		}
+	}
+	return nil
+}
+
+func (w *walk) leaveBatch() {
+	w.from, w.phase = w.batch.LastOffset()+1, positioned
+	w.scan.Advance()
+}
+
+// step loads the next batch, and waits for one if the walk follows the log.
+func (w *walk) step() (more bool, err error) {
+	for waited := false; w.from < w.to; {
+		if w.ctx.Err() != nil {
+			return false, waiting.Err(w.ctx)
+		}
+		switch err := w.loadOrWait(waited); {
+		case err == nil:
+			w.atStart = false
+			return lookup.BeginsBelow(w.batch, w.to), nil
+		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
+			w.from, w.phase = w.log.orStart(FromStart), seeking
+		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
+			return false, fmt.Errorf("records: %w", w.log.notifyDamaged(err))
+		case !w.opts.Follow:
+			return false, nil
+		default:
+			if err := w.await(); err != nil {
+				return false, err
+			}
+			waited = true
+		}
+	}
+	return false, nil
+}
+
+func (w *walk) reach() readLimit {
+	return readLimit{isolation: w.opts.Isolation, durable: w.opts.Durable}
+}
+
+func (w *walk) limit() int64 { return w.log.limit(w.reach()) }
+
+// loadOrWait loads the next batch. If the walk has already waited and still finds no batch,
+// loadOrWait sleeps until the log changes. That avoids a busy loop when the read limit is above
+// w.from but there is nothing to read, because the limit lies inside a batch or after a gap.
+func (w *walk) loadOrWait(waited bool) error {
+	if !waited {
+		return w.load()
+	}
+	changed := w.log.arrivals.Subscribe()
+	defer w.log.arrivals.Unsubscribe()
+	err := w.load()
+	if !w.log.closed() && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
+		select {
+		case <-changed:
+		case <-w.ctx.Done():
+		}
+	}
+	return err
+}
+
+// await blocks at the log end.
+func (w *walk) await() error {
+	truncated, err := w.log.waitFor(w.ctx, w.from, w.generation, w.reach())
+	if err != nil {
+		return err
+	}
+	if !truncated {
+		return nil
+	}
+	if err := w.noticeTruncation(); err != nil {
+		return fmt.Errorf("records: %w", err)
+	}
+	return nil
+}
+
+// noticeTruncation adopts the new generation. It returns a *TruncationError if records that were
+// already read are gone.
+func (w *walk) noticeTruncation() error {
+	v := w.log.view.Load()
+	to := v.cuts.since(w.generation)
+	w.generation, w.phase = v.generation, seeking
+	w.aborted.Forget() // its entries may describe truncated records
+	if w.from > to {
+		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.writes.End()}
+	}
+	if !w.opts.Follow {
+		w.to = min(w.to, w.log.writes.End())
+	}
+	return nil
+}
+
+// load reads the batch that contains w.from or, if that offset is in a gap, the next batch.
+func (w *walk) load() error {
+	if w.phase == positioned && (w.loadHeld() || w.loadNextSegment()) {
+		return nil
+	}
+	a := attempt{set: w.boundIn, generation: w.generation}
+	for {
+		var err error
+		if w.phase == positioned {
+			err = w.loadHere()
+		} else {
+			a.set = w.log.set()
+			err = w.loadBySeek()
+		}
+		switch {
+		case err == nil:
+			return nil
+		case !errors.Is(err, io.EOF):
+			if err := w.log.retry(&a, err); err != nil {
+				return err
+			}
+			w.phase = seeking
+		case w.phase != positioned || w.scan.Segment() == w.log.set().Active:
+			return err // at the log end
+		default:
+			w.leaveSegment()
+		}
+	}
+}
+
+// leaveSegment moves to the next segment once the current segment is fully read. It advances w.from
+// to the next segment's base, because a seek in the current segment could hit damage that was already
+// skipped.
+func (w *walk) leaveSegment() {
+	w.phase = seeking
+	if w.scan.Behind() {
+		return // more batches were appended to the segment before it was sealed
+	}
+	v := w.log.view.Load()
+	next := v.set.After(w.scan.Segment().Base())
+	if next == nil || v.set.Replaced(w.scan.Segment()) || w.from < v.localStart() {
+		return // the next records may have been removed or offloaded; loadBySeek finds that out
+	}
+	w.from = max(w.from, next.Base())
+}
+
+var (
+	// errNotVisible means that there are more records, but they are past this reader's limit.
+	errNotVisible = errors.New("records are not visible to this reader yet")
+)
+
+// loadHere continues in the segment of the previous batch.
+func (w *walk) loadHere() error {
+	s := w.scan.Segment()
+	if f := tier.FileOf(s); f != nil {
+		return w.loadRemote(f)
+	}
+	if err := w.log.acquire(s); errors.Is(err, segment.ErrRetired) {
+		return errStale
+	} else if err != nil {
+		return err
+	}
+	defer s.Release()
+	if s.Base() < w.log.set().First().Base() {
+		return errStale // s was removed from the log, although its files may still exist
+	}
+	if w.log.generation() != w.generation {
+		w.scan.Forget()
+		return errStale
+	}
+	w.scan.Extend(s.View().Size)
+	if !w.sealed {
+		w.limitScan(w.log.set(), s)
+	}
+	return w.takeBatch()
+}
+
+// limitScan gives the scanner the upper offset bound of s.
+func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
+	b := w.log.boundOf(set, s)
+	w.scan.Bound(b)
+	w.sealed, w.boundIn = b.Sealed, set
+}
+
+// mayUseBuffer reports false for readers of committed records, and if the log has changed other than by
+// appends.
+func (w *walk) mayUseBuffer(v *view) bool {
+	return w.opts.Isolation != ReadCommitted && !w.log.closed() && v.generation == w.generation && v.set == w.boundIn
+}
+
+// loadHeld is the fast path, for a batch that is already in the buffer.
+func (w *walk) loadHeld() bool {
+	if !w.mayUseBuffer(w.log.view.Load()) {
+		return false
+	}
+	b, ok := w.scan.Held()
+	if !ok || b.BaseOffset() < w.from || b.LastOffset() >= w.limit() {
+		return false
+	}
+	w.batch, w.position, w.phase = b, w.scan.Position(), loaded
+	return true
+}
+
+// loadNextSegment is the fast path at the end of a segment, for logs with thousands of small segments.
+// See segment.Scanner.ReadClosed.
+func (w *walk) loadNextSegment() bool {
+	v := w.log.view.Load()
+	if !w.scan.Finished() || !w.mayUseBuffer(v) || w.from < v.localStart() {
+		return false
+	}
+	w.phase = seeking
+	next := v.set.After(w.scan.Segment().Base())
+	if next == nil || next.Base() != w.from || !w.scan.ReadClosed(next, w.log.boundOf(v.set, next)) {
+		return false
+	}
+	w.sealed = true
+	return w.log.overtaken(w.from) == nil && w.loadHeld()
+}
+
+// loadBySeek finds the segment and the batch by offset.
+func (w *walk) loadBySeek() error {
+	if w.log.generation() != w.generation {
+		if err := w.noticeTruncation(); err != nil {
+			return err
+		}
+	}
+	if err := w.log.overtaken(w.from); err != nil {
+		return err
+	}
+	if err := w.log.seekBy((*segment.Segment).SeekBelow, &w.scan, w.from, w.access()); err != nil {
+		return err
+	}
+	defer w.scan.Segment().Release()
+	if err := w.log.overtaken(w.from); err != nil {
+		return err
+	}
+	w.phase = positioned
+	if f := tier.FileOf(w.scan.Segment()); f != nil {
+		return w.loadRemote(f)
+	}
+	w.limitScan(w.log.set(), w.scan.Segment())
+	return w.takeBatch()
+}
+
+// takeBatch reads the batch at the scanner's position, and skips batches that end below w.from. So no
+// offset is returned twice, even if the files are inconsistent.
+func (w *walk) takeBatch() error {
+	for {
+		b, err := w.scan.Checked()
+		if err == nil && w.scan.Segment().Base() >= w.overlapsFrom {
+			err = w.scan.CheckOverlap()
+		}
+		if err != nil {
+			return err
+		}
+		if b.LastOffset() >= w.limit() {
+			return errNotVisible
+		}
+		if b.LastOffset() >= w.from {
+			leftOut, err := w.leftOut(b)
+			if err != nil {
+				return err
+			}
+			if !leftOut {
+				w.batch, w.position, w.phase = b, w.scan.Position(), loaded
+				return nil
+			}
+			w.from = b.LastOffset() + 1
+		}
+		w.scan.Advance()
+	}
+}
+
+// leftOut reports whether b must be skipped, because it belongs to an aborted transaction and the
+// walk is ReadCommitted. The caller has acquired the scanner's segment.
+func (w *walk) leftOut(b record.Batch) (bool, error) {
+	if w.opts.Isolation != ReadCommitted || !b.IsTransactional() || b.IsControl() {
+		return false, nil
+	}
+	for _, t := range w.log.view.Load().undecided {
+		if t.ProducerID == b.ProducerID() && t.Overlaps(b.BaseOffset(), b.NextOffset()) {
+			return false, t.Err()
+		}
+	}
+	if !w.aborted.Knows(b) {
+		if err := w.collectAborted(b.BaseOffset(), max(w.to, b.NextOffset())); err != nil {
+			return false, err
+		}
+		if !w.aborted.Knows(b) {
+			return false, errNotVisible // a truncation removed the marker, so b's transaction is open again
+		}
+	}
+	return w.aborted.Holds(b), nil
+}
+
+// collectAborted loads the aborted transactions of the current segment, for the offsets [from, to).
+//
+// It reads the last stable offset both before and after it loads the segment set, and uses the lower
+// value. That value is valid for the set, because a truncation lowers the stable offset before it
+// publishes a new set, and a refresh raises the stable offset only after it publishes a new set.
+func (w *walk) collectAborted(from, to int64) error {
+	l, s := w.log, w.scan.Segment()
+	to = min(to, l.lastStable())
+	v := l.view.Load()
+	to = min(to, l.lastStable(), l.boundOf(v.set, s).Upper)
+	err := w.aborted.Collect(from, to, func(dst []segment.AbortedTxn) ([]segment.AbortedTxn, error) {
+		return l.abortedFrom(dst, v, s, from, to, w.access())
+	})
+	if err == nil && l.generation() != w.generation {
+		w.aborted.Forget()
+		return errStale
+	}
+	return err
+}
+
+// recoverable reports whether the iteration can continue after the current error.
+func (w *walk) recoverable() bool {
+	var damage *CorruptionError
+	return w.opts.SkipDamaged && errors.As(w.err, &damage) && !errors.Is(w.err, replay.ErrOutcomeUnknown)
+}
+
+// stepOver moves past damage: to the next valid batch of its segment, or to the next segment.
+func (w *walk) stepOver() bool {
+	var damage *CorruptionError
+	if !w.recoverable() || !errors.As(w.err, &damage) {
+		return false
+	}
+	w.phase = seeking
+	if errors.Is(damage, ErrOverlap) { // the batch itself is valid
+		w.overlapsFrom = damage.BaseOffset + 1
+		return true
+	}
+	v := w.log.view.Load()
+	for s := range v.offloaded(damage.BaseOffset) {
+		if strings.HasPrefix(damage.File, s.Key) {
+			w.stepOverRemote(v, s, damage)
+		}
+		return true
+	}
+	set := v.set
+	s := set.Floor(damage.BaseOffset)
+	if s == nil || s.Base() != damage.BaseOffset || w.scan.Segment() != s {
+		return true // the segment was removed or replaced meanwhile, so seek again
+	}
+	end := w.limit()
+	switch err := w.seekPastDamage(s, set, damage.Position); {
+	case err == nil, errors.Is(err, segment.ErrRetired), w.log.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
+		return true
+	case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt):
+		// EOF and ErrCorrupt mean that the rest of s is damaged; report any other error.
+		w.phase, w.err = failing, fmt.Errorf("records: %w", err)
+		return true
+	}
+	switch next := set.After(s.Base()); {
+	case next != nil:
+		w.from = max(w.from, next.Base())
+	case w.opts.Follow: // damaged up to the log end: wait for new appends
+		w.from, w.phase = max(w.from, end), atEnd
+	default:
+		return false
+	}
+	return true
+}
+
+// seekPastDamage positions the scanner at the first valid batch of s after the damage at pos.
+func (w *walk) seekPastDamage(s *segment.Segment, set *segmentset.Set, pos int64) error {
+	if err := w.log.acquire(s); err != nil {
+		return err
+	}
+	defer s.Release()
+	if w.scan.Segment() != s || w.scan.Position() != pos {
+		w.scan.Reset(s, pos, s.View().Size)
+	}
+	w.scan.Extend(s.View().Size)
+	w.limitScan(set, s)
+	if err := w.scan.SkipDamage(); err != nil {
+		return err
+	}
+	w.phase = positioned
+	return nil
+}
