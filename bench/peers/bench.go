@@ -331,7 +331,10 @@ func (f flags) store(ctx context.Context, dir, store string, works []work.Work, 
 		}
 		// seglog makes its log again each time, since the way of writing affects its reads. Large logs
 		// take too long for that.
-		kept := works[0].Kept && !strings.HasPrefix(store, report.Ours) || works[0].Large && !f.growth
+		kept := works[0].Kept && !strings.HasPrefix(store, report.Ours)
+		if works[0].Large {
+			kept = works[0].Kept || !f.growth
+		}
 		if _, err := os.Stat(root); err == nil && kept && w.Makes {
 			continue
 		}

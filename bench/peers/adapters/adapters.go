@@ -60,6 +60,18 @@ func offsetOf(key []byte) (int64, error) {
 	return int64(binary.BigEndian.Uint64(key)), nil
 }
 
+// visit decodes an offset and a record into r, and calls f.
+func visit(offset, record []byte, r *work.Record, f func(*work.Record) error) (err error) {
+	r.Offset, err = offsetOf(offset)
+	if err == nil {
+		err = decodeRecord(record, r)
+	}
+	if err != nil {
+		return err
+	}
+	return f(r)
+}
+
 // scanByGet is a Scan where single records can be read only.
 func scanByGet(l work.Log, from int64, f func(*work.Record) error) error {
 	first, next, err := l.Bounds()

@@ -19,6 +19,7 @@ var bboltSpec = work.Spec{
 		"per append: Update, and Batch where several append at once, with MaxBatchSize set to their number, so that " +
 		"none waits for the 10 ms of MaxBatchDelay. NoSync and NoGrowSync where nothing waits for the disk",
 	Open: openBbolt, OpenOffsets: openBboltOffsets, OpenPartitions: openBboltPartitions,
+	OpenHistory: openBboltHistory,
 	Lacks: map[string]string{
 		"follow":    "cannot wait for a record",
 		"fill-keys": "not measured: it writes pages of 4 KiB for each record of a key at random",
@@ -155,6 +156,34 @@ func (l *bboltLog) Scan(from int64, f func(*work.Record) error) error {
 			}
 		}
 		return nil
+	})
+}
+
+func (l *bboltLog) Page(offset, n int64, backward bool, f func(*work.Record) error) error {
+	return l.View(func(tx *bbolt.Tx) (err error) {
+		c := tx.Bucket(bboltBucket).Cursor()
+		step := c.Next
+		if backward {
+			step = c.Prev
+		}
+		var r work.Record
+		for key, value := c.Seek(offsetKey(offset)); key != nil && n > 0 && err == nil; key, value = step() {
+			err = visit(key, value, &r, f)
+			n--
+		}
+		return err
+	})
+}
+
+func (l *bboltLog) TruncateTo(offset int64) error {
+	return l.Update(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(bboltBucket)
+		for n := offset; n < int64(b.Sequence()); n++ {
+			if err := b.Delete(offsetKey(n)); err != nil {
+				return err
+			}
+		}
+		return b.SetSequence(uint64(offset))
 	})
 }
 

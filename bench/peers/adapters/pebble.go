@@ -18,7 +18,8 @@ var pebbleSpec = work.Spec{
 	How: "memtables of 64 MiB, a block cache of 1 GiB, which holds the logs that are read, L0CompactionThreshold 2 and L0StopWritesThreshold 1000, up to 3 compactions at once, " +
 		"blocks of 32 KiB, Bloom filters, the newest format, as pebble's own benchmark sets it up; Sync or NoSync per append; one batch per append, offsets are the keys",
 	Open: openPebble, OpenZstd: openPebbleZstd, OpenKeys: openPebbleKeys, OpenOffsets: openPebbleOffsets, OpenPartitions: openPebblePartitions,
-	Lacks: map[string]string{"follow": "cannot wait for a record"},
+	OpenHistory: openPebbleHistory,
+	Lacks:       map[string]string{"follow": "cannot wait for a record"},
 	Notes: map[string]string{"fill": "its write-ahead logs are allocated ahead, and kept to be used again", "time": bisected,
 		"append": "NoSync acknowledges before the data is written to a file: a kill loses it",
 		"packed": "after a manual compaction; it compresses with Snappy by default", "packed-zstd": "after a manual compaction; scans its cache of decompressed blocks",
@@ -152,6 +153,30 @@ func (l *pebbleLog) Scan(from int64, f func(*work.Record) error) error {
 		}
 	}
 	return errors.Join(err, it.Error(), it.Close())
+}
+
+func (l *pebbleLog) Page(offset, n int64, backward bool, f func(*work.Record) error) error {
+	it, err := l.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	step := it.Next
+	if backward {
+		step = it.Prev
+		it.SeekLT(offsetKey(offset + 1))
+	} else {
+		it.SeekGE(offsetKey(offset))
+	}
+	var r work.Record
+	for ; it.Valid() && n > 0 && err == nil; step() {
+		err = visit(it.Key(), it.Value(), &r, f)
+		n--
+	}
+	return errors.Join(err, it.Error(), it.Close())
+}
+
+func (l *pebbleLog) TruncateTo(offset int64) error {
+	return l.DeleteRange(offsetKey(offset), offsetKey(l.next.Swap(offset)), pebble.Sync)
 }
 
 func (l *pebbleLog) FirstAt(time int64) (offset, at int64, err error) { return bisectLog(l, time) }

@@ -18,9 +18,10 @@ var seglogSpec = work.Spec{
 	Name: "seglog", Segments: true,
 	How: "default options: segments of 1 GiB (64 MiB in the logs that are made to be read and cut, of which half is dropped), " +
 		"checksums on; SyncNever where nothing waits for the disk, SyncAlways where it does; a Dir has AppDirOptions",
-	Open:     func(dir string, o work.Options) (work.Log, error) { return openSeglog(dir, o, seglog.Options{}) },
-	OpenZstd: openSeglogZstd,
-	OpenKeys: func(dir string) (work.KeyStore, error) { return openSeglogKeys(dir, seglog.Options{}) },
+	Open:        func(dir string, o work.Options) (work.Log, error) { return openSeglog(dir, o, seglog.Options{}) },
+	OpenZstd:    openSeglogZstd,
+	OpenHistory: openSeglogHistory,
+	OpenKeys:    func(dir string) (work.KeyStore, error) { return openSeglogKeys(dir, seglog.Options{}) },
 	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) {
 		return openSeglogOffsets(dir, seglog.AppDirOptions())
 	},
@@ -131,6 +132,25 @@ func eachSeglog(ctx context.Context, l *seglog.Log, from int64, o *seglog.IterOp
 		}
 	}
 	return nil
+}
+
+func (l *seglogLog) Page(offset, n int64, backward bool, f func(*work.Record) error) (err error) {
+	var r work.Record
+	take := func(got seglog.Record, failed error) bool {
+		err = failed
+		if err == nil {
+			fromSeglog(&got, &r)
+			err = f(&r)
+		}
+		n--
+		return err == nil && n > 0
+	}
+	if backward {
+		l.RecordsBackward(context.Background(), seglog.FromStart, &seglog.IterOptions{To: offset + 1})(take)
+	} else {
+		l.Records(context.Background(), offset, nil)(take)
+	}
+	return err
 }
 
 func (l *seglogLog) FirstAt(time int64) (offset, at int64, err error) {

@@ -27,13 +27,14 @@ type Row struct {
 
 // The groups of rows, in their order.
 const (
-	appending = "Appending"
-	reading   = "Reading"
-	opening   = "Opening and dropping"
-	cleaning  = "Compaction"
-	offsets   = "Offset commits"
-	resources = "Memory and disk"
-	growing   = "Large logs"
+	appending    = "Appending"
+	reading      = "Reading"
+	applications = "Keys, pages and truncation"
+	opening      = "Opening and dropping"
+	cleaning     = "Compaction"
+	offsets      = "Offset commits"
+	resources    = "Memory and disk"
+	growing      = "Large logs"
 )
 
 const mib = 1 << 20
@@ -99,6 +100,18 @@ func Rows() []Row {
 			add(reading, d.ID, d.Figure(), "ns", 1, false, "")
 		}
 	}
+	for _, w := range work.Works() {
+		switch {
+		case !w.Application || w.Makes:
+		case strings.HasPrefix(w.ID, "truncate-"):
+			add(applications, w.ID, "inside", "ms", 1e6, false, "inside a batch")
+			add(applications, w.ID, "between", "ms", 1e6, false, "between batches")
+		case strings.HasPrefix(w.ID, "backward-"):
+			add(applications, w.ID, "rec/s", "krec/s", 1e3, true, "")
+		default:
+			add(applications, w.ID, "ns/op", "us", 1e3, false, "")
+		}
+	}
 	add(opening, "open-clean", "ms", "ms", 1, false, "")
 	add(opening, "open-killed", "ms", "ms", 1, false, "")
 	add(opening, "open-killed", "lost", "records", 1, false, "acknowledged records lost")
@@ -138,7 +151,7 @@ func Rows() []Row {
 		add(resources, id, "bytes/rec", "B/rec", 1, false, "disk per record")
 	}
 	for _, w := range work.Works() {
-		if !w.Large {
+		if !w.Large || w.Application {
 			continue
 		}
 		switch {

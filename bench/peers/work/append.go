@@ -14,6 +14,9 @@ import (
 // from each of its ends.
 const verifyAtMost = 200_000
 
+// syncedBoxes is how many boxes synced appends to one log take: five seconds by default.
+const syncedBoxes = 10
+
 // appends measures the rate of appends by some goroutines. Each numbers its own records.
 func appends(t *task) error {
 	l, err := t.open(t.Sync, t.Goroutines)
@@ -31,11 +34,15 @@ func appends(t *task) error {
 		sources[i] = t.source.Sibling(t.Batch)
 	}
 	limit := max(1, t.MaxBytes/int64((KeyBytes+t.Value)*t.Batch*t.Goroutines))
+	box := t.box()
+	if t.Sync { // the time of an fsync drifts over seconds
+		box *= syncedBoxes
+	}
 	start := time.Now()
 	for w := range t.Goroutines {
 		wg.Go(func() {
 			n := int64(w) << writerShift
-			counts[w], _, errs[w] = repeat(t.box(), limit, func(int64) error {
+			counts[w], _, errs[w] = repeat(box, limit, func(int64) error {
 				_, err := l.Append(sources[w].Batch(n, t.Batch))
 				n += int64(t.Batch)
 				return err

@@ -7,7 +7,10 @@
 // process that such a process starts; see Spec.Run.
 package work
 
-import "context"
+import (
+	"context"
+	"iter"
+)
 
 // Record is what goes into a store and comes out.
 type Record struct {
@@ -66,6 +69,30 @@ type Scanner interface {
 	// Scan calls f for each record from an offset to the end. The record is valid
 	// during the call.
 	Scan(from int64, f func(*Record) error) error
+}
+
+// Pager reads some neighbouring records.
+type Pager interface {
+	// Page calls f for n records, beginning at an offset. It tells the store only where to begin.
+	Page(offset, n int64, backward bool, f func(*Record) error) error
+}
+
+// Truncater durably removes the records from an offset on.
+type Truncater interface {
+	TruncateTo(offset int64) error
+}
+
+// HistoryStore keeps all records of each key. It does not sync.
+type HistoryStore interface {
+	// Load fills the store from one of two sequences of the same records: batches in the order of their offsets, or
+	// the records of each key in the order of the keys.
+	Load(byOffset, byKey iter.Seq[[]Record]) error
+	// Latest calls f for the last record of a key, and History for all, oldest first. Both may run concurrently.
+	Latest(key []byte, f func(*Record) error) error
+	History(key []byte, f func(*Record) error) error
+	// AppendIf adds r, which has the next offset, if the last record of its key has the offset `last`.
+	AppendIf(r *Record, last int64) error
+	Close() error
 }
 
 // TimeFinder finds the first record whose time is not before the given one.
@@ -134,9 +161,10 @@ type Spec struct {
 	Open func(dir string, o Options) (Log, error)
 	// OpenZstd is Open for a store that compresses with zstd, or nil.
 	OpenZstd func(dir string, o Options) (Log, error)
-	// OpenKeys and OpenOffsets are nil where that is not what the store is for.
+	// OpenKeys, OpenOffsets and OpenHistory are nil where that is not what the store is for.
 	OpenKeys    func(dir string) (KeyStore, error)
 	OpenOffsets func(dir string, writers int) (OffsetStore, error)
+	OpenHistory func(dir string) (HistoryStore, error)
 	// OpenPartitions is nil for a store that is not measured with many logs.
 	OpenPartitions func(dir string, partitions, writers int) (PartitionStore, error)
 	// Only, if not empty, has the prefixes of the workloads that a second setting takes part in.

@@ -53,6 +53,8 @@ type Params struct {
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
 	// InOrder: gets ask for one offset after the other, not for random ones.
 	InOrder bool `json:"in_order,omitempty"`
+	// Backward: pages and scans go from newer records to older ones.
+	Backward bool `json:"backward,omitempty"`
 	// Cold: the log is not in the page cache.
 	Cold bool `json:"cold,omitempty"`
 	// Sync: each append waits for the disk.

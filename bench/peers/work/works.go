@@ -21,7 +21,9 @@ type Work struct {
 	Segments bool
 	// Stores, if not empty, are the only stores that take part. A large log takes long to make.
 	Stores []string
-	// Large: the log has a gigabyte or more. Growth: the workload runs only with -growth.
+	// Application: the row is among those of keys, pages and truncation.
+	Application bool
+	// Large: the log has 600 MB or more. Growth: the workload runs only with -growth.
 	Large, Growth bool
 
 	run func(*task) error
@@ -47,6 +49,8 @@ func Works() []Work {
 	all.appends()
 	all.dense()
 	all.keyed()
+	all.truncations()
+	all.histories()
 	all.reads()
 	all.compressed()
 	return append(all, growth()...)
@@ -57,6 +61,15 @@ type works []Work
 // add adds a workload with a log of its own, or with one that others read too.
 func (all *works) add(log string, p Params, run func(*task) error, id, title string) {
 	*all = append(*all, Work{ID: id, Title: title, Log: log, Makes: log != "" && (id == "fill-"+log), Params: p, run: run})
+}
+
+// application is add for a workload of keys, pages or truncation.
+func (all *works) application(log string, p Params, run func(*task) error, id, title string) {
+	all.add(log, p, run, id, title)
+	w := &(*all)[len(*all)-1]
+	w.Application, w.Kept = true, w.Makes
+	w.Stores = []string{"seglog", "pebble", "bbolt"}
+	w.Large, w.Growth = p.Records >= 4_000_000, p.Records >= 50_000_000
 }
 
 func (all *works) waits() {
@@ -119,6 +132,7 @@ func (all *works) reads() {
 		}
 		all.add(name, p, times, "time-"+name, "look-up by time"+words)
 		all.add(name, p, scan, "scan-"+name, "scan"+words)
+		all.pages(name, p, words)
 		if log.batch == 100 {
 			all.add(name, p, openClean, "open-clean", "open after a clean close")
 			all.add(name, p, drop, "drop", "drop the first half")
