@@ -133,7 +133,7 @@ func TestRecordsWithoutATimeAreNotLookedUpByTime(t *testing.T) {
 		l, err := seglog.Open(dir, seglog.Options{})
 		require.NoError(t, err)
 		for _, at := range times {
-			_, err := l.Append([]seglog.Record{{Timestamp: at, Value: []byte("v")}}, nil)
+			_, err := l.Append([]seglog.Record{{Timestamp: at, Key: []byte("k"), Value: []byte("v")}}, nil)
 			require.NoError(t, err)
 		}
 		require.NoError(t, l.Close())

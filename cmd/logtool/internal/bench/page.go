@@ -126,7 +126,8 @@ type line struct {
 
 // kinds lists the charts, each with the name prefix of its workloads.
 var kinds = []struct{ prefix, title string }{
-	{"get-", "Lookup by offset"}, {"time-", "Lookup by time"}, {"open", "Open"}, {"append-", "Append"}, {"sync-", "Append and sync"},
+	{"get-", "Lookup by offset"}, {"time-", "Lookup by time"}, {"key-", "Lookup by key"},
+	{"open", "Open"}, {"append-", "Append"}, {"sync-", "Append and sync"},
 	{"remote-get-", "Remote lookup by offset"}, {"remote-time-", "Remote lookup by time"},
 }
 

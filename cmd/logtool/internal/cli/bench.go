@@ -31,7 +31,7 @@ func newBenchCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench DIR | bench --synthetic",
 		Short: "measure lookups, reads and appends with your own records",
-		Long: `Measure the latency of lookups by offset and by time in a log, its read throughput, and
+		Long: `Measure the latency of lookups by offset, time and key in a log, its read throughput, and
 the throughput of appending its records, with and without fsync.
 
 The log in DIR is only read, so a writer may be running. Appends go to a temporary log in
@@ -44,6 +44,8 @@ measurement, so the results are for a warm page cache. get-next and get-anywhere
 whole log instead. They show what its compression and its size cost. Each opens the log
 again and starts with an empty lookup cache, so its rate may rise with --time. Every result
 is checked. A log in which few offsets have a record is read whole for the sample.
+
+key-latest copies 256 MiB of the newest local segments to --scratch, and indexes their keys.
 
 The sparse workloads turn the position cache off, as on Windows or in a log that is too large
 for it. The no-index workloads are their baseline. get-disk needs Linux. It reads with
@@ -198,7 +200,7 @@ func (o *benchOptions) run(ctx context.Context, flags *pflag.FlagSet, args []str
 
 // makesLogs reports whether anything is written to the scratch directory.
 func (o *benchOptions) makesLogs() bool {
-	return o.synthetic || o.intervals != nil ||
+	return o.synthetic || o.intervals != nil || o.chosen(bench.ByKey) ||
 		slices.ContainsFunc(bench.Names(), func(name string) bool { return bench.Appends(name) && o.chosen(name) })
 }
 
