@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -116,13 +117,27 @@ func (l *Log) reopen() (*Log, error) {
 // set. It retries if a writer in another process removes or truncates files meanwhile.
 func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 	l.files.Retry(func() bool {
-		fresh = newLog(l.files.Path, l.opts)
+		opts := l.opts
+		_, pinned := opts.FS.(*logfiles.Pinned)
+		splitting := func() bool { return !pinned && journal.HasTail(l.opts.FS, l.files.Path) }
+		wasSplitting := splitting()
+		if wasSplitting {
+			opts.FS, err = journal.ViewTail(opts.FS, l.files.Path)
+			if err != nil {
+				return false
+			}
+		}
+		fresh = newLog(l.files.Path, opts)
 		fresh.opened, fresh.places = l.opened, l.places
 		fresh.tiers.store, fresh.tiers.cache = l.tiers.store, l.tiers.cache
 		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
 		fresh.files.Ships, fresh.files.Thorough = l.files.Ships, l.files.Thorough
 		if err = fresh.openReadOnly(l.set()); err == nil {
 			fresh.addFileFindings()
+		}
+		torn := len(fresh.recovery.Cut)+len(fresh.recovery.Damaged) > 0
+		if err == nil && torn && !wasSplitting && splitting() {
+			err = errStale
 		}
 		if err == nil && producers {
 			err = fresh.knowProducersLocked()

@@ -174,14 +174,12 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSpli
 	keep := slices.Index(all, set.Floor(offset)) + 1
 	last := all[keep-1]
 	// Readers do not see a batch that reaches past the log end, so the end stays after a batch until that is split.
-	var end, keptEnd int64
+	end := offset
 	if split != nil {
-		end, keptEnd = split.next, split.kept.NextOffset()
-	} else {
-		end, keptEnd = offset, endBelow(last, offset)
+		end = split.next
 	}
 	l.writes.Unsync(end)
-	if err := l.lowerState(last, keptEnd, offset); err != nil {
+	if err := l.lowerState(last, offset, split); err != nil {
 		return err
 	}
 	if err := l.truncateProducers(all[:keep], offset); err != nil {
@@ -209,9 +207,16 @@ func (l *Log) publishEndLocked(keep []*segment.Segment, end, lowest int64) {
 }
 
 // lowerState caps the offsets in the state file and in the checkpoints at offset. The argument `last`
-// is the segment that contains offset, and its remaining batches end at keptEnd.
-func (l *Log) lowerState(last *segment.Segment, keptEnd, offset int64) error {
-	return l.recordTruncation(keptEnd, offset, func(st *checkpoint.State) {
+// is the segment that contains offset.
+func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit) error {
+	var rewritten OffsetRange
+	if split != nil {
+		rewritten = OffsetRange{First: split.kept.BaseOffset(), Next: split.kept.NextOffset()}
+	} else {
+		end := endBelow(last, offset)
+		rewritten = OffsetRange{First: end, Next: end}
+	}
+	return l.recordTruncation(rewritten, offset, func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
@@ -241,12 +246,19 @@ func endBelow(s *segment.Segment, offset int64) (end int64) {
 	return end
 }
 
-// recordTruncation records that the records from the offset `from` on are removed. It changes the state, and caps
-// the checkpoints at `end`. The manifest lists the segments until then, so a crash leaves a whole log.
-func (l *Log) recordTruncation(from, end int64, change func(*checkpoint.State)) error {
+// recordTruncation records that the records after `rewritten` are removed. That range has the rest of a split batch,
+// or is empty. It changes the state, and caps the checkpoints at `end`. The manifest lists the segments until then,
+// so a crash leaves a whole log.
+func (l *Log) recordTruncation(rewritten OffsetRange, end int64, change func(*checkpoint.State)) error {
+	from := rewritten.Next
 	count := l.files.Manifest().Truncations + 1
 	l.epochs.Marks = l.cutEpochMarksLocked(end, l.writes.End())
-	err := l.files.RecordChange(manifest.Truncated, from, count)
+	err := l.files.Record(func(m *manifest.Manifest) (edits []manifest.Edit) {
+		if rewritten.First < rewritten.Next {
+			edits = append(edits, m.Change(manifest.Rewritten, rewritten.First, rewritten.Next))
+		}
+		return append(edits, m.With(edits...).Change(manifest.Truncated, from, count))
+	})
 	if err == nil {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
 			change(st)
@@ -419,7 +431,7 @@ func (l *Log) restartLocked(offset int64) error {
 	// records where the log starts.
 	err := l.forgetProducers(offset)
 	if err == nil {
-		err = l.recordTruncation(0, offset, func(st *checkpoint.State) {
+		err = l.recordTruncation(OffsetRange{}, offset, func(st *checkpoint.State) {
 			st.LogStartOffset = max(st.LogStartOffset, offset)
 			st.RecoveryPoint, st.Producers = offset, false
 			st.FirstDirty, st.KnownGaps = 0, 0

@@ -80,7 +80,7 @@ func (s *Segment) truncateLocked(offset int64, tail []byte) error {
 }
 
 // endWith durably makes the log file end with `tail` at pos. It writes first, so that the file has a batch at pos
-// for a reader in another process, and so that the write needs no free space.
+// for a reader in another process, and so that the write can use the blocks of the old batch.
 func (s *Segment) endWith(tail []byte, pos int64) error {
 	if len(tail) > 0 {
 		if _, err := vfs.WriteFull(s.open.log, tail, pos); err != nil {

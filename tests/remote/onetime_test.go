@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -78,4 +80,24 @@ func TestARepairFetchesFromAOneTimeBackup(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, report.Gaps)
 	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, partition, testkit.Quick), 0), 30)
+}
+
+func TestARepairKeepsASplitBatchThatTheStoreHasWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := withTieredAndPlain(t)
+		require.NoError(t, w.open())
+		at, err := w.log("plain", 0).Append(testkit.Many(3, time.Now().UnixMilli()), nil)
+		require.NoError(t, err)
+		require.NoError(t, w.Close())
+		l := testkit.OpenLog(t, "data/plain-0", seglog.Options{FS: w.disk.FS(), SegmentIndexBytes: 4096})
+		require.NoError(t, l.TruncateTo(at.LastOffset))
+		testkit.CloseLog(t, l)
+		_, err = seglog.Repair(t.Context(), "data/plain-0", seglog.RepairOptions{Apply: true, FS: w.disk.FS(), Remote: w.client})
+		require.NoError(t, err)
+		require.Empty(t, w.filesOf("plain-0", ".cut"))
+		require.NoError(t, w.open())
+		require.Equal(t, at.LastOffset, w.log("plain", 0).Offsets().End)
+		w.ship()
+		require.Equal(t, viewOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+	})
 }

@@ -174,6 +174,19 @@ func TestADirAndItsBackupCompleteAnInterruptedSplit(t *testing.T) {
 	requireWant(testkit.OpenDir(t, "restored", options(disk)))
 }
 
+func TestAnOpenReaderSeesTheRestOfATornBatch(t *testing.T) {
+	disk, all := splittable(t, record.None)
+	opts := splitOptions(disk)
+	l, err := seglog.Open("log", opts)
+	require.NoError(t, err)
+	defer l.Close()
+	opts.ReadOnly = true
+	reader := testkit.OpenLog(t, "log", opts)
+	tearSplit(t, disk, l)
+	require.NoError(t, reader.Refresh())
+	require.Equal(t, all[:23], storedIn(t, reader))
+}
+
 func TestADamagedRecordOfASplitIsNotReplayed(t *testing.T) {
 	disk, _ := splittable(t, record.None)
 	l, err := seglog.Open("log", splitOptions(disk))

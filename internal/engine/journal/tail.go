@@ -119,7 +119,11 @@ func (t Tail) replay(fsys vfs.FS, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if _, err := vfs.WriteFull(f, t.Batch, t.Position); err != nil {
+	_, err = vfs.WriteFull(f, t.Batch, t.Position)
+	if vfs.IsNoSpace(err) && f.Truncate(t.Position) == nil { // on a copy-on-write file system, an overwrite needs space
+		_, err = vfs.WriteFull(f, t.Batch, t.Position)
+	}
+	if err != nil {
 		return err
 	}
 	if err := f.Truncate(t.Position + int64(len(t.Batch))); err != nil {

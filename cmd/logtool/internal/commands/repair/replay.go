@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -23,7 +24,7 @@ func newReplayCommand(a *app.App) *cobra.Command {
 		Short: "restore records from the journal after a crash",
 		Long: `Restore the records that exist only in the journal to their partitions, and remove the
 journal. A log directory has a journal after a crash that came while its partitions shared
-their syncs.
+their syncs. The command also completes a truncation that a crash has interrupted.
 
 seglog does this automatically when it opens the directory for writing, and its readers find
 the records without it. Run it before you start a Kafka broker on the directory or copy a
@@ -52,6 +53,9 @@ func (o *replayOptions) run(dir string) error {
 	home, ok, err := logdir.Find(o.app, dir)
 	if !ok {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a log directory", dir), "pass the directory that contains the partitions"))
+	}
+	if err := o.completeTruncations(dir); err != nil {
+		return err
 	}
 	if !journal.HasFile(o.app.FS, dir) {
 		logdir.WarnIfIncomplete(o.app, dir)
@@ -98,6 +102,31 @@ func (o *replayOptions) run(dir string) error {
 		return o.app.Out.Linef("would remove the journal")
 	}
 	return o.app.Out.Linef("removed the journal")
+}
+
+// completeTruncations replays the journal.Tail of each partition that has one.
+func (o *replayOptions) completeTruncations(dir string) error {
+	entries, err := o.app.FS.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if _, err := o.app.FS.Stat(filepath.Join(path, layout.TailName)); err != nil {
+			continue
+		}
+		if o.DryRun {
+			o.app.Warnf("would complete an interrupted truncation of %s", e.Name())
+			continue
+		}
+		log := logfiles.New(o.app.FS, path, false)
+		err := log.Lock() // replays the record
+		if err := errors.Join(err, log.Unlock()); err != nil {
+			return err
+		}
+		o.app.Warnf("completed an interrupted truncation of %s", e.Name())
+	}
+	return nil
 }
 
 func (o *replayOptions) print(found bool, restored []journal.Replayed) error {
