@@ -19,7 +19,7 @@ const (
 	backwardBytes = 8 << 20
 	// A step in local segments has about stepRecords records, which stay in the CPU's cache until they are yielded.
 	// It has at least stepBatches batches, because the batch at each boundary is read twice.
-	stepRecords, stepBatches = 1024, 8
+	stepRecords, stepBatches = 256, 8
 	// sharedBytes is the size of an allocation that small records share.
 	sharedBytes = 2 << 10
 )

@@ -344,7 +344,7 @@ func (w *walk) loadBySeek() error {
 	if err := w.log.overtaken(w.from); err != nil {
 		return err
 	}
-	if err := w.log.seekBy((*segment.Segment).SeekBelow, &w.scan, w.from, w.access()); err != nil {
+	if err := w.log.seekBy((*segment.Segment).SeekPage, &w.scan, w.from, w.access()); err != nil {
 		return err
 	}
 	defer w.scan.Segment().Release()

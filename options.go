@@ -62,7 +62,7 @@ type Options struct {
 	// unlinked.
 	MaxBytes int64
 	// KeyIndex keeps an index of keys beside the log, for RecordsByKey, LatestByKey and
-	// KeyAt. A background goroutine builds it. It takes 8 to 10 bytes of disk and up to 2 bytes
+	// KeyAt. A background goroutine builds it. It takes 8 to 10 bytes of disk and up to 2.2 bytes
 	// of memory per record, and up to 4 MiB of memory for the newest records. You may delete
 	// its files at any time; they are rebuilt. A change applies when the log is next opened.
 	KeyIndex bool

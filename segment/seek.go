@@ -106,6 +106,20 @@ func (s *Segment) seekInterval(c *Scanner, offset int64, slot int, b Bound, size
 	return true
 }
 
+// SeekPage is like SeekBelow, for a caller that reads the whole batch and may stop soon after it.
+func (s *Segment) SeekPage(c *Scanner, offset int64, b Bound) error {
+	if s.open.index == nil {
+		return s.SeekBelow(c, offset, b)
+	}
+	size := s.size.Load()
+	p := s.spanAround(offset, size)
+	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, offset, p, b, size) {
+		return nil
+	}
+	entry := s.floorIn(p, offset, size)
+	return s.seek(c, offset, entry, b, entry.Position+seekChunk/2)
+}
+
 // SeekBatch is like SeekBelow, for a caller that reads the whole batch and no other.
 func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
 	if s.open.index == nil {

@@ -140,3 +140,20 @@ func TestRecordsBackwardUsesBoundedMemoryForLargeRecords(t *testing.T) {
 	slices.Reverse(got)
 	require.Equal(t, testkit.Span(0, 63), got)
 }
+
+func TestRecordsThatAreReadBackwardsDoNotOverlap(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+	_, err := l.Append(append(testkit.Many(100, 1), seglog.Record{Key: []byte{}}, seglog.Record{Value: []byte{}}), nil)
+	require.NoError(t, err)
+	var kept []seglog.Record
+	for range 2 { // the second iteration reuses the buffers of the first
+		for r, err := range l.RecordsBackward(t.Context(), seglog.FromStart, nil) {
+			require.NoError(t, err)
+			require.Equal(t, len(r.Key)+len(r.Value), cap(r.Key)+cap(r.Value), "an append must not reach another record")
+			kept = append(kept, r)
+		}
+	}
+	want := testkit.ReadAll(t, l, 0)
+	slices.Reverse(want)
+	require.Equal(t, slices.Concat(want, want), kept)
+}

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/internal/files/mapped"
@@ -16,28 +17,43 @@ type blockBuffer [blockEntries * entrySize]byte
 
 var blockBuffers = sync.Pool{New: func() any { return new(blockBuffer) }}
 
-// mappedFile is the mapping of a run's file. The first read creates it, and it needs no file descriptor.
+// mappedFile is the mapping of a run's file. The first search creates it, and it needs no file descriptor.
 type mappedFile struct {
 	once    sync.Once
 	mapping vfs.Mapping // nil if the file is read with pread
+	// pieces is like run.blocks, for every pieceSize bytes. Verifying a whole block would be a third of a look-up.
+	pieces []block
 }
 
-// readBlock copies block i into buf and verifies it. A block is not searched in the mapping, because a writer in
-// another process may rewrite the file after the check.
+const pieceSize = 64 * entrySize
+
+// readBlock reads block i into buf and verifies it.
 func (x *Index) readBlock(r *run, i int, buf *blockBuffer) (_ sortedEntries, err error) {
 	b := buf[:entrySize*min(blockEntries, int(r.Entries)-i*blockEntries)]
 	at := r.entriesAt() + i*len(buf)
-	if r.image != nil {
+	switch {
+	case r.image != nil:
 		copy(b, r.image[at:])
-	} else if mapping := x.mappingOf(r); mapping != nil {
-		err = copyMapped(b, mapping.Bytes()[at:])
-	} else {
+	case r.file.mapping != nil:
+		err = copyMapped(b, r.file.mapping.Bytes()[at:])
+	default:
 		err = x.pread(r, b, int64(at))
 	}
 	if err == nil && checksum(b) != r.blocks[i].CRC {
 		err = errDamaged
 	}
 	return b, err
+}
+
+// readPiece is like readBlock for a piece. A piece is not searched in the mapping, because a writer in another
+// process may rewrite the file after the check.
+func readPiece(r *run, i int, buf *blockBuffer) (sortedEntries, error) {
+	memory := r.file.mapping.Bytes()[r.entriesAt()+i*pieceSize:]
+	b := buf[:min(pieceSize, len(memory))]
+	if copyMapped(b, memory) != nil || checksum(b) != r.file.pieces[i].CRC {
+		return nil, errDamaged
+	}
+	return b, nil
 }
 
 func (x *Index) openRun(r *run) (vfs.File, error) {
@@ -68,8 +84,8 @@ func copyMapped(dst, memory []byte) (err error) {
 	return nil
 }
 
-// mappingOf returns the mapping of a run's file, or nil if it has none.
-func (x *Index) mappingOf(r *run) vfs.Mapping {
+// mapOnce maps a run's file at the first call, and reports whether the run has pieces.
+func (x *Index) mapOnce(r *run) bool {
 	r.file.once.Do(func() {
 		if x.closed || !x.places.ReserveMapping() {
 			return
@@ -77,9 +93,28 @@ func (x *Index) mappingOf(r *run) vfs.Mapping {
 		r.file.mapping = x.mapRun(r)
 		if r.file.mapping == nil {
 			x.places.ReleaseMapping()
+			return
 		}
+		r.file.pieces = x.piecesOf(r)
+		vfs.AdviseRandom(r.file.mapping)
 	})
-	return r.file.mapping
+	return r.file.pieces != nil
+}
+
+// piecesOf reads a whole run. It returns nil if a block is damaged, which a search in that block then finds.
+func (x *Index) piecesOf(r *run) []block {
+	pieces := make([]block, 0, (entrySize*int(r.Entries)+pieceSize-1)/pieceSize)
+	buf := new(blockBuffer)
+	for i := range r.blocks {
+		entries, err := x.readBlock(r, i, buf)
+		if err != nil {
+			return nil
+		}
+		for piece := range slices.Chunk(entries, pieceSize) {
+			pieces = append(pieces, block{piece.at(0).hash(), checksum(piece)})
+		}
+	}
+	return pieces
 }
 
 // mapRun returns nil after any error. If the file cannot be read at all, pread reports that.
@@ -97,7 +132,6 @@ func (x *Index) mapRun(r *run) vfs.Mapping {
 	if err != nil {
 		return nil
 	}
-	vfs.AdviseRandom(mapping)
 	return mapping
 }
 

@@ -123,8 +123,12 @@ func (x *Index) searchRun(r *run, hash uint32, q *Query, offsets []int64) ([]int
 	}
 	buf := blockBuffers.Get().(*blockBuffer)
 	defer blockBuffers.Put(buf)
-	for from, to := r.blocksOf(hash); from < to; to-- {
-		entries, err := x.readBlock(r, to-1, buf)
+	blocks, read := r.blocks, x.readBlock
+	if r.image == nil && x.mapOnce(r) {
+		blocks, read = r.file.pieces, readPiece
+	}
+	for from, to := blocksOf(blocks, hash); from < to; to-- {
+		entries, err := read(r, to-1, buf)
 		if err != nil || !entries.backwards(hash, take) {
 			return offsets, err
 		}

@@ -129,10 +129,19 @@ func readRun(f io.ReaderAt) (*run, error) {
 }
 
 // blocksOf returns the range of blocks that may hold a hash.
-func (r *run) blocksOf(hash uint32) (from, to int) {
-	from = sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].FirstHash >= hash })
-	to = sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].FirstHash > hash })
-	return max(0, from-1), to
+func blocksOf(blocks []block, hash uint32) (from, to int) {
+	// Hashes are spread evenly, so a few blocks around the estimate usually enclose this one.
+	const margin = 12
+	estimate := int(uint64(hash) * uint64(len(blocks)) >> 32)
+	skipped, end := estimate-margin, estimate+margin
+	if skipped >= 0 && end < len(blocks) && blocks[skipped].FirstHash < hash && hash < blocks[end].FirstHash {
+		blocks = blocks[skipped:end]
+	} else {
+		skipped = 0
+	}
+	from = sort.Search(len(blocks), func(i int) bool { return blocks[i].FirstHash >= hash })
+	to = sort.Search(len(blocks), func(i int) bool { return blocks[i].FirstHash > hash })
+	return skipped + max(0, from-1), skipped + to
 }
 
 // sortedEntries is the content of a block.
