@@ -133,10 +133,11 @@ var workloads = slices.Concat([]workload{
 	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},
 	{Workload{"time-sparse", "by time, with the sparse indexes alone"}, uncached(timeLookup, sparseIndex)},
 	{Workload{"time-no-index", "by time, scanning the segment from its start"}, uncached(timeLookup, noIndex)},
-	{Workload{ByKey, "the last record of a key, with a key index"}, byKey},
 	{Workload{"scan", "all records in order, verifying checksums"}, scan},
 	{Workload{"open", "open the log read-only, and get one record"}, open},
-}, appends, remotes)
+}, appends, remotes, []workload{
+	{Workload{ByKey, "the last record of a key, with a key index"}, byKey},
+})
 
 // bench is one run.
 type bench struct {

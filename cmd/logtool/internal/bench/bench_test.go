@@ -157,7 +157,7 @@ func TestWhatWasMeasuredBeforeAFailureIsReturned(t *testing.T) {
 	o.Scratch = filepath.Join(o.Scratch, "missing")
 	results, err := Run(t.Context(), l, o)
 	require.ErrorIs(t, err, fs.ErrNotExist)
-	require.Len(t, results, len(localNames())-4, "all but the appends")
+	require.Len(t, results, len(localNames())-5, "all that need no scratch directory")
 }
 
 func TestTheScratchDirectoryIsDescribed(t *testing.T) {
@@ -236,9 +236,9 @@ func TestThePageIsWellFormedAndHasAllThereIs(t *testing.T) {
 	}
 	require.NotContains(t, text, "scratch")
 	require.NotContains(t, text, "ended early")
-	require.Equal(t, 5, strings.Count(text, "<svg "), "a picture of each kind")
+	require.Equal(t, 6, strings.Count(text, "<svg "), "a picture of each kind")
 	require.Equal(t, len(localNames())-1, strings.Count(text, "<polyline "), "a line of each with single operations")
-	for _, picture := range strings.SplitAfter(text, "</svg>")[:5] {
+	for _, picture := range strings.SplitAfter(text, "</svg>")[:6] {
 		_, picture, _ = strings.Cut(picture, "<svg ")
 		d := xml.NewDecoder(strings.NewReader("<svg " + picture))
 		for {
