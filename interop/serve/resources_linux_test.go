@@ -236,7 +236,7 @@ func TestACompactionOfManyKeysFitsTheMemory(t *testing.T) {
 	s.Stop()
 }
 
-// With SEGLOG_TESTS=long and TMPDIR on a disk, the log of this test has the figures of docs/reference/benchmarks/server.md.
+// With SEGLOG_TESTS=long and TMPDIR on a disk, the log of this test has the times of each step.
 func TestAWideTopicIsCreatedStoppedAndDeleted(t *testing.T) {
 	partitions := interop.Size(100, 5000)
 	timed := func(what string, do func()) {

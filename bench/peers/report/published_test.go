@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,12 +14,16 @@ import (
 
 var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json")
 
+const sparseHeadline = "the same by the sparse index alone"
+
 // headlines are the rows that the README shows: a row's id, and its title there.
 var headlines = [][2]string{
 	{"append-1", "append, no sync"},
 	{"sync-1", "append and sync, 1 writer"},
 	{"sync-16", "append and sync, 16 writers"},
 	{"get-100-1", "find a record by offset"},
+	{"get-100-1", sparseHeadline},
+	{"time-100", "find a record by time"},
 	{"scan-100", "read in order"},
 }
 
@@ -50,6 +55,9 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 func headlineRows(t *testing.T, run *Run) (rows string) {
 	for _, h := range headlines {
 		l := lineOf(t, run, h[0])
+		if h[1] == sparseHeadline {
+			l.Ours = &l.Cells[slices.IndexFunc(l.Cells, func(c Cell) bool { return c.Store.Name == uncachedStore })]
+		}
 		scale, unit := 1.0, l.Unit
 		switch unit {
 		case "krec/s":

@@ -22,6 +22,7 @@ func (all *works) histories() {
 		all.application(log, p, withHistory(loadHistory), "fill-"+log, "make the log with keys"+words)
 		all.application(log, p, withHistory(latest), "key-latest-"+size, "last record of a key"+words)
 		all.application(log, p, withHistory(history), "key-all-"+size, "all 8 records of a key"+words)
+		all.application(log, p, withHistory(historyByOffset), "key-floor-"+size, "the same 8 records by their offsets"+words)
 		if records == 500_000 {
 			p.Goroutines = 2
 			all.application(log, p, withHistory(latest), "key-latest-2-"+size, "last record of a key, 2 at once"+words)
@@ -142,6 +143,26 @@ func (t *task) checked(read readByKey) func(key int64, offsets ...int64) error {
 
 func latest(t *task, s HistoryStore) error  { return t.lookUpKeys(s.Latest, 1) }
 func history(t *task, s HistoryStore) error { return t.lookUpKeys(s.History, versions) }
+
+// historyByOffset is the floor of `history` in a log, where each record has another place.
+func historyByOffset(t *task, s HistoryStore) error {
+	log, ok := s.(Getter)
+	if !ok {
+		return lacking("keeps the records of a key side by side")
+	}
+	reader, r := log.Reader(), new(Record)
+	return t.lookUpKeys(func(key []byte, f func(*Record) error) error {
+		for _, offset := range t.offsetsOf(int64(binary.BigEndian.Uint64(key[8:]))) {
+			if err := reader.Get(offset, r); err != nil {
+				return err
+			}
+			if err := f(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, versions)
+}
 
 // lookUpKeys measures a read that returns the last n records of a random key.
 func (t *task) lookUpKeys(read readByKey, n int) error {

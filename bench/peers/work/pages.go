@@ -7,27 +7,35 @@ const pageRecords = 10
 // pages adds short and backward reads of a log.
 func (all *works) pages(log string, p Params, words string) {
 	all.application(log, p, pages, "page-"+log, "10 records from a random offset"+words)
+	all.application(log, p, scanAndCopy, "backward-floor-"+log, "scan forwards and copy each record"+words)
 	p.Backward = true
 	all.application(log, p, pages, "page-backward-"+log, "10 records backwards from a random offset"+words)
 	all.application(log, p, scanBackward, "backward-"+log, "scan backwards"+words)
 }
 
 func pages(t *task) error {
-	return t.paging(pageRecords, func() int64 { return pageRecords + t.random.Int64N(t.Records-2*pageRecords) })
+	return t.paging(pageRecords, false, func() int64 { return pageRecords + t.random.Int64N(t.Records-2*pageRecords) })
 }
 
 func scanBackward(t *task) error {
-	return t.paging(t.Records, func() int64 { return t.Records - 1 })
+	return t.paging(t.Records, false, func() int64 { return t.Records - 1 })
 }
 
+// scanAndCopy is the floor of seglog's backward scan, whose caller owns the records.
+func scanAndCopy(t *task) error { return t.paging(t.Records, true, func() int64 { return 0 }) }
+
 // paging measures reads of n records, each from an offset that `first` returns.
-func (t *task) paging(n int64, first func() int64) error {
+func (t *task) paging(n int64, copies bool, first func() int64) error {
 	step := int64(1)
 	if t.Backward {
 		step = -1
 	}
 	var next int64
 	check := func(r *Record) error {
+		if copies {
+			both := append(append(make([]byte, 0, len(r.Key)+len(r.Value)), r.Key...), r.Value...)
+			r.Key, r.Value = both[:len(r.Key)], both[len(r.Key):]
+		}
 		next += step
 		return t.source.Check(r, next-step)
 	}
