@@ -115,6 +115,10 @@ func (s searchedLog) Err() error {
 	if s.log.closed() {
 		return s.log.errClosed()
 	}
+	if s.log.writes.End() < s.to { // a truncation lowers the end before it publishes its offset, so wait for it
+		s.log.append.Lock()
+		defer s.log.append.Unlock()
+	}
 	if cut := s.log.truncatedSince(s.generation); cut < s.to {
 		return &TruncationError{Offset: s.to, TruncatedTo: cut, End: s.log.writes.End()}
 	}

@@ -3,6 +3,7 @@ package embedding_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -113,4 +114,25 @@ func TestParallelLookUpsByKeyAreNeverStale(t *testing.T) {
 		})
 	}
 	workers.Wait()
+}
+
+func TestLatestByKeySucceedsDuringTruncations(t *testing.T) {
+	opts := inMemory()
+	opts.KeyIndex = true
+	l := testkit.OpenLog(t, "log", opts)
+	ok(t)(l.Append(kv("k", "v"), nil))
+	var done atomic.Bool
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer done.Store(true)
+	reader.Go(func() {
+		for good := true; good && !done.Load(); {
+			_, found, err := l.LatestByKey(t.Context(), []byte("k"))
+			good = assert.NoError(t, err) && assert.True(t, found)
+		}
+	})
+	for range 100 {
+		ok(t)(l.Append(slices.Repeat(kv("k", "v"), 4), nil))
+		require.NoError(t, l.TruncateTo(l.Offsets().End-3))
+	}
 }
