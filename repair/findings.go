@@ -196,6 +196,7 @@ func (f *findings) sort(p verify.Problem) {
 	case p.Kind == "segment_replaced":
 		f.replaced = append(f.replaced, file.Base)
 	case p.Kind == "manifest_lost": // the repair lists the segments again
+	case p.Kind == "truncation_pending": // locking the log completes it
 	case file.Kind == layout.Log && f.inLog(file.Base, p):
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex:
 		f.stale[file.Base] = true

@@ -14,37 +14,34 @@ import (
 func (s *Segment) TruncateTo(offset int64) error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if err := s.truncateLocked(offset, nil); err != nil {
+	if err := s.truncateLocked(offset, nil, nil); err != nil {
 		return fmt.Errorf("truncate segment %d to offset %d: %w", s.base, offset, err)
 	}
 	return nil
 }
 
 // ReplaceTail is like TruncateTo at the base offset of b followed by an append of b, but readers see no state in
-// between. The segment must have a batch with that base offset. If `begin` is not nil, it is called once reads are
-// excluded, and must not use the segment.
+// between. The segment must have a batch with that base offset. If `begin` is not nil, it is called just before
+// the log file changes. Reads are excluded then, so it must not use the segment.
 //
 // A crash can leave neither batch, so the caller must have stored b elsewhere. A Log does that.
-func (s *Segment) ReplaceTail(b record.Batch, begin func()) error {
+func (s *Segment) ReplaceTail(b record.Batch, begin func() error) error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if begin != nil {
-		begin()
-	}
-	if err := s.replaceTailLocked(b); err != nil {
+	if err := s.replaceTailLocked(b, begin); err != nil {
 		return fmt.Errorf("replace the tail of segment %d: %w", s.base, err)
 	}
 	return nil
 }
 
-func (s *Segment) replaceTailLocked(b record.Batch) error {
+func (s *Segment) replaceTailLocked(b record.Batch, begin func() error) error {
 	if b.Size() == 0 {
 		return record.ErrShort
 	}
 	if b.BaseOffset() < s.base || b.LastOffset() >= s.nextOffset {
 		return fmt.Errorf("%w: the segment does not have the offsets %d to %d", ErrOrder, b.BaseOffset(), b.LastOffset())
 	}
-	if err := s.truncateLocked(b.BaseOffset(), b.Bytes()); err != nil {
+	if err := s.truncateLocked(b.BaseOffset(), b.Bytes(), begin); err != nil {
 		return err
 	}
 	set := Set{Bytes: b.Bytes(), MaxTimestamp: b.MaxTimestamp()}
@@ -52,7 +49,7 @@ func (s *Segment) replaceTailLocked(b record.Batch) error {
 }
 
 // truncateLocked replaces the batches from offset on with `tail`, which may be empty.
-func (s *Segment) truncateLocked(offset int64, tail []byte) error {
+func (s *Segment) truncateLocked(offset int64, tail []byte, begin func() error) error {
 	if err := s.wakeLocked(); err != nil {
 		return err
 	}
@@ -68,12 +65,20 @@ func (s *Segment) truncateLocked(offset int64, tail []byte) error {
 		return err
 	}
 	s.runs.Clear()
+	// The indexes go first, so that a kill leaves no entry past the end of the log.
+	err = errors.Join(s.truncateIndex(offset, pos), s.open.time.TruncateTo(offset))
+	if err == nil && begin != nil {
+		err = begin()
+	}
+	if err != nil {
+		return err
+	}
 	if pos < end {
 		if err := s.endWith(tail, pos); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(s.truncateIndex(offset, pos), s.open.time.TruncateTo(offset), s.truncateAborted(offset)); err != nil {
+	if err := s.truncateAborted(offset); err != nil {
 		return err
 	}
 	return s.findEndLocked()

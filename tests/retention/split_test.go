@@ -104,6 +104,28 @@ func TestACrashInASplitKeepsTheRestOfTheBatch(t *testing.T) {
 	}
 }
 
+func TestAKillInATruncationLeavesNothingToRepair(t *testing.T) {
+	for _, offset := range []int64{20, 23} {
+		disk, _ := splittable(t, record.None)
+		l := testkit.OpenLog(t, "log", splitOptions(disk))
+		var killed []*logtest.Disk
+		disk.OnOp(func(logtest.Op) { killed = append(killed, disk.Kill()) })
+		require.NoError(t, l.TruncateTo(offset))
+		disk.OnOp(nil)
+		require.NotEmpty(t, killed)
+		for _, disk := range killed {
+			_, err := seglog.Verify(t.Context(), "log", seglog.VerifyOptions{FS: disk.FS(), OnProblem: func(p seglog.Problem) {
+				assert.NotEqual(t, seglog.Damage, p.Severity, "%d: %+v", offset, p)
+			}})
+			require.NoError(t, err)
+			report, err := seglog.Repair(t.Context(), "log", seglog.RepairOptions{FS: disk.FS()})
+			require.NoError(t, err)
+			require.Empty(t, report.SetAside)
+			require.Empty(t, report.Removed)
+		}
+	}
+}
+
 func TestAFailedCallInASplitKeepsTheRestOfTheBatch(t *testing.T) {
 	t.Parallel()
 	start, all := splittable(t, record.Snappy)

@@ -47,6 +47,8 @@ the only copy of its newest records.`,
 type replayOptions struct {
 	app *app.App
 	logdir.Guard
+
+	hadTruncation bool
 }
 
 func (o *replayOptions) run(dir string) error {
@@ -115,6 +117,7 @@ func (o *replayOptions) completeTruncations(dir string) error {
 		if _, err := o.app.FS.Stat(filepath.Join(path, layout.TailName)); err != nil {
 			continue
 		}
+		o.hadTruncation = true
 		if o.DryRun {
 			o.app.Warnf("would complete an interrupted truncation of %s", e.Name())
 			continue
@@ -139,6 +142,9 @@ func (o *replayOptions) print(found bool, restored []journal.Replayed) error {
 			}
 		})
 		return out.Emit(obj.Flag("dry_run", o.DryRun))
+	}
+	if !found && o.hadTruncation {
+		return out.Linef("there is no journal")
 	}
 	if !found {
 		return out.Linef("there is no journal, so there is nothing to do")
