@@ -14,42 +14,54 @@ import (
 func (s *Segment) TruncateTo(offset int64) error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if err := s.truncateLocked(offset, nil, nil); err != nil {
+	if err := s.truncateLocked(offset, nil); err != nil {
 		return fmt.Errorf("truncate segment %d to offset %d: %w", s.base, offset, err)
 	}
 	return nil
 }
 
 // ReplaceTail is like TruncateTo at the base offset of b followed by an append of b, but readers see no state in
-// between. The segment must have a batch with that base offset. If `begin` is not nil, it is called just before
-// the log file changes. Reads are excluded then, so it must not use the segment.
+// between. The segment must have a batch with that base offset. It calls `begin` just before the log file changes,
+// and `written` once the file has b. Reads are excluded then, so neither may use the segment. Both may be nil.
 //
 // A crash can leave neither batch, so the caller must have stored b elsewhere. A Log does that.
-func (s *Segment) ReplaceTail(b record.Batch, begin func() error) error {
+func (s *Segment) ReplaceTail(b record.Batch, begin func() error, written func()) error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if err := s.replaceTailLocked(b, begin); err != nil {
+	if err := s.replaceTailLocked(b, begin, written); err != nil {
 		return fmt.Errorf("replace the tail of segment %d: %w", s.base, err)
 	}
 	return nil
 }
 
-func (s *Segment) replaceTailLocked(b record.Batch, begin func() error) error {
+func (s *Segment) replaceTailLocked(b record.Batch, begin func() error, written func()) error {
 	if b.Size() == 0 {
 		return record.ErrShort
 	}
 	if b.BaseOffset() < s.base || b.LastOffset() >= s.nextOffset {
 		return fmt.Errorf("%w: the segment does not have the offsets %d to %d", ErrOrder, b.BaseOffset(), b.LastOffset())
 	}
-	if err := s.truncateLocked(b.BaseOffset(), b.Bytes(), begin); err != nil {
+	err := s.truncateLocked(b.BaseOffset(), func(pos int64) (err error) {
+		if begin != nil {
+			err = begin()
+		}
+		if err == nil {
+			err = s.overwrite(b.Bytes(), pos)
+		}
+		if err == nil && written != nil {
+			written()
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	set := Set{Bytes: b.Bytes(), MaxTimestamp: b.MaxTimestamp()}
 	return s.indexBatches(&set, s.size.Load()-int64(b.Size()), s.Newest())
 }
 
-// truncateLocked replaces the batches from offset on with `tail`, which may be empty.
-func (s *Segment) truncateLocked(offset int64, tail []byte, begin func() error) error {
+// truncateLocked removes the batches from offset on. If writeTail is not nil, it overwrites the first of them.
+func (s *Segment) truncateLocked(offset int64, writeTail func(pos int64) error) error {
 	if err := s.wakeLocked(); err != nil {
 		return err
 	}
@@ -67,14 +79,19 @@ func (s *Segment) truncateLocked(offset int64, tail []byte, begin func() error) 
 	s.runs.Clear()
 	// The indexes go first, so that a kill leaves no entry past the end of the log.
 	err = errors.Join(s.truncateIndex(offset, pos), s.open.time.TruncateTo(offset))
-	if err == nil && begin != nil {
-		err = begin()
+	if err == nil && writeTail != nil {
+		err = writeTail(pos)
+		pos = s.size.Load()
 	}
 	if err != nil {
 		return err
 	}
-	if pos < end {
-		if err := s.endWith(tail, pos); err != nil {
+	if pos < end || writeTail != nil {
+		if err := s.open.writer.cut(s.open.log, pos); err != nil {
+			return err
+		}
+		s.size.Store(pos)
+		if err := s.syncLog(); err != nil {
 			return err
 		}
 	}
@@ -84,20 +101,19 @@ func (s *Segment) truncateLocked(offset int64, tail []byte, begin func() error) 
 	return s.findEndLocked()
 }
 
-// endWith durably makes the log file end with `tail` at pos. It writes first, so that the file has a batch at pos
-// for a reader in another process, and so that the write can use the blocks of the old batch.
-func (s *Segment) endWith(tail []byte, pos int64) error {
-	if len(tail) > 0 {
-		if _, err := vfs.WriteFull(s.open.log, tail, pos); err != nil {
-			return err
-		}
-	}
-	end := pos + int64(len(tail))
-	if err := s.open.writer.cut(s.open.log, end); err != nil {
+// overwrite writes a batch at pos, and makes it the last one. The file is truncated only afterwards, so that a
+// reader in another process finds a batch at pos. A partial write is undone if possible.
+func (s *Segment) overwrite(batch []byte, pos int64) error {
+	old := make([]byte, min(int64(len(batch)), s.size.Load()-pos))
+	if _, err := vfs.ReadFull(s.open.log, old, pos); err != nil {
 		return err
 	}
-	s.size.Store(end)
-	return s.syncLog()
+	if _, err := vfs.WriteFull(s.open.log, batch, pos); err != nil {
+		_, _ = vfs.WriteFull(s.open.log, old, pos) // otherwise readers report the damage
+		return err
+	}
+	s.size.Store(pos + int64(len(batch)))
+	return nil
 }
 
 // truncateIndex removes the offset index entries whose offset is >= offset or whose position is >= pos.

@@ -1,8 +1,11 @@
 package retention_test
 
 import (
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -146,6 +149,7 @@ func TestAFailedCallInASplitKeepsTheRestOfTheBatch(t *testing.T) {
 			failed = disk.Failed() > 0
 			require.True(t, failed || (err == nil && n > 1), "%s %d: %v", kind, n, err)
 			disk.Heal()
+			require.Equal(t, all[:l.Offsets().End], storedIn(t, l), "%s %d: before a restart", kind, n)
 			_ = l.Close() // a failed log returns its error again
 			requireKept(t, disk, all, 23, fmt.Sprint(kind, n))
 		}
@@ -154,8 +158,16 @@ func TestAFailedCallInASplitKeepsTheRestOfTheBatch(t *testing.T) {
 
 // tearSplit returns the disk after a crash while a truncation overwrites the batch of offset 23.
 func tearSplit(t *testing.T, disk *logtest.Disk, l *seglog.Log) *logtest.Disk {
-	disk.FailAfter(logtest.Calls{Kind: logtest.Write, Name: "*.log"}, 30, syscall.EIO)
+	disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "*.log"}, syscall.EIO)
 	require.ErrorIs(t, l.TruncateTo(23), syscall.EIO)
+	disk.Heal()
+	redo, err := disk.ReadFile(filepath.Join(l.Dir(), layout.TailName))
+	require.NoError(t, err)
+	base, position := int64(binary.BigEndian.Uint64(redo[16:])), int64(binary.BigEndian.Uint64(redo[24:]))
+	f, err := disk.FS().OpenFile(filepath.Join(l.Dir(), layout.LogName(base)), os.O_RDWR, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt(redo[32:62], position)
+	require.NoError(t, errors.Join(err, f.Close()))
 	return disk.Kill()
 }
 
