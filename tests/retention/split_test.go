@@ -89,7 +89,12 @@ func TestACrashInASplitKeepsTheRestOfTheBatch(t *testing.T) {
 			disk, all := splittable(t, codec)
 			l := testkit.OpenLog(t, "log", splitOptions(disk))
 			var crashes []logtest.Crash
-			disk.OnCrash(6, level.Seed(), nil, func(c logtest.Crash) { crashes = append(crashes, c) })
+			var mu sync.Mutex
+			disk.OnCrash(6, level.Seed(), nil, func(c logtest.Crash) {
+				mu.Lock()
+				defer mu.Unlock()
+				crashes = append(crashes, c)
+			})
 			require.NoError(t, l.TruncateTo(offset))
 			disk.OnOp(nil)
 			replays := 0
@@ -107,16 +112,25 @@ func TestACrashInASplitKeepsTheRestOfTheBatch(t *testing.T) {
 	}
 }
 
+// killsInTruncation returns the disks that a kill before each operation of a truncation leaves.
+func killsInTruncation(t *testing.T, disk *logtest.Disk, l *seglog.Log, offset int64) (killed []*logtest.Disk) {
+	var mu sync.Mutex
+	disk.OnOp(func(logtest.Op) {
+		mu.Lock()
+		defer mu.Unlock()
+		killed = append(killed, disk.Kill())
+	})
+	require.NoError(t, l.TruncateTo(offset))
+	disk.OnOp(nil)
+	require.NotEmpty(t, killed)
+	return killed
+}
+
 func TestAKillInATruncationLeavesNothingToRepair(t *testing.T) {
 	for _, offset := range []int64{20, 23} {
 		disk, _ := splittable(t, record.None)
 		l := testkit.OpenLog(t, "log", splitOptions(disk))
-		var killed []*logtest.Disk
-		disk.OnOp(func(logtest.Op) { killed = append(killed, disk.Kill()) })
-		require.NoError(t, l.TruncateTo(offset))
-		disk.OnOp(nil)
-		require.NotEmpty(t, killed)
-		for _, disk := range killed {
+		for _, disk := range killsInTruncation(t, disk, l, offset) {
 			_, err := seglog.Verify(t.Context(), "log", seglog.VerifyOptions{FS: disk.FS(), OnProblem: func(p seglog.Problem) {
 				assert.NotEqual(t, seglog.Damage, p.Severity, "%d: %+v", offset, p)
 			}})
@@ -274,4 +288,25 @@ func TestReadersSeeTheRestOfABatchThroughoutItsSplit(t *testing.T) {
 	}
 	done.Store(true)
 	readers.Wait()
+}
+
+func TestALogOpensAfterAKillInATruncationAndALaterPowerCut(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	l := testkit.OpenLog(t, "log", splitOptions(disk))
+	appendFives(t, l, 1)
+	require.NoError(t, l.SetLeaderEpoch(l.LeaderEpoch()))
+	_, err := l.Append(testkit.Many(5, 10), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 1}})
+	require.NoError(t, err)
+	require.NoError(t, l.ForceTruncateTo(8)) // leaves a gap, at which recovery can end the log
+	appendFives(t, l, 1)
+	l = testkit.Reopen(t, l, splitOptions(disk))
+	for _, disk := range killsInTruncation(t, disk, l, 5) {
+		l := testkit.OpenLog(t, "log", splitOptions(disk))
+		appendFives(t, l, 1)
+		testkit.Roll(t, l)
+		l = testkit.Reopen(t, l, splitOptions(disk))
+		for after := range disk.States(4, level.Seed()) {
+			require.Equal(t, storedIn(t, l), storedIn(t, testkit.OpenLog(t, "log", splitOptions(after))))
+		}
+	}
 }

@@ -35,6 +35,9 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 	if err := d.manifest.Read(state.Manifest); err != nil {
 		return err
 	}
+	if state.Clean == nil {
+		d.manifest.AfterCrash()
+	}
 	m, broker := d.Manifest(), d.BrokerState()
 	kept := m.ID != 0 && err != nil || state.Manifest != 0 // the last seglog to write the log kept a manifest
 	d.brokerHadIt = !d.noBrokerSince &&

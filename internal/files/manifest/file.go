@@ -43,6 +43,8 @@ type File struct {
 	written int    // the file has data[:written]
 	used    int    // the file has only zeros after this position; 0 if it must be created
 	owed    bool   // the next Flush must fsync
+
+	unlistedAt int64 // the Manifest.Number at the last Unlist that Read has found, or -1
 }
 
 // Manifest returns the current manifest. Its ID is 0 if there is none.
@@ -66,7 +68,7 @@ func (f *File) Read(durable int64) error {
 	data = bytes.TrimRight(data, "\x00")
 	m, text, valid := new(Manifest), string(data), 0
 	var edits []Edit
-	f.edits = 0
+	f.edits, f.unlistedAt = 0, -1
 	if strings.HasPrefix(text, header) {
 		valid = len(header)
 		for line := range strings.Lines(text[valid:]) {
@@ -76,6 +78,9 @@ func (f *File) Read(durable int64) error {
 			for _, e := range edits {
 				if !m.apply(e) {
 					m.ID = 0
+				}
+				if e.Op == opUnlist {
+					f.unlistedAt = m.Number
 				}
 			}
 			if cap(m.Segments) == 1 && f.edits < slack { // most further lines list a segment
@@ -91,6 +96,14 @@ func (f *File) Read(durable int64) error {
 		f.written = 0
 	}
 	return nil
+}
+
+// AfterCrash makes the next Flush write and fsync the file again if an Unlist follows the last change. That edit
+// has no number, so nothing shows that it is on disk, and its segments are about to change.
+func (f *File) AfterCrash() {
+	if f.unlistedAt == f.Manifest().Number {
+		f.written, f.owed = 0, true
+	}
 }
 
 // parseLine appends the edits of a line, which it gets as text and as bytes. It returns nil for a damaged line.
