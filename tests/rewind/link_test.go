@@ -30,7 +30,7 @@ func TestATruncationThroughALinkReachesTheGroupsOfItsTarget(t *testing.T) {
 			w.must(w.node.Close())
 			link := filepath.Join(other, "debit-0")
 			if err := os.Symlink(filepath.Join(home, "debit-0"), link); err != nil {
-				t.Skip(err)
+				t.Skip("this system does not let the test create a symlink:", err)
 			}
 			change := func(l *seglog.Log) {
 				w.must(l.TruncateTo(5))
