@@ -73,7 +73,7 @@ func run(o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	found, err := runTests(tree, chosen, o.pattern, out, func(some results) {
+	found, err := runTests(tree, chosen, o.pattern, accepted, out, func(some results) {
 		for _, t := range unlisted(some, accepted) {
 			fmt.Fprintf(out, "--- FAIL: %s\n%s\n", t, excerpt(some[t].output))
 		}

@@ -24,9 +24,18 @@ func TestPanics(t *testing.T) { _ = make([]int, 8)[Default] }
 func TestDefault(t *testing.T) {
 	t.Run("seven", func(t *testing.T) {
 		if Default != 7 {
+			leftBehind = true
 			t.Fail()
 		}
 	})
+}
+
+var leftBehind bool
+
+func TestAfterDefault(t *testing.T) {
+	if leftBehind {
+		t.Fatal("it shares a process with a failed test")
+	}
 }
 
 func TestSlow(t *testing.T) { t.Skip() }

@@ -50,7 +50,7 @@ func (all results) count(outcome string) (n int) {
 
 // runTests compiles one package at a time, because that may edit helpers which they share. The tests run concurrently.
 // It calls done with the results of each package.
-func runTests(tree string, packages []string, pattern string, out io.Writer, done func(results)) (results, error) {
+func runTests(tree string, packages []string, pattern string, accepted []test, out io.Writer, done func(results)) (results, error) {
 	tree, err := filepath.Abs(tree)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func runTests(tree string, packages []string, pattern string, out io.Writer, don
 			defer func() { <-slots }()
 			defer os.Remove(program)
 			if errs[i] == nil {
-				errs[i] = runPackage(tree, dir, program, pattern, found[i])
+				errs[i] = runPackage(tree, dir, program, pattern, accepted, found[i])
 			}
 			fmt.Fprintf(out, "%-28s %4d passed %3d failed %5.0f s\n", dir, found[i].count(passed), found[i].count(failed), time.Since(began).Seconds())
 			done(found[i])
@@ -83,9 +83,26 @@ func runTests(tree string, packages []string, pattern string, out io.Writer, don
 	return all, errors.Join(errs...)
 }
 
-// runPackage runs a test program. A failure may be a panic, which ends the program, so it then runs the remaining tests.
-func runPackage(tree, dir, program, pattern string, found results) error {
+// runPackage runs a test program. Without a pattern, each test that is expected to fail gets a process of its own,
+// because it can leave goroutines behind that panic during another test.
+func runPackage(tree, dir, program, pattern string, accepted []test, found results) error {
 	var ended []string
+	for _, t := range accepted {
+		name, _, _ := strings.Cut(t.name, "/")
+		if pattern != "" || t.dir != dir || slices.Contains(ended, name) {
+			continue
+		}
+		if err := runRemaining(tree, dir, program, "^"+name+"$", nil, found); err != nil {
+			return err
+		}
+		ended = append(ended, name)
+	}
+	return runRemaining(tree, dir, program, pattern, ended, found)
+}
+
+// runRemaining runs the tests that match the pattern and have not ended. A failure may be a panic, which ends the
+// program, so it then starts the program again.
+func runRemaining(tree, dir, program, pattern string, ended []string, found results) error {
 	for {
 		cmd := exec.Command("go", "tool", "test2json", program, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=30m",
 			"-test.run="+pattern, "-test.skip=^("+strings.Join(ended, "|")+")$")
