@@ -45,7 +45,7 @@ import (
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
 //   - Keep until consumed: [Dir.RetentionGroups], [Dir.GroupHolds].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.CheckSpace],
-//     [Dir.HealthProblems], [Dir.KeepSynced], [Dir.Close].
+//     [Dir.HealthProblems], [Dir.HealthWarnings], [Dir.KeepSynced], [Dir.Close].
 //   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
 //   - Repair one partition: [Dir.Repair], [Dir.Reindex].
 //   - Back up: [Dir.Backup], [Dir.BackupTo], [Dir.Ship], [Dir.RemoteStats].

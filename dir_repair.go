@@ -390,21 +390,27 @@ type HealthProblem struct {
 	Text string
 	// Since is when the problem was first logged.
 	Since time.Time
-	// Advisory marks an effect of the settings, such as a group that retention has overtaken. The directory works as it
-	// was configured, so a probe should not fail.
-	Advisory bool
 }
 
 // HealthProblems is meant for health checks. It lists the logged problems that last: those of the Dir and its
 // logs, and of a server, coordinators and forwarders on it. It works without a Logger. A problem whose end
 // cannot be seen is listed for 15 minutes after its last line.
 //
-// It leaves out what CheckFiles, CheckSpace, Partitions, Damage, CleanerStats and RemoteStats show.
-func (d *Dir) HealthProblems() []HealthProblem {
+// It leaves out what HealthWarnings, CheckFiles, CheckSpace, Partitions, Damage, CleanerStats and RemoteStats show.
+func (d *Dir) HealthProblems() []HealthProblem { return d.healthReports(false) }
+
+// HealthWarnings lists the effects of settings in the last 15 minutes, such as a group that retention has overtaken.
+// The directory works as it was configured, so a probe should not fail for them.
+func (d *Dir) HealthWarnings() []HealthProblem {
 	d.checkHeldSpace()
-	var all []HealthProblem
+	return d.healthReports(true)
+}
+
+func (d *Dir) healthReports(advisory bool) (all []HealthProblem) {
 	for _, r := range d.conditions.Reports() {
-		all = append(all, HealthProblem{Cause: string(r.Cause), Text: r.Text, Since: r.Since, Advisory: r.Cause.IsAdvisory()})
+		if r.Cause.IsAdvisory() == advisory {
+			all = append(all, HealthProblem{Cause: string(r.Cause), Text: r.Text, Since: r.Since})
+		}
 	}
 	return all
 }

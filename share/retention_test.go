@@ -35,7 +35,7 @@ func TestANamedGroupHoldsItsTopicFromItsStartOffset(t *testing.T) {
 		w.join("a")
 		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"retention.ms": "1"}))
 		retains(4)
-		require.Contains(t, fmt.Sprint(w.dir.HealthProblems()), "group=g, topic=jobs, partition=0, first_offset=2, last_offset=3")
+		require.Contains(t, fmt.Sprint(w.dir.HealthWarnings()), "group=g, topic=jobs, partition=0, first_offset=2, last_offset=3")
 	})
 }
 
@@ -46,6 +46,6 @@ func TestRecordsThatReachTheDeliveryLimitAreCountedAndLogged(t *testing.T) {
 		w.ack("a", 0, 0, Reject)
 		w.ack("a", 1, 2, Release)
 		require.EqualValues(t, 2, w.GivenUp())
-		require.Contains(t, fmt.Sprint(w.dir.HealthProblems()), "delivery limit (group=g, topic=jobs, partition=0, first_offset=1, last_offset=2")
+		require.Contains(t, fmt.Sprint(w.dir.HealthWarnings()), "delivery limit (group=g, topic=jobs, partition=0, first_offset=1, last_offset=2")
 	})
 }

@@ -20,6 +20,7 @@ func TestAChangeOfPolicyAndTheDeletionOfKeylessRecordsAreLogged(t *testing.T) {
 		opts.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		l := testkit.OpenLog(t, dir, opts)
 		use(l)
+		require.Empty(t, d.HealthProblems())
 		require.NoError(t, l.Close())
 		return out.String()
 	}
@@ -47,8 +48,7 @@ func TestHealthReportsACompactedLogThatWasMovedIntoAnotherPolicy(t *testing.T) {
 		l, err := d.Partition("state", 0)
 		require.NoError(t, err)
 		use(l)
-		for _, p := range d.HealthProblems() {
-			require.True(t, p.Advisory, p.Text)
+		for _, p := range d.HealthWarnings() {
 			all += p.Text
 		}
 		require.NoError(t, d.Close())

@@ -21,8 +21,8 @@ const WarningPrefix = "warning: "
 // Warnings returns the first advisory problems of each cause.
 func Warnings(dir *seglog.Dir) (all []seglog.HealthProblem) {
 	listed := map[string]int{}
-	for _, p := range dir.HealthProblems() {
-		if p.Advisory && listed[p.Cause] < maxReasons {
+	for _, p := range dir.HealthWarnings() {
+		if listed[p.Cause] < maxReasons {
 			listed[p.Cause]++
 			all = append(all, p)
 		}

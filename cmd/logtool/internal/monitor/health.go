@@ -67,12 +67,12 @@ func (s *watched) reasons() map[string][]error {
 			found[c.name] = c.check(s)
 		}
 	}
-	for _, c := range s.dir.HealthProblems() {
+	for _, c := range s.dir.HealthWarnings() {
 		if c.Cause == string(condition.HeldSpace) && len(found["disk_full"]) > 0 {
-			c.Cause = "disk_full"
-		} else if c.Advisory {
-			continue
+			found["disk_full"] = append(found["disk_full"], errors.New(c.Text))
 		}
+	}
+	for _, c := range s.dir.HealthProblems() {
 		if _, known := found[c.Cause]; !known {
 			c.Cause = string(condition.Logged)
 		}
