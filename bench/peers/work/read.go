@@ -67,15 +67,14 @@ func gets(t *task) error {
 	})
 }
 
-// warm reads some of all parts of the log, as far as it comes in four times the time of
-// the measurement, and then at random: what is found, cached or mapped when it is first
-// needed is so afterwards.
+// warm reads from all parts of the log, and then at random, to fill the store's caches and mappings. It stops after 16
+// times the duration of the measurement. A slow machine needs seconds to decompress a log.
 func (t *task) warm(g Getter) error {
 	var r Record
 	reader := g.Reader()
-	step, passes, begin, limit := int64(16), int64(1), time.Now(), 4*t.box()
-	if t.Exactly { // gigabytes, and thousands of segments, take seconds
-		step, passes, limit = int64(t.Batch), 2, 4*limit
+	step, passes, begin, limit := int64(16), int64(1), time.Now(), 16*t.box()
+	if t.Exactly {
+		step, passes = int64(t.Batch), 2
 	}
 	for n := int64(0); n < passes*t.Records; n += step {
 		offset := n % t.Records
