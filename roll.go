@@ -37,7 +37,7 @@ func (l *Log) Roll() (int64, error) {
 }
 
 // maybeRollLocked rolls before a set is written if the active segment meets one of Kafka's roll
-// conditions (LogSegment.shouldRoll).
+// conditions (LogSegment.shouldRoll), or if its time index must not grow.
 func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 	active := l.set().Active
 	size, err := active.Size()
@@ -48,6 +48,7 @@ func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 	case size > l.settings().SegmentBytes-int64(len(set.Bytes)):
 	case size > 0 && l.tooOldLocked(active, set.MaxTimestamp):
 	case size > 0 && active.IndexesFull():
+	case size > 0 && active.HidesDamage(set.MaxTimestamp):
 	case !active.Fits(set.LastOffset):
 	default:
 		return nil

@@ -319,6 +319,7 @@ func (s *Segment) activateLocked() error {
 		s.closeFilesLocked()
 		return fmt.Errorf("open segment %d: %w", s.base, err)
 	}
+	s.inherited = s.size.Load() > 0
 	s.startWriting()
 	s.setOpen(true)
 	return nil

@@ -157,6 +157,7 @@ type Segment struct {
 	// Only the writer uses the remaining fields.
 	checkpoint  *Mark     // the latest one, reused for its checksums; nil after a truncation or rebuild
 	indexesOwed bool      // recovery left index entries unwritten; see completeIndexes
+	inherited   bool      // the batches after the last time index entry are unchecked; see HidesDamage
 	lastIndexed int64     // position in the last index entry, or 0 until needsEntry has read it
 	nextOffset  int64     // last offset + 1, when writable
 	anchor      int64     // see RollAnchor

@@ -46,6 +46,23 @@ func (s *Segment) findEndLocked() error {
 	return err
 }
 
+// HidesDamage reports whether a time index entry for a new batch with this timestamp would lead look-ups past a batch
+// whose timestamp cannot be read. That is a reason to roll. Only the writer may call it.
+func (s *Segment) HidesDamage(timestamp int64) bool {
+	return s.inherited && timestamp > s.newest.Timestamp && s.checkInherited() != nil
+}
+
+func (s *Segment) checkInherited() error {
+	if err := s.Acquire(); err != nil {
+		return err
+	}
+	defer s.Release()
+	var c Scanner
+	err := s.CheckNewest(&c, s.base, Bound{Upper: s.nextOffset})
+	s.inherited = err != nil
+	return err
+}
+
 func (s *Segment) isDamagedAt(c *Scanner, offset int64) bool {
 	err := s.SeekOffset(c, offset)
 	if err == nil {

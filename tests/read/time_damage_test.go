@@ -99,6 +99,31 @@ func TestARebuiltTimeIndexHidesNoDamagedBatch(t *testing.T) {
 	}
 }
 
+func TestAppendsAfterARebuildHideNoDamagedBatch(t *testing.T) {
+	for _, times := range [][]int64{{901, 900, 999, 902, 903, 904}, {901, 909, 999, 902, 903, 904}} {
+		for _, reopen := range []bool{false, true} {
+			opts := seglog.Options{IndexIntervalBytes: 100}
+			l := logOfTimes(t, opts, times)
+			require.NoError(t, l.Close())
+			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 0, ".log"), func(b []byte) []byte {
+				b[startsOf(t, b)[2]+41] ^= 1 // lowers the largest timestamp by 256
+				return b
+			})
+			require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), 0, ".timeindex")))
+			l = testkit.OpenLog(t, l.Dir(), opts)
+			if reopen {
+				l = testkit.Reopen(t, l, opts)
+			}
+			later := testkit.Span(905, 920)
+			for _, timestamp := range later {
+				testkit.AppendEach(t, l, testkit.One(timestamp, "value"))
+			}
+			requireRightOrCorrupt(t, l, slices.Concat(times, later), "after the appends")
+			requireRightOrCorrupt(t, testkit.Reopen(t, l, opts), slices.Concat(times, later), "after an open")
+		}
+	}
+}
+
 func TestATimeIndexOfAnotherIntervalGivesTheRightOffsets(t *testing.T) {
 	times := slices.Concat(runOf(10, 250), runOf(20, 1), runOf(10, 39), runOf(30, 60))
 	closed := func(interval int) string {
