@@ -19,9 +19,8 @@ import (
 // Iterations with IterOptions.Follow then continue into the new records. Refresh does not miss a
 // segment even if the writer is replacing that segment at the same time.
 //
-// Refresh detects a truncation by a lower log end or a new leader epoch. It does not detect a
-// truncation if, within the same epoch, the writer has since appended up to the old log end or
-// beyond. An iteration then continues in the new records without an error.
+// An iteration that has read truncated records ends with ErrTruncated, even if the writer has since
+// appended beyond the old log end.
 func (l *Log) Refresh() error {
 	if !l.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
@@ -56,6 +55,7 @@ func (l *Log) refresh() error {
 	set, unused := keepUnchanged(old, fresh.set())
 	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
 	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
+	l.lastChecksum = fresh.lastChecksum
 	l.files.Adopt(fresh.files)
 	l.writes.Truncate(min(before, fresh.writes.End()), nil)
 	l.publish(func(v *view) {
@@ -95,7 +95,7 @@ func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*seg
 // cutBefore returns the offset to which the writer has truncated the log since the last refresh. If
 // there was no truncation, the result is >= the old log end. The caller holds the append lock.
 func (l *Log) cutBefore(fresh *Log) int64 {
-	end := fresh.writes.End()
+	end := min(fresh.writes.End(), l.recordedCut(fresh))
 	if latest, ok := l.epochs.Latest(); ok {
 		if next, ok := fresh.epochs.Next(latest.Epoch); ok {
 			// The new epoch starts where the log ended after any truncation.
@@ -103,6 +103,45 @@ func (l *Log) cutBefore(fresh *Log) int64 {
 		}
 	}
 	return end
+}
+
+// recordedCut returns the lowest offset of the truncations that the writer has recorded, and that l does not reflect.
+func (l *Log) recordedCut(fresh *Log) int64 {
+	m := fresh.files.Manifest()
+	seen := m.Now()
+	seen.Truncations = l.view.Load().point.Truncations
+	if l.lastChecksum != 0 && m.TruncatedAt(seen) >= l.writes.End() {
+		// A truncation is recorded before the files change, so l may have been opened in between.
+		if now := fresh.checksumAt(l.writes.End() - 1); now != 0 && now != l.lastChecksum {
+			seen.Truncations--
+		}
+	}
+	return m.TruncatedAt(seen)
+}
+
+// checksumAt returns the CRC of the batch with an offset. It returns 0 if no such batch can be read, or if compaction or
+// packing may have changed it.
+func (l *Log) checksumAt(offset int64) uint32 {
+	if offset < l.set().First().Base() {
+		return 0
+	}
+	s := l.set().Floor(offset)
+	if s.Acquire() != nil {
+		return 0
+	}
+	defer s.Release()
+	var c segment.Scanner
+	if s.SeekOffset(&c, offset) != nil {
+		return 0
+	}
+	b, err := c.Batch()
+	if err != nil || b.BaseOffset() > offset {
+		return 0
+	}
+	if info, err := s.View().Log.Stat(); err != nil || segment.Rewritten(info) {
+		return 0
+	}
+	return b.CRC()
 }
 
 // reopen opens a new instance of a read-only log, from the current files.
@@ -116,6 +155,7 @@ func (l *Log) reopen() (*Log, error) {
 // openAgain opens a read-only log on the same directory, and loads its producers if producers is
 // set. It retries if a writer in another process removes or truncates files meanwhile.
 func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
+	wasCut := false
 	l.files.Retry(func() bool {
 		opts := l.opts
 		_, pinned := opts.FS.(*logfiles.Pinned)
@@ -138,6 +178,13 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 		torn := len(fresh.recovery.Cut)+len(fresh.recovery.Damaged) > 0
 		if err == nil && torn && !wasSplitting && splitting() {
 			err = errStale
+		}
+		if err == nil && len(fresh.recovery.Cut) > 0 && !pinned && !wasCut { // a whole split may have passed meanwhile
+			wasCut = true
+			err = errStale
+		}
+		if err == nil && fresh.files.Manifest().Truncations > 0 {
+			fresh.lastChecksum = fresh.checksumAt(fresh.writes.End() - 1)
 		}
 		if err == nil && producers {
 			err = fresh.knowProducersLocked()
