@@ -20,7 +20,6 @@ func TestAChangeOfPolicyAndTheDeletionOfKeylessRecordsAreLogged(t *testing.T) {
 		opts.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		l := testkit.OpenLog(t, dir, opts)
 		use(l)
-		require.Empty(t, d.HealthProblems())
 		require.NoError(t, l.Close())
 		return out.String()
 	}
@@ -48,6 +47,7 @@ func TestHealthReportsACompactedLogThatWasMovedIntoAnotherPolicy(t *testing.T) {
 		l, err := d.Partition("state", 0)
 		require.NoError(t, err)
 		use(l)
+		require.Empty(t, d.HealthProblems())
 		for _, p := range d.HealthWarnings() {
 			all += p.Text
 		}
