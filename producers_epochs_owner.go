@@ -89,7 +89,7 @@ func (l *Log) followSourceLocked(starts leaderepoch.Starts, named *int32) error 
 	switch suspect := l.handshake.suspect; {
 	case starts[0].Epoch <= e.Marks.Foreign:
 	case suspect.First < end && end <= suspect.Next:
-		return fmt.Errorf(cause, ErrFencedLeaderEpoch, starts[0].Epoch, fmt.Sprint("compare the epochs again, or truncate to offset ", suspect.First))
+		return fmt.Errorf(cause, ErrFencedLeaderEpoch, starts[0].Epoch, "compare the epochs again, and truncate where the two logs diverge")
 	case l.handshake.due.Load():
 		return fmt.Errorf(cause, ErrFencedLeaderEpoch, starts[0].Epoch, "call LeaderEpoch and compare the epochs again")
 	}
