@@ -10,7 +10,7 @@ import (
 )
 
 // kinds are the only reasons for which the test of a release may fail.
-var kinds = []string{"corrected:", "wording:", "internal:"}
+var kinds = []string{"corrected:", "wording:", "internal:", "timing:"}
 
 // readTable returns the fields of each line of a file in .ci, without the comments.
 func readTable(root, name string, columns int) (rows [][]string, _ error) {
@@ -41,24 +41,29 @@ func readReleases(root string) (map[string]string, error) {
 	return commits, err
 }
 
-// readDifferences returns the tests of a version that must fail.
-func readDifferences(root, version string, commits map[string]string) (accepted []test, _ error) {
+// readDifferences returns the tests of a version that must fail, and those that can fail by chance.
+func readDifferences(root, version string, commits map[string]string) (accepted, flaky []test, _ error) {
 	rows, err := readTable(root, "differences", 5)
 	for _, row := range rows {
 		t := test{row[1], row[2]}
 		if !slices.Contains(kinds, row[3]) {
-			return nil, fmt.Errorf(".ci/differences: the reason for %s must begin with one of %q", t, kinds)
+			return nil, nil, fmt.Errorf(".ci/differences: the reason for %s must begin with one of %q", t, kinds)
 		}
 		for v := range strings.SplitSeq(row[0], ",") {
 			if commits[v] == "" {
-				return nil, fmt.Errorf(".ci/differences: %s is not a release", v)
+				return nil, nil, fmt.Errorf(".ci/differences: %s is not a release", v)
 			}
-			if v == version {
+			if v != version {
+				continue
+			}
+			if row[3] == "timing:" {
+				flaky = append(flaky, t)
+			} else {
 				accepted = append(accepted, t)
 			}
 		}
 	}
-	return accepted, err
+	return accepted, flaky, err
 }
 
 // with returns the tests that have an outcome, in order.

@@ -11,11 +11,15 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 )
+
+// attempts is how often a test of the kind "timing" may run until it passes.
+const attempts = 3
 
 type options struct {
 	root        string // the repository
@@ -53,7 +57,7 @@ func run(o options, out io.Writer) error {
 	if commits[o.version] == "" {
 		return fmt.Errorf(".ci/releases has no version %s", o.version)
 	}
-	accepted, err := readDifferences(o.root, o.version, commits)
+	accepted, flaky, err := readDifferences(o.root, o.version, commits)
 	if err != nil {
 		return err
 	}
@@ -73,13 +77,23 @@ func run(o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	found, err := runTests(tree, chosen, o.pattern, accepted, out, func(some results) {
+	report := func(some results) {
 		for _, t := range unlisted(some, accepted) {
 			fmt.Fprintf(out, "--- FAIL: %s\n%s\n", t, excerpt(some[t].output))
 		}
-	})
+	}
+	found, err := runTests(tree, chosen, o.pattern, slices.Concat(accepted, flaky), out, report)
 	if err != nil {
 		return err
+	}
+	for _, t := range flaky {
+		for n := 1; n < attempts && found[t] != nil && found[t].outcome == failed; n++ {
+			again, err := runTests(tree, []string{t.dir}, "^"+t.name+"$", nil, out, report)
+			if err != nil {
+				return err
+			}
+			maps.Copy(found, again)
+		}
 	}
 	accepted = slices.DeleteFunc(accepted, func(t test) bool {
 		inOtherPart := slices.Contains(all, t.dir) && !slices.Contains(chosen, t.dir)

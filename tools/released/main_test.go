@@ -11,6 +11,7 @@ import (
 const releasedTests = `package p
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -35,6 +36,12 @@ var leftBehind bool
 func TestAfterDefault(t *testing.T) {
 	if leftBehind {
 		t.Fatal("it shares a process with a failed test")
+	}
+}
+
+func TestFlaky(t *testing.T) {
+	if os.Mkdir(os.Getenv("FAIL_ONCE"), 0o755) == nil {
+		t.Fail()
 	}
 }
 
@@ -65,9 +72,14 @@ func TestAChangeFailsUntilItsDifferencesAreListed(t *testing.T) {
 	require.ErrorContains(t, check("0.1.0 . TestDefault it broke\n"), "must begin with")
 	require.ErrorContains(t, check("0.2.0 . TestDefault wording: a reason\n"), "not a release")
 
+	t.Setenv("FAIL_ONCE", filepath.Join(t.TempDir(), "unlisted"))
+	require.ErrorContains(t, check(""), "TestFlaky, which")
+	t.Setenv("FAIL_ONCE", filepath.Join(t.TempDir(), "listed"))
+	require.NoError(t, check("0.1.0 . TestFlaky timing: a reason\n"))
+
 	put("p.go", "package p\nvar Default = 8\n")
 	put("p_test.go", "package p\n") // today's tests hide the change
-	err = check("")
+	err = check("0.1.0 . TestPanics timing: it must still pass once\n")
 	require.ErrorContains(t, err, "TestName, which .ci/differences does not list")
 	require.ErrorContains(t, err, "TestPanics, which")
 	require.ErrorContains(t, err, "TestDefault/seven, which", "the tests after a panic run too")

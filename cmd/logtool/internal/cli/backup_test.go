@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -15,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -156,6 +159,13 @@ func TestAnInterruptedTransferContinues(t *testing.T) {
 		}
 	}).Setenv(t)
 
+	hasRestoredSegment := func() bool {
+		segments, _ := filepath.Glob(filepath.Join(target, "orders-0", "*.log"))
+		return slices.ContainsFunc(segments, func(path string) bool {
+			info, err := os.Stat(path)
+			return err == nil && info.Size() > 0
+		})
+	}
 	// interrupted ends a command as SIGINT does, at its 20th request for a segment.
 	interrupted := func(args ...string) string {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -163,6 +173,9 @@ func TestAnInterruptedTransferContinues(t *testing.T) {
 		var segments atomic.Int64
 		handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.Contains(r.URL.Path, "/segments/") && segments.Add(1) >= 20 {
+				if args[0] == "restore" { // it sends all requests at once, so the earlier ones may not have ended
+					assert.Eventually(t, hasRestoredSegment, time.Minute, time.Millisecond)
+				}
 				cancel(interrupt.Error{Signal: syscall.SIGINT})
 				s3test.Fail(w, http.StatusServiceUnavailable, "SlowDown")
 				return
