@@ -151,6 +151,7 @@ func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
 		return r, errors.Join(fmt.Errorf("recover segment %d: %w", s.base, err), s.closeFilesLocked())
 	}
 	s.nextOffset, s.anchor, s.lastIndexed, s.indexesOwed = plan.NextOffset, plan.anchor, 0, r.NoRoom
+	s.inherited = o.From != nil
 	s.setNewest(plan.newest)
 	s.startWriting()
 	s.setOpen(true)

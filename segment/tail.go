@@ -71,7 +71,7 @@ func (s *Segment) isDamagedAt(c *Scanner, offset int64) bool {
 	return errors.Is(err, ErrCorrupt)
 }
 
-// scanToEnd sets the next offset and the largest timestamp from the headers at the position `from` and later.
+// scanToEnd sets the next offset and the largest timestamp from the batches at the position `from` and later.
 func (s *Segment) scanToEnd(c *Scanner, from int64, newest TimestampOffset) error {
 	c.Reset(s, from, s.size.Load())
 	for {
@@ -83,11 +83,27 @@ func (s *Segment) scanToEnd(c *Scanner, from int64, newest TimestampOffset) erro
 			return err
 		}
 		s.nextOffset = h.LastOffset + 1
-		newest.raise(h.MaxTimestamp, h.LastOffset)
+		if h.MaxTimestamp > newest.Timestamp {
+			data, err := c.window(c.size)
+			if err != nil {
+				return err
+			}
+			if hasIntactTime(data) {
+				newest.raise(h.MaxTimestamp, h.LastOffset)
+			} else { // a time index entry would confirm the damaged timestamp
+				s.inherited = true
+			}
+		}
 		c.Advance()
 	}
 	s.setNewest(newest)
 	return nil
+}
+
+// hasIntactTime reports whether the largest timestamp of the batch at the start of data can be trusted.
+func hasIntactTime(data []byte) bool {
+	b, err := record.Parse(data)
+	return err == nil && (b.Check() == nil || confirmsTime(b))
 }
 
 // positionLocked returns the position of the first batch whose last offset is >= offset. If there is no

@@ -1,6 +1,7 @@
 package read_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/segment"
 )
@@ -100,26 +102,41 @@ func TestARebuiltTimeIndexHidesNoDamagedBatch(t *testing.T) {
 }
 
 func TestAppendsAfterARebuildHideNoDamagedBatch(t *testing.T) {
-	for _, times := range [][]int64{{901, 900, 999, 902, 903, 904}, {901, 909, 999, 902, 903, 904}} {
-		for _, reopen := range []bool{false, true} {
-			opts := seglog.Options{IndexIntervalBytes: 100}
-			l := logOfTimes(t, opts, times)
-			require.NoError(t, l.Close())
-			testkit.Edit(t, testkit.SegmentFile(l.Dir(), 0, ".log"), func(b []byte) []byte {
-				b[startsOf(t, b)[2]+41] ^= 1 // lowers the largest timestamp by 256
-				return b
+	defer func(old int64) { resume.Interval = old }(resume.Interval)
+	resume.Interval = 300
+	opts := seglog.Options{IndexIntervalBytes: 100}
+	for _, c := range []struct{ second, damaged int64 }{{900, 743}, {909, 743}, {900, 967}} {
+		for _, between := range []string{"nothing", "a close", "a kill"} {
+			t.Run(fmt.Sprint(c, between), func(t *testing.T) {
+				times := []int64{901, c.second, 999, 902, 903, 904}
+				l := logOfTimes(t, opts, times)
+				require.NoError(t, l.Close())
+				testkit.Edit(t, testkit.SegmentFile(l.Dir(), 0, ".log"), func(b []byte) []byte {
+					const maxTimestamp = 35
+					binary.BigEndian.PutUint64(b[startsOf(t, b)[2]+maxTimestamp:], uint64(c.damaged))
+					return b
+				})
+				require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), 0, ".timeindex")))
+				l = testkit.OpenLog(t, l.Dir(), opts)
+				appendTimes := func(more []int64) {
+					for _, timestamp := range more {
+						testkit.AppendEach(t, l, testkit.One(timestamp, "value"))
+					}
+					times = append(times, more...)
+				}
+				switch between {
+				case "a close":
+					l = testkit.Reopen(t, l, opts)
+				case "a kill":
+					appendTimes(runOf(900, 20))
+					l = testkit.Reopen(t, l, opts) // saves a resume point after the damage
+					appendTimes(runOf(900, 1))
+					l = testkit.OpenLog(t, testkit.CopyDir(t, l.Dir(), t.TempDir()), opts)
+				}
+				appendTimes(testkit.Span(905, 920))
+				requireRightOrCorrupt(t, l, times, "after the appends")
+				requireRightOrCorrupt(t, testkit.Reopen(t, l, opts), times, "after an open")
 			})
-			require.NoError(t, os.Remove(testkit.SegmentFile(l.Dir(), 0, ".timeindex")))
-			l = testkit.OpenLog(t, l.Dir(), opts)
-			if reopen {
-				l = testkit.Reopen(t, l, opts)
-			}
-			later := testkit.Span(905, 920)
-			for _, timestamp := range later {
-				testkit.AppendEach(t, l, testkit.One(timestamp, "value"))
-			}
-			requireRightOrCorrupt(t, l, slices.Concat(times, later), "after the appends")
-			requireRightOrCorrupt(t, testkit.Reopen(t, l, opts), slices.Concat(times, later), "after an open")
 		}
 	}
 }
