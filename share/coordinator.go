@@ -152,6 +152,11 @@ func (c *Coordinator) load() error {
 // can no longer be detected.
 func (c *Coordinator) resume(p *partition) {
 	if src, err := c.source(p.Partition); err == nil {
+		p.adjustToRewinds(src.topic) // the Dir reports those
+		if end := src.log.Offsets().End; p.start != noStart && p.end() > end {
+			c.opts.Logger.Warn("a share group is past the end of a partition, which may have lost records",
+				"group", p.group, "topic", src.topic, "partition", p.Number, "reached", p.end(), "continues_at", end)
+		}
 		p.adjustToLog(src)
 	}
 	truncated := p.needsSnapshot

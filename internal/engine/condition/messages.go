@@ -31,6 +31,7 @@ var messages = map[string]treatment{
 	"partition set aside":                                                           checkedBy("failed_partition"),
 	"partition taken offline for a repair":                                          checkedBy("failed_partition"),
 	"a repair has given up records, so clients are reset":                           notice,
+	"a share group is past the end of a partition, which may have lost records":     notice, // or an operator has set it there
 	"partition is online again":                                                     notice,
 	"damage in the log":                                                             checkedBy("damaged_segment"),
 	"a segment is damaged":                                                          checkedBy("damaged_segment"),
