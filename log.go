@@ -81,7 +81,8 @@ type Log struct {
 	places       *segment.Places
 	recovery     Recovery // guarded by the append lock once the log is open
 	writerClosed bool     // read-only logs only: the writer closed the log; guarded by the append lock
-	lastChecksum uint32   // read-only logs that were ever truncated: see recordedCut; guarded by the append lock
+	storedID     int64    // read-only logs only: the id in the manifest file, or 0; guarded by the append lock
+	samples      []sample // read-only logs that were ever truncated; guarded by the maintain lock
 }
 
 // appendLock is a mutex that can run a function at the end of each critical section.

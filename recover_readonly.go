@@ -20,7 +20,7 @@ import (
 // segment even if the writer is replacing that segment at the same time.
 //
 // An iteration that has read truncated records ends with ErrTruncated, even if the writer has since
-// appended beyond the old log end.
+// appended beyond the old log end. So does one whose log was deleted and created again.
 func (l *Log) Refresh() error {
 	if !l.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
@@ -39,7 +39,7 @@ func (l *Log) Refresh() error {
 func (l *Log) refresh() error {
 	before := l.writes.End()
 	old := l.set()
-	fresh, err := l.reopen()
+	fresh, recorded, err := l.reopenWithCut()
 	if err != nil {
 		return err
 	}
@@ -51,11 +51,16 @@ func (l *Log) refresh() error {
 			return errors.Join(err, fresh.retireAll())
 		}
 	}
-	cut := l.cutBefore(fresh)
+	cut := min(recorded, l.cutBefore(fresh))
+	if cut < before && l.owner != nil {
+		l.owner.tracker().Note(cut)       // for a consumer that reads the new records
+		defer l.owner.tracker().Note(cut) // for one that has gone back, and has read the old records again
+	}
 	set, unused := keepUnchanged(old, fresh.set())
 	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
 	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
-	l.lastChecksum = fresh.lastChecksum
+	l.samples = fresh.samples
+	l.storedID = fresh.storedID
 	l.files.Adopt(fresh.files)
 	l.writes.Truncate(min(before, fresh.writes.End()), nil)
 	l.publish(func(v *view) {
@@ -90,58 +95,6 @@ func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*seg
 		unused = append(unused, s)
 	}
 	return segmentset.New(all), unused
-}
-
-// cutBefore returns the offset to which the writer has truncated the log since the last refresh. If
-// there was no truncation, the result is >= the old log end. The caller holds the append lock.
-func (l *Log) cutBefore(fresh *Log) int64 {
-	end := min(fresh.writes.End(), l.recordedCut(fresh))
-	if latest, ok := l.epochs.Latest(); ok {
-		if next, ok := fresh.epochs.Next(latest.Epoch); ok {
-			// The new epoch starts where the log ended after any truncation.
-			return min(end, next.StartOffset)
-		}
-	}
-	return end
-}
-
-// recordedCut returns the lowest offset of the truncations that the writer has recorded, and that l does not reflect.
-func (l *Log) recordedCut(fresh *Log) int64 {
-	m := fresh.files.Manifest()
-	seen := m.Now()
-	seen.Truncations = l.view.Load().point.Truncations
-	if l.lastChecksum != 0 && m.TruncatedAt(seen) >= l.writes.End() {
-		// A truncation is recorded before the files change, so l may have been opened in between.
-		if now := fresh.checksumAt(l.writes.End() - 1); now != 0 && now != l.lastChecksum {
-			seen.Truncations--
-		}
-	}
-	return m.TruncatedAt(seen)
-}
-
-// checksumAt returns the CRC of the batch with an offset. It returns 0 if no such batch can be read, or if compaction or
-// packing may have changed it.
-func (l *Log) checksumAt(offset int64) uint32 {
-	if offset < l.set().First().Base() {
-		return 0
-	}
-	s := l.set().Floor(offset)
-	if s.Acquire() != nil {
-		return 0
-	}
-	defer s.Release()
-	var c segment.Scanner
-	if s.SeekOffset(&c, offset) != nil {
-		return 0
-	}
-	b, err := c.Batch()
-	if err != nil || b.BaseOffset() > offset {
-		return 0
-	}
-	if info, err := s.View().Log.Stat(); err != nil || segment.Rewritten(info) {
-		return 0
-	}
-	return b.CRC()
 }
 
 // reopen opens a new instance of a read-only log, from the current files.
@@ -184,7 +137,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 			err = errStale
 		}
 		if err == nil && fresh.files.Manifest().Truncations > 0 {
-			fresh.lastChecksum = fresh.checksumAt(fresh.writes.End() - 1)
+			fresh.takeSamples()
 		}
 		if err == nil && producers {
 			err = fresh.knowProducersLocked()
@@ -222,6 +175,7 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 		l.files.Changed()
 	}
 	l.publish(func(v *view) { v.point = l.files.Manifest().Now() })
+	l.storedID = l.files.StoredID()
 	remote, err := l.readRemote(found)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -39,5 +40,73 @@ func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
 			}
 			require.NoError(t, testkit.Complete(found, kept))
 		})
+	}
+}
+
+func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
+	truncate := func(h *house) { require.NoError(h.t, h.log(orders).TruncateTo(2)) }
+	recreate := func(id byte) func(*house) {
+		return func(h *house) {
+			require.NoError(h.t, h.dir.DeletePartition("orders", 0))
+			_, err := h.dir.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{id}})
+			require.NoError(h.t, err)
+		}
+	}
+	many := []string{"a", "b", "c", "d", "e", "f"}
+	for name, change := range map[string]struct {
+		do     func(*house)
+		values []string
+		to     []int64
+	}{
+		"a restart":             {(*house).reopen, many, nil},
+		"truncated":             {truncate, many, []int64{2}},
+		"truncated and shorter": {truncate, many[:1], []int64{2}},
+		"truncated and as long": {truncate, many[:2], []int64{2}},
+		"recreated":             {recreate(0), many, []int64{0}},
+		"recreated with an id":  {recreate(2), many, []int64{0}},
+	} {
+		for _, stopped := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", stopped: ", stopped), func(t *testing.T) {
+				writer, own := newHouse(t), newHouse(t)
+				log, err := writer.dir.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{1}})
+				require.NoError(t, err)
+				require.NoError(t, log.SetLeaderEpoch(0)) // a truncation then begins no epoch
+				var resets []int64
+				var c *Consumer
+				start := func() {
+					opts := AppOptions("g", own.store)
+					opts.RefreshInterval = time.Nanosecond
+					opts.Events.Reset = func(_ tp, from, to int64, _ error) {
+						if from >= 0 {
+							resets = append(resets, to)
+						}
+					}
+					c, err = New(testkit.OpenDir(t, "dir", seglog.DirOptions{FS: writer.disk.FS(), ReadOnly: true}), opts)
+					require.NoError(t, err)
+					require.NoError(t, c.Assign(t.Context(), orders))
+				}
+				restart := func() {
+					require.NoError(t, c.Close())
+					own.reopen()
+					start()
+				}
+				writer.writeN(orders, 0, 4)
+				start()
+				require.Len(t, poll(t, c), 4)
+
+				change.do(writer)
+				writer.write(orders, change.values...)
+				if stopped {
+					restart()
+				}
+				require.Equal(t, change.values, poll(t, c))
+
+				restart()
+				writer.write(orders, "last")
+				require.Equal(t, []string{"last"}, poll(t, c))
+				require.Equal(t, change.to, resets)
+				require.NoError(t, c.Close())
+			})
+		}
 	}
 }

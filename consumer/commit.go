@@ -200,6 +200,7 @@ func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 }
 
 func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
+	revisions := c.revisions(r) // first, so that the checks below see each change that these include
 	c.mu.Lock()
 	member, err := c.actingLocked()
 	failed := refused{}
@@ -222,6 +223,7 @@ func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 	req := offsetslog.CommitRequest{Group: c.opts.Group, Member: member}
 	for _, p := range parts {
 		offset := c.current(r.offsets[p])
+		offset.Revision = revisions[p]
 		if err := c.onDisk(ctx, offset); err != nil {
 			failed[p] = err
 			continue
@@ -280,7 +282,7 @@ func (c *Consumer) withoutStored(ctx context.Context, offsets []offsetslog.Commi
 	for i, s := range stored {
 		same := s.Err == nil && offsets[i] == offsetslog.Commit{
 			TopicPartition: s.TopicPartition, Offset: s.Offset, LeaderEpoch: s.LeaderEpoch,
-			Metadata: s.Metadata, TopicID: s.TopicID, RewoundFrom: s.RewoundFrom,
+			Metadata: s.Metadata, TopicID: s.TopicID, RewoundFrom: s.RewoundFrom, Revision: s.Revision,
 		}
 		retention := store.OffsetRetention(s.Topic)
 		aging := retention >= 0 && time.Since(time.UnixMilli(s.CommitTimestamp)) >= retention/renewals

@@ -302,7 +302,7 @@ func (c *Consumer) Unsubscribe(ctx context.Context) error {
 // Close commits what was consumed, unless Options.ManualCommit is set, tells the
 // Listener, and leaves the group, unless it is a static member. A Poll that waits ends
 // with ErrClosed. The error is that of the commit: everything is closed all the same.
-// Close again does nothing.
+// On a full disk the commit is retried for Options.APITimeout. Close again does nothing.
 //
 // Called from a Listener or within the loop of Records, it returns ErrConcurrent and closes
 // nothing. From another goroutine it waits for them.

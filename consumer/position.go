@@ -224,6 +224,17 @@ func (c *Consumer) locateOne(p unlocated, f offsetslog.Fetched) error {
 	case f.Topic == "" || f.Offset < 0:
 		return c.reset(p.partition, p.seeks, log, -1, ErrNoOffset)
 	}
+	changed, recreated := log.ReplacedSince(f.Revision)
+	if recreated || otherTopic(f.TopicID, c.dir.Incarnation(p.Topic, p.Partition).TopicID) {
+		return c.restart(&fetched{p: p.partition, seeks: p.seeks, from: place{f.Offset, f.LeaderEpoch}}, log)
+	}
+	at := place{f.Offset, f.LeaderEpoch}
+	if divergent, cut := truncated(log, at); cut {
+		changed = min(changed, divergent)
+	}
+	if changed < at.position {
+		return c.rewind(p.partition, p.seeks, log, at.position, changed)
+	}
 	if f.RewoundFrom > f.Offset && !c.hasReported(f) {
 		to := max(f.Offset, log.Offsets().Start)
 		err := c.rewind(p.partition, p.seeks, log, f.RewoundFrom, to)
@@ -231,10 +242,6 @@ func (c *Consumer) locateOne(p unlocated, f offsetslog.Fetched) error {
 			c.reportOvertaken(p.TopicPartition, f.Offset, to)
 		}
 		return err
-	}
-	at := place{f.Offset, f.LeaderEpoch}
-	if divergent, cut := truncated(log, at); cut {
-		return c.rewind(p.partition, p.seeks, log, at.position, divergent)
 	}
 	c.settle(p.partition, p.seeks, at)
 	return nil

@@ -22,9 +22,10 @@ func replaced(was, is seglog.Incarnation) bool {
 	if was.Serial == 0 || is.Serial == 0 {
 		return false
 	}
-	var unknown [16]byte
-	return was.Serial != is.Serial || was.TopicID != is.TopicID && was.TopicID != unknown && is.TopicID != unknown
+	return was.Serial != is.Serial || otherTopic(was.TopicID, is.TopicID)
 }
+
+func otherTopic(a, b [16]byte) bool { return a != b && a != [16]byte{} && b != [16]byte{} }
 
 // recreated reports whether the place belongs to an earlier partition of the same name.
 func (c *Consumer) recreated(p *partition) bool {

@@ -93,6 +93,20 @@ func (c *Consumer) current(o numbered) offsetslog.Commit {
 	return commit
 }
 
+// revisions returns those of a commit's partitions, if another process writes them. That process cannot lower the commit.
+func (c *Consumer) revisions(r *commit) map[*partition]string {
+	if !c.readOnly {
+		return nil
+	}
+	all := map[*partition]string{}
+	for p := range r.offsets {
+		if log, err := c.dir.Partition(p.Topic, p.Partition); err == nil { // onDisk reports the error
+			all[p] = log.Revision()
+		}
+	}
+	return all
+}
+
 // hasReported reports whether Events.Reset was called for the rewind that has lowered a committed offset.
 func (c *Consumer) hasReported(f offsetslog.Fetched) bool {
 	c.mu.Lock()

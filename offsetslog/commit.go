@@ -30,6 +30,8 @@ type Commit struct {
 	TopicID [16]byte
 	// RewoundFrom becomes Committed.RewoundFrom. An application leaves it at 0.
 	RewoundFrom int64
+	// Revision becomes Committed.Revision. An application leaves it empty.
+	Revision string
 }
 
 // CommitRequest says which offsets are committed for which group, and by whom.
@@ -199,12 +201,12 @@ func (s *Store) encode(e *encoder, group string, offsets []Commit, now, expire i
 			refused.add(c.TopicPartition, err)
 			continue
 		}
-		if c.Offset > 0 && c.RewoundFrom == 0 && s.tracker(c.TopicPartition).Has(c.Offset) {
+		if c.Offset > 0 && c.RewoundFrom == 0 && c.Revision == "" && s.tracker(c.TopicPartition).Has(c.Offset) {
 			e.seen = append(e.seen, e.len())
 		}
 		e.offset(group, c.TopicPartition, Committed{
 			Offset: c.Offset, LeaderEpoch: max(c.LeaderEpoch, -1), Metadata: c.Metadata,
-			CommitTimestamp: now, ExpireTimestamp: expire, TopicID: c.TopicID, RewoundFrom: c.RewoundFrom,
+			CommitTimestamp: now, ExpireTimestamp: expire, TopicID: c.TopicID, RewoundFrom: c.RewoundFrom, Revision: c.Revision,
 		})
 	}
 	return refused

@@ -39,15 +39,23 @@ func (e *encoder) len() int { return len(e.ends) / 2 }
 // offset adds the record of a committed offset.
 func (e *encoder) offset(group string, tp TopicPartition, c Committed) {
 	if c.RewoundFrom > 0 {
-		if e.headers == nil {
-			e.headers = map[int][]seglog.Header{}
-		}
-		e.headers[e.len()] = []seglog.Header{{Key: rewoundHeader, Value: strconv.AppendInt(nil, c.RewoundFrom, 10)}}
+		e.header(seglog.Header{Key: rewoundHeader, Value: strconv.AppendInt(nil, c.RewoundFrom, 10)})
+	}
+	if c.Revision != "" {
+		e.header(seglog.Header{Key: revisionHeader, Value: []byte(c.Revision)})
 	}
 	e.buf = Key{Type: OffsetKey, Group: group, TopicPartition: tp}.Append(e.buf)
 	e.ends = append(e.ends, len(e.buf))
 	e.buf = c.AppendValue(e.buf)
 	e.ends = append(e.ends, len(e.buf))
+}
+
+// header adds a header to the next record.
+func (e *encoder) header(h seglog.Header) {
+	if e.headers == nil {
+		e.headers = map[int][]seglog.Header{}
+	}
+	e.headers[e.len()] = append(e.headers[e.len()], h)
 }
 
 // group adds the record of a group's metadata.

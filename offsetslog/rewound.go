@@ -144,14 +144,19 @@ func (c *classic) isInProcess() bool {
 // rewoundHeader is on the record of a lowered offset. Its value is Committed.RewoundFrom, in decimal.
 const rewoundHeader = "seglog.rewound.v1"
 
-func rewoundFrom(headers []seglog.Header) int64 {
+// revisionHeader has Committed.Revision.
+const revisionHeader = "seglog.revision.v1"
+
+// readHeaders sets the fields that are not in the record's value.
+func (c *Committed) readHeaders(headers []seglog.Header) {
 	for _, h := range headers {
-		if h.Key == rewoundHeader {
-			offset, _ := strconv.ParseInt(string(h.Value), 10, 64) // 0 means none
-			return offset
+		switch h.Key {
+		case rewoundHeader:
+			c.RewoundFrom, _ = strconv.ParseInt(string(h.Value), 10, 64) // 0 means none
+		case revisionHeader:
+			c.Revision = string(h.Value)
 		}
 	}
-	return 0
 }
 
 // storedCommit is a committed offset, or the pending offset of a producer.

@@ -100,7 +100,7 @@ func (s *state) replayOffset(offset, producerID int64, k keyView, value []byte, 
 	if err != nil {
 		return err
 	}
-	c.RewoundFrom = rewoundFrom(headers)
+	c.readHeaders(headers)
 	g := s.group(k.group)
 	tp := TopicPartition{s.topic(k.topic), k.partition}
 	if k.kind == OffsetKeyV0 {

@@ -35,7 +35,7 @@ func (o *observedFS) Rename(from, to string) error {
 
 // follow reads the first n records, and returns a function that reads the next one.
 func follow(t *testing.T, l *seglog.Log, n int) func() error {
-	next, stop := iter.Pull2(l.Records(t.Context(), 0, &seglog.IterOptions{Follow: true}))
+	next, stop := iter.Pull2(l.Records(t.Context(), l.Offsets().Start, &seglog.IterOptions{Follow: true}))
 	t.Cleanup(stop)
 	read := func() error {
 		_, err, ok := next()
@@ -48,17 +48,30 @@ func follow(t *testing.T, l *seglog.Log, n int) func() error {
 	return read
 }
 
+// markAppended gives the first segment a time with microseconds. A coarse clock could make it look compacted.
+func markAppended(t *testing.T, l *seglog.Log) {
+	at := time.Now().Truncate(time.Second).Add(time.Microsecond)
+	require.NoError(t, os.Chtimes(testkit.SegmentFile(l.Dir(), 0, ".log"), at, at))
+}
+
+func requireTruncatedTo(t *testing.T, want int64, err error) {
+	t.Helper()
+	var truncated *seglog.TruncationError
+	require.ErrorAs(t, err, &truncated)
+	require.Equal(t, want, truncated.TruncatedTo)
+}
+
 func TestAReaderDetectsAnOverwrittenTruncationInOneEpoch(t *testing.T) {
-	for _, during := range []bool{false, true} {
-		t.Run(fmt.Sprint("opened during the truncation: ", during), func(t *testing.T) {
+	for _, c := range []struct {
+		during  bool  // the reader opens the log during the truncation
+		batches int   // appended after it
+		end     int64 // a second truncation, unless this is the log end
+	}{{false, 3, 22}, {true, 3, 22}, {true, 1, 12}, {true, 3, 12}, {true, 3, 9}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			var l, reader *seglog.Log
 			var above, below func() error
-			markAppended := func() { // a coarse clock could make the file look compacted
-				at := time.Now().Truncate(time.Second).Add(time.Microsecond)
-				require.NoError(t, os.Chtimes(testkit.SegmentFile(l.Dir(), 0, ".log"), at, at))
-			}
 			open := func() {
-				markAppended()
+				markAppended(t, l)
 				reader = testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
 				above = follow(t, reader, 15)
 				below = follow(t, reader, 7)
@@ -71,23 +84,64 @@ func TestAReaderDetectsAnOverwrittenTruncationInOneEpoch(t *testing.T) {
 			}}
 			l = testkit.OpenLog(t, t.TempDir(), seglog.Options{FS: fsys, ManualEpochs: true, AheadBytes: -1})
 			appendFives(t, l, 3)
-			if !during {
+			if !c.during {
 				open()
 			}
 			truncating = true
 			require.NoError(t, l.TruncateTo(7))
-			appendFives(t, l, 3)
-			markAppended()
+			appendFives(t, l, c.batches)
+			require.NoError(t, l.TruncateTo(c.end))
+			markAppended(t, l)
 			require.NoError(t, reader.Refresh())
-			require.ErrorIs(t, above(), seglog.ErrTruncated)
+			requireTruncatedTo(t, 7, above())
 			require.NoError(t, below())
 
-			again := follow(t, reader, 22)
+			again := follow(t, reader, int(c.end))
 			appendFives(t, l, 1)
 			require.NoError(t, reader.Refresh())
 			require.NoError(t, again(), "a truncation is reported once")
 		})
 	}
+}
+
+func TestATruncationDuringARefreshIsNotTakenForAnEarlierOne(t *testing.T) {
+	for step := 1; ; step++ {
+		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{ManualEpochs: true, AheadBytes: -1})
+		appendFives(t, l, 2)
+		require.NoError(t, l.TruncateTo(5))
+		appendFives(t, l, 2)
+		markAppended(t, l)
+		left := 0
+		fsys := &observedFS{vfs.OS, func(string) {
+			left--
+			if left == 0 {
+				require.NoError(t, l.TruncateTo(10))
+				appendFives(t, l, 2)
+				markAppended(t, l)
+			}
+		}}
+		reader := testkit.OpenLog(t, l.Dir(), seglog.Options{FS: fsys, ReadOnly: true})
+		next := follow(t, reader, 15)
+		left = step
+		require.NoError(t, reader.Refresh())
+		if left > 0 {
+			left = 0
+			require.Greater(t, step, 1)
+			return
+		}
+		requireTruncatedTo(t, 10, next())
+	}
+}
+
+func TestAReaderCanResumeAfterAFullTruncation(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{ManualEpochs: true})
+	require.NoError(t, l.TruncateFullyAndStartAt(100))
+	appendFives(t, l, 1)
+	reader := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
+	next := follow(t, reader, 5)
+	require.NoError(t, l.TruncateFullyAndStartAt(50))
+	require.NoError(t, reader.Refresh())
+	requireTruncatedTo(t, 50, next())
 }
 
 func TestAReaderSeesABatchWhoseSplitEndsDuringItsOpen(t *testing.T) {

@@ -112,6 +112,9 @@ func (d *Dir) Unexplained(since manifest.Point, hole manifest.Range) []manifest.
 // HasManifest reports whether the manifest describes the log. After Check it always does.
 func (d *Dir) HasManifest() bool { return d.recorded }
 
+// StoredID is manifest.File.StoredID.
+func (d *Dir) StoredID() int64 { return d.manifest.StoredID() }
+
 // NoteMissing adds an offset range to Findings.Missing.
 func (d *Dir) NoteMissing(r manifest.Range) {
 	at, found := slices.BinarySearchFunc(d.Findings.Missing, r.First, func(m manifest.Range, first int64) int { return cmp.Compare(m.First, first) })

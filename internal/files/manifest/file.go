@@ -55,6 +55,14 @@ func (f *File) Manifest() *Manifest {
 	return new(Manifest)
 }
 
+// StoredID returns the manifest's id, or 0 if the manifest exists only in memory.
+func (f *File) StoredID() int64 {
+	if f.used == 0 {
+		return 0
+	}
+	return f.Manifest().ID
+}
+
 // Adopt makes a reader's File have the manifest of one that was read later.
 func (f *File) Adopt(later *File) { f.now.Store(later.Manifest()) }
 

@@ -111,3 +111,19 @@ func TestCatFollowReportsDeletedRecords(t *testing.T) {
 	require.Equal(t, app.StatusFailed, <-f.status)
 	require.Contains(t, f.stderr.String(), "the log was truncated to offset 2")
 }
+
+func TestCatFollowReportsAnOverwrittenTruncation(t *testing.T) {
+	log, err := seglog.Open(filepath.Join(t.TempDir(), "orders-0"), seglog.Options{Sync: seglog.SyncNever, ManualEpochs: true})
+	require.NoError(t, err)
+	defer log.Close()
+	appendValue(t, log, "kept")
+	appendValue(t, log, "old")
+	f := follow(t, log.Dir(), "--to", "3")
+	require.Equal(t, "kept", f.next())
+	require.Equal(t, "old", f.next())
+	require.NoError(t, log.TruncateTo(1))
+	appendValue(t, log, "new")
+	appendValue(t, log, "newer")
+	require.Equal(t, app.StatusFailed, <-f.status)
+	require.Contains(t, f.stderr.String(), "the log was truncated to offset 1")
+}

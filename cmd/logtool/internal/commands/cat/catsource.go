@@ -30,7 +30,8 @@ type source struct {
 	flat        *storefs.Flat // may be nil
 	outcomes    logdir.Outcomes
 	decoder     *decoding.Decoder
-	incarnation string // only for --follow
+	incarnation string       // only for --follow
+	truncatedTo func() int64 // since the last refresh; only for --follow
 
 	next, to     int64 // the remaining offset range
 	since, until int64 // the requested time range
@@ -77,6 +78,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	s.warnOfUnknownOutcomes()
 	if c.follow {
 		s.incarnation = t.Incarnation(c.app)
+		s.truncatedTo = s.log.WatchTruncations()
 	}
 	return s, nil
 }
@@ -315,9 +317,12 @@ func (s *source) refresh() error {
 		return err
 	}
 	s.outcomes.Refresh()
-	switch at := s.log.Offsets(); {
-	case at.End < s.next:
-		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", at.End, s.next, seglog.ErrTruncated)
+	at := s.log.Offsets()
+	kept := min(at.End, s.truncatedTo())
+	s.truncatedTo = s.log.WatchTruncations()
+	switch {
+	case kept < s.next:
+		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", kept, s.next, seglog.ErrTruncated)
 	case at.Start > s.next:
 		s.app.Warnf("offsets %d to %d were deleted before they could be shown", s.next, at.Start-1)
 		s.next = at.Start
