@@ -52,10 +52,12 @@ func (l *Log) refresh() error {
 		}
 	}
 	cut := min(recorded, l.cutBefore(fresh))
-	if cut < before && l.owner != nil {
-		l.owner.tracker().Note(cut)       // for a consumer that reads the new records
-		defer l.owner.tracker().Note(cut) // for one that has gone back, and has read the old records again
+	tellConsumers := func() {
+		if cut < before && l.owner != nil {
+			l.owner.tracker().Note(cut)
+		}
 	}
+	tellConsumers() // before one can read the new records
 	set, unused := keepUnchanged(old, fresh.set())
 	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
 	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
@@ -71,6 +73,7 @@ func (l *Log) refresh() error {
 			v.truncate(cut)
 		}
 	})
+	tellConsumers()                         // one may have gone back, and read the old records again
 	l.unstable.Store(fresh.unstable.Load()) // store this before the log end, as an append does
 	l.watermark.Store(fresh.watermark.Load())
 	l.writes.Reset(fresh.writes.Synced(), fresh.writes.End())

@@ -10,34 +10,48 @@ import (
 
 // This file finds the offset to which another process has truncated a read-only log.
 
-// revisionFormat has the manifest's id and its count of truncations.
-const revisionFormat = "%d %d"
+// revisionFormat has the manifest's id, its count of truncations, and the offset, checksum and leader epoch of a sample.
+const revisionFormat = "%d %d %d %d %d"
 
-// Revision returns a text that identifies a read-only log and its truncations so far. A reader stores it with its
-// position, and passes it to ReplacedSince after a restart. It is "" for a log that is open for writing.
-func (l *Log) Revision() string {
+// Revision returns a text that identifies a read-only log and its records below a position. A reader stores it with
+// that position, and passes it to ReplacedSince after a restart. It is "" for a log that is open for writing.
+func (l *Log) Revision(position int64) string {
 	if !l.opts.ReadOnly {
 		return ""
 	}
 	l.append.Lock()
-	defer l.append.Unlock()
-	return fmt.Sprintf(revisionFormat, l.storedID, l.files.Manifest().Truncations)
+	id, truncations := l.storedID, l.files.Manifest().Truncations
+	l.append.Unlock()
+	last := sample{offset: -1}
+	if checksum, ok := l.checksumAt(position - 1); ok {
+		last = sample{position - 1, checksum}
+	}
+	return fmt.Sprintf(revisionFormat, id, truncations, last.offset, last.checksum, l.LeaderEpochAt(position-1))
 }
 
-// ReplacedSince returns the offset from which the log may have other records than it had at a Revision, and whether it
-// was deleted and created again. The offset is math.MaxInt64 if nothing was replaced, or if the text is no revision.
-// Truncations by a Kafka broker show only in the leader epochs.
+// ReplacedSince returns the offset from which a read-only log may have other records than it had at a Revision, and
+// whether it was deleted and created again. The offset is the log start if nothing shows where the change begins. It
+// is math.MaxInt64 if nothing was replaced, or if the text is no revision.
 func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
 	var id, truncations int64
-	if _, err := fmt.Sscanf(revision, revisionFormat, &id, &truncations); err != nil {
+	var last sample
+	var epoch int32
+	if _, err := fmt.Sscanf(revision, revisionFormat, &id, &truncations, &last.offset, &last.checksum, &epoch); err != nil {
 		return math.MaxInt64, false
 	}
 	l.append.Lock()
-	defer l.append.Unlock()
-	if l.replaces(id) {
+	offset, recreated = l.cutAfter(truncations), l.replaces(id)
+	l.append.Unlock()
+	if recreated {
 		return l.logStart(), true
 	}
-	return max(l.cutAfter(truncations), l.logStart()), false
+	if l.firstChanged([]sample{last}) < offset { // a loss, an older copy, or a broker's truncation
+		offset = 0
+		if shared := l.EndOffsetForEpoch(epoch); shared.Epoch >= 0 && shared.EndOffset <= last.offset {
+			offset = shared.EndOffset
+		}
+	}
+	return max(offset, l.logStart()), false
 }
 
 // WatchTruncations is for a reader that keeps a position between iterations. The returned function gives the lowest
@@ -48,7 +62,7 @@ func (l *Log) WatchTruncations() (lowest func() int64) {
 }
 
 // cutBefore returns the offset of a truncation since the last refresh that the log end or the leader epochs show. If
-// they show none, the result is >= the old log end. The caller holds the append lock.
+// they show none, the result is >= the old log end. The caller holds the maintain lock.
 func (l *Log) cutBefore(fresh *Log) int64 {
 	end := fresh.writes.End()
 	if latest, ok := l.epochs.Latest(); ok {
@@ -77,7 +91,7 @@ func (l *Log) reopenWithCut() (fresh *Log, cut int64, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if changed < fresh.cutAfter(seen) {
+		if changed < min(fresh.cutAfter(seen), l.cutBefore(fresh)) {
 			seen--
 		}
 	}
@@ -134,6 +148,7 @@ func (l *Log) firstChanged(samples []sample) int64 {
 
 // checksumAt returns a checksum of a batch's records up to an offset, so that a later split does not change it. It
 // fails if no batch with that offset can be read, or if compaction or packing may have changed the batch.
+// Revisions store the result, so it must stay the same in later releases.
 func (l *Log) checksumAt(offset int64) (checksum uint32, ok bool) {
 	if offset < l.set().First().Base() {
 		return 0, false
@@ -159,7 +174,10 @@ func (l *Log) checksumAt(offset int64) (checksum uint32, ok bool) {
 		if r.Offset > offset {
 			break
 		}
-		fmt.Fprintf(sum, "%d %d %s%s%s", r.Timestamp, len(r.Key), r.Key, r.Value, r.Headers)
+		fmt.Fprintf(sum, "%d %d %s%s", r.Timestamp, len(r.Key), r.Key, r.Value)
+		for _, h := range r.Headers {
+			fmt.Fprintf(sum, " %s=%s", h.Key, h.Value)
+		}
 	}
 	info, err := s.View().Log.Stat()
 	return sum.Sum32(), err == nil && !segment.Rewritten(info)

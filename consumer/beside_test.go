@@ -2,6 +2,8 @@ package consumer
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -109,4 +111,61 @@ func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAConsumerInAnotherProcessDetectsAnOlderCopy(t *testing.T) {
+	for epoch, want := range [][]string{{"kept", "a", "b"}, {"a", "b"}} { // only a new epoch shows where the two differ
+		own, newer, older := newHouse(t), t.TempDir(), t.TempDir()
+		write := func(dir string, epoch int, values ...string) {
+			log := testkit.OpenLog(t, filepath.Join(dir, "orders-0"), seglog.Options{})
+			require.NoError(t, log.SetLeaderEpoch(int32(epoch)))
+			for _, value := range values {
+				testkit.AppendEach(t, log, testkit.One(1, value))
+			}
+			require.NoError(t, log.Close())
+			at := time.Now().Truncate(time.Second).Add(time.Microsecond) // a coarse clock could make it look compacted
+			require.NoError(t, os.Chtimes(testkit.SegmentFile(log.Dir(), 0, ".log"), at, at))
+		}
+		read := func(dir string) []string {
+			c, err := New(testkit.OpenDir(t, dir, seglog.DirOptions{ReadOnly: true}), AppOptions("g", own.store))
+			require.NoError(t, err)
+			defer func() { require.NoError(t, c.Close()) }()
+			require.NoError(t, c.Assign(t.Context(), orders))
+			return poll(t, c)
+		}
+		write(newer, 0, "kept")
+		require.NoError(t, os.CopyFS(older, os.DirFS(newer)))
+		write(newer, 0, "lost")
+		require.Equal(t, []string{"kept", "lost"}, read(newer))
+		write(older, epoch, "a", "b")
+		require.Equal(t, want, read(older))
+	}
+}
+
+func TestAConsumerInAnotherProcessPassesNoRecordsInSilence(t *testing.T) {
+	writer := newHouse(t)
+	writer.writeN(orders, 0, 4)
+	var skipped []int64
+	opts := AppOptions("g", newHouse(t).store)
+	opts.RefreshInterval = time.Nanosecond
+	opts.ManualCommit = true
+	opts.Events.Overtaken = func(_ tp, from, to int64) { skipped = append(skipped, from, to) }
+	c, err := New(testkit.OpenDir(t, "dir", seglog.DirOptions{FS: writer.disk.FS(), ReadOnly: true}), opts)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Close()) }()
+	require.NoError(t, c.Assign(t.Context(), orders))
+	require.Len(t, poll(t, c), 4)
+
+	require.NoError(t, writer.log(orders).TruncateTo(1))
+	writer.write(orders, "a")
+	require.Equal(t, []string{"a"}, poll(t, c))
+	require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: 4}}))
+	committed, err := c.Committed(t.Context(), orders)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, committed[0].Offset, "4 was reached before the truncation")
+
+	require.NoError(t, writer.log(orders).TruncateFullyAndStartAt(100))
+	writer.write(orders, "b")
+	require.Equal(t, []string{"b"}, poll(t, c))
+	require.Equal(t, []int64{2, 100}, skipped)
 }

@@ -71,9 +71,11 @@ func (c *Consumer) followRewinds(f *fetched, log *seglog.Log) (found bool, err e
 	}
 	p.reader.close()
 	if end < f.from.position {
-		if err := c.rewind(p, f.seeks, log, f.from.position, max(end, log.Offsets().Start)); err != nil {
+		to := max(end, log.Offsets().Start)
+		if err := c.rewind(p, f.seeks, log, f.from.position, to); err != nil {
 			return true, err
 		}
+		c.reportOvertaken(p.TopicPartition, f.from.position, to)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +87,11 @@ func (c *Consumer) followRewinds(f *fetched, log *seglog.Log) (found bool, err e
 // current returns the commit of o, lowered if the partition was rewound since its position was read.
 func (c *Consumer) current(o numbered) offsetslog.Commit {
 	commit := o.Commit
-	if end := c.rewoundSince(o.TopicPartition, o.checked); end < o.Offset {
+	end := c.rewoundSince(o.TopicPartition, o.checked)
+	if c.readOnly { // the coordinator does this only for its own Dir
+		end = min(end, c.dir.Rewinds(o.Topic, o.Partition).Limit(c.opts.Group, o.Offset))
+	}
+	if end < o.Offset {
 		commit.Offset = end
 		commit.LeaderEpoch = -1
 		commit.RewoundFrom = o.Offset
@@ -99,9 +105,9 @@ func (c *Consumer) revisions(r *commit) map[*partition]string {
 		return nil
 	}
 	all := map[*partition]string{}
-	for p := range r.offsets {
+	for p, o := range r.offsets {
 		if log, err := c.dir.Partition(p.Topic, p.Partition); err == nil { // onDisk reports the error
-			all[p] = log.Revision()
+			all[p] = log.Revision(o.Offset)
 		}
 	}
 	return all

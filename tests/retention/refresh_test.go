@@ -164,3 +164,13 @@ func TestAReaderSeesABatchWhoseSplitEndsDuringItsOpen(t *testing.T) {
 	}}
 	require.Len(t, storedIn(t, testkit.OpenLog(t, dir, seglog.Options{FS: fsys, ReadOnly: true})), 8)
 }
+
+func TestTheFormatOfARevision(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{LeaderEpoch: 3, AheadBytes: -1})
+	first := seglog.Record{Timestamp: 5, Key: []byte("k"), Value: []byte("v"), Headers: []seglog.Header{{Key: "h", Value: []byte("x")}}}
+	_, err := l.Append([]seglog.Record{first, {Timestamp: 6}}, nil)
+	require.NoError(t, err)
+	markAppended(t, l)
+	reader := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
+	require.Regexp(t, `^[1-9]\d* 0 0 2937759542 3$`, reader.Revision(1))
+}
