@@ -1,7 +1,9 @@
 package remote_test
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/remote"
 )
 
 // tryAppend appends a record, and waits until it is acknowledged.
@@ -105,6 +108,39 @@ func TestWriterWithAFailedDiskContinuesUntilAStandbyIsReady(t *testing.T) {
 		advanceClock(timeout)
 		require.True(t, s.isWriter())
 		require.Equal(t, acknowledged, s.log("healthy", 0).Offsets().End)
+	})
+}
+
+// slowReads delays each read by two heartbeats while `slow` is set.
+type slowReads struct {
+	remote.Store
+	slow *atomic.Bool
+}
+
+func (s slowReads) Read(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	if s.slow.Load() {
+		time.Sleep(2 * heartbeat)
+	}
+	return s.Store.Read(ctx, key, offset, length)
+}
+
+func TestASlowStandbyReplacesAWriterWhoseDiskHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := firstWriter(t, 1)
+		var slow atomic.Bool
+		s := newMember(w.other())
+		s.wrap = func(store remote.Store) remote.Store { return slowReads{store, &slow} }
+		s.start()
+		advanceClock(timeout)
+		slow.Store(true)
+		advanceClock(3 * timeout)
+		w.losePartition()
+		for began := time.Now(); w.Heartbeat().Err == nil; advanceClock(poll) {
+			require.Less(t, time.Since(began), 20*timeout, "the writer has seen no offer")
+		}
+		slow.Store(false)
+		advanceClock(2 * timeout)
+		require.True(t, s.isWriter(), "%v, %v", s.err, s.statusErr())
 	})
 }
 

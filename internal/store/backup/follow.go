@@ -182,14 +182,7 @@ func (f *Follower) Survey(ctx context.Context) error {
 func (f *Follower) NextHeartbeat(ctx context.Context, list bool) (found bool, err error) {
 	claim, n := f.Claim.Entry, f.beat+1
 	if list {
-		n = f.beat
-		err := f.polls.list(ctx, heartbeatsPrefix, heartbeatKey(claim, n), func(o remote.Object) bool {
-			seq, rest, ok := seqIn(o.Key, heartbeatsPrefix)
-			if number, rest, isBeat := seqIn(rest, "-"); isBeat && rest == "" && seq == claim {
-				n = number
-			}
-			return !ok || seq <= claim
-		})
+		n, err = f.newestHeartbeat(ctx)
 		if err != nil || n == f.beat {
 			return false, err
 		}
@@ -204,6 +197,19 @@ func (f *Follower) NextHeartbeat(ctx context.Context, list bool) (found bool, er
 	f.beat, f.Beat = n, b
 	f.known = max(f.known, b.Seq)
 	return true, nil
+}
+
+// newestHeartbeat lists the heartbeats after the last one that was seen, and returns the highest number.
+func (f *Follower) newestHeartbeat(ctx context.Context) (int64, error) {
+	claim, n := f.Claim.Entry, f.beat
+	err := f.polls.list(ctx, heartbeatsPrefix, heartbeatKey(claim, n), func(o remote.Object) bool {
+		seq, rest, ok := seqIn(o.Key, heartbeatsPrefix)
+		if number, rest, isBeat := seqIn(rest, "-"); isBeat && rest == "" && seq == claim {
+			n = number
+		}
+		return !ok || seq <= claim
+	})
+	return n, err
 }
 
 // Failures counts the failed attempts of polls and probes, including those whose retry has succeeded.

@@ -126,9 +126,13 @@ func (h *Heartbeat) pauseLeft() time.Duration {
 	return time.Until(h.mu.pausedUntil)
 }
 
-// Offer answers the last heartbeat: the follower is ready to take over.
+// Offer says that the follower is ready to take over. It answers the newest heartbeat, because the check of the copy
+// may have taken longer than the writer waits for an answer.
 func (f *Follower) Offer(ctx context.Context) error {
-	err := f.polls.createBytes(ctx, heartbeatKey(f.Claim.Entry, f.beat)+offerSuffix, []byte("offer"))
+	n, err := f.newestHeartbeat(ctx)
+	if err == nil {
+		err = f.polls.createBytes(ctx, heartbeatKey(f.Claim.Entry, n)+offerSuffix, []byte("offer"))
+	}
 	if err != nil && !isExists(err) {
 		return err
 	}
