@@ -21,7 +21,7 @@ import (
 var project embed.FS
 
 // ErrMissing means that Kafka's own classes cannot be run here. The error has the reason.
-var ErrMissing = errors.New("Kafka's own classes cannot be run here")
+var ErrMissing = errors.New("cannot run Kafka's own classes here")
 
 // lacksEnv tells the processes that Prepare's starts why it could not build.
 const lacksEnv = "SEGLOG_KAFKA_LACKS"
