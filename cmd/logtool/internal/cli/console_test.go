@@ -101,12 +101,30 @@ func (b *browser) request(path string, form url.Values) (*http.Response, string)
 
 var tags = regexp.MustCompile(`(?s)<option.*?</option>|<[^>]*>`)
 
+func wordsOfPage(body string) string {
+	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(body, " "))), " ")
+}
+
+// search returns the words of all pages of a search. A page ends after some time, and a browser then requests the next.
+func (b *browser) search(path string) string {
+	b.t.Helper()
+	resp, body := b.request(path, nil)
+	require.Equal(b.t, http.StatusOK, resp.StatusCode, path)
+	link := regexp.MustCompile(`data-continue="([^"]*)`).FindStringSubmatch(body)
+	if link == nil {
+		return wordsOfPage(body)
+	}
+	next, err := resp.Request.URL.Parse(html.UnescapeString(link[1]))
+	require.NoError(b.t, err)
+	return wordsOfPage(body) + " " + b.search(next.RequestURI())
+}
+
 // page returns the words of a page, which must have the given status.
 func (b *browser) page(status int, path string, form url.Values) string {
 	b.t.Helper()
 	for {
 		resp, body := b.request(path, form)
-		text := strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(body, " "))), " ")
+		text := wordsOfPage(body)
 		require.Equal(b.t, status, resp.StatusCode, "%s: %s", path, text)
 		if form != nil || !strings.Contains(body, "data-pending") {
 			return text
@@ -200,8 +218,12 @@ func TestTheConsoleShowsAServerADirectoryAndABrokerAlike(t *testing.T) {
 		assert.Regexp(t, `billing 200 \S+ Classic Empty 0 orders workers at most 505 \S+ Share Empty 0 orders `, b.get("/groups"))
 		assert.Contains(t, b.get("/groups/billing?reset=offset&to=404"), "orders-0 100 404 100 ")
 		assert.Regexp(t, `Size 0 503 \S+ \S+ 99 order 4.99 `, b.get("/topics/orders"))
-		assert.Regexp(t, `Size 0 108 \S+ \S+ 7 aborted order 1.7 9 B Searched 505 of 505 `, b.get(`/topics/orders?search=1\.7$&regexp=on&in=value`))
-		assert.Contains(t, b.get("/topics/orders?search=1.7&committed=on"), "No record matches.")
+		found := b.search(`/topics/orders?search=1\.7$&regexp=on&in=value`)
+		assert.Regexp(t, `Size 0 108 \S+ \S+ 7 aborted order 1.7 9 B Searched .*505 of 505 `, found)
+		assert.Equal(t, 1, strings.Count(found, " order "))
+		found = b.search("/topics/orders?search=1.7&committed=on")
+		assert.Contains(t, found, "No record matches.")
+		assert.NotContains(t, found, " order ")
 		assert.Contains(t, b.get("/topics/orders/settings"), "segment.bytes 4000 this topic")
 		_, bytes := b.request("/download/orders/0/503?part=value", nil)
 		assert.Equal(t, "order 4.99", bytes)
