@@ -54,11 +54,24 @@ func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
 	return max(offset, l.logStart()), false
 }
 
-// WatchTruncations is for a reader that keeps a position between iterations. The returned function gives the lowest
-// offset to which the log was truncated since this call, or math.MaxInt64.
-func (l *Log) WatchTruncations() (lowest func() int64) {
-	generation := l.generation()
-	return func() int64 { return l.truncatedSince(generation) }
+// TruncationWatch is for a reader that keeps a position between iterations. The zero value sees no truncation.
+type TruncationWatch struct {
+	log        *Log
+	generation int64
+}
+
+// WatchTruncations returns a watch that begins now. It needs no release.
+func (l *Log) WatchTruncations() TruncationWatch { return TruncationWatch{l, l.generation()} }
+
+// Next returns the lowest offset to which the log was truncated since the previous call, or math.MaxInt64.
+func (w *TruncationWatch) Next() int64 {
+	if w.log == nil {
+		return math.MaxInt64
+	}
+	v := w.log.view.Load()
+	lowest := v.cuts.since(w.generation)
+	w.generation = v.generation
+	return lowest
 }
 
 // cutBefore returns the offset of a truncation since the last refresh that the log end or the leader epochs show. If

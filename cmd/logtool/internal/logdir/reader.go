@@ -19,7 +19,6 @@ type Reader interface {
 	Transactions() ([]seglog.Transaction, error)
 	// Refresh picks up what was written meanwhile. For a broker, call RefreshBrokers first.
 	Refresh() error
-	WatchTruncations() (lowest func() int64)
 	Close() error
 }
 
@@ -45,11 +44,6 @@ func (r brokerReader) OffsetForTime(timestamp int64) (seglog.TimestampOffset, bo
 
 func (r brokerReader) Transactions() ([]seglog.Transaction, error) {
 	return r.Partition.Transactions(r.ctx)
-}
-
-// WatchTruncations knows only a broker's log end.
-func (r brokerReader) WatchTruncations() func() int64 {
-	return func() int64 { return r.Offsets().End }
 }
 
 func (r brokerReader) Refresh() error { return r.Err }

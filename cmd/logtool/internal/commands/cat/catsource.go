@@ -30,8 +30,8 @@ type source struct {
 	flat        *storefs.Flat // may be nil
 	outcomes    logdir.Outcomes
 	decoder     *decoding.Decoder
-	incarnation string       // only for --follow
-	truncatedTo func() int64 // since the last refresh; only for --follow
+	incarnation string // only for --follow
+	truncations seglog.TruncationWatch
 
 	next, to     int64 // the remaining offset range
 	since, until int64 // the requested time range
@@ -78,7 +78,9 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	s.warnOfUnknownOutcomes()
 	if c.follow {
 		s.incarnation = t.Incarnation(c.app)
-		s.truncatedTo = s.log.WatchTruncations()
+		if log, ok := s.log.(*seglog.Log); ok {
+			s.truncations = log.WatchTruncations()
+		}
 	}
 	return s, nil
 }
@@ -318,8 +320,7 @@ func (s *source) refresh() error {
 	}
 	s.outcomes.Refresh()
 	at := s.log.Offsets()
-	kept := min(at.End, s.truncatedTo())
-	s.truncatedTo = s.log.WatchTruncations()
+	kept := min(at.End, s.truncations.Next())
 	switch {
 	case kept < s.next:
 		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", kept, s.next, seglog.ErrTruncated)
