@@ -98,7 +98,7 @@ func TestALogIsMadeForWhatReadsItAlone(t *testing.T) {
 	works, err := flags{works: "^scan-1$"}.selectWorks()
 	require.NoError(t, err)
 	require.Equal(t, []string{"fill-1", "scan-1"}, []string{works[0].ID, works[1].ID})
-	works, err = flags{works: "^get-4gib"}.selectWorks()
+	works, err = flags{works: "^open-4gib"}.selectWorks()
 	require.Error(t, err, "growth is asked for by a flag: %v", works)
 	works, err = flags{works: "^open-4gib", growth: true}.selectWorks()
 	require.NoError(t, err)
