@@ -145,11 +145,14 @@ func TestMetricsAgreeWithTheClients(t *testing.T) {
 
 	shipping := interop.StartServer(t, "", "--metrics", "127.0.0.1:0", "--remote", "file://"+filepath.ToSlash(t.TempDir()),
 		"--forward", "kafka://"+interop.StartServer(t, "").Addr)
-	printed, err := exec.Command(interop.LogtoolPath(t), "topics", "create", "kafka://"+shipping.Addr+"/cold", "--set", "remote.storage.enable=true").CombinedOutput()
+	printed, err := exec.Command(interop.LogtoolPath(t), "topics", "create", "kafka://"+shipping.Addr+"/cold",
+		"--set", "remote.storage.enable=true", "--set", "seglog.retention.groups=audit").CombinedOutput()
 	require.NoError(t, err, "%s", printed)
+	produce(t, connect(t, shipping.Addr), "cold")
 	url := "http://" + said(t, shipping.Process, metricsLine) + "/metrics"
 	shipping.Await("the forwarder has the topic", func() bool { return strings.Contains(get(t, url), "seglog_forward_lag{") })
 	page += get(t, url)
+	require.InDelta(t, recordBytes, value(`group_held_bytes{group="audit",topic="cold"}`), 100)
 	manual := read(t, "docs/server/monitoring.md") + read(t, "docs/reference/metrics.md")
 	for _, name := range regexp.MustCompile(`\b(seglog|process|go)_\w+`).FindAllString(manual+read(t, dashboardFile), -1) {
 		require.Regexp(t, `\b`+name+`\b`, page)
