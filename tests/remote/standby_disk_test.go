@@ -119,7 +119,7 @@ type slowReads struct {
 
 func (s slowReads) Read(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
 	if s.slow.Load() {
-		time.Sleep(2 * heartbeat)
+		time.Sleep(2 * heartbeat) // on the simulated clock
 	}
 	return s.Store.Read(ctx, key, offset, length)
 }
