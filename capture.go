@@ -118,7 +118,7 @@ func (l *Log) captureSettled() (c capture, err error) {
 	}
 	c.state = backup.Log{
 		Start: min(v.start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.set.Active.Base(),
-		Producers: s.producers, LeaderEpoch: s.epoch,
+		Producers: s.producers, LeaderEpoch: s.epoch, Epochs: s.epochOwner, EpochMarks: s.epochMarks,
 		Truncations: v.point.Truncations, Manifest: v.point.ID, Change: v.point.Number,
 	}
 	if l.opts.Replicated {
@@ -135,8 +135,10 @@ func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.LastState()
 	c.state.Compaction = st.Compaction
-	c.state.Epochs = st.Epochs
-	c.state.EpochMarks = st.Marks
+	if l.opts.ReadOnly { // in a writable log, the stored values may be newer than the captured epoch
+		c.state.Epochs = st.Epochs
+		c.state.EpochMarks = st.Marks
+	}
 	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers
 	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.knownGaps(c.state.End)

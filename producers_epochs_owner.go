@@ -133,10 +133,8 @@ func (l *Log) endAutomaticEpochsLocked(next int32) error {
 func (l *Log) yieldEpochsLocked(owner checkpoint.EpochOwner, relabel bool) error {
 	e, end := &l.epochs, l.writes.End()
 	byLog := e.Owner == checkpoint.EpochsByLog
-	if byLog && e.TruncateFromEnd(end) { // after a crash, an epoch without records would look like the program's
-		if err := e.Save(); err != nil {
-			return err
-		}
+	if byLog {
+		e.TruncateFromEnd(end)
 	}
 	marks := e.Marks
 	marks.AutomaticEnd = end
@@ -191,6 +189,12 @@ func (l *Log) storeEpochMarksLocked(owner checkpoint.EpochOwner, marks checkpoin
 	}
 	if err := l.files.BeforeWrite(); err != nil {
 		return err
+	}
+	if l.epochs.Owner == checkpoint.EpochsByLog && owner != checkpoint.EpochsByLog {
+		// After a crash, a withdrawn epoch that is still in the file would look like one of the new owner.
+		if err := l.epochs.SaveOrRemove(); err != nil {
+			return err
+		}
 	}
 	err := l.files.ChangeState(func(st *checkpoint.State) {
 		st.Epochs = owner

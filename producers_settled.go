@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
 )
 
@@ -23,6 +24,8 @@ type settledState struct {
 	activeSize int64
 	sizeErr    error
 	epoch      int32
+	epochOwner checkpoint.EpochOwner
+	epochMarks checkpoint.EpochMarks
 	automatic  bool                      // the log has begun that epoch by itself
 	queued     []*producerstate.Snapshot // not yet on disk
 	recent     []byte                    // see producerstate.RecentName; nil if the log has not read it
@@ -55,6 +58,8 @@ func (l *Log) settleLocked(end int64) {
 	s := &l.settled
 	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
 	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.writes.Failure() != nil
+	s.epochOwner = l.epochs.Owner
+	s.epochMarks = l.epochs.Marks
 	s.automatic = l.epochs.IsAutomatic(s.epoch, end)
 	s.syncFirst = min(l.shipping.syncFirst, end)
 	if !slices.Equal(s.queued, l.producers.snapshots) {

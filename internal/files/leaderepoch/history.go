@@ -158,11 +158,11 @@ func (h *History) Begin(epoch int32, offset int64) error {
 	if _, err := h.Assign(epoch, offset); err != nil {
 		return err
 	}
-	err := h.write()
-	if vfs.IsNoSpace(err) && h.advanced && epoch == h.current {
-		err = h.replaceOnFullDisk()
+	save := h.write
+	if h.advanced && epoch == h.current { // such an epoch must not block appends that still fit, such as a group's commits
+		save = h.SaveOrRemove
 	}
-	if err != nil {
+	if err := save(); err != nil {
 		h.Restore(before)
 		return err
 	}
@@ -170,9 +170,12 @@ func (h *History) Begin(epoch int32, offset int64) error {
 	return nil
 }
 
-// replaceOnFullDisk keeps an epoch that Advance began from blocking appends that still fit, such as a group's commits.
-// It removes the file to make room for the new one. While there is none, an open takes the epochs from the batches.
-func (h *History) replaceOnFullDisk() error {
+// SaveOrRemove is like Save, but leaves no outdated file. On a full disk it removes the file to make room for the
+// new one. While there is none, an open takes the epochs from the batches.
+func (h *History) SaveOrRemove() error {
+	if err := h.write(); !vfs.IsNoSpace(err) {
+		return err
+	}
 	if err := vfs.RemoveDurably(h.FS, h.Path); err != nil {
 		return err
 	}
