@@ -138,8 +138,10 @@ func (c *capture) addStoredState() {
 	if l.opts.ReadOnly { // in a writable log, the stored values may be newer than the captured epoch
 		c.state.Epochs = st.Epochs
 		c.state.EpochMarks = st.Marks
+	} else if st.Producers {
+		c.state.Producers = true
 	}
-	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers
+	c.state.KnownGaps, c.state.Joined = st.KnownGaps, st.Joined
 	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.knownGaps(c.state.End)
 	}

@@ -297,7 +297,7 @@ func (o *opening) openClosedTail() error {
 	switch {
 	case err == nil && active.NextOffset() == end:
 		o.recovery.Clean = true
-		err = errors.Join(o.collectEpochs(segments), o.reloadProducers(segments, end, !ours || o.noProducers()))
+		err = errors.Join(o.collectEpochs(segments), o.reloadProducers(segments, end, o.noProducers()))
 		if ours && !o.producers.any {
 			active.NoneAborted()
 		}
@@ -358,7 +358,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 		return err
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {
-		st.Producers = st.Producers || l.producers.any
+		st.Producers = (st.Producers && l.files.HasOwnState()) || l.producers.any
 		l.epochs.Record(st, end)
 		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point

@@ -119,7 +119,7 @@ func (r *repairing) secure() error {
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
 		// Open looks for producers below the recovery point only if this flag or a snapshot says that there are some.
-		st.Producers = st.Producers || r.hasProducers
+		st.Producers = (st.Producers && l.HasOwnState()) || r.hasProducers
 		if len(r.report.Replaced) > 0 { // it may be a version from before a compaction
 			st.FirstDirty = min(st.FirstDirty, r.report.Replaced[0].First)
 		}

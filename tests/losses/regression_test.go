@@ -303,3 +303,26 @@ func TestALossStaysAcceptedWhenTheStoreHasAPartOfIt(t *testing.T) {
 		w.requireWhole()
 	})
 }
+
+func TestARepairOfALogWithoutStateAndSnapshotsKeepsItsProducers(t *testing.T) {
+	setup{owner: aDir, shipping: ships, change: nothing, killed: true}.run(t, func(w *world) {
+		w.lose("snapshots", "state")
+		require.NoError(w.t, w.repair())
+		w.requireWhole()
+	})
+}
+
+func TestAClosedLogWithoutStateAndSnapshotsRecognizesARetry(t *testing.T) {
+	forEach(t, allOwners, noStore, func(w *world) {
+		send := func() seglog.AppendResult {
+			require.NoError(w.t, w.open())
+			result, err := w.log.Append([]seglog.Record{{Key: []byte("k")}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 9}})
+			require.NoError(w.t, err)
+			require.NoError(w.t, w.stop())
+			return result
+		}
+		require.False(w.t, send().Duplicate)
+		w.lose("snapshots", "state")
+		require.True(w.t, send().Duplicate)
+	})
+}

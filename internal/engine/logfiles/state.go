@@ -66,7 +66,8 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 		return err
 	}
 	if !d.HasOwnState() {
-		state = checkpoint.State{RecoveryPoint: UnknownOffset}
+		// A state that is written before the batches are read must not claim that there are no producers.
+		state = checkpoint.State{RecoveryPoint: UnknownOffset, Producers: true}
 	}
 	d.wasClosed = state.Clean != nil
 	d.GapsBelow = broker.FirstDirty
