@@ -664,7 +664,9 @@ func (m *producersModel) Reopen(t *rapid.T) {
 	if m.opts.Replicated {
 		m.watermark = m.log.Tiers().LocalStart // the log start, unless segments are offloaded
 	}
-	if lost == "epochs" {
+	if lost == "epochs" && m.hasEpochsOfTheStore() {
+		m.leader = m.log.LeaderEpoch()
+	} else if lost == "epochs" {
 		m.epochs = nil
 		m.leader = 0
 		for _, b := range m.since(max(m.first, m.local)) {

@@ -58,3 +58,23 @@ func (m tieredProducers) Offload(t *rapid.T) {
 func (m tieredProducers) Wait(t *rapid.T) {
 	testkit.Pass(rapid.SampledFrom([]time.Duration{2 * time.Second, 2 * testkit.RemoteWindow}).Draw(t, "time"))
 }
+
+// hasEpochsOfTheStore reports whether a log that has lost its checkpoint has the right epoch for every offset again.
+// That needs a store with all its records. The store may still lack a last epoch without records.
+func (m *producersModel) hasEpochsOfTheStore() bool {
+	if m.remote == nil || m.log.LeaderEpoch() > m.leader {
+		return false
+	}
+	for offset := m.start; offset < m.end; offset++ {
+		want := int32(-1)
+		for _, e := range m.epochs {
+			if e.start <= offset {
+				want = e.epoch
+			}
+		}
+		if m.log.LeaderEpochAt(offset) != want {
+			return false
+		}
+	}
+	return true
+}
