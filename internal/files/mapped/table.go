@@ -268,6 +268,13 @@ func (t *Table) TruncateTo(count int) error {
 	if count >= old {
 		return nil
 	}
+	if twoSlots := 2 * int64(t.layout.EntrySize); count == 0 && t.length < twoSlots {
+		// An open treats a single zero slot as an entry, but two zero slots as padding, so extend the file
+		// before the entry is zeroed. That needs no space, because both slots are in the same disk block.
+		if err := t.setLength(twoSlots); err != nil {
+			return err
+		}
+	}
 	t.count.Store(int64(count))
 	t.cuts.Add(1)
 	size, memory := t.layout.EntrySize, t.memory()
@@ -286,16 +293,7 @@ func (t *Table) TruncateTo(count int) error {
 	if err == nil {
 		err = t.writeThrough(count, old)
 	}
-	if err != nil {
-		return err
-	}
-	if count > 0 || t.length >= 2*int64(size) {
-		return nil
-	}
-	// The next open would treat a single zero slot as an entry, but two zero slots as padding, so
-	// extend the file to two slots. That needs no space, because both slots are in the same disk
-	// block.
-	return t.setLength(2 * int64(size))
+	return err
 }
 
 // Reset removes all entries and makes the table usable up to its capacity.
