@@ -205,7 +205,7 @@ func failRandomly(t *testing.T, tiered bool, seeds int) {
 					case run > 0:
 						run--
 						return simstore.Fail
-					case r.N > 20 && n < 8:
+					case r.N > 60 && n < 8: // an outage during the first open would fail it
 						run = 30
 						return []simstore.Fault{simstore.FailAfter, simstore.Late}[n%2]
 					case n < 60:
