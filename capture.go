@@ -243,6 +243,9 @@ func (c *capture) tail(path string, last captureFingerprint) (*capture, backup.F
 	if f.log != c.files.log || f.closed || !f.valid() || !set.Has(f.view.set.Active) {
 		return nil, backup.FolderCapture{}
 	}
+	if c.state.Epochs != last.state.Epochs || c.state.EpochMarks != last.state.EpochMarks { // it needs the epochs' checkpoint
+		return nil, backup.FolderCapture{}
+	}
 	t := &capture{captureFingerprint: captureFingerprint{f, c.activeSize, last.state}}
 	t.state.End, t.state.HighWatermark, t.state.LeaderEpoch = c.state.End, c.state.HighWatermark, c.state.LeaderEpoch
 	t.state.Producers, t.state.KnownGaps = c.state.Producers, c.state.KnownGaps
