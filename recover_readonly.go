@@ -139,7 +139,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 			wasCut = true
 			err = errStale
 		}
-		if err == nil && fresh.files.Manifest().Truncations > 0 {
+		if err == nil {
 			fresh.takeSamples()
 		}
 		if err == nil && producers {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/seglog/seglog/segment"
 )
@@ -95,7 +96,8 @@ func (l *Log) reopenWithCut() (fresh *Log, cut int64, err error) {
 		return nil, 0, err
 	}
 	seen := l.view.Load().point.Truncations
-	if changed := fresh.firstChanged(l.samples); changed < fresh.cutAfter(seen) {
+	changed := fresh.firstChanged(l.samples)
+	if changed < fresh.cutAfter(seen) {
 		// The cause may be a truncation that began after fresh read the manifest.
 		if err := fresh.retireAll(); err != nil {
 			return nil, 0, err
@@ -105,11 +107,12 @@ func (l *Log) reopenWithCut() (fresh *Log, cut int64, err error) {
 			return nil, 0, err
 		}
 		if changed < min(fresh.cutAfter(seen), l.cutBefore(fresh)) {
-			seen--
+			seen = max(seen-1, 0)
 		}
 	}
 	start := min(l.logStart(), fresh.logStart())
-	if fresh.replaces(l.storedID) {
+	unexplained := changed < min(fresh.cutAfter(seen), l.cutBefore(fresh)) // a loss, or an older copy
+	if unexplained || fresh.replaces(l.storedID) {
 		return fresh, start, nil
 	}
 	return fresh, max(fresh.cutAfter(seen), start), nil // a full truncation is recorded with the offset 0
@@ -130,19 +133,17 @@ func (l *Log) cutAfter(n int64) int64 {
 
 // sample is the checksum of the records at an offset. A writer records a truncation before it changes the files. If a
 // reader opens the log in between, only a changed sample tells it later that it has seen the old records.
+// A changed sample also shows that an older copy of the log was put back, and has grown again.
 type sample struct {
 	offset   int64
 	checksum uint32
 }
 
-// takeSamples samples the first and the last offset that the latest truncation may have yet to remove.
+// takeSamples samples the first offset that the latest truncation may have yet to remove, and the log's last offset.
 func (l *Log) takeSamples() {
-	first := max(l.cutAfter(l.files.Manifest().Truncations-1), l.set().First().Base())
+	first := max(l.cutAfter(max(l.files.Manifest().Truncations-1, 0)), l.set().First().Base())
 	last := l.writes.End() - 1
-	if first > last {
-		return
-	}
-	for _, offset := range []int64{first, last} {
+	for _, offset := range slices.Compact([]int64{min(first, last), last}) {
 		if checksum, ok := l.checksumAt(offset); ok {
 			l.samples = append(l.samples, sample{offset, checksum})
 		}
