@@ -145,7 +145,7 @@ func (l *Log) noProducers() bool {
 	if l.files.HasOwnState() {
 		return !l.files.StateNow().Producers
 	}
-	return l.files.BrokerClosed() && !l.files.Findings.StateLost
+	return l.files.BrokerClosed() && !l.files.Findings.StateLost && l.files.InBrokersDirectory()
 }
 
 // reloadProducers rebuilds the producer state from the records below offset. See replay.Log.Reload.

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/txnindex"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/remote"
@@ -280,7 +281,11 @@ func (r *repairing) plan() (err error) {
 		out.aborted, out.txnReindexed = txns.entries, txns.changed()
 		r.segments = append(r.segments, out)
 	}
-	r.hasProducers = txns.hasProducers
+	offloaded, err := tier.HasOffloadedFile(l.FS, l.Path)
+	if err != nil {
+		return err
+	}
+	r.hasProducers = txns.hasProducers || (offloaded && !l.HasOwnState()) // the plan reads no offloaded segment
 	r.report.End = r.end()
 	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
 		r.markUndecided(txns)

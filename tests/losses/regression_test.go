@@ -324,5 +324,28 @@ func TestAClosedLogWithoutStateAndSnapshotsRecognizesARetry(t *testing.T) {
 		require.False(w.t, send().Duplicate)
 		w.lose("snapshots", "state")
 		require.True(w.t, send().Duplicate)
+		w.lose("snapshots")
+		w.removeFiles(w.files("seglog.")...)
+		require.True(w.t, send().Duplicate)
+	})
+}
+
+func TestARepairOfALogWithoutStateAndSnapshotsKeepsItsOffloadedProducers(t *testing.T) {
+	setup{owner: aDir, shipping: tiers, change: nothing}.run(t, func(w *world) {
+		require.NoError(w.t, w.open())
+		afterProducers := w.log.Offsets().End
+		for range 40 {
+			w.beginSegment()
+		}
+		require.NoError(w.t, w.log.Offload(w.t.Context()))
+		require.GreaterOrEqual(w.t, w.log.Tiers().LocalStart, afterProducers)
+		require.NoError(w.t, w.stop())
+		w.lose("snapshots", "state")
+		require.NoError(w.t, w.disk.WriteFile(w.files(".timeindex")[0], []byte("damaged")))
+		require.NoError(w.t, w.repairWithoutStore())
+		require.NoError(w.t, w.open())
+		producers, err := w.log.Producers()
+		require.NoError(w.t, err)
+		require.Len(w.t, producers, 2)
 	})
 }

@@ -56,7 +56,7 @@ func (d *Dir) rebuild(s Segments) error {
 		change(manifest.Rewritten, 0, below)
 	}
 	// A copied log that the store turns out to have must not replace that copy.
-	if d.brokerHadIt && len(s.Bases) > 0 && (!d.Ships || d.HasOwnState() || d.inBrokersDirectory()) {
+	if d.brokerHadIt && len(s.Bases) > 0 && (!d.Ships || d.HasOwnState() || d.InBrokersDirectory()) {
 		from, err := d.changedByBroker(s, missing)
 		if err != nil {
 			return err

@@ -41,7 +41,7 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 	m, broker := d.Manifest(), d.BrokerState()
 	kept := m.ID != 0 && err != nil || state.Manifest != 0 // the last seglog to write the log kept a manifest
 	d.brokerHadIt = !d.noBrokerSince &&
-		(cleanedElsewhere || d.inBrokersDirectory() || err != nil && !kept && !d.wasShipped(broker))
+		(cleanedElsewhere || d.InBrokersDirectory() || err != nil && !kept && !d.wasShipped(broker))
 	d.brokerCleaned = cleanedElsewhere || d.brokerHadIt && broker.FirstDirty > state.FirstDirty
 	d.recorded = kept && !d.brokerHadIt && m.ID != 0 && m.Number >= state.Manifest
 	// The checkpoints lag the state, unless that is lost, or the log has been replaced by an older copy of itself.
@@ -131,8 +131,8 @@ func (d *Dir) wasShipped(checkpointed checkpoint.State) bool {
 	return claimed || err != nil || checkpointed.RecoveryPoint > 0 && checkpointed.RecoveryPoint < UnknownOffset
 }
 
-// inBrokersDirectory reports whether a broker can have loaded the log.
-func (d *Dir) inBrokersDirectory() bool {
+// InBrokersDirectory reports whether a broker can have loaded the log.
+func (d *Dir) InBrokersDirectory() bool {
 	root := filepath.Dir(d.Path)
 	meta, err := checkpoint.ReadMetaProperties(d.FS, filepath.Join(root, layout.MetaPropertiesName))
 	zooKeeper := err == nil && meta.Version == 0
