@@ -113,6 +113,7 @@ func TestCompactedLogReplaysToSameState(t *testing.T) {
 	effort.Slow(t)
 	opts := quiet
 	opts.Partitions = 1
+	var shortened int // a transaction that stays open from the start leaves nothing to compact
 	for seed := range level.Seeds(100) {
 		h := newHarness(t, opts)
 		rnd := rand.New(rand.NewPCG(seed, 0))
@@ -127,13 +128,16 @@ func TestCompactedLogReplaysToSameState(t *testing.T) {
 		want := replayed(t, all).summary()
 		for _, tombstones := range []bool{true, false} {
 			left := compacted(all, stable, tombstones)
-			require.Less(t, len(left), len(all))
+			if len(left) < len(all) {
+				shortened++
+			}
 			require.Equal(t, want, replayed(t, left).summary(), "seed %d, tombstones %v", seed, tombstones)
 		}
 		h.reopen()
 		require.NoError(t, h.Load(ctx))
 		require.Equal(t, want, h.partitions[0].mu.summary(), "seed %d", seed)
 	}
+	require.Greater(t, shortened, 150)
 }
 
 // Runs the real cleaner several times. It removes superseded, aborted and expired records and old tombstones,
