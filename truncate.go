@@ -188,8 +188,11 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSpli
 	if split != nil {
 		l.applyKeptLocked(split, offset)
 	}
+	before := l.view.Load().point
 	l.publishEndLocked(all[:keep], end, offset)
 	if err := l.cutFiles(last, all[keep:], offset, split); err != nil {
+		// The next open may complete the truncation, so a shipment must not say that it is done.
+		l.publish(func(v *view) { v.point = before })
 		return err
 	}
 	if last.NextOffset() < offset {
