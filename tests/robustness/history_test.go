@@ -70,6 +70,13 @@ func TestAnOpenFetchesNothingThatWasRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { runFaultHistory(t, 30, testkit.NewRemote(30)) })
 }
 
+// With these seeds, a full disk keeps an offload out of the state, and a power loss takes shipped records.
+func TestALogOpensIfOnlyTheStoreKnowsOfItsLastOffload(t *testing.T) {
+	for _, seed := range []uint64{878235975, 878236172} {
+		synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
+	}
+}
+
 func runFaultHistory(t *testing.T, seed uint64, remote *testkit.Remote) {
 	h := &faultHistory{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
 	h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})

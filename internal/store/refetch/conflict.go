@@ -45,8 +45,11 @@ func (l *Log) Compare(found logfiles.Segments, end int64) error {
 	}
 	from, follows := m.Follows(theirs.Point())
 	longer := min(theirs.End, l.validBelow()) > end && len(found.Bases) > 0 && l.Files.HasOwnState()
+	// The store can learn of an offload before the state does, and a power loss can then take the unsynced records.
+	powerLoss := follows && m.ID == theirs.Manifest && ours.Clean == nil && end >= max(theirs.End-theirs.Unsynced, theirs.LocalStart)
 	switch {
-	case longer && (theirs.Start > max(end, ours.DurableEnd) || theirs.LocalStart > ours.LogStartOffset):
+	case longer && theirs.Start > max(end, ours.DurableEnd):
+	case longer && theirs.LocalStart > ours.LogStartOffset && !powerLoss:
 	case longer && m.ID != theirs.Manifest && ours.Clean != nil && ours.Clean.EndOffset < theirs.End: // 0.3.0 counted no truncation
 	case follows && !l.Files.Thorough && (m.ID == theirs.Manifest || !longer):
 		return nil // the store's gate compares the segments when they are shipped
