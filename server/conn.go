@@ -111,7 +111,6 @@ func (c *conn) next() (err error) {
 		return err
 	}
 	if c.bareLogin && c.may.Pending() {
-		c.socket.SetWriteDeadline(time.Now().Add(shutdownGrace))
 		return c.bareLoginStep()
 	}
 	c.size, err = c.readHeader()

@@ -205,6 +205,9 @@ func (c *conn) bareLoginStep() error {
 	if err != nil {
 		return c.may.Ended()
 	}
+	if err := c.beginWrite(header{}); err != nil {
+		return err
+	}
 	_, err = c.socket.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(reply))), reply...))
 	return err
 }

@@ -193,3 +193,16 @@ func TestNonLoopbackListenerMustBeSecure(t *testing.T) {
 	}
 	require.ErrorContains(t, sasl.Check(network, server.Options{}), "SASL needs users")
 }
+
+func TestALoginAfterHandshakeVersionZeroHasTheWholeLoginTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, server.Options{}).pipes(sasl).dial()
+		c.must(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"})
+		advanceClock(9 * time.Second)
+		_, err := c.Write(sized([]byte("\x00alice\x00" + password)))
+		require.NoError(t, err)
+		_, err = c.readSized()
+		require.NoError(t, err)
+		require.True(t, c.served())
+	})
+}
