@@ -73,3 +73,20 @@ func TestAFullDiskDuringTheFirstSetLeaderEpochDoesNotFenceTheProgram(t *testing.
 		require.NoError(t, w.log("orders", 0).SetLeaderEpoch(2))
 	})
 }
+
+func TestAnUnreadablePartitionDoesNotShipTheProgramsEpochAsAnAutomaticOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		l := w.log("orders", 0)
+		w.write(l, 1)
+		w.ship()
+		end := l.Offsets().End
+		w.disk.Fail(logtest.Calls{Kind: logtest.ReadDir, Name: "orders-0"}, syscall.EACCES)
+		require.NoError(t, l.SetLeaderEpoch(5))
+		w.write(l, 1)
+		require.Error(t, l.Ship(t.Context()))
+		other := w.other()
+		require.NoError(t, other.takeOver())
+		require.Equal(t, end, other.log("orders", 0).Offsets().End)
+	})
+}
