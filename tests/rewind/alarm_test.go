@@ -127,9 +127,7 @@ func TestGroupsLearnOfATruncationThroughTheTargetOfALink(t *testing.T) {
 		w.commit("billing", 10)
 		w.must(w.node.Close())
 		w.must(os.Rename(link, target))
-		if err := os.Symlink(target, link); err != nil {
-			t.Skip(err)
-		}
+		symlink(t, target, link)
 		for _, end := range []int64{5, 6} {
 			l := testkit.OpenLog(t, target, seglog.AppOptions())
 			w.must(l.TruncateTo(end))

@@ -3,6 +3,7 @@ package rewind_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,6 +12,19 @@ import (
 	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/testkit"
 )
+
+// symlink creates a symbolic link. It skips the test if Windows cannot create one.
+func symlink(t *testing.T, target, link string) {
+	t.Helper()
+	err := os.Symlink(target, link)
+	if err == nil {
+		_, err = os.Readlink(link)
+	}
+	if err != nil && runtime.GOOS == "windows" {
+		t.Skip("a symbolic link needs a privilege on Windows, and Wine 8 reports success but creates none:", err)
+	}
+	require.NoError(t, err)
+}
 
 func TestATruncationThroughALinkReachesTheGroupsOfItsTarget(t *testing.T) {
 	for _, inDir := range []bool{false, true} {
@@ -29,9 +43,7 @@ func TestATruncationThroughALinkReachesTheGroupsOfItsTarget(t *testing.T) {
 			start(other)
 			w.must(w.node.Close())
 			link := filepath.Join(other, "debit-0")
-			if err := os.Symlink(filepath.Join(home, "debit-0"), link); err != nil {
-				t.Skip("this system does not let the test create a symlink:", err)
-			}
+			symlink(t, filepath.Join(home, "debit-0"), link)
 			change := func(l *seglog.Log) {
 				w.must(l.TruncateTo(5))
 				testkit.AppendEach(t, l, make([]seglog.Record, appended)...)
