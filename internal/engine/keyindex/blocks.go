@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seglog/seglog/internal/files/mapped"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -74,10 +73,8 @@ func (x *Index) pread(r *run, b []byte, at int64) error {
 func copyMapped(dst, memory []byte) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if p := recover(); mapped.IsFault(p) {
+		if recover() != nil { // copy panics for no other reason
 			err = errDamaged
-		} else if p != nil {
-			panic(p)
 		}
 	}()
 	copy(dst, memory)
