@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/pki"
 )
@@ -215,10 +216,12 @@ func TestARegistryIsReachedWithALoginAndTLS(t *testing.T) {
 	}
 	appends(t, lookalikes+framedLine(7, 43), log, "--input", "json")
 	requests.Store(0)
+	began := time.Now()
 	got := run(t, with(login, "cat", log)...)
+	periods := int32(time.Since(began)/schema.RetryAfter) + 1
 	require.Regexp(t, `(?s)^41\n42\n\[schema 100: not found in the registry\].*\n43\n$`, got.stdout)
 	require.Equal(t, app.StatusFailed, got.status)
-	require.Less(t, requests.Load(), int32(500))
+	require.Less(t, requests.Load(), 150*periods, "each period allows 50 unknown ids, with two requests each")
 
 	refused := func(args []string, want string) {
 		t.Helper()
