@@ -97,8 +97,10 @@ func (w *world) keepUntilConsumed() {
 	expect := func(want int) {
 		var left int
 		w.await("retention removes what is consumed", func() bool {
-			left = strings.Count(w.lookUp("cat", w.server.url()+"/"+queued), "\n")
-			return left <= want
+			// cat fails if retention removes the record that it is about to fetch.
+			r := w.try("", "cat", w.server.url()+"/"+queued)
+			left = strings.Count(r.stdout, "\n")
+			return r.status == 0 && left <= want
 		})
 		if left < want {
 			w.abandon(skipped, "%s has %d records, but %s has yet to consume %d", queued, left, drainer, want)
