@@ -72,3 +72,43 @@ func (w *twins) requireOneRange(offset int64, lookUp func(*seglog.Log) error) {
 	require.NoError(t, lookUp(l))
 	require.Len(t, client.Requests(), before+2, "the cache has both ranges")
 }
+
+func TestALookUpTakesOneRequestIfItsRangeIsPartlyCached(t *testing.T) {
+	const batches = 10
+	w := newTwins(t, 1, 1<<20)
+	for i := range int64(batches) {
+		_, err := w.tiered.Append([]seglog.Record{{Timestamp: w.now + i, Value: make([]byte, 16_000)}}, nil)
+		require.NoError(t, err)
+	}
+	_, err := w.tiered.Roll()
+	require.NoError(t, err)
+	_, err = w.tiered.Append([]seglog.Record{{}}, nil) // the local retention keeps at least one byte
+	require.NoError(t, err)
+	require.EqualValues(t, batches, w.offload().LocalStart)
+
+	lookUps := map[string]func(*seglog.Log, int64) (int64, error){
+		"offset": func(l *seglog.Log, offset int64) (int64, error) {
+			r, err := l.Get(offset)
+			return r.Offset, err
+		},
+		"time": func(l *seglog.Log, offset int64) (int64, error) {
+			at, _, err := l.OffsetForTime(w.now + offset)
+			return at.Offset, err
+		},
+	}
+	for by, lookUp := range lookUps {
+		for pair := range int64(batches * batches) {
+			cached, wanted := pair/batches, pair%batches
+			l, err := seglog.Open(w.tiered.Dir(), seglog.Options{ReadOnly: true, Remote: w.opts.Remote})
+			require.NoError(t, err)
+			_, err = lookUp(l, cached)
+			require.NoError(t, err)
+			before := l.RemoteStats().Reads.Requests
+			found, err := lookUp(l, wanted)
+			require.NoError(t, err)
+			require.Equal(t, wanted, found)
+			require.LessOrEqual(t, l.RemoteStats().Reads.Requests-before, int64(1), "by %s: %d after %d", by, wanted, cached)
+			require.NoError(t, l.Close())
+		}
+	}
+}

@@ -223,7 +223,20 @@ func (f *File) request(suffix string, position, need int64) (from, to int64) {
 	if to = max(to, position+need); f.access.Scan > 0 || to-position > 4*maxPiece {
 		to = min(to, position+maxPiece)
 	}
-	return f.rangeOf(position, to)
+	return f.rangeOf(f.requestStart(position, to), to)
+}
+
+// requestStart returns where a request for the bytes [position, to) begins. If the cache has only the start
+// of a look-up's range, the request includes all the rest. A scanner reads the next batch's header before the
+// current batch's records, so it would otherwise need a second request. The cache must be locked.
+func (f *File) requestStart(position, to int64) int64 {
+	if f.access.Scan > 0 || position >= f.to || to-f.from > 4*maxPiece {
+		return position
+	}
+	if p := f.cache.findLocked(object{f.Key, LogSuffix}, f.from); p != nil {
+		return min(p.to, position)
+	}
+	return position
 }
 
 func (f *File) wait(p *piece) error {
