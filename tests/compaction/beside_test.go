@@ -190,6 +190,30 @@ func TestReadOnlyLogsBesideManyCompactionsMissNoKey(t *testing.T) {
 	readers.Wait()
 }
 
+// The log end moves between the choice of the range and the pass over it.
+func TestADryRunOfTheActiveSegmentSucceedsDuringAppends(t *testing.T) {
+	opts := testkit.Compacted
+	opts.SegmentBytes = 16 << 10
+	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), opts)
+	testkit.Put(t, l, "k", "v")
+	for range 30 {
+		end := l.Offsets().End
+		appended := make(chan error, 1)
+		go func() {
+			var err error
+			for i := 0; i < 100 && err == nil; i++ {
+				_, err = l.Append([]seglog.Record{testkit.KV("k", "v")}, nil)
+			}
+			appended <- err
+		}()
+		require.NoError(t, l.Wait(t.Context(), end))
+		res, err := l.Compact(t.Context(), &seglog.CompactOptions{DryRun: true, Active: true})
+		require.NoError(t, <-appended)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, res.Superseded, end)
+	}
+}
+
 // The reader still has the file with the aborted record open. Compaction has removed that record, and then
 // its entry in the next segment's transaction index.
 func TestAReadOnlyLogShowsNoAbortedRecordOfAReplacedSegment(t *testing.T) {

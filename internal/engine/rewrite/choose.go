@@ -34,13 +34,20 @@ const (
 	allSegments           // for a dry run: as if the active segment were sealed
 )
 
-// chooseLocked computes the cleanable range, and what limits it. The caller holds the log's lock.
-func (w *Rewriter) chooseLocked(policy compaction.Policy, now time.Time, in scope) (compaction.Choice, CompactLimit, error) {
-	v := w.log.Look()
-	stable, err := w.log.Stable()
-	if err != nil {
-		return compaction.Choice{}, "", err
+// stableView returns a view and the last stable offset. The view has the marker of every transaction
+// below that offset. The caller holds the log's lock, which does not prevent a roll.
+func (w *Rewriter) stableView() (View, int64, error) {
+	for {
+		v := w.log.Look()
+		stable, err := w.log.Stable()
+		if err != nil || w.log.Look().Set == v.Set {
+			return v, stable, err
+		}
 	}
+}
+
+// chooseLocked computes the cleanable range of v, and what limits it. The caller holds the log's lock.
+func (w *Rewriter) chooseLocked(v View, stable int64, policy compaction.Policy, now time.Time, in scope) (compaction.Choice, CompactLimit, error) {
 	state := w.files.StateNow()
 	firstDirty, point := state.FirstDirty, state.RecoveryPoint
 	set := v.Set
@@ -130,7 +137,11 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) {
 	w.log.Lock()
 	defer w.log.Unlock()
-	choice, _, err := w.chooseLocked(w.log.Settings().Policy, now, sealedSegments)
+	v, stable, err := w.stableView()
+	if err != nil {
+		return compaction.Choice{}, err
+	}
+	choice, _, err := w.chooseLocked(v, stable, w.log.Settings().Policy, now, sealedSegments)
 	if err == nil && reset && choice.Reset {
 		err = w.resetFirstDirty(choice.FirstDirty)
 	}

@@ -20,8 +20,8 @@ type compactRun struct {
 	cleaner *compaction.Cleaner
 	res     CompactResult
 
-	dropTombstones bool  // the passes remove every tombstone
-	generation     int64 // the log's generation when the current pass chose its segments
+	dropTombstones bool // the passes remove every tombstone
+	view           View // the log when the current pass chose its range, which is valid only for this view
 }
 
 // Compact compacts the log with the given cleaner. If the cleaner is nil, Compact creates one.
@@ -159,8 +159,12 @@ func (c *compactRun) passes(ctx context.Context, target int64) error {
 func (c *compactRun) round(full bool) (compaction.Choice, error) {
 	c.log.Lock()
 	defer c.log.Unlock()
-	c.generation = c.log.Look().Generation
-	d, limit, err := c.chooseLocked(c.settings().Policy, c.opts.Now, c.scope())
+	v, stable, err := c.stableView()
+	if err != nil {
+		return compaction.Choice{}, err
+	}
+	c.view = v
+	d, limit, err := c.chooseLocked(v, stable, c.settings().Policy, c.opts.Now, c.scope())
 	if err != nil {
 		return d, err
 	}
@@ -171,7 +175,7 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 		}
 	}
 	if full {
-		d.FirstDirty = c.log.Look().Start
+		d.FirstDirty = v.Start
 	}
 	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
 		// Record the gaps before replacing any segment, because a crash may happen before FirstDirty
@@ -193,16 +197,11 @@ func (c *compactRun) scope() scope {
 
 // pass runs one cleaning pass and saves the new first dirty offset.
 func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
-	v := c.log.Look()
-	upper := d.FirstUncleanable
-	if c.scope() != allSegments {
-		upper = min(upper, v.Set.Active.Base())
-	}
-	r, err := c.newRound(v, 0, upper)
+	r, err := c.newRound(c.view, 0, d.FirstUncleanable)
 	if err != nil {
 		return err
 	}
-	r.FirstDirty, r.FirstUncleanable, r.Now = d.FirstDirty, d.FirstUncleanable, c.opts.Now
+	r.FirstDirty, r.Now = d.FirstDirty, c.opts.Now
 	o := c.settings()
 	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
 	if c.dropTombstones {
@@ -216,7 +215,7 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 		return err
 	}
 	// Compaction has made batches small again, so packing starts over.
-	if err := c.note(ctx, c.generation, func(st *checkpoint.State) { st.FirstDirty, st.Packed = res.End, 0 }); err != nil {
+	if err := c.note(ctx, c.view.Generation, func(st *checkpoint.State) { st.FirstDirty, st.Packed = res.End, 0 }); err != nil {
 		return err
 	}
 	c.log.Cleaned()
@@ -224,7 +223,7 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 }
 
 func (c *compactRun) replace(ctx context.Context, g compaction.Group) error {
-	if err := c.swap(ctx, c.generation, g, nil); err != nil {
+	if err := c.swap(ctx, c.view.Generation, g, nil); err != nil {
 		return err
 	}
 	c.res.Segments = append(c.res.Segments, CompactedSegments{

@@ -27,6 +27,27 @@ func (l *fakeLog) Look() View             { return l.view }
 func (l *fakeLog) Stable() (int64, error) { return l.stable, nil }
 func (l *fakeLog) Writable() error        { return l.readOnly }
 
+// rollingLog rolls and ends a transaction in the new segment just before Stable returns.
+type rollingLog struct {
+	fakeLog
+	rolled View
+}
+
+func (l *rollingLog) Stable() (int64, error) {
+	l.view = l.rolled
+	return l.view.End, nil
+}
+
+func TestTheViewHasEveryMarkerBelowTheLastStableOffset(t *testing.T) {
+	first, second := segment.Open("a-0", 0, segment.Options{}), segment.Open("a-0", 10, segment.Options{})
+	l := &rollingLog{rolled: View{Set: segmentset.New([]*segment.Segment{first, second}), End: 11}}
+	l.view = View{Set: segmentset.New([]*segment.Segment{first}), End: 10}
+	v, stable, err := New(l, &logfiles.Dir{}).stableView()
+	require.NoError(t, err)
+	require.EqualValues(t, 11, stable)
+	require.Same(t, second, v.Set.Active)
+}
+
 func TestWhichSegmentsMayBePacked(t *testing.T) {
 	var segments []*segment.Segment
 	for _, base := range []int64{10, 20, 30} {

@@ -67,8 +67,7 @@ func (p *packRun) do(ctx context.Context) (PackResult, error) {
 func (w *Rewriter) packable(o PackOptions) (v View, upper int64, err error) {
 	w.log.Lock()
 	defer w.log.Unlock()
-	v = w.log.Look()
-	upper, err = w.log.Stable()
+	v, upper, err = w.stableView()
 	if !o.DryRun {
 		upper = min(upper, w.files.StateNow().RecoveryPoint)
 	} else if o.Active && upper >= v.End {
