@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/keyindex"
-	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
-	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/segment"
 )
 
 // This file has the checks of an append under the append lock: producers, conditions and size limits.
@@ -221,7 +217,7 @@ func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
 // marker has an offset < end. A ReadCommitted search cannot be used, because it stops at the last
 // stable offset.
 func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int64) (Record, bool, error) {
-	swaps := l.view.Load().swaps
+	swaps := l.view.Load().Swaps
 	for to := end; ; {
 		last, found, err := l.lastOfKey(ctx, key, stable, to, ReadLogEnd)
 		if err != nil || !found {
@@ -229,10 +225,10 @@ func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int
 		}
 		var counts bool
 		err = l.retrying(func() (err error) {
-			counts, err = l.notAborted(last.Offset, end)
+			counts, err = l.reader.NotAborted(last.Offset, end)
 			return err
 		})
-		if errors.Is(err, io.EOF) || errors.Is(err, ErrOffsetOutOfRange) || l.view.Load().swaps != swaps {
+		if errors.Is(err, io.EOF) || errors.Is(err, ErrOffsetOutOfRange) || l.view.Load().Swaps != swaps {
 			return Record{}, false, errStale // retention, compaction or packing may have removed the record
 		}
 		if err != nil || counts {
@@ -240,28 +236,6 @@ func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int
 		}
 		to = last.Offset
 	}
-}
-
-// notAborted returns false if the record at offset was aborted by a marker with an offset < end.
-func (l *Log) notAborted(offset, end int64) (bool, error) {
-	r := lookup.Get()
-	defer r.Put()
-	if err := l.seek(&r.Scan, offset); err != nil {
-		return false, err
-	}
-	s := r.Scan.Segment()
-	defer s.Release()
-	b, err := r.Scan.Checked()
-	switch {
-	case err != nil:
-		return false, err
-	case !b.IsTransactional():
-		return true, nil
-	}
-	aborted, err := l.abortedFrom(nil, l.view.Load(), s, offset, offset+1, tier.Access{})
-	return err == nil && !slices.ContainsFunc(aborted, func(t segment.AbortedTxn) bool {
-		return t.ProducerID == b.ProducerID() && t.FirstOffset <= offset && offset < t.LastOffset && t.LastOffset < end
-	}), err
 }
 
 // checkConditionLocked returns a *ConflictError if c does not hold, and errStale if its key must be

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/linger"
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/record"
 )
 
@@ -173,8 +174,8 @@ func validateHeader(b record.Batch) error {
 
 // validateContents checks the checksum and the records, and then sets the timestamps in the header.
 func (l *Log) validateContents(o *Options, b record.Batch) error {
-	it := l.iterator(true)
-	defer putIterator(it)
+	it := l.reader.Iterator(true)
+	defer reading.PutIterator(it)
 	if err := b.Check(); err != nil {
 		return err
 	}
@@ -285,8 +286,8 @@ func (l *Log) rebuild(to *record.Builder, o *Options, b record.Batch, mostBytes 
 		opts.Producer = &record.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()}
 	}
 	to.Reset(opts)
-	it := l.iterator(true)
-	defer putIterator(it)
+	it := l.reader.Iterator(true)
+	defer reading.PutIterator(it)
 	for r, err := range b.Records(it) {
 		if err != nil {
 			return nil, invalid(err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -117,8 +118,8 @@ func (l *Log) parseReplicated(b []byte) (write, error) {
 	if len(b) == 0 {
 		return w, invalid(record.ErrEmpty)
 	}
-	it := l.iterator(true)
-	defer putIterator(it)
+	it := l.reader.Iterator(true)
+	defer reading.PutIterator(it)
 	for pos := 0; pos < len(b); {
 		batch, err := record.Parse(b[pos:])
 		if err == nil {

@@ -107,7 +107,7 @@ func (c *capture) awaitSync() error {
 func (l *Log) captureSettled() (c capture, err error) {
 	s := &l.settled
 	// Tiering changes the view without the append lock. The newer view fits, except during a roll or a truncation.
-	if now := l.view.Load(); now.set.Active == s.view.set.Active && now.generation == s.view.generation {
+	if now := l.view.Load(); now.Set.Active == s.view.Set.Active && now.Generation == s.view.Generation {
 		s.view = now
 	}
 	v := s.view
@@ -117,15 +117,15 @@ func (l *Log) captureSettled() (c capture, err error) {
 		c.syncFirst = s.syncFirst
 	}
 	c.state = backup.Log{
-		Start: min(v.start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.set.Active.Base(),
+		Start: min(v.Start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.Set.Active.Base(),
 		Producers: s.producers, LeaderEpoch: s.epoch, Epochs: s.epochOwner, EpochMarks: s.epochMarks,
-		Truncations: v.point.Truncations, Manifest: v.point.ID, Change: v.point.Number,
+		Truncations: v.Point.Truncations, Manifest: v.Point.ID, Change: v.Point.Number,
 	}
 	if l.opts.Replicated {
 		c.state.HighWatermark = min(l.watermark.Load(), s.end)
 	}
-	if v.offloads() {
-		c.state.LocalStart = v.local
+	if v.Offloads() {
+		c.state.LocalStart = v.Local
 	}
 	return c, s.sizeErr
 }
@@ -145,7 +145,7 @@ func (c *capture) addStoredState() {
 	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.knownGaps(c.state.End)
 	}
-	if l.view.Load().swaps == c.files.view.swaps {
+	if l.view.Load().Swaps == c.files.view.Swaps {
 		// After a swap, FirstDirty and Packed describe newer segments than the captured set.
 		c.state.FirstDirty, c.state.Packed = min(st.FirstDirty, c.state.End), min(st.Packed, c.state.End)
 	}
@@ -154,13 +154,13 @@ func (c *capture) addStoredState() {
 // valid reports whether the bytes of the captured segments are unchanged. Closing the log invalidates
 // the capture, because recovery may truncate the log when it is reopened.
 func (f captureFiles) valid() bool {
-	return f.log.generation() == f.view.generation && f.log.closed() == f.closed && f.log.life.next.Load() == nil
+	return f.log.generation() == f.view.Generation && f.log.closed() == f.closed && f.log.life.next.Load() == nil
 }
 
 // folder lists the files for a backup. If the argument `grown` is true, it lists only the active
 // segment.
 func (c *capture) folder(path string, topicID [16]byte, grown bool) (backup.FolderCapture, error) {
-	state, set := c.state, c.files.view.set
+	state, set := c.state, c.files.view.Set
 	if l := c.files.log; c.continuous && !l.shipping.sync {
 		state.Unsynced = max(0, state.End-l.safeOffset())
 	}
@@ -177,10 +177,10 @@ func (c *capture) folder(path string, topicID [16]byte, grown bool) (backup.Fold
 	err := l.files.CheckPath()
 	from := int64(math.MinInt64)
 	if v := c.files.view; !c.independent {
-		folder.Remote = v.remote
-	} else if v.offloads() {
-		from, state.LocalStart = v.local, 0
-		for s := range v.offloaded(v.start) {
+		folder.Remote = v.Remote
+	} else if v.Offloads() {
+		from, state.LocalStart = v.Local, 0
+		for s := range v.Offloaded(v.Start) {
 			if len(folder.Files) == 1 { // an empty first segment has no remote copy
 				state.Start = max(state.Start, s.BaseOffset)
 			}
@@ -208,9 +208,9 @@ func (f captureFiles) segmentSource(s *segment.Segment, size int64) backup.Sourc
 		segment    *segment.Segment
 		generation int64
 	}
-	l, sealed := f.log, s != f.view.set.Active
+	l, sealed := f.log, s != f.view.Set.Active
 	return backup.Source{
-		Name: layout.LogName(s.Base()), Size: size, ID: id{s, f.view.generation}, Valid: f.valid,
+		Name: layout.LogName(s.Base()), Size: size, ID: id{s, f.view.Generation}, Valid: f.valid,
 		Sealed: sealed, Closed: !sealed && (f.closed || l.opts.ReadOnly),
 		Open: func() (vfs.File, error) {
 			file, err := l.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
@@ -231,7 +231,7 @@ func (f captureFiles) remoteSource(s *tier.Segment) backup.Source {
 	a := tier.Access{Closed: f.log.life.stop, Scan: tier.ScanBytes, Until: s.Next}
 	return backup.Source{
 		Name: layout.LogName(s.BaseOffset), Size: s.Size, ID: s, Sealed: true,
-		Open: func() (vfs.File, error) { return f.log.tiers.cache.Open(a, f.view.remote, s), nil },
+		Open: func() (vfs.File, error) { return f.log.tiers.cache.Open(a, f.view.Remote, s), nil },
 	}
 }
 
@@ -239,8 +239,8 @@ func (f captureFiles) remoteSource(s *tier.Segment) backup.Source {
 // log's open descriptors, so it works after the directory was removed or made unreadable. The result is nil if
 // the log has changed in a way that needs more than that.
 func (c *capture) tail(path string, last captureFingerprint) (*capture, backup.FolderCapture) {
-	f, set := last.files, c.files.view.set
-	if f.log != c.files.log || f.closed || !f.valid() || !set.Has(f.view.set.Active) {
+	f, set := last.files, c.files.view.Set
+	if f.log != c.files.log || f.closed || !f.valid() || !set.Has(f.view.Set.Active) {
 		return nil, backup.FolderCapture{}
 	}
 	if c.state.Epochs != last.state.Epochs || c.state.EpochMarks != last.state.EpochMarks { // it needs the epochs' checkpoint
@@ -250,7 +250,7 @@ func (c *capture) tail(path string, last captureFingerprint) (*capture, backup.F
 	t.state.End, t.state.HighWatermark, t.state.LeaderEpoch = c.state.End, c.state.HighWatermark, c.state.LeaderEpoch
 	t.state.Producers, t.state.KnownGaps = c.state.Producers, c.state.KnownGaps
 	folder := backup.FolderCapture{Path: path, Log: &t.state, Grown: true}
-	for s := range set.From(f.view.set.Active.Base()) {
+	for s := range set.From(f.view.Set.Active.Base()) {
 		size := c.activeSize
 		if s != set.Active {
 			size = s.End()
@@ -286,7 +286,7 @@ func (c *capture) appendSmallFiles(files []backup.Source) ([]backup.Source, erro
 			log              *Log
 			generation, size int64
 		}
-		return backup.Source{Name: layout.SnapshotName(offset), Size: size, ID: id{l, c.files.view.generation, size}, Valid: c.files.valid}
+		return backup.Source{Name: layout.SnapshotName(offset), Size: size, ID: id{l, c.files.view.Generation, size}, Valid: c.files.valid}
 	}
 	for _, s := range c.queued {
 		source := snapshot(s.Offset(), int64(len(s.Bytes())))
@@ -331,8 +331,8 @@ func (c *capture) shipped() {
 	if m := l.files.Manifest(); len(m.Changes) > 0 && m.Shipped < c.state.Change {
 		l.files.Note(manifest.Shipped(c.state.Change))
 	}
-	l.tiers.recorded.Store(c.files.view.remote)
-	l.noteShipped(c.state.End, c.files.view.generation)
+	l.tiers.recorded.Store(c.files.view.Remote)
+	l.noteShipped(c.state.End, c.files.view.Generation)
 }
 
 // noteRefusal stops the shipments of a log that the gate has refused, and returns the reason. If the open has

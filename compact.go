@@ -116,7 +116,7 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 	if policy := l.settings().CleanupPolicy; !policy.Compacts() {
 		return CompactResult{}, fmt.Errorf("compact: %w", &OptionError{Field: "CleanupPolicy", Value: policy.String(), Want: "compact or compact,delete"})
 	}
-	if l.view.Load().remote != nil { // a removed tombstone would bring back the remote records of its key
+	if l.view.Load().Remote != nil { // a removed tombstone would bring back the remote records of its key
 		return CompactResult{}, fmt.Errorf("compact: %w: the log has remote segments; see Options.RemoteDeleteOnDisable", ErrOffloaded)
 	}
 	if err := inRange("SegmentBytes", opts.SegmentBytes, 0, math.MaxInt64); err != nil {
@@ -251,7 +251,7 @@ func (l rewritten) Acquire(s *segment.Segment) error { return l.acquireHere(s) }
 func (l rewritten) Fail(cause error) error           { return l.fail(cause) }
 
 func (l rewritten) Look() rewrite.View {
-	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.view.Load().localStart(), End: l.writes.End()}
+	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.view.Load().LocalStart(), End: l.writes.End()}
 }
 
 func (l rewritten) Settings() rewrite.Settings {
@@ -368,7 +368,7 @@ func (l rewritten) Publish(old, fresh []*segment.Segment) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.publish(func(v *view) {
-		v.set, v.swaps, v.point = v.set.Replace(old, fresh...), v.swaps+1, l.files.Manifest().Now()
+		v.Set, v.Swaps, v.Point = v.Set.Replace(old, fresh...), v.Swaps+1, l.files.Manifest().Now()
 	})
 	l.arrivals.Ring() // for the key index
 }

@@ -106,7 +106,7 @@ func (p *partition) whileOffline(ctx context.Context, what changes, work func(FS
 		// From here on shipments skip the partition, and those that have captured its files start again.
 		p.setPhase(phaseLive)
 		if l != nil {
-			l.publish(func(v *view) { v.truncate(l.writes.End()) })
+			l.publish(func(v *view) { v.Truncate(l.writes.End()) })
 			l.endWaits()
 		}
 	}
@@ -307,12 +307,12 @@ func (d *Dir) startScrubber() {
 func (p *partition) reportDamage(l *Log, damage *CorruptionError) {
 	v := l.view.Load()
 	file, ours := layout.ParseFile(damage.File)
-	if l.opts.ReadOnly || v.set == nil || !ours || !file.Kind.Segment() || file.Kind == layout.Snapshot {
+	if l.opts.ReadOnly || v.Set == nil || !ours || !file.Kind.Segment() || file.Kind == layout.Snapshot {
 		return
 	}
-	if s := v.set.Floor(file.Base); s != nil && s.Base() == file.Base {
+	if s := v.Set.Floor(file.Base); s != nil && s.Base() == file.Base {
 		found := scrub.Damage{Partition: scrub.Partition{Topic: p.topic, N: p.partition}, Offset: s.Base(), Problem: damage.Error()}
-		p.dir.scrubber.Report(found, stillHas(l, s, v.generation))
+		p.dir.scrubber.Report(found, stillHas(l, s, v.Generation))
 	}
 }
 
@@ -320,7 +320,7 @@ func (p *partition) reportDamage(l *Log, damage *CorruptionError) {
 func stillHas(l *Log, s *segment.Segment, generation int64) func() bool {
 	return func() bool {
 		v := l.view.Load()
-		return !l.closed() && v.generation == generation && v.set.Has(s)
+		return !l.closed() && v.Generation == generation && v.Set.Has(s)
 	}
 }
 
@@ -353,11 +353,11 @@ func (d scrubbedLogs) Segment(name scrub.Partition, offset int64) (scrub.Segment
 	if l.mayMaintain() != nil { // a failed log may have stopped in the middle of such a change
 		return scrub.Segment{}, scrub.ErrUnavailable
 	}
-	s, next := v.set.Floor(offset), int64(-1)
+	s, next := v.Set.Floor(offset), int64(-1)
 	if s == nil {
-		s = v.set.First()
+		s = v.Set.First()
 	}
-	if after := v.set.After(s.Base()); after != nil {
+	if after := v.Set.After(s.Base()); after != nil {
 		next = after.Base()
 	}
 	// Opening a segment rebuilds its malformed indexes, so those need no operator. The check reports any error.
@@ -369,10 +369,10 @@ func (d scrubbedLogs) Segment(name scrub.Partition, offset int64) (scrub.Segment
 		defer l.append.Unlock()
 		return s.Size()
 	}
-	current, failed := stillHas(l, s, v.generation), false
+	current, failed := stillHas(l, s, v.Generation), false
 	return scrub.Segment{
 		Segment: verify.Segment{Dir: l.files.Path, Base: s.Base(), Next: next, Flushed: next >= 0 && next <= flushed, Size: size},
-		Newest:  v.set.Active.Base(),
+		Newest:  v.Set.Active.Base(),
 		Current: func() bool { return !failed && current() },
 		Settle: func() {
 			l.maintain.Lock()

@@ -22,12 +22,12 @@ var (
 	ErrOffsetOutOfRange = fault.ErrOffsetOutOfRange
 	// ErrNoRecord: the offset lies inside the log, but no record has it: it
 	// was compacted away, or belongs to a transaction marker. See GapError.
-	ErrNoRecord = errors.New("no record at this offset")
+	ErrNoRecord = fault.ErrNoRecord
 	// ErrCorrupt: stored bytes are damaged. See CorruptionError.
 	ErrCorrupt = segment.ErrCorrupt
 	// ErrTruncated ends an iteration if a truncation removed records that the iteration had already
 	// read. See TruncationError.
-	ErrTruncated = errors.New("log was truncated below the read position")
+	ErrTruncated = fault.ErrTruncated
 	// ErrClosed: the log was closed.
 	ErrClosed = errors.New("log is closed")
 	// ErrOffline: Dir.Repair or Dir.Reindex has closed the partition for a while, so try again. The error
@@ -174,35 +174,14 @@ type SegmentExistsError = segment.ExistsError
 // tiered. The error matches ErrNeedsStore.
 type NeedsStoreError = fault.NeedsStoreError
 
-// GapError reports that an offset lies inside the log but has no record. It matches ErrNoRecord.
-type GapError struct {
-	Offset int64 // the requested offset
-	Next   int64 // the next offset that has a record, or the log end
-}
+// GapError reports that the requested Offset lies inside the log but has no record. Next is the next offset that has
+// a record, or the log end. The error matches ErrNoRecord. See [fault.GapError].
+type GapError = fault.GapError
 
-func (e *GapError) Error() string {
-	return fmt.Sprintf("no record at offset %d, the next is at %d", e.Offset, e.Next)
-}
-
-// Unwrap returns ErrNoRecord.
-func (e *GapError) Unwrap() error { return ErrNoRecord }
-
-// TruncationError ends an iteration if a truncation removed records that the iteration had already
-// read. It matches ErrTruncated.
-type TruncationError struct {
-	Offset int64 // the next offset that the iteration would have read
-	// TruncatedTo is the lowest offset that was removed. Discard the records that you have read at or
-	// above this offset, and resume reading at it.
-	TruncatedTo int64
-	End         int64 // the current log end; later appends may have moved it above TruncatedTo
-}
-
-func (e *TruncationError) Error() string {
-	return fmt.Sprintf("%v: truncated to offset %d, the read position was %d, the log now ends at %d", ErrTruncated, e.TruncatedTo, e.Offset, e.End)
-}
-
-// Unwrap returns ErrTruncated.
-func (e *TruncationError) Unwrap() error { return ErrTruncated }
+// TruncationError ends an iteration if a truncation removed records that the iteration had already read. Offset is
+// the next offset that it would have read, and End is the current log end. Discard the records at or above
+// TruncatedTo, and resume reading there. The error matches ErrTruncated. See [fault.TruncationError].
+type TruncationError = fault.TruncationError
 
 // AppendOffsetError reports that a batch cannot be stored at the offsets in its header. It matches
 // ErrUnexpectedOffset.

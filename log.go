@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/rewrite"
@@ -76,6 +77,7 @@ type Log struct {
 	opened    *handles.Log        // log.go
 	notified  notifiedEvents      // events.go
 
+	reader       reading.Reader
 	source       *logSource // nil unless the log is standalone, writable and has a store
 	rewriter     *rewrite.Rewriter
 	places       *segment.Places
@@ -216,8 +218,7 @@ func (l *Log) fail(cause error) error {
 // arrivals wakes goroutines that wait for any change of the log, or for an offset.
 type arrivals struct {
 	waiting.Signal
-	offsets waiting.Offsets[readLimit]
-	ring    func() // Signal.Ring, as a value that a Read need not allocate
+	offsets waiting.Offsets[reading.Limit]
 }
 
 // announce wakes all waiters, whatever offset they wait for.
@@ -281,12 +282,15 @@ func newLog(dir string, opts Options) *Log {
 	l.files.Compacted = opts.CleanupPolicy == CleanupCompact || opts.CleanupPolicy == CleanupCompactDelete
 	l.view.Store(new(view))
 	l.holds = new(retention.Holds)
-	l.arrivals.ring = l.arrivals.Ring
 	l.append.later.Log = lingering{l}
 	l.unstable.Store(noTransaction)
 	l.producers.late = -1
 	l.maintain.checking = make(chan struct{}, 1)
 	l.life.stop, l.rewriter = make(chan struct{}), rewrite.New(rewritten{l}, l.files)
+	l.reader = reading.Reader{
+		Log: readLog{l}, View: &l.view, End: l.writes.EndCounter(),
+		Changes: &l.arrivals.Signal, Ring: l.arrivals.Ring, Stop: l.life.stop, ReadOnly: opts.ReadOnly,
+	}
 	return l
 }
 

@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/seglog/seglog/internal/engine/lookup"
-	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/segment"
 )
 
 // This file has look-ups by time.
@@ -99,10 +96,6 @@ func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at
 	if l.closed() {
 		return at, false, fmt.Errorf("offset for time: %w", l.errClosed())
 	}
-	r := lookup.TimeSearch{Reader: lookup.Get(), Log: readSegments{l}, Markers: markers}
-	defer r.Put()
-	r.Records.SetOptions(l.decodeOptions(false))
-	defer r.Records.Release()
 	switch {
 	case timestamp == LatestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.writes.End()}, true, nil
@@ -115,56 +108,7 @@ func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at
 		return at, false, fmt.Errorf("offset for time: %w", &OptionError{
 			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or -1 to -6"})
 	}
-	err = l.retrying(func() (err error) {
-		at, found, err = l.publishedAt(ctx, r, timestamp)
-		return err
-	})
-	if err != nil {
-		return TimestampOffset{}, false, fmt.Errorf("offset for time %d: %w", timestamp, l.notifyDamaged(err))
-	}
-	return at, found, nil
-}
-
-// publishedAt looks up a timestamp and ensures that the resulting offset is below the log end. An
-// offset at or past the end was either just written and is about to be published, or was just
-// truncated. Appends and truncations hold the append lock, so publishedAt takes that lock to wait for
-// them.
-func (l *Log) publishedAt(ctx context.Context, r lookup.TimeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
-	for {
-		v := l.view.Load()
-		at, found, err = l.searchTiers(ctx, r, v, timestamp)
-		if err != nil || !found || at.Offset < l.writes.End() {
-			return at, found, err
-		}
-		l.append.Lock()
-		end := l.writes.End()
-		l.append.Unlock()
-		if at.Offset < end {
-			return at, true, nil
-		}
-		if l.generation() == v.generation {
-			return TimestampOffset{}, false, nil // the files contain offsets beyond the log end
-		}
-	}
-}
-
-func (l *Log) searchTiers(ctx context.Context, r lookup.TimeSearch, v *view, timestamp int64) (at TimestampOffset, found bool, err error) {
-	if timestamp != MaxTimestamp {
-		if v.offloads() {
-			at, found, err = l.firstOffloaded(ctx, r, v, timestamp)
-		}
-		if found || err != nil {
-			return at, found, err
-		}
-		return r.First(v.set, v.localStart(), timestamp)
-	}
-	if at, found, err = r.Newest(v.set, v.localStart()); err != nil || !v.offloads() {
-		return at, found, err
-	}
-	if older, ok, err := l.newestOffloaded(ctx, r, v, at.Timestamp); ok || err != nil {
-		return older, ok, err
-	}
-	return at, found, nil
+	return l.reader.OffsetForTime(ctx, timestamp, markers)
 }
 
 // tierOffset answers the special timestamps of tiered storage.
@@ -173,22 +117,13 @@ func (l *Log) tierOffset(timestamp int64) (at TimestampOffset, found bool) {
 	at.Timestamp = -1
 	switch {
 	case timestamp == EarliestLocalTimestamp:
-		at.Offset = min(v.localStart(), l.writes.End())
-	case timestamp == LatestTieredTimestamp && v.remote != nil:
-		at.Offset = v.remote.End() - 1
-	case timestamp == EarliestPendingUploadTimestamp && (v.remote != nil || l.settings().Tiered):
-		at.Offset = max(v.remote.End(), v.start)
+		at.Offset = min(v.LocalStart(), l.writes.End())
+	case timestamp == LatestTieredTimestamp && v.Remote != nil:
+		at.Offset = v.Remote.End() - 1
+	case timestamp == EarliestPendingUploadTimestamp && (v.Remote != nil || l.settings().Tiered):
+		at.Offset = max(v.Remote.End(), v.Start)
 	default:
 		return TimestampOffset{}, false
 	}
 	return at, true
-}
-
-// readSegments implements lookup.Log.
-type readSegments struct{ *Log }
-
-func (l readSegments) Acquire(s *segment.Segment) error { return l.acquire(s) }
-
-func (l readSegments) Bound(set *segmentset.Set, s *segment.Segment) segment.Bound {
-	return l.boundOf(set, s)
 }

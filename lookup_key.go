@@ -12,7 +12,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/keyindex"
-	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/reading"
 )
 
 // This file has look-ups by key.
@@ -64,69 +64,11 @@ func (l *Log) lastOfKey(ctx context.Context, key []byte, from, to int64, isolati
 
 // searchKey yields the records that match q, until yield returns false.
 func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolation, yield func(Record) bool) error {
-	s := keyindex.Search{Log: searchedLog{l, l.generation(), q.To}, Committed: isolation == ReadCommitted}
+	var index *keyindex.Index
 	if l.opts.KeyIndex {
-		s.Index = l.keyIndex()
+		index = l.keyIndex()
 	}
-	return s.Run(ctx, q, yield)
-}
-
-// searchedLog implements keyindex.Reader for one search. The field `to` is the offset at which the
-// search ends.
-type searchedLog struct {
-	log            *Log
-	generation, to int64
-}
-
-func (s searchedLog) Start() int64           { return s.log.logStart() }
-func (s searchedLog) Changed(err error) bool { return recordsWentAway(err) }
-
-func (s searchedLog) Segment(offset int64) (from, to int64) {
-	v := s.log.view.Load()
-	for r := range v.offloaded(offset) {
-		if r.BaseOffset > offset {
-			return 0, r.BaseOffset
-		}
-		return r.BaseOffset, r.Next
-	}
-	return v.set.Around(offset)
-}
-
-func (s searchedLog) Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[Record, error] {
-	if committed {
-		return s.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadCommitted})
-	}
-	return s.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
-}
-
-func (s searchedLog) Cached(offset int64, committed bool) (Record, bool) {
-	v := s.log.view.Load()
-	in := v.set.Floor(offset)
-	if in == nil || offset < v.start || (committed && in.CachesTransactions()) {
-		return Record{}, false
-	}
-	r := lookup.Get()
-	defer r.Put()
-	rec, _, found := s.log.getCachedIn(v, in, r, offset, nil)
-	return rec, found && !(committed && in.CachesTransactions())
-}
-
-func (s searchedLog) Err() error {
-	if s.log.closed() {
-		return s.log.errClosed()
-	}
-	if s.log.writes.End() < s.to { // a truncation lowers the end before it publishes its offset, so wait for it
-		s.log.append.Lock()
-		defer s.log.append.Unlock()
-	}
-	if cut := s.log.truncatedSince(s.generation); cut < s.to {
-		return &TruncationError{Offset: s.to, TruncatedTo: cut, End: s.log.writes.End()}
-	}
-	return nil
-}
-
-func recordsWentAway(err error) bool {
-	return errors.Is(err, ErrOffsetOutOfRange) || errors.Is(err, ErrTruncated)
+	return l.reader.SearchKey(ctx, index, q, isolation == ReadCommitted, yield)
 }
 
 // keys holds the key index of a log, which is created on first use. The index has its own lock, which
@@ -167,8 +109,8 @@ func (x *indexedLog) Look() keyindex.View {
 	x.seen = l.view.Load()
 	at := l.Offsets()
 	return keyindex.View{
-		Start: at.Start, End: at.End, Cut: l.truncatedSince(before.generation),
-		Rewritten: x.seen.swaps != before.swaps || (l.opts.ReadOnly && x.seen.set != before.set),
+		Start: at.Start, End: at.End, Cut: l.truncatedSince(before.Generation),
+		Rewritten: x.seen.Swaps != before.Swaps || (l.opts.ReadOnly && x.seen.Set != before.Set),
 		OnlyGrown: l.view.Load() == before,
 	}
 }
@@ -179,19 +121,10 @@ func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Reco
 	return x.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
 }
 
-func (x *indexedLog) BatchID(offset int64) (id keyindex.BatchID, err error) {
-	r := lookup.Get()
-	defer r.Put()
-	if err = x.log.retrying(func() error { return x.log.seek(&r.Scan, offset) }); err == nil {
-		s := r.Scan.Segment()
-		defer s.Release()
-		b, failed := r.Scan.Checked()
-		if err = failed; err == nil {
-			id = keyindex.BatchID{Segment: s.Base(), Position: r.Scan.Position(), CRC: b.CRC(), Size: uint32(b.Size())}
-		}
-	}
+func (x *indexedLog) BatchID(offset int64) (keyindex.BatchID, error) {
+	id, err := x.log.reader.BatchID(offset)
 	switch {
-	case x.log.generation() != x.seen.generation:
+	case x.log.generation() != x.seen.Generation:
 		return keyindex.BatchID{}, ErrTruncated
 	case errors.Is(err, io.EOF):
 		return id, nil
@@ -262,7 +195,7 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error
 		if serr != nil {
 			return serr
 		}
-		if after.same(&before) || err != nil && !recordsWentAway(err) {
+		if after.same(&before) || err != nil && !reading.RecordsWentAway(err) {
 			return err
 		}
 		sealedAbove := after.files.SealedAbove(to) || l.set().Active.Base() > to

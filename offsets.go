@@ -2,20 +2,23 @@ package seglog
 
 import (
 	"fmt"
-	"iter"
 	"math"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
-	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/segmentset"
-	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
+
+// view is the part of the visible state that appends do not change.
+type view = reading.View
+
+// errStale means that the log has changed during a read, which is then repeated.
+var errStale = reading.ErrStale
 
 // visible is the state of a log that readers access without a lock. The offsets only increase, except
 // in a truncation.
@@ -27,23 +30,9 @@ type visible struct {
 	lastFileSet atomic.Pointer[fileSet] // read-only logs only; see refreshIfChanged
 }
 
-// view is the part of the visible state that appends do not change. A published view is immutable,
-// so its fields are always consistent with each other.
-type view struct {
-	set        *segmentset.Set
-	start      int64              // log start offset
-	remote     *tier.List         // the segments that have a remote copy
-	local      int64              // if above start: the records below it are read from remote segments
-	swaps      int64              // counts segment replacements by compaction or packing
-	generation int64              // counts truncations
-	cuts       truncations        // the lowest offset that each generation truncated
-	point      manifest.Point     // the last change of the manifest that the segments reflect
-	undecided  []replay.Undecided // only in a read-only log that has lost segments
-}
-
-func (l *Log) set() *segmentset.Set { return l.view.Load().set }
-func (l *Log) logStart() int64      { return l.view.Load().start }
-func (l *Log) generation() int64    { return l.view.Load().generation }
+func (l *Log) set() *segmentset.Set { return l.view.Load().Set }
+func (l *Log) logStart() int64      { return l.view.Load().Start }
+func (l *Log) generation() int64    { return l.view.Load().Generation }
 
 // safeOffset is the offset below which all records survive a power loss, in the log's files or in
 // the journal.
@@ -70,12 +59,12 @@ func (l *Log) publish(change func(*view)) {
 }
 
 func (l *Log) publishSegments(all []*segment.Segment) {
-	l.publish(func(v *view) { v.set = segmentset.New(all) })
+	l.publish(func(v *view) { v.Set = segmentset.New(all) })
 }
 
 // publishBounds sets the offsets of a log that has no readers yet.
 func (l *Log) publishBounds(at Offsets, watermark int64) {
-	l.publish(func(v *view) { v.start = at.Start })
+	l.publish(func(v *view) { v.Start = at.Start })
 	l.watermark.Store(watermark)
 	l.writes.Reset(at.Durable, at.End)
 }
@@ -94,15 +83,7 @@ type Offsets struct {
 }
 
 // Offsets returns the bounds of the log. Start <= Durable <= End always holds.
-func (l *Log) Offsets() Offsets {
-	// Read start first and end last: between the loads the offsets can only grow.
-	start := l.logStart()
-	durable := l.durableOffset()
-	end := l.writes.End()
-	start = min(start, end)
-	// Records below the start are deleted, so it does not matter whether they were synced.
-	return Offsets{Start: start, Durable: max(start, min(durable, end)), End: end}
-}
+func (l *Log) Offsets() Offsets { return Offsets(l.reader.Offsets()) }
 
 // HighWatermark returns the offset below which records count as committed, because enough replicas
 // have them. It is the log end, unless Options.Replicated is set.
@@ -113,63 +94,16 @@ func (l *Log) HighWatermark() int64 {
 	return min(l.watermark.Load(), l.writes.End())
 }
 
-// truncations lists, for each generation, the lowest offset that was truncated. An iteration uses the
-// list to learn about truncations since its last step. Both generations and offsets increase along
-// the list, because a truncation replaces earlier entries with the same or a higher offset. A
-// published list never changes.
-type truncations []truncation
-
-type truncation struct{ generation, offset int64 }
-
-// maxTruncations bounds the list of truncations. Beyond it the two oldest entries are merged, so an
-// iteration that missed that many may get a spurious truncation error.
-const maxTruncations = 64
-
-func (t truncations) with(generation, offset int64) truncations {
-	n := len(t)
-	for n > 0 && t[n-1].offset >= offset {
-		n--
-	}
-	next := append(slices.Clone(t[:n]), truncation{generation, offset})
-	if len(next) > maxTruncations {
-		next[1].offset = next[0].offset
-		next = next[1:]
-	}
-	return next
-}
-
-// since returns the lowest offset that was truncated after the given generation.
-func (t truncations) since(generation int64) int64 {
-	for _, c := range t {
-		if c.generation > generation {
-			return c.offset
-		}
-	}
-	return math.MaxInt64
-}
-
-// truncate begins a new generation, and records that all offsets >= lowest were removed.
-func (v *view) truncate(lowest int64) {
-	v.generation++
-	v.cuts = v.cuts.with(v.generation, lowest)
-}
-
 // truncatedSince returns the lowest offset that was truncated after the given generation.
-func (l *Log) truncatedSince(generation int64) int64 { return l.view.Load().cuts.since(generation) }
-
-// readLimit selects the offset at which a reader must stop; see Log.limit.
-type readLimit struct {
-	isolation Isolation
-	durable   bool
-}
+func (l *Log) truncatedSince(generation int64) int64 { return l.view.Load().TruncatedSince(generation) }
 
 // limit is the offset at which reading ends.
-func (l *Log) limit(b readLimit) int64 {
+func (l *Log) limit(b reading.Limit) int64 {
 	end := int64(math.MaxInt64)
-	if b.durable {
+	if b.Durable {
 		end = l.durableOffset()
 	}
-	switch b.isolation {
+	switch Isolation(b.Isolation) {
 	case ReadCommitted:
 		return min(end, l.lastStable())
 	case ReadLogEnd:
@@ -185,24 +119,6 @@ func (l *Log) lastStable() int64 {
 	return min(watermark, max(l.unstable.Load(), l.logStart()))
 }
 
-// check refuses offsets outside [start, end], and reading a closed log.
-func (l *Log) check(offset int64) error {
-	if l.closed() {
-		return l.errClosed()
-	}
-	if at := l.Offsets(); offset < at.Start || offset > at.End {
-		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
-	}
-	return nil
-}
-
-func (l *Log) orStart(offset int64) int64 {
-	if offset == FromStart {
-		return l.Offsets().Start
-	}
-	return offset
-}
-
 // upperOf returns the exclusive upper offset of a segment, given the next segment or nil.
 func (l *Log) upperOf(next *segment.Segment) int64 {
 	if next == nil {
@@ -213,7 +129,7 @@ func (l *Log) upperOf(next *segment.Segment) int64 {
 
 // FromStart means the log start offset when passed to Records, Batches, Read or Hold. Use it instead
 // of 0, which is out of range once old records have been removed.
-const FromStart int64 = -1 << 62 // far from any result of offset arithmetic
+const FromStart int64 = reading.FromStart
 
 // NoOffset means that a key has no record. See KeyAt and ConflictError.
 const NoOffset int64 = -1
@@ -239,13 +155,6 @@ const (
 	// ReadLogEnd reads up to the log end, as a follower does.
 	ReadLogEnd
 )
-
-func (i Isolation) check() error {
-	if i < ReadUncommitted || i > ReadLogEnd {
-		return &OptionError{Field: "Isolation", Value: i.String(), Want: "ReadUncommitted, ReadCommitted or ReadLogEnd"}
-	}
-	return nil
-}
 
 func (i Isolation) String() string {
 	switch i {
@@ -306,44 +215,25 @@ type remoteDamage struct {
 const remoteDamageLasts = 15 * time.Minute
 
 func (l *Log) noteRemoteDamage(damage *CorruptionError) {
-	if l.view.Load().hasObject(damage) {
+	if hasObject(l.view.Load(), damage) {
 		l.tiers.damage.Store(&remoteDamage{damage, time.Now()})
 	}
 }
 
 // recentRemoteDamage returns nil if no read has met damage lately, or if the segment was deleted since.
 func (l *Log) recentRemoteDamage() error {
-	if d := l.tiers.damage.Load(); d != nil && time.Since(d.met) < remoteDamageLasts && l.view.Load().hasObject(d.CorruptionError) {
+	if d := l.tiers.damage.Load(); d != nil && time.Since(d.met) < remoteDamageLasts && hasObject(l.view.Load(), d.CorruptionError) {
 		return d.CorruptionError
 	}
 	return nil
 }
 
 // hasObject reports whether the damage is in an object of an offloaded segment.
-func (v *view) hasObject(damage *CorruptionError) bool {
-	for s := range v.offloaded(max(v.start, damage.BaseOffset)) {
+func hasObject(v *view, damage *CorruptionError) bool {
+	for s := range v.Offloaded(max(v.Start, damage.BaseOffset)) {
 		return strings.HasPrefix(damage.File, s.Key)
 	}
 	return false
-}
-
-// localStart returns the lowest offset that is read from local segments.
-func (v *view) localStart() int64 { return max(v.start, v.local) }
-
-// offloads reports whether some records of the log are only in remote segments.
-func (v *view) offloads() bool { return v.start < v.local }
-
-// offloadsIn reports whether that would be so if the log had the given list.
-func (v *view) offloadsIn(list *tier.List) bool {
-	return list != nil && max(v.start, list.Start) < v.local
-}
-
-// isOffloaded reports whether offset is in the log, and is read from a remote segment.
-func (v *view) isOffloaded(offset int64) bool { return offset < v.local && offset >= v.start }
-
-// offloaded yields the offloaded segments from an offset on.
-func (v *view) offloaded(from int64) iter.Seq[*tier.Segment] {
-	return v.remote.Between(max(from, v.start), v.local)
 }
 
 // Tiers says which segments of a log are in the remote store.
@@ -362,10 +252,10 @@ type Tiers struct {
 // Tiers returns the current state of the log's tiers. It sends no request to the store.
 func (l *Log) Tiers() Tiers {
 	v := l.view.Load()
-	t := Tiers{LocalStart: min(v.localStart(), l.writes.End()), RemoteEnd: v.remote.End()}
-	for s := range v.remote.Between(v.start, math.MaxInt64) {
-		t.RemoteSegments, t.RemoteBytes, t.Store = t.RemoteSegments+1, t.RemoteBytes+s.Size, v.remote.Store
-		if v.offloads() && s.BaseOffset < v.local {
+	t := Tiers{LocalStart: min(v.LocalStart(), l.writes.End()), RemoteEnd: v.Remote.End()}
+	for s := range v.Remote.Between(v.Start, math.MaxInt64) {
+		t.RemoteSegments, t.RemoteBytes, t.Store = t.RemoteSegments+1, t.RemoteBytes+s.Size, v.Remote.Store
+		if v.Offloads() && s.BaseOffset < v.Local {
 			t.OffloadedSegments, t.OffloadedBytes = t.OffloadedSegments+1, t.OffloadedBytes+s.Size
 		}
 	}

@@ -226,7 +226,7 @@ func (o *opening) recordOpen() error {
 	if f.Ships && !o.tiers.compared && (err == nil || vfs.IsNoSpace(err)) {
 		err = f.RecordEdits(f.Manifest().Resume(o.writes.End(), o.toRecover != nil))
 	}
-	o.publish(func(v *view) { v.point = f.Manifest().Now() })
+	o.publish(func(v *view) { v.Point = f.Manifest().Now() })
 	if vfs.IsNoSpace(err) { // a log must open on a full disk
 		return nil
 	}

@@ -166,7 +166,7 @@ func (l *Log) replay(segments []*segment.Segment) replay.Log {
 // offloadedProducers implements replay.Log.Offloaded. It sends a request only if there are producers.
 func (l *Log) offloadedProducers(base int64) ([]byte, error) {
 	var last *tier.Segment
-	for s := range cmp.Or(l.view.Load().remote, l.tiers.opening).Between(0, base) {
+	for s := range cmp.Or(l.view.Load().Remote, l.tiers.opening).Between(0, base) {
 		last = s
 	}
 	if last == nil || last.Next > base || int(last.Sections[tier.ProducerSnapshot].Size) <= len(producerstate.Append(nil, nil)) || l.tiers.cache == nil {

@@ -54,6 +54,6 @@ func (l *Log) findUndecidedLocked() error {
 			found = append(found, replay.Undecided{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, Lost: lost})
 		}
 	}
-	l.publish(func(v *view) { v.undecided = found })
+	l.publish(func(v *view) { v.Undecided = found })
 	return nil
 }

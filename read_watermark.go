@@ -3,6 +3,8 @@ package seglog
 import (
 	"context"
 	"fmt"
+
+	"github.com/seglog/seglog/internal/engine/reading"
 )
 
 // This file has the high watermark and the last stable offset, which limit reads, and the waiting for them.
@@ -66,13 +68,13 @@ func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.Watch(ch, false) }
 // Wait returns once the log end is above offset, or with ctx's error or ErrClosed. It keeps
 // waiting through a truncation.
 func (l *Log) Wait(ctx context.Context, offset int64) error {
-	_, err := l.waitFor(ctx, offset, -1, readLimit{isolation: ReadLogEnd})
+	_, err := l.waitFor(ctx, offset, -1, reading.Limit{Isolation: reading.LogEnd})
 	return err
 }
 
 // waitFor waits until the read limit b is above offset. If generation >= 0, waitFor also returns when
 // the log has been truncated since that generation, and sets the result `truncated`.
-func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit) (truncated bool, err error) {
+func (l *Log) waitFor(ctx context.Context, offset, generation int64, b reading.Limit) (truncated bool, err error) {
 	for {
 		w := l.arrivals.offsets.Add(b, offset)
 		switch {

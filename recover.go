@@ -206,20 +206,20 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 	// Only sealed segments can have a remote copy. The list may have more if a repair has shortened the log,
 	// or if the writer has rolled since this reader listed the segments.
 	v := l.view.Load()
-	list := stored.Below(max(v.set.Active.Base(), v.start))
+	list := stored.Below(max(v.Set.Active.Base(), v.Start))
 	if l.files.Foreign() && !l.opts.ReadOnly { // a broker may have rewritten the local segments
-		list = list.Below(v.start)
+		list = list.Below(v.Start)
 	}
 	if hole := tier.Hole(list, l.files.State.LogStartOffset, l.files.State.KnownGaps); hole.First < hole.Next {
 		l.files.NoteMissing(hole)
 	}
 	l.publish(func(v *view) {
-		v.remote = list
-		if list != nil && list.Start < v.start {
-			v.local = v.start
+		v.Remote = list
+		if list != nil && list.Start < v.Start {
+			v.Local = v.Start
 		}
 		if list != nil {
-			v.start = list.Start
+			v.Start = list.Start
 		}
 	})
 	if l.opts.ReadOnly {
@@ -237,10 +237,10 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 // and with it a restore, has no other source for the transactions that began in offloaded segments.
 func (l *Log) restoreFirstSnapshot() error {
 	v := l.view.Load()
-	if !v.offloads() || !l.producers.any {
+	if !v.Offloads() || !l.producers.any {
 		return nil
 	}
-	base := v.set.First().Base()
+	base := v.Set.First().Base()
 	_, err := producerstate.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(base)))
 	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, producerstate.ErrCorrupt) {
 		return err
@@ -261,14 +261,14 @@ func (l *Log) settleRemoteFiles(changed bool) (err error) {
 	if err != nil {
 		return err
 	}
-	if changed || l.tiers.marked != v.offloads() {
-		err = l.writeRemote(v.remote)
+	if changed || l.tiers.marked != v.Offloads() {
+		err = l.writeRemote(v.Remote)
 	}
 	if err == nil {
-		err = l.recordOffloaded(v.offloads())
+		err = l.recordOffloaded(v.Offloads())
 	}
 	if err == nil {
-		err = l.saveStart(v.start)
+		err = l.saveStart(v.Start)
 	}
 	return err
 }

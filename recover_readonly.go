@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/journal"
@@ -67,10 +69,10 @@ func (l *Log) refresh() error {
 	l.writes.Truncate(min(before, fresh.writes.End()), nil)
 	l.publish(func(v *view) {
 		now := fresh.view.Load()
-		v.set, v.start, v.remote, v.local, v.point = set, now.start, now.remote, now.local, now.point
-		v.undecided = now.undecided
+		v.Set, v.Start, v.Remote, v.Local, v.Point = set, now.Start, now.Remote, now.Local, now.Point
+		v.Undecided = now.Undecided
 		if cut < before {
-			v.truncate(cut)
+			v.Truncate(cut)
 		}
 	})
 	tellConsumers()                         // one may have gone back, and read the old records again
@@ -177,7 +179,7 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 	if l.files.InDoubt() {
 		l.files.Changed()
 	}
-	l.publish(func(v *view) { v.point = l.files.Manifest().Now() })
+	l.publish(func(v *view) { v.Point = l.files.Manifest().Now() })
 	l.storedID = l.files.StoredID()
 	remote, err := l.readRemote(found)
 	if err != nil {
@@ -301,13 +303,7 @@ func (l *Log) distrustAborted(set *segmentset.Set) {
 	}
 }
 
-// A reader holds no lock, so the log can change during a read. Files may then disappear, and the
-// remaining files can look damaged or seem to have a gap. After any error a reader calls retry, which
-// detects this case.
-
-// errStale means that the reader has detected a concurrent change itself.
-var errStale = errors.New("the log changed during the read")
-
-// maxRetries is how many times in a row a reader retries the same error while the log keeps
-// changing.
-const maxRetries = 10
+// fileWentAway reports whether err suggests that another process has removed or truncated a file.
+func fileWentAway(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
+}

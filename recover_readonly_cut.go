@@ -70,8 +70,8 @@ func (w *TruncationWatch) Next() int64 {
 		return math.MaxInt64
 	}
 	v := w.log.view.Load()
-	lowest := v.cuts.since(w.generation)
-	w.generation = v.generation
+	lowest := v.TruncatedSince(w.generation)
+	w.generation = v.Generation
 	return lowest
 }
 
@@ -95,7 +95,7 @@ func (l *Log) reopenWithCut() (fresh *Log, cut int64, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	seen := l.view.Load().point.Truncations
+	seen := l.view.Load().Point.Truncations
 	changed := fresh.firstChanged(l.samples)
 	if changed < fresh.cutAfter(seen) {
 		// The cause may be a truncation that began after fresh read the manifest.

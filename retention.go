@@ -248,7 +248,7 @@ func (l *Log) nearsRetentionTime() bool {
 // retentionFacts describes the local segments in set to the planner. The caller holds maintain while it uses the result.
 func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
 	return retention.Log{
-		Start: l.view.Load().localStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: l.holds,
+		Start: l.view.Load().LocalStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: l.holds,
 		Segments: func(yield func(retention.Segment, error) bool) {
 			for s := range set.Ascending() {
 				if !yield(l.plannerSegment(set, s)) {
@@ -372,7 +372,7 @@ func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (
 	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
-	if planned.Next > l.view.Load().localStart() { // the log start moves
+	if planned.Next > l.view.Load().LocalStart() { // the log start moves
 		if err := l.dropRemoteBelow(planned.Next); err != nil {
 			return 0, err
 		}
@@ -417,9 +417,9 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 	}
 	rest := l.set().Replace(gone[:n])
 	l.publish(func(v *view) {
-		v.set = rest
-		if rest.First().Base() > v.localStart() { // otherwise the records are offloaded or deleted
-			v.start = rest.First().Base()
+		v.Set = rest
+		if rest.First().Base() > v.LocalStart() { // otherwise the records are offloaded or deleted
+			v.Start = rest.First().Base()
 		}
 	})
 	l.removal.segments = append(l.removal.segments, gone[:n]...)

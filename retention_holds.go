@@ -47,8 +47,8 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	}
 	l.maintain.Lock() // excludes retention, so the offset stays valid
 	defer l.maintain.Unlock()
-	offset = l.orStart(offset)
-	if err := l.check(offset); err != nil {
+	offset = l.reader.OrStart(offset)
+	if err := l.reader.Check(offset); err != nil {
 		return nil, fmt.Errorf("hold %q: %w", name, err)
 	}
 	return &Hold{l.holds.Add(retention.Info{Name: name, Offset: offset, MaxBytes: maxBytes})}, nil

@@ -25,7 +25,7 @@ func (l *Log) shippedOf(planned []retention.Segment, policy retention.Policy) []
 	if s.to == nil {
 		return planned
 	}
-	safe := max(l.writes.Shipped(), l.view.Load().localStart())
+	safe := max(l.writes.Shipped(), l.view.Load().LocalStart())
 	first := slices.IndexFunc(planned, func(p retention.Segment) bool { return p.Next > safe })
 	waits := first >= 0 && !s.overtake.Load() && s.to.Fenced() == nil
 	if s.holdsBack.Store(waits); waits {
@@ -92,7 +92,7 @@ func (l *Log) writeRemote(list *tier.List) error {
 	if list != nil && list.Start > l.files.Manifest().Deleted {
 		l.files.Note(manifest.Delete(list.Start))
 	}
-	if err := l.setMarker(l.view.Load().offloadsIn(list)); err != nil {
+	if err := l.setMarker(l.view.Load().OffloadsIn(list)); err != nil {
 		return err
 	}
 	l.tiers.unsaved.Store(false)
@@ -132,12 +132,12 @@ func (l *Log) recordOffloaded(offloaded bool) error {
 
 func (l *Log) publishRemote(list *tier.List) {
 	l.publish(func(v *view) {
-		if v.offloadsIn(list) {
-			v.start = max(v.start, list.Start)
+		if v.OffloadsIn(list) {
+			v.Start = max(v.Start, list.Start)
 		} else {
-			v.start, v.local = v.localStart(), 0
+			v.Start, v.Local = v.LocalStart(), 0
 		}
-		v.remote = list
+		v.Remote = list
 	})
 }
 
@@ -148,12 +148,12 @@ func (l *Log) publishRemote(list *tier.List) {
 // dropRemoteBelow then removes the whole list, which needs no space. The segments are tiered again later.
 func (l *Log) dropRemoteBelow(start int64) error {
 	v := l.view.Load()
-	list := v.remote.From(start)
-	if list == v.remote && !l.tiers.unsaved.Load() {
+	list := v.Remote.From(start)
+	if list == v.Remote && !l.tiers.unsaved.Load() {
 		return nil
 	}
 	err := l.saveRemote(list)
-	if vfs.IsNoSpace(err) && list != nil && !v.offloadsIn(list) {
+	if vfs.IsNoSpace(err) && list != nil && !v.OffloadsIn(list) {
 		err = l.saveRemote(nil)
 	}
 	return err
@@ -163,46 +163,46 @@ func (l *Log) dropRemoteBelow(start int64) error {
 // local file changes. The caller also holds the append lock.
 func (l *Log) truncateRemote(offset int64) error {
 	v := l.view.Load()
-	list := v.remote.Below(offset)
-	if offset <= v.start {
+	list := v.Remote.Below(offset)
+	if offset <= v.Start {
 		list = nil
 	}
-	if list == v.remote && !l.tiers.unsaved.Load() {
+	if list == v.Remote && !l.tiers.unsaved.Load() {
 		return nil
 	}
 	return l.saveRemote(list)
 }
 
 // refuseOffloaded returns an error if a truncation to offset would have to shorten an offloaded segment.
-func (v *view) refuseOffloaded(offset int64) error {
-	if v.start < offset && offset < v.localStart() {
-		return fmt.Errorf("%w: the local segments begin at offset %d", ErrOffloaded, v.localStart())
+func refuseOffloaded(v *view, offset int64) error {
+	if v.Start < offset && offset < v.LocalStart() {
+		return fmt.Errorf("%w: the local segments begin at offset %d", ErrOffloaded, v.LocalStart())
 	}
 	return nil
 }
 
 // bothTiers describes the offloaded segments and then the local segments to the retention planner.
 func (l *Log) bothTiers(v *view) retention.Log {
-	local := l.retentionFacts(v.set)
-	if !v.offloads() {
+	local := l.retentionFacts(v.Set)
+	if !v.Offloads() {
 		return local
 	}
 	remoteOf := func(s retention.Segment) *tier.Segment {
-		for r := range v.remote.Between(s.Base, v.localStart()) {
+		for r := range v.Remote.Between(s.Base, v.LocalStart()) {
 			return r
 		}
 		return nil
 	}
 	all := local
-	all.Start = v.start
+	all.Start = v.Start
 	all.Segments = func(yield func(retention.Segment, error) bool) {
-		for r := range v.offloaded(v.start) {
+		for r := range v.Offloaded(v.Start) {
 			if !yield(retention.Segment{Base: r.BaseOffset, Next: r.Next, Size: r.Size}, nil) {
 				return
 			}
 		}
 		for s, err := range local.Segments {
-			if (s.Active || s.Next > v.localStart()) && !yield(s, err) {
+			if (s.Active || s.Next > v.LocalStart()) && !yield(s, err) {
 				return
 			}
 		}
@@ -224,7 +224,7 @@ func (l *Log) bothTiers(v *view) retention.Log {
 
 // detachFromBoth is like detach, for segments that the planner has chosen from bothTiers.
 func (l *Log) detachFromBoth(v *view, chosen []retention.Segment) (res RetentionResult, err error) {
-	for v.offloads() && res.Segments < len(chosen) && chosen[res.Segments].Base < v.localStart() {
+	for v.Offloads() && res.Segments < len(chosen) && chosen[res.Segments].Base < v.LocalStart() {
 		res.Segments, res.Bytes = res.Segments+1, res.Bytes+chosen[res.Segments].Size
 	}
 	if res.Segments > 0 {
@@ -233,7 +233,7 @@ func (l *Log) detachFromBoth(v *view, chosen []retention.Segment) (res Retention
 		}
 		l.raiseStart(l.logStart())
 	}
-	local, err := l.detach(v.set, chosen[res.Segments:])
+	local, err := l.detach(v.Set, chosen[res.Segments:])
 	res.Segments, res.Bytes = res.Segments+local.Segments, res.Bytes+local.Bytes
 	return res, err
 }
@@ -241,14 +241,14 @@ func (l *Log) detachFromBoth(v *view, chosen []retention.Segment) (res Retention
 // removeOffloaded removes the local copies of the offloaded segments. A crash may have left some.
 func (l *Log) removeOffloaded() (RetentionResult, error) {
 	v := l.view.Load()
-	if !v.offloads() || v.set.First().Base() >= v.localStart() {
+	if !v.Offloads() || v.Set.First().Base() >= v.LocalStart() {
 		return RetentionResult{}, nil
 	}
 	// During the default delay of a minute, a writer can append many times the local limit.
 	delay := l.settings().FileDeleteDelay
 	defer l.removal.undelayed.Store(l.removal.undelayed.Swap(delay == defaultFileDeleteDelay || delay < 0))
 	res, err := l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
-		return next != nil && next.Base() <= v.localStart(), nil
+		return next != nil && next.Base() <= v.LocalStart(), nil
 	})
 	return res, errors.Join(err, l.finishRemoval())
 }
@@ -271,7 +271,7 @@ func (o *Options) localPolicy() retention.Policy {
 // pastLocalRetention returns the oldest segments that exceed the local limits. Holds do not count, because
 // offloaded records stay readable.
 func (l *Log) pastLocalRetention(ctx context.Context, v *view) ([]retention.Segment, error) {
-	facts := l.retentionFacts(v.set)
+	facts := l.retentionFacts(v.Set)
 	facts.Holds = nil
 	plan, err := facts.Plan(ctx, l.settings().localPolicy(), time.Now().UnixMilli())
 	return plan.Segments, err
@@ -300,12 +300,12 @@ func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local in
 	}
 	v := l.view.Load()
 	past, err := l.pastLocalRetention(ctx, v)
-	recorded, local := l.tiers.recorded.Load(), v.localStart()
+	recorded, local := l.tiers.recorded.Load(), v.LocalStart()
 	for _, s := range past {
-		more := slices.Collect(v.remote.Between(local, s.Next))
+		more := slices.Collect(v.Remote.Between(local, s.Next))
 		switch {
 		case s.Next <= local:
-		case s.Active, s.Size > 0 && !v.remote.Covers(local, s.Next), slices.ContainsFunc(more, func(r *tier.Segment) bool { return !recorded.Has(r) }):
+		case s.Active, s.Size > 0 && !v.Remote.Covers(local, s.Next), slices.ContainsFunc(more, func(r *tier.Segment) bool { return !recorded.Has(r) }):
 			return copies, local, err
 		default:
 			copies, local = append(copies, more...), s.Next
@@ -319,7 +319,7 @@ func (l *Log) offloadBelow(local int64) error {
 	if err := l.setMarker(true); err != nil {
 		return err
 	}
-	l.publish(func(v *view) { v.local = local })
+	l.publish(func(v *view) { v.Local = local })
 	res, err := l.removeOffloaded()
 	if res.Segments > 0 {
 		l.logger().Info("offloaded segments", "segments", res.Segments, "bytes", res.Bytes, "local_start", local)

@@ -139,7 +139,7 @@ func (l *Log) captureProducersLocked(base int64) bool {
 // activateLocked publishes a new active segment.
 func (l *Log) activateLocked(next *segment.Segment) {
 	l.writes.MarkDirDirty()
-	l.publish(func(v *view) { v.set = v.set.With(next) })
+	l.publish(func(v *view) { v.Set = v.Set.With(next) })
 	l.maintain.rolled.Store(true)
 	l.drawJitterLocked()
 }

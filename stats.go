@@ -62,11 +62,11 @@ func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]Segmen
 	}
 	var infos []SegmentInfo
 	v := l.view.Load()
-	set, end := v.set, l.writes.End()
+	set, end := v.Set, l.writes.End()
 	from := int64(math.MinInt64)
-	for s := range v.offloaded(v.start) {
+	for s := range v.Offloaded(v.Start) {
 		offsets, times := s.Entries()
-		from, infos = v.local, append(infos, SegmentInfo{
+		from, infos = v.Local, append(infos, SegmentInfo{
 			BaseOffset: s.BaseOffset, NextOffset: s.Next, LastOffset: s.LastOffset, Size: s.Size, IndexEntries: offsets, TimeIndexEntries: times,
 			MaxTimestamp: s.MaxTimestamp, Remote: true, Offloaded: true, Object: s.Key + tier.LogSuffix,
 		})
@@ -79,7 +79,7 @@ func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]Segmen
 			}
 		}
 		_, next := set.Around(s.Base())
-		key := [3]int64{v.generation, s.Base(), next}
+		key := [3]int64{v.Generation, s.Base(), next}
 		info, ok := known[key]
 		if !ok || s == set.Active {
 			var err error
@@ -92,7 +92,7 @@ func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]Segmen
 				return nil, &fs.PathError{Op: "describe", Path: s.LogPath(), Err: fs.ErrNotExist}
 			}
 		}
-		for r := range v.remote.Between(s.Base(), s.Base()+1) {
+		for r := range v.Remote.Between(s.Base(), s.Base()+1) {
 			info.Remote, info.Object = true, r.Key+tier.LogSuffix
 		}
 		info.Active = s == set.Active

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/durability"
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -296,7 +297,7 @@ func (l *Log) awaitDurable(ctx context.Context, offset, since int64) error {
 	for requested, generation := int64(-1), l.generation(); ; {
 		// First wait until the records are appended, then until they are synced.
 		appended := offset <= l.writes.End()
-		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: appended}, offset-1)
+		w := l.arrivals.offsets.Add(reading.Limit{Isolation: reading.LogEnd, Durable: appended}, offset-1)
 		if now := l.generation(); now != generation { // a truncation may have removed the requested records
 			requested, generation = -1, now
 		}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/store/backup"
 )
 
@@ -33,7 +34,7 @@ type shipping struct {
 
 // hasUnshipped reports whether the log has records that the store is not known to have.
 func (l *Log) hasUnshipped() bool {
-	return max(l.writes.Shipped(), l.view.Load().localStart()) < l.writes.End()
+	return max(l.writes.Shipped(), l.view.Load().LocalStart()) < l.writes.End()
 }
 
 // commitDurably is like commit, but with RemoteOptions.Sync it also waits for the remote store.
@@ -142,7 +143,7 @@ func (l *Log) awaitShipped(offset int64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), l.shipping.timeout)
 	defer cancel()
 	for {
-		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: true}, offset-1)
+		w := l.arrivals.offsets.Add(reading.Limit{Isolation: reading.LogEnd, Durable: true}, offset-1)
 		shipped, err := l.writes.Shipped() >= min(offset, l.writes.End()), l.waitRefusal(offset)
 		if !shipped && err == nil && l.closed() && !l.life.resumes.Load() {
 			err = l.errClosed()

@@ -63,7 +63,7 @@ func (l *Log) offload(ctx context.Context) error {
 		if failed := l.tiers.failed.Load(); err == nil && failed != nil && failed != earlier {
 			err = *failed
 		}
-		if idle++; before.remote.End() < target && l.view.Load().remote != before.remote {
+		if idle++; before.Remote.End() < target && l.view.Load().Remote != before.Remote {
 			idle = 0
 		}
 	}
@@ -90,7 +90,7 @@ func (l *Log) prepareOffload() (overdue bool) {
 
 // hasTiering reports whether keepTiers may have work to do, or an earlier error to clear.
 func (l *Log) hasTiering() bool {
-	return l.settings().Tiered || l.view.Load().remote != nil || l.tiers.unsaved.Load() || l.tiers.failed.Load() != nil
+	return l.settings().Tiered || l.view.Load().Remote != nil || l.tiers.unsaved.Load() || l.tiers.failed.Load() != nil
 }
 
 // keepTiers runs one round of tiering. `folder` is the log's path in the store. The shipper calls it, from
@@ -129,14 +129,14 @@ func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
 	err := l.reconcileRemote(origin)
 	err = errors.Join(err, l.rebuildIndexes(ctx))
 	before := l.view.Load()
-	if !l.settings().offloadsMore() || before.remote != nil && before.remote.History != origin.History {
+	if !l.settings().offloadsMore() || before.Remote != nil && before.Remote.History != origin.History {
 		return err
 	}
 	if t := &l.tiers; due || t.planned != t.recorded.Load() || t.plannedFor != l.set().Active {
 		t.planned, t.plannedFor = t.recorded.Load(), l.set().Active
 		err = errors.Join(err, l.applyLocalRetention(ctx))
 	}
-	if due || l.view.Load().local != before.local { // before appends have used up the freed space
+	if due || l.view.Load().Local != before.Local { // before appends have used up the freed space
 		l.keepSpare()
 	}
 	return errors.Join(err, l.copySealed(ctx, folder, origin))
@@ -145,7 +145,7 @@ func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
 // rebuildIndexes uploads the indexes and the manifests that the store has lost, or that a read has found
 // damaged.
 func (l *Log) rebuildIndexes(ctx context.Context) error {
-	cache, list := l.tiers.cache, l.view.Load().remote
+	cache, list := l.tiers.cache, l.view.Load().Remote
 	for _, s := range cache.BadIndexes(list) {
 		// Only a local segment has a snapshot at its base offset, and the log needs no other.
 		producers, _ := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(s.Next)), maxSmallFile)
@@ -159,10 +159,10 @@ func (l *Log) rebuildIndexes(ctx context.Context) error {
 		}
 		if err == nil {
 			err = l.maintaining(func(v *view) error {
-				if !v.remote.Has(s) || *rebuilt == *s {
+				if !v.Remote.Has(s) || *rebuilt == *s {
 					return nil
 				}
-				return l.saveRemote(v.remote.Replace(s, rebuilt))
+				return l.saveRemote(v.Remote.Replace(s, rebuilt))
 			})
 		}
 		if err != nil {
@@ -185,14 +185,14 @@ func (l *Log) keepSpare() {
 func (l *Log) reconcileRemote(origin tier.Origin) error {
 	obsolete := func(v *view) bool {
 		o := l.settings()
-		return v.remote != nil && (!o.Tiered && o.RemoteDeleteOnDisable || v.remote.History != origin.History && !v.offloads())
+		return v.Remote != nil && (!o.Tiered && o.RemoteDeleteOnDisable || v.Remote.History != origin.History && !v.Offloads())
 	}
 	if !obsolete(l.view.Load()) && !l.tiers.unsaved.Load() {
 		return nil
 	}
 	return l.maintaining(func(v *view) error {
 		if !obsolete(v) {
-			return l.saveRemote(v.remote)
+			return l.saveRemote(v.Remote)
 		}
 		if _, err := l.removeOffloaded(); err != nil {
 			return err
@@ -200,7 +200,7 @@ func (l *Log) reconcileRemote(origin tier.Origin) error {
 		err := l.saveRemote(nil)
 		if l.raiseStart(l.logStart()); err == nil {
 			l.holds.Lose(l.logStart())
-			l.logger().Info("dropped the remote segments", "segments", v.remote.Len(), "start", l.logStart())
+			l.logger().Info("dropped the remote segments", "segments", v.Remote.Len(), "start", l.logStart())
 			_ = tier.RemoveSpare(l.opts.FS, l.files.Path) // a file that stays is never read
 		}
 		return err
@@ -234,7 +234,7 @@ func (l *Log) applyLocalRetention(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(planErr, l.maintaining(func(v *view) error {
-		if slices.ContainsFunc(copies, func(r *tier.Segment) bool { return !v.remote.Has(r) }) || local <= v.localStart() {
+		if slices.ContainsFunc(copies, func(r *tier.Segment) bool { return !v.Remote.Has(r) }) || local <= v.LocalStart() {
 			l.tiers.asked.Store(true) // retention or a truncation has changed the log, so plan again
 			return nil
 		}
@@ -242,7 +242,7 @@ func (l *Log) applyLocalRetention(ctx context.Context) error {
 			return l.offloadBelow(local)
 		}
 		l.logger().Warn("the store has lost a tiered segment; it is uploaded again", "object", lost.Key)
-		return l.saveRemote(v.remote.Below(max(v.set.Floor(max(lost.BaseOffset, v.localStart())).Base(), v.localStart())))
+		return l.saveRemote(v.Remote.Below(max(v.Set.Floor(max(lost.BaseOffset, v.LocalStart())).Base(), v.LocalStart())))
 	}))
 }
 
@@ -258,7 +258,7 @@ type sealed struct {
 func (l *Log) tieringLimit(ctx context.Context, v *view) (int64, error) {
 	state := l.files.StateNow()
 	limit := min(l.lastStable(), state.RecoveryPoint)
-	if !l.settings().Pack || state.Packed >= min(limit, v.set.Active.Base()) {
+	if !l.settings().Pack || state.Packed >= min(limit, v.Set.Active.Base()) {
 		return limit, nil
 	}
 	err := l.maintaining(func(v *view) error {
@@ -285,8 +285,8 @@ func (l *Log) untiered(ctx context.Context, v *view) (ready []sealed, sources []
 		most = 1
 	}
 	var bytes int64
-	for s := range v.set.From(max(v.remote.End(), v.localStart())) {
-		next := v.set.After(s.Base())
+	for s := range v.Set.From(max(v.Remote.End(), v.LocalStart())) {
+		next := v.Set.After(s.Base())
 		if next == nil || next.Base() > limit || len(ready) == most || bytes > maxTieredBytes {
 			break
 		}
@@ -329,13 +329,13 @@ func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin)
 	defer w.Request() // the next point records the list
 	defer l.keepSpare()
 	return errors.Join(err, l.maintaining(func(now *view) error {
-		for len(copies) > 0 && copies[0].Next <= now.start {
+		for len(copies) > 0 && copies[0].Next <= now.Start {
 			copies, ready = copies[1:], ready[1:]
 		}
-		if len(copies) == 0 || now.generation != v.generation || slices.ContainsFunc(ready[:len(copies)], func(s sealed) bool { return !now.set.Has(s.Segment) }) {
+		if len(copies) == 0 || now.Generation != v.Generation || slices.ContainsFunc(ready[:len(copies)], func(s sealed) bool { return !now.Set.Has(s.Segment) }) {
 			return nil // the next round plans again
 		}
-		return l.saveRemote(now.remote.Below(copies[0].BaseOffset).With(origin, now.start, copies))
+		return l.saveRemote(now.Remote.Below(copies[0].BaseOffset).With(origin, now.Start, copies))
 	}))
 }
 
@@ -387,7 +387,7 @@ func (l *Log) snapshotAt(base int64) ([]byte, error) {
 	}
 	var entries []producerstate.Entry
 	err := l.maintaining(func(v *view) error {
-		m, err := l.producersAt(v.set.Slice(), base)
+		m, err := l.producersAt(v.Set.Slice(), base)
 		if err == nil {
 			entries = slices.Collect(m.Producers())
 		}

@@ -97,7 +97,7 @@ func (l *Log) truncateToLocked(offset int64, force bool) error {
 // cutLocked removes the records from offset on, in both tiers. split is nil unless offset is inside a batch.
 func (l *Log) cutLocked(offset int64, split *batchSplit) error {
 	set := l.set()
-	if offset < set.First().Base() || offset < l.view.Load().local {
+	if offset < set.First().Base() || offset < l.view.Load().Local {
 		return l.restartWithoutRemote(offset)
 	}
 	if err := l.truncateRemote(offset); err != nil {
@@ -188,11 +188,11 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSpli
 	if split != nil {
 		l.applyKeptLocked(split, offset)
 	}
-	before := l.view.Load().point
+	before := l.view.Load().Point
 	l.publishEndLocked(all[:keep], end, offset)
 	if err := l.cutFiles(last, all[keep:], offset, split); err != nil {
 		// The next open may complete the truncation, so a shipment must not say that it is done.
-		l.publish(func(v *view) { v.point = before })
+		l.publish(func(v *view) { v.Point = before })
 		return err
 	}
 	if last.NextOffset() < offset {
@@ -299,7 +299,7 @@ func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset i
 	}
 	// Increment the generation again, because a reader may have loaded the previous increment and
 	// then positioned itself in the bytes that were just truncated.
-	l.publish(func(v *view) { v.generation++ })
+	l.publish(func(v *view) { v.Generation++ })
 	return l.lowerStart(offset)
 }
 
@@ -389,11 +389,11 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.writes.Unship(lowest)
 	l.shipping.ordered = min(l.shipping.ordered, lowest)
 	l.publish(func(v *view) {
-		v.set, v.point = segmentset.New(keep), l.files.Manifest().Now()
-		if !v.offloads() {
-			v.start, v.local = max(keep[0].Base(), min(v.start, offset)), 0
+		v.Set, v.Point = segmentset.New(keep), l.files.Manifest().Now()
+		if !v.Offloads() {
+			v.Start, v.Local = max(keep[0].Base(), min(v.Start, offset)), 0
 		}
-		v.truncate(lowest)
+		v.Truncate(lowest)
 	})
 	l.settled.Unlock()
 	l.notified.sealed.Store(-1)
@@ -408,7 +408,7 @@ func (l *Log) restartWithoutRemote(offset int64) error {
 		return err
 	}
 	if start < l.logStart() { // iterations in the offloaded segments must learn of the truncation too
-		l.publish(func(v *view) { v.truncate(min(offset, start)) })
+		l.publish(func(v *view) { v.Truncate(min(offset, start)) })
 	}
 	return l.restartLocked(offset)
 }
@@ -503,7 +503,7 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 // moveStart saves the new log start offset on disk, and then publishes it. The caller holds the
 // maintain lock.
 func (l *Log) moveStart(offset int64) error {
-	if old := l.view.Load().remote; old != nil || l.tiers.unsaved.Load() {
+	if old := l.view.Load().Remote; old != nil || l.tiers.unsaved.Load() {
 		if err := l.saveRemote(old.From(offset)); err != nil {
 			return err
 		}
@@ -511,7 +511,7 @@ func (l *Log) moveStart(offset int64) error {
 	if err := l.saveStart(offset); err != nil {
 		return err
 	}
-	l.publish(func(v *view) { v.start = max(v.start, offset) })
+	l.publish(func(v *view) { v.Start = max(v.Start, offset) })
 	l.raiseStart(l.logStart())
 	return nil
 }

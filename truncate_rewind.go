@@ -150,5 +150,5 @@ func (l *Log) cutsTransactionsLocked(offset int64, found rewound.Producers) bool
 			return true
 		}
 	}
-	return len(found) > 0 || offset < l.view.Load().local // the offloaded segments go too
+	return len(found) > 0 || offset < l.view.Load().Local // the offloaded segments go too
 }

@@ -77,7 +77,7 @@ func (l *Log) judgeCutLocked(offset int64, force bool) (*batchSplit, error) {
 	case offset <= start:
 		return nil, nil
 	}
-	if err := l.view.Load().refuseOffloaded(offset); err != nil {
+	if err := refuseOffloaded(l.view.Load(), offset); err != nil {
 		return nil, err
 	}
 	s := l.set().Floor(offset)

@@ -10,6 +10,8 @@ import (
 // Categories of errors, for errors.Is. Package seglog says when each is returned.
 var (
 	ErrOffsetOutOfRange = errors.New("offset out of range")
+	ErrNoRecord         = errors.New("no record at this offset")
+	ErrTruncated        = errors.New("log was truncated below the read position")
 	ErrOption           = errors.New("invalid option")
 	ErrNotALog          = errors.New("not a log directory")
 	ErrMoved            = errors.New("the log was moved or deleted")
@@ -55,3 +57,33 @@ func (e *NeedsStoreError) Error() string {
 
 // Unwrap returns ErrNeedsStore.
 func (e *NeedsStoreError) Unwrap() error { return ErrNeedsStore }
+
+// GapError reports that an offset lies inside the log but has no record. It matches ErrNoRecord.
+type GapError struct {
+	Offset int64 // the requested offset
+	Next   int64 // the next offset that has a record, or the log end
+}
+
+func (e *GapError) Error() string {
+	return fmt.Sprintf("no record at offset %d, the next is at %d", e.Offset, e.Next)
+}
+
+// Unwrap returns ErrNoRecord.
+func (e *GapError) Unwrap() error { return ErrNoRecord }
+
+// TruncationError ends an iteration if a truncation removed records that the iteration had already
+// read. It matches ErrTruncated.
+type TruncationError struct {
+	Offset int64 // the next offset that the iteration would have read
+	// TruncatedTo is the lowest offset that was removed. Discard the records that you have read at or
+	// above this offset, and resume reading at it.
+	TruncatedTo int64
+	End         int64 // the current log end; later appends may have moved it above TruncatedTo
+}
+
+func (e *TruncationError) Error() string {
+	return fmt.Sprintf("%v: truncated to offset %d, the read position was %d, the log now ends at %d", ErrTruncated, e.TruncatedTo, e.Offset, e.End)
+}
+
+// Unwrap returns ErrTruncated.
+func (e *TruncationError) Unwrap() error { return ErrTruncated }

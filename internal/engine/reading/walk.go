@@ -1,4 +1,4 @@
-package seglog
+package reading
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/replay"
@@ -21,9 +22,9 @@ import (
 // walk iterates over the batches of a log, across segments, rolls, removals and truncations. It
 // acquires a segment only while it fills its read-ahead buffer.
 type walk struct {
-	log  *Log
+	log  *Reader
 	ctx  context.Context
-	opts *IterOptions
+	opts IterOptions
 
 	from, to   int64 // to is exclusive
 	generation int64
@@ -54,7 +55,7 @@ const (
 	loaded           // scan is at batch
 )
 
-func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
+func (l *Reader) walk(ctx context.Context, from int64, opts IterOptions) *walk {
 	w := walks.Get().(*walk)
 	*w = walk{log: l, ctx: ctx, opts: opts, from: from, scan: w.scan, aborted: w.aborted}
 	w.aborted.Forget()
@@ -67,15 +68,10 @@ var walks = sync.Pool{New: func() any { return new(walk) }}
 // start fixes the bounds at the first step of the iteration, not when the iterator is created.
 func (w *walk) start() error {
 	if w.opts.To < 0 {
-		return &OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
+		return &fault.OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
 	}
-	if err := w.opts.Isolation.check(); err != nil {
+	if err := w.log.prepare(w.opts.Isolation); err != nil {
 		return err
-	}
-	if w.opts.Isolation == ReadCommitted {
-		if _, err := w.log.LastStableOffset(); err != nil { // makes a read-only log load its producers
-			return err
-		}
 	}
 	w.generation = w.log.generation()
 	w.to = int64(1<<63 - 1)
@@ -87,12 +83,12 @@ func (w *walk) start() error {
 	}
 	w.atStart = w.from == FromStart
 	if w.atStart {
-		w.from = w.log.orStart(w.from)
-		if !w.log.closed() {
+		w.from = w.log.OrStart(w.from)
+		if w.log.Log.Closed() == nil {
 			return nil
 		}
 	}
-	return w.log.check(w.from)
+	return w.log.Check(w.from)
 }
 
 // next moves to the next batch, or to an error. It reports false at the end.
@@ -143,10 +139,10 @@ func (w *walk) step() (more bool, err error) {
 		case err == nil:
 			w.atStart = false
 			return lookup.BeginsBelow(w.batch, w.to), nil
-		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
-			w.from, w.phase = w.log.orStart(FromStart), seeking
+		case w.atStart && errors.Is(err, fault.ErrOffsetOutOfRange):
+			w.from, w.phase = w.log.OrStart(FromStart), seeking
 		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
-			return false, fmt.Errorf("records: %w", w.log.notifyDamaged(err))
+			return false, fmt.Errorf("records: %w", w.log.Log.Damaged(err))
 		case !w.opts.Follow:
 			return false, nil
 		default:
@@ -159,11 +155,7 @@ func (w *walk) step() (more bool, err error) {
 	return false, nil
 }
 
-func (w *walk) reach() readLimit {
-	return readLimit{isolation: w.opts.Isolation, durable: w.opts.Durable}
-}
-
-func (w *walk) limit() int64 { return w.log.limit(w.reach()) }
+func (w *walk) limit() int64 { return w.log.Log.Limit(w.opts.Limit) }
 
 // loadOrWait loads the next batch. If the walk has already waited and still finds no batch,
 // loadOrWait sleeps until the log changes. That avoids a busy loop when the read limit is above
@@ -172,10 +164,10 @@ func (w *walk) loadOrWait(waited bool) error {
 	if !waited {
 		return w.load()
 	}
-	changed := w.log.arrivals.Subscribe()
-	defer w.log.arrivals.Unsubscribe()
+	changed := w.log.Changes.Subscribe()
+	defer w.log.Changes.Unsubscribe()
 	err := w.load()
-	if !w.log.closed() && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
+	if w.log.Log.Closed() == nil && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
 		select {
 		case <-changed:
 		case <-w.ctx.Done():
@@ -186,7 +178,7 @@ func (w *walk) loadOrWait(waited bool) error {
 
 // await blocks at the log end.
 func (w *walk) await() error {
-	truncated, err := w.log.waitFor(w.ctx, w.from, w.generation, w.reach())
+	truncated, err := w.log.Log.Wait(w.ctx, w.from, w.generation, w.opts.Limit)
 	if err != nil {
 		return err
 	}
@@ -202,15 +194,15 @@ func (w *walk) await() error {
 // noticeTruncation adopts the new generation. It returns a *TruncationError if records that were
 // already read are gone.
 func (w *walk) noticeTruncation() error {
-	v := w.log.view.Load()
-	to := v.cuts.since(w.generation)
-	w.generation, w.phase = v.generation, seeking
+	v := w.log.View.Load()
+	to := v.TruncatedSince(w.generation)
+	w.generation, w.phase = v.Generation, seeking
 	w.aborted.Forget() // its entries may describe truncated records
 	if w.from > to {
-		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.writes.End()}
+		return &fault.TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.End.Load()}
 	}
 	if !w.opts.Follow {
-		w.to = min(w.to, w.log.writes.End())
+		w.to = min(w.to, w.log.End.Load())
 	}
 	return nil
 }
@@ -220,20 +212,20 @@ func (w *walk) load() error {
 	if w.phase == positioned && (w.loadHeld() || w.loadNextSegment()) {
 		return nil
 	}
-	a := attempt{set: w.boundIn, generation: w.generation}
+	a := Attempt{Set: w.boundIn, Generation: w.generation}
 	for {
 		var err error
 		if w.phase == positioned {
 			err = w.loadHere()
 		} else {
-			a.set = w.log.set()
+			a.Set = w.log.set()
 			err = w.loadBySeek()
 		}
 		switch {
 		case err == nil:
 			return nil
 		case !errors.Is(err, io.EOF):
-			if err := w.log.retry(&a, err); err != nil {
+			if a, err = w.log.Log.Retry(a, err); err != nil {
 				return err
 			}
 			w.phase = seeking
@@ -253,9 +245,9 @@ func (w *walk) leaveSegment() {
 	if w.scan.Behind() {
 		return // more batches were appended to the segment before it was sealed
 	}
-	v := w.log.view.Load()
-	next := v.set.After(w.scan.Segment().Base())
-	if next == nil || v.set.Replaced(w.scan.Segment()) || w.from < v.localStart() {
+	v := w.log.View.Load()
+	next := v.Set.After(w.scan.Segment().Base())
+	if next == nil || v.Set.Replaced(w.scan.Segment()) || w.from < v.LocalStart() {
 		return // the next records may have been removed or offloaded; loadBySeek finds that out
 	}
 	w.from = max(w.from, next.Base())
@@ -272,18 +264,18 @@ func (w *walk) loadHere() error {
 	if f := tier.FileOf(s); f != nil {
 		return w.loadRemote(f)
 	}
-	if err := w.log.acquire(s); errors.Is(err, segment.ErrRetired) {
-		return errStale
+	if err := w.log.Log.Acquire(s, true); errors.Is(err, segment.ErrRetired) {
+		return ErrStale
 	} else if err != nil {
 		return err
 	}
 	defer s.Release()
 	if s.Base() < w.log.set().First().Base() {
-		return errStale // s was removed from the log, although its files may still exist
+		return ErrStale // s was removed from the log, although its files may still exist
 	}
 	if w.log.generation() != w.generation {
 		w.scan.Forget()
-		return errStale
+		return ErrStale
 	}
 	w.scan.Extend(s.View().Size)
 	if !w.sealed {
@@ -301,13 +293,13 @@ func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 
 // mayUseBuffer reports false for readers of committed records, and if the log has changed other than by
 // appends.
-func (w *walk) mayUseBuffer(v *view) bool {
-	return w.opts.Isolation != ReadCommitted && !w.log.closed() && v.generation == w.generation && v.set == w.boundIn
+func (w *walk) mayUseBuffer(v *View) bool {
+	return w.opts.Isolation != Committed && w.log.Log.Closed() == nil && v.Generation == w.generation && v.Set == w.boundIn
 }
 
 // loadHeld is the fast path, for a batch that is already in the buffer.
 func (w *walk) loadHeld() bool {
-	if !w.mayUseBuffer(w.log.view.Load()) {
+	if !w.mayUseBuffer(w.log.View.Load()) {
 		return false
 	}
 	b, ok := w.scan.Held()
@@ -321,13 +313,13 @@ func (w *walk) loadHeld() bool {
 // loadNextSegment is the fast path at the end of a segment, for logs with thousands of small segments.
 // See segment.Scanner.ReadClosed.
 func (w *walk) loadNextSegment() bool {
-	v := w.log.view.Load()
-	if !w.scan.Finished() || !w.mayUseBuffer(v) || w.from < v.localStart() {
+	v := w.log.View.Load()
+	if !w.scan.Finished() || !w.mayUseBuffer(v) || w.from < v.LocalStart() {
 		return false
 	}
 	w.phase = seeking
-	next := v.set.After(w.scan.Segment().Base())
-	if next == nil || next.Base() != w.from || !w.scan.ReadClosed(next, w.log.boundOf(v.set, next)) {
+	next := v.Set.After(w.scan.Segment().Base())
+	if next == nil || next.Base() != w.from || !w.scan.ReadClosed(next, w.log.boundOf(v.Set, next)) {
 		return false
 	}
 	w.sealed = true
@@ -391,10 +383,10 @@ func (w *walk) takeBatch() error {
 // leftOut reports whether b must be skipped, because it belongs to an aborted transaction and the
 // walk is ReadCommitted. The caller has acquired the scanner's segment.
 func (w *walk) leftOut(b record.Batch) (bool, error) {
-	if w.opts.Isolation != ReadCommitted || !b.IsTransactional() || b.IsControl() {
+	if w.opts.Isolation != Committed || !b.IsTransactional() || b.IsControl() {
 		return false, nil
 	}
-	for _, t := range w.log.view.Load().undecided {
+	for _, t := range w.log.View.Load().Undecided {
 		if t.ProducerID == b.ProducerID() && t.Overlaps(b.BaseOffset(), b.NextOffset()) {
 			return false, t.Err()
 		}
@@ -418,52 +410,52 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 func (w *walk) collectAborted(from, to int64) error {
 	l, s := w.log, w.scan.Segment()
 	to = min(to, l.lastStable())
-	v := l.view.Load()
-	to = min(to, l.lastStable(), l.boundOf(v.set, s).Upper)
+	v := l.View.Load()
+	to = min(to, l.lastStable(), l.boundOf(v.Set, s).Upper)
 	err := w.aborted.Collect(from, to, func(dst []segment.AbortedTxn) ([]segment.AbortedTxn, error) {
 		return l.abortedFrom(dst, v, s, from, to, w.access())
 	})
 	if err == nil && l.generation() != w.generation {
 		w.aborted.Forget()
-		return errStale
+		return ErrStale
 	}
 	return err
 }
 
 // recoverable reports whether the iteration can continue after the current error.
 func (w *walk) recoverable() bool {
-	var damage *CorruptionError
+	var damage *segment.CorruptionError
 	return w.opts.SkipDamaged && errors.As(w.err, &damage) && !errors.Is(w.err, replay.ErrOutcomeUnknown)
 }
 
 // stepOver moves past damage: to the next valid batch of its segment, or to the next segment.
 func (w *walk) stepOver() bool {
-	var damage *CorruptionError
+	var damage *segment.CorruptionError
 	if !w.recoverable() || !errors.As(w.err, &damage) {
 		return false
 	}
 	w.phase = seeking
-	if errors.Is(damage, ErrOverlap) { // the batch itself is valid
+	if errors.Is(damage, segment.ErrOverlap) { // the batch itself is valid
 		w.overlapsFrom = damage.BaseOffset + 1
 		return true
 	}
-	v := w.log.view.Load()
-	for s := range v.offloaded(damage.BaseOffset) {
+	v := w.log.View.Load()
+	for s := range v.Offloaded(damage.BaseOffset) {
 		if strings.HasPrefix(damage.File, s.Key) {
 			w.stepOverRemote(v, s, damage)
 		}
 		return true
 	}
-	set := v.set
+	set := v.Set
 	s := set.Floor(damage.BaseOffset)
 	if s == nil || s.Base() != damage.BaseOffset || w.scan.Segment() != s {
 		return true // the segment was removed or replaced meanwhile, so seek again
 	}
 	end := w.limit()
 	switch err := w.seekPastDamage(s, set, damage.Position); {
-	case err == nil, errors.Is(err, segment.ErrRetired), w.log.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
+	case err == nil, errors.Is(err, segment.ErrRetired), w.log.ReadOnly && errors.Is(err, fs.ErrNotExist):
 		return true
-	case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt):
+	case !errors.Is(err, io.EOF) && !errors.Is(err, segment.ErrCorrupt):
 		// EOF and ErrCorrupt mean that the rest of s is damaged; report any other error.
 		w.phase, w.err = failing, fmt.Errorf("records: %w", err)
 		return true
@@ -481,7 +473,7 @@ func (w *walk) stepOver() bool {
 
 // seekPastDamage positions the scanner at the first valid batch of s after the damage at pos.
 func (w *walk) seekPastDamage(s *segment.Segment, set *segmentset.Set, pos int64) error {
-	if err := w.log.acquire(s); err != nil {
+	if err := w.log.Log.Acquire(s, true); err != nil {
 		return err
 	}
 	defer s.Release()

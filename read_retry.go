@@ -3,10 +3,10 @@ package seglog
 import (
 	"cmp"
 	"errors"
-	"io"
 	"io/fs"
 	"math"
 
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -16,36 +16,16 @@ import (
 
 // This file has the retry of a read during which the log has changed.
 
-// attempt records the segment set and the generation that a read used.
-type attempt struct {
-	set        *segmentset.Set
-	generation int64
-	retries    int
-	cause      string // the text of the error that is being retried
-	distrusted bool   // see judgeRemote
-}
-
-func (l *Log) newAttempt() attempt {
-	v := l.view.Load()
-	return attempt{set: v.set, generation: v.generation}
-}
+// maxRetries is how many times in a row a reader retries the same error while the log keeps
+// changing.
+const maxRetries = 10
 
 // retrying calls read until it succeeds, or fails with an error that no concurrent change explains.
-func (l *Log) retrying(read func() error) error {
-	for a := l.newAttempt(); ; {
-		err := read()
-		if err == nil {
-			return nil
-		}
-		if err := l.retry(&a, err); err != nil {
-			return err
-		}
-	}
-}
+func (l *Log) retrying(read func() error) error { return l.reader.Retrying(read) }
 
 // retry returns nil if the read should be tried again. Otherwise it returns the error to report. The
 // caller holds no lock and no segment.
-func (l *Log) retry(a *attempt, err error) error {
+func (l *Log) retry(a *reading.Attempt, err error) error {
 	var lost *replay.UnlistedError
 	if errors.As(err, &lost) {
 		err = l.listAborted(lost.Segment)
@@ -57,36 +37,31 @@ func (l *Log) retry(a *attempt, err error) error {
 	case errors.Is(err, errStale):
 		err = nil
 	case errors.Is(err, segment.ErrRetired):
-		err = l.awaitOtherSet(a.set)
-	case (damaged || errors.Is(err, ErrNoRecord)) && l.generation() != a.generation:
+		err = l.awaitOtherSet(a.Set)
+	case (damaged || errors.Is(err, ErrNoRecord)) && l.generation() != a.Generation:
 		err = nil
 	case l.opts.ReadOnly && (damaged || fileWentAway(err)):
 		err = l.refreshAfter(a, err)
 	}
 	v := l.view.Load()
-	a.set, a.generation = v.set, v.generation
+	a.Set, a.Generation = v.Set, v.Generation
 	return err
 }
 
 // judgeRemote returns the error to report for a read of a log that has a store. It returns errStale if
 // another attempt may find the damage gone.
-func (l *Log) judgeRemote(a *attempt, err error) error {
+func (l *Log) judgeRemote(a *reading.Attempt, err error) error {
 	err = tier.Reported(err)
 	var damage *CorruptionError
-	if !errors.As(err, &damage) || a.distrusted {
+	if !errors.As(err, &damage) || a.Distrusted {
 		return err
 	}
 	// Retention may have dropped the segment, and the clean-up its objects, since the read began.
 	if l.tiers.cache.Distrust(damage) || errors.Is(err, remote.ErrNotFound) && damage.BaseOffset < l.logStart() {
-		a.distrusted = true
+		a.Distrusted = true
 		return errStale
 	}
 	return err
-}
-
-// fileWentAway reports whether err suggests that another process has removed or truncated a file.
-func fileWentAway(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // awaitOtherSet waits until set, which contains a retired segment, has been replaced. Taking the
@@ -108,9 +83,9 @@ func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 
 // refreshAfter refreshes a read-only log after a failed read, if the log's files have changed. If the
 // files are unchanged, it returns the original error, cause.
-func (l *Log) refreshAfter(a *attempt, cause error) error {
-	if text := cause.Error(); text != a.cause {
-		a.cause, a.retries = text, 0
+func (l *Log) refreshAfter(a *reading.Attempt, cause error) error {
+	if text := cause.Error(); text != a.Cause {
+		a.Cause, a.Retries = text, 0
 	}
 	var damage *CorruptionError
 	concerns, limit := int64(math.MaxInt64), maxRetries
@@ -122,19 +97,19 @@ func (l *Log) refreshAfter(a *attempt, cause error) error {
 	if gone {
 		limit *= maxRetries // a writer may replace the same segment repeatedly
 	}
-	a.retries++
+	a.Retries++
 	switch {
-	case a.retries > limit:
+	case a.Retries > limit:
 		return cause
 	case !gone:
 		_, err = l.refreshIfChanged(concerns)
-	case l.set() == a.set:
+	case l.set() == a.Set:
 		err = l.Refresh()
 	}
 	if err != nil {
 		return errors.Join(cause, err)
 	}
-	if l.set() == a.set {
+	if l.set() == a.Set {
 		return cause
 	}
 	return nil
@@ -144,7 +119,7 @@ func (l *Log) currentFileSet() (now fileSet, err error) {
 	if l.opts.ReadOnly {
 		now.files, err = l.files.Stamps(l.set())
 	}
-	now.swaps, now.generation, now.start = l.view.Load().swaps, l.generation(), l.logStart()
+	now.swaps, now.generation, now.start = l.view.Load().Swaps, l.generation(), l.logStart()
 	return now, err
 }
 

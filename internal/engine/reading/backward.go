@@ -1,17 +1,18 @@
-package seglog
+package reading
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
 	"sync"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
 )
 
 const (
@@ -24,40 +25,27 @@ const (
 	sharedBytes = 2 << 10
 )
 
-// RecordsBackward yields the same records as [Log.Records], but newest first. It begins at the end of the
-// log, or below IterOptions.To, and goes back to the offset `from`. The caller owns the records.
-//
-// With FromStart it ends at the log start, even if retention moves that meanwhile. With another `from`,
-// records that retention has removed give an *OffsetError. A truncation below the offset at which it began
-// gives ErrTruncated. Damage is reported in its place, after the newer records. IterOptions.Follow is an error.
-//
-// It reads in growing steps, so the last few records are cheap in a log of any size. Besides one batch, it
-// holds at most 8 MiB of records, or one larger record. Small records share allocations of 2 KiB, so clone
-// them if you keep a few of many.
-func (l *Log) RecordsBackward(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
-	opts = cmp.Or(opts, &IterOptions{})
-	return func(yield func(Record, error) bool) {
-		w := backwardWalks.Get().(*backwardWalk)
-		defer w.release()
-		w.log, w.ctx, w.opts = l, ctx, *opts
-		if err := w.run(from, yield); err != nil {
-			yield(Record{}, fmt.Errorf("backward: %w", err))
-		}
+// Backward is the iteration of seglog.Log.RecordsBackward.
+func (l *Reader) Backward(ctx context.Context, from int64, opts IterOptions, yield func(record.Record, error) bool) {
+	w := backwardWalks.Get().(*backwardWalk)
+	defer w.release()
+	w.log, w.ctx, w.opts = l, ctx, opts
+	if err := w.run(from, yield); err != nil {
+		yield(record.Record{}, fmt.Errorf("backward: %w", err))
 	}
 }
 
 // backwardWalk is one iteration of RecordsBackward.
 type backwardWalk struct {
-	log  *Log
+	log  *Reader
 	ctx  context.Context
 	opts IterOptions
 
 	to         int64 // the iteration began below this offset
 	generation int64
 	items      lookup.Backward[backwardItem]
-	reported   *CorruptionError // the damage that was yielded last
-	step       IterOptions      // of the current step
-	spare      []byte           // the unused part of the last shared allocation
+	reported   *segment.CorruptionError // the damage that was yielded last
+	spare      []byte                   // the unused part of the last shared allocation
 }
 
 var backwardWalks = sync.Pool{New: func() any { return new(backwardWalk) }}
@@ -70,11 +58,11 @@ func (w *backwardWalk) release() {
 
 // backwardItem is a record, or the damage that takes the place of records.
 type backwardItem struct {
-	record Record
-	damage *CorruptionError
+	record record.Record
+	damage *segment.CorruptionError
 }
 
-func (w *backwardWalk) run(from int64, yield func(Record, error) bool) error {
+func (w *backwardWalk) run(from int64, yield func(record.Record, error) bool) error {
 	if err := w.start(from); err != nil {
 		return err
 	}
@@ -95,7 +83,7 @@ func (w *backwardWalk) run(from int64, yield func(Record, error) bool) error {
 			return item.damage
 		case w.isNew(item.damage):
 			w.reported = item.damage
-			if !yield(Record{}, fmt.Errorf("backward: %w", item.damage)) {
+			if !yield(record.Record{}, fmt.Errorf("backward: %w", item.damage)) {
 				return nil
 			}
 		}
@@ -105,9 +93,9 @@ func (w *backwardWalk) run(from int64, yield func(Record, error) bool) error {
 // start takes the bounds that a forward iteration would have.
 func (w *backwardWalk) start(from int64) error {
 	if w.opts.Follow {
-		return &OptionError{Field: "Follow", Value: "true", Want: "false when reading backwards"}
+		return &fault.OptionError{Field: "Follow", Value: "true", Want: "false when reading backwards"}
 	}
-	forward := w.log.walk(w.ctx, from, &w.opts)
+	forward := w.log.walk(w.ctx, from, w.opts)
 	defer walks.Put(forward)
 	err := forward.start()
 	w.to = forward.to
@@ -124,7 +112,7 @@ func (w *backwardWalk) next() (*backwardItem, error) {
 		if interrupted := w.interrupted(); interrupted != nil {
 			return nil, interrupted
 		}
-		if err == nil || !errors.Is(err, ErrOffsetOutOfRange) || w.log.logStart() <= w.items.From {
+		if err == nil || !errors.Is(err, fault.ErrOffsetOutOfRange) || w.log.logStart() <= w.items.From {
 			return item, err
 		}
 		w.items.From = w.log.logStart()
@@ -133,25 +121,25 @@ func (w *backwardWalk) next() (*backwardItem, error) {
 
 // interrupted returns the reason why the records that were read ahead must not be yielded, or nil.
 func (w *backwardWalk) interrupted() error {
-	if w.log.closed() {
-		return w.log.errClosed()
+	if err := w.log.Log.Closed(); err != nil {
+		return err
 	}
-	if cut := w.log.truncatedSince(w.generation); cut < w.to {
-		return &TruncationError{Offset: w.to, TruncatedTo: cut, End: w.log.writes.End()}
+	if err := w.log.truncatedBelow(w.to, w.generation); err != nil {
+		return err
 	}
 	return waiting.Err(w.ctx)
 }
 
 // scan reads one step. It always continues after damage, because the records after it come first.
 func (w *backwardWalk) scan(from, to int64) (bytes int, failed error) {
-	w.step = w.opts
-	w.step.To = to
-	w.step.SkipDamaged = true
-	forward := w.log.walk(w.ctx, from, &w.step)
+	step := w.opts
+	step.To = to
+	step.SkipDamaged = true
+	forward := w.log.walk(w.ctx, from, step)
 	defer walks.Put(forward)
 	next := from
 	w.items.Enough = stepRecords
-	forward.yieldAll(func(r Record, err error) bool {
+	forward.yieldAll(func(r record.Record, err error) bool {
 		if err != nil {
 			failed = w.keepDamage(err, next)
 			return failed == nil
@@ -165,7 +153,7 @@ func (w *backwardWalk) scan(from, to int64) (bytes int, failed error) {
 		next = r.Offset + 1
 		return true
 	})
-	if w.log.view.Load().isOffloaded(from) { // each step costs a request
+	if w.log.View.Load().IsOffloaded(from) { // each step costs a request
 		w.items.Enough = math.MaxInt
 	}
 	return bytes, failed
@@ -173,7 +161,7 @@ func (w *backwardWalk) scan(from, to int64) (bytes int, failed error) {
 
 // keepDamage holds err in the place of offset, or returns it if the iteration cannot continue.
 func (w *backwardWalk) keepDamage(err error, offset int64) error {
-	var damage *CorruptionError
+	var damage *segment.CorruptionError
 	if !errors.As(err, &damage) || errors.Is(err, replay.ErrOutcomeUnknown) {
 		return err
 	}
@@ -182,7 +170,7 @@ func (w *backwardWalk) keepDamage(err error, offset int64) error {
 }
 
 // clone copies r, which has at most `size` bytes, into a zero record.
-func (w *backwardWalk) clone(into, r *Record, size int) {
+func (w *backwardWalk) clone(into, r *record.Record, size int) {
 	if size > sharedBytes/4 || r.Headers != nil {
 		*into = r.Clone()
 		return
@@ -206,7 +194,7 @@ func (w *backwardWalk) share(b []byte) []byte {
 }
 
 // isNew reports whether damage lies before the damage that was yielded last. Several steps can meet the same.
-func (w *backwardWalk) isNew(damage *CorruptionError) bool {
+func (w *backwardWalk) isNew(damage *segment.CorruptionError) bool {
 	last := w.reported
 	return last == nil || damage.BaseOffset != last.BaseOffset || damage.Position < last.Position
 }

@@ -1,0 +1,206 @@
+// Package reading reads a log: gets, iterations, raw reads, and look-ups by time and by key. It takes no lock of the
+// log, and changes nothing. Package seglog has the public methods and their contracts.
+//
+//	get.go       a get
+//	seek.go      the search for the batch of an offset, across segments and damage
+//	time.go      look-ups by time
+//	key.go       look-ups by key
+//	read.go      raw batches, for fetches
+//	walk.go      the steps from batch to batch, which all iterations share
+//	iterate.go   iterations forwards
+//	backward.go  iterations backwards
+//	aborted.go   aborted transactions
+//	remote.go    offloaded segments
+//	trace.go     the steps of a look-up, for logtool
+//	view.go      the segments and offsets that a reader sees
+package reading
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Reader reads one log. It is safe for concurrent use, and its fields do not change.
+type Reader struct {
+	Log Log
+
+	// The log changes these values, and the Reader only loads them.
+	View *atomic.Pointer[View]
+	End  *atomic.Int64 // the log end offset
+
+	Changes  *waiting.Signal // rings when the log changes in any way
+	Ring     func()          // Changes.Ring, as a value that a Read need not allocate
+	Stop     <-chan struct{} // closed when the log begins to close
+	ReadOnly bool            // another process may change the files
+}
+
+// Log is what a Reader needs from the log that it reads.
+type Log interface {
+	// Closed returns the error for a call on a closed log, or nil if the log is open.
+	Closed() error
+	// Limit returns the offset at which a reader must stop.
+	Limit(Limit) int64
+	// LoadProducers makes the last stable offset known, which a read-only log finds only on demand.
+	LoadProducers() error
+	// Wait returns once the limit is above offset, or the log was truncated after the given generation.
+	Wait(ctx context.Context, offset, generation int64, limit Limit) (truncated bool, err error)
+	// SettledEnd waits for an append or a truncation that is in progress, and returns the log end offset.
+	SettledEnd() int64
+	// Acquire calls s.Acquire, and enforces the limit on open segments. A caller that holds another segment or a lock
+	// must not set mayWait.
+	Acquire(s *segment.Segment, mayWait bool) error
+	// MaxDecompressed limits the decompressed size of a batch.
+	MaxDecompressed() int64
+	// Store returns the cache of offloaded segments, or nil.
+	Store() *tier.Cache
+	// Retry returns the next attempt if a change of the log explains the error of a read. Otherwise it returns the
+	// error to report. The caller holds no segment.
+	Retry(Attempt, error) (Attempt, error)
+	// Damaged reports err to the log's owner if it is damage, and returns it.
+	Damaged(err error) error
+}
+
+// FromStart stands for the log start offset. It is far from any result of offset arithmetic.
+const FromStart int64 = -1 << 62
+
+// Isolation has the values of seglog.Isolation.
+type Isolation int8
+
+// A reader stops at the high watermark, the last stable offset, or the log end.
+const (
+	Uncommitted Isolation = iota
+	Committed
+	LogEnd
+)
+
+// Limit selects the offset at which a reader must stop.
+type Limit struct {
+	Isolation Isolation
+	Durable   bool
+}
+
+// prepare checks the isolation of a read, and makes its limit known.
+func (l *Reader) prepare(i Isolation) error {
+	switch i {
+	case Uncommitted, LogEnd:
+		return nil
+	case Committed:
+		return l.Log.LoadProducers()
+	}
+	return &fault.OptionError{Field: "Isolation", Value: fmt.Sprintf("Isolation(%d)", i), Want: "ReadUncommitted, ReadCommitted or ReadLogEnd"}
+}
+
+// Offsets has the fields of seglog.Offsets.
+type Offsets struct{ Start, Durable, End int64 }
+
+// Offsets returns the bounds of the log, with Start <= Durable <= End.
+func (l *Reader) Offsets() Offsets {
+	// Read start first and end last: between the loads the offsets can only grow.
+	start := l.logStart()
+	durable := l.Log.Limit(Limit{Isolation: LogEnd, Durable: true})
+	end := l.End.Load()
+	start = min(start, end)
+	// Records below the start are deleted, so it does not matter whether they were synced.
+	return Offsets{Start: start, Durable: max(start, min(durable, end)), End: end}
+}
+
+// bounds is like Offsets, without the durable offset.
+func (l *Reader) bounds() (start, end int64) {
+	start = l.logStart()
+	end = l.End.Load()
+	return min(start, end), end
+}
+
+func (l *Reader) set() *segmentset.Set { return l.View.Load().Set }
+func (l *Reader) logStart() int64      { return l.View.Load().Start }
+func (l *Reader) generation() int64    { return l.View.Load().Generation }
+func (l *Reader) lastStable() int64    { return l.Log.Limit(Limit{Isolation: Committed}) }
+
+// Check refuses a closed log, and an offset outside [start, end].
+func (l *Reader) Check(offset int64) error {
+	if err := l.Log.Closed(); err != nil {
+		return err
+	}
+	if start, end := l.bounds(); offset < start || offset > end {
+		return &fault.OffsetError{Offset: offset, Start: start, End: end}
+	}
+	return nil
+}
+
+// OrStart returns offset, or the log start offset in place of FromStart.
+func (l *Reader) OrStart(offset int64) int64 {
+	if offset == FromStart {
+		offset, _ = l.bounds()
+	}
+	return offset
+}
+
+// overtaken returns an *OffsetError if offset is below the log start. Call it after a seek, to detect
+// that the seek skipped records that retention removed concurrently. This works because the log start
+// moves before segments are removed.
+func (l *Reader) overtaken(offset int64) error {
+	if start, end := l.bounds(); offset < start {
+		return &fault.OffsetError{Offset: offset, Start: start, End: end}
+	}
+	return nil
+}
+
+// truncatedBelow returns a *TruncationError if the log was truncated below offset after the given generation.
+func (l *Reader) truncatedBelow(offset, generation int64) error {
+	if cut := l.View.Load().TruncatedSince(generation); cut < offset {
+		return &fault.TruncationError{Offset: offset, TruncatedTo: cut, End: l.End.Load()}
+	}
+	return nil
+}
+
+func (l *Reader) acquireHere(s *segment.Segment) error { return l.Log.Acquire(s, false) }
+
+func (l *Reader) decodeOptions(keepBudget bool) record.DecodeOptions {
+	return record.DecodeOptions{MaxDecompressed: l.Log.MaxDecompressed(), KeepBudget: keepBudget}
+}
+
+// A reader holds no lock, so the log can change during a read. Files may then disappear, and the
+// remaining files can look damaged or seem to have a gap. After any error a reader calls Log.Retry, which
+// detects this case.
+
+// ErrStale means that the reader has detected a concurrent change itself.
+var ErrStale = errors.New("the log changed during the read")
+
+// Attempt records the segment set and the generation that a read used. It is passed by value, because a pointer
+// would escape through Log and cost each read an allocation.
+type Attempt struct {
+	Set        *segmentset.Set
+	Generation int64
+
+	// Only Log.Retry uses the remaining fields.
+	Retries    int
+	Cause      string // the text of the error that is being retried
+	Distrusted bool   // the cached bytes of an offloaded segment were dropped
+}
+
+func (l *Reader) newAttempt() Attempt {
+	v := l.View.Load()
+	return Attempt{Set: v.Set, Generation: v.Generation}
+}
+
+// Retrying calls read until it succeeds, or fails with an error that no concurrent change explains.
+func (l *Reader) Retrying(read func() error) error {
+	for a := l.newAttempt(); ; {
+		err := read()
+		if err == nil {
+			return nil
+		}
+		if a, err = l.Log.Retry(a, err); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package reading
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/files/trace"
+)
+
+// TraceGet runs the search of Get and returns its steps.
+func (l *Reader) TraceGet(offset int64) ([]trace.Step, error) {
+	return l.traced(func(r *lookup.Reader) error {
+		r.Scan.Trace.Target = offset
+		rec, _, err := l.get(r, offset, nil)
+		if err == nil {
+			r.Scan.Trace.Found(rec.Offset, rec.Timestamp, nil)
+		}
+		return err
+	})
+}
+
+// TraceTime runs the search of OffsetForTime for a timestamp >= 0, and returns its steps.
+func (l *Reader) TraceTime(timestamp int64) ([]trace.Step, error) {
+	if timestamp < 0 {
+		return nil, &fault.OptionError{Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above"}
+	}
+	return l.traced(func(r *lookup.Reader) error {
+		r.Records.SetOptions(l.decodeOptions(false))
+		at, found, err := l.publishedAt(context.Background(), lookup.TimeSearch{Reader: r, Log: readSegments{l}, Markers: true}, timestamp)
+		if found {
+			r.Scan.Trace.Found(at.Offset, at.Timestamp, nil)
+		}
+		return err
+	})
+}
+
+// traced runs search with tracing on, and returns the steps of the last attempt. It does not use a
+// pooled Reader, so that no other look-up can inherit the trace.
+func (l *Reader) traced(search func(*lookup.Reader) error) ([]trace.Step, error) {
+	var r lookup.Reader
+	defer r.Records.Close()
+	err := l.Retrying(func() error {
+		r.Scan.Trace = new(trace.Trace)
+		return search(&r)
+	})
+	return r.Scan.Trace.Steps(), err
+}

@@ -1,0 +1,90 @@
+package reading
+
+import (
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/store/tier"
+)
+
+// View is the state of a log that appends do not change. A published View is immutable, so its fields are always
+// consistent with each other.
+type View struct {
+	Set        *segmentset.Set
+	Start      int64              // log start offset
+	Remote     *tier.List         // the segments that have a remote copy
+	Local      int64              // if above Start: the records below it are read from remote segments
+	Swaps      int64              // counts segment replacements by compaction or packing
+	Generation int64              // counts truncations
+	Point      manifest.Point     // the last change of the manifest that the segments reflect
+	Undecided  []replay.Undecided // only in a read-only log that has lost segments
+
+	cuts truncations // the lowest offset that each generation truncated
+}
+
+// LocalStart returns the lowest offset that is read from local segments.
+func (v *View) LocalStart() int64 { return max(v.Start, v.Local) }
+
+// Offloads reports whether some records of the log are only in remote segments.
+func (v *View) Offloads() bool { return v.Start < v.Local }
+
+// OffloadsIn reports whether that would be so if the log had the given list.
+func (v *View) OffloadsIn(list *tier.List) bool {
+	return list != nil && max(v.Start, list.Start) < v.Local
+}
+
+// IsOffloaded reports whether offset is in the log, and is read from a remote segment.
+func (v *View) IsOffloaded(offset int64) bool { return offset < v.Local && offset >= v.Start }
+
+// Offloaded yields the offloaded segments from an offset on.
+func (v *View) Offloaded(from int64) iter.Seq[*tier.Segment] {
+	return v.Remote.Between(max(from, v.Start), v.Local)
+}
+
+// Truncate begins a new generation, and records that all offsets >= lowest were removed.
+func (v *View) Truncate(lowest int64) {
+	v.Generation++
+	v.cuts = v.cuts.with(v.Generation, lowest)
+}
+
+// TruncatedSince returns the lowest offset that was truncated after the given generation, or math.MaxInt64.
+func (v *View) TruncatedSince(generation int64) int64 { return v.cuts.since(generation) }
+
+// truncations lists, for each generation, the lowest offset that was truncated. An iteration uses the
+// list to learn about truncations since its last step. Both generations and offsets increase along
+// the list, because a truncation replaces earlier entries with the same or a higher offset. A
+// published list never changes.
+type truncations []truncation
+
+type truncation struct{ generation, offset int64 }
+
+// maxTruncations bounds the list of truncations. Beyond it the two oldest entries are merged, so an
+// iteration that missed that many may get a spurious truncation error.
+const maxTruncations = 64
+
+func (t truncations) with(generation, offset int64) truncations {
+	n := len(t)
+	for n > 0 && t[n-1].offset >= offset {
+		n--
+	}
+	next := append(slices.Clone(t[:n]), truncation{generation, offset})
+	if len(next) > maxTruncations {
+		next[1].offset = next[0].offset
+		next = next[1:]
+	}
+	return next
+}
+
+// since returns the lowest offset that was truncated after the given generation.
+func (t truncations) since(generation int64) int64 {
+	for _, c := range t {
+		if c.generation > generation {
+			return c.offset
+		}
+	}
+	return math.MaxInt64
+}
