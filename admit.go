@@ -12,7 +12,6 @@ import (
 	"github.com/seglog/seglog/internal/engine/keyindex"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/segmentset"
-	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/record"
 )
@@ -48,14 +47,8 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 	if err := l.writableLocked(); err != nil {
 		return AppendResult{}, err
 	}
-	if epoch := opts.leaderEpoch(); epoch != nil {
-		if err := l.claimEpochLocked(epoch, false); err != nil {
-			return AppendResult{}, err
-		}
-	} else if l.epochs.Owner == checkpoint.EpochsBySource && !l.epochs.Marks.Relabeling {
-		if err := l.setEpochOwnerLocked(checkpoint.EpochsByLog, false); err != nil {
-			return AppendResult{}, err
-		}
+	if err := l.epochs.Admit(opts.leaderEpoch()); err != nil {
+		return AppendResult{}, err
 	}
 	base := l.writes.End()
 	b.SetBaseOffset(base)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/epochs"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/linger"
 	"github.com/seglog/seglog/internal/engine/replay"
@@ -167,7 +168,7 @@ func (l *Log) retryWrite(ctx context.Context, wait bool, write func() (size int,
 		case err == nil, errors.Is(err, ErrFailed):
 			return err
 		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // the key of a condition is looked up again
-		case errors.Is(err, errRelabel):
+		case errors.Is(err, epochs.ErrRelabel):
 			if err := l.relabel(); err != nil {
 				return err
 			}
@@ -198,7 +199,7 @@ func (l *Log) admitAndWriteLocked(b record.Batch, opts *AppendOptions, key *keyL
 	if first, err := l.admitLocked(&w, b, opts, key); err != nil || first.Duplicate {
 		return first, err
 	}
-	if err := l.epochs.Begin(l.epochs.Current(), w.first); err != nil {
+	if err := l.epochs.BeforeAppend(w.first); err != nil {
 		return AppendResult{}, err
 	}
 	if err := l.writeLocked(&w); err != nil {

@@ -27,10 +27,7 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 		if err := l.writableLocked(); err != nil {
 			return 0, err
 		}
-		if err := l.claimEpochLocked(&epoch, true); err != nil {
-			return 0, err
-		}
-		return 0, l.epochs.Begin(epoch, l.writes.End())
+		return 0, l.epochs.Set(epoch)
 	})
 	if err != nil {
 		return fmt.Errorf("leader epoch %d: %w", epoch, err)
@@ -81,11 +78,8 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 }
 
 func (l *Log) writeReplicatedLocked(w write, epoch *int32) error {
-	if err := l.fenceLocked(epoch, true); err != nil {
-		mayYield := *epoch >= l.epochs.Marks.Foreign && l.epochs.IsAutomatic(l.epochs.Current(), l.writes.End())
-		if !mayYield {
-			return err
-		}
+	if err := l.epochs.CheckLeader(epoch); err != nil {
+		return err
 	}
 	if end := l.writes.End(); w.first < end {
 		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
@@ -98,10 +92,7 @@ func (l *Log) writeReplicatedLocked(w write, epoch *int32) error {
 			return err
 		}
 	}
-	if err := l.followSourceLocked(w.epochs, epoch); err != nil {
-		return err
-	}
-	err := l.epochs.Replicate(w.epochs, l.writes.End(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	err := l.epochs.Replicate(w.epochs, epoch, func() error { return l.noteFull(l.writeLocked(&w)) })
 	if r := &l.append.replicated; err == nil {
 		if r.Next <= r.First {
 			r.First = w.first

@@ -581,19 +581,11 @@ func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) er
 	return nil
 }
 
-// passEpoch raises the log's leader epoch above the argument `seen`, which is the log's epoch in the newest restore
-// point. It matters where no epoch floor applies: for a single log, and in a broker's directory.
+// passEpoch raises the log's leader epoch above the one that it has in the newest restore point.
 func (l *Log) passEpoch(seen int32) error {
 	l.append.Lock()
 	defer l.append.Unlock()
-	least := int64(seen) + 1
-	if l.files.Root() == "" { // the lost log may have begun more epochs
-		least = int64(seen) + backup.EpochsPerClaim
-	}
-	if least <= int64(l.epochs.Current()) || least > int64(l.epochLimit()) {
-		return nil
-	}
-	return l.beginEpoch(int32(least))
+	return l.epochs.Pass(seen)
 }
 
 // VerifyBackupOptions are the options of VerifyBackup. The zero value is useful.

@@ -111,14 +111,14 @@ func (l *Log) captureSettled() (c capture, err error) {
 		s.view = now
 	}
 	v := s.view
-	c.files, c.activeSize = captureFiles{l, v, s.epoch, len(s.queued), s.closed}, s.activeSize
+	c.files, c.activeSize = captureFiles{l, v, s.epochs.Current, len(s.queued), s.closed}, s.activeSize
 	c.queued, c.recent, c.transactional, c.overtaken = s.queued, s.recent, s.transactional, l.shipping.overtaken.Load()
 	if !s.closed && !s.failed {
 		c.syncFirst = s.syncFirst
 	}
 	c.state = backup.Log{
 		Start: min(v.Start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.Set.Active.Base(),
-		Producers: s.producers, LeaderEpoch: s.epoch, Epochs: s.epochOwner, EpochMarks: s.epochMarks,
+		Producers: s.producers, LeaderEpoch: s.epochs.Current, Epochs: s.epochs.Owner, EpochMarks: s.epochs.Marks,
 		Truncations: v.Point.Truncations, Manifest: v.Point.ID, Change: v.Point.Number,
 	}
 	if l.opts.Replicated {

@@ -26,7 +26,7 @@ func (t tracked) RecordLoss(end int64) error {
 	if err != nil {
 		return err
 	}
-	if err := l.beginEpoch(floor); err != nil {
+	if err := l.epochs.Raise(floor); err != nil {
 		return err
 	}
 	if err := l.applyRewinds(false); err != nil {

@@ -104,10 +104,10 @@ var (
 	ErrNoTransaction = errors.New("no transaction is open")
 	// ErrFencedLeaderEpoch: a newer leader has taken over. See EpochError. Kafka:
 	// FENCED_LEADER_EPOCH (74).
-	ErrFencedLeaderEpoch = errors.New("leader epoch is fenced")
+	ErrFencedLeaderEpoch = fault.ErrFencedLeaderEpoch
 	// ErrUnknownLeaderEpoch: the given leader epoch is newer than the log's current epoch. See
 	// EpochError. Kafka: UNKNOWN_LEADER_EPOCH (75).
-	ErrUnknownLeaderEpoch = errors.New("leader epoch is not known yet")
+	ErrUnknownLeaderEpoch = fault.ErrUnknownLeaderEpoch
 	// ErrInvalidTimestamp: a record is too old or too far in the future for
 	// TimestampBeforeMax and TimestampAfterMax. See RecordsError. Kafka:
 	// INVALID_TIMESTAMP (32).
@@ -203,18 +203,9 @@ func (e *AppendOffsetError) Unwrap() error { return ErrUnexpectedOffset }
 // Expected are the sequences, epochs or numbers that disagree.
 type ProducerError = producerstate.Error
 
-// EpochError reports a leader epoch that differs from the log's current epoch. It matches Err.
-type EpochError struct {
-	Err            error // ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch
-	Epoch, Current int32
-}
-
-func (e *EpochError) Error() string {
-	return fmt.Sprintf("%v: epoch %d, the current epoch is %d", e.Err, e.Epoch, e.Current)
-}
-
-// Unwrap returns Err.
-func (e *EpochError) Unwrap() error { return e.Err }
+// EpochError reports a leader epoch, Epoch, that differs from the log's current one, Current. It matches its field
+// Err, which is ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch. See [fault.EpochError].
+type EpochError = fault.EpochError
 
 // RecordsError lists the records that caused a batch to be refused. No part of the batch was written.
 // The error matches ErrInvalidBatch and the error of each listed record.

@@ -11,13 +11,13 @@ import (
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/durability"
+	"github.com/seglog/seglog/internal/engine/epochs"
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/rewrite"
-	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -56,26 +56,25 @@ type Log struct {
 	live  *atomic.Pointer[Options] // in a Dir: the current options of the topic
 
 	// Each part is declared in the file that owns it.
-	visible                       // offsets.go
-	writes    durability.State    // what is written, synced, shipped and failed
-	life      life                // log.go
-	arrivals  arrivals            // log.go
-	append    appending           // append.go
-	admission admission           // admit.go
-	producers producers           // producers.go
-	epochs    leaderepoch.History // producers_epochs.go
-	handshake handshake           // producers_epochs_owner.go
-	settled   settled             // producers_settled.go
-	sync      syncing             // sync.go
-	shipping  shipping            // sync_remote.go
-	tiers     tiers               // offsets.go
-	tasks     tasks               // roll.go
-	maintain  maintaining         // retention.go
-	removal   removalQueue        // removal.go
-	holds     *retention.Holds    // retention_holds.go; shared by all logs of a partition
-	keys      keys                // lookup.go
-	opened    *handles.Log        // log.go
-	notified  notifiedEvents      // events.go
+	visible                    // offsets.go
+	writes    durability.State // what is written, synced, shipped and failed
+	life      life             // log.go
+	arrivals  arrivals         // log.go
+	append    appending        // append.go
+	admission admission        // admit.go
+	producers producers        // producers.go
+	epochs    *epochs.Epochs   // producers_epochs.go
+	settled   settled          // producers_settled.go
+	sync      syncing          // sync.go
+	shipping  shipping         // sync_remote.go
+	tiers     tiers            // offsets.go
+	tasks     tasks            // roll.go
+	maintain  maintaining      // retention.go
+	removal   removalQueue     // removal.go
+	holds     *retention.Holds // retention_holds.go; shared by all logs of a partition
+	keys      keys             // lookup.go
+	opened    *handles.Log     // log.go
+	notified  notifiedEvents   // events.go
 
 	reader       reading.Reader
 	source       *logSource // nil unless the log is standalone, writable and has a store
@@ -280,6 +279,9 @@ func newLog(dir string, opts Options) *Log {
 	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.files.Compacted = opts.CleanupPolicy == CleanupCompact || opts.CleanupPolicy == CleanupCompactDelete
+	l.epochs = epochs.New(epochsLog{l}, l.files, epochs.Options{
+		ReadOnly: opts.ReadOnly, Replicated: opts.Replicated, Manual: opts.ManualEpochs, Least: opts.LeaderEpoch,
+	})
 	l.view.Store(new(view))
 	l.holds = new(retention.Holds)
 	l.append.later.Log = lingering{l}

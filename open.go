@@ -223,7 +223,7 @@ func (o *opening) openSegments(entries []fs.DirEntry) error {
 	if err := o.newProducers(entries); err != nil {
 		return err
 	}
-	return errors.Join(o.producers.RemoveStraySnapshots(o.found.Bases), o.readEpochs())
+	return errors.Join(o.producers.RemoveStraySnapshots(o.found.Bases), o.epochs.Read())
 }
 
 // createFirstSegment creates the first segment of a log that is new or has lost all its segments. See
@@ -257,7 +257,7 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	if err := l.forgetProducers(base); err != nil {
 		return err
 	}
-	if err := l.readEpochs(); err != nil {
+	if err := l.epochs.Read(); err != nil {
 		return err
 	}
 	l.files.Findings.StateLost = false // a log without segments had no state to lose
@@ -274,8 +274,7 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	if err != nil {
 		return err
 	}
-	l.epochs.Clear()
-	if err := l.epochs.Settle(base, base); err != nil {
+	if err := l.epochs.Restart(base); err != nil {
 		return err
 	}
 	l.publishBounds(Offsets{base, base, base}, base)
@@ -331,7 +330,7 @@ func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanClose) error 
 // publishRecovered syncs the recovered data, unless that is left to makeTailDurable, and publishes
 // the log's offsets.
 func (l *Log) publishRecovered(remote *tier.List) error {
-	l.epochs.AddFound()
+	l.epochs.AddBatches()
 	set := l.set()
 	end := set.Active.NextOffset()
 	point, durable := l.onDiskOf(set.Active)

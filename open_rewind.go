@@ -2,7 +2,6 @@ package seglog
 
 import (
 	"errors"
-	"math"
 	"path/filepath"
 	"strings"
 
@@ -58,7 +57,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 			doubtBelow = max(doubtBelow, min(r.End, l.writes.End()))
 		}
 		if r.Concerns(rewound.ThisLog) && !r.Opened {
-			if err := l.storeEpochMarksLocked(l.epochs.Owner, l.cutEpochMarksLocked(r.End, math.MaxInt64)); err != nil {
+			if err := l.epochs.NoteLoss(r.End); err != nil {
 				return err
 			}
 		}
@@ -69,7 +68,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 		}
 	}
 	if crashed || l.epochs.Current() < epoch {
-		err = l.beginEpoch(epoch)
+		err = l.epochs.Raise(epoch)
 	}
 	if err != nil || len(all) == 0 {
 		return err

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/engine/epochs"
 	"github.com/seglog/seglog/internal/files/producerstate"
 )
 
@@ -23,10 +23,7 @@ type settledState struct {
 	end        int64
 	activeSize int64
 	sizeErr    error
-	epoch      int32
-	epochOwner checkpoint.EpochOwner
-	epochMarks checkpoint.EpochMarks
-	automatic  bool                      // the log has begun that epoch by itself
+	epochs     epochs.Status
 	queued     []*producerstate.Snapshot // not yet on disk
 	recent     []byte                    // see producerstate.RecentName; nil if the log has not read it
 	syncFirst  int64                     // see shipping.syncFirst
@@ -56,11 +53,11 @@ func (l *Log) settleLocked(end int64) {
 	l.settled.Lock()
 	defer l.settled.Unlock()
 	s := &l.settled
-	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
+	s.view = l.view.Load()
+	s.end = end
+	s.activeSize, s.sizeErr = size, err
 	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.writes.Failure() != nil
-	s.epochOwner = l.epochs.Owner
-	s.epochMarks = l.epochs.Marks
-	s.automatic = l.epochs.IsAutomatic(s.epoch, end)
+	s.epochs = l.epochs.Status(end)
 	s.syncFirst = min(l.shipping.syncFirst, end)
 	if !slices.Equal(s.queued, l.producers.snapshots) {
 		s.queued = slices.Clone(l.producers.snapshots)

@@ -21,7 +21,7 @@ import (
 
 func (l *Log) recoverer() *recovery.Log {
 	return &recovery.Log{
-		Files: l.files, RefuseCut: l.opts.RefuseCut, Publish: l.publishSegments, NoteEpoch: l.noteEpoch, Epochs: &l.epochs.Found,
+		Files: l.files, RefuseCut: l.opts.RefuseCut, Publish: l.publishSegments, NoteEpoch: l.epochs.NoteBatch, ForgetEpochs: l.epochs.ForgetBatches,
 		Scanned: &l.recovery.Scanned, Damaged: &l.recovery.Damaged,
 		NoteCut: func(s *segment.Segment, r segment.Recovery) {
 			l.recovery.Cut = append(l.recovery.Cut, Cut{File: s.Name(), Position: r.Bytes, Bytes: r.Cut, Zeros: r.Zeros, Reason: r.Reason})

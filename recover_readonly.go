@@ -61,7 +61,8 @@ func (l *Log) refresh() error {
 	}
 	tellConsumers() // before one can read the new records
 	set, unused := keepUnchanged(old, fresh.set())
-	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
+	l.producers.Manager = fresh.producers.Manager
+	l.epochs.Adopt(fresh.epochs)
 	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
 	l.samples = fresh.samples
 	l.storedID = fresh.storedID
@@ -229,7 +230,7 @@ func (l *Log) openEmpty(remote *tier.List) error {
 	base = max(base, remote.End())
 	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
 	l.publishSegments([]*segment.Segment{s})
-	if err := l.readEpochs(); err != nil {
+	if err := l.epochs.Read(); err != nil {
 		return err
 	}
 	l.writerClosed = l.files.BrokerClosed()
@@ -271,7 +272,7 @@ func (l *Log) findEnd(remote *tier.List) error {
 	}
 	// Read the epochs last. An epoch is on disk before its records, so the file covers every record
 	// found.
-	if err := l.readEpochs(); err != nil {
+	if err := l.epochs.Read(); err != nil {
 		return err
 	}
 	return l.epochs.Settle(startOf(remote, start), end)

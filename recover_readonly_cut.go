@@ -79,11 +79,9 @@ func (w *TruncationWatch) Next() int64 {
 // they show none, the result is >= the old log end. The caller holds the maintain lock.
 func (l *Log) cutBefore(fresh *Log) int64 {
 	end := fresh.writes.End()
-	if latest, ok := l.epochs.Latest(); ok {
-		if next, ok := fresh.epochs.Next(latest.Epoch); ok {
-			// The new epoch starts where the log ended after any truncation.
-			return min(end, next.StartOffset)
-		}
+	if start, found := l.epochs.NextIn(fresh.epochs); found {
+		// The new epoch starts where the log ended after any truncation.
+		return min(end, start)
 	}
 	return end
 }

@@ -73,7 +73,7 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 
 func (l *Log) truncateToLocked(offset int64, force bool) error {
 	if offset >= l.writes.End() {
-		if err := l.forgetEmptyEpochsLocked(); err != nil {
+		if err := l.epochs.DropEmpty(); err != nil {
 			return l.failLocked(err)
 		}
 		return nil
@@ -104,16 +104,6 @@ func (l *Log) cutLocked(offset int64, split *batchSplit) error {
 		return err
 	}
 	return l.truncateLocked(set, offset, split)
-}
-
-// forgetEmptyEpochsLocked handles a truncation that removes no records. It still drops a leader epoch
-// that begins at the log end. Such an empty epoch is left when a leader is replaced before it writes
-// anything (UnifiedLog.truncateTo).
-func (l *Log) forgetEmptyEpochsLocked() error {
-	if !l.opts.Replicated {
-		return nil
-	}
-	return l.epochs.Truncate(l.writes.End())
 }
 
 // TruncateFullyAndStartAt removes every record. The log is then empty and starts at offset, which may
@@ -255,7 +245,7 @@ func endBelow(s *segment.Segment, offset int64) (end int64) {
 func (l *Log) recordTruncation(rewritten OffsetRange, end int64, change func(*checkpoint.State)) error {
 	from := rewritten.Next
 	count := l.files.Manifest().Truncations + 1
-	l.epochs.Marks = l.cutEpochMarksLocked(end, l.writes.End())
+	marks := l.epochs.NoteTruncation(end)
 	err := l.files.Record(func(m *manifest.Manifest) (edits []manifest.Edit) {
 		if rewritten.First < rewritten.Next {
 			edits = append(edits, m.Change(manifest.Rewritten, rewritten.First, rewritten.Next))
@@ -265,7 +255,7 @@ func (l *Log) recordTruncation(rewritten OffsetRange, end int64, change func(*ch
 	if err == nil {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
 			change(st)
-			st.Marks = l.epochs.Marks
+			st.Marks = marks
 			st.Truncations, st.TruncatedTo = count, from
 		})
 	}
@@ -451,8 +441,7 @@ func (l *Log) restartLocked(offset int64) error {
 	}
 	l.publishEmpty(fresh)
 	l.drawJitterLocked()
-	l.epochs.Clear()
-	return l.epochs.Settle(offset, offset)
+	return l.epochs.Restart(offset)
 }
 
 // replaceAll removes the old segments, and creates an empty segment at offset.
@@ -523,7 +512,5 @@ func (l *Log) raiseStart(offset int64) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.producers.OnLogStart(offset)
-	// An epoch list that begins below the log start is still correct, so the checkpoint file is not
-	// rewritten until the list changes again.
-	l.epochs.TruncateFromStart(offset)
+	l.epochs.DropBefore(offset)
 }

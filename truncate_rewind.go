@@ -48,7 +48,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	if err := l.storeTruncationLocked(r, fully); err != nil {
 		return err
 	}
-	latest, _ := l.epochs.Latest()
+	cutsEpoch := l.epochs.BeginsFrom(offset)
 	var err error
 	if fully || offset < l.files.StateNow().LogStartOffset || offset < l.set().First().Base() {
 		err = l.files.Rewinds().WhileEmptying(cut)
@@ -59,9 +59,9 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		err = target.LowerLines(offset, layout.LogStartName)
 	}
 	if err == nil && reusesOffsets {
-		err = l.beginEpoch(0)
+		err = l.epochs.Raise(0)
 	}
-	if err == nil && latest.StartOffset >= offset { // otherwise a new epoch is saved with its first record
+	if err == nil && cutsEpoch { // otherwise a new epoch is saved with its first record
 		err = l.epochs.Save()
 	}
 	if err == nil && offset < l.producers.doubtBelow {

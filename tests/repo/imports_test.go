@@ -73,7 +73,7 @@ var allowedImports = map[string][]string{
 		"internal/engine/segmentset", "internal/files/manifest", "internal/files/trace", "internal/store/tier", "internal/vfs"},
 	"internal/engine/retention": {"segment", "internal/engine/segmentset", "internal/base/waiting"},
 	"internal/files/resume":     {"segment", "internal/base/crc32c", "internal/files/layout", "internal/files/producerstate", "internal/vfs"},
-	"internal/engine/recovery":  {"internal/engine/rewound", "record", "segment", "internal/files/leaderepoch", "internal/engine/logfiles", "internal/files/producerstate", "internal/engine/replay", "internal/files/resume", "internal/vfs"},
+	"internal/engine/recovery":  {"internal/engine/rewound", "record", "segment", "internal/engine/logfiles", "internal/files/producerstate", "internal/engine/replay", "internal/files/resume", "internal/vfs"},
 	"verify": {"internal/engine/rewound", "internal/store/backup", "internal/files/manifest", "internal/store/tier", "internal/base/waiting", "internal/files/resume", "internal/engine/journal", "internal/files/brokermeta", "fault", "internal/engine/keyindex", "record", "segment", "internal/files/checkpoint", "internal/files/indexfile", "internal/files/layout", "internal/files/leaderepoch",
 		"internal/engine/logfiles", "internal/files/producerstate", "internal/files/txnindex", "internal/vfs"},
 	"repair": {"internal/engine/rewound", "internal/files/manifest", "internal/store/backup", "internal/store/refetch", "remote", "internal/store/tier", "internal/base/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/files/checkpoint", "internal/files/indexfile", "internal/files/layout",
@@ -88,7 +88,7 @@ var allowedImports = map[string][]string{
 	"": {"internal/engine/rewound", "internal/store/standby", "internal/files/manifest", "internal/files/partitionlist", "internal/store/refetch", "internal/engine/condition", "internal/engine/scrub", "internal/store/tier", "internal/files/trace", "remote", "internal/engine/recovery", "internal/files/resume", "internal/engine/journal", "internal/engine/properties", "internal/engine/upkeep", "verify", "repair", "fault", "internal/engine/logfiles", "internal/engine/segmentset",
 		"internal/engine/handles", "internal/engine/topicconfig", "internal/files/topicfile", "internal/engine/keyindex", "internal/store/backup", "internal/engine/retention", "internal/engine/lookup", "internal/engine/reading", "internal/engine/replay", "internal/base/waiting",
 		"internal/files/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/files/layout", "internal/files/checkpoint",
-		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/linger", "internal/engine/durability"},
+		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/epochs", "internal/engine/linger", "internal/engine/durability"},
 	"offsetslog": {"internal/engine/condition", "internal/engine/retention", "internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/engine/rewound", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/files/partitionlist", "internal/base/fields", "internal/engine/rewound", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
 	"share":      {"internal/engine/retention", "internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
@@ -96,6 +96,7 @@ var allowedImports = map[string][]string{
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
+	"internal/engine/epochs":  {"fault", "internal/engine/logfiles", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch"},
 	"internal/engine/linger":  {"internal/base/waiting", "record"},
 	"internal/engine/rewrite": {"internal/files/manifest", "internal/base/waiting", "compaction", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/engine/segmentset"},
 

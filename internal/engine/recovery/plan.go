@@ -12,7 +12,6 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/rewound"
-	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
 	"github.com/seglog/seglog/record"
@@ -25,9 +24,9 @@ type Log struct {
 	RefuseCut bool
 	// Publish is called with the new list of segments whenever the list changes.
 	Publish func([]*segment.Segment)
-	// NoteEpoch is called for every batch that is read. It collects the leader epochs in Epochs.
-	NoteEpoch func(epoch int32, first, last int64)
-	Epochs    *leaderepoch.Collector
+	// NoteEpoch is called for every batch that is read. ForgetEpochs undoes all those calls.
+	NoteEpoch    func(epoch int32, first, last int64)
+	ForgetEpochs func()
 
 	// These fields fill in the recovery report of Open.
 	Scanned *int
@@ -74,7 +73,7 @@ func (l *Log) Plan(segments []*segment.Segment) (*Plan, error) {
 	if known && !l.Files.Foreign() {
 		p.Point = l.Files.Points.Find(segments[first:])
 	}
-	*l.Epochs = leaderepoch.Collector{}
+	l.ForgetEpochs()
 	for i := first; ; i++ {
 		found, err := l.planSegment(p, segments[i])
 		p.overflow = errors.Is(err, segment.ErrOffsetOverflow)

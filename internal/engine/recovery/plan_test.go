@@ -10,7 +10,6 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/record"
@@ -63,7 +62,7 @@ func crashed(t *testing.T, files []logFile, state checkpoint.State) (*Log, []*se
 	require.NoError(t, err)
 	require.False(t, dir.Foreign())
 	return &Log{
-		Files: dir, Epochs: &leaderepoch.Collector{}, NoteEpoch: func(int32, int64, int64) {},
+		Files: dir, ForgetEpochs: func() {}, NoteEpoch: func(int32, int64, int64) {},
 		Overlap:    func(_, _, _ int64) error { return errOverlap },
 		MissingEnd: func(string, int64, int64) error { return errMissingEnd },
 	}, segments
