@@ -329,9 +329,9 @@ func (f flags) store(ctx context.Context, dir, store string, works []work.Work, 
 		if w.Log != "" {
 			root = filepath.Join(dir, w.Log)
 		}
-		// seglog makes its log again each time, since the way of writing affects its reads. Large logs
-		// take too long for that.
-		kept := works[0].Kept && !strings.HasPrefix(store, report.Ours)
+		// seglog makes its log again each time, since the way of writing affects its reads. Large logs,
+		// and those of the look-ups, take too long for that.
+		kept := works[0].Kept && (works[0].Lookup || !strings.HasPrefix(store, report.Ours))
 		if works[0].Large {
 			kept = works[0].Kept || !f.growth
 		}

@@ -148,6 +148,28 @@ func TestARunWithAnEarlierBuildAndTheJournal(t *testing.T) {
 	require.Equal(t, map[string]int{"floors": 2, report.Ours: 6, report.Before: 6, "seglog, journal off": 2, "bbolt": 5}, count)
 }
 
+func TestTheLookupsRunAloneOnLogsThatAreMadeOnce(t *testing.T) {
+	f := flags{reps: 2, box: time.Millisecond, scale: 0.001, limit: time.Minute, works: "^lookup-", dir: t.TempDir()}
+	r, err := f.run(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, r.Failures())
+	count := map[string]int{}
+	for _, res := range r.Results {
+		if res.Figures != nil {
+			count[res.Store]++
+		}
+		if res.Figures != nil && (res.Work == "lookup-first-10" || res.Work == "lookup-key") {
+			require.EqualValues(t, 4000, res.Figures["ops"], "the calls at the smallest scale")
+		}
+	}
+	const logs, rows = 3, 4
+	byOffset, byKey := logs*(1+rows*f.reps), 1+f.reps
+	require.Equal(t, map[string]int{
+		work.Floors: f.reps, report.Ours: byOffset + byKey, work.PlainReader: byOffset, "bbolt": byOffset,
+		work.PreadStore: logs * (1 + f.reps), "pebble": byKey,
+	}, count)
+}
+
 func TestARunIsResumed(t *testing.T) {
 	out := t.TempDir()
 	f := flags{reps: 1, box: time.Millisecond, scale: 0.001, limit: time.Minute, stores: "seglog", works: "^append-1$", dir: t.TempDir()}

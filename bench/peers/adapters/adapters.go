@@ -21,7 +21,7 @@ import (
 // All are the stores, seglog first.
 func All() []work.Spec {
 	return []work.Spec{
-		seglogSpec, seglogCallsSpec, seglogJournalOffSpec,
+		seglogSpec, seglogCallsSpec, seglogJournalOffSpec, plainSpec,
 		tidwallSpec, tidwallHeapSpec, raftWALSpec, bboltSpec, pebbleSpec, badgerSpec, etcdSpec, natsSpec,
 		kafkaSpec,
 	}

@@ -199,7 +199,6 @@ func TestEveryWorkloadIsDoneOrSaysWhyNot(t *testing.T) {
 func TestAWrongAnswerIsAnErrorAndNoFigure(t *testing.T) {
 	dir := t.TempDir()
 	wrong := seglogSpec
-	wrong.Name = "wrong"
 	wrong.Open = func(dir string, o work.Options) (work.Log, error) {
 		l, err := seglogSpec.Open(dir, o)
 		if err != nil {
@@ -207,8 +206,8 @@ func TestAWrongAnswerIsAnErrorAndNoFigure(t *testing.T) {
 		}
 		return liar{l.(*seglogLog)}, nil
 	}
-	p := work.Params{Batch: 100, Value: 128, Records: few, Goroutines: 1}
-	for _, id := range []string{"fill-100", "get-100-1", "time-100", "scan-100", "drop"} {
+	p := work.Params{Batch: 100, Value: 128, Records: few, Goroutines: 1, Calls: 10}
+	for _, id := range []string{"fill-100", "get-100-1", "lookup-first-100", "time-100", "scan-100", "drop"} {
 		spec := seglogSpec
 		if id != "fill-100" {
 			spec = wrong

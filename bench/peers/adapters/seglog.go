@@ -33,7 +33,7 @@ var seglogSpec = work.Spec{
 // The mode that reads and writes log files by system calls alone: less memory is shared
 // with the files, and all is slower.
 var seglogCallsSpec = work.Spec{
-	Name: "seglog, calls", Of: "seglog", Segments: true,
+	Name: work.PreadStore, Of: "seglog", Segments: true,
 	How: "as seglog, with AheadBytes and LookupBytes below 0: no log file is mapped, appends are written and records read by system calls",
 	Open: func(dir string, o work.Options) (work.Log, error) {
 		return openSeglog(dir, o, seglog.Options{AheadBytes: -1, LookupBytes: -1})

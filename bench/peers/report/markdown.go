@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -19,11 +20,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("| --- | --- |")
 	p("| took | %v |", m.Took.Round(time.Second))
 	p("| machine | %s |", m.line())
-	commit := m.Commit
-	if m.Changed {
-		commit += " with changes"
-	}
-	p("| seglog | %s |", commit)
+	p("| seglog | %s |", m.commit())
 	p("| command | `%s` |", r.Settings.Command)
 	p("| repetitions | up to %d, rates of %v, scale %g, %d MiB of memory touched before each process |", r.Settings.Reps, r.Settings.Box,
 		r.Settings.Scale, r.Settings.Warm>>20)
@@ -36,7 +33,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("A second setting of a store never counts as the best peer. `rows.md` has those settings, and the rows that are not comparable.")
 	p("Gets and look-ups by time have the [position cache](README.md#the-position-cache) on, unless a column says otherwise.")
 	p("A cached get in a batch of several records checks a 16-bit checksum, and none if the batch is compressed.")
-	lines = slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return l.NoBest })
+	lines = slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return l.NoBest || l.Group == lookups })
 	for len(lines) > 0 {
 		n := 1
 		for n < len(lines) && lines[n].Group == lines[0].Group {
@@ -46,6 +43,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		lines = lines[n:]
 	}
 
+	cmp.Or(r.Lookups, r).lookupTable(w)
 	r.uncachedTable(w)
 
 	p("\n## Floors\n")

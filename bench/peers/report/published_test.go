@@ -1,18 +1,23 @@
 package report
 
 import (
+	"cmp"
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/bench/peers/work"
 )
 
-var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json")
+var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json and lookups.json")
 
 const sparseHeadline = "the same by the sparse index alone"
 
@@ -31,6 +36,10 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	const docs, readme = "../../../docs/reference/benchmarks", "../../../README.md"
 	run, err := Read("../results.json")
 	require.NoError(t, err)
+	run.Lookups, err = Read("../lookups.json")
+	if !errors.Is(err, fs.ErrNotExist) { // without that file, the look-ups are those of the full run
+		require.NoError(t, err)
+	}
 	read := func(path ...string) string {
 		text, err := os.ReadFile(filepath.Join(path...))
 		require.NoError(t, err)
@@ -54,9 +63,13 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 // headlineRows rounds to two digits, which is more than two runs have in common.
 func headlineRows(t *testing.T, run *Run) (rows string) {
 	for _, h := range headlines {
-		l := lineOf(t, run, h[0])
+		from := run
+		if strings.HasPrefix(h[0], "lookup-") {
+			from = cmp.Or(run.Lookups, run)
+		}
+		l := lineOf(t, from, h[0])
 		if h[1] == sparseHeadline {
-			l.Ours = &l.Cells[slices.IndexFunc(l.Cells, func(c Cell) bool { return c.Store.Name == uncachedStore })]
+			l.Ours = l.of(work.PreadStore)
 		}
 		scale, unit := 1.0, l.Unit
 		switch unit {
@@ -64,6 +77,8 @@ func headlineRows(t *testing.T, run *Run) (rows string) {
 			scale, unit = 1000, "records/s"
 		case "rec/s":
 			unit = "records/s"
+		case "us":
+			unit = "µs"
 		case "ns":
 			scale, unit = 0.001, "µs"
 		}

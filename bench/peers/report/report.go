@@ -24,6 +24,8 @@ type Run struct {
 	Settings Settings      `json:"settings"`
 	Stores   []Store       `json:"stores"`
 	Results  []work.Result `json:"results"`
+	// Lookups, if not nil, is a later run, from which results.md takes the table of look-ups.
+	Lookups *Run `json:"-"`
 }
 
 // Machine is where and when it ran.
@@ -351,6 +353,13 @@ func (m Machine) line() string {
 		text += fmt.Sprintf(", %d GiB", (m.Memory+1<<29)>>30)
 	}
 	return text + fmt.Sprintf(", %s, %s, %s", m.FS, m.OS, m.Go)
+}
+
+func (m Machine) commit() string {
+	if m.Changed {
+		return m.Commit + " with changes"
+	}
+	return m.Commit
 }
 
 // quiet says whether anything else ran.

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/bench/peers/work"
@@ -29,6 +28,7 @@ type Row struct {
 const (
 	appending    = "Appending"
 	reading      = "Reading"
+	lookups      = "Look-ups"
 	applications = "Keys, pages and truncation"
 	opening      = "Opening and dropping"
 	cleaning     = "Compaction"
@@ -101,6 +101,11 @@ func Rows() []Row {
 		}
 	}
 	for _, w := range work.Works() {
+		if w.Lookup && !w.Makes {
+			add(lookups, w.ID, "ns/op", "us", 1e3, false, "")
+		}
+	}
+	for _, w := range work.Works() {
 		switch {
 		case !w.Application || w.Makes:
 		case strings.HasPrefix(w.ID, "truncate-"):
@@ -146,7 +151,7 @@ func Rows() []Row {
 		add(resources, id, "anon", "MiB", mib, false, "peak anonymous memory")
 	}
 	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction, JSON events and large logs",
-		Unit: "MiB", Figure: "anon", PerUnit: mib, MostOf: notCompaction})
+		Unit: "MiB", Figure: "anon", PerUnit: mib, MostOf: notCompaction()})
 	for _, id := range []string{"fill-100", "fill-1", "packed", "packed-zstd"} {
 		add(resources, id, "bytes/rec", "B/rec", 1, false, "disk per record")
 	}
@@ -175,10 +180,13 @@ func Rows() []Row {
 	return rows
 }
 
-// notCompaction is true for the workloads whose memory must not grow with the log.
-func notCompaction(workID string) bool {
-	i := slices.IndexFunc(work.Works(), func(w work.Work) bool { return w.ID == workID })
-	return i >= 0 && !work.Works()[i].Large && work.Works()[i].Keys == 0 && work.Works()[i].Codec == ""
+// notCompaction returns a test for the workloads whose memory must not grow with the log.
+func notCompaction() func(workID string) bool {
+	found := map[string]bool{}
+	for _, w := range work.Works() {
+		found[w.ID] = !w.Large && !w.Lookup && w.Keys == 0 && w.Codec == ""
+	}
+	return func(workID string) bool { return found[workID] }
 }
 
 type state int

@@ -32,7 +32,7 @@ type Options struct {
 	Exactly      bool
 	// Codec is that of Params. A store without that codec uses the most similar one, and says so in its Notes.
 	Codec string
-	// CacheBytes, if not 0, is the memory that the store may use for decompressed data.
+	// CacheBytes, if not 0, is the memory that the store may use for positions and decompressed data.
 	CacheBytes int64
 	// Compacted: the last record of each key is kept, and Cleaner is going to be used.
 	Compacted bool
@@ -159,6 +159,8 @@ type Spec struct {
 	Segments bool
 	// Open opens a log in an empty directory, or one that Open has made.
 	Open func(dir string, o Options) (Log, error)
+	// OpenReader, if not nil, replaces Open in the workloads that read a log.
+	OpenReader func(dir string) (Log, error)
 	// OpenZstd is Open for a store that compresses with zstd, or nil.
 	OpenZstd func(dir string, o Options) (Log, error)
 	// OpenKeys, OpenOffsets and OpenHistory are nil where that is not what the store is for.

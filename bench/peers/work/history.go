@@ -164,24 +164,26 @@ func historyByOffset(t *task, s HistoryStore) error {
 	}, versions)
 }
 
+// keyReader returns a function for one goroutine, which reads the last n records of a random key and checks them.
+func (t *task) keyReader(read readByKey, n int) func(int64) error {
+	random, check := rand.New(rand.NewPCG(t.Seed, t.random.Uint64())), t.checked(read)
+	var offsets [versions]int64
+	return func(int64) error {
+		key := random.Int64N(t.Keys)
+		offsets = t.offsetsOf(key)
+		return check(key, offsets[versions-n:]...)
+	}
+}
+
 // lookUpKeys measures a read that returns the last n records of a random key.
 func (t *task) lookUpKeys(read readByKey, n int) error {
-	newReader := func() func(int64) error {
-		random, check := rand.New(rand.NewPCG(t.Seed, t.random.Uint64())), t.checked(read)
-		var offsets [versions]int64
-		return func(int64) error {
-			key := random.Int64N(t.Keys)
-			offsets = t.offsetsOf(key)
-			return check(key, offsets[versions-n:]...)
-		}
-	}
-	if _, _, err := repeat(8*t.box(), t.Keys, newReader()); err != nil { // warms the store's cache
+	if _, _, err := repeat(8*t.box(), t.Keys, t.keyReader(read, n)); err != nil { // warms the store's cache
 		return err
 	}
 	var wg sync.WaitGroup
 	times, errs := make([]float64, t.Goroutines), make([]error, t.Goroutines)
 	for i := range t.Goroutines {
-		reader := newReader()
+		reader := t.keyReader(read, n)
 		wg.Go(func() {
 			ops, took, err := repeat(t.box(), 1<<62, reader)
 			times[i], errs[i] = float64(took)/float64(ops), err

@@ -51,6 +51,10 @@ type Params struct {
 	Codec string `json:"codec,omitempty"`
 	// CacheBytes is that of Options.
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
+	// Calls is how many calls are measured, directly after the open.
+	Calls int64 `json:"calls,omitempty"`
+	// PeersInBulk: a peer makes the log in large batches. That is faster, and its files do not show the batches.
+	PeersInBulk bool `json:"peers_in_bulk,omitempty"`
 	// InOrder: gets ask for one offset after the other, not for random ones.
 	InOrder bool `json:"in_order,omitempty"`
 	// Backward: pages and scans go from newer records to older ones.

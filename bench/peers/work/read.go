@@ -1,6 +1,7 @@
 package work
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -17,9 +18,13 @@ func fill(t *task) error {
 	if err != nil {
 		return err
 	}
+	batch := t.Batch
+	if t.PeersInBulk && t.spec.Module != "" {
+		batch = ring
+	}
 	start := time.Now()
-	for n := int64(0); n < t.Records; n += int64(t.Batch) {
-		if _, err := l.Append(t.source.Batch(n, t.Batch)); err != nil {
+	for n := int64(0); n < t.Records; n += int64(batch) {
+		if _, err := l.Append(t.source.Batch(n, batch)); err != nil {
 			return errors.Join(err, l.Close())
 		}
 	}
@@ -37,8 +42,13 @@ func fill(t *task) error {
 }
 
 // reading opens the log that a fill made and closes it again.
-func (t *task) reading(f func(Log) error) error {
-	l, err := t.open(false, 1)
+func (t *task) reading(f func(Log) error) (err error) {
+	var l Log
+	if t.spec.OpenReader != nil {
+		l, err = t.spec.OpenReader(t.Dir)
+	} else {
+		l, err = t.open(false, 1)
+	}
 	if err != nil {
 		return err
 	}
@@ -106,7 +116,7 @@ func (t *task) look(g Getter, goroutines int, box time.Duration) error {
 		wg.Go(func() {
 			var r Record
 			first := random.Int64N(t.Records)
-			ops[i], took[i], errs[i] = repeat(box, 1<<62, func(n int64) error {
+			ops[i], took[i], errs[i] = repeat(box, cmp.Or(t.Calls, 1<<62), func(n int64) error {
 				offset := random.Int64N(t.Records)
 				if t.InOrder {
 					offset = (first + n) % t.Records

@@ -23,6 +23,8 @@ type Work struct {
 	Stores []string
 	// Application: the row is among those of keys, pages and truncation.
 	Application bool
+	// Lookup: the row is in the table of look-ups. Every store makes the log once in a run.
+	Lookup bool
 	// Large: the log has 600 MB or more. Growth: the workload runs only with -growth.
 	Large, Growth bool
 
@@ -53,6 +55,7 @@ func Works() []Work {
 	all.histories()
 	all.reads()
 	all.compressed()
+	all.lookups()
 	return append(all, growth()...)
 }
 
@@ -225,6 +228,7 @@ func (p Params) Scaled(scale float64) Params {
 	}
 	p.Records, p.Keys = times(p.Records, ring), times(p.Keys, 1)
 	p.TailBytes = times(p.TailBytes, 1)
+	p.Calls = times(p.Calls, 1)
 	if scale < 1 && p.SegmentBytes > 0 {
 		p.SegmentBytes = max(64<<10, int64(float64(p.SegmentBytes)*scale))
 	}
