@@ -137,3 +137,29 @@ func TestCatReportsOverlappingSegments(t *testing.T) {
 	require.Equal(t, 3, got.status)
 	require.Contains(t, got.stderr, "segments overlap")
 }
+
+func TestCompactFindsTheCompactedSingleLogsOfAParent(t *testing.T) {
+	data := t.TempDir()
+	logs := map[string]seglog.Options{
+		"state":   {CleanupPolicy: seglog.CleanupCompact},
+		"lagging": {CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: 200 * 365 * 24 * time.Hour},
+		"history": seglog.AppOptions(),
+	}
+	for topic, opts := range logs {
+		log, err := seglog.Open(filepath.Join(data, topic+"-0"), opts)
+		require.NoError(t, err)
+		appendOldRecords(t, log)
+		require.NoError(t, log.Close())
+	}
+	for _, flags := range [][]string{{"--topic", "*", "--dry-run"}, {"--topic", "*"}, {"--topic", "lagging"}} {
+		got := run(t, append([]string{"compact", data}, flags...)...)
+		require.Zero(t, got.status, got.stderr)
+		require.Equal(t, flags[1] == "*", strings.Contains(got.stderr, "skipped history:"), got.stderr)
+	}
+	for topic, want := range map[string]int{"state": 10, "lagging": 100, "history": 100} {
+		require.Equal(t, want, countRecords(t, data, topic), topic)
+	}
+	entries, err := os.ReadDir(data)
+	require.NoError(t, err)
+	require.Len(t, entries, len(logs), "the parent must not become a log directory")
+}

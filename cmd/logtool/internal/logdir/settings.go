@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/files/topicfile"
@@ -72,9 +73,8 @@ type TopicSettings struct {
 func (t Target) Settings() TopicSettings {
 	s := TopicSettings{Options: seglog.Options{RetentionTime: kafkaRetention, RetentionBytes: -1}}
 	d := t.Home
-	if d == nil && t.compaction.Policy != 0 {
-		s.Options, _ = optionsOf(t.compaction.Settings()) // they are valid
-		s.PolicyKnown = true
+	if d == nil {
+		s.adopt(t.compaction)
 	}
 	if d == nil || d.Open() != nil {
 		return s
@@ -102,7 +102,19 @@ func (t Target) Settings() TopicSettings {
 	s.ByProgram = recorded && !declared
 	s.TimeKnown = recorded || t.stores("retention.ms") || s.RetentionTime != kafkaRetention ||
 		inCluster && d.App.Broker.Properties != nil
+	if !s.PolicyKnown && !d.BelongsToBroker() { // the directory may be just the parent of single logs
+		s.adopt(checkpoint.ReadCompaction(d.App.FS, t.Path))
+		s.ByProgram = s.PolicyKnown && !s.CleanupPolicy.Compacts()
+	}
 	return s
+}
+
+// adopt applies the policy that the program of a single log has recorded, if there is one.
+func (s *TopicSettings) adopt(recorded checkpoint.Compaction) {
+	if recorded.Policy != 0 {
+		s.Options, _ = optionsOf(recorded.Settings()) // they are valid
+		s.PolicyKnown = true
+	}
 }
 
 // isServers reports whether the directory is one of logtool serve, which stores the settings of all topics.

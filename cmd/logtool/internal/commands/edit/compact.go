@@ -208,7 +208,7 @@ func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t log
 
 // open opens the log for writing, or read-only in a dry run.
 func (o *compactOptions) open(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
-	if t.Implicit && !o.DryRun {
+	if t.Implicit && t.Home.Marked && !o.DryRun { // OpenDir would turn a parent of single logs into a log directory
 		return o.openInDir(s, t)
 	}
 	return openExisting(o.app, t.Path, o.options(t))
