@@ -70,7 +70,7 @@ func backupResult(s *backup.State, copied int64) BackupResult {
 // Appends, reads and maintenance continue during the backup. The log must be open for writing. Offloaded
 // segments are downloaded, so the backup does not depend on the remote store.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
-	return backupInto(ctx, target, l.opts.ReadOnly, backup.Config{FS: l.opts.FS, Source: l.files.Path}, &logSource{Log: l})
+	return backupInto(ctx, target, l.opts.ReadOnly, l.opts.Logger, backup.Config{FS: l.opts.FS, Source: l.files.Path}, &logSource{Log: l})
 }
 
 // Backup is like Log.Backup, but opens and saves all partitions. It captures all partitions at the
@@ -81,7 +81,7 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
 	}
 	defer d.working.Done()
-	return backupInto(ctx, target, d.opts.ReadOnly, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, backup.OnceOpen))
+	return backupInto(ctx, target, d.opts.ReadOnly, d.opts.Logger, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, backup.OnceOpen))
 }
 
 // BackupTo is like the function [BackupTo] for a Dir that is open for writing. Appends and reads continue,
@@ -111,7 +111,7 @@ func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptio
 }
 
 // backupInto replaces the backup in the directory target.
-func backupInto(ctx context.Context, target string, readOnly bool, c backup.Config, live backup.Live) (res BackupResult, err error) {
+func backupInto(ctx context.Context, target string, readOnly bool, logger *slog.Logger, c backup.Config, live backup.Live) (res BackupResult, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("backup to %s: %w", target, err)
@@ -120,7 +120,10 @@ func backupInto(ctx context.Context, target string, readOnly bool, c backup.Conf
 	if readOnly {
 		return res, fmt.Errorf("%w: only the writer can make a consistent backup", ErrReadOnly)
 	}
-	store, err := remote.NewDirectory(cmp.Or(target, "."), c.FS)
+	if target, err = resolveEmpty(c.FS, target, showsBackup, logger); err != nil {
+		return res, err
+	}
+	store, err := remote.NewDirectory(target, c.FS)
 	if err != nil {
 		return res, err
 	}
@@ -268,7 +271,10 @@ func Restore(ctx context.Context, from, target string, opts *RestoreOptions) (Ba
 }
 
 func restoreBeside(ctx context.Context, fsys FS, from, target string) (res BackupResult, err error) {
-	store, err := remote.NewDirectory(cmp.Or(from, "."), fsys)
+	if from, err = resolveEmpty(fsys, from, showsBackup, nil); err != nil {
+		return res, err
+	}
+	store, err := remote.NewDirectory(from, fsys)
 	if err != nil {
 		return res, err
 	}
@@ -511,6 +517,9 @@ func (r *restoring) begin(store remote.Store, target string) error {
 // locate sets the target, and checks that neither it nor the store contains the other.
 func (r *restoring) locate(store remote.Store, target string) (err error) {
 	r.FS, r.Progress, r.Finish = cmp.Or(r.opts.FS, FS(vfs.OS)), r.opts.Progress, r.finishLog
+	if target, err = resolveEmpty(r.FS, target, showsLogDirectory, r.opts.Logger); err != nil {
+		return err
+	}
 	r.Target, err = vfs.Abs(r.FS, target)
 	if err != nil {
 		return err

@@ -176,6 +176,9 @@ type Promotion = standby.Promotion
 // The directory can be opened without a store or with an empty one, and after [TakeOver] with its old one,
 // unless that has lost an entry before its newest. ErrLocked means that the standby is running.
 func Promote(ctx context.Context, path string, opts PromoteOptions) (Promotion, error) {
+	if path == "" {
+		return Promotion{}, fmt.Errorf("promote: %w", vfs.ErrEmptyPath)
+	}
 	fsys := cmp.Or(opts.FS, FS(vfs.OS))
 	p, err := standby.Promote(ctx, standby.PromoteConfig{
 		Restore: &backup.Restore{FS: fsys, Target: path}, DryRun: opts.DryRun, DropTiered: opts.DropTiered,

@@ -120,6 +120,8 @@ type Dir struct {
 // exception is Remote.Sync, with which it first uploads all that the store lacks. After a crash the
 // logs are recovered in the background, or on first use. A log that cannot be opened is set aside
 // (taken offline), and the other logs keep working.
+//
+// An empty path is refused. If the working directory is a log directory already, it gives only a warning.
 func OpenDir(path string, opts DirOptions) (*Dir, error) {
 	d, err := openDir(path, opts)
 	if err != nil {
@@ -132,6 +134,9 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	given := opts
 	opts, err := opts.resolve()
 	if err != nil {
+		return nil, err
+	}
+	if path, err = resolveEmpty(opts.FS, path, showsLogDirectory, given.Logger); err != nil {
 		return nil, err
 	}
 	if path, err = vfs.Abs(opts.FS, filepath.Clean(path)); err != nil {

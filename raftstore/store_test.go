@@ -261,3 +261,19 @@ func TestReadersGetTheirOwnEntriesBesideWrites(t *testing.T) {
 	done.Store(true)
 	readers.Wait()
 }
+
+func TestAnEmptyPathOpensOnlyAStoreThatExists(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := raftstore.Open("", raftstore.Options{})
+	require.ErrorContains(t, err, "the path is empty")
+	entries, err := os.ReadDir(".")
+	require.NoError(t, err)
+	require.Empty(t, entries)
+
+	store := open(t, ".", raftstore.Options{})
+	require.NoError(t, store.SetUint64([]byte("term"), 7))
+	require.NoError(t, store.Close())
+	term, err := open(t, "", raftstore.Options{}).GetUint64([]byte("term"))
+	require.NoError(t, err)
+	require.EqualValues(t, 7, term)
+}

@@ -53,6 +53,9 @@ type FileOptions struct {
 func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 	opts = cmp.Or(opts, &FileOptions{})
 	o, err := opts.forWriting()
+	if dir == "" {
+		err = vfs.ErrEmptyPath
+	}
 	if err == nil {
 		err = claimDirectory(o.FS, dir, -1, func() (int64, error) { return base, nil })
 	}

@@ -6,12 +6,14 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
@@ -504,4 +506,13 @@ func removeIfThere(fsys vfs.FS, path string) error {
 		return err
 	}
 	return nil
+}
+
+// hasSegment reports whether a directory has a .log file of a segment.
+func hasSegment(fsys vfs.FS, dir string) bool {
+	entries, _ := fsys.ReadDir(dir) // an unreadable directory has none
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		f, ok := layout.ParseFile(e.Name())
+		return ok && f.Kind == layout.Log
+	})
 }

@@ -236,6 +236,9 @@ func Create(dir string, base int64, opts Options) (*Segment, error) {
 	if err := s.checkChangeable(); err != nil {
 		return nil, fmt.Errorf("create segment %d: %w", base, err)
 	}
+	if dir == "" && !hasSegment(s.opts.FS, ".") { // a program that has its segments there keeps working
+		return nil, fmt.Errorf("create segment %d: %w", base, vfs.ErrEmptyPath)
+	}
 	flag := os.O_EXCL
 	if opts.Suffix != "" {
 		flag = os.O_TRUNC

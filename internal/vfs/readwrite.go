@@ -83,6 +83,9 @@ func ReadFile(fsys FS, name string, limit int64) (_ []byte, err error) {
 // the final directory sync: the file then has the new content, but a power loss may restore the old
 // content.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
+	if name == "" {
+		return ErrEmptyPath
+	}
 	return WriteCopiesAtomic(fsys, data, name)
 }
 
