@@ -297,9 +297,13 @@ func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 			return err
 		}
 		l.readGroupPositions()
-		facts := l.retentionFacts(set)
+		v := l.retentionView()
+		if v.Set != set { // so `size` is out of date
+			continue
+		}
+		facts := l.retentionFacts(v)
 		facts.Groups = l.groupHolds()
-		first, _ := l.plannerSegment(set, set.First()) // removePassed reports the error
+		first, _ := v.describe(set.First()) // removePassed reports the error
 		switch {
 		case !l.settings().CleanupPolicy.Deletes():
 			return fmt.Errorf("%w; its CleanupPolicy deletes nothing, so call Compact or DeleteBefore", err)
@@ -330,15 +334,15 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	if err != nil {
 		return RetentionResult{}, err
 	}
-	set := l.set()
-	facts := l.retentionFacts(set)
+	v := l.retentionView()
+	facts := l.retentionFacts(v)
 	facts.Groups = l.groupHolds()
 	chosen, chooseErr := facts.Choose(ctx, func(s retention.Segment) (bool, error) {
 		remove := size+int64(n) > l.settings().MaxBytes && facts.Passed(s, size)
 		size -= s.Size
 		return remove, nil
 	})
-	removed, err := l.detach(set, chosen)
+	removed, err := l.detach(v.Set, chosen)
 	removed.Start = l.logStart()
 	if removed.Segments > 0 {
 		l.holds.Lose(l.set().First().Base())

@@ -108,7 +108,7 @@ func (p *partition) groupHolds(l *Log) (holds []retention.Info) {
 
 func (p *partition) measureHolds(l *Log) (all []GroupHold) {
 	for _, h := range p.groupHolds(l) {
-		held := l.bothTiers(l.view.Load()).BytesFrom(h.Offset)
+		held := l.bothTiers(l.retentionView()).BytesFrom(h.Offset)
 		all = append(all, GroupHold{Group: h.Name, Topic: p.topic, Partition: p.partition, Offset: h.Offset, Bytes: held})
 	}
 	return all

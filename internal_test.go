@@ -1,9 +1,14 @@
 package seglog
 
 import (
+	"context"
+	"errors"
 	"io"
+	"runtime"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -71,4 +76,63 @@ func FuzzOptionsFromProperties(f *testing.F) {
 		_, err = o.resolve()
 		require.NoError(t, err)
 	})
+}
+
+// stepContext calls one step for each call of Err. Retention calls Err after it has described a segment.
+type stepContext struct {
+	context.Context
+	steps []func()
+}
+
+func (c *stepContext) Err() error {
+	if len(c.steps) > 0 {
+		c.steps[0]()
+		c.steps = c.steps[1:]
+	}
+	return nil
+}
+
+// An append raises the size of the active segment before the log end. The test stops it between the two.
+func TestRetentionKeepsARecordThatIsBeingAppended(t *testing.T) {
+	old := []Record{{Timestamp: 1, Value: make([]byte, 100)}}
+	for name, opts := range map[string]Options{"hold": {}, "high watermark": {Replicated: true}, "MaxBytes": {MaxBytes: 10_000}} {
+		t.Run(name, func(t *testing.T) {
+			opts.RetentionTime = time.Hour
+			l, err := Open(t.TempDir(), opts)
+			require.NoError(t, err)
+			defer l.Close()
+			l.append.Lock()
+			l.append.beforeUnlock = func() {} // now appends, and nothing else, take the lock l.settled
+			l.append.Unlock()
+			_, err = l.Append(old, nil)
+			require.NoError(t, err)
+			_, err = l.Roll()
+			require.NoError(t, err)
+			if opts.Replicated {
+				_, err = l.SetHighWatermark(1)
+			} else {
+				_, err = l.Hold("reader", 1, 0)
+			}
+			require.NoError(t, err)
+
+			var appending sync.WaitGroup
+			var appendErr error
+			stopAnAppend := func() {
+				l.settled.Lock()
+				appending.Go(func() { _, appendErr = l.Append(old, nil) })
+				for l.set().Active.End() == 0 {
+					runtime.Gosched()
+				}
+			}
+			ctx := &stepContext{t.Context(), []func(){stopAnAppend, l.settled.Unlock}}
+			if opts.MaxBytes == 0 {
+				_, err = l.ApplyRetention(ctx)
+			} else {
+				_, err = l.removePassed(ctx, 2*int(opts.MaxBytes))
+			}
+			appending.Wait()
+			require.NoError(t, errors.Join(err, appendErr))
+			require.Equal(t, Offsets{Start: 1, Durable: 2, End: 2}, l.Offsets())
+		})
+	}
 }

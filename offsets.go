@@ -203,6 +203,7 @@ type tiers struct {
 	settings   *Options
 	planned    *tier.List
 	plannedFor *segment.Segment
+	heldBy     []string // see holdsOffloaded
 }
 
 // remoteDamage is damage in an object of an offloaded segment.

@@ -94,7 +94,8 @@ type Options struct {
 	// remote segments stay readable.
 	RemoteCopyDisabled bool
 	// RemoteDeleteOnDisable is remote.log.delete.on.disable: if Tiered is false, the remote segments
-	// are deleted, and the log starts at its first local segment. By default they stay readable.
+	// are deleted once no hold or group needs them, and the log starts at its first local segment. By
+	// default they stay readable.
 	RemoteDeleteOnDisable bool
 
 	// FlushMessages is flush.messages. It applies to appends that would not otherwise wait for the

@@ -94,9 +94,7 @@ func (l *Log) removeUnreadable() bool {
 		owed = owed || copies.Segments > 0
 	}
 	if err == nil {
-		removed, err = l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
-			return l.upperOf(next) <= l.logStart(), nil
-		})
+		removed, err = l.detachLeading(func(s retention.Segment) bool { return s.Next <= l.logStart() })
 		err = errors.Join(err, l.finishRemoval())
 	}
 	l.maintain.Unlock()
@@ -114,9 +112,8 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	if err := l.mayMaintain(); err != nil {
 		return removed, err
 	}
-	if at := l.Offsets(); offset < 0 || offset > l.HighWatermark() {
-		at.End = l.HighWatermark()
-		return removed, &OffsetError{Offset: offset, Start: at.Start, End: at.End}
+	if err := l.checkNewStart(offset); err != nil {
+		return removed, err
 	}
 	if offset <= l.logStart() { // still remove segments that a crash has left below the start
 		removed, err = l.retain(context.Background(), retention.Unlimited)
@@ -129,9 +126,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	if err != nil && (!full || errors.Is(err, ErrFailed)) {
 		return removed, err
 	}
-	removed, rerr := l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
-		return (next != nil || full) && l.upperOf(next) <= offset, nil
-	})
+	removed, rerr := l.detachLeading(func(s retention.Segment) bool { return (!s.Active || full) && s.Next <= offset })
 	if full || wait {
 		rerr = errors.Join(rerr, l.finishRemoval())
 	} else {
@@ -146,6 +141,36 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	removed.Start = l.logStart()
 	return removed, errors.Join(rerr, err)
 }
+
+// checkNewStart refuses an offset that cannot become the log start.
+func (l *Log) checkNewStart(offset int64) error {
+	watermark := l.HighWatermark()
+	if 0 <= offset && offset <= watermark {
+		return nil
+	}
+	at := l.Offsets()
+	err := &OffsetError{Offset: offset, Start: at.Start, End: watermark}
+	if l.opts.Replicated && watermark < at.End {
+		return &watermarkError{err, at.End}
+	}
+	return err
+}
+
+// watermarkError describes an OffsetError whose End is the high watermark of a longer log.
+type watermarkError struct {
+	*OffsetError
+	logEnd int64
+}
+
+func (e *watermarkError) Error() string {
+	reason := fmt.Sprintf("above the high watermark %d", e.End)
+	if e.Offset < 0 {
+		reason = "negative"
+	}
+	return fmt.Sprintf("offset %d is %s; the log holds [%d, %d)", e.Offset, reason, e.Start, e.logEnd)
+}
+
+func (e *watermarkError) Unwrap() error { return e.OffsetError }
 
 // syncAndMoveStart fsyncs before it moves the start. Otherwise a crash could leave the log end
 // below the start, and the log would restart empty and lose its producer state.
@@ -237,7 +262,7 @@ func (o *Options) retentionPolicy() retention.Policy {
 func (l *Log) nearsRetentionTime() bool {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	facts := l.bothTiers(l.view.Load())
+	facts := l.bothTiers(l.retentionView())
 	// Ignore holds and the high watermark, which may stop protecting a segment at any moment.
 	facts.Holds, facts.Replicated = nil, false
 	soon := time.Now().Add(time.Minute).UnixMilli()
@@ -245,13 +270,38 @@ func (l *Log) nearsRetentionTime() bool {
 	return plan.Reason == retention.ByTime
 }
 
-// retentionFacts describes the local segments in set to the planner. The caller holds maintain while it uses the result.
-func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
+// retentionView is the log as it was between two appends. An append raises the size of the active segment, its largest
+// timestamp and the log end one after the other, so a removal must not read them while one is in progress.
+type retentionView struct {
+	*view
+	active    retention.Segment
+	activeErr error
+}
+
+func (l *Log) retentionView() retentionView {
+	l.append.Lock()
+	defer l.append.Unlock()
+	v := l.view.Load()
+	size, err := v.Set.Active.Size()
+	return retentionView{v, retention.Segment{Base: v.Set.Active.Base(), Next: l.writes.End(), Size: size, Active: true}, err}
+}
+
+func (v retentionView) describe(s *segment.Segment) (retention.Segment, error) {
+	if s == v.Set.Active {
+		return v.active, v.activeErr
+	}
+	size, err := s.Size()
+	return retention.Segment{Base: s.Base(), Next: v.Set.After(s.Base()).Base(), Size: size}, err
+}
+
+// retentionFacts describes the local segments of v to the planner. The caller holds maintain while it uses the result.
+func (l *Log) retentionFacts(v retentionView) retention.Log {
+	set := v.Set
 	return retention.Log{
-		Start: l.view.Load().LocalStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: l.holds,
+		Start: v.LocalStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: l.holds,
 		Segments: func(yield func(retention.Segment, error) bool) {
 			for s := range set.Ascending() {
-				if !yield(l.plannerSegment(set, s)) {
+				if !yield(v.describe(s)) {
 					return
 				}
 			}
@@ -267,11 +317,6 @@ func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
 			return s.Size // retention does not wait for the remote store, and keeps a segment when in doubt
 		},
 	}
-}
-
-func (l *Log) plannerSegment(set *segmentset.Set, s *segment.Segment) (retention.Segment, error) {
-	size, err := s.Size()
-	return retention.Segment{Base: s.Base(), Next: l.upperOf(set.After(s.Base())), Size: size, Active: s == set.Active}, err
 }
 
 // positionOf returns the position in s of the first batch that ends at or after offset.
@@ -307,13 +352,13 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	if _, err := l.removeOffloaded(); err != nil {
 		return RetentionResult{Start: l.logStart()}, err
 	}
-	v := l.view.Load()
+	v := l.retentionView()
 	facts := l.bothTiers(v)
 	if policy != retention.Unlimited {
 		facts.Groups = l.groupHolds()
 	}
 	plan, planErr := facts.Plan(ctx, policy, time.Now().UnixMilli())
-	res, err := l.detachFromBoth(v, l.shippedOf(plan.Segments, policy))
+	res, err := l.detachFromBoth(v.view, l.shippedOf(plan.Segments, policy))
 	if res.Segments > 0 && plan.Reason != retention.BelowStart {
 		l.holds.Lose(min(l.logStart(), l.set().First().Base()))
 	}
@@ -329,15 +374,14 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	return res, errors.Join(planErr, err, removeErr)
 }
 
-// detachLeading detaches segments from the log, oldest first, as long as decide returns true. It
-// leaves their files for finishRemoval to delete. decide gets a segment and its successor, which is
-// nil for the active segment. The caller holds the maintain lock.
-func (l *Log) detachLeading(ctx context.Context, decide func(s, next *segment.Segment) (bool, error)) (RetentionResult, error) {
-	set := l.set()
-	chosen, chooseErr := l.retentionFacts(set).Choose(ctx, func(s retention.Segment) (bool, error) {
-		return decide(set.Floor(s.Base), set.After(s.Base))
+// detachLeading detaches segments from the log, oldest first, as long as remove returns true. It
+// leaves their files for finishRemoval to delete. The caller holds the maintain lock.
+func (l *Log) detachLeading(remove func(retention.Segment) bool) (RetentionResult, error) {
+	v := l.retentionView()
+	chosen, chooseErr := l.retentionFacts(v).Choose(context.Background(), func(s retention.Segment) (bool, error) {
+		return remove(s), nil
 	})
-	res, err := l.detach(set, chosen)
+	res, err := l.detach(v.Set, chosen)
 	return res, errors.Join(chooseErr, err)
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/segment"
 )
 
 // This file keeps the list of remote segments, and applies retention to both tiers.
@@ -182,8 +181,8 @@ func refuseOffloaded(v *view, offset int64) error {
 }
 
 // bothTiers describes the offloaded segments and then the local segments to the retention planner.
-func (l *Log) bothTiers(v *view) retention.Log {
-	local := l.retentionFacts(v.Set)
+func (l *Log) bothTiers(v retentionView) retention.Log {
+	local := l.retentionFacts(v)
 	if !v.Offloads() {
 		return local
 	}
@@ -247,14 +246,15 @@ func (l *Log) removeOffloaded() (RetentionResult, error) {
 	// During the default delay of a minute, a writer can append many times the local limit.
 	delay := l.settings().FileDeleteDelay
 	defer l.removal.undelayed.Store(l.removal.undelayed.Swap(delay == defaultFileDeleteDelay || delay < 0))
-	res, err := l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
-		return next != nil && next.Base() <= v.LocalStart(), nil
-	})
+	res, err := l.detachLeading(func(s retention.Segment) bool { return !s.Active && s.Next <= v.LocalStart() })
 	return res, errors.Join(err, l.finishRemoval())
 }
 
 // offloadsMore reports whether the log copies sealed segments and applies local retention.
 func (o *Options) offloadsMore() bool { return o.Tiered && !o.RemoteCopyDisabled }
+
+// dropsRemote reports whether the remote segments are to be deleted.
+func (o *Options) dropsRemote() bool { return !o.Tiered && o.RemoteDeleteOnDisable }
 
 func (o *Options) localPolicy() retention.Policy {
 	p := o.retentionPolicy()
@@ -270,8 +270,8 @@ func (o *Options) localPolicy() retention.Policy {
 
 // pastLocalRetention returns the oldest segments that exceed the local limits. Holds do not count, because
 // offloaded records stay readable.
-func (l *Log) pastLocalRetention(ctx context.Context, v *view) ([]retention.Segment, error) {
-	facts := l.retentionFacts(v.Set)
+func (l *Log) pastLocalRetention(ctx context.Context) ([]retention.Segment, error) {
+	facts := l.retentionFacts(l.retentionView())
 	facts.Holds = nil
 	plan, err := facts.Plan(ctx, l.settings().localPolicy(), time.Now().UnixMilli())
 	return plan.Segments, err
@@ -284,7 +284,7 @@ func (l *Log) rollForLocalRetention(ctx context.Context) error {
 		return nil
 	}
 	l.maintain.Lock()
-	past, err := l.pastLocalRetention(ctx, l.view.Load())
+	past, err := l.pastLocalRetention(ctx)
 	l.maintain.Unlock()
 	if err == nil && len(past) > 0 && past[len(past)-1].Active {
 		_, err = l.Roll()
@@ -299,7 +299,7 @@ func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local in
 		return nil, 0, err
 	}
 	v := l.view.Load()
-	past, err := l.pastLocalRetention(ctx, v)
+	past, err := l.pastLocalRetention(ctx)
 	recorded, local := l.tiers.recorded.Load(), v.LocalStart()
 	for _, s := range past {
 		more := slices.Collect(v.Remote.Between(local, s.Next))

@@ -63,6 +63,9 @@ func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]Segmen
 	var infos []SegmentInfo
 	v := l.view.Load()
 	set, end := v.Set, l.writes.End()
+	if l.set() != set { // after a roll, `end` may be that of a later segment
+		return l.describeUpTo(last, known)
+	}
 	from := int64(math.MinInt64)
 	for s := range v.Offloaded(v.Start) {
 		offsets, times := s.Entries()

@@ -76,8 +76,8 @@ func (l *Log) prepareOffload() (overdue bool) {
 	if !l.settings().offloadsMore() {
 		return false
 	}
-	_ = l.maintaining(func(v *view) error {
-		past, err := l.pastLocalRetention(context.Background(), v)
+	_ = l.maintaining(func(*view) error {
+		past, err := l.pastLocalRetention(context.Background())
 		overdue = len(past) > 0 && !past[0].Active
 		return err
 	})
@@ -124,6 +124,9 @@ func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
 	origin := l.shipping.to.Origin()
 	if origin.History == "" {
 		return nil
+	}
+	if due && l.settings().dropsRemote() && l.view.Load().Offloads() {
+		l.readGroupPositions()
 	}
 	// Offloading goes on after an error, because it may free the space that the list needs.
 	err := l.reconcileRemote(origin)
@@ -184,8 +187,7 @@ func (l *Log) keepSpare() {
 // is not saved yet.
 func (l *Log) reconcileRemote(origin tier.Origin) error {
 	obsolete := func(v *view) bool {
-		o := l.settings()
-		return v.Remote != nil && (!o.Tiered && o.RemoteDeleteOnDisable || v.Remote.History != origin.History && !v.Offloads())
+		return v.Remote != nil && (l.settings().dropsRemote() || (v.Remote.History != origin.History && !v.Offloads()))
 	}
 	if !obsolete(l.view.Load()) && !l.tiers.unsaved.Load() {
 		return nil
@@ -194,10 +196,17 @@ func (l *Log) reconcileRemote(origin tier.Origin) error {
 		if !obsolete(v) {
 			return l.saveRemote(v.Remote)
 		}
+		held, err := l.holdsOffloaded()
+		switch {
+		case held && l.tiers.unsaved.Load():
+			return l.saveRemote(v.Remote)
+		case held || err != nil:
+			return err
+		}
 		if _, err := l.removeOffloaded(); err != nil {
 			return err
 		}
-		err := l.saveRemote(nil)
+		err = l.saveRemote(nil)
 		if l.raiseStart(l.logStart()); err == nil {
 			l.holds.Lose(l.logStart())
 			l.logger().Info("dropped the remote segments", "segments", v.Remote.Len(), "start", l.logStart())
@@ -205,6 +214,23 @@ func (l *Log) reconcileRemote(origin tier.Origin) error {
 		}
 		return err
 	})
+}
+
+// holdsOffloaded reports whether groups or holds need an offloaded record, and logs their names whenever those change.
+// The caller holds the maintain lock.
+func (l *Log) holdsOffloaded() (bool, error) {
+	v := l.retentionView()
+	if err := l.mayRetain(); err != nil || !v.Offloads() {
+		return false, err
+	}
+	facts := l.bothTiers(v)
+	facts.Groups = l.groupHolds()
+	names := facts.HoldersBelow(v.LocalStart())
+	if len(names) > 0 && !slices.Equal(names, l.tiers.heldBy) {
+		l.logger().Warn("tiers are off, but the offloaded records stay until they are consumed", "held_by", names, "local_start", v.LocalStart())
+	}
+	l.tiers.heldBy = names
+	return len(names) > 0, nil
 }
 
 // maintaining calls the function `do` with the maintain lock held, if the log may change its files.
@@ -261,8 +287,8 @@ func (l *Log) tieringLimit(ctx context.Context, v *view) (int64, error) {
 	if !l.settings().Pack || state.Packed >= min(limit, v.Set.Active.Base()) {
 		return limit, nil
 	}
-	err := l.maintaining(func(v *view) error {
-		past, err := l.pastLocalRetention(ctx, v)
+	err := l.maintaining(func(*view) error {
+		past, err := l.pastLocalRetention(ctx)
 		if len(past) > 0 {
 			state.Packed = max(state.Packed, past[len(past)-1].Next)
 		}

@@ -436,3 +436,20 @@ func TestRetentionKeepsASegmentThatGrewAndWasSealedMeanwhile(t *testing.T) {
 	require.Zero(t, removed.Segments)
 	require.Equal(t, []int64{0, 1}, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
+
+func TestDeleteBeforeNamesTheHighWatermarkThatStopsIt(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Replicated: true})
+	testkit.AppendEach(t, l, testkit.Many(5, 1)...)
+	for offset, text := range map[int64]string{
+		3:  "delete before offset 3: offset 3 is above the high watermark 0; the log holds [0, 5)",
+		6:  "delete before offset 6: offset 6 is above the high watermark 0; the log holds [0, 5)",
+		-1: "delete before offset -1: offset -1 is negative; the log holds [0, 5)",
+	} {
+		err := l.DeleteBefore(offset)
+		require.EqualError(t, err, text)
+		require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
+		var outside *seglog.OffsetError
+		require.ErrorAs(t, err, &outside)
+		require.Equal(t, seglog.OffsetError{Offset: offset}, *outside)
+	}
+}

@@ -3,6 +3,8 @@ package retention
 import (
 	"container/list"
 	"fmt"
+	"math"
+	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/internal/base/waiting"
@@ -111,6 +113,27 @@ func (l Log) keep(s Segment, bytes int64) (by Info, kept, some bool) {
 func (l Log) Passed(s Segment, bytes int64) bool {
 	_, kept, some := l.keep(s, bytes)
 	return some && !kept
+}
+
+// HoldersBelow returns the names of the groups that protect a segment below the offset, and of at least one such hold.
+func (l Log) HoldersBelow(offset int64) (names []string) {
+	for _, info := range l.Groups {
+		if info.Offset < offset {
+			names = append(names, info.Name)
+		}
+	}
+	l.Groups = nil
+	bytes := l.BytesFrom(math.MinInt64)
+	for s := range l.Segments {
+		if s.Base >= offset {
+			break
+		}
+		if by, kept, _ := l.keep(s, bytes); kept && !slices.Contains(names, by.Name) {
+			names = append(names, by.Name)
+		}
+		bytes -= s.Size
+	}
+	return names
 }
 
 // Remedy returns advice on how to free a segment for which Passed is false.
