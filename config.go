@@ -40,7 +40,7 @@ func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownPrope
 //
 // An unknown key gives an *UnknownPropertyError. A value that Kafka rejects or seglog does not
 // support gives an *OptionError whose Field is the key. The returned error joins the errors for all
-// keys. Options cannot hold seglog.retention.groups: pass that to [Dir.StoreTopicSettings].
+// keys. Options cannot hold seglog.retention.groups: pass that to [Dir.UpdateTopicSettings].
 func OptionsFromProperties(base Options, props map[string]string) (Options, error) {
 	if props[properties.RetentionGroups] != "" {
 		return base, properties.RefuseUnstoredGroups()

@@ -41,7 +41,7 @@ import (
 //   - List: [Dir.Topics], [Dir.Partitions], [Dir.Leftovers], [Dir.Refresh].
 //   - Read settings: [Dir.TopicOptions], [Dir.TopicProperties], [Dir.TopicSettings].
 //   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
-//     [Dir.StoreTopicSettings] permanently.
+//     [Dir.UpdateTopicSettings] and [Dir.StoreTopicSettings] permanently.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
 //   - Keep until consumed: [Dir.RetentionGroups], [Dir.GroupHolds].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.CheckSpace],
@@ -145,7 +145,8 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d := &Dir{path: path, opts: opts, places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
 	d.conditions.Checked = isChecked
-	d.groups.Moved = d.groupMoved
+	d.groups.Moved, d.groups.SetIdle = d.groupMoved, d.setIdleGroups
+	d.groups.Idle = func() map[string]int64 { return d.topics.IdleGroups() }
 	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
 	d.unsynced.added = make(chan struct{}, 1)
 	d.deletions = deletions.New(opts.FS, path)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/properties"
@@ -19,7 +20,7 @@ import (
 
 // RetentionGroups returns the sorted groups that hold a topic. Name them in its setting seglog.retention.groups:
 //
-//	dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers,audit"})
+//	dir.UpdateTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers,audit"})
 //
 // Retention and Options.MaxBytes then remove only the records that all of them have committed durably. A group holds
 // everything if it has no commit, or if no coordinator can read its offsets. It also holds the retry topics of its
@@ -65,6 +66,7 @@ func (d *Dir) heldLogs(yield func(*partition, *Log) bool) {
 // removal, because a coordinator takes that lock on a full disk. So the other fields show whether they are still valid.
 type groupPositions struct {
 	offsets map[string]int64
+	unknown []string // the groups without an offset
 	read    rewound.Mark
 	resets  int64
 }
@@ -82,6 +84,9 @@ func (p *partition) readPositions(l *Log) {
 	now := &groupPositions{offsets: map[string]int64{}, read: rewound.Now(), resets: p.resets.Load()}
 	for _, group := range groups {
 		at := p.dir.groups.Position(group, p.forGroups())
+		if at.Offset < 0 {
+			now.unknown = append(now.unknown, group)
+		}
 		// A client may commit what it has read before a truncation. Some clients commit epoch 0 for "unknown".
 		if at.Epoch > 0 || (at.Epoch == 0 && p.rewinds.MayBeOfEpochZero(group, at.Offset)) {
 			if shared := l.EndOffsetForEpoch(at.Epoch); shared.Epoch >= 0 && shared.EndOffset < l.writes.End() {
@@ -141,14 +146,26 @@ func (p *partition) holdsMoved(back bool) {
 }
 
 // awaitNewGroups follows a change of a topic's settings. It returns when every removal respects the topic's groups.
-func (d *Dir) awaitNewGroups(topic string, earlier *topicconfig.Groups) {
-	changed := func(topic string) bool { return !slices.Equal(earlier.Of(topic), d.RetentionGroups(topic)) }
-	if !changed(topic) {
-		return
-	}
+func (d *Dir) awaitNewGroups(change topicconfig.GroupChange) {
 	for _, p := range d.all() {
-		if changed(p.topic) { // also its retry topics
+		if change.Concerns(p.topic) { // also its retry topics
 			p.holdsMoved(true)
+		}
+	}
+}
+
+// logNewGroups logs a change of a topic's groups. It is a warning if a hold ends.
+func (d *Dir) logNewGroups(topic string, change topicconfig.GroupChange) {
+	before, now := change.Before.Of(topic), change.After.Of(topic)
+	log := d.groupLogger().With("topic", topic)
+	if slices.ContainsFunc(before, func(group string) bool { return !slices.Contains(now, group) }) {
+		log.Warn("the groups that hold a topic have changed", "before", before, "now", now)
+	} else {
+		log.Info("the groups that hold a topic have changed", "before", before, "now", now)
+	}
+	for _, group := range now {
+		if properties.LooksLikePattern(group) && !slices.Contains(before, group) {
+			log.Warn("a name in seglog.retention.groups is not a pattern; an absent group holds every record", "group", group)
 		}
 	}
 }
@@ -163,6 +180,45 @@ func (p *partition) retained(l *Log, earlierStart int64) {
 	if len(p.dir.RetentionGroups(p.topic)) > 0 && p.dir.isLowOnSpace() {
 		p.reportHeldSpace(l)
 	}
+	p.reportUnknownGroups(l)
+}
+
+// firstCommitWithin is how long a group may take for its first commit before it is reported.
+const firstCommitWithin = time.Minute
+
+// reportUnknownGroups names the groups that have no offset, although the oldest segment was written long ago. The
+// segment's age also counts the time of earlier runs.
+func (p *partition) reportUnknownGroups(l *Log) {
+	known := p.positions.Load()
+	if known == nil || len(known.unknown) == 0 || !l.settings().CleanupPolicy.Deletes() {
+		return
+	}
+	if at := l.Offsets(); at.Start == at.End {
+		return
+	}
+	facts := l.bothTiers(l.retentionView())
+	if modified, known := facts.OldestModTime(); !known || time.Since(time.UnixMilli(modified)) < firstCommitWithin {
+		return
+	}
+	for _, group := range known.unknown {
+		lasts := func() bool {
+			return slices.Contains(p.positions.Load().unknown, group) && slices.Contains(p.dir.RetentionGroups(p.topic), group)
+		}
+		if lasts() {
+			condition.Advise(p.dir.groupLogger(), condition.UnknownGroup, group, p.topic, p.partition, lasts,
+				"a group that holds the topic has no known offset, so it holds every record",
+				"advice", "check its name and run its consumers, or remove it from "+properties.RetentionGroups)
+		}
+	}
+}
+
+// setIdleGroups is retention.Groups.SetIdle.
+func (d *Dir) setIdleGroups(changes map[string]int64) error {
+	if err := d.begin(); err != nil {
+		return err
+	}
+	defer d.working.Done()
+	return d.topics.SetIdleGroups(changes)
 }
 
 // groupLogger returns the logger of the coordinators, if they have one.

@@ -35,7 +35,7 @@ func (d *Dir) TopicOptions(topic string) Options { return d.topics.Options(topic
 func (d *Dir) TopicProperties(topic string) map[string]string { return d.topics.All(topic) }
 
 // AlterTopic changes a topic's settings, using Kafka's names. The change lasts until Close; use
-// StoreTopicSettings to make it permanent. A later start that omits a changed setting still deletes no
+// UpdateTopicSettings to make it permanent. A later start that omits a changed setting still deletes no
 // more than this one: see DirOptions.TransientSettings. The keys in unset revert to their values in
 // DirOptions.Log. After an error nothing has changed. For the errors, see [OptionsFromProperties].
 //
@@ -107,8 +107,8 @@ func stays[T comparable](field string, is, want T) error {
 }
 
 // TopicSettings returns the settings that the directory stores for a topic, without defaults. These
-// are the settings from StoreTopicSettings if there are any, and otherwise the settings in a broker's
-// metadata. The caller owns the map, which is never nil.
+// are the settings from StoreTopicSettings and UpdateTopicSettings if there are any, and otherwise the
+// settings in a broker's metadata. The caller owns the map, which is never nil.
 func (d *Dir) TopicSettings(topic string) map[string]string { return d.topics.Own(topic) }
 
 // CheckTopicSettings is a dry run of StoreTopicSettings. It returns the options that the topic would
@@ -120,14 +120,34 @@ func (d *Dir) CheckTopicSettings(topic string, settings map[string]string) (Opti
 // StoreTopicSettings replaces a topic's own settings, using Kafka's names, and writes them to the
 // directory. The settings apply immediately, replacing any AlterTopic changes, and again after every
 // later OpenDir. Settings that are not given come from BrokerSettings and DirOptions.Log. A nil map
-// removes the stored settings.
+// removes the stored settings. To change only some of them, call [Dir.UpdateTopicSettings].
+//
+// The topic's [Dir.RetentionGroups] stay unless the map has the key seglog.retention.groups. An empty
+// value removes them.
 //
 // Stored settings override the topic's settings in a broker's metadata, until the broker changes the
 // topic's settings. For a topic listed in DirOptions.Topics, stored settings are ignored and new
 // settings are refused, except for seglog.retention.groups: see [Dir.RetentionGroups].
 func (d *Dir) StoreTopicSettings(topic string, settings map[string]string) error {
-	defer d.awaitNewGroups(topic, d.topics.Groups())
-	return d.changeTopic("store settings of", topic, func() error { return d.topics.Store(topic, settings) })
+	return d.changeStored("store settings of", topic, func() (topicconfig.GroupChange, error) { return d.topics.Store(topic, settings) })
+}
+
+// UpdateTopicSettings is like StoreTopicSettings, but changes only the given keys: it stores those in set, and removes
+// those in unset. The other settings stay, also those of AlterTopic and SetTopicOptions. So a program can call it at each
+// start without undoing what an operator has set. The topic need not exist. After an error nothing has changed.
+func (d *Dir) UpdateTopicSettings(topic string, set map[string]string, unset ...string) error {
+	return d.changeStored("update settings of", topic, func() (topicconfig.GroupChange, error) { return d.topics.Update(topic, set, unset) })
+}
+
+func (d *Dir) changeStored(verb, topic string, change func() (topicconfig.GroupChange, error)) error {
+	return d.changeTopic(verb, topic, func() error {
+		groups, err := change()
+		if groups.Concerns(topic) {
+			d.awaitNewGroups(groups)
+			d.logNewGroups(topic, groups)
+		}
+		return err
+	})
 }
 
 // isBrokers reports whether a Kafka broker has formatted or used the directory.

@@ -290,6 +290,10 @@ func (c *Consumer) withoutStored(ctx context.Context, offsets []offsetslog.Commi
 			changed = append(changed, offsets[i])
 		}
 	}
+	skips, ok := c.opts.Coordinator.(interface{ SkipCommit(group string) error })
+	if ok && len(changed) < len(offsets) && skips.SkipCommit(c.opts.Group) != nil {
+		return offsets
+	}
 	return changed
 }
 

@@ -180,7 +180,7 @@ func TestAMisspeltTopicIsLoggedOnce(t *testing.T) {
 func TestAStoredPolicyCompactsATopic(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	node := open(t, disk)
-	err := node.Dir().StoreTopicSettings("customers", map[string]string{"cleanup.policy": "compact"})
+	err := node.Dir().UpdateTopicSettings("customers", map[string]string{"cleanup.policy": "compact"})
 	require.NoError(t, err)
 	customers, err := node.Dir().EnsurePartition("customers", 0)
 	require.NoError(t, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/consumer"
 	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -313,4 +314,99 @@ func TestHealthNamesAHoldingGroupWhoseRecordsWereDeletedBetweenRuns(t *testing.T
 			require.Contains(t, problems[0].Text, "group=behind, topic=jobs, partition=0, first_offset=2, last_offset=4")
 		})
 	}
+}
+
+func logTo(logged *strings.Builder) func(*embedded.Options) {
+	return func(o *embedded.Options) { o.Dir.Logger = slog.New(slog.NewTextHandler(logged, nil)) }
+}
+
+func TestReplacingAllSettingsKeepsTheGroupsUnlessItNamesThem(t *testing.T) {
+	var logged strings.Builder
+	stored := func(o *embedded.Options) { delete(o.Dir.Topics, "jobs") }
+	q := fullQueue(t, "a", stored, logTo(&logged))
+	for _, settings := range []map[string]string{nil, {}, {"retention.ms": "1"}} {
+		require.NoError(t, q.Close())
+		q = openQueue(t, q.disk, stored, logTo(&logged))
+		require.NoError(t, q.Dir().StoreTopicSettings("jobs", settings))
+		require.NotContains(t, settings, groupsKey, "the caller owns the map")
+		require.Equal(t, []string{"a"}, q.Dir().RetentionGroups("jobs"))
+		q.retains(0)
+	}
+	require.NoError(t, q.Dir().StoreTopicSettings("jobs", map[string]string{"retention.ms": "1", groupsKey: ""}))
+	require.Equal(t, map[string]string{"retention.ms": "1"}, q.Dir().TopicSettings("jobs"))
+	q.retains(10)
+	require.NoError(t, q.Close())
+	require.Equal(t, 2, strings.Count(logged.String(), "the groups that hold a topic have changed"))
+	require.Regexp(t, `INFO.* topic=jobs before=\[\] now=\[a\]`, logged.String())
+	require.Regexp(t, `WARN.* topic=jobs before=\[a\] now=\[\]`, logged.String())
+}
+
+func TestTurningTiersOffWaitsForGroupsAndHolds(t *testing.T) {
+	var logged strings.Builder
+	store := simstore.New()
+	tiers := func(on bool) func(*embedded.Options) {
+		return func(o *embedded.Options) {
+			o.Dir.Remote.Store = store.Client()
+			jobs := seglog.Options{RetentionTime: seglog.KeepForever, SegmentBytes: 1000, SegmentIndexBytes: 4096, Tiered: on, RemoteDeleteOnDisable: !on}
+			if on {
+				jobs.LocalRetentionBytes = 1
+			}
+			o.Dir.Topics["jobs"] = jobs
+		}
+	}
+	q := fullQueue(t, "a,b", tiers(true))
+	startsAt := func(start int64) {
+		t.Helper()
+		require.NoError(t, q.log.Offload(t.Context()))
+		require.Equal(t, start, q.log.Offsets().Start)
+		_, err := q.log.Get(start)
+		require.NoError(t, err)
+	}
+	startsAt(0)
+	require.EqualValues(t, 9, q.log.Tiers().LocalStart)
+	require.NoError(t, q.Close())
+
+	q = openQueue(t, q.disk, tiers(false), logTo(&logged))
+	startsAt(0)
+	hold, err := q.log.Hold("reader", 8, 0)
+	require.NoError(t, err)
+	q.commit("a", 9)
+	q.commit("b", 8)
+	startsAt(0)
+	q.commit("b", 9)
+	startsAt(0)
+	hold.Advance(9)
+	startsAt(9)
+	require.False(t, hold.Info().Lost)
+	require.NoError(t, q.Close())
+	require.Contains(t, logged.String(), `held_by="[a b]"`)
+	require.Contains(t, logged.String(), `held_by=[reader]`)
+}
+
+func TestHealthNamesAGroupThatStaysUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged strings.Builder
+		q := fullQueue(t, "*,a", logTo(&logged))
+		q.retains(0)
+		require.Empty(t, q.Dir().HealthWarnings(), "the consumers may just be starting")
+		q.commit("a", 0)
+		time.Sleep(2 * time.Minute)
+		q.retains(0)
+		problems := q.Dir().HealthWarnings()
+		require.Len(t, problems, 1)
+		require.Equal(t, "unknown_group", problems[0].Cause)
+		require.Contains(t, problems[0].Text, "group=*, topic=jobs")
+		require.Empty(t, q.Dir().HealthProblems())
+
+		q.name("a")
+		require.Empty(t, q.Dir().HealthWarnings())
+		require.NoError(t, q.Groups().DeleteGroup(t.Context(), "a"))
+		q.retains(0)
+		require.Len(t, q.Dir().HealthWarnings(), 1)
+		q.commit("a", 1)
+		q.retains(1)
+		require.Empty(t, q.Dir().HealthWarnings())
+		require.NoError(t, q.Close())
+		require.Equal(t, 1, strings.Count(logged.String(), "not a pattern"))
+	})
 }

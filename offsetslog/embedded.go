@@ -50,7 +50,10 @@ func (s *Store) HoldOffsets(group string) (release func()) {
 		}
 	}
 	add(1)
-	return sync.OnceFunc(func() { add(-1) })
+	return sync.OnceFunc(func() {
+		add(-1)
+		s.endIdle(group)
+	})
 }
 
 // OffsetRetention returns the effective Options.Retention for the offsets of a topic. A negative result, or

@@ -25,6 +25,8 @@ type Expired struct {
 //   - the commit, if the group never had members;
 //   - the commit, if the group is stable and not subscribed to the topic.
 //
+// If an idle consumer without membership was killed, the time counts at the earliest from the next Open.
+//
 // An offset that has its own expire timestamp expires at that time. An offset does not expire while an
 // open transaction has a pending offset for the same partition, or while its topic names the group in
 // seglog.retention.groups. Nothing expires while a group is
@@ -40,6 +42,9 @@ func (s *Store) Expire(ctx context.Context) (Expired, error) {
 		all.add(n)
 		return err
 	})
+	if err == nil {
+		s.forgetIdleGroups()
+	}
 	return all, err
 }
 
@@ -159,7 +164,7 @@ func (p *partition) findExpired(e *encoder, ids []string, now int64) Expired {
 func (p *partition) findExpiredLocked(e *encoder, ids []string, now int64) (n Expired) {
 	for _, id := range ids {
 		if g := p.mu.groups[id]; g != nil && p.mu.held[id] == 0 {
-			n.add(g.expire(e, now, func(topic string) time.Duration { return p.store.retentionFor(id, topic) }))
+			n.add(g.expire(e, now, func(topic string) time.Duration { return p.store.retentionFor(id, topic, now) }))
 		}
 	}
 	return n
@@ -173,11 +178,15 @@ func (n *Expired) add(m Expired) {
 // whileNamed is the retention of an offset whose topic names the group. It also overrides an expire timestamp.
 const whileNamed time.Duration = -1 << 63
 
-func (s *Store) retentionFor(group, topic string) time.Duration {
-	if s.holds(group, topic) {
+func (s *Store) retentionFor(group, topic string, now int64) time.Duration {
+	switch kept := s.retention(topic); {
+	case s.holds(group, topic):
 		return whileNamed
+	case s.mayHaveRunWithin(group, kept, now):
+		return -1
+	default:
+		return kept
 	}
-	return s.retention(topic)
 }
 
 // expire adds tombstones to e for the expired offsets, and for the group itself if nothing remains.

@@ -202,6 +202,8 @@ type Store struct {
 	rewinds   *rewinds.List // nil for a read-only Store
 	rewinding sync.Mutex    // held by followRewinds, before the locks of the partitions
 
+	idle idleGroups
+
 	closed atomic.Bool
 	// `ending` ensures that the Store is closed only once, and holds the result of Close.
 	ending struct {
@@ -247,6 +249,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	s.rewinds.Watchers.Store(s, s.onRewind)
 	s.onRewind()
 	s.attachToRetention()
+	s.loadIdleGroups()
 	if !dir.Stats().Clean { // after a clean close, the checkpoints show a loss
 		_ = s.Load(ctx) // it compares the offsets with their logs; a request reports a partition that fails
 	}

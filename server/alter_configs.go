@@ -119,8 +119,20 @@ func (c *conn) alterTopic(a alteration, dryRun bool) error {
 		return err
 	}
 	return c.topics.Configure(t, dryRun, func(settings map[string]string) error {
-		return a.apply(properties.OfTopics(), settings, c.dir.TopicProperties(a.name))
+		err := a.apply(properties.OfTopics(), settings, c.dir.TopicProperties(a.name))
+		a.markGroups(settings)
+		return err
 	})
+}
+
+// markGroups makes a topic's settings have the key of its groups exactly if the request names it. The Dir keeps the
+// groups if the key is absent, and removes them if its value is empty.
+func (a alteration) markGroups(settings map[string]string) {
+	groups := settings[properties.RetentionGroups]
+	delete(settings, properties.RetentionGroups)
+	if slices.ContainsFunc(a.changes, func(c configChange) bool { return c.Name == properties.RetentionGroups }) {
+		settings[properties.RetentionGroups] = groups
+	}
 }
 
 // apply changes a resource's own settings. inEffect has the lists that it inherits.

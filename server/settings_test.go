@@ -238,3 +238,35 @@ func TestAWrongAlterationChangesNothing(t *testing.T) {
 		is(t, "604800000 DEFAULT_CONFIG", c.setting("t", "segment.ms"))
 	}
 }
+
+func TestOnlyARequestThatNamesTheKeyChangesTheGroupsOfATopic(t *testing.T) {
+	const key = "seglog.retention.groups"
+	s, c := start(t)
+	replace := func(name, value string) {
+		is(t, 0, ask(c, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+			Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
+		}}}).Resources[0].ErrorCode)
+	}
+	change := func(op kmsg.IncrementalAlterConfigOp, value string) {
+		is(t, 0, ask(c, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: op, Value: &value}},
+		}}}).Resources[0].ErrorCode)
+	}
+	for name, end := range map[string]func(){
+		"replace":  func() { replace(key, "") },
+		"delete":   func() { change(kmsg.IncrementalAlterConfigOpDelete, "") },
+		"subtract": func() { change(kmsg.IncrementalAlterConfigOpSubtract, "workers") },
+	} {
+		change(kmsg.IncrementalAlterConfigOpAppend, "workers")
+		replace("retention.ms", "1000")
+		is(t, 0, c.setTopic("segment.ms=1000").ErrorCode)
+		require.Equal(t, map[string]string{key: "workers", "retention.ms": "1000", "segment.ms": "1000"}, s.Dir().TopicSettings("t"))
+		end()
+		require.NotContains(t, s.Dir().TopicSettings("t"), key, name)
+	}
+	change(kmsg.IncrementalAlterConfigOpSet, "workers")
+	is(t, 0, ask(c, &kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{"t"}}).Topics[0].ErrorCode)
+	require.Empty(t, s.Dir().TopicSettings("t"))
+}

@@ -33,7 +33,7 @@ func TestANamedGroupHoldsItsTopicFromItsStartOffset(t *testing.T) {
 		retains(2)
 
 		w.join("a")
-		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"retention.ms": "1"}))
+		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"retention.ms": "1", "seglog.retention.groups": ""}))
 		retains(4)
 		require.Contains(t, fmt.Sprint(w.dir.HealthWarnings()), "group=g, topic=jobs, partition=0, first_offset=2, last_offset=3")
 	})

@@ -48,7 +48,7 @@ func run(ctx context.Context) error {
 	}
 	defer node.Close()
 	dir := node.Dir()
-	if err := dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers"}); err != nil {
+	if err := dir.UpdateTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers"}); err != nil {
 		return err
 	}
 	jobs, err := dir.EnsurePartition("jobs", 0)

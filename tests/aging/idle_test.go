@@ -141,3 +141,51 @@ func TestASizeLimitBelowTheSegmentSizeIsReportedOnce(t *testing.T) {
 	require.Contains(t, warnings("retention.bytes", "1048576"), "segment.bytes=1048588", "the largest batch must fit")
 	require.Empty(t, warnings("segment.bytes", "1048588"))
 }
+
+func TestTheOffsetOfAKilledIdleConsumerAgesFromTheNextStart(t *testing.T) {
+	for name, before := range map[string]time.Duration{"for ever": -1, "as long as the records": 0, "a year": 365 * day} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := logtest.NewDisk(logtest.DiskOptions{})
+				start := func(retention time.Duration) *embedded.Node {
+					node, err := embedded.Open("data", func(o *embedded.Options) {
+						o.Dir.FS = disk.FS()
+						o.Dir.Log = logOptions()
+						o.Groups.Partitions = 1
+						o.Groups.Retention = retention
+					})
+					require.NoError(t, err)
+					t.Cleanup(func() { node.Close() })
+					return node
+				}
+				node := start(before)
+				put(t, ensure(t, node.Dir(), "orders"), "key", "tea")
+				for _, group := range []string{"closed", "killed"} {
+					c, err := node.NewConsumer(group)
+					require.NoError(t, err)
+					require.NoError(t, c.Assign(t.Context(), offsetslog.TopicPartition{Topic: "orders"}))
+					require.Equal(t, 1, consume(t, c, 2*time.Hour))
+					if group == "closed" {
+						require.NoError(t, c.Close())
+					}
+				}
+				disk = disk.Kill()
+				require.NoError(t, node.Close())
+
+				// A run that is closed cleanly lies between the kill and the expiry.
+				for _, run := range []struct {
+					lasts time.Duration
+					left  int
+				}{{11 * time.Minute, 1}, {41 * time.Minute, 1}, {11 * time.Minute, 0}} {
+					node = start(time.Hour)
+					time.Sleep(run.lasts)
+					require.Equal(t, run.left, node.Groups().Stats().Offsets)
+					require.NoError(t, node.Close())
+				}
+				settings, err := disk.ReadFile("data/seglog.topics")
+				require.NoError(t, err)
+				require.NotRegexp(t, "closed|killed", string(settings))
+			})
+		})
+	}
+}

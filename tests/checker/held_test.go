@@ -1,8 +1,10 @@
 package checker
 
 import (
+	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
@@ -18,11 +20,14 @@ const (
 
 var queuedPartition = offsetslog.TopicPartition{Topic: queued}
 
-// openQueue names the group only when it creates the topic, so a fault that loses the setting is noticed.
+// openQueue names the group only when it creates the topic, so a fault that loses the setting is noticed. So is a start
+// that loses it by replacing all settings.
 func (m *machine) openQueue() {
 	dir := m.node.Dir()
 	if !slices.Contains(dir.Topics(), queued) {
-		m.must(dir.StoreTopicSettings(queued, map[string]string{"seglog.retention.groups": drainer}))
+		m.must(dir.UpdateTopicSettings(queued, map[string]string{"seglog.retention.groups": drainer}))
+	} else {
+		m.must(dir.StoreTopicSettings(queued, nil))
 	}
 	m.must(errorOf(dir.EnsurePartition(queued, 0)))
 	m.checkQueue()
@@ -50,20 +55,42 @@ func (m *machine) checkQueue() {
 	}
 }
 
-// useQueue appends two segments, consumes half of the backlog, and applies retention.
+// useQueue consumes the backlog, and appends two expired segments while retention runs. It then consumes one of them.
 func (m *machine) useQueue() error {
-	log, committed, err := m.queueState()
-	for i := 0; i < 2 && err == nil; i++ {
-		_, err = log.AppendContext(m.t.Context(), []seglog.Record{{Value: make([]byte, 800)}}, nil)
-	}
+	log, _, err := m.queueState()
 	if err != nil {
 		return err
 	}
-	next := offsetslog.Commit{TopicPartition: queuedPartition, Offset: (committed + log.Offsets().End) / 2, LeaderEpoch: -1}
-	if err := m.node.Groups().Commit(m.t.Context(), offsetslog.CommitRequest{Group: drainer, Offsets: []offsetslog.Commit{next}}); err != nil {
+	end := log.Offsets().End
+	if err := m.commitQueue(end); err != nil {
+		return err
+	}
+	var appending sync.WaitGroup
+	var appendErr error
+	appending.Go(func() {
+		for i := 0; i < 2 && appendErr == nil; i++ {
+			_, appendErr = log.AppendContext(m.t.Context(), []seglog.Record{{Timestamp: 1, Value: make([]byte, 800)}}, nil)
+		}
+	})
+	for i := 0; i < 20 && err == nil && log.Offsets().End == end; i++ {
+		_, err = log.ApplyRetention(m.t.Context())
+	}
+	appending.Wait()
+	if start := log.Offsets().Start; start > end && !m.dead.Load() { // the next commit would hide it from checkQueue
+		m.t.Errorf("%s is at %d, but retention has moved the start of %s to %d", drainer, end, queued, start)
+	}
+	if err := errors.Join(err, appendErr); err != nil {
+		return err
+	}
+	if err := m.commitQueue(end + 1); err != nil {
 		return err
 	}
 	return errorOf(log.ApplyRetention(m.t.Context()))
+}
+
+func (m *machine) commitQueue(offset int64) error {
+	next := offsetslog.Commit{TopicPartition: queuedPartition, Offset: offset, LeaderEpoch: -1}
+	return m.node.Groups().Commit(m.t.Context(), offsetslog.CommitRequest{Group: drainer, Offsets: []offsetslog.Commit{next}})
 }
 
 // finishQueue also checks that the consumed records go.

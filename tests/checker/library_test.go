@@ -87,13 +87,14 @@ func (m *machine) openNode() {
 func (m *machine) configure(o *embedded.Options) {
 	base := seglog.AppOptions()
 	base.SegmentBytes, base.SegmentIndexBytes, base.FileDeleteDelay = 1500, 4096, time.Millisecond
-	limited, offloaded, keyed := base, base, base
+	limited, expired, offloaded, keyed := base, base, base, base
 	limited.RetentionBytes = 1
+	expired.RetentionTime = time.Hour
 	if !m.alone {
 		offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
 	}
 	keyed.CleanupPolicy, keyed.MinCleanableDirtyRatio = seglog.CleanupCompact, 0.1
-	o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, queued: limited, tiered: offloaded, compacted: keyed}
+	o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, queued: expired, tiered: offloaded, compacted: keyed}
 	o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), !m.alone, true
 	o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
 	o.Dir.Logger = slog.New(slog.DiscardHandler) // each fault causes warnings

@@ -181,3 +181,44 @@ func TestATopicThatIsCreatedDuringAChangeGetsTheNewDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdateTopicSettingsChangesOnlyTheGivenKeys(t *testing.T) {
+	const groups = "seglog.retention.groups"
+	d := testkit.OpenDir(t, t.TempDir(), testkit.Manual)
+	want := func(topic string, values settings) {
+		t.Helper()
+		require.Subset(t, d.TopicProperties(topic), values)
+	}
+	for _, topic := range []string{"stored", "altered", "replaced"} {
+		require.NoError(t, d.UpdateTopicSettings(topic, settings{groups: "a", "segment.ms": "5", "retention.bytes": "7"}))
+	}
+	require.NoError(t, d.AlterTopic("altered", settings{"flush.messages": "3", "retention.ms": "3", "retention.bytes": "3"}))
+	o := d.TopicOptions("replaced")
+	o.FlushMessages = 3
+	require.NoError(t, d.SetTopicOptions("replaced", o))
+	stored := settings{groups: "a", "segment.ms": "5", "retention.ms": "9"}
+	for _, topic := range []string{"stored", "altered", "replaced"} {
+		require.NoError(t, d.UpdateTopicSettings(topic, settings{"retention.ms": "9"}, "retention.bytes"))
+		require.ErrorIs(t, d.UpdateTopicSettings(topic, settings{"segment.ms": "6", "retention.ms": "soon"}), seglog.ErrOption)
+		require.ErrorIs(t, d.UpdateTopicSettings(topic, settings{"segment.ms": "6"}, "segment.ms"), seglog.ErrOption)
+		require.ErrorContains(t, d.UpdateTopicSettings(topic, nil, "segment.m"), "segment.ms")
+		require.Equal(t, stored, d.TopicSettings(topic))
+		want(topic, stored)
+		want(topic, settings{"retention.bytes": "-1"})
+	}
+	want("altered", settings{"flush.messages": "3"})
+	want("replaced", settings{"flush.messages": "3"})
+	require.NoError(t, d.Close())
+
+	fixed := testkit.Manual
+	fixed.Topics = map[string]seglog.Options{"stored": {}}
+	d = testkit.OpenDir(t, d.Path(), fixed)
+	want("altered", stored)
+	require.Zero(t, d.TopicOptions("altered").FlushMessages)
+	require.ErrorIs(t, d.UpdateTopicSettings("stored", settings{"segment.ms": "6"}), seglog.ErrOption)
+	require.NoError(t, d.UpdateTopicSettings("stored", nil, groups))
+	require.NoError(t, d.Close())
+
+	d = testkit.OpenDir(t, d.Path(), testkit.Manual)
+	require.Equal(t, settings{"segment.ms": "5", "retention.ms": "9"}, d.TopicSettings("stored"))
+}

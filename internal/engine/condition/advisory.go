@@ -20,10 +20,11 @@ const (
 	DeliveryLimit  Cause = "delivery_limit"
 	HeldSpace      Cause = "held_space"
 	ChangedPolicy  Cause = "changed_policy"
+	UnknownGroup   Cause = "unknown_group"
 )
 
 // Advisories lists the causes that fail no probe.
-var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy}
+var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy, UnknownGroup}
 
 // IsAdvisory reports whether c is in Advisories.
 func (c Cause) IsAdvisory() bool { return slices.Contains(Advisories, c) }

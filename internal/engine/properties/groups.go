@@ -18,8 +18,12 @@ const NoGroupsInKafka = "Kafka has no such setting, so its retention also delete
 
 // RefuseUnstoredGroups is the error for RetentionGroups among settings that are not stored.
 func RefuseUnstoredGroups() error {
-	return &fault.OptionError{Field: RetentionGroups, Value: "given", Want: "a stored setting of the topic: use Dir.StoreTopicSettings or logtool topics"}
+	return &fault.OptionError{Field: RetentionGroups, Value: "given", Want: "a stored setting of the topic: use Dir.UpdateTopicSettings, Dir.StoreTopicSettings or logtool topics"}
 }
+
+// LooksLikePattern reports whether a name in RetentionGroups was probably meant to match other names. It is valid,
+// because a group can have any name.
+func LooksLikePattern(group string) bool { return strings.ContainsAny(group, "*?") }
 
 // groupNames refuses the usual mistakes in a list, after which a group that does not exist would hold the topic.
 func groupNames(value string) (want string, ok bool) {

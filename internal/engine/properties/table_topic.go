@@ -26,7 +26,7 @@ func topicRows() []*Setting {
 			Store: func(n int64) int64 { return cmp.Or(max(n, -1), 1) },
 			Doc:   "Size of a partition down to which old segments are deleted. -1 means no limit, and 0 keeps only the newest segment."},
 		{Name: RetentionGroups, Type: List, Origin: Seglog, check: groupNames,
-			Doc: "Groups that hold the topic: retention deletes only what all of them have committed. A program sets it with StoreTopicSettings."},
+			Doc: "Groups that hold the topic: retention deletes only what all of them have committed. A program sets it with UpdateTopicSettings. Replacing all settings keeps it."},
 		{Name: "file.delete.delay.ms", Type: Long, Default: "60000", In: longs(0), Log: "FileDeleteDelay", Store: zeroAs(-1),
 			Doc: "How long the files of deleted segments stay. At the default value, segments that retention.bytes removes after a roll are deleted immediately."},
 

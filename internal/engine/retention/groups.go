@@ -40,6 +40,9 @@ type Groups struct {
 	// Moved is called by a coordinator that has changed the position of a group. After a move back, it returns when
 	// no removal relies on the earlier position. The caller holds no lock that Coordinators need.
 	Moved func(group, topic string, partition int32, back bool)
+	// Idle reads topicfile.Remembered.IdleGroups, and SetIdle changes some of its entries durably.
+	Idle    func() map[string]int64
+	SetIdle func(changes map[string]int64) error
 
 	coordinators atomic.Pointer[Coordinators]
 }
@@ -106,4 +109,15 @@ func (l Log) BytesFrom(offset int64) (bytes int64) {
 		}
 	}
 	return bytes
+}
+
+// OldestModTime returns the modification time of the oldest segment, if that is known.
+func (l Log) OldestModTime() (modified int64, known bool) {
+	for s, err := range l.Segments {
+		if err == nil {
+			modified, err = l.ModTime(s)
+		}
+		return modified, err == nil
+	}
+	return 0, false
 }

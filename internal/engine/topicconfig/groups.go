@@ -47,6 +47,28 @@ func (g *Groups) Of(topic string) []string {
 	return slices.Compact(names)
 }
 
+// GroupChange has the groups before and after a change of the stored settings.
+type GroupChange struct{ Before, After *Groups }
+
+// Concerns reports whether other groups hold the topic now.
+func (c GroupChange) Concerns(topic string) bool {
+	return !slices.Equal(c.Before.Of(topic), c.After.Of(topic))
+}
+
+// withGroups returns a copy of settings that are to replace a topic's own. It adds the topic's groups, unless the
+// settings have their key.
+func (s *Set[O]) withGroups(topic string, settings Settings) Settings {
+	return withoutEmptyGroups(merged(onlyGroups(s.stored[topic].Settings), settings))
+}
+
+// withoutEmptyGroups deletes an empty list of groups from the settings, and returns them.
+func withoutEmptyGroups(settings Settings) Settings {
+	if len(properties.Items(settings[properties.RetentionGroups])) == 0 {
+		delete(settings, properties.RetentionGroups)
+	}
+	return settings
+}
+
 // Groups takes no lock.
 func (s *Set[O]) Groups() *Groups { return s.groups.Load() }
 

@@ -212,6 +212,21 @@ func (s *Set[O]) Limit(name string, given int64) (int64, error) {
 	return s.remembered.Limits[name], s.save()
 }
 
+// IdleGroups returns topicfile.Remembered.IdleGroups. The caller must not change the map.
+func (s *Set[O]) IdleGroups() map[string]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.remembered.IdleGroups
+}
+
+// SetIdleGroups changes entries of IdleGroups, and saves them.
+func (s *Set[O]) SetIdleGroups(changes map[string]int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.remembered = s.remembered.WithIdleGroups(changes)
+	return s.save()
+}
+
 // rememberChange notes a change that lasts only until Close, so that the next start deletes no more than this one.
 func (s *Set[O]) rememberChange(topic string, next O) error {
 	all := func(o O) Settings { return Explicit(s.owner.Format(o), func(string) bool { return true }) }

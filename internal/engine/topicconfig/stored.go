@@ -1,13 +1,14 @@
 package topicconfig
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/topicfile"
@@ -76,11 +77,21 @@ func (s *Set[O]) own(topic string) Settings {
 func (s *Set[O]) Check(topic string, settings Settings) (O, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o, _, err := s.check(topic, settings)
+	o, _, err := s.check(topic, s.withGroups(topic, settings))
 	return o, err
 }
 
-func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err error) {
+// check is resolve for settings that also replace the changes at run time.
+func (s *Set[O]) check(topic string, settings Settings) (O, Settings, error) {
+	o, kept, err := s.resolve(topic, settings)
+	if _, fixed := s.fixed[topic]; err == nil && !fixed {
+		err = s.owner.CheckChange(topic, s.Options(topic), o)
+	}
+	return o, kept, err
+}
+
+// resolve returns the options of a topic whose own settings are the given ones.
+func (s *Set[O]) resolve(topic string, settings Settings) (o O, kept Settings, err error) {
 	if o, fixed := s.fixed[topic]; fixed {
 		if len(settings) > len(onlyGroups(settings)) {
 			err = &fault.OptionError{Field: "settings of " + topic, Value: "given", Want: "none: the program sets this topic in DirOptions.Topics"}
@@ -99,15 +110,30 @@ func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err
 	}
 	_, err = s.owner.With(b.defaultsOf(topic), checked)
 	if err == nil {
-		err = cmp.Or(s.checkTiers(topic, checked), s.owner.CheckChange(topic, s.Options(topic), o))
+		err = s.checkTiers(topic, checked)
 	}
 	return o, kept, errors.Join(layout.CheckTopic(topic), err)
 }
 
-// Store replaces a topic's own settings, on disk and in memory.
-func (s *Set[O]) Store(topic string, settings Settings) error {
+// Store replaces a topic's own settings, on disk and in memory. It keeps the groups unless the settings have their key.
+func (s *Set[O]) Store(topic string, settings Settings) (GroupChange, error) {
+	return s.changeStored(func() error { return s.store(topic, s.withGroups(topic, settings)) })
+}
+
+// Update changes some of a topic's own settings, on disk and in memory. Changes at run time stay for the other keys.
+func (s *Set[O]) Update(topic string, set Settings, unset []string) (GroupChange, error) {
+	return s.changeStored(func() error { return s.update(topic, set, unset) })
+}
+
+func (s *Set[O]) changeStored(change func() error) (GroupChange, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	before := s.Groups()
+	err := change()
+	return GroupChange{before, s.Groups()}, err
+}
+
+func (s *Set[O]) store(topic string, settings Settings) error {
 	if err := s.forgetIfUnused(topic); err != nil {
 		return err
 	}
@@ -123,6 +149,69 @@ func (s *Set[O]) Store(topic string, settings Settings) error {
 	s.publish(topic, c, o)
 	if len(settings)+len(kept) == 0 && maps.Equal(s.owner.Format(o), s.owner.Format(s.base.Load().initial(topic))) {
 		s.owner.IfUnused(topic, func() { s.configs.Delete(topic) }) // a deleted topic leaves nothing in memory
+	}
+	return nil
+}
+
+func (s *Set[O]) update(topic string, set Settings, unset []string) error {
+	if err := s.checkUnset(topic, set, unset); err != nil {
+		return err
+	}
+	updated := func(settings Settings) Settings {
+		settings = merged(settings, set)
+		maps.DeleteFunc(settings, func(key, _ string) bool { return slices.Contains(unset, key) })
+		return withoutEmptyGroups(settings)
+	}
+	own := updated(s.own(topic))
+	base, kept, err := s.resolve(topic, own)
+	if err != nil {
+		return err
+	}
+	if _, fixed := s.fixed[topic]; fixed { // the file keeps the settings that DirOptions.Topics overrides
+		own = updated(s.stored[topic].Settings)
+	}
+	c := s.config(topic)
+	source, given, values := stored, merged(c.given), s.owner.Format(base)
+	if c.source == replaced {
+		base, source = c.base, replaced
+	}
+	for _, key := range slices.AppendSeq(slices.Clone(unset), maps.Keys(set)) {
+		delete(given, key)
+		if value, ok := values[key]; ok && source == replaced {
+			given[key] = value
+		}
+	}
+	next := base
+	if len(given) > 0 {
+		next, err = s.owner.With(base, given)
+	}
+	if err == nil {
+		err = s.owner.CheckChange(topic, *c.live.Load(), next)
+	}
+	if err == nil {
+		err = s.write(topic, own)
+	}
+	if err != nil {
+		return err
+	}
+	if source == replaced || len(given) > 0 {
+		_ = s.rememberChange(topic, next) // the change is stored, and the file has the earlier changes already
+	}
+	c.base, c.source, c.given, c.kept = base, source, given, kept
+	s.publish(topic, c, next)
+	return nil
+}
+
+// checkUnset refuses a key that is also set, or that is neither known nor stored.
+func (s *Set[O]) checkUnset(topic string, set Settings, unset []string) error {
+	for _, key := range unset {
+		if _, both := set[key]; both {
+			return &fault.OptionError{Field: key, Value: "set and unset", Want: "one of the two"}
+		}
+		if _, has := s.own(topic)[key]; !has && properties.OfTopics().Get(key) == nil {
+			_, err := s.owner.With(s.static, Settings{key: ""}) // its error suggests similar names
+			return err
+		}
 	}
 	return nil
 }

@@ -20,19 +20,24 @@ type Remembered struct {
 	Compacted map[string]bool `json:"compacted,omitempty"`
 	// Limits are other times, in milliseconds. -1 means no limit.
 	Limits map[string]int64 `json:"limits,omitempty"`
+	// IdleGroups has the groups whose consumers have skipped commits of unchanged offsets. The value is -1 while they
+	// run. If their process ends first, it becomes the time of the next start, in milliseconds since 1970.
+	IdleGroups map[string]int64 `json:"idle_groups,omitempty"`
 	// Used is for tools.
 	Used Used `json:"used,omitzero"`
 }
 
 // IsZero reports whether nothing is remembered.
-func (r Remembered) IsZero() bool { return !r.HasExplicit() && r.Used.IsZero() }
+func (r Remembered) IsZero() bool {
+	return !r.HasExplicit() && r.Used.IsZero() && len(r.IdleGroups) == 0
+}
 
 // HasExplicit reports whether a start has given a value that later starts must keep.
 func (r Remembered) HasExplicit() bool { return len(r.Defaults)+len(r.Topics)+len(r.Limits) > 0 }
 
 // Equal reports whether both have the same content.
 func (r Remembered) Equal(other Remembered) bool {
-	return maps.Equal(r.Defaults, other.Defaults) && maps.Equal(r.Limits, other.Limits) &&
+	return maps.Equal(r.Defaults, other.Defaults) && maps.Equal(r.Limits, other.Limits) && maps.Equal(r.IdleGroups, other.IdleGroups) &&
 		maps.EqualFunc(r.Topics, other.Topics, maps.Equal) && maps.Equal(r.Compacted, other.Compacted) && r.Used.Equal(other.Used)
 }
 
@@ -56,6 +61,16 @@ func (r Remembered) WithLimit(name string, ms int64) Remembered {
 	if ms != 0 {
 		r.Limits = with(r.Limits, name, ms)
 	}
+	return r
+}
+
+// WithIdleGroups returns r with changed entries of IdleGroups. The value 0 removes an entry.
+func (r Remembered) WithIdleGroups(changes map[string]int64) Remembered {
+	next := map[string]int64{}
+	maps.Copy(next, r.IdleGroups)
+	maps.Copy(next, changes)
+	maps.DeleteFunc(next, func(_ string, value int64) bool { return value == 0 })
+	r.IdleGroups = next
 	return r
 }
 

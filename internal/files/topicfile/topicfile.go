@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
@@ -19,6 +18,9 @@ import (
 
 // Name is the name of the file in the log directory.
 const Name = "seglog.topics"
+
+// groupsKey is properties.RetentionGroups, the setting that names the groups that hold a topic. A broker does not know it.
+const groupsKey = "seglog.retention.groups"
 
 const (
 	// A file has version 2 only if it has broker settings. A seglog that does not know them then refuses
@@ -82,8 +84,8 @@ func Fingerprint(t *brokermeta.Topic) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// Read returns the stored settings of a log directory. It omits the topics that a broker has changed
-// since they were stored. The argument `broker` may be nil.
+// Read returns the stored settings of a log directory. For a topic that a broker has changed
+// since, only the groups stay. The argument `broker` may be nil.
 func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (Content, error) {
 	path := filepath.Join(dir, Name)
 	b, err := vfs.ReadFile(fsys, path, maxBytes)
@@ -104,9 +106,17 @@ func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (Content, error)
 	if sum, err := checksum(b); f.Checksum != "" && (err != nil || sum != f.Checksum) {
 		return Content{}, fmt.Errorf(`%s is damaged or was edited: its checksum is wrong; check its values, because they determine which topics are retained, and set "crc32c" to ""`, path)
 	}
-	maps.DeleteFunc(f.Topics, func(name string, t Topic) bool {
-		return broker.Topic(name) != nil && t.Replaces != Fingerprint(broker.Topic(name))
-	})
+	for name, t := range f.Topics {
+		brokers := broker.Topic(name)
+		if brokers == nil || t.Replaces == Fingerprint(brokers) {
+			continue
+		}
+		if groups := t.Settings[groupsKey]; groups != "" { // they are added to the broker's settings
+			f.Topics[name] = Topic{Settings: with(brokers.Settings, groupsKey, groups), Replaces: Fingerprint(brokers)}
+		} else {
+			delete(f.Topics, name)
+		}
+	}
 	return f.Content, nil
 }
 

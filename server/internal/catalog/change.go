@@ -30,7 +30,7 @@ func (c *Catalog) Room(topics int, partitions int32) error {
 	return nil
 }
 
-// Create makes a topic. After an error or a crash, nothing of it is left. The error is
+// Create makes a topic. After an error or a crash, nothing of it is left but the groups that hold it. The error is
 // seglog.ErrPartitionExists if the name is taken.
 func (c *Catalog) Create(name string, partitions int32, settings map[string]string) (*Topic, error) {
 	c.changing.Lock()
@@ -137,8 +137,11 @@ func (c *Catalog) Delete(t *Topic) error {
 		}
 		if vfs.IsNoSpace(err) {
 			// Deleting is how an operator makes room, so it goes on without the note.
-			// The next Create of this name replaces the stored settings.
-			return c.deleteOneByOne(t.Name)
+			err = c.deleteOneByOne(t.Name)
+			if err == nil {
+				_ = c.forgetSettings(t.Name) // otherwise the next Create of this name replaces them, but for the groups
+			}
+			return err
 		}
 		if err != nil {
 			return err
@@ -163,7 +166,12 @@ func (c *Catalog) DeleteLost(name string) error {
 	if err := c.dir.DeletePartitions(name, c.dir.LostPartitions(name)); err != nil {
 		return err
 	}
-	return c.dir.StoreTopicSettings(name, nil)
+	return c.forgetSettings(name)
+}
+
+// forgetSettings removes all settings of a deleted topic, including the groups that hold it.
+func (c *Catalog) forgetSettings(name string) error {
+	return c.dir.StoreTopicSettings(name, map[string]string{properties.RetentionGroups: ""})
 }
 
 func (c *Catalog) partitionsOf(topic string) []seglog.PartitionInfo {
@@ -206,7 +214,13 @@ func (c *Catalog) removeUnfinished() error {
 	if err := c.deletePartitions(u.Topic); err != nil {
 		return err
 	}
-	if err := c.dir.StoreTopicSettings(u.Topic, nil); err != nil {
+	var err error
+	if deletion := u.ID != ""; deletion {
+		err = c.forgetSettings(u.Topic)
+	} else { // a program may have named the groups before the creation
+		err = c.dir.StoreTopicSettings(u.Topic, nil)
+	}
+	if err != nil {
 		return err
 	}
 	return c.mark(serverfile.Unfinished{})

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,6 +23,19 @@ func TestTheConsoleAndACopyKnowTheGroupsThatHoldATopic(t *testing.T) {
 	}
 	target := startConsole(t, "serve", t.TempDir())
 	require.Contains(t, run(t, "copy", copied, target.broker()).stderr, "Kafka has no such setting")
+}
+
+func TestDeletingOffsetsOnAServerSaysThatTheGroupStillHolds(t *testing.T) {
+	t.Parallel()
+	server := startConsole(t, "serve", t.TempDir())
+	succeeds(t, "topics", "create", server.broker(), "jobs", "--set", "seglog.retention.groups=workers")
+	for group, holds := range map[string]bool{"workers": true, "other": false} {
+		require.Zero(t, run(t, "offsets", "set", server.broker(), group, "jobs", "0", "--offset", "0").status)
+		require.Equal(t, holds, strings.Contains(server.get("/groups/"+group+"?delete=on"), "still holds jobs"))
+		got := run(t, "offsets", "delete", server.broker(), group, "--yes")
+		require.Zero(t, got.status, got.stderr)
+		require.Equal(t, holds, strings.Contains(got.stderr, "still holds jobs"))
+	}
 }
 
 func TestHealthPrintsWarningsAndSucceeds(t *testing.T) {

@@ -144,6 +144,7 @@ func (r *request) resetGroup() (*response, error) {
 type deletion struct {
 	Whole     bool
 	Positions []position
+	Held      []string // the topics in which the group then holds every record
 }
 
 func (r *request) previewDeletion(g *group) (*deletion, error) {
@@ -159,6 +160,11 @@ func (r *request) previewDeletion(g *group) (*deletion, error) {
 	}
 	name := r.query.Get("topic")
 	d := &deletion{Whole: name == "", Positions: slices.DeleteFunc(slices.Clone(g.Positions), func(at position) bool { return !chosen(at.TopicPartition) })}
+	var topics []string
+	for _, at := range d.Positions {
+		topics = append(topics, at.Topic)
+	}
+	d.Held = r.offsets.HeldTopics(r.ctx, g.Group, topics)
 	switch {
 	case d.Whole:
 		return d, nil

@@ -11,6 +11,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/engine/topicconfig"
+	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 )
@@ -98,4 +100,32 @@ func (h Holds) Of(t logdir.Target, log *seglog.Log, segments []seglog.SegmentInf
 // Keeps reports whether one of the holds keeps a segment.
 func Keeps(holds []seglog.GroupHold, s seglog.SegmentInfo) bool {
 	return slices.ContainsFunc(holds, func(h seglog.GroupHold) bool { return h.Offset < s.NextOffset })
+}
+
+// HeldTopics returns those of the topics that the group holds, sorted.
+func (d *Dir) HeldTopics(ctx context.Context, group string, topics []string) []string {
+	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	groupsOf := func(topic string) []string {
+		return d.targets[offsetslog.TopicPartition{Topic: topic}].RetentionGroups()
+	}
+	if d.cluster != nil {
+		groupsOf = d.groupsOnBroker(ctx, topics).Of
+	}
+	return slices.DeleteFunc(topics, func(topic string) bool { return !slices.Contains(groupsOf(topic), group) })
+}
+
+// groupsOnBroker leaves out the topics whose settings the user may not see.
+func (d *Dir) groupsOnBroker(ctx context.Context, topics []string) *topicconfig.Groups {
+	all, err := d.client.Settings(ctx, topics...)
+	if err != nil {
+		d.app.Verbosef("cannot read the groups that hold the topics: %v", err)
+	}
+	stored := map[string]topicfile.Topic{}
+	for topic, settings := range all {
+		stored[topic] = topicfile.Topic{Settings: map[string]string{}}
+		for _, s := range settings {
+			stored[topic].Settings[s.Name] = s.Value
+		}
+	}
+	return topicconfig.GroupsIn(stored)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 )
@@ -217,6 +219,7 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 	if len(gone) == 0 && !all {
 		return app.NotFoundf("group %q has no such committed offset", group)
 	}
+	o.warnOfHolds(ctx, d, group, tps, all)
 	if o.DryRun {
 		if g.State != offsetslog.Empty {
 			return fmt.Errorf("group %q has members, and a broker is running: %w; %s", group, offsetslog.ErrNonEmptyGroup, kafka.StopConsumers)
@@ -238,6 +241,21 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 		return err
 	}
 	return o.print(group, gone, all)
+}
+
+// warnOfHolds names the topics in which the group is left without offsets, and therefore holds every record.
+func (o *offsetsDeleteOptions) warnOfHolds(ctx context.Context, d *Dir, group string, gone []offsetslog.TopicPartition, all bool) {
+	if all {
+		gone = slices.Concat(gone, d.partitions)
+	}
+	topics := make([]string, len(gone))
+	for i, tp := range gone {
+		topics[i] = tp.Topic
+	}
+	for _, topic := range d.HeldTopics(ctx, group, topics) {
+		o.app.Notef("warning: group %q still holds %s, and without an offset it holds every record; to end that, remove it from %s with logtool topics alter",
+			group, topic, properties.RetentionGroups)
+	}
 }
 
 // ask prompts for confirmation.

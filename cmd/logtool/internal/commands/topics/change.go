@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 )
 
@@ -61,6 +62,11 @@ func (c *change) settings() (map[string]string, error) {
 			return nil, app.UsageErrorf("%s is given twice", key)
 		}
 		settings[key] = strings.TrimSpace(value)
+	}
+	for _, group := range properties.Items(settings[properties.RetentionGroups]) {
+		if properties.LooksLikePattern(group) {
+			c.app.Warnf("%q is taken as the name of a group, not as a pattern; a group that does not exist holds every record", group)
+		}
 	}
 	return settings, nil
 }
