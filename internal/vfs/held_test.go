@@ -87,13 +87,14 @@ func TestAbsLeavesTheNamesOfAFileSystemWithoutAWorkingDirectoryAlone(t *testing.
 		{"the system's", OS, "log", filepath.Join(wd, "log")},
 		{"the system's, by default", nil, "log", filepath.Join(wd, "log")},
 		{"absolute already", OS, filepath.Join(wd, "log"), filepath.Join(wd, "log")},
-		{"no name", OS, "", ""},
 		{"another", struct{ FS }{OS}, "log", "log"},
 	} {
 		got, err := Abs(tt.fs, tt.name)
 		require.NoError(t, err, tt.situation)
 		require.Equal(t, tt.want, got, tt.situation)
 	}
+	_, err = Abs(OS, "")
+	require.ErrorIs(t, err, ErrEmptyPath)
 }
 
 func TestSameFileTellsFilesApart(t *testing.T) {
