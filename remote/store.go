@@ -16,6 +16,9 @@ import (
 // A Store makes one attempt per call. seglog retries a call after any error other than ErrExists,
 // ErrNotFound and ErrRefused, and cancels a transfer that makes no progress. With RemoteOptions.Sync it
 // also repeats a slow call while that is still running, and cancels the slower of the two.
+//
+// If context.Cause matches context.DeadlineExceeded, the call has timed out. The Store should then give up its idle
+// connections, because they may be silent too.
 type Store interface {
 	// Create stores `size` bytes from body under key. If the key exists, Create returns ErrExists. Of
 	// two concurrent calls for the same key, at most one succeeds.

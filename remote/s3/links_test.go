@@ -17,10 +17,12 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
@@ -159,4 +161,45 @@ func TestAListingGetsPastManyDeleteMarkers(t *testing.T) {
 	page, _, err = reader.List(t.Context(), "e/", "")
 	require.NoError(t, err)
 	require.Equal(t, []remote.Object{{Key: "e/001"}}, page, "a new listing does")
+}
+
+// A NAT forgets all connections at once. The first one falls silent before its answer, or in the middle of it.
+func TestAStallCostsOneOfTheIdleConnections(t *testing.T) {
+	const idle, content = 8, "content"
+	for _, client := range []s3.HTTPClient{awshttp.NewBuildableClient(), &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: idle}}} {
+		for _, inBody := range []bool{false, true} {
+			var forgotten sync.Map
+			var arrived sync.WaitGroup
+			var stalls atomic.Int64
+			arrived.Add(idle)
+			endpoint := s3test.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("Content-Length", fmt.Sprint(len(content)))
+				if r.URL.Path == "/bucket/first" {
+					forgotten.Store(r.RemoteAddr, true)
+					arrived.Done()
+					arrived.Wait()
+				} else if _, silent := forgotten.Load(r.RemoteAddr); silent {
+					stalls.Add(1)
+					if inBody {
+						w.(http.Flusher).Flush()
+					}
+					<-r.Context().Done()
+					return
+				}
+				_, _ = io.WriteString(w, content)
+			})
+			options := s3.Options{BaseEndpoint: aws.String(string(endpoint)), UsePathStyle: true, Region: "auto", HTTPClient: client, Credentials: aws.AnonymousCredentials{}}
+			store, err := New(s3.New(options), "bucket", "")
+			require.NoError(t, err)
+			read := func(key string, timeout time.Duration) error {
+				return backup.NewReader(store, timeout).Read(t.Context(), key, 0, int64(len(content)), func(r io.Reader) error {
+					_, err := io.ReadAll(r)
+					return err
+				})
+			}
+			require.NoError(t, waiting.InParallel(t.Context(), idle, idle, func(context.Context, int) error { return read("first", time.Minute) }))
+			require.Eventually(t, func() bool { return read("later", 100*time.Millisecond) == nil }, time.Minute, time.Millisecond)
+			require.LessOrEqual(t, stalls.Load(), int64(1))
+		}
+	}
 }

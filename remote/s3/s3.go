@@ -48,7 +48,8 @@ var _ remote.Store = (*Store)(nil)
 
 // New returns the store below prefix in a bucket, for a program that has its own client. prefix may
 // be empty. The store's requests do not use the client's retries and optional checksums. They use
-// HTTP/1.1, unless the client has a transport of its own type.
+// HTTP/1.1, unless the client has a transport of its own type. Such a transport should have the method
+// CloseIdleConnections, which the store calls after a timeout.
 func New(client *s3.Client, bucket, prefix string) (*Store, error) {
 	prefix = strings.TrimSuffix(prefix, "/")
 	switch {
@@ -65,7 +66,7 @@ func New(client *s3.Client, bucket, prefix string) (*Store, error) {
 		prefix += "/"
 	}
 	o := client.Options()
-	s := &Store{client: client, bucket: bucket, prefix: prefix, http: withoutHTTP2(o.HTTPClient), credentials: o.Credentials}
+	s := &Store{client: client, bucket: bucket, prefix: prefix, http: newConnections(o.HTTPClient), credentials: o.Credentials}
 	s.google.Store(isGoogleEndpoint(aws.ToString(o.BaseEndpoint)))
 	return s, nil
 }

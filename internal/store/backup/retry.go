@@ -27,7 +27,11 @@ const (
 	maxDoublings = 14
 )
 
-var errStalled = errors.New("the store does not answer")
+var (
+	errStalled = errors.New("the store does not answer")
+	// errNoProgress is the cause with which a stalled attempt is cancelled; see remote.Store.
+	errNoProgress = fmt.Errorf("%w: %w", errStalled, context.DeadlineExceeded)
+)
 
 // request describes a request to the store, which client.do may attempt several times.
 type request struct {
@@ -139,7 +143,7 @@ func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool
 	timeout := max(c.timeout, c.timeout<<doublings)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(timeout, func() { cancel(errStalled) })
+	watchdog := time.AfterFunc(timeout, func() { cancel(errNoProgress) })
 	defer watchdog.Stop()
 	began := time.Now()
 	err = try(ctx, func() { watchdog.Reset(timeout) })
