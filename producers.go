@@ -29,6 +29,7 @@ type producers struct {
 	closedWithoutSnapshot bool
 	// doubtBelow is the offset below which an open transaction may have lost its marker; see producers_doubt.go.
 	doubtBelow int64
+	unlistable unlistable                // saves each abort another scan of the active segment
 	snapshots  []*producerstate.Snapshot // queued; the next flush writes them
 	// First offset of the last transaction reported as late, or -1.
 	late    int64
@@ -350,35 +351,51 @@ func (l *Log) listAborted(s *segment.Segment) error {
 	if !unlisted {
 		return nil
 	}
-	return l.rebuildAborted(set, s, false)
+	return l.rebuildAborted(set, s)
 }
 
 // listActiveLocked rebuilds the active segment's list of aborted transactions, if it is missing,
 // before an abort is appended. seglog's readers would rebuild it, but a broker treats a missing
-// list as empty.
+// list as empty. If damage may hide a marker, the list stays missing, because a partial list would
+// pass for a complete one.
 func (l *Log) listActiveLocked() error {
 	for {
 		set := l.set()
+		now := unlistable{set.Active, l.generation()}
+		if l.producers.unlistable == now {
+			return nil
+		}
 		if _, _, err := set.Active.Aborted(nil, 0, 0); !errors.Is(err, segment.ErrUnlisted) {
 			return err
 		}
+		err := l.rebuildAborted(set, set.Active)
+		if errors.Is(err, replay.ErrOutcomeUnknown) { // committed readers report it
+			l.producers.unlistable = now
+			return nil
+		}
 		// The maintain lock is not held, so an older segment may be removed during the replay. Retry
 		// if the segment set has changed.
-		if err := l.rebuildAborted(set, set.Active, true); err == nil || l.set() == set {
+		if err == nil || l.set() == set {
 			return err
 		}
 	}
 }
 
-// rebuildAborted fails if damage may hide a marker, unless an append needs the list.
-func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment, forAppend bool) error {
+// unlistable is a segment whose transaction index cannot be rebuilt, unless a truncation removes the damage.
+type unlistable struct {
+	segment    *segment.Segment
+	generation int64
+}
+
+// rebuildAborted fails if damage may hide a marker.
+func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	segments := set.Slice()
 	m, err := l.producersAt(segments, s.Base())
 	if err != nil {
 		return err
 	}
 	txns, err := l.replay(segments).FindAborted(m, s.Base(), l.upperOf(set.After(s.Base())))
-	if err != nil && (!forAppend || !errors.Is(err, replay.ErrOutcomeUnknown)) {
+	if err != nil {
 		return err
 	}
 	if err := l.acquireHere(s); err != nil {
