@@ -302,6 +302,9 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 			prefix.Size, prefix.Extents = prefix.Size+e.Size, f.Extents[:i+1:i+1]
 		}
 		if prefix.Size != f.Size && s.Mode == Continuous && !s.lacksAny(f) && it.differsOnlyByDamage(s.buffer(), f) {
+			if err := it.check(); err != nil { // a truncation looks like damage
+				return best, err
+			}
 			s.reportLocalDamage(key, errMismatch)
 			prefix, damaged = f, true
 		}
