@@ -77,7 +77,8 @@ type VerifyReport = verify.VerifyReport
 //   - Length is how many bytes of a .log file cannot be used.
 //
 // The values of Kind are stable. Kinds for index problems begin with index, timeindex or txnindex;
-// the * in this table is any of these prefixes.
+// the * in this table is any of these prefixes. After a crash, the problems of an index
+// that the next open rebuilds are warnings.
 //
 //	crc_mismatch         the checksum of a batch does not hold
 //	bad_size bad_magic   what is there cannot be a batch, or claims too many bytes
@@ -119,7 +120,7 @@ type VerifyReport = verify.VerifyReport
 //	txnindex_first       an entry begins at the wrong offset
 //	snapshot_crc         the checksum of a producer snapshot does not hold
 //	snapshot_bad         a producer snapshot is damaged otherwise
-//	checkpoint_bad       a checkpoint or state file is damaged
+//	checkpoint_bad       a checkpoint or state file is damaged (Warning for seglog.rewound in a log)
 //	orphan               a file of a segment that has no log (Warning)
 //	not_checked          an index was checked without its log (Warning)
 //	leftover             a file that waits to be removed or replaced (Note)
@@ -261,6 +262,8 @@ type RecoverReport = repair.RecoverReport
 //
 // Open rebuilds indexes that are missing or malformed. You need Reindex only for indexes that are
 // well-formed but contradict the log.
+//
+// The indexes always cover a whole segment: where the entries would not fit, the interval is widened.
 func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexReport, error) {
 	return repair.Reindex(ctx, dir, opts)
 }
@@ -270,6 +273,7 @@ func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexRepor
 //
 //   - Only selects segments by their base offsets.
 //   - DryRun only reports.
+//   - SegmentIndexBytes is as in Options.
 //   - IndexIntervalBytes, Progress and FS are as in RepairOptions.
 type ReindexOptions = repair.ReindexOptions
 
@@ -281,6 +285,7 @@ type ReindexReport = repair.ReindexReport
 // [repair.ReindexedSegment]:
 //
 //   - BaseOffset and File identify the segment. Index, TimeIndex and TxnIndex are EntryCounts.
+//   - WidenedInterval is the interval that was used if the entries did not fit, or 0.
 //   - Damage is the error of its first bad batch, or nil. A damaged segment keeps its
 //     transaction index.
 type ReindexedSegment = repair.ReindexedSegment
@@ -375,6 +380,7 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 // takes the partition offline, as [Dir.Repair] describes.
 func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOptions) (report ReindexReport, err error) {
 	setDefault(&opts.IndexIntervalBytes, d.TopicOptions(topic).IndexIntervalBytes)
+	setDefault(&opts.SegmentIndexBytes, d.TopicOptions(topic).SegmentIndexBytes)
 	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
 		what := changesIndexes
 		if opts.DryRun {

@@ -150,11 +150,14 @@ func (l *closedLog) relist() error {
 	return l.Relist(found, math.MaxInt64, math.MaxInt64, nil)
 }
 
-// repairOptions returns the options for a segment whose log file has the given size. The indexes are
-// preallocated no larger than necessary, because they stay mapped while they grow.
+// repairOptions returns the options for a segment whose log file has the given size.
 func (l *closedLog) repairOptions(bytes int64) segment.Options {
+	return fitIndexes(l.SegmentOptions(), bytes)
+}
+
+// fitIndexes preallocates the indexes no larger than necessary, because they stay mapped while they grow.
+func fitIndexes(o segment.Options, bytes int64) segment.Options {
 	const spare = 2 + 1 // slots for the closing entry, and a slot that is never used
-	o := l.SegmentOptions()
 	o.IndexMaxBytes = int(min(int64(o.IndexMaxBytes), indexfile.TimeEntrySize*(spare+bytes/o.IndexIntervalBytes)))
 	return o
 }

@@ -1,10 +1,12 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/indexfile"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
@@ -29,6 +32,8 @@ type ReindexOptions struct {
 	// IndexIntervalBytes is how many bytes of log lie between two entries; see
 	// Options.IndexIntervalBytes.
 	IndexIntervalBytes int
+	// SegmentIndexBytes is the largest size of an index; see Options.SegmentIndexBytes.
+	SegmentIndexBytes int
 	// Progress is called periodically with the bytes read so far and the total to read.
 	Progress func(done, total int64)
 
@@ -50,6 +55,9 @@ type ReindexedSegment struct {
 	File       string // name of the .log file
 	// The number of entries in each index, before and after the rebuild.
 	Index, TimeIndex, TxnIndex EntryCounts
+	// WidenedInterval is the interval that was used because the entries would not fit at
+	// IndexIntervalBytes. It is 0 if they fit.
+	WidenedInterval int64
 	// Damage is the first damage in the log file, or nil. Batches after it are still indexed, but the
 	// transaction index is left unchanged.
 	Damage error
@@ -82,6 +90,9 @@ type reindexing struct {
 }
 
 func (r *reindexing) run(dir string) (err error) {
+	if n := r.opts.SegmentIndexBytes; n < 0 || n > math.MaxInt32 {
+		return &fault.OptionError{Field: "SegmentIndexBytes", Value: fmt.Sprint(n), Want: fmt.Sprint("0 to ", math.MaxInt32)}
+	}
 	r.log, err = newForRepair(dir, r.opts.FS, r.opts.IndexIntervalBytes)
 	if err == nil && !r.opts.DryRun {
 		err = r.log.refuseCopy(r.opts.FS)
@@ -198,7 +209,9 @@ func (r *reindexing) segment(base int64) error {
 	if err != nil {
 		return err
 	}
-	o := r.log.repairOptions(info.Size())
+	o := r.log.SegmentOptions()
+	o.IndexMaxBytes = max(cmp.Or(r.opts.SegmentIndexBytes, o.IndexMaxBytes), indexfile.TimeEntrySize)
+	o = fitIndexes(o, info.Size())
 	o.Suffix = r.dir.Suffix[base]
 	done := r.done
 	got, err := segment.Open(r.log.Path, base, o).Reindex(segment.ReindexOptions{
@@ -218,6 +231,7 @@ func (r *reindexing) segment(base int64) error {
 		return err
 	}
 	out.Index.After, out.TimeIndex.After, out.Damage = got.IndexEntries, got.TimeIndexEntries, got.Reason
+	out.WidenedInterval = got.WidenedInterval
 	out.TxnIndex, err = r.txnIndex(base, got.Reason != nil)
 	r.report.Segments = append(r.report.Segments, out)
 	return err

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -168,8 +167,9 @@ func (s *Segment) LostEnd(upper int64) (first int64, lost bool, err error) {
 func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	var c Scanner
 	last, indexed := s.open.index.Last()
-	allowed := s.opts.IndexIntervalBytes
+	allowed, room := s.opts.IndexIntervalBytes, int64(s.emptyIndexes().room())
 	if indexed {
+		allowed = max(allowed, s.size.Load()/max(room, 1)) // a rebuild may have widened the interval to twice this
 		// Kafka and releases before 0.7.0 restart their count of bytes whenever the log is opened, so
 		// entries can be further apart than the index interval. That is no reason for a rebuild.
 		if allowed *= 4; toWrite {
@@ -179,7 +179,6 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	if s.SeekOffset(&c, max(s.base, last.Offset)) != nil {
 		return false, false
 	}
-	full := s.open.index.Len() >= s.maxIndexEntries()
 	newest, timed := s.lastTimeEntry()
 	for from := c.pos; ; c.Advance() {
 		b, err := c.Checked()
@@ -188,7 +187,7 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 		}
 		times = times || b.MaxTimestamp() >= 0 && (!timed || b.MaxTimestamp() > newest.Timestamp)
 		if c.pos-from > allowed {
-			return !full, times
+			return room > 2, times // a smaller index can stay empty when it is widened
 		}
 	}
 }
@@ -204,20 +203,15 @@ func (s *Segment) completeIndexes() error {
 	}
 	have, _ := s.open.index.Last()
 	timed, _ := s.lastTimeEntry()
-	p := replay{s: s, offsets: s.open.index, times: s.open.time, newest: timed, lastIndexed: have.Position}
-	var pos int64
-	var failed error
+	plan := s.planIndexes(s.indexEndAt(s.open.index.Len(), s.open.time.Len(), have.Position, timed.Timestamp))
+	newest, pos := timed, int64(0)
 	err := s.Headers(func(h record.Summary) {
-		p.newest.raise(h.MaxTimestamp, h.LastOffset)
-		if failed == nil && pos-p.lastIndexed > s.opts.IndexIntervalBytes {
-			failed, p.lastIndexed = p.index(h.LastOffset, pos), pos
-		}
+		newest.raise(h.MaxTimestamp, h.LastOffset)
+		plan.offer(plannedEntry{h.LastOffset, pos, newest})
 		pos += int64(h.Size)
 	})
-	s.indexesOwed = err != nil || failed != nil
-	return errors.Join(err, failed)
-}
-
-func (s *Segment) maxIndexEntries() int {
-	return cmp.Or(s.opts.IndexMaxBytes, defaultIndexMaxBytes) / indexEntrySize
+	p := replay{s: s, offsets: s.open.index, times: s.open.time}
+	err = errors.Join(err, p.index(plan.entries))
+	s.indexesOwed = err != nil
+	return err
 }

@@ -27,7 +27,7 @@ type ReindexOptions struct {
 
 // Reindex rebuilds both indexes from the log of a segment that is not open, and leaves the segment
 // sealed and closed. Damage in the log is skipped, not truncated. The result's Reason describes the
-// first damage.
+// first damage. If the entries do not fit, the interval is widened.
 func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 	if err := s.checkChangeable(); err != nil && !o.DryRun {
 		return Recovery{}, err
@@ -135,12 +135,7 @@ func (p *replay) rebuild() error {
 
 // count is like rebuild, but only counts the entries and writes no files.
 func (p *replay) count() error {
-	limit := p.s.opts.IndexMaxBytes
-	if limit == 0 {
-		limit = defaultIndexMaxBytes
-	}
-	p.offsets = &countedOffsets{max: limit / indexEntrySize}
-	p.times = &countedTimes{max: limit / timeIndexEntrySize, last: -1}
+	p.offsets, p.times = new(countedOffsets), &countedTimes{last: -1}
 	return p.run(p.s.size.Load())
 }
 
@@ -164,33 +159,25 @@ type (
 	}
 )
 
-// countedOffsets replaces an offset index in a dry run. It only counts the entries, up to the capacity
-// of a real index.
-type countedOffsets struct{ n, max int }
+// countedOffsets replaces an offset index in a dry run. It only counts the entries.
+type countedOffsets struct{ n int }
 
 func (c *countedOffsets) Len() int { return c.n }
 
 func (c *countedOffsets) Append(_, _ int64) error {
-	if c.n == c.max {
-		return index.ErrFull
-	}
 	c.n++
 	return nil
 }
 
-// countedTimes is like countedOffsets, but for a time index, whose last slot is reserved for the
-// closing entry.
+// countedTimes is like countedOffsets, but for a time index.
 type countedTimes struct {
-	n, max int
-	last   int64
+	n    int
+	last int64
 }
 
 func (c *countedTimes) Len() int { return c.n }
 
-func (c *countedTimes) MaybeAppend(timestamp, _ int64, closing bool) error {
-	if !closing && c.n >= c.max-1 {
-		return timeindex.ErrFull
-	}
+func (c *countedTimes) MaybeAppend(timestamp, _ int64, _ bool) error {
 	if timestamp > c.last {
 		c.n++
 		c.last = timestamp

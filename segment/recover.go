@@ -36,6 +36,9 @@ type Recovery struct {
 	Damage error
 	// IndexEntries and TimeIndexEntries count what the indexes now hold.
 	IndexEntries, TimeIndexEntries int
+	// WidenedInterval is the interval of the indexes if their entries would not fit at
+	// Options.IndexIntervalBytes. Otherwise it is 0.
+	WidenedInterval int64
 	// NoRoom is true if the disk filled up before all index entries were written. Look-ups then
 	// scan from the last entry. Before such a segment is sealed, space must be freed or its indexes
 	// must be removed; see Unindex.
@@ -96,12 +99,6 @@ type Plan struct {
 	anchor  int64
 }
 
-// plannedEntry holds the values for one offset index entry and one time index entry.
-type plannedEntry struct {
-	lastOffset, position int64
-	newest               TimestampOffset
-}
-
 // Plan is the read-only phase of Recover, and fails if Recover would reject the segment. The
 // segment must not be open, and is closed afterwards. A plan takes 32 bytes of memory per index
 // entry.
@@ -126,7 +123,7 @@ func (s *Segment) planLocked(o RecoverOptions, until int64) (*Plan, error) {
 		p.overflowBelow = s.base + MaxSpan
 	}
 	err := p.run(s.size.Load())
-	return &Plan{p.out, s.nextOffset, p.planned, p.newest, s.anchor}, err
+	return &Plan{p.out, s.nextOffset, p.plan.entries, p.newest, s.anchor}, err
 }
 
 // Apply is the phase of Recover that truncates the file and writes the indexes. The plan must be
@@ -160,11 +157,8 @@ func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
 
 func (s *Segment) writeIndexesLocked(plan *Plan, o *RecoverOptions) (Recovery, error) {
 	p := replay{s: s, offsets: s.open.index, times: s.open.time, recovery: o, out: plan.Recovery}
-	for _, e := range plan.entries {
-		p.newest = e.newest
-		if err := p.index(e.lastOffset, e.position); err != nil {
-			return p.out, err
-		}
+	if err := p.index(plan.entries); err != nil {
+		return p.out, err
 	}
 	p.newest = plan.newest
 	err := p.finish()

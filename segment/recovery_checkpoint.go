@@ -190,7 +190,9 @@ func (s *Segment) endsAt(position int64) bool {
 // startAt initializes the replay to resume from m.
 func (p *replay) startAt(m *Mark, end int64) {
 	p.s.nextOffset, p.s.anchor = m.NextOffset, m.Anchor
-	p.newest, p.lastIndexed, p.out.Unsure = m.Newest, m.LastIndexed, m.Unsure
+	p.newest, p.out.Unsure = m.Newest, m.Unsure
+	// The last timestamp in the time index is unknown, so the first planned entry is assumed to need a slot.
+	p.plan = p.s.planIndexes(p.s.indexEndAt(int(m.Offsets.Length/indexEntrySize), int(m.Times.Length/timeIndexEntrySize), m.LastIndexed, -1))
 	if m.NextOffset <= p.recovery.Durable {
 		p.out.Unsure = m.Position
 	}

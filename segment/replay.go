@@ -4,18 +4,16 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/timeindex"
 )
 
 // replay reads the good batches of a log from the start, and adds entries for them to the indexes that
 // are being rebuilt.
 type replay struct {
 	s        *Segment
-	offsets  offsetEntries                         // nil if the offset index is not being rebuilt
-	times    timeEntries                           // nil if the time index is not being rebuilt
+	offsets  offsetEntries                         // nil if the indexes are not being rebuilt
+	times    timeEntries                           // nil if offsets is
 	recovery *RecoverOptions                       // if nil, the replay skips damage instead of stopping
 	visit    func(pos int64, b record.Batch) error // ReindexOptions.Visit
 
@@ -26,8 +24,7 @@ type replay struct {
 	out         Recovery
 	newest      TimestampOffset
 	unknownTime *int64 // the first offset whose timestamp is lost, if any; see skip
-	lastIndexed int64
-	planned     []plannedEntry // the index entries that a recovery will write
+	plan        indexPlan
 	walk        Walker
 	load        func() (record.Batch, error) // loads the current batch
 }
@@ -38,6 +35,7 @@ func (p *replay) run(end int64) error {
 	s.nextOffset, s.anchor, s.lastIndexed, s.checkpoint = s.base, -1, 0, nil
 	p.newest = TimestampOffset{-1, s.base}
 	p.out.Bytes = end
+	p.plan = s.planIndexes(s.emptyIndexes())
 	p.walk.Reset(s.open.log, s.base, 0, end)
 	if p.recovery != nil && p.recovery.From != nil {
 		p.startAt(p.recovery.From, end)
@@ -77,7 +75,13 @@ func (p *replay) run(end int64) error {
 	if p.unknownTime != nil {
 		p.newest.Offset = min(p.newest.Offset, *p.unknownTime)
 	}
+	if p.plan.interval > s.opts.IndexIntervalBytes {
+		p.out.WidenedInterval = p.plan.interval
+	}
 	s.setNewest(p.newest)
+	if err := p.index(p.plan.entries); err != nil {
+		return err
+	}
 	return p.finish()
 }
 
@@ -211,15 +215,11 @@ func (p *replay) take(part Part) error {
 		s.anchor = h.MaxTimestamp
 	}
 	p.newest.raise(h.MaxTimestamp, h.LastOffset)
-	if part.Position-p.lastIndexed > s.opts.IndexIntervalBytes {
-		if p.recovery != nil && len(p.planned) < s.maxIndexEntries() {
-			p.planned = append(p.planned, plannedEntry{h.LastOffset, part.Position, p.newest})
-		}
-		if err := p.index(h.LastOffset, part.Position); err != nil {
-			return err
-		}
-		p.lastIndexed = part.Position
+	entry := plannedEntry{h.LastOffset, part.Position, p.newest}
+	if p.unknownTime != nil {
+		entry.newest.Timestamp = -1
 	}
+	p.plan.offer(entry)
 	s.nextOffset = h.LastOffset + 1
 	if p.recovery != nil && s.nextOffset <= p.recovery.Durable {
 		p.out.Unsure = part.Position + part.Size
@@ -238,25 +238,21 @@ func (p *replay) take(part Part) error {
 	return p.visit(part.Position, b)
 }
 
-// index adds an entry to each index. A rebuild may produce more entries than the original appends did,
-// because the settings may have changed. So an index may fill up. Further entries are then dropped, and
-// look-ups scan from the last entry.
-func (p *replay) index(lastOffset, pos int64) error {
-	if p.out.NoRoom {
+// index adds planned entries to the indexes that are being rebuilt.
+func (p *replay) index(entries []plannedEntry) (err error) {
+	if p.offsets == nil {
 		return nil
 	}
-	if p.offsets != nil {
-		if err := p.tolerateNoSpace(p.offsets.Append(lastOffset, pos)); err != nil && !errors.Is(err, index.ErrFull) {
-			return err
+	for _, e := range entries {
+		err = p.offsets.Append(e.lastOffset, e.position)
+		if err == nil && e.newest.Timestamp >= 0 {
+			err = p.times.MaybeAppend(e.newest.Timestamp, e.newest.Offset, false)
+		}
+		if err != nil {
+			break
 		}
 	}
-	if p.times != nil && p.newest.Timestamp >= 0 && p.unknownTime == nil {
-		err := p.tolerateNoSpace(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, false))
-		if !errors.Is(err, timeindex.ErrFull) {
-			return err
-		}
-	}
-	return nil
+	return p.tolerateNoSpace(err)
 }
 
 // tolerateNoSpace returns err, unless err reports a full disk during a recovery. In that case it sets

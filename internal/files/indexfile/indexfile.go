@@ -182,3 +182,10 @@ func (e *Reader) Close() error {
 }
 
 func IsEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+
+// CoveringInterval returns the smallest interval at which the entries of any segment of this size fit into indexes of
+// indexBytes. The time index has the larger entries, and keeps a slot for its closing entry.
+func CoveringInterval(segmentBytes int64, indexBytes int) int64 {
+	room := int64(max(1, indexBytes/TimeEntrySize-1))
+	return (segmentBytes + room - 1) / room
+}

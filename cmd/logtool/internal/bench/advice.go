@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/seglog/seglog/internal/files/indexfile"
 )
 
 // This file draws the conclusions of a comparison.
@@ -49,16 +51,22 @@ func (p *Page) conclusive(name string) []*Result {
 	return results
 }
 
+// overflows reports whether the real log's indexes may have no room for the entries of a result's interval.
+func (p *Page) overflows(r *Result) bool {
+	return r.Interval > 0 && r.Interval < indexfile.CoveringInterval(p.LargestSegment, p.SegmentIndexBytes)
+}
+
 // Suggested returns the largest measured interval whose median lookups with the sparse index alone are within the
-// tolerance of the fastest. It returns 0 if there is none, or nothing to compare.
+// tolerance of the fastest. It ignores the intervals that do not fit. It returns 0 if there is none, or nothing to compare.
 func (p *Page) Suggested() (interval int64) {
 	slowdown := map[int64]float64{}
 	for _, name := range decisive {
 		fastest := math.Inf(1)
-		for _, r := range p.conclusive(name) {
+		results := slices.DeleteFunc(p.conclusive(name), p.overflows)
+		for _, r := range results {
 			fastest = min(fastest, r.percentile(50))
 		}
-		for _, r := range p.conclusive(name) {
+		for _, r := range results {
 			slowdown[r.Interval] = max(slowdown[r.Interval], r.percentile(50)/fastest)
 		}
 	}
@@ -81,6 +89,10 @@ func (p *Page) Advice() (lines []string) {
 			lines = append(lines, r.Inconclusive)
 		}
 	}
+	if slices.ContainsFunc(pointers(p.Results), p.overflows) {
+		lines = append(lines, fmt.Sprintf("Intervals below %s do not count: the entries for a segment of %s may not fit into segment.index.bytes of %s.",
+			IntervalText(indexfile.CoveringInterval(p.LargestSegment, p.SegmentIndexBytes)), sizeText(p.LargestSegment), sizeText(int64(p.SegmentIndexBytes))))
+	}
 	switch interval := p.Suggested(); {
 	case interval > 0:
 		return append(lines,
@@ -88,6 +100,8 @@ func (p *Page) Advice() (lines []string) {
 			fmt.Sprintf("To use it, set index.interval.bytes or Options.IndexIntervalBytes to %d, and rebuild the indexes:", interval))
 	case p.Failed != "":
 		return append(lines, "No advice: the run is incomplete.")
+	case !slices.ContainsFunc(pointers(p.Results), func(r *Result) bool { return r.Interval > 0 && !p.overflows(r) }) && p.LargestSegment > 0:
+		return append(lines, "No advice: compare larger intervals.")
 	case slices.ContainsFunc(decisive, func(name string) bool { return p.conclusive(name) != nil }):
 		return append(lines, "No advice: no interval is fast both by offset and by time.")
 	}

@@ -100,3 +100,17 @@ func TestOnlyAMeasuredIntervalIsSuggested(t *testing.T) {
 		require.Less(t, axis[0].At, axis[1].At)
 	}
 }
+
+func TestOnlyAnIntervalThatFitsTheRealLogIsSuggested(t *testing.T) {
+	p := Page{Copy: &Copy{Batches: 1, Bytes: 100}, LargestSegment: 600 << 20, SegmentIndexBytes: 10 << 20}
+	for interval, ns := range map[int64]int64{256: 100, 512: 150, 4096: 900, 65536: 9000} {
+		r := Result{Workload: Workload{Name: "get-sparse"}, Interval: interval, Latency: newHistogram()}
+		require.NoError(t, r.Latency.RecordValue(ns))
+		p.Results = append(p.Results, r)
+	}
+	require.EqualValues(t, 4096, p.Suggested())
+	require.Contains(t, p.Advice()[0], "Intervals below 721 B do not count")
+	p.SegmentIndexBytes = 1 << 10
+	require.Zero(t, p.Suggested())
+	require.Contains(t, p.Advice(), "No advice: compare larger intervals.")
+}

@@ -23,6 +23,9 @@ type Page struct {
 	Copy    *Copy   // what a comparison of intervals has measured; nil for other runs
 	Results []Result
 	Failed  string // the error that ended the run early, or ""
+	// LargestSegment and SegmentIndexBytes are sizes in the real log, of which Copy may have only a part.
+	LargestSegment    int64
+	SegmentIndexBytes int
 	// Apply has the shell commands that apply the suggested interval.
 	Apply []string
 }

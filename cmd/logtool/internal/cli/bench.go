@@ -181,6 +181,9 @@ func (o *benchOptions) run(ctx context.Context, flags *pflag.FlagSet, args []str
 	if o.makesLogs() {
 		p.Scratch = bench.ScratchIn(cmp.Or(o.scratch, os.TempDir()))
 	}
+	if err := o.noteRealSizes(dir, log, &p); err != nil {
+		return err
+	}
 	failed := o.measure(ctx, log, &p)
 	if len(p.Results) == 0 {
 		return failed

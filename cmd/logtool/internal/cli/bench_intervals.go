@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -11,8 +12,10 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/bench"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
 )
 
@@ -57,6 +60,24 @@ func (o *benchOptions) prepareComparison(flags *pflag.FlagSet) error {
 		o.copyBytes = math.MaxInt64
 	}
 	return nil
+}
+
+// noteRealSizes gives a comparison the sizes that limit its advice.
+func (o *benchOptions) noteRealSizes(dir string, log *seglog.Log, p *bench.Page) error {
+	if o.intervals == nil {
+		return nil
+	}
+	p.SegmentIndexBytes = logfiles.DefaultIndexBytes
+	if !o.synthetic && !o.app.IsLoneSegment(log.Dir()) {
+		p.SegmentIndexBytes = cmp.Or(logdir.TargetAt(o.app, dir).Settings().SegmentIndexBytes, p.SegmentIndexBytes)
+	}
+	segments, err := log.Segments()
+	for _, s := range segments {
+		if !s.Offloaded {
+			p.LargestSegment = max(p.LargestSegment, s.Size)
+		}
+	}
+	return err
 }
 
 // commandsToApply returns the commands that give the log in dir an index interval: for its new segments if a log
