@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/scrub"
@@ -87,10 +88,24 @@ func (o *opening) refuseHoles() error {
 		case f.ManifestLost:
 			return o.lostFile(layout.ManifestName, r, fmt.Errorf("it is lost, so nothing shows that the absent %v were removed on purpose", r))
 		default:
-			return o.lostFile(layout.LogName(r.First), r, fmt.Errorf("%v are missing, and were not deleted", r))
+			return o.lostOffsets(r)
 		}
 	}
 	return nil
+}
+
+// lostOffsets returns the error for a hole. It names only a file that exists, or is known to have existed.
+func (o *opening) lostOffsets(r OffsetRange) error {
+	base, shortened, known := o.files.HolderOf(r)
+	why := fmt.Errorf("%v are missing, and were not deleted", r)
+	before, _ := slices.BinarySearch(o.found.Bases, r.First+1)
+	hasIndex := slices.ContainsFunc(o.found.Orphans, func(f layout.File) bool { return f.Base == r.First })
+	if shortened {
+		why = fmt.Errorf("it has lost its end: %w", why)
+	} else if !known && !hasIndex && before > 0 {
+		base, why = o.found.Bases[before-1], fmt.Errorf("after this segment, %w", why)
+	}
+	return &lostError{CorruptionError{File: layout.LogName(base), BaseOffset: base, FirstOffset: r.First, LastOffset: r.Next - 1, Err: why}}
 }
 
 func (o *opening) lostFile(name string, r OffsetRange, why error) error {
@@ -200,7 +215,7 @@ func (o *opening) inDoubt(refusal error) error {
 	case o.files.Ships && o.tiers.cache == nil && o.opts.Remote.Store == nil:
 		return &doubtError{fmt.Errorf("%w; open it with its remote store to fetch them, or accept the loss with %s", refusal, repair)}
 	}
-	return &doubtError{fmt.Errorf("%w; put the files back and restart, or accept the loss with %s", refusal, repair)}
+	return &doubtError{fmt.Errorf("%w; put the files back and restart, fetch them from a backup with logtool repair --remote URL, or accept the loss with %s", refusal, repair)}
 }
 
 func (o *opening) cannotFetch(err error) error {

@@ -50,8 +50,9 @@ func (l *Log) findUndecidedLocked() error {
 		if err != nil {
 			return err
 		}
+		base, _, _ := l.files.HolderOf(lost)
 		for t := range m.OpenTransactions() {
-			found = append(found, replay.Undecided{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, Lost: lost})
+			found = append(found, replay.Undecided{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, Lost: lost, Segment: base})
 		}
 	}
 	l.publish(func(v *view) { v.Undecided = found })

@@ -13,11 +13,14 @@ import (
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/keyindex"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/resume"
+	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/segment"
 )
 
 // directory checks the log in v.dir.
@@ -105,7 +108,9 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
 		case e.Name() == layout.TiersName, e.Name() == layout.TiersSpareName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
-		case e.Name() == layout.RewoundName, e.Name() == layout.RecreatedName: // the next open acts on them
+		case e.Name() == layout.RecreatedName: // the next open acts on it
+		case e.Name() == layout.RewoundName, e.Name() == layout.RemoteStateName, e.Name() == layout.PositionName:
+			err = v.ownFile(e.Name())
 		// Damage to these files loses no records.
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), producerstate.IsRecentFile(e.Name()), e.Name() == layout.GapsName:
 		case e.Name() == layout.TailName:
@@ -131,6 +136,19 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// ownFile checks one of the files that a single log has in common with a log directory.
+func (v *verification) ownFile(name string) error {
+	switch err := backup.CheckFile(v.opts.FS, v.dir, name); {
+	case errors.Is(err, rewound.ErrDamaged):
+		return v.fileProblem(Warning, "checkpoint_bad", name, "it is damaged: the next open assumes that records were lost at the end of the log")
+	case errors.Is(err, segment.ErrCorrupt):
+		return v.fileProblem(Damage, "checkpoint_bad", name, "%v", err)
+	case err != nil:
+		v.errs = append(v.errs, err)
 	}
 	return nil
 }

@@ -117,6 +117,9 @@ func (v *verification) gap(before, job *segmentCheck) error {
 	why := "compacted away, or lost"
 	if v.isLost(before, hole) {
 		p.Severity, why = Damage, "no removal is recorded there, so a segment is lost"
+		if _, shortened, _ := v.log.HolderOf(hole); shortened {
+			why = "this segment has lost its end"
+		}
 		v.readableUpTo(before.next, true)
 		for _, f := range slices.Backward(v.listed.Orphans) {
 			if f.Base >= hole.First && f.Base < hole.Next {

@@ -394,6 +394,7 @@ func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
 	if s.only != layout.Unknown && s.only != of {
 		return nil
 	}
+	p = s.unlessRebuilt(of, p)
 	switch {
 	case p.Severity == Damage && s.v.writer():
 		s.doubts = append(s.doubts, p)
@@ -402,6 +403,18 @@ func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
 		return nil
 	}
 	return s.send(p)
+}
+
+// unlessRebuilt turns the damage of an index into a warning if recovery rebuilds that index. A crash can leave it
+// behind the log, ahead of it, or with holes. After a gap in the offsets, an entry that contradicts its batch stays
+// damage, because nothing else shows a wrong base offset in the last batch.
+func (s *segmentCheck) unlessRebuilt(of layout.Kind, p Problem) Problem {
+	blamesLog := of == layout.Log || (s.thinned && p.Kind == "index_position")
+	if !blamesLog && p.Severity == Damage && s.left && !s.v.writer() {
+		p.Severity = Warning
+		p.Detail += "; the log was not closed, and the next open rebuilds this index"
+	}
+	return p
 }
 
 func (s *segmentCheck) send(p Problem) error {

@@ -293,7 +293,7 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 		if job.only != layout.Unknown && job.only != layout.TxnIndex {
 			break
 		}
-		if err := v.found(job.base, p); err != nil {
+		if err := v.found(job.base, job.unlessRebuilt(layout.TxnIndex, p)); err != nil {
 			return err
 		}
 	}

@@ -135,6 +135,7 @@ func (d *Driver) DeleteBefore(offset int64) {
 // the model. It requires that no durable record is missing, that every record found was really
 // appended, and that the log accepts new appends.
 func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what string) {
+	RequireVerifyAgrees(t, c.Disk, "log", what)
 	opts.FS = c.Disk.FS()
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err, what)

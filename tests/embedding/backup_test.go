@@ -162,3 +162,21 @@ func TestBackupAndRestoreCopyAKafkaLogAndRejectBadInput(t *testing.T) {
 		testkit.Edit(t, file, flip)
 	}
 }
+
+func TestEveryOpenOfABackupPointsToRestore(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+	testkit.Plain(t, l, 1)
+	saved := t.TempDir()
+	_, err := l.Backup(t.Context(), saved)
+	require.NoError(t, err)
+	testkit.CloseLog(t, l)
+	for _, readOnly := range []bool{false, true} {
+		_, err = seglog.Open(saved, seglog.Options{ReadOnly: readOnly})
+		require.ErrorIs(t, err, seglog.ErrNotALog)
+		require.ErrorContains(t, err, "it is a backup; use Restore")
+		_, err = seglog.OpenDir(saved, seglog.DirOptions{ReadOnly: readOnly})
+		require.ErrorContains(t, err, "it is a backup; use Restore")
+	}
+	_, err = seglog.Verify(t.Context(), saved, seglog.VerifyOptions{})
+	require.ErrorContains(t, err, "it is a backup; use Restore")
+}

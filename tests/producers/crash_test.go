@@ -235,6 +235,7 @@ func requireTransactions(t testing.TB, l *seglog.Log, what string) {
 // requireProducersSurvived opens the log of a disk that lost power, or whose process
 // was killed.
 func requireProducersSurvived(t testing.TB, disk *logtest.Disk, opts seglog.Options, last map[int64]sent, what string) {
+	testkit.RequireVerifyAgrees(t, disk, "log", what)
 	opts.FS = disk.FS()
 	for range 2 { // first after the crash, then after a clean close
 		l, err := seglog.Open("log", opts)

@@ -3,6 +3,7 @@ package read_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"testing"
 
@@ -77,4 +78,31 @@ func TestAReadOnlyLogReportsRecordsLostFromASealedSegment(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAShortenedSegmentIsReportedUnderItsOwnName(t *testing.T) {
+	dir := t.TempDir()
+	l := testkit.OpenLog(t, dir, testkit.Quick)
+	testkit.AppendEach(t, l, testkit.Many(2, 1)...)
+	size, err := l.Size()
+	require.NoError(t, err)
+	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
+	testkit.Roll(t, l)
+	testkit.AppendEach(t, l, testkit.Many(1, 1)...)
+	testkit.CloseLog(t, l)
+	require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 0, ".log"), size))
+
+	_, err = seglog.Open(dir, testkit.Quick)
+	var damage *seglog.CorruptionError
+	require.ErrorAs(t, err, &damage)
+	require.Equal(t, "00000000000000000000.log", damage.File)
+	require.ErrorContains(t, err, "it has lost its end: offsets 2 to 4 are missing")
+	report, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(report.Problems), "00000000000000000000.log: offsets 2 to 4 are missing before the next segment: this segment has lost its end")
+
+	require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest")))
+	_, err = seglog.Open(dir, testkit.Quick)
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+	require.NotContains(t, err.Error(), "00000000000000000002.log")
 }

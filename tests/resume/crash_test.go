@@ -38,6 +38,7 @@ var small = seglog.Options{Sync: seglog.SyncNever, SegmentBytes: 3000, SegmentIn
 
 // ask recovers the log and queries it. It also reports whether recovery used a resume point.
 func (h openMode) ask(t *testing.T, disk *logtest.Disk, what string) (a answers, resumed bool) {
+	testkit.RequireVerifyAgrees(t, disk, logPath, what)
 	var reused atomic.Bool // only a resumed recovery writes an index before it is mapped
 	l, done := h.open(t, faultfs.New(disk.FS()).Do(faultfs.Op(faultfs.Write).Name("*.index"), func(faultfs.Call) error {
 		reused.Store(true)

@@ -69,8 +69,11 @@ func (d *Dir) IsFile(e fs.DirEntry) bool {
 }
 
 // NotALog is the error of a directory without segments. If it holds partitions
-// it says so, since that is the likely mistake.
+// or a backup, it says so, since that is the likely mistake.
 func NotALog(entries []fs.DirEntry) error {
+	if err := RefuseBackup(entries); err != nil {
+		return err
+	}
 	for _, e := range entries {
 		if _, err := layout.ParseDir(e.Name()); e.IsDir() && err == nil && !layout.ReservedDir(e.Name()) {
 			return fmt.Errorf("%w: it holds partition directories, such as %s", logDirectoryError{}, e.Name())

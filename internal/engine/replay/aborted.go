@@ -88,6 +88,7 @@ type Undecided struct {
 	ProducerID  int64
 	FirstOffset int64
 	Lost        segment.OffsetRange
+	Segment     int64 // base offset of the segment that had the lost offsets
 }
 
 // Overlaps reports whether the transaction may have records in [from, to) before the gap.
@@ -96,7 +97,7 @@ func (t Undecided) Overlaps(from, to int64) bool { return t.FirstOffset < to && 
 // Err returns the error for a reader of committed records that reaches the transaction.
 func (t Undecided) Err() error {
 	return &segment.CorruptionError{
-		File: layout.LogName(t.Lost.First), BaseOffset: t.Lost.First,
+		File: layout.LogName(t.Segment), BaseOffset: t.Segment,
 		FirstOffset: t.Lost.First, LastOffset: t.Lost.Next - 1,
 		Err: fmt.Errorf("a marker of producer %d may be lost with %v: %w", t.ProducerID, t.Lost, ErrOutcomeUnknown),
 	}

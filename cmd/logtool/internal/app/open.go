@@ -155,7 +155,7 @@ func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 		a.Warnf("%s: not repaired: %v", dir, damage)
 	}
 	for _, m := range r.Missing {
-		a.Warnf("%s: %v are missing: the segment that held them is lost", dir, m)
+		a.Warnf("%s: %s", dir, logfiles.DescribeMissing(a.FS, dir, m))
 	}
 	if r.StateLost {
 		a.Warnf("%s: the state file is lost: records that were deleted from the start of the log may reappear", dir)

@@ -14,6 +14,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/match"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -154,7 +156,7 @@ func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) 
 	passGaps := func(until int64) {
 		for _, m := range r.missing {
 			if m.First >= next && m.First < until {
-				damaged(fmt.Sprintf("%v are missing: the segment that held them is lost", m))
+				damaged(logfiles.DescribeMissing(vfs.OS, r.p.Log.Dir(), m))
 			}
 		}
 	}

@@ -31,9 +31,11 @@ func TestReindexAndBenchKeepToTheIndexSizeOfTheTopic(t *testing.T) {
 func TestReindexRefusesALogThatItsBrokerCouldNotRecover(t *testing.T) {
 	data := t.TempDir()
 	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, data))
-	require.NoError(t, brokerdir.Apply(data, brokerdir.SetTopic("events", "index.interval.bytes", "1"), brokerdir.SetTopic("events", "segment.index.bytes", "12")))
+	require.NoError(t, brokerdir.Apply(data, brokerdir.SetTopic("events", "index.interval.bytes", "1"), brokerdir.SetTopic("events", "segment.index.bytes", "48")))
+	l := testkit.OpenLog(t, filepath.Join(data, "events-0"), testkit.Quick)
+	testkit.AppendEach(t, l, testkit.Recent(20)...)
+	testkit.CloseLog(t, l)
 	got := run(t, "reindex", filepath.Join(data, "events-0"), "--yes")
 	require.Equal(t, 1, got.status, got.stderr)
 	require.Contains(t, got.stderr, "the broker would not start afterwards")
-	require.FileExists(t, filepath.Join(data, ".kafka_cleanshutdown"))
 }

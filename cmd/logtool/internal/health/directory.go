@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/topicfile"
+	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -30,9 +30,7 @@ func (c *check) contents() error {
 	if err := c.checkpoints(); err != nil {
 		return err
 	}
-	if _, err := topicfile.Read(c.fsys, c.Path, c.Cluster); err != nil {
-		c.add(seglog.Damage, "checkpoint_bad", topicfile.Name, "restore it from a backup", err.Error())
-	}
+	c.ownFiles()
 	lost, err := refetch.LostSettings(c.fsys, c.Path)
 	if err != nil {
 		return err
@@ -55,6 +53,21 @@ func (c *check) contents() error {
 		}
 	}
 	return nil
+}
+
+// ownFiles checks the files of seglog whose damage makes an open or a server refuse the directory.
+func (c *check) ownFiles() {
+	for _, name := range backup.CheckedFiles() {
+		err := backup.CheckFile(c.fsys, c.Path, name)
+		if err == nil {
+			continue
+		}
+		fix := "restore it from a backup"
+		if name == layout.RewoundName || strings.HasPrefix(name, layout.RemoteStateName) {
+			fix = "" // no backup has it, and the error says what to do
+		}
+		c.add(seglog.Damage, "checkpoint_bad", name, fix, strings.TrimPrefix(err.Error(), seglog.ErrCorrupt.Error()+": "))
+	}
 }
 
 func (c *check) checkpoints() error {

@@ -29,6 +29,8 @@ type Finding struct {
 	Lost bool
 	// Fix is a command, or advice where no command helps. It may be "".
 	Fix string
+	// Fetch is the command to prefer to Fix if there is a backup, because Fix gives up records. It may be "".
+	Fetch string
 }
 
 // OfLog adds the consequences and the fix to a problem in the log at path.

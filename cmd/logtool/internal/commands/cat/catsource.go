@@ -95,7 +95,7 @@ func (s *source) warnOfLostEnds() {
 	stats, _ := log.Stats() // the scan returns the error
 	for _, m := range stats.Recovery.Missing {
 		if m.Next <= stats.Start || m.First >= stats.End {
-			s.app.Warnf("%s: %v are missing: the segment that held them is lost", s.Name(), m)
+			s.app.Warnf("%s: %s", s.Name(), logfiles.DescribeMissing(s.app.FS, log.Dir(), m))
 		}
 	}
 	for _, damage := range stats.Recovery.Damaged {
@@ -204,7 +204,7 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 	pass := func(next int64) {
 		for _, m := range stats.Recovery.Missing {
 			if m.First >= passed && m.First < next {
-				s.damaged(fmt.Errorf("%v are missing: the segment that held them is lost", m))
+				s.damaged(errors.New(logfiles.DescribeMissing(s.app.FS, s.Path, m)))
 			}
 		}
 		passed = next

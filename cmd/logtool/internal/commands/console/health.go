@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"path/filepath"
@@ -21,8 +20,10 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server/access"
 )
@@ -60,7 +61,7 @@ func (r *request) damageOf(p *browse.Partition) (all []browse.Finding) {
 	if r.open(p).Log != nil {
 		stats, _ := p.Log.Stats() // the strip has the error
 		for _, m := range stats.Recovery.Missing {
-			all = append(all, browse.DamagedSegment(p, m.First, fmt.Sprintf("%v are missing: the segment that held them is lost", m)))
+			all = append(all, browse.DamagedSegment(p, m.First, logfiles.DescribeMissing(vfs.OS, p.Log.Dir(), m)))
 		}
 	} else if app.IsDamage(p.Err) {
 		all = append(all, browse.DamagedSegment(p, -1, p.Err.Error()))

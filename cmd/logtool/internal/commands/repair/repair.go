@@ -171,6 +171,9 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	}
 	if r.Needed() && !o.apply {
 		repair := withStore(o.app, t.Path, "logtool repair "+dir+" --yes")
+		if losesRecords(r) {
+			suggestFetch(o.app, fetchFirst(o.app, repair))
+		}
 		return app.Hint(app.Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or "+repair)
 	}
 	for _, p := range r.Left {

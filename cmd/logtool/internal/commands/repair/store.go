@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -36,4 +37,21 @@ func withStore(a *app.App, path, advice string) string {
 		return command + " " + flag
 	}
 	return advice
+}
+
+// fetchFirst returns the advice that precedes a repair which would give up records, or "" if the repair can fetch them.
+// A log has no trace of a one-time backup, so the URL is unknown.
+func fetchFirst(a *app.App, repair string) string {
+	if a.Remote != nil || !strings.HasPrefix(repair, "logtool repair ") || !strings.HasSuffix(repair, " --yes") ||
+		strings.Contains(repair, " --remote ") {
+		return ""
+	}
+	return strings.TrimSuffix(repair, "--yes") + "--remote URL --yes"
+}
+
+// suggestFetch prints the result of fetchFirst. It is no "try:" line, because it cannot be run as it is.
+func suggestFetch(a *app.App, fetch string) {
+	if fetch != "" && !a.Quiet {
+		fmt.Fprintf(a.StderrAfterOut(), "first, if there is a backup: %s  # without --remote, the damaged or missing records are given up\n", fetch)
+	}
 }

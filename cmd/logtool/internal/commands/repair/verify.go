@@ -214,7 +214,7 @@ func (o *verifyOptions) problem(f health.Finding, withDir bool) error {
 	}
 	if out.JSON() {
 		obj := addProblem(out.Object("problem"), f.Problem)
-		for _, field := range [][2]string{{"partition", f.Partition}, {"directory", f.Dir}, {"fix", o.app.WithRemote(f.Fix)}} {
+		for _, field := range [][2]string{{"partition", f.Partition}, {"directory", f.Dir}, {"fix_from_backup", f.Fetch}, {"fix", o.app.WithRemote(f.Fix)}} {
 			if field[1] != "" {
 				obj.Text(field[0], field[1])
 			}

@@ -25,7 +25,7 @@ type DirReport struct {
 	Problems, Warnings, notes         int64
 	gaps                              int64 // offset gaps that are not provably data loss
 
-	damaged, lost, absent, offline, stops, fixes app.OrderedSet
+	damaged, lost, absent, offline, stops, fetches, fixes app.OrderedSet
 
 	broker, running bool
 	repaired        bool   // there are .cut files from an earlier repair
@@ -63,6 +63,7 @@ func (r *DirReport) take(f health.Finding) {
 		cause = "the full disk of " + cause
 	}
 	r.stops.AddIf(f.Stops, cause)
+	r.fetches.AddIf(f.Fetch != "", f.Fetch)
 	r.fixes.AddIf(f.Fix != "" && f.Fix != health.PutJournalBack, f.Fix)
 }
 
@@ -81,6 +82,9 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 	r := new(DirReport)
 	take := func(f health.Finding) error {
 		f.Fix = withStore(o.app, filepath.Join(f.Dir, f.Partition), f.Fix)
+		if f.Lost {
+			f.Fetch = fetchFirst(o.app, f.Fix)
+		}
 		r.take(f)
 		return found(f)
 	}
@@ -171,6 +175,9 @@ func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
 	}
 	if r.separated {
 		o.app.Suggest(health.PutJournalBack)
+	}
+	for _, fetch := range r.fetches.List {
+		suggestFetch(o.app, fetch)
 	}
 	for _, fix := range r.fixes.List {
 		// repair rebuilds the indexes too.

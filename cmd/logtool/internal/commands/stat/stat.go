@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/profile"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
@@ -146,7 +147,7 @@ func (s *figures) read(ctx context.Context, log *seglog.Log) (segments []seglog.
 	s.damage = max(s.damage, int64(len(s.stats.Recovery.Damaged))) // some damage is not visible in the headers
 	for _, m := range s.stats.Recovery.Missing {
 		s.damage++
-		s.app.Notef("%v are missing: the segment that held them is lost", m)
+		s.app.Notef("%s", logfiles.DescribeMissing(s.app.FS, s.dir, m))
 	}
 	return segments, nil
 }
