@@ -217,6 +217,11 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.readCleanMarker(); err != nil {
 		return err
 	}
+	if !d.wasClean { // the directory is new, or its creation may have been interrupted
+		if err := vfs.SyncParents(d.opts.FS, d.path); err != nil && !vfs.IsNoSpace(err) { // a Dir must open on a full disk
+			return err
+		}
+	}
 	if err := logfiles.RemoveCleanMarker(d.opts.FS, d.path); err != nil {
 		return err
 	}

@@ -243,14 +243,16 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	if base == 0 {
 		base = l.opts.StartOffset
 	}
+	if err := l.files.SyncCreation(); err != nil {
+		return err
+	}
 	s, err := l.createSegment(base)
 	if err != nil {
 		return err
 	}
-	// Fsync the parent directory too, because the process that created the log's directory may have
-	// been killed before the directory entry was durable. Ignore a permission error: if this process
-	// cannot read the parent, it did not create the parent.
-	if err := l.opts.FS.SyncDir(filepath.Dir(l.files.Path)); err != nil && !errors.Is(err, fs.ErrPermission) {
+	// Readers in other processes tell a new log from a deleted one by its manifest. That follows the segment, because
+	// a manifest without a segment means a loss.
+	if err := l.files.SaveManifest(); err != nil {
 		return errors.Join(err, s.Retire())
 	}
 	l.publishSegments([]*segment.Segment{s})

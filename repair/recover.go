@@ -164,7 +164,7 @@ func (r *recovering) openSource(ctx context.Context, dir string) (*logfiles.Pinn
 
 // writeOutput creates and locks the new directory, and copies into it.
 func (r *recovering) writeOutput() error {
-	if err := vfs.MakeDirectory(r.out.FS, r.out.Path); err != nil {
+	if err := vfs.MakeTopDirectory(r.out.FS, r.out.Path); err != nil {
 		return err
 	}
 	defer r.out.Unlock()

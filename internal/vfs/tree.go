@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // MakeDirectory creates a directory and any missing parents. It syncs the parent of each directory
@@ -30,6 +31,30 @@ func MakeDirectory(fsys FS, path string) error {
 		_ = fsys.Remove(made[i]) // it fails if somebody uses the directory already
 	}
 	return err
+}
+
+// MakeTopDirectory is MakeDirectory for a path whose existing directories may not be durable; see SyncParents.
+func MakeTopDirectory(fsys FS, path string) error {
+	if err := MakeDirectory(fsys, path); err != nil {
+		return err
+	}
+	return SyncParents(fsys, path)
+}
+
+// SyncParents makes every name in a path durable. That a directory exists does not show this: the process that
+// created it may have been killed before its fsync. SyncParents returns only failures of the disk. Other errors come
+// from directories that are unreadable or on a read-only file system, in which this program has created nothing.
+func SyncParents(fsys FS, path string) error {
+	path, err := Abs(fsys, path)
+	if err != nil {
+		return err
+	}
+	for dir := filepath.Clean(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if err := fsys.SyncDir(filepath.Dir(dir)); errors.Is(err, syscall.EIO) || IsNoSpace(err) || IsShortage(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 func MakeEmpty(fsys FS, path string) error {

@@ -3,8 +3,10 @@ package logfiles
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // Survey reads the state, returns the valid segments under their current file names, and calls Check. It
@@ -126,6 +128,15 @@ func (d *Dir) Prepare(found Segments, open func(entries []fs.DirEntry) error) er
 		return err
 	}
 	return d.markNoBrokerSince()
+}
+
+// SyncCreation makes the directory of a log without segments durable. Call it before the first segment is created,
+// because a later open takes a log with a segment for an existing one.
+func (d *Dir) SyncCreation() error {
+	if d.Host != nil {
+		return d.FS.SyncDir(filepath.Dir(d.Path))
+	}
+	return vfs.SyncParents(d.FS, d.Path)
 }
 
 func (d *Dir) cleanUp(found Segments) error {

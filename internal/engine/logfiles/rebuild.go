@@ -39,7 +39,7 @@ func (d *Dir) rebuild(s Segments) error {
 	} else {
 		missing = slices.Insert(missing, 0, manifest.Range{First: st.LogStartOffset, Next: first})
 	}
-	number, isNew := max(old.Number, st.Manifest)+1, len(s.Bases) == 0 && !d.HasOwnState() && !d.Existed
+	number, isNew := max(old.Number, st.Manifest)+1, d.isNew(s)
 	edits := []manifest.Edit{manifest.Begin(number, !isNew), manifest.Start(st.LogStartOffset, st.Offloaded)}
 	change := func(kind manifest.Op, from, to int64) {
 		edits = append(edits, manifest.Edit{Op: kind, Args: manifest.Args{number, from, to}})
@@ -68,9 +68,23 @@ func (d *Dir) rebuild(s Segments) error {
 			edits = append(edits, manifest.List(s))
 		}
 	}
-	d.manifest.Note(!isNew, edits...)
+	d.manifest.Note(true, edits...)
 	d.recorded = true
 	return nil
+}
+
+// isNew reports whether the log is being created. A kill may have interrupted that after the first segment.
+func (d *Dir) isNew(s Segments) bool {
+	switch {
+	case d.HasOwnState():
+		return false
+	case len(s.Bases) == 0:
+		return !d.Existed
+	case d.Ships || len(s.Bases) > 1 || s.Bases[0] > 0: // the store may have its records
+		return false
+	}
+	info, err := d.infoOf(s, 0)
+	return err == nil && info.Size() == 0
 }
 
 // lostAfter reports whether the offsets between segment i and the next one are lost.

@@ -354,7 +354,7 @@ func (r *Restore) Detach(epoch int32) error {
 
 // Reopen is like Begin for a target that need not be vacant. It fails if a process has the target open.
 func (r *Restore) Reopen() error {
-	if err := vfs.MakeDirectory(r.FS, r.Target); err != nil {
+	if err := vfs.MakeTopDirectory(r.FS, r.Target); err != nil {
 		return err
 	}
 	lock, err := r.FS.Lock(filepath.Join(r.Target, layout.LockFileName), vfs.Exclusive)

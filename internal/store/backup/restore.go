@@ -82,7 +82,7 @@ func (r *Restore) Begin() error {
 		return fmt.Errorf("%w: the target holds %q; restore to a new directory", fs.ErrExist, found)
 	}
 	restoringDir := filepath.Join(r.Target, layout.RestoringName)
-	if err := vfs.MakeDirectory(r.FS, restoringDir); err != nil {
+	if err := vfs.MakeTopDirectory(r.FS, restoringDir); err != nil {
 		return err
 	}
 	r.lock, err = r.FS.Lock(filepath.Join(restoringDir, layout.LockFileName), vfs.Exclusive)
