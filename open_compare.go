@@ -238,6 +238,9 @@ func (o *opening) recordOpen() error {
 		opened.Ends[opened.Bases[i-1]] = opened.Bases[i] // recovery leaves no gap there
 	}
 	err := f.Relist(opened, unchanged, f.State.RecoveryPoint, f.Findings.Missing)
+	if m := f.Manifest(); o.writes.End() < m.Cuts.Last().Offset && (err == nil || vfs.IsNoSpace(err)) {
+		err = f.RecordEdits(m.LowerLastCut(o.writes.End()))
+	}
 	if f.Ships && !o.tiers.compared && (err == nil || vfs.IsNoSpace(err)) {
 		err = f.RecordEdits(f.Manifest().Resume(o.writes.End(), o.toRecover != nil))
 	}

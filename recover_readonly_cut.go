@@ -2,17 +2,14 @@ package seglog
 
 import (
 	"fmt"
-	"hash/crc32"
 	"math"
-	"slices"
-
-	"github.com/seglog/seglog/segment"
 )
 
 // This file finds the offset to which another process has truncated a read-only log.
 
-// revisionFormat has the manifest's id, its count of truncations, and the offset, checksum and leader epoch of a sample.
-const revisionFormat = "%d %d %d %d %d"
+// revisionFormat has the manifest's id, its count of truncations, and the offset, batch checksum and leader epoch of a
+// sample. sampleFormat follows with the rest of the sample, which version 0.7.0 does not have.
+const revisionFormat, sampleFormat = "%d %d %d %d %d", " %d %d %d"
 
 // Revision returns a text that identifies a read-only log and its records below a position. A reader stores it with
 // that position, and passes it to ReplacedSince after a restart. It is "" for a log that is open for writing.
@@ -23,11 +20,15 @@ func (l *Log) Revision(position int64) string {
 	l.append.Lock()
 	id, truncations := l.storedID, l.files.Manifest().Truncations
 	l.append.Unlock()
-	last := sample{offset: -1}
-	if checksum, ok := l.checksumAt(position - 1); ok {
-		last = sample{position - 1, checksum}
+	last, ok := l.sampleAt(position-1, 0)
+	if !ok {
+		last.offset = -1
 	}
-	return fmt.Sprintf(revisionFormat, id, truncations, last.offset, last.checksum, l.LeaderEpochAt(position-1))
+	revision := fmt.Sprintf(revisionFormat, id, truncations, last.offset, last.batch, l.LeaderEpochAt(position-1))
+	if last.offset > 0 { // at the offset 0, the batch checksum covers only that record
+		revision += fmt.Sprintf(sampleFormat, last.record, last.first, last.count)
+	}
+	return revision
 }
 
 // ReplacedSince returns the offset from which a read-only log may have other records than it had at a Revision, and
@@ -37,16 +38,23 @@ func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
 	var id, truncations int64
 	var last sample
 	var epoch int32
-	if _, err := fmt.Sscanf(revision, revisionFormat, &id, &truncations, &last.offset, &last.checksum, &epoch); err != nil {
+	fields, _ := fmt.Sscanf(revision, revisionFormat+sampleFormat,
+		&id, &truncations, &last.offset, &last.batch, &epoch, &last.record, &last.first, &last.count)
+	if fields < 5 {
 		return math.MaxInt64, false
 	}
+	if last.offset == 0 {
+		last.record, last.count = last.batch, 1
+	}
 	l.append.Lock()
-	offset, recreated = l.cutAfter(truncations), l.replaces(id)
+	recreated = l.replaces(id)
 	l.append.Unlock()
 	if recreated {
 		return l.logStart(), true
 	}
-	if l.firstChanged([]sample{last}) < offset { // a loss, an older copy, or a broker's truncation
+	changed, confirmed := l.compareSamples(last)
+	offset = l.cutAfter(truncations, confirmed >= 0 && l.LeaderEpochAt(confirmed) == epoch)
+	if changed < offset { // a loss, an older copy, or a broker's truncation
 		offset = 0
 		if shared := l.EndOffsetForEpoch(epoch); shared.Epoch >= 0 && shared.EndOffset <= last.offset {
 			offset = shared.EndOffset
@@ -94,8 +102,10 @@ func (l *Log) reopenWithCut() (fresh *Log, cut int64, err error) {
 		return nil, 0, err
 	}
 	seen := l.view.Load().Point.Truncations
-	changed := fresh.firstChanged(l.samples)
-	if changed < fresh.cutAfter(seen) {
+	last := l.writes.End() - 1
+	changed, confirmed := fresh.compareSamples(l.samples...)
+	recorded := func() int64 { return fresh.cutAfter(seen, confirmed == last) }
+	if changed < recorded() {
 		// The cause may be a truncation that began after fresh read the manifest.
 		if err := fresh.retireAll(); err != nil {
 			return nil, 0, err
@@ -104,16 +114,16 @@ func (l *Log) reopenWithCut() (fresh *Log, cut int64, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if changed < min(fresh.cutAfter(seen), l.cutBefore(fresh)) {
+		if changed < min(recorded(), l.cutBefore(fresh)) {
 			seen = max(seen-1, 0)
 		}
 	}
 	start := min(l.logStart(), fresh.logStart())
-	unexplained := changed < min(fresh.cutAfter(seen), l.cutBefore(fresh)) // a loss, or an older copy
+	unexplained := changed < min(recorded(), l.cutBefore(fresh)) // a loss, or an older copy
 	if unexplained || fresh.replaces(l.storedID) {
 		return fresh, start, nil
 	}
-	return fresh, max(fresh.cutAfter(seen), start), nil // a full truncation is recorded with the offset 0
+	return fresh, max(recorded(), start), nil // a full truncation is recorded with the offset 0
 }
 
 // replaces reports whether l was created in the place of the log with this manifest id.
@@ -121,76 +131,12 @@ func (l *Log) replaces(id int64) bool {
 	return id != 0 && l.storedID != 0 && id != l.storedID && !l.files.Manifest().Rebuilt
 }
 
-// cutAfter returns the lowest offset of the truncations after the first n, or math.MaxInt64.
-func (l *Log) cutAfter(n int64) int64 {
+// cutAfter returns the lowest offset of the truncations after the first n, or math.MaxInt64. If a sample has confirmed
+// the last record that was read, the truncations whose offsets are lost do not count.
+func (l *Log) cutAfter(n int64, confirmed bool) int64 {
 	m := l.files.Manifest()
-	point := m.Now()
-	point.Truncations = n
-	return m.TruncatedAt(point)
-}
-
-// sample is the checksum of the records at an offset. A writer records a truncation before it changes the files. If a
-// reader opens the log in between, only a changed sample tells it later that it has seen the old records.
-// A changed sample also shows that an older copy of the log was put back, and has grown again.
-type sample struct {
-	offset   int64
-	checksum uint32
-}
-
-// takeSamples samples the first offset that the latest truncation may have yet to remove, and the log's last offset.
-func (l *Log) takeSamples() {
-	first := max(l.cutAfter(max(l.files.Manifest().Truncations-1, 0)), l.set().First().Base())
-	last := l.writes.End() - 1
-	for _, offset := range slices.Compact([]int64{min(first, last), last}) {
-		if checksum, ok := l.checksumAt(offset); ok {
-			l.samples = append(l.samples, sample{offset, checksum})
-		}
+	if confirmed {
+		n = max(n, m.Inexact)
 	}
-}
-
-// firstChanged returns the offset of the first sample that differs from l's records, or math.MaxInt64.
-func (l *Log) firstChanged(samples []sample) int64 {
-	for _, s := range samples {
-		if checksum, ok := l.checksumAt(s.offset); ok && checksum != s.checksum {
-			return s.offset
-		}
-	}
-	return math.MaxInt64
-}
-
-// checksumAt returns a checksum of a batch's records up to an offset, so that a later split does not change it. It
-// fails if no batch with that offset can be read, or if compaction or packing may have changed the batch.
-// Revisions store the result, so it must stay the same in later releases.
-func (l *Log) checksumAt(offset int64) (checksum uint32, ok bool) {
-	if offset < l.set().First().Base() {
-		return 0, false
-	}
-	s := l.set().Floor(offset)
-	if s.Acquire() != nil {
-		return 0, false
-	}
-	defer s.Release()
-	var c segment.Scanner
-	if s.SeekOffset(&c, offset) != nil {
-		return 0, false
-	}
-	b, err := c.Checked()
-	if err != nil || b.BaseOffset() > offset {
-		return 0, false
-	}
-	sum := crc32.NewIEEE()
-	for r, err := range b.Records(nil) {
-		if err != nil {
-			return 0, false
-		}
-		if r.Offset > offset {
-			break
-		}
-		fmt.Fprintf(sum, "%d %d %s%s", r.Timestamp, len(r.Key), r.Key, r.Value)
-		for _, h := range r.Headers {
-			fmt.Fprintf(sum, " %s=%s", h.Key, h.Value)
-		}
-	}
-	info, err := s.View().Log.Stat()
-	return sum.Sum32(), err == nil && !segment.Rewritten(info)
+	return m.Cuts.Since(n)
 }

@@ -3,6 +3,7 @@ package seglog
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/journal"
@@ -203,13 +204,17 @@ func (l *Log) publishEndLocked(keep []*segment.Segment, end, lowest int64) {
 // is the segment that contains offset.
 func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit) error {
 	var rewritten OffsetRange
+	kept := offset
 	if split != nil {
 		rewritten = OffsetRange{First: split.kept.BaseOffset(), Next: split.kept.NextOffset()}
 	} else {
 		end := endBelow(last, offset)
 		rewritten = OffsetRange{First: end, Next: end}
+		if end < offset && !isGapBelow(last, offset) {
+			kept = end
+		}
 	}
-	return l.recordTruncation(rewritten, offset, func(st *checkpoint.State) {
+	return l.recordTruncation(rewritten, kept, offset, func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
@@ -239,10 +244,24 @@ func endBelow(s *segment.Segment, offset int64) (end int64) {
 	return end
 }
 
+// isGapBelow reports whether the segment is known to have no batch with the offset before `offset`.
+func isGapBelow(s *segment.Segment, offset int64) bool {
+	if s.Acquire() != nil {
+		return false
+	}
+	defer s.Release()
+	var c segment.Scanner
+	if err := s.SeekOffset(&c, offset-1); err != nil {
+		return errors.Is(err, io.EOF)
+	}
+	b, err := c.Checked()
+	return err == nil && b.BaseOffset() >= offset
+}
+
 // recordTruncation records that the records after `rewritten` are removed. That range has the rest of a split batch,
-// or is empty. It changes the state, and caps the checkpoints at `end`. The manifest lists the segments until then,
-// so a crash leaves a whole log.
-func (l *Log) recordTruncation(rewritten OffsetRange, end int64, change func(*checkpoint.State)) error {
+// or is empty. No record below `kept` is removed. It changes the state, and caps the checkpoints at `end`. The
+// manifest lists the segments until then, so a crash leaves a whole log.
+func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change func(*checkpoint.State)) error {
 	from := rewritten.Next
 	count := l.files.Manifest().Truncations + 1
 	marks := l.epochs.NoteTruncation(end)
@@ -250,7 +269,7 @@ func (l *Log) recordTruncation(rewritten OffsetRange, end int64, change func(*ch
 		if rewritten.First < rewritten.Next {
 			edits = append(edits, m.Change(manifest.Rewritten, rewritten.First, rewritten.Next))
 		}
-		return append(edits, m.With(edits...).Change(manifest.Truncated, from, count))
+		return append(edits, m.With(edits...).Truncate(from, kept))
 	})
 	if err == nil {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
@@ -424,7 +443,7 @@ func (l *Log) restartLocked(offset int64) error {
 	// records where the log starts.
 	err := l.forgetProducers(offset)
 	if err == nil {
-		err = l.recordTruncation(OffsetRange{}, offset, func(st *checkpoint.State) {
+		err = l.recordTruncation(OffsetRange{}, 0, offset, func(st *checkpoint.State) {
 			st.LogStartOffset = max(st.LogStartOffset, offset)
 			st.RecoveryPoint, st.Producers = offset, false
 			st.FirstDirty, st.KnownGaps = 0, 0

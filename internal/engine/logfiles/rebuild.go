@@ -45,7 +45,7 @@ func (d *Dir) rebuild(s Segments) error {
 		edits = append(edits, manifest.Edit{Op: kind, Args: manifest.Args{number, from, to}})
 	}
 	if st.Truncations > 1 { // the state has only the offset of the last one
-		change(manifest.Truncated, 0, st.Truncations-1)
+		edits = append(edits, manifest.UnknownTruncations(number, st.Truncations-1))
 	}
 	if st.Truncations > 0 {
 		change(manifest.Truncated, st.TruncatedTo, st.Truncations)

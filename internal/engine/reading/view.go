@@ -2,9 +2,9 @@ package reading
 
 import (
 	"iter"
-	"math"
 	"slices"
 
+	"github.com/seglog/seglog/internal/base/cuts"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/manifest"
@@ -23,7 +23,7 @@ type View struct {
 	Point      manifest.Point     // the last change of the manifest that the segments reflect
 	Undecided  []replay.Undecided // only in a read-only log that has lost segments
 
-	cuts truncations // the lowest offset that each generation truncated
+	cuts cuts.List // the lowest offset that each generation truncated
 }
 
 // LocalStart returns the lowest offset that is read from local segments.
@@ -48,43 +48,9 @@ func (v *View) Offloaded(from int64) iter.Seq[*tier.Segment] {
 // Truncate begins a new generation, and records that all offsets >= lowest were removed.
 func (v *View) Truncate(lowest int64) {
 	v.Generation++
-	v.cuts = v.cuts.with(v.Generation, lowest)
+	v.cuts = slices.Clone(v.cuts) // a published list never changes
+	v.cuts.Add(cuts.Cut{Number: v.Generation, Offset: lowest}, v.Start)
 }
 
 // TruncatedSince returns the lowest offset that was truncated after the given generation, or math.MaxInt64.
-func (v *View) TruncatedSince(generation int64) int64 { return v.cuts.since(generation) }
-
-// truncations lists, for each generation, the lowest offset that was truncated. An iteration uses the
-// list to learn about truncations since its last step. Both generations and offsets increase along
-// the list, because a truncation replaces earlier entries with the same or a higher offset. A
-// published list never changes.
-type truncations []truncation
-
-type truncation struct{ generation, offset int64 }
-
-// maxTruncations bounds the list of truncations. Beyond it the two oldest entries are merged, so an
-// iteration that missed that many may get a spurious truncation error.
-const maxTruncations = 64
-
-func (t truncations) with(generation, offset int64) truncations {
-	n := len(t)
-	for n > 0 && t[n-1].offset >= offset {
-		n--
-	}
-	next := append(slices.Clone(t[:n]), truncation{generation, offset})
-	if len(next) > maxTruncations {
-		next[1].offset = next[0].offset
-		next = next[1:]
-	}
-	return next
-}
-
-// since returns the lowest offset that was truncated after the given generation.
-func (t truncations) since(generation int64) int64 {
-	for _, c := range t {
-		if c.generation > generation {
-			return c.offset
-		}
-	}
-	return math.MaxInt64
-}
+func (v *View) TruncatedSince(generation int64) int64 { return v.cuts.Since(generation) }

@@ -54,7 +54,7 @@ func (t *Tracker) Reached(group string, position int64, m Mark) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.groups[group]
-	p.read = max(p.read, min(position, t.sinceLocked(m)))
+	p.read = max(p.read, min(position, t.cuts.Since(int64(m))))
 }
 
 // Limit returns the offset that a group may commit in place of `offset`. That is lower if a running consumer has

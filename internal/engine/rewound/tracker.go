@@ -2,9 +2,10 @@ package rewound
 
 import (
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/base/cuts"
 )
 
 // Mark is a moment in the order of all rewinds in this process.
@@ -18,9 +19,6 @@ func Now() Mark { return Mark(clock.Load()) }
 // Never is the result of Since if there was no rewind.
 const Never = math.MaxInt64
 
-// maxCuts bounds the memory of a Tracker. Beyond it, a very old mark gets too low an offset.
-const maxCuts = 1024
-
 // Tracker tells the consumers and coordinators in this process where a partition has lost its end. Leader epochs
 // cannot do that for a log whose epochs are chosen by its program or by a broker.
 //
@@ -30,7 +28,7 @@ type Tracker struct {
 	running atomic.Int64 // see Begin
 
 	mu     sync.Mutex
-	cuts   []cut // both fields increase
+	cuts   cuts.List // numbered by marks
 	groups map[string]*progress
 
 	log       atomic.Pointer[opened]
@@ -38,23 +36,14 @@ type Tracker struct {
 	expected  int64      // see Expect; guarded by comparing
 }
 
-type cut struct {
-	at  Mark
-	end int64
-}
-
 // Note records that the offsets from `end` on may get other records. Call it before the next append.
 func (t *Tracker) Note(end int64) {
+	start := t.Start()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.cuts = slices.DeleteFunc(t.cuts, func(c cut) bool { return c.end >= end })
-	t.cuts = append(t.cuts, cut{Mark(clock.Add(1)), end})
+	t.cuts.Add(cuts.Cut{Number: clock.Add(1), Offset: end}, start)
 	for _, p := range t.groups {
 		p.rewind(end)
-	}
-	if len(t.cuts) > maxCuts {
-		t.cuts[1].end = t.cuts[0].end
-		t.cuts = t.cuts[1:]
 	}
 }
 
@@ -65,16 +54,7 @@ func (t *Tracker) Since(m Mark) int64 {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.sinceLocked(m)
-}
-
-func (t *Tracker) sinceLocked(m Mark) int64 {
-	for _, c := range t.cuts {
-		if c.at > m {
-			return c.end
-		}
-	}
-	return Never
+	return t.cuts.Since(int64(m))
 }
 
 // Hold delays truncations until Release. A coordinator holds the partition from its check for rewinds to its append.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/seglog/seglog/internal/base/cuts"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -75,6 +76,10 @@ type Manifest struct {
 	Segments []Segment
 	Swap     []Segment // the new segments of a swap that may or may not have happened
 	Changes  []Change
+
+	// Cuts has the truncations, numbered by their count. Those up to the count Inexact may have too low an offset.
+	Cuts    cuts.List
+	Inexact int64
 }
 
 // Point identifies a state of a log, such as that of its copy in a store. End is the log end offset, and a
@@ -323,6 +328,9 @@ func (m Manifest) With(edits ...Edit) *Manifest {
 	}) {
 		m.Segments, m.Swap, m.Changes = slices.Clone(m.Segments), slices.Clone(m.Swap), slices.Clone(m.Changes)
 	}
+	if slices.ContainsFunc(edits, func(e Edit) bool { return e.Op == Truncated }) {
+		m.Cuts = slices.Clone(m.Cuts)
+	}
 	for _, e := range edits {
 		m.apply(e)
 	}
@@ -360,6 +368,10 @@ func (m *Manifest) apply(e Edit) bool {
 		m.settle(m.Number)
 		m.Changes = slices.DeleteFunc(m.Changes, func(c Change) bool { return c.Kind == Conflict || c.Kind == Resumed })
 	case Truncated:
+		m.addCut(a)
+		if a[0] == 0 {
+			break
+		}
 		m.Truncations, m.Deleted = a[2], min(m.Deleted, a[1])
 		fallthrough
 	case Rewritten, Lost, Resumed, Conflict:
@@ -421,6 +433,7 @@ func (m *Manifest) add(c Change) {
 // edits returns the shortest list of edits that builds m.
 func (m *Manifest) edits() []Edit {
 	all := []Edit{edit(opLog, m.ID, m.Number, flag(m.Rebuilt), m.Shipped), Start(m.Start, m.Offloaded)}
+	all = append(all, m.cutEdits()...)
 	for _, c := range m.Changes {
 		all = append(all, edit(c.Kind, c.Number, c.From, c.To, flag(c.Crashed)))
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -126,4 +127,15 @@ func TestCatFollowReportsAnOverwrittenTruncation(t *testing.T) {
 	appendValue(t, log, "newer")
 	require.Equal(t, app.StatusFailed, <-f.status)
 	require.Contains(t, f.stderr.String(), "the log was truncated to offset 1")
+}
+
+func TestCatFollowsALogWhoseManifestIsRebuilt(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "orders-0")
+	require.Zero(t, runWithInput(t, "first\n", "append", path, "--create").status)
+	f := follow(t, path, "--to", "2")
+	require.Equal(t, "first", f.next())
+	require.NoError(t, os.Remove(filepath.Join(path, "seglog.manifest")))
+	appendLines(t, path, "second")
+	require.Equal(t, "second", f.next())
+	require.Zero(t, <-f.status)
 }

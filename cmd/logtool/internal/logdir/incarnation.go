@@ -10,15 +10,22 @@ import (
 	"github.com/seglog/seglog/internal/files/manifest"
 )
 
-// Incarnation returns a text that changes when the log is deleted and created again, or "" if that cannot be told.
-func (t Target) Incarnation(a *app.App) string {
-	var id checkpoint.UUID
+// TopicID returns the id of the log's topic, or zero if it has none.
+func (t Target) TopicID(a *app.App) checkpoint.UUID {
 	if t.Broker != nil {
-		id = t.Broker.TopicID()
-	} else if m, err := checkpoint.ReadPartitionMetadata(a.FS, filepath.Join(t.Path, layout.PartitionMetadataName)); err == nil {
-		id = m.TopicID
+		return t.Broker.TopicID()
 	}
-	if !id.IsZero() {
+	m, err := checkpoint.ReadPartitionMetadata(a.FS, filepath.Join(t.Path, layout.PartitionMetadataName))
+	if err != nil {
+		return checkpoint.UUID{}
+	}
+	return m.TopicID
+}
+
+// Incarnation returns a text that changes when the log is deleted and created again, or "" if that cannot be told.
+// It also changes when the log gets a topic id, or its manifest is rebuilt.
+func (t Target) Incarnation(a *app.App) string {
+	if id := t.TopicID(a); !id.IsZero() {
 		return id.String()
 	}
 	recorded := manifest.File{FS: a.FS, Path: filepath.Join(t.Path, layout.ManifestName)}

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -30,7 +31,8 @@ type source struct {
 	flat        *storefs.Flat // may be nil
 	outcomes    logdir.Outcomes
 	decoder     *decoding.Decoder
-	incarnation string // only for --follow
+	topicID     checkpoint.UUID // this and the next two fields are only for --follow
+	revision    string
 	truncations seglog.TruncationWatch
 
 	next, to     int64 // the remaining offset range
@@ -77,9 +79,9 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	s.warnOfLostEnds()
 	s.warnOfUnknownOutcomes()
 	if c.follow {
-		s.incarnation = t.Incarnation(c.app)
+		s.topicID = t.TopicID(c.app)
 		if log, ok := s.log.(*seglog.Log); ok {
-			s.truncations = log.WatchTruncations()
+			s.revision, s.truncations = log.Revision(0), log.WatchTruncations()
 		}
 	}
 	return s, nil
@@ -313,7 +315,7 @@ func (s *source) backward(ctx context.Context, budget int) (*lookup.Backward[hit
 // refresh picks up what another process has written.
 func (s *source) refresh() error {
 	err := s.log.Refresh()
-	if now := s.Incarnation(s.app); s.incarnation != "" && now != "" && now != s.incarnation {
+	if s.isRecreated() {
 		return app.NotFoundf("%s was deleted and created again, so its offsets start from 0", s.Name())
 	} else if err != nil {
 		return err
@@ -329,6 +331,17 @@ func (s *source) refresh() error {
 		s.next = at.Start
 	}
 	return nil
+}
+
+// isRecreated reports whether the log was deleted and created again since it was opened.
+func (s *source) isRecreated() (recreated bool) {
+	if now := s.TopicID(s.app); !s.topicID.IsZero() && !now.IsZero() && now != s.topicID {
+		return true
+	}
+	if log, ok := s.log.(*seglog.Log); ok {
+		_, recreated = log.ReplacedSince(s.revision)
+	}
+	return recreated
 }
 
 func (s *source) print(h *hit) (err error) {

@@ -1,0 +1,121 @@
+package seglog
+
+import (
+	"fmt"
+	"hash/crc32"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file tells from the records of a read-only log whether they were replaced.
+
+// sample has checksums of the record at an offset. A writer records a truncation before it changes the files. If a
+// reader opens the log in between, only a changed sample tells it later that it has seen the old records.
+// A changed sample also shows that an older copy of the log was put back, and has grown again.
+//
+// Compaction and packing change no record, but remove and regroup them. So an absent record shows nothing, and
+// neither does the checksum of other records than before.
+type sample struct {
+	offset int64
+	record uint32
+	// batch covers the records of the batch up to the offset, so a later split does not change it. There are
+	// `count` of them, from the offset `first` on. The count is 0 if only this checksum is known.
+	batch        uint32
+	first, count int64
+}
+
+// takeSamples samples the first offset that the latest truncation may have yet to remove, and the log's last offset.
+func (l *Log) takeSamples() {
+	first := max(l.files.Manifest().Cuts.Last().Offset, l.set().First().Base())
+	last := l.writes.End() - 1
+	if l.files.Manifest().Truncations == 0 {
+		first = last
+	}
+	for _, offset := range slices.Compact([]int64{min(first, last), last}) {
+		if s, ok := l.sampleAt(offset, 0); ok {
+			l.samples = append(l.samples, s)
+		}
+	}
+}
+
+// compareSamples returns the offset of the first sample that differs from l's records, or math.MaxInt64. The result
+// `confirmed` is the offset of the last sample before it that l still has, or -1.
+func (l *Log) compareSamples(samples ...sample) (changed, confirmed int64) {
+	confirmed = -1
+	for _, was := range samples {
+		now, found := l.sampleAt(was.offset, was.first)
+		switch {
+		case !found:
+		case was.count == 0 && (was.batch == now.batch || was.batch == now.record):
+			confirmed = was.offset
+		case was.count == 0 && l.mayBeRewritten(was.offset):
+		case was.count == 0, was.record != now.record, was.count == now.count && was.batch != now.batch:
+			return was.offset, confirmed
+		default:
+			confirmed = was.offset
+		}
+	}
+	return math.MaxInt64, confirmed
+}
+
+// mayBeRewritten reports whether compaction, packing or a repair has ever changed the segment with an offset.
+func (l *Log) mayBeRewritten(offset int64) bool {
+	m := l.files.Manifest()
+	covers := func(r manifest.Range) bool { return r.First <= offset && offset < r.Next }
+	return slices.ContainsFunc(m.Ranges(manifest.Rewritten), covers) || slices.ContainsFunc(m.Ranges(manifest.Lost), covers)
+}
+
+// sampleAt leaves out the records below the offset `from`. It fails if no record with the offset can be read.
+func (l *Log) sampleAt(offset, from int64) (_ sample, ok bool) {
+	set := l.set()
+	if offset < set.First().Base() {
+		return sample{}, false
+	}
+	seg := set.Floor(offset)
+	if seg.Acquire() != nil {
+		return sample{}, false
+	}
+	defer seg.Release()
+	var c segment.Scanner
+	if seg.SeekOffset(&c, offset) != nil {
+		return sample{}, false
+	}
+	b, err := c.Checked()
+	if err != nil {
+		return sample{}, false
+	}
+	s, batch := sample{offset: offset}, crc32.NewIEEE()
+	for r, err := range b.Records(nil) {
+		if err != nil || r.Offset > offset {
+			break
+		}
+		if r.Offset < from {
+			continue
+		}
+		if s.count == 0 {
+			s.first = r.Offset
+		}
+		s.count++
+		writeSampled(batch, r)
+		if r.Offset == offset {
+			alone := crc32.NewIEEE()
+			writeSampled(alone, r)
+			s.record, s.batch = alone.Sum32(), batch.Sum32()
+			return s, true
+		}
+	}
+	return sample{}, false
+}
+
+// writeSampled writes the bytes that a checksum covers. Revisions store checksums, so later releases must write the same.
+func writeSampled(sum io.Writer, r *record.Record) {
+	fmt.Fprintf(sum, "%d %d %s%s", r.Timestamp, len(r.Key), r.Key, r.Value)
+	for _, h := range r.Headers {
+		fmt.Fprintf(sum, " %s=%s", h.Key, h.Value)
+	}
+}
