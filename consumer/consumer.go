@@ -30,6 +30,8 @@ type Consumer struct {
 	local    localStore    // the coordinator, if it is in this process
 	readOnly bool          // another process writes dir
 	caller   atomic.Uint64 // see callOut
+	// ownsCommits says that a Queue or ExactlyOnce makes the commits, and no program.
+	ownsCommits bool
 
 	// life ends with Close, and background counts what runs until then.
 	life       context.Context
@@ -84,6 +86,12 @@ type partition struct {
 	checked rewound.Mark
 	// epochs has the leader epochs of what was read since place was set.
 	epochs epochRuns
+	// delivered is the offset after the last delivered record, or the position at which place was set. The offsets
+	// from there to the position have nothing to deliver.
+	delivered int64
+	// released is a position that releasePassed need not commit, and releaseAt is when it may try next.
+	released  int64
+	releaseAt time.Time
 	// seeks counts the times that place was set by other means than reading.
 	seeks  int
 	paused bool

@@ -46,6 +46,9 @@ type Processor struct {
 // offsets of its input. Each committed input record takes effect once, through crashes,
 // rebalances and timeouts. Read the output with seglog.ReadCommitted.
 //
+// If an output has reached its MaxBytes, ExactlyOnce waits while another group or a Hold can make room.
+// Otherwise it returns seglog.ErrFull.
+//
 // It runs until ctx ends, and returns the error of ctx. It returns earlier with an error of
 // work, with an error that would repeat (a missing partition, a record that is too large,
 // a damaged log), or with txn.ErrFenced when another instance takes the ID. In every case
@@ -67,6 +70,7 @@ func ExactlyOnce(ctx context.Context, coordinator *txn.Coordinator, processor Pr
 	if err != nil {
 		return err
 	}
+	c.ownsCommits = true
 	defer c.Close() // it commits nothing, so it has no error
 	if err := c.Subscribe(processor.Topics...); err != nil {
 		return err
@@ -102,6 +106,7 @@ func (p Processor) options(store *offsetslog.Store) Options {
 type loop struct {
 	c         *Consumer
 	producer  *txn.Producer
+	tx        *txn.Tx // the last one that was begun
 	processor Processor
 	work      Work
 	out       Output
@@ -146,22 +151,17 @@ func (l *loop) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var tx *txn.Tx
-	err = l.retry(ctx, func() (err error) {
-		tx, err = l.producer.Begin(ctx)
-		return err
-	})
-	if err != nil {
+	if err := l.begin(ctx); err != nil {
 		return err
 	}
 	if len(in) == 0 {
-		return tx.Abort(ctx)
+		return l.tx.Abort(ctx)
 	}
 	l.out.reset()
 	err = l.work(ctx, in, &l.out)
 	again := errors.Is(err, ErrAgain)
 	if err == nil {
-		err = l.commit(ctx, tx)
+		err = l.commitWithRoom(ctx)
 		again = passes(err)
 	}
 	if l.processor.Done != nil {
@@ -170,7 +170,7 @@ func (l *loop) round(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	aborted := l.retry(ctx, func() error { return tx.Abort(ctx) })
+	aborted := l.abort(ctx)
 	if !again {
 		return err
 	}
@@ -182,6 +182,20 @@ func (l *loop) round(ctx context.Context) error {
 	}
 	l.c.forgetPositions()
 	return l.c.wait(ctx, l.c.opts.RetryBackoff)
+}
+
+func (l *loop) begin(ctx context.Context) error {
+	return l.retry(ctx, func() error {
+		tx, err := l.producer.Begin(ctx)
+		if err == nil {
+			l.tx = tx
+		}
+		return err
+	})
+}
+
+func (l *loop) abort(ctx context.Context) error {
+	return l.retry(ctx, func() error { return l.tx.Abort(ctx) })
 }
 
 // poll returns now and then without records, so that an idle instance notices its fencing.

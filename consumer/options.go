@@ -116,7 +116,8 @@ type Options struct {
 	Isolation seglog.Isolation
 
 	// ManualCommit is enable.auto.commit=false. Otherwise everything that Poll has
-	// returned counts as done at the next Poll, and at Close.
+	// returned counts as done at the next Poll, and at Close. In a topic that the group holds (see
+	// [seglog.Dir.RetentionGroups]), Poll still moves your last commit past markers and aborted records.
 	ManualCommit bool
 	// AutoCommitInterval is auto.commit.interval.ms. 0 means 5 seconds. With an *offsetslog.Store, an
 	// unchanged offset is written again only after a hundredth of its retention.
@@ -157,7 +158,7 @@ type Options struct {
 	Listener Listener
 	Events   Events
 	// Logger gets one warning for each subscribed topic that does not exist, and the warnings
-	// about Events.Overtaken. Default: the Logger of the Dir, or else slog.Default().
+	// about Events.Reset and Events.Overtaken. Default: the Logger of the Dir, or else slog.Default().
 	Logger *slog.Logger
 }
 

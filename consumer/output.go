@@ -1,12 +1,17 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"iter"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -55,17 +60,52 @@ func (o *Output) reset() {
 
 func (o *Output) writeTo(ctx context.Context, tx *txn.Tx) error {
 	for _, tp := range o.partitions {
+		for batch := range o.batches(tp) {
+			_, err := tx.Append(ctx, tp.Topic, tp.Partition, batch...)
+			if errors.Is(err, seglog.ErrFull) {
+				return &fullError{err, tp}
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// batches yields the records of a partition, in parts that fit a batch.
+func (o *Output) batches(tp offsetslog.TopicPartition) iter.Seq[[]seglog.Record] {
+	return func(yield func([]seglog.Record) bool) {
 		topic := o.dir.TopicOptions(tp.Topic)
 		limit := min(int64(topic.MaxMessageBytes), topic.SegmentBytes)
 		for rest := o.records[tp]; len(rest) > 0; {
 			n := fitting(rest, limit)
-			if _, err := tx.Append(ctx, tp.Topic, tp.Partition, rest[:n]...); err != nil {
-				return err
+			if !yield(rest[:n]) {
+				return
 			}
 			rest = rest[n:]
 		}
 	}
-	return nil
+}
+
+// size returns how many bytes the records of a partition take in its log.
+func (o *Output) size(tp offsetslog.TopicPartition) (bytes int64, _ error) {
+	topic, now := o.dir.TopicOptions(tp.Topic), time.Now().UnixMilli()
+	var b record.Builder
+	for batch := range o.batches(tp) {
+		b.Reset(record.BuilderOptions{Codec: topic.Compression, Level: topic.CompressionLevel})
+		for _, r := range batch {
+			r.Timestamp = cmp.Or(r.Timestamp, now)
+			if err := b.Append(r); err != nil {
+				return 0, err
+			}
+		}
+		encoded, err := b.Build()
+		if err != nil {
+			return 0, err
+		}
+		bytes += int64(len(encoded))
+	}
+	return bytes, nil
 }
 
 // fitting counts the leading records that surely fit a batch of limit bytes, at least one.

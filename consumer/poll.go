@@ -220,6 +220,7 @@ func (c *Consumer) poll(ctx context.Context) ([]fetched, error) {
 		}
 		c.closeRetired()
 		c.maybeAutoCommit()
+		c.releasePassed(ctx)
 		err := c.locateDue(ctx)
 		read, failed := c.readAll()
 		if err == nil {
@@ -325,7 +326,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 	f.to = r.place
 	var cut *seglog.TruncationError
 	switch {
-	case err == nil, errors.Is(err, seglog.ErrClosed) && c.reopened(p, log):
+	case err == nil, errors.Is(err, seglog.ErrClosed) && c.reopened(p.TopicPartition, log):
 		return nil
 	case errors.As(err, &cut):
 		f.records = nil
@@ -338,7 +339,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 }
 
 // reopened reports whether the partition has got another log, or is about to.
-func (c *Consumer) reopened(p *partition, closed *seglog.Log) bool {
+func (c *Consumer) reopened(p offsetslog.TopicPartition, closed *seglog.Log) bool {
 	log, err := c.dir.Partition(p.Topic, p.Partition)
 	return err == nil && log != closed || errors.Is(err, seglog.ErrOffline)
 }
@@ -354,7 +355,7 @@ func (c *Consumer) accept(f fetched) (b Batch, ok bool, err error) {
 	if err := f.registerLocked(); err != nil {
 		return b, false, &PartitionError{p.TopicPartition, f.from.position, err}
 	}
-	p.place = f.to
+	f.advanceLocked()
 	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation}}, true, nil
 }
 
@@ -390,8 +391,15 @@ func (c *Consumer) move(f fetched) bool {
 	if f.p.seeks != f.seeks {
 		return false
 	}
-	f.p.place = f.to
+	f.advanceLocked()
 	return true
+}
+
+func (f *fetched) advanceLocked() {
+	f.p.place = f.to
+	if n := len(f.records); n > 0 {
+		f.p.delivered = f.records[n-1].Offset + 1
+	}
 }
 
 // await waits until something may have changed: there are records, somebody has called a
@@ -458,6 +466,9 @@ func (c *Consumer) dueLocked() time.Duration {
 	for _, p := range c.mu.order {
 		if p.position < 0 {
 			sooner(c.mu.locateAt)
+		}
+		if c.hasPassedLocked(p) {
+			sooner(p.releaseAt)
 		}
 	}
 	return max(0, due.Sub(now))

@@ -18,6 +18,7 @@ import (
 func (p *partition) setLocked(to place) {
 	p.place, p.reset, p.of = to, nil, seglog.Incarnation{}
 	p.epochs = nil
+	p.delivered, p.released = to.position, to.position
 	p.seeks++
 	if p.safe != nil {
 		p.generation = p.safe.Reset(to.position)
@@ -290,9 +291,7 @@ func (c *Consumer) reset(p *partition, seeks int, log *seglog.Log, from int64, c
 	if 0 <= from && from < log.Offsets().Start {
 		c.reportOvertaken(p.TopicPartition, from, to)
 	}
-	if c.opts.Events.Reset != nil {
-		c.opts.Events.Reset(p.TopicPartition, from, to, &PartitionError{p.TopicPartition, from, cause})
-	}
+	c.reportReset(p.TopicPartition, from, to, &PartitionError{p.TopicPartition, from, cause})
 	return nil
 }
 
@@ -312,10 +311,25 @@ func (c *Consumer) rewind(p *partition, seeks int, log *seglog.Log, from, to int
 			to = min(to, max(safe, log.Offsets().Start))
 		}
 	}
-	if c.settle(p, seeks, place{to, -1}) && c.opts.Events.Reset != nil {
-		c.opts.Events.Reset(p.TopicPartition, from, to, cause)
+	if c.settle(p, seeks, place{to, -1}) {
+		c.reportReset(p.TopicPartition, from, to, cause)
 	}
 	return nil
+}
+
+// reportReset reports that the consumer has set its position. The first position, with from = -1, is not logged.
+func (c *Consumer) reportReset(tp offsetslog.TopicPartition, from, to int64, cause error) {
+	if from >= 0 {
+		c.logger().Warn("a consumer has reset its position",
+			"group", c.opts.Group, "topic", tp.Topic, "partition", tp.Partition, "from", from, "to", to, "cause", cause)
+	}
+	if c.opts.Events.Reset != nil {
+		c.opts.Events.Reset(tp, from, to, cause)
+	}
+}
+
+func (c *Consumer) logger() *slog.Logger {
+	return c.dir.ReportingLogger(cmp.Or(c.opts.Logger, c.dir.Options().Logger, slog.Default()))
 }
 
 // reportOvertaken reports that the consumer skips the offsets [from, to), if there are any.
@@ -323,8 +337,7 @@ func (c *Consumer) reportOvertaken(tp offsetslog.TopicPartition, from, to int64)
 	if from >= to {
 		return
 	}
-	log := c.dir.ReportingLogger(cmp.Or(c.opts.Logger, c.dir.Options().Logger, slog.Default()))
-	condition.Overtaken(log, c.opts.Group, tp.Topic, tp.Partition, from, to)
+	condition.Overtaken(c.logger(), c.opts.Group, tp.Topic, tp.Partition, from, to)
 	if c.opts.Events.Overtaken != nil {
 		c.opts.Events.Overtaken(tp, from, to)
 	}

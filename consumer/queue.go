@@ -135,6 +135,7 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 	if err != nil {
 		return err
 	}
+	r.consumer.ownsCommits = true
 	defer func() { err = errors.Join(err, r.consumer.Close()) }()
 	if err := r.prepareTopics(); err != nil {
 		return err

@@ -19,6 +19,8 @@ type reader struct {
 	// next and stop belong to the iteration under way, if there is one.
 	next func() (record.Batch, error, bool)
 	stop func()
+	// stable is the offset of an open transaction that the iteration will reach, or 0.
+	stable int64
 
 	it    record.Iterator
 	batch record.Batch // it goes through its records, if have
@@ -123,6 +125,10 @@ func (r *reader) load() (bool, error) {
 		if divergent, cut := truncated(r.log, r.place); cut {
 			return false, &seglog.TruncationError{Offset: r.position, TruncatedTo: divergent, End: r.log.Offsets().End}
 		}
+		r.stable = r.end()
+		if r.isolation != seglog.ReadCommitted || r.stable >= r.log.HighWatermark() {
+			r.stable = 0
+		}
 		r.next, r.stop = iter.Pull2(r.log.Batches(context.Background(), r.position, &seglog.IterOptions{Isolation: r.isolation}))
 	}
 	for {
@@ -130,6 +136,7 @@ func (r *reader) load() (bool, error) {
 		switch {
 		case !ok:
 			r.close()
+			r.passToStable()
 			return false, nil
 		case err != nil:
 			return false, err
@@ -146,6 +153,19 @@ func (r *reader) load() (bool, error) {
 // new leader may begin with the marker of a transaction.
 func (r *reader) pass(b record.Batch) {
 	r.place = place{max(r.position, b.NextOffset()), b.LeaderEpoch()}
+	r.epochs.add(epochRun{r.position - 1, r.place})
+}
+
+// passToStable moves behind the aborted records whose marker follows the first record of an open transaction. The
+// iteration yields nothing for them.
+func (r *reader) passToStable() {
+	if r.position >= r.stable {
+		return
+	}
+	r.position = r.stable
+	if r.epoch >= 0 && r.log.EndOffsetForEpoch(r.epoch).EndOffset < r.position {
+		r.epoch = -1
+	}
 	r.epochs.add(epochRun{r.position - 1, r.place})
 }
 

@@ -46,8 +46,8 @@ func (c *Consumer) restart(f *fetched, log *seglog.Log) error {
 		return cause
 	}
 	start := log.Offsets().Start
-	if c.settle(f.p, f.seeks, place{start, -1}) && c.opts.Events.Reset != nil {
-		c.opts.Events.Reset(f.p.TopicPartition, f.from.position, start, cause)
+	if c.settle(f.p, f.seeks, place{start, -1}) {
+		c.reportReset(f.p.TopicPartition, f.from.position, start, cause)
 	}
 	c.wakeUp()
 	return nil

@@ -385,3 +385,18 @@ func TestRetentionWaitsThroughAReindex(t *testing.T) {
 	require.Equal(t, want, values(t, central.Dir()))
 	require.Len(t, log.Holds(), 1)
 }
+
+func TestTheHoldPassesAnAbortedTransaction(t *testing.T) {
+	dir, log := open(t, t.TempDir(), nil)
+	f := start(t, dir, newLink(t).url, forward.Options{})
+	for producer := range int64(2) { // before and after the first forwarded record
+		_, err := log.Append([]seglog.Record{{Value: []byte("aborted")}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: producer, Transactional: true}})
+		require.NoError(t, err)
+		_, err = log.EndTransaction(seglog.Producer{ID: producer}, seglog.Abort, nil)
+		require.NoError(t, err)
+		require.NoError(t, flush(t, f))
+		require.Equal(t, log.Offsets().End, expire(t, log))
+		add(t, log, 0, 1)
+		require.NoError(t, flush(t, f))
+	}
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -47,5 +48,26 @@ func TestRecordsThatReachTheDeliveryLimitAreCountedAndLogged(t *testing.T) {
 		w.ack("a", 1, 2, Release)
 		require.EqualValues(t, 2, w.GivenUp())
 		require.Contains(t, fmt.Sprint(w.dir.HealthWarnings()), "delivery limit (group=g, topic=jobs, partition=0, first_offset=1, last_offset=2")
+	})
+}
+
+func TestAGroupReleasesAnAbortedTransactionThatFillsTheLog(t *testing.T) {
+	clocked(t, Settings{Lookback: -1, ReadCommitted: true}, func(t *testing.T, w *world) {
+		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "g"}))
+		require.NoError(t, w.dir.SetTopicOptions("jobs", seglog.Options{MaxBytes: 8000, Sync: seglog.SyncNever}))
+		log, job := w.log("jobs"), []seglog.Record{{Value: []byte("job")}}
+		var err error
+		for n := int32(0); err == nil && n < 1000; n++ {
+			_, err = log.Append(job, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 1, Sequence: n, Transactional: true}})
+		}
+		require.ErrorIs(t, err, seglog.ErrFull)
+		_, err = log.EndTransaction(seglog.Producer{ID: 1}, seglog.Abort, nil)
+		require.NoError(t, err)
+		r := w.request("a", 10)
+		r.MaxWait = time.Second
+		require.Empty(t, w.run(r))
+		require.Equal(t, log.Offsets().End, log.Holds()[0].Offset)
+		_, err = log.Append(job, nil)
+		require.NoError(t, err)
 	})
 }
