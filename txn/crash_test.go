@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/logtest"
@@ -99,6 +100,7 @@ func threeProducers(n *node) (p [3]*Producer) {
 
 // requireWhole opens what a crash left, and checks each transaction.
 func requireWhole(t *testing.T, disk *logtest.Disk, fates map[string]fate, what any) {
+	testkit.RequireVerifyAgreesInDir(t, disk, "data", fmt.Sprint(what))
 	n := openNode(t, disk, manual)
 	defer n.shut()
 	for name, f := range fates {

@@ -93,6 +93,7 @@ func (c *compactable) compactTwice(l *seglog.Log) error {
 // unwritten, aborted or duplicate record may appear, and another compaction must succeed.
 func (c *compactable) requireLatest(t testing.TB, disk *logtest.Disk, what string) {
 	t.Helper()
+	testkit.RequireVerifyAgrees(t, disk, "log", what)
 	opts := compactableOptions(disk)
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err, what)

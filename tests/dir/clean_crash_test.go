@@ -117,6 +117,7 @@ func (d *compactionDriver) copy() *compactionDriver {
 // was appended by the driver, and that no key occurs twice below the first dirty offset.
 func (d *compactionDriver) requireSurvived(t testing.TB, disk *logtest.Disk, what string) {
 	t.Helper()
+	testkit.RequireVerifyAgreesInDir(t, disk, "logs", what)
 	dir, err := seglog.OpenDir("logs", compactionDriverOptions(disk))
 	require.NoError(t, err, what)
 	l, err := dir.Partition("topic", 0)

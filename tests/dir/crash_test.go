@@ -233,6 +233,7 @@ func (d *dirDriver) run(t testing.TB, disk *logtest.Disk) {
 
 // requireDirSurvived opens the directory after a crash and checks it against the claims.
 func requireDirSurvived(t testing.TB, disk *logtest.Disk, acked map[string]claim, what string) {
+	testkit.RequireVerifyAgreesInDir(t, disk, "logs", what)
 	opts := dirOptions
 	opts.FS = disk.FS()
 	requireDirReadable(t, disk, acked, what)

@@ -53,6 +53,7 @@ func (d *dirDriver) runJournaled(disk *logtest.Disk) {
 func requireReplayed(t testing.TB, disk *logtest.Disk, acked map[string]claim, what string) (restored int64) {
 	if journal.Exists(disk.FS(), "logs") {
 		requireDirReadable(t, disk, acked, what+", before the replay")
+		testkit.RequireVerifyAgreesInDir(t, disk, "logs", what+", before the replay")
 	}
 	logs, err := journal.Replay(disk.FS(), "logs", false)
 	require.NoError(t, err, what)

@@ -210,6 +210,7 @@ func crashable(t *testing.T) (*history, answers) {
 }
 
 func requireSurvived(t *testing.T, disk *logtest.Disk, want answers, what string) {
+	testkit.RequireVerifyAgrees(t, disk, "log", what)
 	l, err := seglog.Open("log", options(disk))
 	require.NoError(t, err, what)
 	require.Equal(t, want, answersOf(l), what)

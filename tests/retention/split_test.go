@@ -59,6 +59,7 @@ func splittable(t *testing.T, codec record.Codec) (*logtest.Disk, []seglog.Recor
 // requireKept checks that a reader and a writer find the same first records of `all`, at least those below offset,
 // and that the next append survives a power cut.
 func requireKept(t *testing.T, disk *logtest.Disk, all []seglog.Record, offset int64, when string) {
+	testkit.RequireVerifyAgrees(t, disk, "log", when)
 	opts := splitOptions(disk)
 	opts.ReadOnly = true
 	reader := testkit.OpenLog(t, "log", opts)

@@ -62,6 +62,7 @@ func requireTiersSurvived(t *testing.T, c logtest.Crash, remote *testkit.Remote,
 			t.Log(c)
 		}
 	}()
+	testkit.RequireVerifyAgrees(t, c.Disk, "log", c.String(), func(o *seglog.Options) { o.Remote.Store = remote.Store.Clone().Client() })
 	alone := testkit.Small
 	alone.FS = c.Disk.Kill().FS()
 	if l, err := seglog.Open("log", alone); err == nil {
