@@ -59,7 +59,7 @@ func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err 
 	if timestamp >= 0 {
 		return l.OffsetForTime(timestamp)
 	}
-	for r, err := range l.Records(context.Background(), l.logStart(), &IterOptions{Isolation: ReadLogEnd}) {
+	for r, err := range l.Records(context.Background(), FromStart, &IterOptions{Isolation: ReadLogEnd}) {
 		if err != nil {
 			return at, false, fmt.Errorf("offset for time %d: %w", timestamp, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -36,11 +37,17 @@ type ReadResult struct {
 func (l *Reader) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	r := lookup.Get()
 	defer r.Put()
-	res, err := l.read(r, l.OrStart(offset), maxBytes, opts)
-	if err != nil {
-		return ReadResult{}, fmt.Errorf("read at offset %d: %w", offset, l.Log.Damaged(err))
+	for {
+		from := l.OrStart(offset)
+		res, err := l.read(r, from, maxBytes, opts)
+		if err == nil {
+			return res, nil
+		}
+		startMoved := l.OrStart(offset) != from
+		if !startMoved || !errors.Is(err, fault.ErrOffsetOutOfRange) {
+			return ReadResult{}, fmt.Errorf("read at offset %d: %w", offset, l.Log.Damaged(err))
+		}
 	}
-	return res, nil
 }
 
 func (l *Reader) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (res ReadResult, err error) {

@@ -24,6 +24,8 @@ type testLog struct {
 	opts    segment.Options
 	codec   record.Codec
 	damaged []error
+
+	onAcquire func() // runs before a reader gets a segment
 }
 
 func newTestLog(t *testing.T, opts segment.Options) *testLog {
@@ -76,13 +78,19 @@ func (l *testLog) truncate(offset int64) {
 	l.publish(func(v *View) { v.Truncate(offset) })
 }
 
-func (l *testLog) Closed() error                            { return nil }
-func (l *testLog) Limit(Limit) int64                        { return l.End.Load() }
-func (l *testLog) LoadProducers() error                     { return nil }
-func (l *testLog) SettledEnd() int64                        { return l.End.Load() }
-func (l *testLog) Acquire(s *segment.Segment, _ bool) error { return s.Acquire() }
-func (l *testLog) MaxDecompressed() int64                   { return 0 }
-func (l *testLog) Store() *tier.Cache                       { return nil }
+func (l *testLog) Closed() error          { return nil }
+func (l *testLog) Limit(Limit) int64      { return l.End.Load() }
+func (l *testLog) LoadProducers() error   { return nil }
+func (l *testLog) SettledEnd() int64      { return l.End.Load() }
+func (l *testLog) MaxDecompressed() int64 { return 0 }
+func (l *testLog) Store() *tier.Cache     { return nil }
+
+func (l *testLog) Acquire(s *segment.Segment, _ bool) error {
+	if l.onAcquire != nil {
+		l.onAcquire()
+	}
+	return s.Acquire()
+}
 
 var errWouldWait = errors.New("the reader waits for an append")
 

@@ -132,7 +132,7 @@ func (d *offsetsDumper) partition(ctx context.Context, dir dumpedDir) error {
 	defer log.Close()
 	d.dir = dir
 	opts := &seglog.IterOptions{Isolation: seglog.ReadLogEnd, SkipDamaged: true}
-	for b, err := range log.Batches(ctx, log.Offsets().Start, opts) {
+	for b, err := range log.Batches(ctx, seglog.FromStart, opts) {
 		switch {
 		case errors.Is(err, seglog.ErrCorrupt):
 			d.complain(err)
