@@ -6,10 +6,11 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
-	"github.com/stretchr/testify/require"
 )
 
 // Driver runs operations on a log and records them in the model.
@@ -136,6 +137,11 @@ func (d *Driver) DeleteBefore(offset int64) {
 // appended, and that the log accepts new appends.
 func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what string) {
 	RequireVerifyAgrees(t, c.Disk, "log", what)
+	RequireOpensWhole(t, c, opts, what)
+}
+
+// RequireOpensWhole is RequireSurvived for a disk on which Verify may find damage.
+func RequireOpensWhole(t testing.TB, c logtest.Crash, opts seglog.Options, what string) {
 	opts.FS = c.Disk.FS()
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err, what)
