@@ -276,7 +276,7 @@ type dirServices interface {
 
 // newLog returns a log that is not open yet. opts must already be resolved.
 func newLog(dir string, opts Options) *Log {
-	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
+	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.files.Compacted = opts.CleanupPolicy == CleanupCompact || opts.CleanupPolicy == CleanupCompactDelete
 	l.epochs = epochs.New(epochsLog{l}, l.files, epochs.Options{
@@ -293,7 +293,17 @@ func newLog(dir string, opts Options) *Log {
 		Log: readLog{l}, View: &l.view, End: l.writes.EndCounter(),
 		Changes: &l.arrivals.Signal, Ring: l.arrivals.Ring, Stop: l.life.stop, ReadOnly: opts.ReadOnly,
 	}
+	l.useCache(newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), opts.LookupBytes)
 	return l
+}
+
+// useCache gives the log a position cache of the given size, or none if places is nil.
+func (l *Log) useCache(places *segment.Places, bytes int64) {
+	l.places = places
+	if places == nil {
+		bytes = 0
+	}
+	l.reader.UseCache(bytes)
 }
 
 // abortCompaction stops a running compaction, and does not wait for it. The compaction cannot change

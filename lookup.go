@@ -40,7 +40,7 @@ const (
 //
 // The search picks the segment by its largest timestamp, and uses the time index to find a position
 // in the segment. If timestamps never decrease, it then scans one or two index intervals, or three after
-// a run of equal timestamps of any length. Where the position cache covers the segment (see
+// a run of equal timestamps of any length. In a batch that the position cache has (see
 // Options.LookupBytes), it does a binary search instead. The time index has no entries for records that
 // are older than an earlier one, so the search may scan all of those.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {

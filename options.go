@@ -209,13 +209,13 @@ type Options struct {
 	// Unless you lower MaxOpenSegments, up to 8,192 additional segments per process keep their
 	// mappings for look-ups, without holding a descriptor.
 	MaxOpenSegments int
-	// LookupBytes limits the memory that speeds up Get and OffsetForTime. The memory is allocated on
-	// demand. Default: 48 MiB, enough for the positions of nine million records, or of 30 million
-	// small ones in batches of 100. It also holds decompressed batches that were read twice within a
-	// short time. Memory above the default holds them from their first read. So for fast random gets in a
-	// compressed log, add 1.2 times the uncompressed size of the records that you read.
+	// LookupBytes limits the memory that speeds up repeated look-ups in compressed batches, and in batches of at
+	// least 4 KiB. The memory is allocated on demand. Default: 48 MiB, enough for the positions of 30 million
+	// small records in batches of 100. It also holds decompressed batches that were read twice within a
+	// short time. Memory above the default holds them from their third read, whenever that comes. So for fast
+	// random gets in a compressed log, add 1.2 times the uncompressed size of the records that you read.
 	//
-	// Maximum: 64 GiB. A negative value disables this cache and memory-mapped reads. Both are always
+	// Maximum: 64 GiB. With 1, nothing is cached. A negative value also disables memory-mapped reads. Both are always
 	// disabled on Windows and on 32-bit platforms. A Dir uses DirOptions.LookupBytes instead.
 	LookupBytes int64
 	// AheadBytes is how many zero bytes seglog may preallocate at the end of the active segment, so

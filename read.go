@@ -13,7 +13,7 @@ import (
 // because it was compacted away or holds a transaction marker, gives a *GapError with the offset of
 // the next record, where Records would continue. Damage gives a *CorruptionError. The batch is
 // checked and, if compressed, decompressed: the cost is at most that of one batch, and one allocation,
-// or two if the record has headers. Further gets in that batch cost less; see Options.LookupBytes.
+// or two if the record has headers. Repeated gets in a large or compressed batch cost less; see Options.LookupBytes.
 func (l *Log) Get(offset int64) (Record, error) {
 	rec, _, err := l.reader.Get(offset, nil)
 	return rec, err

@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/files/mapped"
 )
 
-func TestProbesIncludeTheEntriesOfTheInterpolation(t *testing.T) {
+func TestProbesAreThoseOfABinarySearch(t *testing.T) {
 	x, err := Create(filepath.Join(t.TempDir(), "00000000000000000000.index"), 0, Options{})
 	require.NoError(t, err)
 	defer x.Close()
@@ -20,5 +20,5 @@ func TestProbesIncludeTheEntriesOfTheInterpolation(t *testing.T) {
 	for _, p := range mapped.Probes(x, 505) {
 		slots = append(slots, p.Slot)
 	}
-	require.Equal(t, []int{0, 100, 46, 54, 50, 52, 51}, slots)
+	require.Equal(t, []int{50, 75, 62, 56, 53, 51}, slots)
 }

@@ -42,7 +42,7 @@ func (s *Segment) seek(c *Scanner, offset int64, entry index.Entry, b Bound, unt
 		return s.corrupt(0, 0, s.base, b.Upper-1, errEmptied)
 	}
 	if entry.Position == 0 {
-		return c.SkipTo(offset)
+		return c.skipTo(offset)
 	}
 	// The first read happens here and not deep in holds, because each return after a system call is slow.
 	first, err := c.window(min(record.HeaderSize, max(0, end-entry.Position)))
@@ -55,7 +55,7 @@ func (s *Segment) seek(c *Scanner, offset int64, entry index.Entry, b Bound, unt
 			c.Trace.Scan(0)
 		}
 	}
-	return c.SkipTo(offset)
+	return c.skipTo(offset)
 }
 
 // traceEntry records that the search for offset starts a scan at the index entry e.
@@ -126,21 +126,6 @@ func (c *Scanner) beginsAbove(offset int64) error {
 	return nil
 }
 
-// skipBelow advances to the first batch whose last offset is >= offset.
-func (c *Scanner) skipBelow(offset int64) error {
-	for {
-		c.skipHeld(offset)
-		h, err := c.Header()
-		if err != nil {
-			return err
-		}
-		if h.LastOffset >= offset {
-			return nil
-		}
-		c.pass()
-	}
-}
-
 func (s *Segment) floor(offset int64) index.Entry {
 	if s.open.index == nil {
 		return index.Entry{Offset: s.base}
@@ -168,6 +153,7 @@ func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 // there. If the index entry does not match its batch, the scan begins at the offset `start` instead.
 // A timestamp that may be damaged is a *CorruptionError. A run of equal timestamps is read once; see skipRun.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
+	s.mapForLookup(s.size.Load())
 	e := timeindex.Entry{Timestamp: record.NoTimestamp, Offset: s.base}
 	if s.open.time != nil {
 		e = s.timeBelow(timestamp)

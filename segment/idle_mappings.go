@@ -65,7 +65,7 @@ func (s *Segment) idleLocked() error {
 		if !p.restWanted.Load() || !p.restWanted.Swap(false) {
 			return nil
 		}
-	case s.open.onlyRead && s.memory.owner.Load() != 0 && p.mayRest && !s.faulted():
+	case s.open.onlyRead && s.servedLookups() && p.mayRest && !s.faulted():
 		if p.addResting(1) {
 			return s.restLocked()
 		}
@@ -73,6 +73,10 @@ func (s *Segment) idleLocked() error {
 		p.restWanted.Store(true)
 	}
 	return s.closeFilesLocked()
+}
+
+func (s *Segment) servedLookups() bool {
+	return s.memory.owner.Load() != 0 || (s.memory.lookedUp.Load() && s.memory.current.Load() != nil)
 }
 
 func (s *Segment) faulted() bool {

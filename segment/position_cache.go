@@ -12,24 +12,17 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// The sparse index narrows a record's position down to a few kilobytes. To find the record in that
-// range, a look-up must scan the batches and records before it. Each of them gives the position of the
-// next, so the scan causes one CPU cache miss after another. The position cache (Places) avoids this
-// scan for index intervals that were looked up before. It stores the position of each record, in two to
-// six bytes, and the batch header fields needed to decode the records. A look-up then touches only the
-// record itself.
+// An ordinary look-up checks the whole batch of its record, and steps over the records before it. The position cache
+// (Places) avoids that for index intervals that were looked up before. It stores the position and a two-byte checksum
+// of each record, and the batch header fields needed to decode the records. A look-up then touches only the record
+// itself. That pays only in large or compressed batches, so a Log offers no others.
 //
 // Entries are dropped whenever they might become stale. An interval is cached only after its checksums,
 // its batch order and all its records are validated. It stays cached only until the segment is closed
 // or truncated. A file may also be truncated externally, or a disk may return different bytes, so each
-// look-up verifies what it reads. It uses the batch CRC if the record is alone in its batch, and a
-// two-byte checksum of the record otherwise. If another process may truncate and rewrite the log, the
+// look-up verifies the record's checksum. If another process may truncate and rewrite the log, the
 // batch's CRC field must also equal the cached CRC. Control batches and old message formats are not
-// cached. For compressed batches, see position_cache_compressed.go. On a cache miss the look-up scans the
-// interval.
-//
-// Huge pages for this memory give no measurable gain, and the kernel offers none for a mapped file
-// that is being written.
+// cached. For compressed batches, see position_cache_compressed.go.
 
 // Places is the position cache: it maps offsets to record positions. Any number of segments may
 // share it, and it is safe for concurrent use. Look-ups take no lock. When it is full it evicts
@@ -112,9 +105,8 @@ type known struct {
 	first      int64  // offset of the first record; entry i is for offset first+i
 	newest     int64  // timestamp of the last record, if rising is set
 
-	// The table has one entry per record, followed by one per non-empty batch; see the layout
-	// below. If every batch has one record, batch entries and record checksums are omitted. The
-	// table is empty if look-ups must scan the interval.
+	// The table has one entry per non-empty batch, followed by one per record; see the layout
+	// below. The table is empty if look-ups must scan the interval.
 	records, batches int32
 	copyBytes        int32 // size of the decompressed records after the table, or 0
 }
@@ -122,8 +114,8 @@ type known struct {
 // Layout of an interval's table, with sizes in bytes. Positions are relative to known.start, and
 // offsets are relative to known.first.
 //
-//	record:  position 2 or, if wide, 4; 0 for an offset gap | checksum 2, if there are batches
 //	batch:   position 4 (top bit: LogAppendTime) | base offset 4 | timestamp 8 | checksum 4
+//	record:  position 2 or, if wide, 4; 0 for an offset gap | checksum 2
 const (
 	placeBatch    = 20
 	placeAppended = 1 << 31
@@ -137,10 +129,8 @@ func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 	if w.shift > 0 && len(w.places) > 0 {
 		k.shift, k.records = w.shift, int32(w.records)
 	}
-	if len(w.batches) < w.records || len(w.copied) > 0 {
-		k.batches, k.copyBytes = int32(len(w.batches)), int32(len(w.copied))
-	}
-	if k.length() > maxIntervalBytes {
+	k.batches, k.copyBytes = int32(len(w.batches)), int32(len(w.copied))
+	if k.batches == 0 || k.length() > maxIntervalBytes {
 		k.records, k.batches, k.copyBytes = 0, 0, 0
 	}
 	// Allocate at least one extra byte, so that an empty table does not point into another object.
@@ -149,17 +139,15 @@ func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 	v.known = k
 	v.used.Store(true)
 	table := v.table()[:0]
+	for i := range int(v.batches) {
+		table = w.batches[i].appendTo(table, v.first)
+	}
 	for i := range v.entries() {
 		place := w.places[i]
 		if table = le.AppendUint16(table, uint16(place)); v.wide {
 			table = le.AppendUint16(table, uint16(place>>16))
 		}
-		if v.batches > 0 {
-			table = le.AppendUint16(table, w.checks[i])
-		}
-	}
-	for i := range int(v.batches) {
-		table = w.batches[i].appendTo(table, v.first)
+		table = le.AppendUint16(table, w.checks[i])
 	}
 	copy(v.copied(), w.copied)
 	return v
@@ -183,32 +171,34 @@ func (k *known) entries() int { return (int(k.records)-1)>>k.shift + 1 }
 
 // width is how many bytes the table has for each record.
 func (k *known) width() int {
-	switch {
-	case k.batches > 0 && k.wide:
+	if k.wide {
 		return 6
-	case k.batches > 0 || k.wide:
-		return 4
 	}
-	return 2
+	return 4
+}
+
+// entry returns the table from the entry of record i on.
+func (v *interval) entry(i int) []byte {
+	return v.table()[placeBatch*int(v.batches)+v.width()*(i>>v.shift):]
 }
 
 // at returns the position of record i relative to start, or 0 if that offset has no record. With groups,
 // it is the position of the group.
 func (v *interval) at(i int) uint32 {
-	b := v.table()[v.width()*(i>>v.shift):]
+	b := v.entry(i)
 	if v.wide {
 		return le.Uint32(b)
 	}
 	return uint32(le.Uint16(b))
 }
 
-// check returns the checksum of record i. The table must have batch entries.
-func (v *interval) check(i int) uint16 { return le.Uint16(v.table()[v.width()*(i>>v.shift+1)-2:]) }
+// check returns the checksum of record i.
+func (v *interval) check(i int) uint16 { return le.Uint16(v.entry(i)[v.width()-2:]) }
 
 // batchOf returns the position, origin and CRC of the last batch that begins at or before `place`, a
-// position relative to the start of the interval. The table must have batch entries.
+// position relative to the start of the interval.
 func (v *interval) batchOf(place uint32) (at uint32, o record.Origin, crc uint32) {
-	table := v.table()[v.width()*v.entries():]
+	table := v.table()
 	low, high := 0, int(v.batches)
 	for high-low > 1 {
 		if middle := (low + high) / 2; le.Uint32(table[placeBatch*middle:])&^placeAppended <= place {
@@ -241,10 +231,8 @@ func (t *placeTable) ways(owner uint64, slot int) []atomic.Pointer[interval] {
 	return t.slots[hashOf(owner, slot)>>t.shift*placeWays:][:placeWays]
 }
 
-// find returns the cached interval that ends with the index entry number `slot`, or nil. i is the
-// number of the record that the caller will look up, and find prefetches the table entry of that
-// record. The prefetch does not wait for the interval's header to load, so it assumes the most common
-// entry width, four bytes.
+// find returns the cached interval that ends with the index entry number `slot`, or nil. It prefetches the table
+// entry of record i, on the guess that the interval is one batch.
 func (p *Places) find(owner uint64, slot int, i int64) *interval {
 	t := p.table.Load()
 	if t == nil || owner == 0 {
@@ -256,7 +244,7 @@ func (p *Places) find(owner uint64, slot int, i int64) *interval {
 		if v == nil {
 			continue
 		}
-		prefetch.Bytes(uintptr(unsafe.Pointer(v))+unsafe.Sizeof(*v)+uintptr(4*i), 1)
+		prefetch.Bytes(uintptr(unsafe.Pointer(v))+unsafe.Sizeof(*v)+placeBatch+uintptr(4*i), 1)
 		if v.owner == owner && int(v.slot) == slot {
 			if !v.used.Load() { // usually set already; avoid dirtying the cache line
 				v.used.Store(true)

@@ -63,8 +63,9 @@ func (s *Segment) endsWith(end index.Entry, e timeindex.Entry) (ok bool) {
 	if e.Timestamp < 0 || e.Offset != end.Offset || end.Position+record.HeaderSize > s.size.Load() {
 		return false
 	}
-	memory := s.mappedTo(end.Position + record.HeaderSize)
-	if memory == nil {
+	to := end.Position + record.HeaderSize
+	memory := s.mappedTo(to)
+	if memory == nil || s.memory.current.Load().residentFrom(end.Position, to, false) < to {
 		return false
 	}
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)

@@ -56,7 +56,7 @@ type Scanner struct {
 func (c *Scanner) Reset(s *Segment, pos, end int64) {
 	c.seg, c.pos, c.end, c.size = s, pos, end, 0
 	c.chunk = seekChunk
-	c.copying = copying{calls: pos + scanChunk} // a look-up needs no mapping
+	c.copying = copying{copySize: firstCopy, mapFrom: pos + scanChunk}
 	c.neighbours = neighbours{last: s.base - 1, bound: Unbounded, passed: -1}
 	c.Forget()
 }
@@ -65,7 +65,8 @@ func (c *Scanner) Reset(s *Segment, pos, end int64) {
 func (c *Scanner) Forget() {
 	c.buf = c.buf[:0]
 	c.start = c.pos
-	c.source, c.seen, c.walking, c.ahead = fromFile, false, false, 0
+	c.copied, c.seen, c.walking = false, false, false
+	c.ahead = 0
 }
 
 // Extend sets a new end position for the scan. The end moves forward after appends, and backward after
@@ -215,13 +216,6 @@ func (c *Scanner) Checked() (record.Batch, error) {
 	if batch, ok := c.Held(); ok {
 		return batch, nil
 	}
-	if !c.seen && c.copyAhead() {
-		if batch, ok := c.Held(); ok {
-			return batch, nil
-		}
-		c.calls = c.pos + callChunk // the batch is too large to copy, or is invalid
-		c.uncopied = c.calls
-	}
 	batch, err := c.Batch()
 	if err != nil {
 		return record.Batch{}, err
@@ -321,7 +315,7 @@ func (c *Scanner) damage(length, first, last int64, err error) error {
 // the file.
 func (c *Scanner) window(n int64) ([]byte, error) {
 	off := c.pos - c.start
-	if off >= 0 && off+n <= int64(len(c.buf)) && c.source != fromAhead {
+	if off >= 0 && off+n <= int64(len(c.buf)) {
 		return c.buf[off : off+n], nil
 	}
 	if err := c.seg.checkOpen(); err != nil {
@@ -337,7 +331,9 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	c.buf = c.buf[:want]
 	c.chunk = min(2*c.chunk, scanChunk)
 	got, err := c.seg.readAtLeast(c.buf, c.pos, int(n))
-	c.buf, c.start, c.source = c.buf[:got], c.pos, fromFile
+	c.buf, c.start = c.buf[:got], c.pos
+	c.copied = false
+	c.seg.memory.noteRead(c.pos, c.pos+int64(got))
 	if int64(got) >= n {
 		return c.buf[:n], nil
 	}
@@ -352,7 +348,8 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 // as much as copying about 14 KiB, so a batch counts as large from that size on.
 func (c *Scanner) Skip() {
 	if c.pass() {
-		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
+		c.chunk, c.copySize = 2*record.HeaderSize, 2*record.HeaderSize
+		c.mapFrom = c.pos + scanChunk
 	}
 }
 
@@ -362,7 +359,8 @@ func (c *Scanner) pass() (large bool) {
 	large = c.size >= 14<<10
 	c.Advance()
 	if large && c.ahead == c.pos {
-		c.buf, c.start, c.source = append(c.buf[:0], c.frame[:]...), c.pos, fromFile
+		c.buf, c.start = append(c.buf[:0], c.frame[:]...), c.pos
+		c.copied = false
 	}
 	return large
 }

@@ -1,9 +1,68 @@
 package segment
 
 import (
+	"errors"
+	"runtime/debug"
+
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
 )
+
+// This file has the scan of a look-up, from an index entry to the batch of an offset.
+
+// SkipTo advances to the first batch, from the current one on, whose last offset is at or above offset.
+// It returns io.EOF if there is none. It skips damaged bytes; see SeekBehind.
+//
+// Right after Reset, it steps over the batch headers in the mapped file, and copies only that batch. Where it cannot
+// use the mapping, it fetches the batch with one pread.
+func (c *Scanner) SkipTo(offset int64) error {
+	if len(c.buf) > 0 || c.seg.checkOpen() != nil || c.skipMapped(offset) {
+		return c.skipTo(offset)
+	}
+	return c.readToBatch(offset)
+}
+
+// skipTo is SkipTo without a choice of the first read.
+func (c *Scanner) skipTo(offset int64) error {
+	err := c.skipBelow(offset)
+	if err == nil || !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return c.seg.SeekBehind(c, offset, err)
+}
+
+// skipBelow advances to the first batch whose last offset is >= offset.
+func (c *Scanner) skipBelow(offset int64) error {
+	for {
+		c.skipIn(c.buf, c.start, offset)
+		h, err := c.Header()
+		if err != nil {
+			return err
+		}
+		if h.LastOffset >= offset {
+			return nil
+		}
+		c.pass()
+	}
+}
+
+// skipMapped calls skipIn on the mapping, and copies the batch at which that stops, with the next header. It reports
+// whether all those bytes could be read from the mapping.
+func (c *Scanner) skipMapped(offset int64) (ok bool) {
+	c.seg.mapForLookup(c.end)
+	defer c.seg.memory.catch(debug.SetPanicOnFault(true), &ok)
+	for needed := c.pos + record.HeaderSize; c.pos < c.end; {
+		memory := c.mapped(c.pos, min(needed, c.end))
+		if memory == nil {
+			break
+		}
+		needed = min(c.skipIn(memory, 0, offset), c.end)
+		if needed <= int64(len(memory)) {
+			return c.fill(memory[c.pos:needed])
+		}
+	}
+	return false
+}
 
 // Positions of fields in the header of a batch of magic 2.
 const (
@@ -12,42 +71,50 @@ const (
 	lastOffsetDeltaField = 23
 )
 
-// skipHeld is the fast path of a look-up's scan. It passes the buffered batches whose last offset is below
-// `offset`. It makes the checks of Header, so it passes a
-// batch only if the next header confirms its offsets. Anything unusual is left to Header.
-func (c *Scanner) skipHeld(offset int64) {
-	at := c.pos - c.start
-	if c.seen || c.suspect != 0 || c.Trace != nil || c.source == fromAhead || at < 0 || len(c.buf) == 0 {
-		return
+// skipIn passes the batches whose last offset is below `offset`. It reads their headers from b, which has the bytes of
+// the file from the position `start` on. It makes the checks of Header, so it passes a batch only if the next header
+// confirms its offsets. Anything unusual is left to Header.
+//
+// It returns the position up to which bytes are needed next: the end of the first header that it has not read.
+func (c *Scanner) skipIn(b []byte, start, offset int64) (needed int64) {
+	if c.seen || c.suspect != 0 || c.pos < start {
+		return c.pos + record.HeaderSize
 	}
 	if c.bound.Sealed {
 		offset = min(offset, c.bound.Upper)
 	}
-	buf, end := c.buf, c.end-c.start
-	for last := c.last; at+record.HeaderSize <= int64(len(buf)); {
-		h := (*[record.HeaderSize]byte)(buf[at:])
+	pos, last := c.pos, c.last
+	for pos-start+record.HeaderSize <= int64(len(b)) {
+		h := (*[record.HeaderSize]byte)(b[pos-start:])
 		first := int64(be.Uint64(h[:]))
 		size := int64(be.Uint32(h[lengthField:])) + record.LogOverhead
-		if int8(h[magicField]) != record.MagicV2 || size < record.HeaderSize || at+size > end || first <= last {
-			return
+		if int8(h[magicField]) != record.MagicV2 || size < record.HeaderSize || pos+size > c.end || first <= last {
+			break
 		}
-		if pos := c.start + at; pos > c.pos { // this header confirms the previous batch
+		if pos > c.pos { // this header confirms the previous batch
 			c.passed, c.before, c.last = c.pos, c.last, last
 			c.moveTo(pos)
 		}
 		last = lastOffsetIn(h)
-		if last >= offset || last < first || last-c.seg.base >= MaxSpan {
-			return
+		if last < first || last-c.seg.base >= MaxSpan {
+			break
 		}
-		at += size
+		if c.Trace != nil {
+			c.Trace.Batch(pos, record.Summary{Size: int(size), BaseOffset: first, LastOffset: last})
+		}
+		pos += size
+		if last >= offset {
+			break
+		}
 	}
+	return pos + record.HeaderSize
 }
 
 // skipFromEntry is the fast path of holds. c is at the position of e, where the log has the given header. If
 // that batch ends with the offset of e and can be passed, skipFromEntry moves toward offset and returns true.
 func (c *Scanner) skipFromEntry(header []byte, e index.Entry, offset int64) bool {
 	if len(header) == record.HeaderSize && lastOffsetIn((*[record.HeaderSize]byte)(header)) == e.Offset {
-		c.skipHeld(offset)
+		c.skipIn(c.buf, c.start, offset)
 	}
 	return c.pos > e.Position
 }

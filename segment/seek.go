@@ -2,12 +2,16 @@ package segment
 
 import (
 	"cmp"
+	"errors"
+	"io"
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
 )
 
+// This file sizes the pread of a look-up that cannot use the mapping.
+//
 // A look-up in a cold log should need one disk read. Three index entries determine the range to
 // read:
 //
@@ -21,7 +25,7 @@ const (
 	// maxFirstRead limits the bytes that a look-up reads needlessly if the index is damaged or very
 	// sparse.
 	maxFirstRead = 2 << 20
-	// guessPause is the number of look-ups that skip the guess in seekIndexedBatch after a wrong guess.
+	// guessPause is the number of look-ups that skip the guess in jumpToIndexedBatch after a wrong guess.
 	guessPause = 32
 )
 
@@ -54,49 +58,45 @@ func (c *Scanner) readUpTo(position int64) {
 	}
 }
 
-// seekIndexedBatch guesses that the interval is a single batch, moves c to that batch, and reports
-// whether the guess was right. The previous batch is not read, so the index must confirm both the base
-// offset and the last offset.
-func (s *Segment) seekIndexedBatch(c *Scanner, offset int64, p span, b Bound, size int64) bool {
-	if p.from.Position == 0 || p.to.Position-p.from.Position <= 2*s.opts.IndexIntervalBytes || p.to.Position >= size {
+// jumpToIndexedBatch guesses that the interval is a single batch, moves c to that batch, and reports whether the guess
+// was right. The previous batch is not read, so the index must confirm both the base offset and the last offset. c is
+// at the start of the interval or before it, and stays there after a wrong guess.
+func (c *Scanner) jumpToIndexedBatch(p span) bool {
+	s := c.seg
+	if p.from.Position == 0 || p.to.Position-p.from.Position <= 2*s.opts.IndexIntervalBytes || p.to.Position >= c.end {
+		return false
+	}
+	if c.Trace != nil || c.pos > p.to.Position { // a trace shows the scan from the index entry
 		return false
 	}
 	if s.noGuess.Load() > 0 {
 		s.noGuess.Add(-1)
 		return false
 	}
-	c.Reset(s, p.to.Position, size)
-	c.Bound(b)
+	start := c.place()
+	c.moveTo(p.to.Position)
 	c.readUpTo(p.next)
-	c.last = p.from.Offset
-	trace := c.Trace
-	c.Trace = nil // a wrong guess reads one header, and is no search of its own
+	c.last, c.passed = p.from.Offset, -1
 	h, err := c.Header()
-	c.Trace = trace
 	if err != nil || h.BaseOffset != p.from.Offset+1 || h.LastOffset != p.to.Offset {
 		s.noGuess.Store(guessPause)
+		c.returnTo(start)
+		c.Forget()
 		return false
-	}
-	if trace != nil {
-		c.traceEntry(offset, p.to)
-		trace.Batch(c.pos, h)
 	}
 	return true
 }
 
 // seekInterval positions c at the first batch of the interval that ends with the index entry number
 // `slot`. It returns false if the log does not match the index.
-func (s *Segment) seekInterval(c *Scanner, offset int64, slot int, b Bound, size int64) bool {
+func (s *Segment) seekInterval(c *Scanner, slot int, b Bound, size int64) bool {
 	p := s.spanOf(slot, size)
-	if s.seekIndexedBatch(c, offset, p, b, size) {
-		return true
-	}
 	c.Reset(s, p.from.Position, size)
 	c.Bound(b)
-	c.readUpTo(p.next)
-	if c.Trace != nil {
-		c.traceEntry(offset, p.from)
+	if c.jumpToIndexedBatch(p) {
+		return true
 	}
+	c.readUpTo(p.next)
 	if p.from.Position > 0 {
 		if !c.holds(p.from.Offset) {
 			return false
@@ -108,52 +108,79 @@ func (s *Segment) seekInterval(c *Scanner, offset int64, slot int, b Bound, size
 
 // SeekPage is like SeekBelow, for a caller that reads the whole batch and may stop soon after it.
 func (s *Segment) SeekPage(c *Scanner, offset int64, b Bound) error {
-	if s.open.index == nil {
-		return s.SeekBelow(c, offset, b)
-	}
-	size := s.size.Load()
-	p := s.spanAround(offset, size)
-	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, offset, p, b, size) {
-		return nil
-	}
-	entry := s.floorIn(p, offset, size)
-	return s.seek(c, offset, entry, b, entry.Position+seekChunk/2)
+	return s.seekContaining(c, offset, b, (*Scanner).skipToPage)
 }
 
 // SeekBatch is like SeekBelow, for a caller that reads the whole batch and no other.
 func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
-	if s.open.index == nil {
+	return s.seekContaining(c, offset, b, (*Scanner).SkipTo)
+}
+
+// seekContaining scans from the index entry with `skip`. If that does not lead to a batch that contains offset, the
+// entry may be wrong, which SeekBelow finds out.
+func (s *Segment) seekContaining(c *Scanner, offset int64, b Bound, skip func(*Scanner, int64) error) error {
+	if s.open.index == nil || c.Trace != nil {
 		return s.SeekBelow(c, offset, b)
 	}
-	size := s.size.Load()
-	p := s.spanAround(offset, size)
-	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, offset, p, b, size) {
+	c.Reset(s, s.floor(offset).Position, s.size.Load())
+	c.Bound(b)
+	err := skip(c, offset)
+	switch {
+	case err == nil && c.head.BaseOffset <= offset:
+		return nil
+	case err == nil, err == io.EOF, errors.Is(err, ErrCorrupt):
+		return s.SeekBelow(c, offset, b)
+	}
+	return err
+}
+
+// skipToPage is like SkipTo, but a pread also fetches some batches after that of offset.
+func (c *Scanner) skipToPage(offset int64) error {
+	if c.skipMapped(offset) {
+		return c.skipTo(offset)
+	}
+	if p := c.seg.spanAround(offset, c.end); p.has(offset) && c.jumpToIndexedBatch(p) {
 		return nil
 	}
-	estimate, ok := p.estimate(offset)
-	if !ok {
-		return s.seek(c, offset, s.floorIn(p, offset, size), b, p.next)
+	c.readUpTo(c.pos + seekChunk/2)
+	return c.skipTo(offset)
+}
+
+// readToBatch is the part of SkipTo that uses pread.
+func (c *Scanner) readToBatch(offset int64) error {
+	s := c.seg
+	if s.open.index == nil {
+		return c.skipTo(offset)
 	}
-	// Copying is most of a warm look-up, so the read ends soon after the batch is expected. readSlack is
+	p := s.spanAround(offset, c.end)
+	if !p.has(offset) {
+		c.readUpTo(p.next)
+		return c.skipTo(offset)
+	}
+	if c.jumpToIndexedBatch(p) {
+		return nil
+	}
+	// Copying is most of a pread from the page cache, so the read ends soon after the batch is expected. readSlack is
 	// the largest error of that estimate so far. It only grows, so a second read is rare.
-	until := p.next
+	estimate, until := p.estimate(offset), p.next
 	slack := int64(s.readSlack.Load())
 	if slack > 0 {
 		until = min(until, estimate+slack)
 	}
-	err := s.seek(c, offset, s.floorIn(p, offset, size), b, until)
+	c.readUpTo(until)
+	err := c.skipTo(offset)
 	if needed := max(c.pos-estimate, 0) + c.size; err == nil && needed > slack {
 		s.readSlack.Store(int32(min(needed+c.size, maxFirstRead)))
 	}
 	return err
 }
 
+// has reports whether offset lies between two entries of the index.
+func (p span) has(offset int64) bool { return p.from.Offset < offset && offset <= p.to.Offset }
+
 // estimate returns the position that offset would have if all records of the interval had the same size.
-func (p span) estimate(offset int64) (position int64, ok bool) {
-	if offset <= p.from.Offset || offset > p.to.Offset {
-		return 0, false
-	}
-	return p.from.Position + (p.to.Position-p.from.Position)*(offset-p.from.Offset)/(p.to.Offset-p.from.Offset), true
+func (p span) estimate(offset int64) int64 {
+	return p.from.Position + (p.to.Position-p.from.Position)*(offset-p.from.Offset)/(p.to.Offset-p.from.Offset)
 }
 
 // floorIn is like floor, but takes the entry from p if it can.

@@ -38,7 +38,8 @@ type Options struct {
 	// AheadBytes is the maximum space to preallocate and mmap after the end of the active segment;
 	// see logWriter. 0 disables preallocation: each record set is written with pwrite.
 	AheadBytes int64
-	// Places, if not nil, is the position cache, which maps offsets to record positions.
+	// Places, if not nil, is the position cache, which maps offsets to record positions. It also lets readers
+	// mmap the log file.
 	Places *Places
 	// Open, if not nil, counts the segments whose files are open. It may be a Tracker.
 	Open Counter
@@ -141,8 +142,8 @@ type Segment struct {
 
 	runs sync.Map // timestamp -> checkedRun; see find_run.go
 
-	noGuess   atomic.Int32 // see seekIndexedBatch
-	readSlack atomic.Int32 // see SeekBatch
+	noGuess   atomic.Int32 // see jumpToIndexedBatch
+	readSlack atomic.Int32 // see readToBatch
 
 	mode     atomic.Int32 // a mode; see is and become
 	trimming sync.Mutex   // held while files are trimmed

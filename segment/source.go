@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"errors"
 	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
@@ -43,14 +42,4 @@ func (s *Segment) readAtLeast(p []byte, position int64, least int) (int, error) 
 		return s.source.ReadAtLeast(p, position, least)
 	}
 	return vfs.ReadFull(s.open.log, p, position)
-}
-
-// SkipTo advances to the first batch, from the current one on, whose last offset is at or above offset.
-// It returns io.EOF if there is none. It skips damaged bytes; see SeekBehind.
-func (c *Scanner) SkipTo(offset int64) error {
-	err := c.skipBelow(offset)
-	if err == nil || !errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	return c.seg.SeekBehind(c, offset, err)
 }

@@ -14,6 +14,12 @@ import (
 // remove a mapped file, so a reader in one process would block the writer in another.
 const MapsFiles = runtime.GOOS != "windows"
 
+// ResidentRun is the number of pages about which ResidentPages tells.
+const ResidentRun = 64
+
+// PageSize returns the size of a page of memory.
+func PageSize() int { return os.Getpagesize() }
+
 // ShouldMap reports whether a particular file should be mapped, given the result of its File.Stat. For
 // a real file the answer is MapsFiles. For a simulated file the answer depends only on the simulation,
 // so that tests behave the same on every system.

@@ -2,6 +2,8 @@ package vfs
 
 import (
 	"os"
+	"slices"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -22,25 +24,52 @@ func Resident(b []byte) bool {
 	if len(b) == 0 {
 		return true
 	}
+	var in [mostResident]byte
+	pages, ok := mincore(b, in[:])
+	return ok && !slices.ContainsFunc(in[:pages], func(flags byte) bool { return flags&1 == 0 })
+}
+
+// ResidentPages returns a bit for each page of b that is in the page cache, the first page in the lowest bit. b is
+// mapped memory of at most ResidentRun pages. known is false if the system refuses to tell, as a filter for system
+// calls can.
+func ResidentPages(b []byte) (pages uint64, known bool) {
+	var in [ResidentRun + 1]byte // a simulated mapping need not begin at a page
+	n, known := mincore(b, in[:])
+	for i, flags := range in[:min(n, ResidentRun)] {
+		pages |= uint64(flags&1) << i
+	}
+	return pages, known
+}
+
+// mincore fills `in` with the state of the pages of b, and returns their number. It fails if `in` is too short.
+func mincore(b, in []byte) (pages int, ok bool) {
 	page := uintptr(os.Getpagesize())
 	skip := uintptr(unsafe.Pointer(unsafe.SliceData(b))) % page
 	length := skip + uintptr(len(b))
-	pages := (length + page - 1) / page
-	if pages > mostResident {
-		return false
+	pages = int((length + page - 1) / page)
+	if pages > len(in) {
+		return 0, false
 	}
-	var in [mostResident]byte
 	start := unsafe.Add(unsafe.Pointer(unsafe.SliceData(b)), -int(skip))
-	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(start), length, uintptr(unsafe.Pointer(&in)))
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(start), length, uintptr(unsafe.Pointer(unsafe.SliceData(in))))
 	if errno != 0 {
+		return 0, false
+	}
+	return pages, true
+}
+
+// HidesResident reports whether the kernel calls every page of f resident. It does so if the process neither owns the
+// file nor may write it.
+func HidesResident(f File) bool {
+	info, err := f.Stat()
+	if err != nil {
+		return true
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if user := os.Geteuid(); !ok || user == 0 || int(stat.Uid) == user {
 		return false
 	}
-	for _, flags := range in[:pages] {
-		if flags&1 == 0 {
-			return false
-		}
-	}
-	return true
+	return unix.Access(f.Name(), unix.W_OK) != nil
 }
 
 // AdviseRandom disables read-ahead for a mapping, so that a page fault reads one page and not the

@@ -9,5 +9,11 @@ const KnowsResident = false
 // system it always returns false.
 func Resident([]byte) bool { return false }
 
+// ResidentPages knows nothing on this system.
+func ResidentPages([]byte) (pages uint64, known bool) { return 0, false }
+
+// HidesResident is always true on this system.
+func HidesResident(File) bool { return true }
+
 // AdviseRandom does nothing on this system.
 func AdviseRandom(Mapping) {}

@@ -42,7 +42,7 @@ func checkValue(t *testing.T, l *seglog.Log, offset int64) {
 	}
 }
 
-func TestAGetReadsItsFileOnce(t *testing.T) {
+func TestAGetWithoutAMappingReadsItsFileOnce(t *testing.T) {
 	for _, row := range []struct{ batch, mostBytes int }{{1, 9000}, {20, 13_000}, {100, 15_200}, {400, 60_200}} {
 		for _, lookup := range []int64{0, -1} {
 			t.Run(fmt.Sprint(row.batch, " records, LookupBytes ", lookup), func(t *testing.T) {
@@ -52,7 +52,8 @@ func TestAGetReadsItsFileOnce(t *testing.T) {
 					appendValues(t, l, row.batch)
 				}
 				var reads, bytes atomic.Int64
-				disk.Do(faultfs.Op(faultfs.Read, faultfs.Map), func(c faultfs.Call) error {
+				disk.Do(faultfs.Op(faultfs.Map), func(faultfs.Call) error { return errors.ErrUnsupported })
+				disk.Do(faultfs.Op(faultfs.Read), func(c faultfs.Call) error {
 					reads.Add(1)
 					bytes.Add(c.Size)
 					return nil

@@ -30,16 +30,18 @@ func TestATraceReportsTheStepsOfTheActualLookup(t *testing.T) {
 	}
 
 	l := open(0)
-	first, second := trace.CacheMiss, []trace.Kind{trace.Segment, trace.CacheHit, trace.Found}
+	first := trace.CacheMiss
 	if segment.NewPlaces(1) == nil { // on Windows, and with 32 bits
-		first, second = trace.CacheUnusable, []trace.Kind{trace.Segment, trace.CacheUnusable, trace.OffsetIndex, trace.Scan, trace.Found}
+		first = trace.CacheUnusable
 	}
 	steps, err := trace.Get(l, 5)
 	require.Equal(t, []trace.Kind{trace.Segment, first, trace.OffsetIndex, trace.Scan, trace.Found}, kinds(steps, err))
 	// Each batch has its own index entry, so the search reads no other batch.
 	require.Equal(t, []trace.Batch{{Position: steps[4].Position, BaseOffset: 5, LastOffset: 5}}, steps[3].Batches)
 	require.Equal(t, testkit.IndexEntries(t, l.Dir(), 0)[steps[2].Entry].Position, steps[4].Position)
-	require.Equal(t, second, kinds(trace.Get(l, 5)))
+	mapped, err := trace.Get(l, 5)
+	require.NoError(t, err)
+	require.Equal(t, steps, mapped, "the second look-up takes the same steps in the mapping")
 
 	l = open(-1)
 	require.Equal(t, []trace.Kind{trace.Segment, trace.CacheUnusable, trace.OffsetIndex, trace.Scan, trace.Found}, kinds(trace.Get(l, 5)))

@@ -69,7 +69,7 @@ var allowedImports = map[string][]string{
 	"internal/engine/segmentset": {"segment"},
 	"internal/engine/logfiles":   {"internal/files/plaindir", "internal/files/partitionlist", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/leaderepoch", "internal/files/manifest", "internal/files/resume", "internal/engine/segmentset", "internal/engine/journal", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/vfs"},
 	"internal/engine/replay":     {"record", "segment", "internal/files/layout", "internal/files/producerstate", "internal/engine/segmentset"},
-	"internal/engine/lookup":     {"internal/files/trace", "record", "segment", "internal/engine/segmentset"},
+	"internal/engine/lookup":     {"record", "segment"},
 	"internal/engine/reading": {"internal/base/cuts", "compaction", "fault", "record", "segment", "internal/base/waiting", "internal/engine/keyindex", "internal/engine/lookup", "internal/engine/replay",
 		"internal/engine/segmentset", "internal/files/manifest", "internal/files/trace", "internal/store/tier", "internal/vfs"},
 	"internal/engine/retention": {"segment", "internal/engine/segmentset", "internal/base/waiting"},

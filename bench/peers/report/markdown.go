@@ -31,8 +31,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 
 	p("Figures are medians. The ratio says how many times better seglog is than the best peer: **below 1 it loses**.")
 	p("A second setting of a store never counts as the best peer. `rows.md` has those settings, and the rows that are not comparable.")
-	p("Gets and look-ups by time have the [position cache](README.md#the-position-cache) on, unless a column says otherwise.")
-	p("A cached get in a batch of several records checks a 16-bit checksum, and none if the batch is compressed.")
+	p("Gets follow a warm-up, unless a row says otherwise. In large or compressed batches they then come from the [position cache](README.md#the-position-cache), which checks less.")
 	lines = slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return l.NoBest || l.Group == lookups })
 	for len(lines) > 0 {
 		n := 1
@@ -44,7 +43,6 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	}
 
 	cmp.Or(r.Lookups, r).lookupTable(w)
-	r.uncachedTable(w)
 
 	p("\n## Floors\n")
 	p("What the machine does without any store, in the same run.\n")

@@ -13,21 +13,18 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/seglog/seglog/bench/peers/work"
 )
 
 var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json and lookups.json")
-
-const sparseHeadline = "the same by the sparse index alone"
 
 // headlines are the rows that the README shows: a row's id, and its title there.
 var headlines = [][2]string{
 	{"append-1", "append, no sync"},
 	{"sync-1", "append and sync, 1 writer"},
 	{"sync-16", "append and sync, 16 writers"},
-	{"get-100-1", "find a record by offset"},
-	{"get-100-1", sparseHeadline},
+	{"lookup-first-1", "find a record by offset, batches of 1"},
+	{"lookup-first-10", "the same, batches of 10"},
+	{"lookup-first-100", "the same, batches of 100"},
 	{"time-100", "find a record by time"},
 	{"scan-100", "read in order"},
 }
@@ -68,9 +65,6 @@ func headlineRows(t *testing.T, run *Run) (rows string) {
 			from = cmp.Or(run.Lookups, run)
 		}
 		l := lineOf(t, from, h[0])
-		if h[1] == sparseHeadline {
-			l.Ours = l.of(work.PreadStore)
-		}
 		scale, unit := 1.0, l.Unit
 		switch unit {
 		case "krec/s":

@@ -27,8 +27,8 @@ type Reader interface {
 	Segment(offset int64) (from, to int64)
 	// Records yields the records in [from, to).
 	Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Record, error]
-	// Cached returns a copy of the record at offset, if the position cache can serve it.
-	Cached(offset int64, committed bool) (record.Record, bool)
+	// Record returns a copy of the record at offset, if a plain look-up finds it. Otherwise Records tells why not.
+	Record(offset int64, committed bool) (record.Record, bool)
 	// Changed reports whether err was caused by retention or a truncation.
 	Changed(err error) bool
 	// Err returns an error if the search must stop, because the log was closed or the searched range
@@ -40,6 +40,8 @@ type Reader interface {
 // key often share a batch, and a single read validates and decompresses that batch only once.
 const nearOffsets = 64
 
+func near(a, b int64) bool { return max(a-b, b-a) < nearOffsets }
+
 // Run calls yield for each record that matches q, until yield returns false. yield may keep the
 // records.
 func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool) error {
@@ -50,9 +52,13 @@ func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool
 			return cmp.Or(s.Log.Err(), err)
 		}
 		for len(offsets) > 0 {
-			r, cached := s.Log.Cached(offsets[0], s.Committed)
+			var r record.Record
+			ok := false
+			if len(offsets) == 1 || !near(offsets[0], offsets[1]) {
+				r, ok = s.Log.Record(offsets[0], s.Committed)
+			}
 			found, n := []record.Record{r}, 1
-			if !cached || r.Key == nil || !bytes.Equal(r.Key, q.Key) || ctx.Err() != nil {
+			if !ok || r.Key == nil || !bytes.Equal(r.Key, q.Key) || ctx.Err() != nil {
 				found, n, err = s.readNear(ctx, q, offsets)
 			}
 			if err := cmp.Or(s.Log.Err(), err); err != nil {
@@ -70,7 +76,7 @@ func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool
 
 // readNear reads the first n offsets, which are close together, and returns the matching records in the order of q.
 func (s Search) readNear(ctx context.Context, q Query, offsets []int64) (found []record.Record, n int, err error) {
-	for n < len(offsets) && max(offsets[n]-offsets[0], offsets[0]-offsets[n]) < nearOffsets {
+	for n < len(offsets) && near(offsets[0], offsets[n]) {
 		n++
 	}
 	low, high := min(offsets[0], offsets[n-1]), max(offsets[0], offsets[n-1])+1

@@ -1,4 +1,4 @@
-// Package lookup finds records in segments, by offset or by time, and validates the fields that no
+// Package lookup finds records in the batches of a segment, and validates the fields that no
 // checksum covers.
 package lookup
 
@@ -32,7 +32,7 @@ func (r *Reader) RecordFrom(offset int64) (rec *record.Record, next int64, err e
 	for next = offset; ; {
 		b, err := r.Scan.Checked()
 		if err == nil {
-			rec, err = r.recordIn(b, offset)
+			rec, err = r.RecordIn(b, offset)
 			if r.Scan.Trace != nil {
 				r.traceBatch(b, rec, offset)
 			}
@@ -71,8 +71,8 @@ func (r *Reader) traceBatch(b record.Batch, rec *record.Record, offset int64) {
 	}
 }
 
-// recordIn is like RecordFrom, but searches only b. It returns nil if b has no matching record.
-func (r *Reader) recordIn(b record.Batch, offset int64) (*record.Record, error) {
+// RecordIn is like RecordFrom, but searches only b. It returns nil if b has no matching record.
+func (r *Reader) RecordIn(b record.Batch, offset int64) (*record.Record, error) {
 	if b.IsControl() || b.Count() == 0 {
 		return nil, nil
 	}
@@ -81,23 +81,23 @@ func (r *Reader) recordIn(b record.Batch, offset int64) (*record.Record, error) 
 		err = Above(b, &r.Records, r.Scan.Before())
 	}
 	if err != nil {
-		return nil, r.damaged(b, err)
+		return nil, r.Damaged(b, err)
 	}
 	if r.Records.SkipTo(offset) {
 		rec := r.Records.Record()
 		if err := InOrder(b, rec.Offset, offset); err != nil {
-			return nil, r.damaged(b, err)
+			return nil, r.Damaged(b, err)
 		}
 		return rec, nil
 	}
 	if err := r.Records.Err(); err != nil {
-		return nil, r.damaged(b, err)
+		return nil, r.Damaged(b, err)
 	}
 	return nil, nil
 }
 
-// damaged calls Damaged with the scanner's current segment and position.
-func (r *Reader) damaged(b record.Batch, err error) error {
+// Damaged calls the function Damaged with the scanner's current segment and position.
+func (r *Reader) Damaged(b record.Batch, err error) error {
 	return Damaged(r.Scan.Segment(), r.Scan.Position(), b, err)
 }
 

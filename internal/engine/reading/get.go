@@ -7,71 +7,139 @@ import (
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
-	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
+// request is one look-up of a record by its offset.
+type request struct {
+	*lookup.Reader
+	offset int64
+	plain  bool // do not find the record of a transaction
+
+	record record.Record // the result
+	buf    []byte        // holds the bytes of the result
+}
+
+// lookUp is the look-up by offset. It reports whether it has found the record. It leaves all other outcomes to search:
+// a gap, an offloaded segment, a wrong index entry, damage, and errors.
+func (l *Reader) lookUp(q *request, v *View) bool {
+	// 1. The skip list gives the segment: the last one that begins at or below the offset.
+	s, next := v.Set.FloorAndNext(q.offset)
+	if q.offset < v.LocalStart() || l.Log.Acquire(s, true) != nil {
+		return false
+	}
+	defer s.Release()
+	files, bound := s.View(), l.boundBefore(next)
+	if files.Index == nil {
+		return false
+	}
+	found, cacheable := l.fromCache(q, s) // only for large or compressed batches that were read before
+	if found {
+		return true
+	}
+
+	// 2. A binary search of the segment's mapped, sparse index gives the last entry at or below the offset.
+	entry := files.Index.Lookup(q.offset)
+	if t := q.Scan.Trace; t != nil {
+		t.OffsetIndex(files.Index, q.offset, entry)
+		t.Scan(entry.Position)
+	}
+
+	// 3. A short scan steps over the batch headers in the mapped log, from that entry to the batch of the offset.
+	q.Scan.Reset(s, entry.Position, files.Size)
+	q.Scan.Bound(bound)
+	if q.Scan.SkipTo(q.offset) != nil {
+		return false
+	}
+
+	// 4. A copy of that batch is checked against its CRC, and the record is taken from it.
+	batch, err := q.Scan.Checked()
+	if err != nil || (q.plain && batch.IsTransactional()) {
+		return false
+	}
+	if cacheable && l.admits(batch) && l.remember(q, s, bound) {
+		return true
+	}
+	return l.take(q, batch)
+}
+
+// take copies the requested record out of a batch, and reports whether the batch has it.
+func (l *Reader) take(q *request, batch record.Batch) bool {
+	q.Records.SetOptions(l.decodeOptions(true)) // keeps the budget for decompression until the record is copied
+	rec, _ := q.RecordIn(batch, q.offset)
+	found := rec != nil && rec.Offset == q.offset
+	if found {
+		q.record, q.buf = q.Records.Take(q.buf)
+	}
+	q.Records.Release()
+	return found
+}
+
 // Get implements seglog.Log.GetBuffer.
 func (l *Reader) Get(offset int64, buf []byte) (record.Record, []byte, error) {
-	r := lookup.Get()
-	defer r.Put()
+	q := request{Reader: lookup.Get(), offset: offset, buf: buf}
+	defer q.Put()
 	for a := l.newAttempt(); ; {
-		rec, used, err := l.get(r, offset, buf)
+		err := l.get(&q)
 		if err == nil {
-			return rec, used, nil
+			return q.record, q.buf, nil
 		}
-		buf = used
 		if a, err = l.Log.Retry(a, err); err != nil {
-			return record.Record{}, buf, fmt.Errorf("get offset %d: %w", offset, l.Log.Damaged(err))
+			return record.Record{}, q.buf, fmt.Errorf("get offset %d: %w", offset, l.Log.Damaged(err))
 		}
 	}
 }
 
-func (l *Reader) get(r *lookup.Reader, offset int64, buf []byte) (record.Record, []byte, error) {
-	if err := l.Check(offset); err != nil {
-		return record.Record{}, buf, err
+// get is one attempt of Get.
+func (l *Reader) get(q *request) error {
+	if err := l.Log.Closed(); err != nil {
+		return err
 	}
-	at := l.Offsets()
-	if offset == at.End {
-		return record.Record{}, buf, &fault.OffsetError{Offset: offset, Start: at.Start, End: at.End}
+	v, end := l.View.Load(), l.End.Load()
+	if q.offset < v.Start || q.offset >= end {
+		return &fault.OffsetError{Offset: q.offset, Start: min(v.Start, end), End: end}
 	}
-	if rec, buf, ok := l.getCached(r, offset, buf); ok {
-		return rec, buf, nil
+	if l.lookUp(q, v) {
+		return l.overtaken(q.offset)
 	}
-	if t := r.Scan.Trace; t != nil {
-		t.Cache(trace.CacheUnusable)
+	if t := q.Scan.Trace; t != nil {
+		t.Restart()
 	}
+	return l.search(q, end)
+}
+
+// search finds the record that lookUp has not found, or the reason why there is none. end is the log end offset.
+func (l *Reader) search(q *request, end int64) error {
 	// Keep the decompression memory budget until the record has been copied. Release the budget
 	// before waiting for another segment.
-	r.Records.SetOptions(l.decodeOptions(true))
-	for from := offset; ; {
-		err := l.seekBy((*segment.Segment).SeekBatch, &r.Scan, from, tier.Access{})
+	q.Records.SetOptions(l.decodeOptions(true))
+	for from := q.offset; ; {
+		err := l.seekBy((*segment.Segment).SeekBelow, &q.Scan, from, tier.Access{})
 		if errors.Is(err, io.EOF) {
-			return record.Record{}, buf, l.gap(offset, at.End)
+			return l.gap(q.offset, end)
 		}
 		if err != nil {
-			return record.Record{}, buf, err
+			return err
 		}
-		s := r.Scan.Segment()
-		rec, next, err := r.RecordFrom(offset)
-		var own record.Record
+		s := q.Scan.Segment()
+		rec, next, err := q.RecordFrom(q.offset)
 		if err == nil {
-			own.Offset = rec.Offset
-			if own.Offset == offset {
-				own, buf = r.Records.Take(buf)
-			}
+			next = rec.Offset
 		}
-		r.Records.Release()
+		if err == nil && next == q.offset {
+			q.record, q.buf = q.Records.Take(q.buf)
+		}
+		q.Records.Release()
 		s.Release()
 		switch {
-		case err == nil && own.Offset == offset:
-			return own, buf, l.overtaken(offset)
+		case err == nil && next == q.offset:
+			return l.overtaken(q.offset)
 		case err == nil:
-			return record.Record{}, buf, l.gap(offset, min(own.Offset, at.End))
+			return l.gap(q.offset, min(next, end))
 		case !errors.Is(err, io.EOF):
-			return record.Record{}, buf, err
+			return err
 		}
 		// This segment has no more records, even if a damaged header in it claims higher offsets.
 		v := l.View.Load()
@@ -82,40 +150,11 @@ func (l *Reader) get(r *lookup.Reader, offset int64, buf []byte) (record.Record,
 		case v.IsOffloaded(next), v.Set.Replaced(s):
 			from = next // after a compaction the following records may be in the same segment
 		case following == nil:
-			return record.Record{}, buf, l.gap(offset, at.End)
+			return l.gap(q.offset, end)
 		default:
 			from = max(next, following.Base())
 		}
 	}
-}
-
-// getCached is the fast path of get. It uses the position cache, and fills it on a miss. On any
-// problem it reports not found, and get's slow path determines the error.
-func (l *Reader) getCached(r *lookup.Reader, offset int64, buf []byte) (rec record.Record, _ []byte, found bool) {
-	v := l.View.Load()
-	return l.getCachedIn(v, v.Set.Floor(offset), r, offset, buf)
-}
-
-// getCachedIn is getCached for the segment s of v that has offset.
-func (l *Reader) getCachedIn(v *View, s *segment.Segment, r *lookup.Reader, offset int64, buf []byte) (rec record.Record, _ []byte, found bool) {
-	if s == nil || offset < v.Local || l.Log.Acquire(s, true) != nil {
-		return rec, buf, false
-	}
-	defer s.Release()
-	rec, buf, found, unknown := s.RecordAt(&r.Records, offset, buf)
-	if t := r.Scan.Trace; t != nil {
-		t.Segment(s.Name(), s.Base(), record.NoTimestamp)
-		if found {
-			t.Cache(trace.CacheHit)
-		} else if unknown {
-			t.Cache(trace.CacheMiss)
-		}
-	}
-	if unknown {
-		r.Records.SetOptions(l.decodeOptions(false))
-		return s.RememberRecord(&r.Scan, &r.Records, offset, l.boundOf(v.Set, s), buf)
-	}
-	return rec, buf, found
 }
 
 // gap returns the error for an offset that has no record. The argument `next` is the offset of the

@@ -48,16 +48,11 @@ func (s searchedLog) Records(ctx context.Context, from, to int64, committed bool
 	return func(yield func(record.Record, error) bool) { s.log.Records(ctx, from, opts, yield) }
 }
 
-func (s searchedLog) Cached(offset int64, committed bool) (record.Record, bool) {
-	v := s.log.View.Load()
-	in := v.Set.Floor(offset)
-	if in == nil || offset < v.Start || (committed && in.CachesTransactions()) {
-		return record.Record{}, false
-	}
-	r := lookup.Get()
-	defer r.Put()
-	rec, _, found := s.log.getCachedIn(v, in, r, offset, nil)
-	return rec, found && !(committed && in.CachesTransactions())
+func (s searchedLog) Record(offset int64, committed bool) (record.Record, bool) {
+	q := request{Reader: lookup.Get(), offset: offset, plain: committed}
+	defer q.Put()
+	found := s.log.lookUp(&q, s.log.View.Load())
+	return q.record, found
 }
 
 func (s searchedLog) Err() error {

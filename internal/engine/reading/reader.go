@@ -1,9 +1,10 @@
 // Package reading reads a log: gets, iterations, raw reads, and look-ups by time and by key. It takes no lock of the
 // log, and changes nothing. Package seglog has the public methods and their contracts.
 //
-//	get.go       a get
+//	get.go       a get; start reading at lookUp
+//	cache.go     when a look-up uses the position cache
 //	seek.go      the search for the batch of an offset, across segments and damage
-//	time.go      look-ups by time
+//	time*.go     look-ups by time
 //	key.go       look-ups by key
 //	read.go      raw batches, for fetches
 //	walk.go      the steps from batch to batch, which all iterations share
@@ -29,7 +30,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Reader reads one log. It is safe for concurrent use, and its fields do not change.
+// Reader reads one log. It is safe for concurrent use. Its exported fields do not change.
 type Reader struct {
 	Log Log
 
@@ -41,6 +42,8 @@ type Reader struct {
 	Ring     func()          // Changes.Ring, as a value that a Read need not allocate
 	Stop     <-chan struct{} // closed when the log begins to close
 	ReadOnly bool            // another process may change the files
+
+	cache cacheUse
 }
 
 // Log is what a Reader needs from the log that it reads.

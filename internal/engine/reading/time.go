@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/lookup"
-	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
@@ -18,7 +17,7 @@ const maxTimestamp = -3
 // OffsetForTime finds the first record at or after a timestamp >= 0, or the first one with the largest timestamp.
 // With `markers`, transaction markers count as records.
 func (l *Reader) OffsetForTime(ctx context.Context, timestamp int64, markers bool) (at segment.TimestampOffset, found bool, err error) {
-	r := lookup.TimeSearch{Reader: lookup.Get(), Log: readSegments{l}, Markers: markers}
+	r := timeSearch{Reader: lookup.Get(), log: l, markers: markers}
 	defer r.Put()
 	r.Records.SetOptions(l.decodeOptions(false))
 	defer r.Records.Release()
@@ -35,7 +34,7 @@ func (l *Reader) OffsetForTime(ctx context.Context, timestamp int64, markers boo
 // publishedAt looks up a timestamp and ensures that the resulting offset is below the log end. An
 // offset at or past the end was either just written and is about to be published, or was just
 // truncated. So publishedAt waits for that append or truncation.
-func (l *Reader) publishedAt(ctx context.Context, r lookup.TimeSearch, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
+func (l *Reader) publishedAt(ctx context.Context, r timeSearch, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
 	for {
 		v := l.View.Load()
 		at, found, err = l.searchTiers(ctx, r, v, timestamp)
@@ -51,7 +50,7 @@ func (l *Reader) publishedAt(ctx context.Context, r lookup.TimeSearch, timestamp
 	}
 }
 
-func (l *Reader) searchTiers(ctx context.Context, r lookup.TimeSearch, v *View, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
+func (l *Reader) searchTiers(ctx context.Context, r timeSearch, v *View, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
 	if timestamp != maxTimestamp {
 		if v.Offloads() {
 			at, found, err = l.firstOffloaded(ctx, r, v, timestamp)
@@ -59,9 +58,9 @@ func (l *Reader) searchTiers(ctx context.Context, r lookup.TimeSearch, v *View, 
 		if found || err != nil {
 			return at, found, err
 		}
-		return r.First(v.Set, v.LocalStart(), timestamp)
+		return r.first(v.Set, v.LocalStart(), timestamp)
 	}
-	if at, found, err = r.Newest(v.Set, v.LocalStart()); err != nil || !v.Offloads() {
+	if at, found, err = r.newest(v.Set, v.LocalStart()); err != nil || !v.Offloads() {
 		return at, found, err
 	}
 	if older, ok, err := l.newestOffloaded(ctx, r, v, at.Timestamp); ok || err != nil {
@@ -70,8 +69,8 @@ func (l *Reader) searchTiers(ctx context.Context, r lookup.TimeSearch, v *View, 
 	return at, found, nil
 }
 
-// firstOffloaded is TimeSearch.First for the offloaded segments.
-func (l *Reader) firstOffloaded(ctx context.Context, r lookup.TimeSearch, v *View, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
+// firstOffloaded is timeSearch.first for the offloaded segments.
+func (l *Reader) firstOffloaded(ctx context.Context, r timeSearch, v *View, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
 	for s := range v.Offloaded(v.Start) {
 		if at, found, err = l.firstInRemote(ctx, r, v, s, timestamp); found || err != nil {
 			break
@@ -80,7 +79,7 @@ func (l *Reader) firstOffloaded(ctx context.Context, r lookup.TimeSearch, v *Vie
 	return at, found, err
 }
 
-func (l *Reader) firstInRemote(ctx context.Context, r lookup.TimeSearch, v *View, s *tier.Segment, timestamp int64) (segment.TimestampOffset, bool, error) {
+func (l *Reader) firstInRemote(ctx context.Context, r timeSearch, v *View, s *tier.Segment, timestamp int64) (segment.TimestampOffset, bool, error) {
 	if s.MaxTimestamp < timestamp {
 		return segment.TimestampOffset{}, false, nil
 	}
@@ -88,12 +87,12 @@ func (l *Reader) firstInRemote(ctx context.Context, r lookup.TimeSearch, v *View
 	if t := r.Scan.Trace; t != nil {
 		t.Segment(f.Name(), s.BaseOffset, s.MaxTimestamp)
 	}
-	return r.FirstFrom(f.SeekTime(&r.Scan, timestamp, v.Start), timestamp, v.Start)
+	return r.firstFrom(f.SeekTime(&r.Scan, timestamp, v.Start), timestamp, v.Start)
 }
 
-// newestOffloaded is TimeSearch.Newest for the offloaded segments. It finds only a record whose timestamp
+// newestOffloaded is timeSearch.newest for the offloaded segments. It finds only a record whose timestamp
 // is at least `least`.
-func (l *Reader) newestOffloaded(ctx context.Context, r lookup.TimeSearch, v *View, least int64) (newest segment.TimestampOffset, found bool, _ error) {
+func (l *Reader) newestOffloaded(ctx context.Context, r timeSearch, v *View, least int64) (newest segment.TimestampOffset, found bool, _ error) {
 	candidates := slices.DeleteFunc(slices.Collect(v.Offloaded(v.Start)), func(s *tier.Segment) bool { return s.MaxTimestamp < least })
 	slices.SortStableFunc(candidates, func(a, b *tier.Segment) int { return cmp.Compare(b.MaxTimestamp, a.MaxTimestamp) })
 	for _, s := range candidates {
@@ -104,7 +103,7 @@ func (l *Reader) newestOffloaded(ctx context.Context, r lookup.TimeSearch, v *Vi
 		if err == nil && !ok { // that timestamp is below the log start, or is that of a marker
 			f := l.remoteFile(v, s, &r.Scan, tier.Access{Ctx: ctx, Scan: tier.ScanBytes, Until: s.Next})
 			var largest int64
-			if largest, err = r.LargestFrom(f.SeekOffset(&r.Scan, v.Start), v.Start); err == nil && largest >= least {
+			if largest, err = r.largestInRest(f.SeekOffset(&r.Scan, v.Start), v.Start); err == nil && largest >= least {
 				at, ok, err = l.firstInRemote(ctx, r, v, s, largest)
 			}
 		}
@@ -116,13 +115,4 @@ func (l *Reader) newestOffloaded(ctx context.Context, r lookup.TimeSearch, v *Vi
 		}
 	}
 	return newest, found, nil
-}
-
-// readSegments implements lookup.Log.
-type readSegments struct{ *Reader }
-
-func (l readSegments) Acquire(s *segment.Segment) error { return l.Log.Acquire(s, true) }
-
-func (l readSegments) Bound(set *segmentset.Set, s *segment.Segment) segment.Bound {
-	return l.boundOf(set, s)
 }

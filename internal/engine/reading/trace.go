@@ -13,9 +13,10 @@ import (
 func (l *Reader) TraceGet(offset int64) ([]trace.Step, error) {
 	return l.traced(func(r *lookup.Reader) error {
 		r.Scan.Trace.Target = offset
-		rec, _, err := l.get(r, offset, nil)
+		q := request{Reader: r, offset: offset}
+		err := l.get(&q)
 		if err == nil {
-			r.Scan.Trace.Found(rec.Offset, rec.Timestamp, nil)
+			r.Scan.Trace.Found(q.record.Offset, q.record.Timestamp, nil)
 		}
 		return err
 	})
@@ -28,7 +29,7 @@ func (l *Reader) TraceTime(timestamp int64) ([]trace.Step, error) {
 	}
 	return l.traced(func(r *lookup.Reader) error {
 		r.Records.SetOptions(l.decodeOptions(false))
-		at, found, err := l.publishedAt(context.Background(), lookup.TimeSearch{Reader: r, Log: readSegments{l}, Markers: true}, timestamp)
+		at, found, err := l.publishedAt(context.Background(), timeSearch{Reader: r, log: l, markers: true}, timestamp)
 		if found {
 			r.Scan.Trace.Found(at.Offset, at.Timestamp, nil)
 		}

@@ -68,8 +68,10 @@ func (t *Table) view() View {
 }
 
 // Int returns a field of the entry in slot.
-func (v *View) Int(slot int, f Field) int64 {
-	b := v.bytes[slot*v.size+f.At:]
+func (v *View) Int(slot int, f Field) int64 { return load(v.bytes[slot*v.size+f.At:], f) }
+
+// load returns the field f, which is at the start of b.
+func load(b []byte, f Field) int64 {
 	high := loadWord(b)
 	if f.Size == wordSize {
 		return int64(int32(high))
@@ -96,13 +98,13 @@ func (v *View) Floor(f Field, target int64) int {
 			high = warm
 		}
 	}
-	if high-low > 8*near {
-		low, high = v.narrow(f, target, low, high)
-	}
+	keys, size, probes := v.bytes[min(f.At, len(v.bytes)):], v.size, v.probes // local copies stay in registers
 	for high-low > 1 {
 		middle := int(uint(low+high) / 2)
-		v.note(middle, f)
-		if v.Int(middle, f) <= target {
+		if probes != nil {
+			v.addProbe(middle, f)
+		}
+		if load(keys[middle*size:], f) <= target {
 			low = middle
 		} else {
 			high = middle
@@ -111,50 +113,10 @@ func (v *View) Floor(f Field, target int64) int {
 	return low
 }
 
-// near is the initial distance, in slots, between the method narrow's estimate and its probes.
-const near = 4
-
-// narrow shrinks the search range by linear interpolation, since offsets and timestamps usually
-// increase evenly. It probes on both sides of the estimated slot, and multiplies the distance by eight
-// until the probes enclose the target.
-func (v *View) narrow(f Field, target int64, low, high int) (int, int) {
-	first, last := max(low, 0), high-1
-	if v.probes != nil {
-		if first != low { // Floor has read that entry already
-			v.addProbe(first, f, true)
-		}
-		v.addProbe(last, f, true)
-	}
-	from, to := float64(v.Int(first, f)), float64(v.Int(last, f))
-	guess := first
-	if part := (float64(target) - from) / (to - from); part > 0 && part < 1 {
-		guess += int(part * float64(last-first))
-	}
-	for w := near; high-low > 2*w; w *= 8 {
-		low, high = v.bound(f, target, low, high, guess-w)
-		low, high = v.bound(f, target, low, high, guess+w)
-	}
-	return low, high
-}
-
-// bound probes slot, if it lies between low and high, and returns the narrowed range.
-func (v *View) bound(f Field, target int64, low, high, slot int) (int, int) {
-	if slot <= low || slot >= high {
-		return low, high
-	}
-	v.note(slot, f)
-	if v.Int(slot, f) <= target {
-		return slot, high
-	}
-	return low, slot
-}
-
 // Probe is an entry that a search has read.
 type Probe struct {
 	Slot int
 	Key  int64
-	// Estimate says that the entry was read for the interpolation, and not compared with the target.
-	Estimate bool
 }
 
 // Probes searches an index for a key, as Floor does, and returns the entries that the search has read.
@@ -169,12 +131,12 @@ func Probes(x Indexed, target int64) (probes []Probe) {
 
 func (v *View) note(slot int, f Field) {
 	if v.probes != nil {
-		v.addProbe(slot, f, false)
+		v.addProbe(slot, f)
 	}
 }
 
-func (v *View) addProbe(slot int, f Field, estimate bool) {
-	*v.probes = append(*v.probes, Probe{slot, v.Int(slot, f), estimate})
+func (v *View) addProbe(slot int, f Field) {
+	*v.probes = append(*v.probes, Probe{slot, v.Int(slot, f)})
 }
 
 // Below returns the number of leading entries whose field f is < target.

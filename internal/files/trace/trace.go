@@ -31,8 +31,8 @@ const (
 	Segment Kind = iota
 	// CacheHit means that the position cache had the answer.
 	CacheHit
-	// CacheMiss means that the index interval is not in the position cache. The following steps read
-	// the interval into the cache.
+	// CacheMiss means that the index interval is not in the position cache. The search continues in the
+	// files.
 	CacheMiss
 	// CacheUnusable means that the position cache cannot answer, so the search continues in the files.
 	CacheUnusable
@@ -87,8 +87,7 @@ type Step struct {
 // Batch is a batch whose header a Scan has read.
 type Batch struct{ Position, BaseOffset, LastOffset int64 }
 
-// maxBatches limits the memory used to trace a scan without an index. An interval of the position
-// cache never has more than maxBatches batches.
+// maxBatches limits the memory used to trace a scan without an index.
 const maxBatches = 1 << 16
 
 // Trace collects the steps of one look-up. It is not safe for concurrent use.
@@ -125,13 +124,11 @@ func (t *Trace) Segment(file string, base, largestTimestamp int64) {
 	}
 }
 
-// Cache adds a step of one of the position cache kinds. If the previous step is a CacheMiss, nothing
-// was read after the miss, and the new step replaces it.
-func (t *Trace) Cache(kind Kind) {
-	if t.endsWith(CacheMiss) {
-		t.steps = t.steps[:len(t.steps)-1]
+// Restart drops the steps from the search of the offset index on, because the look-up repeats them.
+func (t *Trace) Restart() {
+	if i := slices.IndexFunc(t.steps, func(s Step) bool { return s.Kind == OffsetIndex }); i >= 0 {
+		t.steps = t.steps[:i]
 	}
-	t.steps = append(t.steps, Step{Kind: kind})
 }
 
 // OffsetIndex records that the search for target uses entry e of the index x. x may be nil.

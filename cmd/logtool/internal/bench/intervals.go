@@ -131,7 +131,7 @@ func (p *Page) ComparisonLegend() [][2]string {
 	}
 	return append(slices.Compact(legend),
 		[2]string{"indexes", "the size of the offset index and the time index together"},
-		[2]string{"probes", "the index entries that the binary search reads, on average; few, because it interpolates first"},
+		[2]string{"probes", "the index entries that the binary search reads, on average"},
 		[2]string{"scanned", "the size of the batches that it passes or reads, on average"})
 }
 

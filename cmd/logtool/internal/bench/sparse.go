@@ -104,6 +104,9 @@ func (b *bench) reopen(via access) (_ *seglog.Log, err error) {
 	opts := b.opts.Open
 	opts.ReadOnly = true
 	opts.LookupBytes = -1
+	if via == sparseIndex {
+		opts.LookupBytes = 1 // mapped, and too small to cache anything
+	}
 	opts.FS = cmp.Or(opts.FS, seglog.OSFS())
 	switch via {
 	case noIndex:

@@ -136,12 +136,9 @@ func Probes(s trace.Step, describe func(key int64) (text string, goesRight bool)
 	for _, p := range s.Probes {
 		text, right := describe(p.Key)
 		drawn := Probe{X: percent(float64(low)), Width: percent(float64(high - low)), At: percent(float64(p.Slot) + 0.5)}
-		switch {
-		case p.Estimate:
-			drawn.Text = fmt.Sprintf("entry %d has %s: read for the estimate", p.Slot, text)
-		case right:
+		if right {
 			low, drawn.Text = p.Slot, fmt.Sprintf("entry %d has %s: go right", p.Slot, text)
-		default:
+		} else {
 			high, drawn.Text = p.Slot, fmt.Sprintf("entry %d has %s: go left", p.Slot, text)
 		}
 		all = append(all, drawn)

@@ -79,7 +79,7 @@ func (p *stepPrinter) describe(s trace.Step) {
 	case trace.CacheHit:
 		cache("hit", "hit in the position cache")
 	case trace.CacheMiss:
-		cache("miss", "miss: reading the index interval into the position cache")
+		cache("miss", "miss in the position cache: searching the files")
 	case trace.CacheUnusable:
 		if p.segment.File != "" || !p.remote { // the position cache has no remote segments
 			cache("unusable", "the position cache cannot answer: searching the files")

@@ -9,7 +9,6 @@ import (
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/base/prefetch"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -31,18 +30,11 @@ func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec r
 		return rec, buf, false, false
 	}
 	memory := s.bytesOf(v)
-	if memory == nil {
+	if memory == nil || s.manyFaults(v, i) {
 		return rec, buf, false, false
 	}
 	if v.copyBytes == 0 {
-		if s.manyFaults(v, memory, i) {
-			return rec, buf, false, false
-		}
-		size := likelyRecord
-		if v.shift > 0 {
-			size = min(len(v.groupOf(memory, i)), 2*groupBytes)
-		}
-		prefetch.Bytes(addressOf(memory)+uintptr(v.at(i)), size)
+		prefetch.Bytes(addressOf(memory)+uintptr(v.at(i)), likelyRecord)
 	}
 	rec, buf, found = s.copyAt(it, v, memory, i, buf)
 	return rec, buf, found, false
@@ -59,12 +51,14 @@ func (v *interval) placeOf(offset int64) (int, bool) {
 
 // manyFaults reports whether record i is large and not in the page cache. Reading it through the
 // mapping would then cost one disk read per page.
-func (s *Segment) manyFaults(v *interval, memory []byte, i int) bool {
-	if !vfs.KnowsResident || int64(v.end-v.start) <= smallPage*int64(v.records) {
+func (s *Segment) manyFaults(v *interval, i int) bool {
+	if v.copyBytes > 0 || int64(v.end-v.start) <= smallPage*int64(v.records) {
 		return false
 	}
-	from := v.at(i)
-	return !s.memory.resident(memory[from:min(v.end-v.start, from+copyChunk)])
+	from := int64(v.start + v.at(i))
+	to := min(int64(v.end), from+copyChunk)
+	m := s.memory.current.Load()
+	return m.residentFrom(from, to, m.evicted(from)) < to
 }
 
 // RememberRecord is like Remember followed by RecordAt, but it takes the record from the bytes that it
@@ -82,9 +76,8 @@ func (s *Segment) RememberRecord(c *Scanner, it *record.Iterator, offset int64, 
 	return rec, buf, found
 }
 
-// likelyRecord is the number of bytes to prefetch: all of a typical record, or the start of a large
-// one.
-const likelyRecord = 128
+// likelyRecord is the number of bytes to prefetch: all of a typical record, or the start of a large one.
+const likelyRecord = 192
 
 func addressOf(memory []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(memory))) }
 
@@ -101,9 +94,7 @@ func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int,
 }
 
 // decode returns record i of the interval, or nil if the bytes at the cached position are not that
-// record. The argument `memory` holds the bytes of the interval. If the table has batch entries, decode
-// reads only the record's bytes. Otherwise the record is alone in its batch, and decode parses that
-// batch.
+// record. The argument `memory` holds the bytes of the interval.
 func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool) *record.Record {
 	if v.copyBytes > 0 {
 		return v.decodeCopied(it, memory, i)
@@ -113,21 +104,15 @@ func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool)
 	}
 	place := v.at(i)
 	data := memory[place:]
-	if v.batches > 0 {
-		at, origin, crc := v.batchOf(place)
-		if check && v.shared && be.Uint32(memory[at+crcPosition:]) != crc {
-			return nil
-		}
-		it.ResetWithin(data, origin)
-	} else if b, err := record.Parse(memory[place-record.HeaderSize:]); err != nil || check && b.Check() != nil {
+	at, origin, crc := v.batchOf(place)
+	if check && v.shared && be.Uint32(memory[at+crcPosition:]) != crc {
 		return nil
-	} else {
-		it.ResetWithin(data, b.Origin())
 	}
+	it.ResetWithin(data, origin)
 	if !it.Next() || it.Record().Offset != v.first+int64(i) {
 		return nil
 	}
-	if check && v.batches > 0 && checkOf(data[:it.Position()-record.HeaderSize]) != v.check(i) {
+	if check && checkOf(data[:it.Position()-record.HeaderSize]) != v.check(i) {
 		return nil
 	}
 	return it.Record()
@@ -156,9 +141,6 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	again := p.missedAgain(owner, slot)
 	mayCopy := again || p.hasRoom()
 	if !mayCopy && s.memory.compressed.Load() {
-		if s.memory.current.Load() == nil && !s.opts.ReadOnly {
-			s.mappedTo(size) // the caller then copies the batch without a system call
-		}
 		return nil
 	}
 	if !again && p.crowded.Load() && rand.Uint32()%crowdedOneOf != 0 {
@@ -184,7 +166,7 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	walk := func(copyLimit int64) bool {
 		w.reset(int(copyLimit))
 		w.mayGroup = copyLimit == 0 && p.grouped.Load()
-		return s.seekInterval(c, offset, slot, b, size) && w.walk(c, it, size, to)
+		return s.seekInterval(c, slot, b, size) && w.walk(c, it, size, to)
 	}
 	ok := walk(0)
 	if s.memory.compressed.Store(w.compressed); w.compressed {

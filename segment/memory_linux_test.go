@@ -1,0 +1,71 @@
+package segment
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// lookUp scans from the index entry to the batch of offset, and reports whether that batch came from the mapping.
+func lookUp(t *testing.T, s *Segment, offset int64) (copied bool) {
+	var c Scanner
+	require.NoError(t, s.SeekBatch(&c, offset, Unbounded))
+	b, err := c.Checked()
+	require.NoError(t, err)
+	require.True(t, b.BaseOffset() <= offset && offset <= b.LastOffset())
+	return c.copied
+}
+
+// A hole that nothing has read is not in the page cache, on every file system.
+func TestOnlyResidentPagesAreReadFromTheMapping(t *testing.T) {
+	s := cachedSegment(t, newPlaces(1), 2000, 10)
+	size := s.size.Load()
+	const hole = 4 << 20
+	require.NoError(t, os.Truncate(s.LogPath(), size+hole))
+	s.size.Store(size + hole)
+	require.NotNil(t, s.mappedTo(size+hole))
+
+	var c Scanner
+	c.Reset(s, 0, size+hole)
+	require.NotNil(t, c.mapped(0, size))
+	c.Reset(s, size+hole/2, size+hole)
+	require.Nil(t, c.mapped(size+hole/2, size+hole/2+100))
+	s.size.Store(size)
+}
+
+func TestAnEvictionIsNoticed(t *testing.T) {
+	s := cachedSegment(t, newPlaces(1), 20_000, 10)
+	size := s.size.Load()
+	require.NotNil(t, s.mappedTo(size))
+	m := s.memory.current.Load()
+	require.GreaterOrEqual(t, m.residentFrom(0, size, false), size)
+
+	f, err := os.OpenFile(s.LogPath(), os.O_WRONLY, 0)
+	require.NoError(t, err)
+	defer f.Close()
+	require.NoError(t, unix.Ftruncate(int(f.Fd()), 0)) // drops the pages
+	require.NoError(t, unix.Ftruncate(int(f.Fd()), size))
+	noticed := false
+	for range 100 * recheckOneOf {
+		var c Scanner
+		c.Reset(s, 0, size)
+		noticed = noticed || c.mapped(0, 100) == nil
+	}
+	require.True(t, noticed)
+	require.Equal(t, size-1, m.residentFrom(size-1, size, false), "the other pages are in doubt too")
+}
+
+func TestWithoutMincoreALookUpMapsWhatPreadHasRead(t *testing.T) {
+	s := cachedSegment(t, newPlaces(1), 20_000, 10)
+	require.NotNil(t, s.mappedTo(s.size.Load()))
+	s.memory.current.Load().hidden.Store(true)
+	require.Less(t, int64(8*vfs.PageSize()), s.size.Load())
+	for _, offset := range []int64{1005, 19_005} {
+		require.False(t, lookUp(t, s, offset))
+		require.True(t, lookUp(t, s, offset))
+	}
+}
