@@ -23,10 +23,14 @@ type Summary struct {
 // Summarize reads the batch header at the start of b. b needs to hold only the first HeaderSize bytes
 // of the batch, or the whole batch if the batch is smaller. The errors are the same as for Parse,
 // except that ErrShort means that b does not hold the whole header.
-func Summarize(b []byte) (Summary, error) {
+func Summarize(b []byte) (s Summary, _ error) {
 	f, err := ParseFrame(b)
 	if err != nil {
 		return Summary{}, err
+	}
+	if f.Magic == MagicV2 && min(f.Size, len(b)) >= HeaderSize {
+		s.readV2((*[HeaderSize]byte)(b), f.Size)
+		return s, nil
 	}
 	header, err := f.headerSize()
 	if err != nil {
@@ -35,7 +39,7 @@ func Summarize(b []byte) (Summary, error) {
 	if len(b) < header {
 		return Summary{}, ErrShort
 	}
-	s := Batch{b[:header:header]}.Summary()
+	s = Batch{b[:header:header]}.Summary()
 	s.Size = f.Size
 	return s, nil
 }
@@ -61,12 +65,18 @@ func ParseChecked(b []byte, s *Summary) (_ Batch, after []byte) {
 	if h[magicPos] != magicV2 || size < HeaderSize || size > int64(min(len(b), math.MaxInt32)) {
 		return Batch{}, nil
 	}
-	s.Magic, s.Size, s.BaseOffset = MagicV2, int(size), int64(be.Uint64(h[baseOffsetPos:]))
-	s.LastOffset = s.BaseOffset + int64(int32(be.Uint32(h[lastOffsetDeltaPos:])))
-	s.MaxTimestamp, s.LeaderEpoch = int64(be.Uint64(h[maxTimestampPos:])), int32(be.Uint32(h[leaderEpochPos:]))
-	s.ProducerID, s.Transactional = int64(be.Uint64(h[producerIDPos:])), Attributes(be.Uint16(h[attributesPos:])).Transactional()
+	s.readV2(h, int(size))
 	if crc32c.Sum(b[attributesPos:size]) != be.Uint32(h[crcPos:]) {
 		return Batch{}, nil
 	}
 	return Batch{b[:size:size]}, b[size:]
+}
+
+// readV2 fills s from the header of a batch of magic 2.
+func (s *Summary) readV2(h *[HeaderSize]byte, size int) {
+	s.Magic, s.Size = MagicV2, size
+	s.BaseOffset = int64(be.Uint64(h[baseOffsetPos:]))
+	s.LastOffset = s.BaseOffset + int64(int32(be.Uint32(h[lastOffsetDeltaPos:])))
+	s.MaxTimestamp, s.LeaderEpoch = int64(be.Uint64(h[maxTimestampPos:])), int32(be.Uint32(h[leaderEpochPos:]))
+	s.ProducerID, s.Transactional = int64(be.Uint64(h[producerIDPos:])), Attributes(be.Uint16(h[attributesPos:])).Transactional()
 }

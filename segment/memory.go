@@ -111,7 +111,7 @@ func (m *logMapping) residentFrom(pos, to int64, again bool) int64 {
 }
 
 // recheckOneOf is the number of look-ups for each one that calls mincore for a page that was seen before.
-const recheckOneOf = 16
+const recheckOneOf = 64
 
 // evicted reports whether the page at pos is not in the page cache. It asks the kernel only in a random sample of the
 // calls. A wrong answer costs one look-up a wait for the disk.

@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/base/prefetch"
 	"github.com/seglog/seglog/record"
 )
 
@@ -16,7 +17,7 @@ import (
 // Right after Reset, it steps over the batch headers in the mapped file, and copies only that batch. Where it cannot
 // use the mapping, it fetches the batch with one pread.
 func (c *Scanner) SkipTo(offset int64) error {
-	if len(c.buf) > 0 || c.seg.checkOpen() != nil || c.skipMapped(offset) {
+	if len(c.buf) > 0 || c.seg.checkOpen() != nil || c.skipMapped(offset, 0) {
 		return c.skipTo(offset)
 	}
 	return c.readToBatch(offset)
@@ -46,9 +47,9 @@ func (c *Scanner) skipBelow(offset int64) error {
 	}
 }
 
-// skipMapped calls skipIn on the mapping, and copies the batch at which that stops, with the next header. It reports
-// whether all those bytes could be read from the mapping.
-func (c *Scanner) skipMapped(offset int64) (ok bool) {
+// skipMapped calls skipIn on the mapping, and copies the batch at which that stops, with the next header and up to
+// `more` further bytes. It reports whether the batch and that header could be read from the mapping.
+func (c *Scanner) skipMapped(offset, more int64) (ok bool) {
 	c.seg.mapForLookup(c.end)
 	defer c.seg.memory.catch(debug.SetPanicOnFault(true), &ok)
 	for needed := c.pos + record.HeaderSize; c.pos < c.end; {
@@ -56,12 +57,21 @@ func (c *Scanner) skipMapped(offset int64) (ok bool) {
 		if memory == nil {
 			break
 		}
+		prefetchInterval(memory[c.pos:])
 		needed = min(c.skipIn(memory, 0, offset), c.end)
 		if needed <= int64(len(memory)) {
-			return c.fill(memory[c.pos:needed])
+			return c.fill(memory[c.pos:min(needed+more, int64(len(memory)))])
 		}
 	}
 	return false
+}
+
+// prefetchInterval prefetches the start of b if that is a small batch. Each header gives the position of the next, so
+// the scan would otherwise wait for memory once for each batch.
+func prefetchInterval(b []byte) {
+	if len(b) >= record.HeaderSize && be.Uint32(b[lengthField:]) < DefaultIndexIntervalBytes {
+		prefetch.Bytes(addressOf(b), min(len(b), DefaultIndexIntervalBytes))
+	}
 }
 
 // Positions of fields in the header of a batch of magic 2.

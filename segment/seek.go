@@ -134,9 +134,9 @@ func (s *Segment) seekContaining(c *Scanner, offset int64, b Bound, skip func(*S
 	return err
 }
 
-// skipToPage is like SkipTo, but a pread also fetches some batches after that of offset.
+// skipToPage is like SkipTo, but also reads some batches after that of offset.
 func (c *Scanner) skipToPage(offset int64) error {
-	if c.skipMapped(offset) {
+	if c.skipMapped(offset, firstCopy) {
 		return c.skipTo(offset)
 	}
 	if p := c.seg.spanAround(offset, c.end); p.has(offset) && c.jumpToIndexedBatch(p) {
