@@ -24,9 +24,18 @@ const (
 	callChunk = 8 << 20
 )
 
+// source says where the bytes in a Scanner's buffer came from.
+type source uint8
+
+const (
+	fromFile   source = iota // pread
+	fromWindow               // the mapping
+	fromAhead                // the mapping, in a long scan, which prefetches its next copy
+)
+
 // copying is a Scanner's state for copying from the mapping.
 type copying struct {
-	copied   bool  // the buffer was copied from the mapping
+	source   source
 	copySize int64 // of the next copy
 	mapFrom  int64 // a scan that gets to this position is long enough to map the file
 	calls    int64 // pread is used below this position
@@ -34,7 +43,7 @@ type copying struct {
 
 	address uintptr // start of the mapping; used only for prefetching
 	asked   int64   // bytes below this position were copied or prefetched
-	askable int64   // prefetch limit; 0 in a short scan
+	askable int64   // prefetch limit: bytes below this position are mapped
 }
 
 // Ahead prefetches data for the next copy of a long scan. `decoded` is the number of bytes of the current batch that
@@ -44,7 +53,7 @@ type copying struct {
 // batch size.
 func (c *Scanner) Ahead(decoded int) {
 	to := min(c.pos+min(int64(decoded), c.size)+copyChunk, c.askable)
-	if c.copied && to > c.asked {
+	if c.source == fromAhead && to > c.asked {
 		prefetch.Bytes(c.address+uintptr(c.asked), int(to-c.asked))
 		c.asked = to
 	}
@@ -86,12 +95,14 @@ func (c *Scanner) copyWindow(n int64) bool {
 	if memory == nil {
 		return false
 	}
+	from := fromWindow
 	if long {
+		from = fromAhead
 		c.address = addressOf(memory)
 		c.asked, c.askable = to, min(c.end, int64(cap(memory)))
 	}
 	c.copySize = min(2*c.copySize, copyChunk)
-	return c.fill(memory[c.pos:min(to, int64(len(memory)))])
+	return c.fill(memory[c.pos:min(to, int64(len(memory)))], from)
 }
 
 // mapForScan maps the file if much of it is left to read. A segment that another process appends to would have to be
@@ -104,12 +115,12 @@ func (c *Scanner) mapForScan() {
 }
 
 // fill makes the buffer a copy of mapped memory, which begins at the current position.
-func (c *Scanner) fill(memory []byte) bool {
+func (c *Scanner) fill(memory []byte, from source) bool {
 	if cap(c.buf) < len(memory) {
 		c.buf = make([]byte, max(len(memory), seekChunk))
 	}
 	c.buf, c.start = c.buf[:len(memory)], c.pos
-	c.copied = true
+	c.source = from
 	if !c.seg.copyMapped(c.buf, memory) {
 		c.Forget()
 		return false
@@ -120,7 +131,7 @@ func (c *Scanner) fill(memory []byte) bool {
 // mayBeCut is called when the buffered bytes look damaged. If they came from the mapping, it discards them and returns
 // true. The caller's retry then uses pread, which detects the current end of the file.
 func (c *Scanner) mayBeCut() bool {
-	if !c.copied {
+	if c.source == fromFile {
 		return false
 	}
 	c.calls = c.pos + callChunk

@@ -60,7 +60,7 @@ func (f *mmapFixture) read(c *Scanner) (log []byte, fromCopies int, err error) {
 		if err != nil {
 			return log, fromCopies, err
 		}
-		if c.copied {
+		if c.source == fromAhead {
 			fromCopies += b.Size()
 		}
 		log = append(log, b.Bytes()...)
@@ -97,7 +97,7 @@ func TestScanPrefetchesOneChunkAhead(t *testing.T) {
 			break
 		}
 		before := c.asked
-		if c.Ahead(10); c.copied && c.askable > 0 {
+		if c.Ahead(10); c.source == fromAhead {
 			require.Equal(t, max(before, min(c.pos+10+copyChunk, int64(len(f.log)))), c.asked)
 			c.Ahead(1 << 30)
 			require.Equal(t, min(c.pos+int64(b.Size())+copyChunk, int64(len(f.log))), c.asked)

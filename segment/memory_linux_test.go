@@ -17,7 +17,7 @@ func lookUp(t *testing.T, s *Segment, offset int64) (copied bool) {
 	b, err := c.Checked()
 	require.NoError(t, err)
 	require.True(t, b.BaseOffset() <= offset && offset <= b.LastOffset())
-	return c.copied
+	return c.source != fromFile
 }
 
 // A hole that nothing has read is not in the page cache, on every file system.

@@ -65,7 +65,8 @@ func (c *Scanner) Reset(s *Segment, pos, end int64) {
 func (c *Scanner) Forget() {
 	c.buf = c.buf[:0]
 	c.start = c.pos
-	c.copied, c.seen, c.walking = false, false, false
+	c.source = fromFile
+	c.seen, c.walking = false, false
 	c.ahead = 0
 }
 
@@ -332,7 +333,7 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	c.chunk = min(2*c.chunk, scanChunk)
 	got, err := c.seg.readAtLeast(c.buf, c.pos, int(n))
 	c.buf, c.start = c.buf[:got], c.pos
-	c.copied = false
+	c.source = fromFile
 	c.seg.memory.noteRead(c.pos, c.pos+int64(got))
 	if int64(got) >= n {
 		return c.buf[:n], nil
@@ -360,7 +361,7 @@ func (c *Scanner) pass() (large bool) {
 	c.Advance()
 	if large && c.ahead == c.pos {
 		c.buf, c.start = append(c.buf[:0], c.frame[:]...), c.pos
-		c.copied = false
+		c.source = fromFile
 	}
 	return large
 }

@@ -60,7 +60,7 @@ func (c *Scanner) skipMapped(offset, more int64) (ok bool) {
 		prefetchInterval(memory[c.pos:])
 		needed = min(c.skipIn(memory, 0, offset), c.end)
 		if needed <= int64(len(memory)) {
-			return c.fill(memory[c.pos:min(needed+more, int64(len(memory)))])
+			return c.fill(memory[c.pos:min(needed+more, int64(len(memory)))], fromWindow)
 		}
 	}
 	return false
