@@ -36,6 +36,7 @@ type Scanner struct {
 
 	head record.Summary // header of the current batch; valid if `seen` is true
 	seen bool
+	held record.Batch // the current batch, if `seen` is true and Held has checked it
 	neighbours
 
 	buf   []byte
@@ -111,6 +112,7 @@ func (c *Scanner) Header() (record.Summary, error) {
 		return record.Summary{}, err
 	}
 	c.head, c.seen = h, true
+	c.held = record.Batch{}
 	if c.Trace != nil {
 		c.Trace.Batch(c.pos, h)
 	}
@@ -214,6 +216,9 @@ func (c *Scanner) Batch() (record.Batch, error) {
 // Checked returns the whole current batch with its checksum verified. A checksum mismatch is a
 // *CorruptionError, after which Advance skips the batch.
 func (c *Scanner) Checked() (record.Batch, error) {
+	if c.seen && c.held.Size() > 0 {
+		return c.held, nil
+	}
 	if batch, ok := c.Held(); ok {
 		return batch, nil
 	}
@@ -257,6 +262,7 @@ func (c *Scanner) Held() (record.Batch, bool) {
 		return record.Batch{}, false
 	}
 	c.seen, c.size = true, size
+	c.held = batch
 	return batch, true
 }
 
@@ -322,6 +328,7 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	if err := c.seg.checkOpen(); err != nil {
 		return nil, err
 	}
+	c.held = record.Batch{} // its bytes are overwritten
 	if c.copyWindow(n) {
 		return c.buf[:n], nil
 	}

@@ -16,11 +16,41 @@ import (
 //
 // Right after Reset, it steps over the batch headers in the mapped file, and copies only that batch. Where it cannot
 // use the mapping, it fetches the batch with one pread.
-func (c *Scanner) SkipTo(offset int64) error {
-	if len(c.buf) > 0 || c.seg.checkOpen() != nil || c.skipMapped(offset, 0) {
+func (c *Scanner) SkipTo(offset int64) (err error) {
+	if len(c.buf) > 0 || c.seg.checkOpen() != nil {
 		return c.skipTo(offset)
 	}
-	return c.readToBatch(offset)
+	start := c.pos
+	if c.skipMapped(offset, 0) {
+		err = c.acceptCopy(offset)
+	} else {
+		err = c.readToBatch(offset)
+	}
+	if err == nil || !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return c.skipDamageFrom(start, offset, err)
+}
+
+// skipDamageFrom continues a scan that began at `start` and has met damage. If that is the position of an index entry,
+// the entry may be wrong instead, which SeekBelow finds out.
+func (c *Scanner) skipDamageFrom(start, offset int64, damage error) error {
+	s := c.seg
+	if start == 0 || start != s.floor(offset).Position || c.end != s.size.Load() {
+		return s.SeekBehind(c, offset, damage)
+	}
+	if c.Trace != nil {
+		c.Trace.Restart()
+	}
+	return s.SeekBelow(c, offset, c.bound)
+}
+
+// acceptCopy ends a scan after skipMapped. If the copied batch is valid and has the offset, nothing is left to do.
+func (c *Scanner) acceptCopy(offset int64) error {
+	if _, ok := c.Held(); ok && c.head.LastOffset >= offset {
+		return nil
+	}
+	return c.skipBelow(offset)
 }
 
 // skipTo is SkipTo without a choice of the first read.

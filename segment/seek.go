@@ -134,28 +134,28 @@ func (s *Segment) seekContaining(c *Scanner, offset int64, b Bound, skip func(*S
 	return err
 }
 
-// skipToPage is like SkipTo, but also reads some batches after that of offset.
+// skipToPage is like SkipTo, but also reads some batches after that of offset, and stops at damage.
 func (c *Scanner) skipToPage(offset int64) error {
 	if c.skipMapped(offset, firstCopy) {
-		return c.skipTo(offset)
+		return c.acceptCopy(offset)
 	}
 	if p := c.seg.spanAround(offset, c.end); p.has(offset) && c.jumpToIndexedBatch(p) {
 		return nil
 	}
 	c.readUpTo(c.pos + seekChunk/2)
-	return c.skipTo(offset)
+	return c.skipBelow(offset)
 }
 
-// readToBatch is the part of SkipTo that uses pread.
+// readToBatch is the part of SkipTo that uses pread. It stops at damage.
 func (c *Scanner) readToBatch(offset int64) error {
 	s := c.seg
 	if s.open.index == nil {
-		return c.skipTo(offset)
+		return c.skipBelow(offset)
 	}
 	p := s.spanAround(offset, c.end)
 	if !p.has(offset) {
 		c.readUpTo(p.next)
-		return c.skipTo(offset)
+		return c.skipBelow(offset)
 	}
 	if c.jumpToIndexedBatch(p) {
 		return nil
@@ -168,7 +168,7 @@ func (c *Scanner) readToBatch(offset int64) error {
 		until = min(until, estimate+slack)
 	}
 	c.readUpTo(until)
-	err := c.skipTo(offset)
+	err := c.skipBelow(offset)
 	if needed := max(c.pos-estimate, 0) + c.size; err == nil && needed > slack {
 		s.readSlack.Store(int32(min(needed+c.size, maxFirstRead)))
 	}

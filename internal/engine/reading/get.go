@@ -41,6 +41,7 @@ func (l *Reader) lookUp(q *request, v *View) bool {
 	}
 
 	// 2. A binary search of the segment's mapped, sparse index gives the last entry at or below the offset.
+	// The file has offsets relative to the segment's base, and Lookup converts them.
 	entry := files.Index.Lookup(q.offset)
 	if t := q.Scan.Trace; t != nil {
 		t.OffsetIndex(files.Index, q.offset, entry)
