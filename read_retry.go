@@ -104,7 +104,7 @@ func (l *Log) refreshAfter(a *reading.Attempt, cause error) error {
 	case !gone:
 		_, err = l.refreshIfChanged(concerns)
 	case l.set() == a.Set:
-		err = l.Refresh()
+		err = l.refreshing(true)
 	}
 	if err != nil {
 		return errors.Join(cause, err)
@@ -139,7 +139,7 @@ func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
 	if before := l.lastFileSet.Load(); before != nil && now.same(before) && !now.files.GrewAt(concerns, before.files) {
 		return now, nil
 	}
-	if err := l.Refresh(); err != nil {
+	if err := l.refreshing(true); err != nil {
 		return now, err
 	}
 	now.generation, now.start = l.generation(), l.logStart()

@@ -27,23 +27,32 @@ func (l *Log) Refresh() error {
 	if !l.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
 	}
+	return l.refreshing(false)
+}
+
+// refreshing is Refresh. A refresh that a read has begun by itself sets keepEnd: it must not hide that synced records
+// are gone, because that read and later ones would then succeed without them.
+func (l *Log) refreshing(keepEnd bool) error {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	if l.closed() {
 		return fmt.Errorf("refresh: %w", ErrClosed)
 	}
-	if err := l.refresh(); err != nil {
+	if err := l.refresh(keepEnd); err != nil {
 		return fmt.Errorf("refresh %s: %w", l.files.Path, err)
 	}
 	return nil
 }
 
-func (l *Log) refresh() error {
+func (l *Log) refresh(keepEnd bool) error {
 	before := l.writes.End()
 	old := l.set()
 	fresh, recorded, err := l.reopenWithCut()
 	if err != nil {
 		return err
+	}
+	if lost := fresh.missingEnd(); keepEnd && lost != nil && lost.End < min(before, recorded) {
+		return errors.Join(lost, fresh.retireAll())
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -86,6 +95,16 @@ func (l *Log) refresh() error {
 		errs = append(errs, s.Retire())
 	}
 	return errors.Join(errs...)
+}
+
+// missingEnd describes the synced records that a read-only log has found missing at its end, or returns nil.
+func (l *Log) missingEnd() *MissingEndError {
+	for _, m := range l.files.Findings.Missing {
+		if m.First == l.writes.End() {
+			return &MissingEndError{File: l.set().Active.Name(), End: m.First, Want: m.Next}
+		}
+	}
+	return nil
 }
 
 // keepUnchanged returns the set `fresh`, but reuses the *Segment from the set `old` for each

@@ -106,3 +106,29 @@ func TestAShortenedSegmentIsReportedUnderItsOwnName(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
 	require.NotContains(t, err.Error(), "00000000000000000002.log")
 }
+
+func TestAReadOnlyLogDoesNotDropSyncedRecordsThatAreCutFromItsEnd(t *testing.T) {
+	for _, into := range []int64{0, 10} { // bytes that are left of the last batch
+		w := testkit.OpenLog(t, t.TempDir(), seglog.Options{})
+		testkit.AppendEach(t, w, seglog.Record{Timestamp: 1000, Key: []byte("k"), Value: []byte("old")})
+		first := testkit.Segments(t, w)[0].Size
+		testkit.AppendEach(t, w, seglog.Record{Timestamp: 2000, Key: []byte("k"), Value: []byte("new")})
+		testkit.CloseLog(t, w)
+		l := testkit.OpenLog(t, w.Dir(), seglog.Options{ReadOnly: true})
+		require.NoError(t, os.Truncate(testkit.SegmentFile(w.Dir(), 0, ".log"), first+into))
+
+		_, _, err := l.LatestByKey(t.Context(), []byte("k"))
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		_, _, err = l.OffsetForTime(2000)
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		_, err = l.Get(1)
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		for _, err = range l.Records(t.Context(), 0, nil) {
+		}
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		require.EqualValues(t, 2, l.Offsets().End)
+
+		require.NoError(t, l.Refresh())
+		require.Equal(t, []seglog.OffsetRange{{First: 1, Next: 2}}, testkit.Stats(t, l).Recovery.Missing)
+	}
+}
