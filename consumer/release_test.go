@@ -53,7 +53,9 @@ func TestEveryConsumerReleasesAnAbortedTransaction(t *testing.T) {
 					return err
 				}
 				if last := batches[0].Records[len(batches[0].Records)-1]; o.ManualCommit {
-					require.NoError(p.t, c.CommitSync(ctx, map[tp]OffsetAndMetadata{orders: {Offset: last.Offset + 1}}))
+					if err := c.CommitSync(ctx, map[tp]OffsetAndMetadata{orders: {Offset: last.Offset + 1}}); err != nil {
+						return err
+					}
 				}
 			}
 		}
@@ -76,7 +78,12 @@ func TestEveryConsumerReleasesAnAbortedTransaction(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				done := make(chan error)
 				go func() { done <- run(ctx, p) }()
-				defer func() { stop(); <-done }()
+				defer func() {
+					stop()
+					if err := <-done; err != nil {
+						require.ErrorIs(t, err, context.Canceled)
+					}
+				}()
 				for producer := int64(100); producer < 103; producer++ {
 					p.fill(orders, &seglog.Producer{ID: producer, Transactional: true})
 					p.end(orders, producer, seglog.Abort)

@@ -395,7 +395,7 @@ func TestTheHoldPassesAnAbortedTransaction(t *testing.T) {
 		_, err = log.EndTransaction(seglog.Producer{ID: producer}, seglog.Abort, nil)
 		require.NoError(t, err)
 		require.NoError(t, flush(t, f))
-		require.Equal(t, log.Offsets().End, expire(t, log))
+		require.Equal(t, log.Offsets().End, log.Holds()[0].Offset)
 		add(t, log, 0, 1)
 		require.NoError(t, flush(t, f))
 	}
