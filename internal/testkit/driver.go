@@ -137,11 +137,6 @@ func (d *Driver) DeleteBefore(offset int64) {
 // appended, and that the log accepts new appends.
 func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what string) {
 	RequireVerifyAgrees(t, c.Disk, "log", what)
-	RequireOpensWhole(t, c, opts, what)
-}
-
-// RequireOpensWhole is RequireSurvived for a disk on which Verify may find damage.
-func RequireOpensWhole(t testing.TB, c logtest.Crash, opts seglog.Options, what string) {
 	opts.FS = c.Disk.FS()
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err, what)

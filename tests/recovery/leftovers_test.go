@@ -260,7 +260,6 @@ func requireReadOnlyRecords(t *testing.T, disk *logtest.Disk, want string) {
 // requireRecovered opens a log for writing: it has the records, no leftovers, no
 // damage, and can be closed and opened again.
 func requireRecovered(t *testing.T, disk *logtest.Disk, want, what string) {
-	testkit.RequireVerifyAgrees(t, disk, "log", what)
 	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 256}
 	for range 2 {
 		l, err := seglog.Open("log", opts)

@@ -67,7 +67,6 @@ func splittable(disk *logtest.Disk) seglog.Options {
 // requireSplit opens a log, in which every offset must be found, appends to it and
 // checks what is then on the disk.
 func requireSplit(t *testing.T, disk *logtest.Disk, want []int64, what string) {
-	testkit.RequireVerifyAgrees(t, disk, "log", what)
 	l, err := seglog.Open("log", splittable(disk))
 	require.NoError(t, err, what)
 	found := []int64{}

@@ -148,17 +148,12 @@ func everyFault(t *testing.T, opts seglog.Options) {
 		require.Zero(t, disk.Open(), "%s: files left open", disk)
 		require.Zero(t, disk.Mapped(), "%s: mappings left", disk)
 		require.Zero(t, disk.Locked(), "%s: locks left", disk)
-		survived := testkit.RequireSurvived
-		if strings.Contains(disk.String(), "write log/seglog.state") {
-			// Unlike a crash, a failed write can tear a sector. Open then uses the other copy, and Verify reports the damage.
-			survived = testkit.RequireOpensWhole
-		}
 		// Check the disk after a kill, and then after a power cut.
 		crash := logtest.Crash{Killed: true, Disk: disk.Kill(), Claims: c.model.Claims()}
-		survived(t, crash, testkit.Small, fmt.Sprintf("after %s", disk))
+		testkit.RequireSurvived(t, crash, testkit.Small, fmt.Sprintf("after %s", disk))
 		crash.Killed = false
 		for crash.Disk = range disk.States(3, uint64(n)) {
-			survived(t, crash, testkit.Small, fmt.Sprintf("after %s, %s", disk, crash.Disk))
+			testkit.RequireSurvived(t, crash, testkit.Small, fmt.Sprintf("after %s, %s", disk, crash.Disk))
 		}
 	}
 	t.Logf("%d faults", n)
