@@ -65,7 +65,10 @@ func TestAGroupReleasesAnAbortedTransactionThatFillsTheLog(t *testing.T) {
 		require.NoError(t, err)
 		r := w.request("a", 10)
 		r.MaxWait = time.Second
-		require.Empty(t, w.run(r))
+		for range 3 { // a client fetches again after an empty answer
+			require.Empty(t, w.run(r))
+			pass(time.Second)
+		}
 		require.Equal(t, log.Offsets().End, log.Holds()[0].Offset)
 		_, err = log.Append(job, nil)
 		require.NoError(t, err)
