@@ -63,12 +63,10 @@ func TestAGroupReleasesAnAbortedTransactionThatFillsTheLog(t *testing.T) {
 		require.ErrorIs(t, err, seglog.ErrFull)
 		_, err = log.EndTransaction(seglog.Producer{ID: 1}, seglog.Abort, nil)
 		require.NoError(t, err)
+		require.NoError(t, log.Sync()) // a share group reads only durable records
 		r := w.request("a", 10)
 		r.MaxWait = time.Second
-		for range 3 { // a client fetches again after an empty answer
-			require.Empty(t, w.run(r))
-			pass(time.Second)
-		}
+		require.Empty(t, w.run(r))
 		require.Equal(t, log.Offsets().End, log.Holds()[0].Offset)
 		_, err = log.Append(job, nil)
 		require.NoError(t, err)
