@@ -5,10 +5,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 
 	"github.com/seglog/seglog/internal/vfs"
 )
+
+func mappableSegment(t *testing.T, records int64) *Segment {
+	if !vfs.KnowsResident {
+		t.Skip("this system has no mincore")
+	}
+	return cachedSegment(t, newPlaces(1), records, 10)
+}
 
 // lookUp scans from the index entry to the batch of offset, and reports whether that batch came from the mapping.
 func lookUp(t *testing.T, s *Segment, offset int64) (copied bool) {
@@ -22,7 +28,7 @@ func lookUp(t *testing.T, s *Segment, offset int64) (copied bool) {
 
 // A hole that nothing has read is not in the page cache, on every file system.
 func TestOnlyResidentPagesAreReadFromTheMapping(t *testing.T) {
-	s := cachedSegment(t, newPlaces(1), 2000, 10)
+	s := mappableSegment(t, 2000)
 	size := s.size.Load()
 	const hole = 4 << 20
 	require.NoError(t, os.Truncate(s.LogPath(), size+hole))
@@ -38,17 +44,14 @@ func TestOnlyResidentPagesAreReadFromTheMapping(t *testing.T) {
 }
 
 func TestAnEvictionIsNoticed(t *testing.T) {
-	s := cachedSegment(t, newPlaces(1), 20_000, 10)
+	s := mappableSegment(t, 20_000)
 	size := s.size.Load()
 	require.NotNil(t, s.mappedTo(size))
 	m := s.memory.current.Load()
 	require.GreaterOrEqual(t, m.residentFrom(0, size, false), size)
 
-	f, err := os.OpenFile(s.LogPath(), os.O_WRONLY, 0)
-	require.NoError(t, err)
-	defer f.Close()
-	require.NoError(t, unix.Ftruncate(int(f.Fd()), 0)) // drops the pages
-	require.NoError(t, unix.Ftruncate(int(f.Fd()), size))
+	require.NoError(t, os.Truncate(s.LogPath(), 0)) // drops the pages
+	require.NoError(t, os.Truncate(s.LogPath(), size))
 	noticed := false
 	for range 100 * recheckOneOf {
 		var c Scanner
@@ -60,7 +63,7 @@ func TestAnEvictionIsNoticed(t *testing.T) {
 }
 
 func TestWithoutMincoreALookUpMapsWhatPreadHasRead(t *testing.T) {
-	s := cachedSegment(t, newPlaces(1), 20_000, 10)
+	s := mappableSegment(t, 20_000)
 	require.NotNil(t, s.mappedTo(s.size.Load()))
 	s.memory.current.Load().hidden.Store(true)
 	require.Less(t, int64(8*vfs.PageSize()), s.size.Load())
