@@ -406,7 +406,7 @@ func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
 }
 
 // unlessRebuilt turns the damage of an index into a warning if recovery rebuilds that index. A crash can leave it
-// behind the log, ahead of it, or with holes. After a gap in the offsets, an entry that contradicts its batch stays
+// with missing entries, or with entries past the end of the log. After a gap in the offsets, an entry that contradicts its batch stays
 // damage, because nothing else shows a wrong base offset in the last batch.
 func (s *segmentCheck) unlessRebuilt(of layout.Kind, p Problem) Problem {
 	blamesLog := of == layout.Log || (s.thinned && p.Kind == "index_position")
