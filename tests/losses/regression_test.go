@@ -277,7 +277,7 @@ func TestOneRepairResolvesAConflictThatOnlyTheStoreReveals(t *testing.T) {
 	}
 }
 
-// These are the steps of docs/reference/lost-files.md.
+// These are the steps of docs/operate/absent-partition.md#replace-a-topic-with-your-directories.
 func TestOperatorCanKeepAnOlderCopyInsteadOfTheStoredOne(t *testing.T) {
 	forEach(t, dirs, ships, func(w *world) {
 		w.lose("older-partition")
