@@ -14,7 +14,8 @@ type IterOptions struct {
 	// Follow, the iteration stops at the offset that was the log end when the iteration began. The
 	// end of a read-only log moves when Refresh is called.
 	Follow bool
-	// To ends the iteration before that offset. 0 means no such limit.
+	// To ends the iteration before that offset. 0 means no such limit, so pass a computed offset
+	// through [Before].
 	To int64
 	// Isolation says how far to read, and whether records of aborted transactions
 	// are left out.

@@ -10,6 +10,7 @@ import (
 	"math"
 	"sync"
 
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/keyindex"
 	"github.com/seglog/seglog/internal/engine/reading"
@@ -21,7 +22,8 @@ import (
 type KeyOptions struct {
 	// NewestFirst reverses the order.
 	NewestFirst bool
-	// From and To limit the search to the offsets [From, To). Default: the whole log.
+	// From and To limit the search to the offsets [From, To). Default: the whole log. A To of 0 means no
+	// limit, so pass a computed offset through [Before].
 	From, To int64
 }
 
@@ -38,10 +40,9 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 	}
 	return func(yield func(Record, error) bool) {
 		to, err := l.LastStableOffset()
-		if opts.To < 0 {
+		to = min(to, bound.End(opts.To))
+		if to < 0 {
 			err = &OptionError{Field: "To", Value: fmt.Sprint(opts.To), Want: "0 or above"}
-		} else if opts.To > 0 {
-			to = min(to, opts.To)
 		}
 		if err == nil {
 			q := keyindex.Query{Key: key, From: opts.From, To: to, NewestFirst: opts.NewestFirst}
@@ -118,7 +119,7 @@ func (x *indexedLog) Look() keyindex.View {
 func (x *indexedLog) Unchanged() bool { return x.log.view.Load() == x.seen }
 
 func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Record, error] {
-	return x.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
+	return x.log.Records(ctx, from, &IterOptions{To: Before(to), Isolation: ReadLogEnd})
 }
 
 func (x *indexedLog) BatchID(offset int64) (keyindex.BatchID, error) {
@@ -274,7 +275,7 @@ func (k *KeyTable) follow(ctx context.Context) error {
 		if from >= to {
 			return to, nil
 		}
-		for r, err := range l.Records(ctx, from, &IterOptions{To: to, Isolation: ReadCommitted}) {
+		for r, err := range l.Records(ctx, from, &IterOptions{To: Before(to), Isolation: ReadCommitted}) {
 			if err != nil {
 				return to, err
 			}

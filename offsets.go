@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/segmentset"
@@ -130,6 +131,12 @@ func (l *Log) upperOf(next *segment.Segment) int64 {
 // FromStart means the log start offset when passed to Records, Batches, Read or Hold. Use it instead
 // of 0, which is out of range once old records have been removed.
 const FromStart int64 = reading.FromStart
+
+// Before returns the value for the field To of [IterOptions], [KeyOptions] or [RecoverOptions] that ends the
+// range before offset. Use it for every bound that you compute. A plain To of 0 means no limit, whereas
+// Before(0), or Before of a negative offset, is an empty range. The result is not an offset: do not compare it or
+// compute with it.
+func Before(offset int64) int64 { return bound.Before(offset) }
 
 // NoOffset means that a key has no record. See KeyAt and ConflictError.
 const NoOffset int64 = -1

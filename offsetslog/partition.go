@@ -215,7 +215,7 @@ func (l *loader) replay(ctx context.Context, log *seglog.Log, from, to int64) er
 	if from == to {
 		return nil
 	}
-	opts := &seglog.IterOptions{To: to, Isolation: seglog.ReadLogEnd, SkipDamaged: true}
+	opts := &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadLogEnd, SkipDamaged: true}
 	for b, err := range log.Batches(ctx, from, opts) {
 		switch {
 		case errors.Is(err, seglog.ErrCorrupt):

@@ -1,17 +1,16 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -33,7 +32,8 @@ type RecoverOptions struct {
 	// DryRun reports what would be copied, and writes nothing.
 	DryRun bool
 	// From and To limit the copy to the batches that hold an offset in [From, To). A From below the
-	// log start offset means the log start, and a To of 0 means the log end.
+	// log start offset means the log start, and a To of 0 means the log end. Pass a computed To
+	// through seglog.Before. An empty range is an error.
 	From, To int64
 	// IndexIntervalBytes is for the new indexes; see Options.IndexIntervalBytes.
 	IndexIntervalBytes int
@@ -106,7 +106,7 @@ type recovering struct {
 var errStop = errors.New("stopped")
 
 func (r *recovering) run(ctx context.Context, dir, newDir string) error {
-	if r.opts.From < 0 || r.opts.To < 0 {
+	if r.opts.From < 0 || bound.End(r.opts.To) < 0 {
 		return &fault.OptionError{Field: "From and To", Value: fmt.Sprintf("%d and %d", r.opts.From, r.opts.To), Want: "0 or above"}
 	}
 	dir, err := vfs.Abs(r.opts.FS, dir)
@@ -146,7 +146,7 @@ func (r *recovering) openSource(ctx context.Context, dir string) (*logfiles.Pinn
 	if fsys == nil {
 		fsys = vfs.OS
 	}
-	source, err := logfiles.Pin(fsys, logfiles.Located(fsys, dir), r.opts.From, cmp.Or(r.opts.To, math.MaxInt64))
+	source, err := logfiles.Pin(fsys, logfiles.Located(fsys, dir), r.opts.From, bound.End(r.opts.To))
 	if err != nil {
 		return nil, err
 	}
@@ -194,10 +194,7 @@ func (r *recovering) bounds() error {
 			return fmt.Errorf("%w; the local segments begin at offset %d", err, start)
 		}
 	}
-	r.from, r.to = max(r.opts.From, start), r.opts.To
-	if r.to == 0 {
-		r.to = math.MaxInt64
-	}
+	r.from, r.to = max(r.opts.From, start), bound.End(r.opts.To)
 	if r.from >= r.to {
 		return &fault.OptionError{Field: "To", Value: fmt.Sprint(r.to), Want: fmt.Sprintf("0, or above %d, where the copy begins", r.from)}
 	}

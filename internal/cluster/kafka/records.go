@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/record"
 )
 
@@ -26,8 +27,8 @@ const (
 // seglog.ErrCorrupt, and the iteration continues. Any other error ends it.
 func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOptions) iter.Seq2[record.Batch, error] {
 	end := p.end
-	if opts != nil && opts.To > 0 {
-		end = min(end, opts.To)
+	if opts != nil {
+		end = min(end, bound.End(opts.To))
 	}
 	return p.batches(ctx, from, end, false)
 }

@@ -349,14 +349,14 @@ func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, 
 	}
 	stable, _ := d.LastStableOffset()
 	stable = min(stable, to)
-	b, found, err := firstData(d.Batches(ctx, max(from, d.Offsets().Start), &seglog.IterOptions{To: to}))
+	b, found, err := firstData(d.Batches(ctx, max(from, d.Offsets().Start), &seglog.IterOptions{To: seglog.Before(to)}))
 	if found && b.BaseOffset() < stable {
 		b, found, err = firstData(d.CommittedBatches(ctx, max(b.BaseOffset(), d.Offsets().Start), stable))
 		if found {
 			return true, s.checkForeign(ctx, d, b)
 		}
 		if err == nil {
-			_, found, err = firstData(d.Batches(ctx, stable, &seglog.IterOptions{To: to}))
+			_, found, err = firstData(d.Batches(ctx, stable, &seglog.IterOptions{To: seglog.Before(to)}))
 		}
 	}
 	if kafka.IsDenied(err) {

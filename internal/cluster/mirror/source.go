@@ -124,10 +124,10 @@ func (l Local) Bounds() (Bounds, error) {
 }
 
 func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
-	if from >= to { // IterOptions.To == 0 would mean no limit
+	if from >= to {
 		return func(func(record.Batch, error) bool) {}
 	}
-	opts := &seglog.IterOptions{To: to}
+	opts := &seglog.IterOptions{To: seglog.Before(to)}
 	if committed {
 		opts.Isolation = seglog.ReadCommitted
 	}

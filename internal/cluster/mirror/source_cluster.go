@@ -158,10 +158,8 @@ func (l remoteLog) Bounds() (Bounds, error) {
 }
 
 func (l remoteLog) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
-	// Use CommittedBatches for to == 0 as well. It yields nothing, whereas IterOptions.To == 0 would mean no
-	// limit.
-	if committed || to == 0 {
+	if committed {
 		return l.CommittedBatches(ctx, from, to)
 	}
-	return l.Partition.Batches(ctx, from, &seglog.IterOptions{To: to})
+	return l.Partition.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to)})
 }

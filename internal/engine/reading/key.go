@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/engine/keyindex"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/record"
@@ -41,7 +42,7 @@ func (s searchedLog) Segment(offset int64) (from, to int64) {
 }
 
 func (s searchedLog) Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Record, error] {
-	opts := IterOptions{To: to, Limit: Limit{Isolation: LogEnd}}
+	opts := IterOptions{To: bound.Before(to), Limit: Limit{Isolation: LogEnd}}
 	if committed {
 		opts.Isolation = Committed
 	}

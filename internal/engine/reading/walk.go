@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/replay"
@@ -67,19 +68,16 @@ var walks = sync.Pool{New: func() any { return new(walk) }}
 
 // start fixes the bounds at the first step of the iteration, not when the iterator is created.
 func (w *walk) start() error {
-	if w.opts.To < 0 {
+	w.to = bound.End(w.opts.To)
+	if w.to < 0 {
 		return &fault.OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
 	}
 	if err := w.log.prepare(w.opts.Isolation); err != nil {
 		return err
 	}
 	w.generation = w.log.generation()
-	w.to = int64(1<<63 - 1)
 	if !w.opts.Follow {
-		w.to = w.limit()
-	}
-	if w.opts.To > 0 {
-		w.to = min(w.to, w.opts.To)
+		w.to = min(w.to, w.limit())
 	}
 	w.atStart = w.from == FromStart
 	if w.atStart {

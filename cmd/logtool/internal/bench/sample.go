@@ -61,7 +61,7 @@ func (b *bench) sampleByOffset(ctx context.Context, from, to int64) (sample []ta
 func (b *bench) sampleByScan(ctx context.Context, from, to int64, n int) (sample []target, _ error) {
 	random := b.rand(-1)
 	seen := int64(0)
-	for r, err := range b.log.Records(ctx, from, &seglog.IterOptions{To: to}) {
+	for r, err := range b.log.Records(ctx, from, &seglog.IterOptions{To: seglog.Before(to)}) {
 		if err != nil {
 			return nil, err
 		}
@@ -79,7 +79,7 @@ func (b *bench) sampleByScan(ctx context.Context, from, to int64, n int) (sample
 
 // firstFrom returns the first record in [offset, to).
 func firstFrom(ctx context.Context, l *seglog.Log, offset, to int64) (t target, found bool, err error) {
-	for r, err := range l.Records(ctx, offset, &seglog.IterOptions{To: to}) {
+	for r, err := range l.Records(ctx, offset, &seglog.IterOptions{To: seglog.Before(to)}) {
 		return target{r.Offset, r.Timestamp, size(&r)}, err == nil, err
 	}
 	return target{}, false, nil

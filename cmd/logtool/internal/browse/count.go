@@ -285,7 +285,7 @@ func committedBatches(ctx context.Context, p *Partition, from, to int64) iter.Se
 	if p.Log == nil {
 		return p.Broker.CommittedBatches(ctx, from, to)
 	}
-	return p.Log.Batches(ctx, from, &seglog.IterOptions{To: to, Isolation: seglog.ReadCommitted, SkipDamaged: true})
+	return p.Log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadCommitted, SkipDamaged: true})
 }
 
 // countSpan counts from an offset on, up to the offset `to` or for about spanBytes. The offsets of a

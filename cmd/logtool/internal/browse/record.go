@@ -79,7 +79,7 @@ func (p *Partition) Batches(ctx context.Context, locator *logdir.Locator, from, 
 	if from >= to {
 		return nil, -1
 	}
-	for b, err := range p.Log.Batches(ctx, from, &seglog.IterOptions{To: to, SkipDamaged: true}) {
+	for b, err := range p.Log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true}) {
 		if err != nil {
 			d := Batch{Position: -1, Damage: err.Error()}
 			if damage := (*seglog.CorruptionError)(nil); errors.As(err, &damage) {

@@ -160,7 +160,7 @@ func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) 
 			}
 		}
 	}
-	for b, err := range r.p.Reader.Batches(r.ctx, from, &seglog.IterOptions{To: to, SkipDamaged: true}) {
+	for b, err := range r.p.Reader.Batches(r.ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true}) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			damaged(err.Error())
 			continue

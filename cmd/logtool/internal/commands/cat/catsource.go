@@ -211,7 +211,7 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 		}
 		passed = next
 	}
-	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: to, SkipDamaged: true}) {
+	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true}) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			s.damaged(err)
 			continue
