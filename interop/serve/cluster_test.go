@@ -48,7 +48,7 @@ func openManual(t *testing.T, variables ...string) manual {
 // command is the code block after the comment <!-- run: NAME -->.
 func (m manual) command(name, prefix string) *exec.Cmd {
 	var pages string
-	for _, page := range []string{"docs/server/handover.md", "docs/reference/handover.md", "docs/server/copy.md"} {
+	for _, page := range []string{"docs/reference/handover.md", "docs/server/copy.md"} {
 		pages += readFile(m.t, "../../"+page)
 	}
 	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\n```sh\n(.*?)```").FindStringSubmatch(pages)
