@@ -62,6 +62,13 @@ type restoredFromJournal struct {
 	appends    int64
 }
 
+func (p *partition) emptyJournal() error {
+	if p.dir.journal == nil {
+		return journal.CheckNone(p.dir.opts.FS, p.dir.path)
+	}
+	return p.dir.journal.Empty()
+}
+
 // startJournal replays a journal left by a crash, even if the Dir uses none now. If the
 // replay fails for a log, it is retried when that log is opened.
 func (d *Dir) startJournal() error {

@@ -1,9 +1,12 @@
 package seglog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -134,5 +137,45 @@ func TestRetentionKeepsARecordThatIsBeingAppended(t *testing.T) {
 			require.NoError(t, errors.Join(err, appendErr))
 			require.Equal(t, Offsets{Start: 1, Durable: 2, End: 2}, l.Offsets())
 		})
+	}
+}
+
+func TestEmptyJournalRemovesEarlierBytesWhileAppendsContinue(t *testing.T) {
+	root := t.TempDir()
+	d, err := OpenDir(root, DirOptions{Journal: true, ManualMaintenance: true})
+	require.NoError(t, err)
+	defer d.Close()
+	require.NoError(t, d.CreatePartitions("t", []int32{0, 1}, nil))
+	l, err := d.Partition("t", 0)
+	require.NoError(t, err)
+	other, err := d.Partition("t", 1)
+	require.NoError(t, err)
+	journaled := func(value []byte) bool {
+		files, _ := filepath.Glob(filepath.Join(root, "*", "*.journal"))
+		return slices.ContainsFunc(files, func(name string) bool {
+			content, _ := os.ReadFile(name)
+			return bytes.Contains(content, value)
+		})
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	var appending sync.WaitGroup
+	defer appending.Wait()
+	defer stop()
+	appending.Go(func() {
+		for ctx.Err() == nil {
+			_, err := other.Append([]Record{{Value: []byte("other")}}, nil)
+			assert.NoError(t, err)
+		}
+	})
+	for round := range byte(5) {
+		value := append([]byte("the value of round "), round)
+		for range 3 {
+			_, err := l.Append([]Record{{Value: value}}, nil)
+			require.NoError(t, err)
+		}
+		require.True(t, journaled(value), "the journal is in use again")
+		require.NoError(t, l.emptyJournal())
+		require.False(t, journaled(value))
 	}
 }

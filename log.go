@@ -245,6 +245,7 @@ type dirServices interface {
 	maintains() bool
 	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)
+	emptyJournal() error
 
 	// The following methods keep the directory's checkpoints consistent with the log.
 	lowerCheckpoints(offset int64) error

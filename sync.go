@@ -102,6 +102,16 @@ func (l *Log) leaveJournalLocked() error {
 	return l.sync.journal.Reset()
 }
 
+// emptyJournal returns once no journal file has bytes that were written before the call. It fails while a failed
+// or missing partition needs the journal, and changes no record, so it can also serve as a check before a change.
+// It syncs all logs that use the journal, so the caller must hold no sync or append lock.
+func (l *Log) emptyJournal() error {
+	if l.owner == nil {
+		return l.files.CheckNoJournal()
+	}
+	return l.owner.emptyJournal()
+}
+
 // syncTo returns once the log's own files have everything below offset on disk. It is a group
 // commit: one caller becomes the leader and fsyncs, and the others wait for it.
 func (l *Log) syncTo(offset int64) error {

@@ -131,32 +131,39 @@ func (j *Journal) watch() {
 			return
 		case <-time.After(period):
 		}
-		j.mu.Lock()
-		wanted := j.phase == engaged && j.demand.shared >= retireBelow && !j.stopped.Load()
-		j.demand.shared = 0
-		j.wanted.Store(false)
-		if !wanted {
-			j.phase = retiring
-		}
-		j.mu.Unlock()
-		if wanted {
-			continue
-		}
-		retired := j.retire()
-		j.mu.Lock()
-		j.phase, j.demand.since, j.demand.watching = idle, time.Time{}, !retired
-		j.mu.Unlock()
-		if retired {
+		if j.retireIfUnwanted() {
 			j.logger.Debug("the journal was retired")
 			return
 		}
 	}
 }
 
-// retire syncs the logs, and removes their tags and then the file. It reports whether nothing is
-// left. Appends continue meanwhile, and sync their own logs. The phase must be retiring, in which no
+// retireIfUnwanted ends a period, and reports whether it has retired the journal.
+func (j *Journal) retireIfUnwanted() bool {
+	j.emptying.Lock()
+	defer j.emptying.Unlock()
+	j.mu.Lock()
+	wanted := j.phase == engaged && j.demand.shared >= retireBelow && !j.stopped.Load()
+	j.demand.shared = 0
+	j.wanted.Store(false)
+	if !wanted {
+		j.phase = retiring
+	}
+	j.mu.Unlock()
+	if wanted {
+		return false
+	}
+	retired := len(j.retire()) == 0
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.phase, j.demand.since, j.demand.watching = idle, time.Time{}, !retired
+	return retired
+}
+
+// retire syncs the logs, and removes their tags and then the file. It returns the streams that still need the
+// file. Appends continue meanwhile, and sync their own logs. The phase must be retiring, in which no
 // stream gets a tag and no group is written.
-func (j *Journal) retire() bool {
+func (j *Journal) retire() (needing []*Stream) {
 	j.mu.Lock()
 	streams := slices.Collect(maps.Keys(j.followers))
 	j.mu.Unlock()
@@ -175,15 +182,16 @@ func (j *Journal) retire() bool {
 		clear(j.users)
 		j.earlier, j.position, j.half = nil, 0, 0
 		j.open.bytes, j.last.bytes = nil, nil // up to maxGroupBytes each
+		j.expiry.due, j.expiry.recent = false, false
 	}
 	j.mu.Unlock()
 	if len(streams) > 0 {
-		return false
+		return streams
 	}
 	if err := j.file.close(false); err != nil { // the file has no valid entry, and the next open removes it
 		j.report(errors.Join(errNotRemoved, err))
 	}
-	return true
+	return nil
 }
 
 var errNotRemoved = errors.New("the unused journal could not be removed")

@@ -75,6 +75,16 @@ func (f *file) write(b []byte, at int64) error {
 	return err
 }
 
+// zero overwrites the bytes of the file in the range [from, to).
+func (f *file) zero(from, to int64) error {
+	for to = min(to, f.size); from < to; from += int64(len(zeros)) {
+		if _, err := vfs.WriteFull(f.handle, zeros[:min(to-from, int64(len(zeros)))], from); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // sync fsyncs the file. It fails if the file has been deleted, because a replay could not find the
 // file.
 func (f *file) sync() error {

@@ -10,6 +10,7 @@
 // So an entry whose tag exists is always valid, and entries never need to be ordered or erased.
 //
 // A journal that is used on demand exists only while several logs wait for syncs: see demand.go.
+// Copies of records that a log may have deleted leave the journal within a minute: see empty.go.
 //
 // The journal never fails an append. Whenever it cannot accept a write, the log fsyncs its own files.
 package journal
@@ -54,10 +55,13 @@ type Journal struct {
 	waiting atomic.Int64 // on demand: the number of logs that wait for a sync now
 	wanted  atomic.Bool  // this period has had enough demand, so further waits are not counted
 
+	emptying sync.Mutex // held while the phase is retiring; acquired before Stream.files
+
 	mu         sync.Mutex // never held during I/O
 	phase      phase
 	demand     demand
-	followers  map[*Stream]struct{} // on demand: the streams that may have tags
+	expiry     expiry
+	followers  map[*Stream]struct{} // the streams that may have tags
 	open, last group                // the group that takes entries, and the one before it
 	turn       sync.Cond            // the writer of the open group waits here until the last group is written
 	position   int64                // file position of the next group
@@ -136,13 +140,21 @@ func (j *Journal) awaitAndUnlock(number int64) {
 func (j *Journal) writeAndUnlock() {
 	j.open, j.last = group{number: j.open.number + 1, bytes: j.last.bytes[:0], streams: j.last.streams[:0]}, j.open
 	g := &j.last
+	half, end := j.half, j.position
 	at, ok := j.placeLocked(*g)
-	b := g.bytes
+	b, switched := g.bytes, j.half != half
 	j.mu.Unlock()
 
+	// The unused rest of a half is shorter than this group, and would keep its old entries for any time.
+	cleared := switched && j.file.zero(end, (half+1)*j.halfSize()) == nil
 	ok = ok && j.store(b, at)
 
 	j.mu.Lock()
+	if cleared && ok {
+		j.expiry.switches++
+	} else if switched {
+		j.expiry.switches = 0
+	}
 	if ok {
 		j.position = at + int64(len(g.bytes))
 		j.countGroupLocked(*g)
@@ -236,6 +248,13 @@ func (j *Journal) Close() error {
 	close(j.closing)
 	j.drain()
 	j.background.Wait()
+	j.emptying.Lock()
+	defer j.emptying.Unlock()
+	j.mu.Lock()
+	if timer := j.expiry.timer; timer != nil {
+		timer.Stop()
+	}
+	j.mu.Unlock()
 	needed := slices.ContainsFunc(slices.AppendSeq(j.earlier, maps.Keys(j.users)), (*Stream).hasTagOnDisk)
 	return j.file.close(needed)
 }

@@ -214,7 +214,7 @@ func (s *Stream) enlist() bool {
 	j := s.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.phase == engaged && j.onDemand {
+	if j.phase == engaged {
 		j.followers[s] = struct{}{}
 	}
 	return j.phase == engaged
@@ -244,6 +244,9 @@ func (s *Stream) Release(below int64) error {
 	gone := slices.DeleteFunc(slices.Clone(s.tags), func(t tag) bool { return t.segment >= below })
 	if err := removeTags(s.journal.fsys, s.dir, gone); err != nil {
 		return err
+	}
+	if len(gone) > 0 {
+		s.journal.noteObsolete()
 	}
 	s.tags = slices.DeleteFunc(s.tags, func(t tag) bool { return t.segment < below })
 	if s.closed && len(s.tags) == 0 { // the journal must not keep a closed log in memory
@@ -275,6 +278,9 @@ func (s *Stream) Close() {
 	s.files.Lock()
 	defer s.files.Unlock()
 	s.closed = true
+	if len(s.tags) > 0 { // the tags of a failed log go without a call of Release
+		s.journal.noteObsolete()
+	}
 	s.journal.mu.Lock()
 	defer s.journal.mu.Unlock()
 	s.voidLocked()

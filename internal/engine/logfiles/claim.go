@@ -220,6 +220,16 @@ func (d *Dir) journalRoots() []string {
 	return d.logDirectories
 }
 
+// CheckNoJournal returns an error if a journal that no writer uses may have records of this log.
+func (d *Dir) CheckNoJournal() error {
+	for _, root := range d.journalRoots() {
+		if err := journal.CheckNone(d.FS, root); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // ServedDirectory returns the enclosing log directory if a server has ever run on that directory.
 // Otherwise it returns "".
 func (d *Dir) ServedDirectory() (string, error) {
