@@ -136,7 +136,11 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 		return err
 	}
 	r.consumer.ownsCommits = true
-	defer func() { err = errors.Join(err, r.consumer.Close()) }()
+	defer func() {
+		if err = errors.Join(err, r.consumer.Close()); err == nil {
+			r.deleteLastFinished(outer, store)
+		}
+	}()
 	if err := r.prepareTopics(); err != nil {
 		return err
 	}

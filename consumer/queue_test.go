@@ -1,17 +1,22 @@
 package consumer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 func (h *house) runQueue(q Queue, d time.Duration, work func(context.Context, Job) error) {
@@ -104,4 +109,63 @@ func TestWaitingRetriesHoldUpNoJob(t *testing.T) {
 			require.Equal(t, want, attempts)
 		}
 	})
+}
+
+// filesWith returns the files below dir that contain value.
+func (h *house) filesWith(dir, value string) (found []string) {
+	names, _ := h.disk.ReadDir(dir)
+	for _, name := range names {
+		name = path.Join(dir, name)
+		found = append(found, h.filesWith(name, value)...)
+		if content, _ := h.disk.ReadFile(name); bytes.Contains(content, []byte(value)) {
+			found = append(found, name)
+		}
+	}
+	return found
+}
+
+func TestAFinishedRetryLeavesTheDiskWithinItsRetention(t *testing.T) {
+	const retention, delay, failure = time.Hour, 2 * time.Hour, "the failure of job 0" // only the retry has that text
+	for name, c := range map[string]struct {
+		later int           // jobs that fail later, one in ten minutes
+		runs  time.Duration // after the retry has finished
+	}{
+		"idle queue":         {runs: retention},
+		"stopped queue":      {runs: time.Second},
+		"other retries wait": {runs: retention, later: 17},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := &house{t: t, disk: logtest.NewDisk(logtest.DiskOptions{})}
+				var err error
+				h.dir, err = seglog.OpenDir("dir", offsetslog.Configure(seglog.DirOptions{
+					FS: h.disk.FS(), Journal: true, Log: seglog.Options{SegmentIndexBytes: 64 << 10, RetentionTime: retention},
+				}))
+				require.NoError(t, err)
+				h.store, err = offsetslog.Open(h.dir, quiet)
+				require.NoError(t, err)
+				defer h.close()
+				h.topic("orders", 1)
+				for n := range 1 + c.later {
+					time.AfterFunc(time.Duration(n)*10*time.Minute, func() {
+						_, err := h.log(orders).Append([]seglog.Record{{Value: []byte("job")}}, nil)
+						require.NoError(t, err)
+					})
+				}
+				var whileWaiting []string
+				h.runQueue(Queue{Topic: "orders", Group: "g", Delays: []time.Duration{delay}}, delay+c.runs, func(_ context.Context, j Job) error {
+					if j.Attempt == 1 {
+						return fmt.Errorf("the failure of job %d", j.Offset)
+					}
+					if j.Offset == 0 {
+						whileWaiting = h.filesWith("dir", failure)
+					}
+					return nil
+				})
+				time.Sleep(retention - c.runs) // on the bubble's clock
+				require.NotEmpty(t, whileWaiting, "a retry outlives the retention until it has run")
+				require.Empty(t, h.filesWith("dir", failure))
+			})
+		})
+	}
 }

@@ -73,6 +73,9 @@ func (r *queueRun) logFor(topic string, bytes int) (*seglog.Log, error) {
 		if topic != r.DeadLetterTopic() || o.CleanupPolicy.Compacts() {
 			o.CleanupPolicy = seglog.CleanupNone
 		}
+		if topic != r.DeadLetterTopic() {
+			o.SegmentAge = r.retrySegmentAge(o)
+		}
 		o.MaxBytes, o.Compression, o.CompressionLevel, o.Sync = 0, record.None, 0, seglog.SyncAlways
 		o.MaxMessageBytes = max(o.MaxMessageBytes, bytes)
 		o.SegmentBytes = max(min(o.SegmentBytes, seglog.AppOptions().SegmentBytes), int64(o.MaxMessageBytes))
@@ -81,6 +84,18 @@ func (r *queueRun) logFor(topic string, bytes int) (*seglog.Log, error) {
 		}
 	}
 	return r.dir.EnsurePartition(topic, 0)
+}
+
+// retrySegmentAge returns the SegmentAge for a retry topic with the options o. A finished retry stays on the disk
+// until all in its segment have finished. They have the same delay, so that takes about the segment's age.
+func (r *queueRun) retrySegmentAge(o seglog.Options) time.Duration {
+	age := o.SegmentAge
+	for _, retention := range []time.Duration{o.RetentionTime, r.dir.TopicOptions(r.Topic).RetentionTime} {
+		if retention >= 0 {
+			age = min(age, max(retention/4, queueUpkeep))
+		}
+	}
+	return age
 }
 
 // upkeep takes on new partitions and deletes the retries that are committed.
@@ -93,9 +108,27 @@ func (r *queueRun) upkeep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return r.deleteFinished(committed)
+}
+
+// deleteLastFinished deletes the retries that have finished since the last upkeep, when the consumer is closed.
+// After a failure the next Run deletes them.
+func (r *queueRun) deleteLastFinished(ctx context.Context, store Coordinator) {
+	_, retries := r.partitions()
+	if len(retries) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queueUpkeep)
+	defer cancel()
+	if committed, err := store.Fetch(ctx, offsetslog.FetchRequest{Group: r.Group, Partitions: retries, RequireStable: true}); err == nil {
+		_ = r.deleteFinished(committed)
+	}
+}
+
+func (r *queueRun) deleteFinished(committed []offsetslog.Fetched) error {
 	for _, c := range committed {
 		log, err := r.dir.Partition(c.Topic, c.Partition)
-		if err == nil && c.Offset > log.Offsets().Start {
+		if err == nil && c.Err == nil {
 			err = deleteUnheld(log, c.Offset)
 		}
 		if err != nil {
@@ -111,6 +144,15 @@ func deleteUnheld(log *seglog.Log, offset int64) error {
 		if h.Group {
 			offset = min(offset, h.Offset)
 		}
+	}
+	at := log.Offsets()
+	if offset == at.End { // DeleteBefore keeps the active segment, unless the disk is full
+		if _, err := log.Roll(); err != nil && !errors.Is(err, seglog.ErrNoSpace) {
+			return err
+		}
+	}
+	if offset <= at.Start {
+		return nil
 	}
 	return log.DeleteBefore(offset)
 }
