@@ -447,7 +447,7 @@ func inRange[T int | int8 | int32 | int64 | SyncPolicy | CleanupPolicy | record.
 
 // RemoteOptions make a Dir or a standalone Log ship (upload) its changes to a remote store. Each shipment adds a restore
 // point to the store's history. [RestoreFrom] can restore the directory to any point within Window.
-// docs/reference/backup.md describes the guarantees and costs.
+// docs/operate/backup.md describes the guarantees and costs.
 //
 // The store must be empty, or hold this directory's own history. OpenDir refuses any other store with
 // ErrInvalidBackup or ErrTakenOver. To replace a lost directory, see [TakeOver].

@@ -7,7 +7,7 @@
 // Appends never wait for the cluster. The forwarder waits out outages, and retention keeps what it has
 // not forwarded, up to Options.HoldBytes. A read_committed consumer of the cluster gets each committed
 // record once, with its key, headers, timestamp and partition, also after a crash of either side: the
-// records and the forwarder's position are written in one transaction. docs/reference/copy.md has the rules.
+// records and the forwarder's position are written in one transaction. docs/server/copy.md has the rules.
 package forward
 
 import (

@@ -7,26 +7,14 @@
 //
 // [OpenReadOnly] opens a file of seglog or Kafka. A segment.File keeps its index for you.
 //
-// An index is sparse: it holds one entry for every few kilobytes of log. An
-// entry pairs the last offset of what was appended at once, usually a batch,
-// with the position where that starts. It takes 8 bytes, because the file has offsets
-// relative to the base offset; the methods take and return absolute ones.
-// docs/reference/format/offset-index.md has the bytes.
+// An index is sparse: it holds one entry for every few kilobytes of log. The methods take and return absolute
+// offsets. docs/reference/format/offset-index.md describes the file, which is Kafka's.
 //
 // A look-up is a binary search of the entries: [github.com/seglog/seglog/internal/files/mapped.View.Floor].
 // A log keeps its segments in a skip list: [github.com/seglog/seglog/internal/engine/segmentset].
 //
-// The file is <base offset, 20 digits>.index and holds nothing but entries,
-// offsets strictly increasing. It has no checksum; it can always be rebuilt
-// from the log. It is memory-mapped, and ends in preallocated zeros until it
-// is closed.
-//
-// The format and the rules are those of Apache Kafka (OffsetIndex.java,
-// AbstractIndex.java). The differences, none of which another reader of the
-// file can trip over: the file grows in steps and not at once to MaxBytes;
-// zeros at its end are not taken for entries; an index opened for appending
-// can grow to MaxBytes, while Kafka's is full until resized; and Append also
-// refuses a position below the one before it.
+// The file is memory-mapped, and can always be rebuilt from the log. Unlike in Kafka, an index that is opened
+// for appending can grow to MaxBytes, and Append refuses a position below the one before it.
 package index
 
 import (

@@ -12,10 +12,7 @@
 // # What is stored
 //
 // The topic is compacted and has 50 partitions by default. PartitionFor gives the partition
-// of a group. A commit is one batch with a record for each offset:
-//
-//	key    type 1 (2)  group  topic  partition (4)
-//	value  version (2)  offset (8)  leader epoch (4)  metadata  commit timestamp (8)
+// of a group. A commit is one batch with a record for each offset; key.go and value.go have the bytes.
 //
 // A tombstone removes its key. A group with members also has a group metadata record. A Store can read
 // what a broker wrote, and a broker can read what a Store wrote. A Store coordinates classic groups

@@ -26,13 +26,7 @@ const (
 
 var be = binary.BigEndian
 
-// Frame holds the fields in the first 17 bytes of a batch, which have the same layout for every magic:
-//
-//	position  size
-//	       0     8  offset
-//	       8     4  size: the bytes after this field
-//	      12     4  leader epoch (magic 2) or CRC-32 (magic 0 and 1)
-//	      16     1  magic
+// Frame holds the fields in the first 17 bytes of a batch, which have the same layout for every magic.
 type Frame struct {
 	// Offset is the base offset for a batch of magic 2. For a legacy batch it is the offset of the
 	// last message.

@@ -5,26 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// Before magic 2 a log was a sequence of single messages:
-//
-//	magic 0  magic 1  size
-//	      0        0     8  offset
-//	      8        8     4  size: the bytes after this field
-//	     12       12     4  CRC-32 (IEEE) of everything from the magic on
-//	     16       16     1  magic
-//	     17       17     1  attributes: bits 0-2 codec, bit 3 timestamp type
-//	              18     8  timestamp
-//	     18       26     4  key length, -1 for null
-//	     22       30        key
-//	                     4  value length, -1 for null
-//	                        value
-//
-// A message with a codec is a wrapper: its value decompresses to a sequence of uncompressed inner
-// messages. The offset of the wrapper is the offset of the last inner message. In magic 0 the inner
-// offsets are absolute. In magic 1 they are relative, so that a broker can assign offsets without
-// recompressing. Some versions of librdkafka always sent 0 as the wrapper's offset; the inner offsets
-// are then used unchanged. In magic 1 with LogAppendTime, the wrapper's timestamp applies to all inner
-// messages. See Kafka's AbstractLegacyRecordBatch.java and LegacyRecord.java.
+// Before magic 2 a log was a sequence of single messages. A message with a codec is a wrapper: its value
+// decompresses to further messages. docs/reference/format/legacy-message-sets.md has the bytes.
 //
 // The positions are written to disk and never change.
 const (

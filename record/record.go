@@ -4,10 +4,6 @@
 // and damage: it is written whole, and it is good or bad as a whole.
 // docs/reference/format/record-batch.md has the bytes.
 //
-// The checksum covers neither the base offset nor the leader epoch, so a log can set these two fields
-// in an encoded batch by writing twelve bytes. When compaction removes records, it preserves the base
-// offset and the last offset delta, because they cannot be derived from the remaining records.
-//
 // Today's format is magic 2. Magic 0 and 1 are read too. Only compaction writes them, with
 // [LegacyBuilder].
 //

@@ -8,18 +8,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Kafka compresses with the SnappyOutputStream of snappy-java, which uses a non-standard framing:
-//
-//	position  size
-//	       0     8  magic: 82 53 4e 41 50 50 59 00
-//	       8     4  version, 1
-//	      12     4  oldest version that can read it, 1
-//	then, to the end:
-//	                4  n
-//	                n  a Snappy block, of at most 32 KiB before compression
-//
-// A header may appear again where a block could start. Data that does not begin
-// with the magic is a single block without framing, as other clients write it.
+// Kafka compresses with the SnappyOutputStream of snappy-java, which uses a non-standard framing; see
+// docs/reference/format/record-batch.md#compressed-records.
 const (
 	snappyMagic      = "\x82SNAPPY\x00"
 	snappyHeader     = snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01"

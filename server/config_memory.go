@@ -21,7 +21,7 @@ type ProcessMemory struct {
 
 // FitMemory lowers the defaults of the memory budgets, so that the server needs no more than the given
 // number of bytes. It keeps the budgets that are already set. It changes nothing in the process: pass
-// the result on if the server is all that the process does. docs/reference/memory.md has the shares.
+// the result on if the server is all that the process does. docs/server/running.md has the shares.
 func (c *Config) FitMemory(bytes int64) (ProcessMemory, error) {
 	if bytes < MinMemory {
 		return ProcessMemory{}, &seglog.OptionError{Field: "memory", Value: fmt.Sprint(bytes), Want: fmt.Sprintf("%d MiB or more", MinMemory>>20)}

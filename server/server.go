@@ -8,7 +8,7 @@
 //	dir.Close()
 //
 // The program can go on using the Dir while it is served. Package servertest starts a
-// broker for a test. docs/reference/server.md says what differs from Kafka.
+// broker for a test. docs/server/running.md says what differs from Kafka.
 package server
 
 import (

@@ -9,24 +9,14 @@
 // A segment.File keeps both indexes for you.
 //
 // A time index is sparse. An entry (T, O) says that in this segment every record
-// up to offset O has a timestamp of at most T. T is the largest timestamp seen
-// when the entry was made, in milliseconds since 1970; O is the last offset of
-// the first batch that carried it. docs/reference/format/time-index.md has the bytes.
+// up to offset O has a timestamp of at most T, in milliseconds since 1970.
+// docs/reference/format/time-index.md describes the file, which is Kafka's.
 //
 // A look-up is a binary search of the entries: [github.com/seglog/seglog/internal/files/mapped.View.Floor].
 // A log keeps its segments in a skip list: [github.com/seglog/seglog/internal/engine/segmentset].
 //
-// The file is <base offset, 20 digits>.timeindex and holds nothing but entries,
-// timestamps strictly increasing and offsets with them. It has no checksum; it
-// can always be rebuilt from the log. It is memory-mapped, and ends in
-// preallocated zeros until it is closed.
-//
-// The format and the rules are those of Apache Kafka (TimeIndex.java,
-// AbstractIndex.java). The differences, none of which another reader of the
-// file can trip over: the file grows in steps and not at once to MaxBytes;
-// zeros at its end are not taken for entries, which would make 1970 the
-// newest time of the segment; and an index opened for appending can grow to
-// MaxBytes, while Kafka's is full until resized.
+// The file is memory-mapped, and can always be rebuilt from the log. Unlike in Kafka, an index that is opened
+// for appending can grow to MaxBytes.
 package timeindex
 
 import (

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"os"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,7 +17,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/properties"
 )
 
@@ -155,11 +156,11 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 	t.Chdir(top)
 	quoted := regexp.MustCompile("`([a-z0-9]+(?:\\.[a-z0-9]+)+)`")
 	checked := 0
-	for _, path := range []string{"docs/reference/limits.md", "docs/reference/transactions.md", "docs/reference/groups.md"} {
-		page, err := os.ReadFile(path)
-		require.NoError(t, err)
+	pages := manualPages(t)
+	delete(pages, "docs/reference/settings.md")
+	for path, page := range pages {
 		var heading []string
-		for line := range strings.Lines(string(page)) {
+		for line := range strings.Lines(page) {
 			cells := strings.Split(strings.Trim(line, "| \n"), " |")
 			if !strings.HasPrefix(line, "|") {
 				heading = nil
@@ -196,14 +197,29 @@ func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
 	require.Greater(t, checked, 10)
 }
 
-func TestTheManualNamesEveryOption(t *testing.T) {
+// The manual leaves the fields of options to "go doc".
+func TestTheCommentOfEveryOptionNamesIt(t *testing.T) {
 	t.Chdir(top)
-	page := read(t, "docs/reference/options.md") + read(t, "docs/reference/settings.md")
-	for _, options := range []any{seglog.Options{}, seglog.DirOptions{}} {
-		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
-			if field.IsExported() {
-				assert.True(t, regexp.MustCompile("`"+field.Name+"[`.]").MatchString(page), "no row for %s", field.Name)
+	checked := 0
+	for path, name := range map[string]string{"options.go": "Options", "dir_options.go": "DirOptions"} {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+		require.NoError(t, err)
+		for node := range ast.Preorder(file) {
+			spec, ok := node.(*ast.TypeSpec)
+			if !ok || spec.Name.Name != name {
+				continue
+			}
+			comment := ""
+			for _, field := range spec.Type.(*ast.StructType).Fields.List {
+				comment = cmp.Or(field.Doc.Text(), comment) // one comment may describe several fields
+				for _, id := range field.Names {
+					if id.IsExported() {
+						assert.Regexp(t, `\b`+id.Name+`\b`, comment, "%s.%s", name, id.Name)
+						checked++
+					}
+				}
 			}
 		}
 	}
+	require.Greater(t, checked, 60)
 }

@@ -1,17 +1,6 @@
 // Package checkpoint reads and writes the small text files that Kafka keeps next to its logs
 // (offset checkpoints, partition.metadata, meta.properties and the clean shutdown marker), and
-// seglog's own state file.
-//
-// Most of them share one shape, that of Kafka's CheckpointFile.java:
-//
-//	0                      version, always 0
-//	2                      number of entries
-//	orders 0 41022         an entry on each line
-//	orders.eu-west 3 7
-//
-// Every line ends with a newline, including the last line. A carriage return before the newline,
-// which Kafka writes on Windows, is treated as part of the line ending. A file that is empty or ends
-// after the version has no entries; Kafka creates such files.
+// seglog's own state file. docs/reference/format/checkpoints.md describes them.
 //
 // All of these files are derived or optional. A caller that reads a damaged file gets a
 // *CorruptError, treats the content as unknown, and writes a new file. Writing goes through a

@@ -11,16 +11,7 @@ import (
 )
 
 // MetaProperties is the content of meta.properties, which identifies the owner of a log directory
-// (MetaProperties.java). The keys depend on the version:
-//
-//	key            version 0            version 1
-//	version        0, or missing        1
-//	cluster.id     optional             required
-//	broker.id      optional number      not used
-//	node.id        not used             required number
-//	directory.id   optional UUID        optional UUID
-//
-// Kafka writes version 1 since KRaft. Other keys are skipped.
+// (MetaProperties.java). docs/reference/format/checkpoints.md#metaproperties has the keys. Others are skipped.
 type MetaProperties struct {
 	Version     int
 	ClusterID   string // "" if there is none

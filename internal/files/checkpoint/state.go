@@ -49,34 +49,7 @@ const (
 )
 
 // A State is what a log persists between opens, in the file seglog.state of its directory and in a
-// copy; see StateFiles. It has the format of a checkpoint, plus a last line with a checksum of all
-// earlier lines, so that a torn file is never trusted:
-//
-//	0
-//	14
-//	log-start-offset 0
-//	recovery-point 41022
-//	producers 1                     only if there ever were any
-//	first-dirty-offset 0            only if the log was compacted
-//	known-gaps-offset 0             only if there may be gaps between segments
-//	joined-offset 0                 only if the log was packed
-//	packed-offset 0                 only if it is packed in the background
-//	offloaded 1                     only while segments are only in the remote store
-//	truncations 1                   only if the log was truncated
-//	truncated-to 40000              only if the last truncation kept some offsets
-//	manifest 3                      only if the last writer kept a manifest
-//	epochs 1                        who chooses the leader epochs, if that is known
-//	durable-end-offset 41022
-//	clean-end-offset 41022
-//	clean-segment 0
-//	clean-size 1048576
-//	sequence 7                      how many changes there were
-//	padding ........                up to 512 bytes in all
-//	crc 43d7bb79                    CRC-32C of everything above, 8 hex digits
-//
-// The three clean-* lines are either all present or all missing. The lines durable-end-offset,
-// sequence (default 0) and padding are optional. Unknown keys are skipped, because a later version
-// may have written them.
+// copy; see StateFiles. docs/reference/format/checkpoints.md#seglogstate describes the file.
 //
 // Kafka keeps the same facts in one checkpoint for a whole log directory. seglog's state file is in
 // the log's own directory, because a log may be opened standalone. A broker ignores the file.

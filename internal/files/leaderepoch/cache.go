@@ -3,13 +3,7 @@
 //
 // A follower that rejoins asks the leader for the end offset of the follower's last epoch, and
 // truncates its log to that offset (KIP-101, KIP-279). The entries are kept in memory and in the file
-// leader-epoch-checkpoint, a line for each epoch (LeaderEpochCheckpointFile.java; see package
-// checkpoint for the format):
-//
-//	0                      version, always 0
-//	2                      number of entries
-//	0 0                    epoch, start offset
-//	3 41022
+// leader-epoch-checkpoint, which docs/reference/format/checkpoints.md describes.
 //
 // The rules are those of Kafka's LeaderEpochFileCache.java.
 package leaderepoch

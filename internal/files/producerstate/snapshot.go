@@ -9,28 +9,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A snapshot file (ProducerStateManager.java, ProducerSnapshot.json) has a header
-//
-//	+----+---------+-------+---------+------------------------+
-//	| at |       0 |     2 |       6 |                     10 |
-//	+----+---------+-------+---------+------------------------+
-//	|    | version | crc   | number  | entries, 46 bytes each |
-//	|    | 1 (i16) | (u32) | (i32)   |                        |
-//	+----+---------+-------+---------+------------------------+
-//
-// and an entry for each producer
-//
-//	+----+----------+----------+----------+--------+--------+-----------+-------------+-------------+
-//	| at |        0 |        8 |       10 |     14 |     22 |        26 |          34 |          38 |
-//	+----+----------+----------+----------+--------+--------+-----------+-------------+-------------+
-//	|    | producer | producer | last     | last   | offset | timestamp | coordinator | first       |
-//	|    | id       | epoch    | sequence | offset | delta  |           | epoch       | offset of   |
-//	|    |          |          |          |        |        |           |             | transaction |
-//	|    | (i64)    | (i16)    | (i32)    | (i64)  | (i32)  | (i64)     | (i32)       | (i64)       |
-//	+----+----------+----------+----------+--------+--------+-----------+-------------+-------------+
-//
-// All numbers are big-endian. The checksum is CRC-32C over everything from byte 6 on. The order of
-// the entries is not significant; Kafka writes them in hash map order.
+// docs/reference/format/producer-snapshot.md describes a snapshot file.
 //
 // These values are written to disk and never change.
 const (

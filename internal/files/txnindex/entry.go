@@ -1,25 +1,10 @@
 // Package txnindex lists the aborted transactions of one segment, so that a
 // read_committed reader can leave out their records.
 //
-// The file <base>.txnindex has no header. It is a list of entries in the order
-// in which the transactions were aborted (TransactionIndex.java, AbortedTxn.java):
+// docs/reference/format/txn-index.md describes the file <base>.txnindex.
 //
-//	+----+---------+-------------+-------------+-------------+--------------------+
-//	| at |       0 |           2 |          10 |          18 |                 26 |
-//	+----+---------+-------------+-------------+-------------+--------------------+
-//	|    | version | producer id | first       | last        | last stable        |
-//	|    | 0       |             | offset      | offset      | offset             |
-//	|    | (i16)   | (i64)       | (i64)       | (i64)       | (i64)              |
-//	+----+---------+-------------+-------------+-------------+--------------------+
-//
-// All numbers are big-endian. The first offset is the offset of the transaction's first record, which
-// may be in an earlier segment. The last offset is the offset of the ABORT marker. The marker is in
-// this segment, so the last offset is never below the base offset, and increases from entry to entry.
-// The last stable offset is the value right after the marker was appended, ignoring the high
-// watermark: the first offset of the oldest transaction that was still open.
-//
-// The file is created at the first abort, so a missing file means that the segment has no aborted
-// transactions. The file has no checksum, and can always be rebuilt from the log.
+// This package takes a missing file for a segment without aborted transactions. The file can always be
+// rebuilt from the log.
 package txnindex
 
 import (
