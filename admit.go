@@ -62,6 +62,7 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 	w.first, w.waits, w.Bytes = base, l.waits(opts), b.Bytes()
 	w.LastOffset, w.MaxTimestamp = b.LastOffset(), b.MaxTimestamp()
 	w.OffsetOfMaxTimestamp = w.LastOffset
+	w.plain = plainRecords(b)
 	if b.HasProducerID() {
 		if first, err := l.admitProducerLocked(w, b, opts); err != nil || first.Duplicate {
 			return first, err
@@ -87,6 +88,14 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 		return AppendResult{}, l.admitSizeLocked(b.Size(), limit)
 	}
 	return AppendResult{}, nil
+}
+
+// plainRecords returns the number of data records that b is known to have outside a transaction.
+func plainRecords(b record.Batch) int64 {
+	if b.IsTransactional() || b.IsControl() {
+		return 0
+	}
+	return int64(max(0, b.Count()))
 }
 
 // admitProducerLocked checks a batch against the state of its producer. It reports a duplicate in the

@@ -236,6 +236,7 @@ type write struct {
 	segment.Set
 	first     int64                 // offset of the first record
 	waits     bool                  // the caller may wait for durability
+	plain     int64                 // the number of data records outside transactions
 	hasData   bool                  // not all batches are control batches; only for replicated batches
 	producers []producerstate.Batch // the batches that have a producer id
 	epochs    leaderepoch.Starts    // where leader epochs start; only for replicated batches
@@ -334,6 +335,9 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 	l.applyLocked(w.producers, w.LastOffset+1)
 	if l.append.beforeUnlock != nil { // a backup must have the records before it has anything that a reader did with them
 		l.settleLocked(w.LastOffset + 1)
+	}
+	if w.plain == w.LastOffset+1-w.first {
+		l.reader.Appended(w.first, w.LastOffset+1)
 	}
 	l.writes.Wrote(active, w.LastOffset+1, len(w.Bytes))
 	if l.shipping.sync {

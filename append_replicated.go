@@ -140,6 +140,7 @@ func (l *Log) parseReplicated(b []byte) (write, error) {
 
 func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 	w.LastOffset = b.LastOffset()
+	w.plain += plainRecords(b)
 	w.hasData = w.hasData || !b.IsControl()
 	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
 		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()

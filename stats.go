@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -128,6 +129,20 @@ func (l *Log) describe(s *segment.Segment) (SegmentInfo, error) {
 		info.LastOffset, err = s.LastOffset(&c)
 	}
 	return info, err
+}
+
+// Count returns how many records [Log.Records] would yield with the same arguments. In a log with compaction or
+// transactions, that is less than the difference of the offsets. IterOptions.Follow is an error. If the log is truncated
+// during the call, Count starts again.
+//
+// It reads batch headers, and decodes only the batches at the two ends and those of old message formats. It downloads
+// offloaded segments. The log remembers what it has counted, and the records that it has appended since the last gap
+// or transaction, until the next compaction or truncation. So a repeated count reads little or nothing.
+//
+// Count returns the damage that it meets, but does not look for any. With IterOptions.SkipDamaged it reads and
+// verifies every batch, and counts the records that can be read.
+func (l *Log) Count(ctx context.Context, from int64, opts *IterOptions) (int64, error) {
+	return l.reader.Count(ctx, from, opts.forReader())
 }
 
 // DiskUsage is the size of all files of a log, in bytes.

@@ -10,6 +10,7 @@
 //	walk.go      the steps from batch to batch, which all iterations share
 //	iterate.go   iterations forwards
 //	backward.go  iterations backwards
+//	count*.go    counts of records
 //	aborted.go   aborted transactions
 //	remote.go    offloaded segments
 //	trace.go     the steps of a look-up, for logtool
@@ -43,7 +44,8 @@ type Reader struct {
 	Stop     <-chan struct{} // closed when the log begins to close
 	ReadOnly bool            // another process may change the files
 
-	cache cacheUse
+	cache  cacheUse
+	counts knownCounts
 }
 
 // Log is what a Reader needs from the log that it reads.

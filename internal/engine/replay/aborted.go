@@ -32,9 +32,14 @@ func (a *Aborted) Forget() { a.to = a.from }
 
 // Holds reports whether a batch in the range belongs to an aborted transaction.
 func (a *Aborted) Holds(b record.Batch) bool {
-	spans := a.spans[b.ProducerID()]
-	i, _ := slices.BinarySearchFunc(spans, b.BaseOffset(), func(s span, offset int64) int { return cmp.Compare(s.last, offset) })
-	return i < len(spans) && spans[i].first <= b.BaseOffset() && b.LastOffset() <= spans[i].last
+	return a.HoldsOffsets(b.ProducerID(), b.BaseOffset(), b.LastOffset())
+}
+
+// HoldsOffsets is like Holds, for a producer's batch with the offsets [first, last].
+func (a *Aborted) HoldsOffsets(producerID, first, last int64) bool {
+	spans := a.spans[producerID]
+	i, _ := slices.BinarySearchFunc(spans, first, func(s span, offset int64) int { return cmp.Compare(s.last, offset) })
+	return i < len(spans) && spans[i].first <= first && last <= spans[i].last
 }
 
 // Collect loads the aborted transactions for the offset range [from, to), which must be below the
