@@ -1,6 +1,7 @@
 package reading
 
 import (
+	"math/bits"
 	"math/rand/v2"
 	"sync/atomic"
 
@@ -13,13 +14,13 @@ import (
 // This file decides when a look-up uses the position cache, which package segment has.
 //
 // A look-up checks the whole batch of its record, and decompresses it. The cache saves that work, so it gains only in
-// large or compressed batches. Filling it costs as much as two look-ups, so the first ones in a batch never do.
+// large or compressed batches. Filling it costs about what three hits save, so the first three look-ups in a batch never do.
 
 const (
 	// An uncompressed batch is large if it has at least largeBytes and largeRecords.
 	largeBytes, largeRecords = 4 << 10, 4
 	// readsBeforeCaching must fit in two bits.
-	readsBeforeCaching = 2
+	readsBeforeCaching = 3
 	// A cache below minCacheBytes is not used, because it holds hardly one entry.
 	minCacheBytes = 1 << 10
 	// Above defaultCacheBytes, segment.Segment.Remember takes a compressed batch at its first call.
@@ -39,11 +40,9 @@ func (l *Reader) UseCache(bytes int64) {
 	l.cache.salt = rand.Uint32()
 }
 
-const readBeforeBits = 19
-
 // readBefore counts the look-ups in large batches of any log. A slot has a fingerprint of a batch, and the count in its
 // lowest two bits. There are enough slots for the batches whose positions fit in the default cache.
-var readBefore [1 << readBeforeBits]atomic.Uint32
+var readBefore [1 << 19]atomic.Uint32
 
 // admits notes that a look-up has read b, and reports whether to offer b to the cache.
 func (l *Reader) admits(b record.Batch) bool {
@@ -55,8 +54,7 @@ func (l *Reader) admits(b record.Batch) bool {
 	if compressed && l.cache.bytes <= defaultCacheBytes {
 		return true // the cache waits for a second read itself, and that must come soon
 	}
-	hash := (b.CRC() ^ l.cache.salt) + uint32(b.BaseOffset())*0x9e3779b1
-	slot, fingerprint := &readBefore[hash>>(32-readBeforeBits)], hash<<2
+	slot, fingerprint := l.readCount(b), (b.CRC()^l.cache.salt)<<2
 	reads := slot.Load() - fingerprint
 	if reads > readsBeforeCaching { // the slot has another batch
 		reads = 0
@@ -65,6 +63,14 @@ func (l *Reader) admits(b record.Batch) bool {
 		slot.Store(fingerprint + reads + 1)
 	}
 	return reads == readsBeforeCaching
+}
+
+// readCount returns the slot of b in readBefore. A log's batches of similar length get slots in the order of their
+// offsets, so they do not displace each other, and a small log touches little of the table.
+func (l *Reader) readCount(b record.Batch) *atomic.Uint32 {
+	class := bits.Len32(uint32(b.LastOffsetDelta()+1) >> 1) // the batch has at least 1<<class offsets
+	first := l.cache.salt + uint32(class)*0x9e3779b1
+	return &readBefore[(first+uint32(b.BaseOffset()>>class))%uint32(len(readBefore))]
 }
 
 // fromCache answers q from the cache if it can. Otherwise it reports whether the cache might take the record's batch.

@@ -128,16 +128,43 @@ func TestOnlyLargeOrCompressedBatchesAreCachedAndNeverAtTheirFirstRead(t *testin
 			l.add(slices.Repeat([]int{tt.records}, 1000/tt.records)...)
 			l.roll()
 			var hits []bool
-			for range 4 {
+			for range 5 {
 				steps, err := l.TraceGet(505)
 				require.NoError(t, err)
 				hits = append(hits, steps[1].Kind == trace.CacheHit)
 			}
 			require.Equal(t, []bool{false, false}, hits[:2])
-			require.Equal(t, tt.cached, hits[3])
+			require.Equal(t, tt.cached, hits[4])
 			l.requireGet(506)
 		})
 	}
+}
+
+// Two batches that shared a slot would reset each other's count in every pass.
+func TestPassesOverALogOfferEachLargeBatchToTheCache(t *testing.T) {
+	builder := record.NewBuilder(record.BuilderOptions{})
+	for range 100 {
+		require.NoError(t, builder.Append(record.Record{Value: make([]byte, 50)}))
+	}
+	bytes, err := builder.Build()
+	require.NoError(t, err)
+	b, err := record.Parse(bytes)
+	require.NoError(t, err)
+
+	const batches = 300_000
+	l := newCachingLog(t, nil, 1<<20)
+	var offered []int
+	for range 4 {
+		n := 0
+		for i := range int64(batches) {
+			b.SetBaseOffset(100 * i)
+			if l.admits(b) {
+				n++
+			}
+		}
+		offered = append(offered, n)
+	}
+	require.Equal(t, []int{0, 0, 0, batches}, offered)
 }
 
 func TestAMappedGetReportsAChangedOrTruncatedFile(t *testing.T) {
