@@ -78,13 +78,14 @@ func gets(t *task) error {
 }
 
 // warm reads from all parts of the log, and then at random, to fill the store's caches and mappings. It stops after 16
-// times the duration of the measurement. A slow machine needs seconds to decompress a log.
+// times the duration of the measurement, or a minute in a large log. A slow machine needs seconds to decompress a log.
 func (t *task) warm(g Getter) error {
 	var r Record
 	reader := g.Reader()
 	step, passes, begin, limit := int64(16), int64(1), time.Now(), 16*t.box()
 	if t.Exactly {
-		step, passes = int64(t.Batch), 2
+		// Each batch is read as often as in the other logs. A full cache starts again with smaller entries.
+		step, passes, limit = int64(t.Batch), 6, time.Minute
 	}
 	for n := int64(0); n < passes*t.Records; n += step {
 		offset := n % t.Records
