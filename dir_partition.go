@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -384,6 +385,18 @@ func (p *partition) removeLater(delay time.Duration, paths ...string) {
 	p.dir.maintenance.removals.AddFiles(delay, paths...)
 }
 
+// removeDeletedPartitions ends the delay for the deleted partitions of p's topic.
+func (p *partition) removeDeletedPartitions() error {
+	return p.dir.maintenance.removals.RemoveDirsNow(func(name string) bool {
+		deleted, err := layout.ParseDir(name)
+		return err == nil && deleted.Topic == p.topic
+	})
+}
+
+func (p *partition) otherReplicas() []int32 {
+	return p.dir.metadata.OtherReplicas(p.topic, p.partition)
+}
+
 func (p *partition) compacted() {
 	_ = p.dir.report("cleaner checkpoint", p.dir.writeCleaned())
 }
@@ -408,7 +421,7 @@ func (p *partition) closeLog(l *Log) error {
 // replicaChanged calls DirEvents.ReplicaChanged if the partition has replicas on other nodes, and
 // returns the ids of those nodes.
 func (p *partition) replicaChanged() []int32 {
-	others := p.dir.metadata.OtherReplicas(p.topic, p.partition)
+	others := p.otherReplicas()
 	if f := p.dir.opts.Events.ReplicaChanged; f != nil && len(others) > 0 {
 		f(p.topic, p.partition, others)
 	}

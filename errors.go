@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -71,8 +72,8 @@ var (
 	// ErrNeedsStore: a log has offloaded segments, and was opened without its remote store. See
 	// NeedsStoreError.
 	ErrNeedsStore = fault.ErrNeedsStore
-	// ErrOffloaded: a truncation or a compaction would have to change segments that are only in the
-	// remote store.
+	// ErrOffloaded: a truncation, a compaction or an erasure would have to change segments that are
+	// only in the remote store.
 	ErrOffloaded = errors.New("offloaded segments cannot be changed")
 	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its uncompressed records exceed
 	// a limit such as MaxDecompressedBytes. Kafka: MESSAGE_TOO_LARGE (10).
@@ -120,6 +121,9 @@ var (
 	ErrCompactionAborted = rewrite.ErrAborted
 	// ErrCompactionPaused: see Log.PauseCompaction.
 	ErrCompactionPaused = rewrite.ErrPaused
+	// ErrEraseRefused: Log.Erase cannot safely remove the chosen records, and has changed nothing. The error
+	// gives the reason.
+	ErrEraseRefused = erasure.ErrRefused
 	// ErrNotALog: the directory holds no segment, and the call is not allowed to create a segment.
 	ErrNotALog = fault.ErrNotALog
 	// ErrNoPartition: the log directory has no such partition.

@@ -33,7 +33,7 @@ import (
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
 //     [Log.RecordsByKey].
 //   - Make smaller: [Log.DeleteBefore], [Log.ApplyRetention], [Log.Hold], [Log.Compact],
-//     [Log.Pack], [Log.Offload], [Log.Roll], [Log.TruncateTo].
+//     [Log.Erase], [Log.Pack], [Log.Offload], [Log.Roll], [Log.TruncateTo].
 //   - Transactions: [Log.EndTransaction], [Log.AbortTransaction], [Log.LastStableOffset].
 //   - Replicate and copy: [Log.AppendReplicated], [Log.SetHighWatermark],
 //     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup], [Log.Ship].
@@ -246,6 +246,7 @@ type dirServices interface {
 	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)
 	emptyJournal() error
+	removeDeletedPartitions() error
 
 	// The following methods keep the directory's checkpoints consistent with the log.
 	lowerCheckpoints(offset int64) error
@@ -273,6 +274,7 @@ type dirServices interface {
 	reportLate(Transaction)
 	reportDamage(*Log, *CorruptionError)
 	replicaChanged() (otherNodes []int32)
+	otherReplicas() []int32
 }
 
 // newLog returns a log that is not open yet. opts must already be resolved.

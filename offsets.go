@@ -29,6 +29,13 @@ type visible struct {
 	unstable  atomic.Int64 // first unstable offset, or noTransaction
 
 	lastFileSet atomic.Pointer[fileSet] // read-only logs only; see refreshIfChanged
+
+	// erasureWatch is for read-only logs only; see read_erased.go.
+	erasureWatch struct {
+		began      time.Time
+		validUntil atomic.Int64 // the time since `began` from which a read must check again
+		seen       atomic.Int64 // the segments reflect this checkpoint.State.Erasures
+	}
 }
 
 func (l *Log) set() *segmentset.Set { return l.view.Load().Set }
@@ -201,6 +208,8 @@ type tiers struct {
 
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything
+
+	erasures atomic.Int32 // the running calls of Erase, during which no segment is tiered or offloaded
 
 	damage atomic.Pointer[remoteDamage] // the latest that a read has met
 

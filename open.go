@@ -96,10 +96,14 @@ func (l *Log) open() (opened *Log, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if opened, err = l.openAgain(false); err == nil && opened.recovery.JournalMissing {
+		if opened, err = l.openAgain(false); err != nil {
+			return nil, err
+		}
+		if opened.recovery.JournalMissing {
 			l.logger().Warn(openedWithoutJournal, "journal_missing", true)
 		}
-		return opened, err
+		opened.watchErasures()
+		return opened, nil
 	}
 	o := opening{Log: l}
 	if err = l.files.Claim(o.plan); err == nil {
@@ -440,9 +444,7 @@ func (l *Log) closeOnce(unlock func() error) error {
 	if l.owner == nil {
 		l.tiers.cache.Close()
 	}
-	if l.opts.KeyIndex {
-		l.keyIndex().Close()
-	}
+	l.keyIndex().Close() // Erase may have used it without Options.KeyIndex
 
 	l.maintain.Lock()
 	defer l.maintain.Unlock()

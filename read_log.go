@@ -39,10 +39,15 @@ func (r readLog) SettledEnd() int64 {
 }
 
 func (r readLog) Acquire(s *segment.Segment, mayWait bool) error {
-	if mayWait {
-		return r.l.acquire(s)
+	if !mayWait {
+		return r.l.acquireHere(s)
 	}
-	return r.l.acquireHere(s)
+	if r.l.opts.ReadOnly {
+		if err := r.l.noticeErasure(); err != nil {
+			return err
+		}
+	}
+	return r.l.acquire(s)
 }
 
 func (r readLog) Retry(a reading.Attempt, err error) (reading.Attempt, error) {

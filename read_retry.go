@@ -36,6 +36,8 @@ func (l *Log) retry(a *reading.Attempt, err error) error {
 	switch damaged := errors.Is(err, ErrCorrupt); {
 	case errors.Is(err, errStale):
 		err = nil
+	case errors.Is(err, errErased):
+		err = l.refreshAfterErasure()
 	case errors.Is(err, segment.ErrRetired):
 		err = l.awaitOtherSet(a.Set)
 	case (damaged || errors.Is(err, ErrNoRecord)) && l.generation() != a.Generation:

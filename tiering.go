@@ -260,8 +260,8 @@ func (l *Log) applyLocalRetention(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(planErr, l.maintaining(func(v *view) error {
-		if slices.ContainsFunc(copies, func(r *tier.Segment) bool { return !v.Remote.Has(r) }) || local <= v.LocalStart() {
-			l.tiers.asked.Store(true) // retention or a truncation has changed the log, so plan again
+		if slices.ContainsFunc(copies, func(r *tier.Segment) bool { return !v.Remote.Has(r) }) || local <= v.LocalStart() || l.tiers.erasures.Load() > 0 {
+			l.tiers.asked.Store(true) // retention, a truncation or an erasure has changed the log, so plan again
 			return nil
 		}
 		if lost == nil {
@@ -360,6 +360,9 @@ func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin)
 		}
 		if len(copies) == 0 || now.Generation != v.Generation || slices.ContainsFunc(ready[:len(copies)], func(s sealed) bool { return !now.Set.Has(s.Segment) }) {
 			return nil // the next round plans again
+		}
+		if l.tiers.erasures.Load() > 0 || max(now.Remote.End(), now.LocalStart()) < v.Remote.End() {
+			return nil // an erasure takes segments off the list
 		}
 		return l.saveRemote(now.Remote.Below(copies[0].BaseOffset).With(origin, now.Start, copies))
 	}))

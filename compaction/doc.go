@@ -34,5 +34,6 @@
 // write.go apply the decisions. New segments are written under .cleaned names, and recovery deletes
 // files with such names. The caller swaps the new segments in.
 //
-// A [Packer] writes segments in the same way, but keeps every record and joins small batches.
+// A [Packer] writes segments in the same way, but keeps every record and joins small batches, or erases
+// chosen records.
 package compaction

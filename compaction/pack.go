@@ -12,9 +12,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// A Packer rewrites a segment with the same records, regrouped into different batches. It never merges
-// segments, so packing does not change which records retention removes. It is not safe for concurrent
-// use.
+// A Packer rewrites a segment with the same records, regrouped into different batches. Only Erase removes
+// records. It never merges segments, so packing does not change which records retention removes. It is not
+// safe for concurrent use.
 type Packer struct {
 	// Round describes the segments. Round.Aborted must be sorted by marker offset.
 	Round Round

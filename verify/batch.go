@@ -39,7 +39,7 @@ func (s *segmentCheck) batch(b record.Batch, pos int64) error {
 	s.lastPos = pos
 	if b.Count() == 0 && !b.HasProducerID() && b.BaseOffset() >= s.v.CleanedTo {
 		return s.report(Note, "empty_batch", pos, b.BaseOffset(), 0,
-			"offsets %d to %d have no records: a repair or a compaction has left an empty batch", b.BaseOffset(), b.LastOffset())
+			"offsets %d to %d have no records: an erasure, a repair or a compaction has left an empty batch", b.BaseOffset(), b.LastOffset())
 	}
 	return nil
 }

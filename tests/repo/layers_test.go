@@ -29,6 +29,7 @@ var layers = []struct{ name, files string }{
 	{"appending", "append admit"},
 	{"compacting", "compact"},
 	{"shipping", "capture tiering"},
+	{"erasing", "erase"},
 	{"opening and closing", "open"},
 	{"many logs", "dir"},
 	{"tools", "inspect backup doc"},

@@ -55,20 +55,29 @@ func (x *Index) reopen(r *run) bool {
 	if r.open != nil {
 		return true
 	}
+	t := x.readTable(r)
+	if t == nil {
+		return false
+	}
+	x.unmap(r)
+	r.open, r.image = t, nil
+	return true
+}
+
+// readTable returns the entries of a sealed run, or nil if they cannot be read.
+func (x *Index) readTable(r *run) *table {
 	t := new(table)
 	buf := new(blockBuffer)
 	for i := range r.blocks {
 		entries, err := x.readBlock(r, i, buf)
 		if err != nil {
-			return false
+			return nil
 		}
 		for j := range entries.len() {
 			t.entries = append(t.entries, entries.at(j))
 		}
 	}
-	x.unmap(r)
-	r.open, r.image = t, nil
-	return true
+	return t
 }
 
 // save writes the sealed runs that exist only in memory. A run that cannot be written stays in memory

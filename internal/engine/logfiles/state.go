@@ -329,3 +329,13 @@ func (d *Dir) lastSnapshot() (int64, error) {
 	}
 	return 0, nil
 }
+
+// StoredErasures reads State.Erasures from the disk, where another process may have changed it. It needs no lock.
+func (d *Dir) StoredErasures() (count int64, ok bool) {
+	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
+		if st, err := checkpoint.ReadState(d.FS, filepath.Join(d.Path, name)); err == nil {
+			return st.Erasures, true
+		}
+	}
+	return 0, false
+}

@@ -195,3 +195,19 @@ func (q *Removals) RemoveAllNow() (some bool) {
 	}
 	return some
 }
+
+// RemoveDirsNow is like RemoveAllNow, but removes only the directories whose names match, and returns the errors.
+func (q *Removals) RemoveDirsNow(matches func(name string) bool) (err error) {
+	q.mu.Lock()
+	waiting := slices.Clone(q.queue)
+	q.mu.Unlock()
+	for _, r := range waiting {
+		if !r.dir || !matches(filepath.Base(r.path)) {
+			continue
+		}
+		if failed := vfs.RemoveTree(q.FS, r.path); !errors.Is(failed, fs.ErrNotExist) {
+			err = errors.Join(err, failed, q.FS.SyncDir(filepath.Dir(r.path)))
+		}
+	}
+	return err
+}

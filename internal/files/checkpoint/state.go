@@ -33,6 +33,7 @@ const (
 	keyRelabeling     = "relabeling"
 	keyEpochZeroEnd   = "epoch0-end"
 	keyPacked         = "packed-offset"
+	keyErasures       = "erasures"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
 
@@ -91,12 +92,24 @@ type State struct {
 	// opened only for compactions; see package plaindir. A release before 0.7.0 drops both.
 	Compaction   Compaction
 	SegmentFiles bool
+	// Erasures changes before and after an erasure replaces segments, and is odd in between. Readers in other
+	// processes watch it. A release before 0.8.0 drops the key.
+	Erasures int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
 	// Sequence numbers the changes of the state. StateFiles sets it.
 	Sequence int64
 }
+
+// Erasing reports whether an erasure has begun, and has not yet told the readers that it is done.
+func (s State) Erasing() bool { return s.Erasures%2 == 1 }
+
+// BeginErasure makes Erasing true.
+func (s *State) BeginErasure() { s.Erasures |= 1 }
+
+// EndErasure makes Erasing false.
+func (s *State) EndErasure() { s.Erasures += s.Erasures % 2 }
 
 // EpochOwner says who chooses the leader epochs of a log. 0 means that it is not recorded.
 type EpochOwner int64
@@ -180,7 +193,7 @@ func knownStateKey(key string) bool {
 	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked,
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
-		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles,
+		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -214,6 +227,7 @@ func stateOf(values map[string]int64) (State, error) {
 		Epochs:         EpochOwner(values[keyEpochs]),
 		Compaction:     Compaction{values[keyCompact], values[keyCompactLag], values[keyTombstones]},
 		SegmentFiles:   values[keySegmentFiles] != 0,
+		Erasures:       values[keyErasures],
 		Sequence:       values[keySequence],
 		Marks: EpochMarks{
 			Foreign:      int32(min(values[keyForeignEpoch], math.MaxInt32)),
@@ -291,6 +305,7 @@ func AppendState(dst []byte, s State) []byte {
 	if s.SegmentFiles {
 		lines = append(lines, stateLine{keySegmentFiles, "1"})
 	}
+	addUnlessZero(keyErasures, s.Erasures)
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
@@ -312,6 +327,10 @@ func AppendState(dst []byte, s State) []byte {
 	if padding < 0 && (s.SegmentFiles || s.Compaction != Compaction{}) {
 		s.Compaction = Compaction{}
 		s.SegmentFiles = false
+		return AppendState(dst, s)
+	}
+	if padding < 0 && s.Erasures != 0 {
+		s.Erasures = 0
 		return AppendState(dst, s)
 	}
 	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {

@@ -85,7 +85,7 @@ func TestEachStateFillsASector(t *testing.T) {
 	most := State{math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64,
 		math.MaxInt64, math.MaxInt64, true, math.MaxInt64, math.MaxInt64, math.MaxInt64, EpochsBySource,
 		EpochMarks{math.MaxInt32, math.MaxInt64, true, math.MaxInt64},
-		Compaction{PolicyCompactDelete, math.MaxInt64, math.MaxInt64}, true,
+		Compaction{PolicyCompactDelete, math.MaxInt64, math.MaxInt64}, true, math.MaxInt64,
 		&CleanClose{math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxUint32}, math.MaxInt64}
 	for _, s := range []State{{}, most, {LogStartOffset: 10, Clean: &CleanClose{}}} {
 		require.Len(t, AppendState(nil, s), 512)

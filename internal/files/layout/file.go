@@ -82,6 +82,19 @@ func CutOf(name string) (f File, ok bool) {
 	return File{Name: name}, false
 }
 
+// UnshippedOf returns the base offset of the segment whose end a standby has set aside under this name, if that
+// segment was in the directory `partition`.
+func UnshippedOf(name, partition string) (base int64, ok bool) {
+	rest, found := strings.CutPrefix(name, UnshippedPrefix)
+	parts := strings.SplitN(rest, ".", 3) // the time, a checksum, and the remainder
+	if !found || len(parts) < 3 {
+		return 0, false
+	}
+	file, found := strings.CutPrefix(parts[2], partition[:min(len(partition), 150)]+".")
+	f, ok := ParseFile(file)
+	return f.Base, found && ok && f.Kind == Log
+}
+
 // aside reports whether k is a non-segment kind whose files are set aside when they are damaged. Such
 // a file is always set aside whole.
 func (k Kind) aside() bool {

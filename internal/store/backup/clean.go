@@ -57,6 +57,9 @@ func (w *Writer) window() time.Duration {
 	return max(w.Window, time.Duration(ms)*time.Millisecond)
 }
 
+// Expiry returns the time until which a point that is superseded now stays restorable.
+func (w *Writer) Expiry() time.Time { return time.Now().Add(w.window()) }
+
 // Tidy does any background work that is pending: looking for lost entries, merging, a snapshot and the
 // clean-up. If no work is pending, Tidy makes no request. The argument `failing` is true while shipments
 // fail. Tidy then runs only the clean-up, which may help if the store is full.

@@ -1,0 +1,353 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/engine/erasure"
+	"github.com/seglog/seglog/internal/engine/keyindex"
+	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/rewrite"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/record"
+)
+
+// This file has the erasure of chosen records. erase_search.go finds them, and erase_finish.go removes their other copies.
+
+// EraseOptions choose the records for Erase. A record is chosen if it has one of the keys or one of the offsets.
+type EraseOptions struct {
+	// Keys chooses all records with these keys, including tombstones and aborted records. No key may be nil.
+	Keys [][]byte
+	// Offsets chooses the records in these ranges, which must not be empty. The record at offset 7 is
+	// {First: 7, Next: 8}. An offset without a record matches nothing.
+	Offsets []OffsetRange
+	// DryRun makes every check and computes the result, but removes nothing. A read-only log allows only a dry run.
+	DryRun bool
+	// BytesPerSecond limits the rate at which segments are read. 0 means no limit.
+	BytesPerSecond int64
+	// Progress, if not nil, is called periodically. It must not change or close the log.
+	Progress func(EraseProgress)
+}
+
+// EraseProgress says how far an erasure is.
+type EraseProgress struct {
+	// Rewriting is false while Erase searches segments, and true while it rewrites those with a match.
+	Rewriting bool
+	// Done is the number of bytes read so far in the current phase, and Total is the number to read.
+	Done, Total int64
+}
+
+// EraseResult says what Erase has removed or, in a dry run, would remove. After an error it has what was removed
+// until then.
+type EraseResult struct {
+	// Records is the number of erased records. Offsets has their offsets, in at most 10,000 ranges. MoreOffsets is
+	// true if those are not all.
+	Records     int64
+	Offsets     []OffsetRange
+	MoreOffsets bool
+	// Deleted counts further erased records, which were below the log start but still in the first segment.
+	Deleted int64
+	// Segments lists the rewritten segments.
+	Segments []ErasedSegment
+	// Files has the paths of the removed files that recovery, a repair or a standby had set aside. Each had a chosen
+	// record, and no other readable one.
+	Files []string
+	// End is the log end offset when the call began. Later records were not looked at.
+	End int64
+	// Remains says what may still have the bytes.
+	Remains EraseRemains
+	Elapsed time.Duration
+}
+
+// ErasedSegment is a segment that has lost records.
+type ErasedSegment struct {
+	// NextOffset is the base offset of the next segment.
+	BaseOffset, NextOffset int64
+	// Records counts the erased records, including those below the log start.
+	Records       int64
+	Before, After Volume
+}
+
+// EraseRemains says what may still have erased records. A log does not know its one-time backups or the targets of
+// copies, so only Notes names those.
+type EraseRemains struct {
+	// Stores has the URLs of the log's remote stores, whose earlier restore points have the records.
+	Stores []string
+	// Until is when the last of those points expires in the store to which the log ships. The store's next clean-up
+	// then removes it. Until is zero if the log was not opened for shipping.
+	Until time.Time
+	// Replicas has the node ids of the other replicas of a Kafka partition.
+	Replicas []int32
+	// Files has the paths of files and directories that Erase has left alone: damaged bytes that were set aside,
+	// other directories of the partition, and the targets of segments that were symbolic links.
+	Files []string
+}
+
+// Notes returns a line of text for each place that may still have the bytes.
+func (r EraseRemains) Notes() (notes []string) {
+	until := "until they expire"
+	if !r.Until.IsZero() {
+		until = "until " + r.Until.UTC().Format(time.RFC3339)
+	}
+	for _, store := range r.Stores {
+		notes = append(notes, fmt.Sprintf("earlier restore points in %s, %s", store, until))
+	}
+	for _, node := range r.Replicas {
+		notes = append(notes, fmt.Sprintf("the replica on node %d", node))
+	}
+	notes = append(notes, r.Files...)
+	return append(notes, "backups, and the targets of copies and forwarders", "the disk's free blocks, which are not overwritten")
+}
+
+// Erase removes the chosen records that the log has when the call begins, whatever its cleanup policy is. All other
+// records keep their offsets, timestamps and bytes, and their batch's codec. An erased offset is a gap, as after a
+// compaction. The log end, the producers and the transactions do not change. An empty selection is an ErrOption. If
+// nothing matches, the result has no records, and no segment changes.
+//
+// When Erase returns nil, no file of the log has the records, and no read that begins later returns them, also in
+// another process. A log that ships has then shipped the change, so neither a fetch nor a restore of the latest point
+// brings them back. Erase does not overwrite the disk's free blocks. EraseResult.Remains names what else may have them.
+//
+// After an error or a crash, each segment is either entirely old or entirely new. Call Erase again: it completes the
+// work even if no record matches any more. The error is ErrNotShipped if only the remote store is behind.
+//
+// Erase returns ErrEraseRefused, before any change, for:
+//   - an internal topic, the offset of a transaction marker, or a record of an open transaction;
+//   - a record in an offloaded segment, for which the error also matches ErrOffloaded;
+//   - in a compacted log, the offset of a key's latest record while an older record of that key stays;
+//   - a writable log that ships to a store, but was opened without it;
+//   - a file that was set aside with both chosen and other records.
+//
+// Appends and reads continue. Erase waits for a running Compact or Pack, and ignores PauseCompaction. It reads each
+// segment that may have a match, and rewrites those that have one. If that is the active segment, it rolls first.
+// Without a key index, a search for keys reads the whole log, and so does a choice of offsets in a compacted log.
+func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error) {
+	e, began := &erasing{Log: l, ctx: ctx, options: *cmp.Or(opts, &EraseOptions{})}, time.Now()
+	err := e.run()
+	e.result.Elapsed = time.Since(began)
+	e.notify(err)
+	if err != nil {
+		return e.result, fmt.Errorf("erase %s: %w", l.files.Path, l.notifyDamaged(err))
+	}
+	return e.result, nil
+}
+
+// erasing is one call of Erase.
+type erasing struct {
+	*Log
+	ctx       context.Context
+	options   EraseOptions
+	selection *erasure.Selection
+	index     *keyindex.Index  // nil if the log has none
+	links     map[int64]string // the targets of the segments that are symbolic links; a swap removes only the link
+	searched  []OffsetRange    // where chosen records may be
+	result    EraseResult
+}
+
+func (e *erasing) run() (err error) {
+	e.selection, err = erasure.Select(e.options.Keys, e.options.Offsets)
+	if err != nil {
+		return err
+	}
+	defer e.selection.Close()
+	if err := e.check(); err != nil {
+		return err
+	}
+	if err := e.listFiles(); err != nil {
+		return err
+	}
+	aside, err := e.selection.FindAside(e.opts.FS, e.located())
+	if err != nil {
+		return err
+	}
+	e.result.Remains.Files = aside.Unreadable
+	if err := e.eraseSegments(); err != nil {
+		return err
+	}
+	e.describeRemains()
+	if e.options.DryRun {
+		e.result.Files = aside.Matching
+		return nil
+	}
+	return e.finish(aside.Matching)
+}
+
+// located returns the path under which the log is a partition, if it is one.
+func (e *erasing) located() string { return logfiles.Located(e.opts.FS, e.files.Path) }
+
+// check makes the checks that need no record.
+func (e *erasing) check() error {
+	err := inRange("BytesPerSecond", e.options.BytesPerSecond, 0, math.MaxInt64)
+	if e.closed() {
+		err = e.errClosed()
+	} else if err == nil && !e.options.DryRun {
+		err = e.mayMaintain()
+	}
+	name, _ := layout.ParseDir(filepath.Base(e.located()))
+	switch {
+	case err != nil:
+		return err
+	case brokermeta.IsInternal(name.Topic), name.Topic == "_seglog_copy", name.Topic == "_schemas":
+		return fmt.Errorf("%w: %s is an internal topic", ErrEraseRefused, name.Topic)
+	case e.files.Ships && e.shipping.to == nil && !e.opts.ReadOnly:
+		return fmt.Errorf("%w: the log ships to a remote store, which would bring the records back; "+
+			"open its directory with that store, or remove %s if the store is no longer used", ErrEraseRefused, layout.RemoteStateName)
+	case e.shipping.to != nil:
+		return e.shipping.to.Fenced()
+	}
+	return nil
+}
+
+// eraseSegments begins again after a truncation, which may have opened transactions again.
+func (e *erasing) eraseSegments() error {
+	if !e.options.DryRun {
+		e.tiers.erasures.Add(1)
+		defer e.tiers.erasures.Add(-1)
+	}
+	e.maintain.Lock()
+	generation, end := e.generation(), e.writes.End()
+	e.maintain.Unlock()
+	e.result.End = end
+	if !e.options.DryRun { // first, because it can fail, and all chosen records are written by now
+		if err := e.emptyJournal(); err != nil {
+			return err
+		}
+	}
+	for {
+		e.selection.End = end
+		err := e.attempt(generation)
+		if err == nil {
+			return nil
+		}
+		e.maintain.Lock()
+		v := e.view.Load()
+		e.maintain.Unlock()
+		if v.Generation == generation || e.ctx.Err() != nil {
+			return err
+		}
+		generation, end = v.Generation, min(end, v.TruncatedSince(generation))
+		if e.options.DryRun {
+			e.result = EraseResult{End: e.result.End, Remains: e.result.Remains}
+		}
+	}
+}
+
+func (e *erasing) attempt(generation int64) error {
+	open, err := e.Transactions()
+	if err != nil {
+		return err
+	}
+	e.selection.Open = map[int64]int64{}
+	for _, t := range open {
+		e.selection.Open[t.ProducerID] = t.FirstOffset
+	}
+	ranges, err := e.Where(e.options.Keys)
+	if err != nil {
+		return err
+	}
+	ranges = erasure.Merge(append(ranges, e.selection.Offsets()...))
+	e.searched = erasure.Merge(append(e.searched, ranges...))
+	if err := e.refuseOffloaded(ranges); err != nil {
+		return err
+	}
+	if e.isCompacted() {
+		if err := e.selection.CheckLatest(e); err != nil {
+			return err
+		}
+	}
+	return e.rewriter.Erase(e.ctx, rewrite.Erasure{
+		Ranges: ranges, Choose: e.selection.Choose, Generation: generation,
+		DryRun: e.options.DryRun, BytesPerSecond: e.options.BytesPerSecond,
+		Begin: e.begin, Done: e.add, Progress: e.reportProgress,
+	})
+}
+
+// isCompacted also considers what a log without a Dir has recorded, because a tool may not know its settings.
+func (e *erasing) isCompacted() bool {
+	st := e.files.StateNow()
+	return e.settings().CleanupPolicy.Compacts() || (e.owner == nil && (st.Compaction.Policy != 0 || st.FirstDirty > 0))
+}
+
+func (e *erasing) refuseOffloaded(ranges []OffsetRange) error {
+	local := e.view.Load().LocalStart()
+	for _, r := range ranges {
+		err := e.eachBatch(r.First, min(r.Next, local), ReadLogEnd, func(b record.Batch) error {
+			chosen, err := e.selection.Choose(b)
+			if n := len(chosen); n > 0 && chosen[n-1] >= e.logStart() {
+				return fmt.Errorf("%w: %w: offset %d is only in the remote store", ErrEraseRefused, ErrOffloaded, chosen[n-1])
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// begin prepares for rewriting the segments from the offset `from` on.
+func (e *erasing) begin(from int64) error {
+	// A later value of a key must not be lost in a crash after the erased one is gone.
+	if err := e.syncTo(min(e.selection.End, e.writes.End())); err != nil {
+		return err
+	}
+	// The remote copies of these segments must never take the place of the new files. They are tiered again.
+	return e.maintaining(func(v *view) error {
+		if list := v.Remote.Below(max(from, v.LocalStart())); list != v.Remote || e.tiers.unsaved.Load() {
+			return e.saveRemote(list)
+		}
+		return nil
+	})
+}
+
+func (e *erasing) add(s rewrite.Erased) {
+	r := &e.result
+	r.Records += s.Records
+	r.Deleted += s.Deleted
+	r.Segments = append(r.Segments, ErasedSegment{s.Base, s.Next, s.Records + s.Deleted, s.Before, s.After})
+	if target, ok := e.links[s.Base]; ok {
+		r.Remains.Files = append(r.Remains.Files, target)
+	}
+	r.Offsets = erasure.Merge(append(r.Offsets, s.Offsets...))
+	r.Offsets = r.Offsets[:min(len(r.Offsets), rewrite.MaxErasedRanges)]
+	listed := int64(0)
+	for _, o := range r.Offsets {
+		listed += o.Next - o.First
+	}
+	r.MoreOffsets = listed < r.Records
+}
+
+func (e *erasing) reportProgress(rewriting bool, done, total int64) {
+	if e.options.Progress != nil {
+		e.options.Progress(EraseProgress{rewriting, done, total})
+	}
+}
+
+// notify logs what was removed, also after an error.
+func (e *erasing) notify(err error) {
+	r := e.result
+	if e.options.DryRun || len(r.Segments)+len(r.Files) == 0 {
+		return
+	}
+	const maxLogged = 100
+	var offsets []string
+	for _, o := range r.Offsets[:min(len(r.Offsets), maxLogged)] {
+		if o.Next == o.First+1 {
+			offsets = append(offsets, fmt.Sprint(o.First))
+		} else {
+			offsets = append(offsets, fmt.Sprintf("%d-%d", o.First, o.Next-1))
+		}
+	}
+	if len(r.Offsets) > maxLogged || r.MoreOffsets {
+		offsets = append(offsets, "...")
+	}
+	e.notifyReplicaChanged()
+	e.logger().Info("erased records", "records", r.Records, "offsets", strings.Join(offsets, ","), "below_start", r.Deleted,
+		"segments", len(r.Segments), "files", len(r.Files), "complete", err == nil, "elapsed", r.Elapsed)
+}

@@ -1,0 +1,126 @@
+// Package erasure decides which records an erasure removes, and when it must refuse. Package rewrite replaces the
+// segments.
+//
+// No error of this package has a key or a value in its text.
+package erasure
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// ErrRefused is wrapped by each refusal.
+var ErrRefused = errors.New("refused")
+
+func refusal(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
+}
+
+// Range is the offsets [First, Next).
+type Range = segment.OffsetRange
+
+// Selection chooses the records that have one of some keys or offsets. It is not safe for concurrent use.
+type Selection struct {
+	// End is the offset from which no record is chosen.
+	End int64
+	// Open has the first offset of each open transaction, by producer id.
+	Open map[int64]int64
+
+	keys    map[string]struct{}
+	offsets []Range // sorted and disjoint
+	it      record.Iterator
+	chosen  []int64
+}
+
+// Select returns a Selection, which the caller must close.
+func Select(keys [][]byte, offsets []Range) (*Selection, error) {
+	if len(keys)+len(offsets) == 0 {
+		return nil, &fault.OptionError{Field: "Keys and Offsets", Value: "empty", Want: "a key or a range of offsets"}
+	}
+	s := &Selection{keys: make(map[string]struct{}, len(keys)), offsets: Merge(slices.Clone(offsets))}
+	for i, key := range keys {
+		if key == nil {
+			return nil, &fault.OptionError{Field: fmt.Sprintf("Keys[%d]", i), Value: "nil", Want: "a key; choose a record without a key by its offset"}
+		}
+		s.keys[string(key)] = struct{}{}
+	}
+	for i, r := range offsets {
+		if r.First < 0 || r.Next <= r.First {
+			return nil, &fault.OptionError{Field: fmt.Sprintf("Offsets[%d]", i), Value: fmt.Sprintf("[%d, %d)", r.First, r.Next), Want: "0 <= First < Next"}
+		}
+	}
+	return s, nil
+}
+
+// Close frees the buffers for decompression.
+func (s *Selection) Close() { s.it.Close() }
+
+// Merge sorts ranges and joins those that touch, in place.
+func Merge(ranges []Range) []Range {
+	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Compare(a.First, b.First) })
+	merged := ranges[:0]
+	for _, r := range ranges {
+		if n := len(merged); n > 0 && r.First <= merged[n-1].Next {
+			merged[n-1].Next = max(merged[n-1].Next, r.Next)
+		} else {
+			merged = append(merged, r)
+		}
+	}
+	return merged
+}
+
+// Offsets returns a copy of the chosen ranges.
+func (s *Selection) Offsets() []Range { return slices.Clone(s.offsets) }
+
+// overlaps reports whether an offset from first to last is chosen.
+func (s *Selection) overlaps(first, last int64) bool {
+	i := sort.Search(len(s.offsets), func(i int) bool { return s.offsets[i].Next > first })
+	return i < len(s.offsets) && s.offsets[i].First <= last
+}
+
+func (s *Selection) hasKey(key []byte) bool {
+	_, found := s.keys[string(key)]
+	return found && key != nil
+}
+
+// matches ignores s.End. The key of a marker is not a key of the application.
+func (s *Selection) matches(b record.Batch, r *record.Record) bool {
+	return s.overlaps(r.Offset, r.Offset) || (!b.IsControl() && s.hasKey(r.Key))
+}
+
+// Choose returns the sorted offsets of the chosen records of b, which are valid until the next call. It refuses a
+// marker, and a record of an open transaction.
+func (s *Selection) Choose(b record.Batch) ([]int64, error) {
+	s.chosen = s.chosen[:0]
+	// The header of a legacy wrapper lacks the first offset.
+	if len(s.keys) == 0 && b.Magic() == record.MagicV2 && !s.overlaps(b.BaseOffset(), b.LastOffset()) {
+		return nil, nil
+	}
+	if err := s.it.Reset(b); err != nil {
+		return nil, err
+	}
+	for s.it.Next() {
+		if r := s.it.Record(); r.Offset < s.End && s.matches(b, r) {
+			s.chosen = append(s.chosen, r.Offset)
+		}
+	}
+	if err := s.it.Err(); err != nil || len(s.chosen) == 0 {
+		return nil, err
+	}
+	slices.Sort(s.chosen)
+	first, open := s.Open[b.ProducerID()]
+	switch {
+	case b.IsControl():
+		return nil, refusal("offset %d is a transaction marker; leave it out", s.chosen[0])
+	case open && b.IsTransactional() && b.LastOffset() >= first:
+		return nil, refusal("offset %d belongs to an open transaction of producer %d; try again when that has ended", s.chosen[0], b.ProducerID())
+	}
+	return s.chosen, nil
+}

@@ -1,0 +1,214 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Erasure describes the removal of some records from the local segments.
+type Erasure struct {
+	// Ranges are sorted and disjoint, and include all records that Choose returns.
+	Ranges []segment.OffsetRange
+	// Choose is as for compaction.Packer.Erase.
+	Choose func(record.Batch) ([]int64, error)
+	// Generation is that of the log for which the caller has chosen. After a truncation Erase returns ErrTruncated.
+	Generation     int64
+	DryRun         bool
+	BytesPerSecond int64
+	// Begin is called before the first change, with the first offset that will be rewritten.
+	Begin func(from int64) error
+	// Done is called for each segment that has lost records or, in a dry run, would.
+	Done     func(Erased)
+	Progress func(rewriting bool, done, total int64)
+}
+
+// MaxErasedRanges limits the length of a list of erased offsets.
+const MaxErasedRanges = 10_000
+
+// Erased is what one segment has lost.
+type Erased struct {
+	Base, Next    int64
+	Before, After compaction.Volume
+	// Records were readable, and Deleted were below the log start. Offsets has the first ranges of the former.
+	Records, Deleted int64
+	Offsets          []segment.OffsetRange
+}
+
+func (e *Erased) add(offset, start int64) {
+	if offset < start {
+		e.Deleted++
+		return
+	}
+	e.Records++
+	if n := len(e.Offsets); n > 0 && e.Offsets[n-1].Next == offset {
+		e.Offsets[n-1].Next++
+	} else if n < MaxErasedRanges {
+		e.Offsets = append(e.Offsets, segment.OffsetRange{First: offset, Next: offset + 1})
+	}
+}
+
+// eraseRun is one call of Erase.
+type eraseRun struct {
+	*Rewriter
+	Erasure
+	packer compaction.Packer
+}
+
+// Erase first reads every segment in e.Ranges, so that damage and refusals come before any change. It then replaces
+// the segments with chosen records, oldest first, so that a crash leaves no older value of a key as its latest.
+//
+// Unlike other runs it is not aborted by Pause or by retention, which could keep it from ever finishing.
+func (w *Rewriter) Erase(ctx context.Context, erasure Erasure) error {
+	if err := w.takeTurn(ctx); err != nil {
+		return err
+	}
+	defer func() { <-w.turn }()
+	ctx, cancel := waiting.WithStop(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(w.life, func() { cancel(waiting.Err(w.life)) })()
+
+	e := &eraseRun{Rewriter: w, Erasure: erasure}
+	e.packer.BytesPerSecond = e.BytesPerSecond
+	var matching []segment.OffsetRange
+	err := e.eachSegment(ctx, e.Ranges, false, func(found Erased) {
+		matching = append(matching, segment.OffsetRange{First: found.Base, Next: found.Next})
+		if e.DryRun {
+			e.Done(found)
+		}
+	})
+	if err != nil || e.DryRun {
+		return err
+	}
+	if err := w.prepare(); err != nil || len(matching) == 0 {
+		return err
+	}
+	if err := e.Begin(matching[0].First); err != nil {
+		return err
+	}
+	return e.eachSegment(ctx, matching, true, e.Done)
+}
+
+// eachSegment reads or rewrites the segments that have offsets in the ranges, and reports those with chosen records.
+func (e *eraseRun) eachSegment(ctx context.Context, ranges []segment.OffsetRange, rewriting bool, report func(Erased)) error {
+	done, total := int64(0), e.sizeOf(ranges)
+	e.packer.Progress = func(n int64) { e.Progress(rewriting, min(done+n, total), total) }
+	e.packer.Progress(0)
+	seen := int64(0) // the offsets below it are done
+	for _, r := range ranges {
+		for max(r.First, seen) < r.Next {
+			var found Erased
+			err := e.log.Retrying(func() (err error) {
+				found, err = e.segment(ctx, r, seen, rewriting)
+				return err
+			})
+			if err != nil {
+				return cmp.Or(waiting.Err(ctx), e.truncation(), err)
+			}
+			if found.Next == 0 {
+				break
+			}
+			if found.Records+found.Deleted > 0 {
+				report(found)
+			}
+			seen = found.Next
+			done += found.Before.Bytes
+			e.packer.Progress(0)
+		}
+	}
+	e.packer.Progress(total)
+	return e.truncation()
+}
+
+// truncation returns ErrTruncated if the log was truncated. It waits for a truncation that is under way.
+func (e *eraseRun) truncation() error {
+	e.log.Lock()
+	defer e.log.Unlock()
+	if e.log.Look().Generation != e.Generation {
+		return ErrTruncated
+	}
+	return nil
+}
+
+// sizeOf returns the size of the segments that have offsets in the ranges.
+func (e *eraseRun) sizeOf(ranges []segment.OffsetRange) (total int64) {
+	set, counted := e.log.Look().Set, int64(math.MinInt64)
+	for _, r := range ranges {
+		for s := range set.From(r.First) {
+			if s.Base() >= r.Next {
+				break
+			}
+			if s.Base() > counted {
+				size, _ := s.Size() // the read reports the error
+				total, counted = total+size, s.Base()
+			}
+		}
+	}
+	return total
+}
+
+// segment reads or rewrites the first segment with offsets of r that are not below `seen`. If there is none,
+// found.Next is 0.
+func (e *eraseRun) segment(ctx context.Context, r segment.OffsetRange, seen int64, rewriting bool) (found Erased, err error) {
+	v, at := e.log.Look(), max(r.First, seen)
+	s := cmp.Or(v.Set.Floor(at), v.Set.First())
+	switch {
+	case v.Generation != e.Generation:
+		return found, ErrTruncated
+	case s.Base() >= r.Next || v.endOf(s) <= max(at, s.Base()):
+		return found, nil
+	}
+	e.packer.DryRun = !rewriting
+	e.packer.Round = compaction.Round{Sources: []*segment.Segment{s}, Next: v.endOf(s), Acquire: e.log.Acquire}
+	if rewriting {
+		err = e.seal(s)
+	}
+	var g compaction.Group
+	if err == nil {
+		g, err = e.packer.Erase(ctx, 0, func(b record.Batch) ([]int64, error) {
+			gone, err := e.Choose(b)
+			for _, offset := range gone {
+				if offset >= seen { // another process may have merged segments
+					found.add(offset, v.Start)
+				}
+			}
+			return gone, err
+		})
+	}
+	if err == nil && rewriting {
+		err = e.swap(ctx, e.Generation, g, (*checkpoint.State).BeginErasure)
+	}
+	if removed := !e.log.Look().Set.Has(s); err != nil && removed && e.log.Writable() == nil {
+		return found, ErrRemoved // by retention, so go on with the next segment
+	}
+	found.Base, found.Next, found.Before, found.After = s.Base(), g.Next, g.Before, g.After
+	return found, err
+}
+
+// seal makes s a flushed, sealed segment, and the source of the packer.
+func (e *eraseRun) seal(s *segment.Segment) (err error) {
+	if s == e.log.Look().Set.Active {
+		if _, err := e.log.Roll(); err != nil {
+			return err
+		}
+	}
+	v := e.log.Look()
+	if !e.hasSealed([]*segment.Segment{s}) {
+		return ErrRemoved
+	}
+	v.End = v.endOf(s)
+	if err := e.flushBelow(v.End); err != nil {
+		return fmt.Errorf("flush %s: %w", s.Name(), err)
+	}
+	v.Set = segmentset.New([]*segment.Segment{s}) // the transaction indexes of later segments are not needed
+	e.packer.Round, err = e.newRound(v, s.Base(), v.End)
+	return err
+}
