@@ -29,7 +29,7 @@ var (
 	// ErrTruncated ends an iteration if a truncation removed records that the iteration had already
 	// read. See TruncationError.
 	ErrTruncated = fault.ErrTruncated
-	// ErrClosed: the log was closed.
+	// ErrClosed: the log, or a cursor, was closed.
 	ErrClosed = errors.New("log is closed")
 	// ErrOffline: Dir.Repair or Dir.Reindex has closed the partition for a while, so try again. The error
 	// also matches ErrClosed.

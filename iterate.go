@@ -8,7 +8,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// IterOptions are choices for Records, RecordsBackward and Batches. nil means none.
+// IterOptions are choices for Records, RecordsBackward, Batches and Cursor. nil means none.
 type IterOptions struct {
 	// Follow makes the iteration wait at the log end for new records, until the context ends. Without
 	// Follow, the iteration stops at the offset that was the log end when the iteration began. The
@@ -42,7 +42,7 @@ func (o *IterOptions) forReader() reading.IterOptions {
 
 // Records yields records in offset order, starting at the offset `from`, which may be FromStart. It
 // skips gaps and control records. A record is valid until the next step of the iteration; use
-// Record.Clone to keep it.
+// Record.Clone to keep it. It reaches the high watermark even if that lies within a batch.
 //
 // An error ends the iteration, except damage with SkipDamaged:
 //
@@ -58,8 +58,10 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 	return func(yield func(Record, error) bool) { l.reader.Records(ctx, from, opts.forReader(), yield) }
 }
 
-// RecordsBackward yields the same records as [Log.Records], but newest first. It begins at the end of the
-// log, or below IterOptions.To, and goes back to the offset `from`. The caller owns the records.
+// RecordsBackward(ctx, FromStart, nil), with a break after ten records, yields the last ten.
+//
+// It yields the same records as [Log.Records], but newest first. So it begins at the end of the log, or
+// below IterOptions.To, and `from` is where it stops. The caller owns the records; a [Cursor] copies none.
 //
 // With FromStart it ends at the log start, even if retention moves that meanwhile. With another `from`,
 // records that retention has removed give an *OffsetError. A truncation below the offset at which it began
@@ -74,9 +76,9 @@ func (l *Log) RecordsBackward(ctx context.Context, from int64, opts *IterOptions
 
 // Batches yields the batches as they are stored, starting with the batch that contains the offset
 // `from`. So the first batch may begin below `from`. Checksums are verified, and control batches are
-// included. A batch is valid until the next step of the iteration. In all other respects Batches is
-// like Records. If Pack merges a batch that you have already read with later batches, you get a batch
-// that contains only the later records.
+// included. A batch is valid until the next step of the iteration. A batch that the high watermark
+// divides is held back. In all other respects Batches is like Records. If Pack merges a batch that you
+// have already read with later batches, you get a batch that contains only the later records.
 func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[record.Batch, error] {
 	return func(yield func(record.Batch, error) bool) { l.reader.Batches(ctx, from, opts.forReader(), yield) }
 }

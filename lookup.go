@@ -71,8 +71,8 @@ func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err 
 }
 
 // RecordForTime returns the first record whose timestamp is >= the given timestamp. With MaxTimestamp
-// it returns the first record that has the largest timestamp. It skips transaction markers. The
-// caller owns the record.
+// it returns the first record that has the largest timestamp. It skips transaction markers. Like
+// Get, it ignores the high watermark. The caller owns the record.
 func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error) {
 	if timestamp < 0 && timestamp != MaxTimestamp {
 		return rec, false, fmt.Errorf("record for time: %w", &OptionError{

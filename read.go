@@ -7,7 +7,8 @@ import (
 
 // This file has reads by offset.
 
-// Get returns the record at offset. The caller owns the record.
+// Get returns the record at offset. The caller owns the record. Get ignores the high watermark and
+// transactions: it returns any record below the log end.
 //
 // An offset outside the log, or at the log end, gives an *OffsetError. An offset without a record,
 // because it was compacted away or holds a transaction marker, gives a *GapError with the offset of

@@ -71,6 +71,8 @@ type Iterator struct {
 	entry []byte  // the whole of the legacy message that was decoded last
 	err   error
 
+	keys map[string]string // see headerKey
+
 	large    bool      // the batch decompresses to more than wholeBytes
 	borrowed int       // bytes held of the shared budget
 	stream   io.Reader // the decompressed records, if data holds only a window of them
@@ -496,7 +498,7 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 		// Most records repeat the header keys of earlier ones. Reusing the string avoids an
 		// allocation.
 		if h.Key != string(key) {
-			h.Key = string(key)
+			h.Key = it.headerKey(key, h.Key != "")
 		}
 		h.Value, p = field(b, q)
 		if p < 0 {
@@ -506,6 +508,26 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 	}
 	slot.rec.Headers = slot.headers[:count:count]
 	return p
+}
+
+// An Iterator remembers up to mostKeys header keys of up to longestKey bytes.
+const mostKeys, longestKey = 256, 128
+
+// headerKey returns key as a string. If the keys vary from record to record, it reuses the strings of earlier ones.
+func (it *Iterator) headerKey(key []byte, varies bool) string {
+	if s, ok := it.keys[string(key)]; ok {
+		return s
+	}
+	s := string(key)
+	if varies && len(s) <= longestKey {
+		if it.keys == nil {
+			it.keys = map[string]string{}
+		} else if len(it.keys) == mostKeys {
+			clear(it.keys)
+		}
+		it.keys[s] = s
+	}
+	return s
 }
 
 // Close releases the memory of the Iterator and of its codecs. Records decoded from compressed batches

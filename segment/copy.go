@@ -116,10 +116,7 @@ func (c *Scanner) mapForScan() {
 
 // fill makes the buffer a copy of mapped memory, which begins at the current position.
 func (c *Scanner) fill(memory []byte, from source) bool {
-	if cap(c.buf) < len(memory) {
-		c.buf = make([]byte, max(len(memory), seekChunk))
-	}
-	c.buf, c.start = c.buf[:len(memory)], c.pos
+	c.buf, c.start = c.room(len(memory), seekChunk), c.pos
 	c.source = from
 	if !c.seg.copyMapped(c.buf, memory) {
 		c.Forget()

@@ -41,6 +41,7 @@ type Scanner struct {
 
 	buf   []byte
 	start int64 // position of buf[0] in the file
+	buffers
 	copying
 	frame [record.HeaderSize]byte // header bytes of the next batch
 	ahead int64                   // position of the next batch, if `frame` holds its whole header; see Skip
@@ -333,10 +334,7 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 		return c.buf[:n], nil
 	}
 	want := int(min(max(n, int64(c.chunk)), c.end-c.pos))
-	if cap(c.buf) < want {
-		c.buf = make([]byte, want)
-	}
-	c.buf = c.buf[:want]
+	c.buf = c.room(want, want)
 	c.chunk = min(2*c.chunk, scanChunk)
 	got, err := c.seg.readAtLeast(c.buf, c.pos, int(n))
 	c.buf, c.start = c.buf[:got], c.pos
@@ -367,7 +365,7 @@ func (c *Scanner) pass() (large bool) {
 	large = c.size >= 14<<10
 	c.Advance()
 	if large && c.ahead == c.pos {
-		c.buf, c.start = append(c.buf[:0], c.frame[:]...), c.pos
+		c.buf, c.start = append(c.room(record.HeaderSize, seekChunk)[:0], c.frame[:]...), c.pos
 		c.source = fromFile
 	}
 	return large

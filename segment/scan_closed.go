@@ -42,10 +42,8 @@ func (c *Scanner) ReadClosed(s *Segment, b Bound) bool {
 	}
 	c.Reset(s, 0, size)
 	c.Bound(b)
-	if int64(cap(c.buf)) < size {
-		c.buf = make([]byte, size, size+size/4)
-	}
-	n, err := vfs.ReadFull(f, c.buf[:size], 0)
+	c.buf = c.room(int(size), int(size+size/4))
+	n, err := vfs.ReadFull(f, c.buf, 0)
 	c.buf = c.buf[:n]
 	return err == nil
 }

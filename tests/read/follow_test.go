@@ -33,6 +33,7 @@ func TestAFollowingIteratorDoesNotSpinWhenTheEndIsInsideABatch(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		opts seglog.Options
+		from int64 // default: 10
 		hold func(l *seglog.Log) error
 		free func(l *seglog.Log) error
 		want error
@@ -46,10 +47,11 @@ func TestAFollowingIteratorDoesNotSpinWhenTheEndIsInsideABatch(t *testing.T) {
 			free: func(l *seglog.Log) error { return l.DeleteBefore(15) },
 			want: seglog.ErrOffsetOutOfRange,
 		},
-		"a high watermark inside a batch": {
+		"at a high watermark inside a batch": {
 			opts: seglog.Options{Replicated: true},
+			from: 15,
 			hold: func(l *seglog.Log) error { _, err := l.SetHighWatermark(15); return err },
-			free: func(l *seglog.Log) error { _, err := l.SetHighWatermark(20); return err },
+			free: func(l *seglog.Log) error { _, err := l.SetHighWatermark(16); return err },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +65,7 @@ func TestAFollowingIteratorDoesNotSpinWhenTheEndIsInsideABatch(t *testing.T) {
 			ctx := countingContext{t.Context(), new(atomic.Int64)}
 			result := make(chan error, 1)
 			go func() {
-				for r, err := range l.Records(ctx, 10, &seglog.IterOptions{Follow: true}) {
+				for r, err := range l.Records(ctx, max(tt.from, 10), &seglog.IterOptions{Follow: true}) {
 					if err == nil {
 						err = testkit.StampedError(r)
 					}

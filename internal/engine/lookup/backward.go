@@ -3,7 +3,6 @@ package lookup
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"github.com/seglog/seglog/record"
 )
@@ -31,11 +30,8 @@ type Backward[T any] struct {
 	// Scan reads the offsets [from, to) forwards, and calls Keep for each item. It returns the number of
 	// bytes that it has read.
 	Scan func(from, to int64) (bytes int, err error)
-	// Stride is the number of offsets in the next step. Default: 64.
-	Stride int64
-	// Enough, if above 0, is the number of items at which the steps stop growing. Scan may change it.
-	Enough int
 
+	stride   int64         // the number of offsets in the next step, or 0 before the first
 	held     []heldItem[T] // oldest first
 	left     int           // held[:left] are not returned yet
 	heldFrom int64         // held has all items of the current step from this offset on
@@ -50,71 +46,48 @@ type heldItem[T any] struct {
 
 // Next returns the newest item that it has not returned yet. ok is false at the end, and with an error.
 func (b *Backward[T]) Next() (item T, ok bool, err error) {
-	held, err := b.NextInPlace()
-	if held == nil {
-		return item, false, err
-	}
-	return *held, true, nil
-}
-
-// NextInPlace is like Next, but does not copy the item, which is valid until the next call. It is nil at the end.
-func (b *Backward[T]) NextInPlace() (*T, error) {
 	for b.left == 0 {
 		if b.To <= b.From {
-			return nil, nil
+			return item, false, nil
 		}
 		if err := b.step(); err != nil {
-			return nil, err
+			return item, false, err
 		}
 	}
 	b.left--
-	return &b.held[b.left].item, nil
-}
-
-// Reset makes b like the zero value, but keeps its buffer.
-func (b *Backward[T]) Reset() {
-	clear(b.held)
-	*b = Backward[T]{held: b.held[:0]}
+	return b.held[b.left].item, true, nil
 }
 
 // step reads the range below To. After an error it can be called again.
 func (b *Backward[T]) step() error {
 	clear(b.held)
 	b.held = b.held[:0]
-	b.heldFrom = max(b.From, b.To-cmp.Or(b.Stride, firstStride))
+	b.heldFrom = max(b.From, b.To-cmp.Or(b.stride, firstStride))
 	b.size = 0
 	scanned, err := b.Scan(b.heldFrom, b.To)
 	if err != nil {
 		return err
 	}
 	b.left = len(b.held)
-	b.Stride = b.To - b.heldFrom
+	b.stride = b.To - b.heldFrom
 	b.To = b.heldFrom
-	enough := b.Enough > 0 && b.left >= b.Enough
-	if !enough && b.size < b.Budget/2 && scanned < maxStepBytes && b.Stride < math.MaxInt64/2 {
-		b.Stride *= 2
+	if b.size < b.Budget/2 && scanned < maxStepBytes && b.stride < math.MaxInt64/2 {
+		b.stride *= 2
 	}
 	return nil
 }
 
 // Keep holds an item that refers to size bytes. If that exceeds the budget, it drops the oldest items, and
 // the next step reads them again. Only Scan may call it.
-func (b *Backward[T]) Keep(item T, offset int64, size int) { *b.KeepInPlace(offset, size) = item }
-
-// KeepInPlace is like Keep, but returns a zero item for the caller to fill in.
-func (b *Backward[T]) KeepInPlace(offset int64, size int) *T {
-	n := len(b.held)
-	b.held = slices.Grow(b.held, 1)[:n+1] // the unused capacity is zero
-	added := &b.held[n]
-	added.offset, added.size = offset, itemOverhead+size
-	b.size += added.size
+func (b *Backward[T]) Keep(item T, offset int64, size int) {
+	b.held = append(b.held, heldItem[T]{item, offset, itemOverhead + size})
+	b.size += itemOverhead + size
 	for b.size > b.Budget && len(b.held) > 1 && b.held[1].offset < b.To {
 		b.size -= b.held[0].size
 		b.held[0] = heldItem[T]{}
 		b.held = b.held[1:]
 		b.heldFrom = b.held[0].offset
 	}
-	return &added.item
 }
 
 // MemoryOf estimates the bytes that a clone of r refers to.

@@ -135,19 +135,6 @@ func legacyAbove(it *record.Iterator, before int64) error {
 	return nil
 }
 
-// BeginsBelow reports whether b has records below offset. A legacy wrapper must be decompressed to
-// find out; if decompression fails, the result is true.
-func BeginsBelow(b record.Batch, offset int64) bool {
-	if b.BaseOffset() < offset {
-		return true
-	}
-	if b.Magic() == record.MagicV2 {
-		return false
-	}
-	first, err := b.FirstOffset(nil)
-	return err != nil || first < offset
-}
-
 // Extent describes a sequence of consecutive whole batches.
 type Extent struct {
 	Bytes         int

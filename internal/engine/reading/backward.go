@@ -5,196 +5,245 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 
 	"github.com/seglog/seglog/fault"
-	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/lookup"
-	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/record"
-	"github.com/seglog/seglog/segment"
 )
 
+// A log can only be read forwards. So a cursor steps back one range of offsets at a time. It walks the range, retains
+// the batches, and then decodes them, newest first.
+
 const (
-	// backwardBytes limits the memory for the records that RecordsBackward has read but not yet yielded.
-	backwardBytes = 8 << 20
-	// A step in local segments has about stepRecords records, which stay in the CPU's cache until they are yielded.
-	// It has at least stepBatches batches, because the batch at each boundary is read twice.
-	stepRecords, stepBatches = 256, 8
+	// windowBytes is the size to which the ranges grow. Two of them fit into the CPU's cache: the one that is decoded,
+	// and the one that is prefetched. In offloaded segments they grow to remoteWindowBytes, because each costs a request.
+	windowBytes, remoteWindowBytes = 256 << 10, 2 << 20
+	// retainedBytes limits a range. If it turns out to be larger, the cursor reads half of it.
+	retainedBytes = 3 << 20
+	// backwardRun is the number of records that a step backwards decodes at most. A batch with more is read again.
+	backwardRun = 16 << 10
 	// sharedBytes is the size of an allocation that small records share.
 	sharedBytes = 2 << 10
 )
 
+// window says which range a cursor reads next.
+type window struct {
+	to     int64 // the offsets from here on were read
+	stride int64 // the number of offsets in the next range
+
+	base, position int64 // the segment and the place of the first batch that was read
+}
+
+// readBackward reads the previous run. Without a run or an error, the cursor is at the start.
+func (c *Cursor) readBackward() error {
+	if c.ahead != backward {
+		if err := c.log.overtaken(c.low); err != nil {
+			return c.failed(err)
+		}
+		c.window = window{to: min(c.low, c.log.endFor(&c.opts, false)), stride: firstPage}
+		c.pieces = c.pieces[:0]
+	}
+	for floor := max(c.floor, c.view.Start); len(c.records) == 0; {
+		var err error
+		switch {
+		case len(c.pieces) > 0:
+			err = c.takeLastPiece()
+		case c.window.to > floor:
+			err = c.readWindow(floor)
+		default:
+			c.high, c.ahead = c.low, nowhere
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readWindow fills c.pieces from the range below c.window.to, and chooses the size of the next range.
+func (c *Cursor) readWindow(floor int64) error {
+	from := max(floor, c.window.to-c.window.stride)
+	next, bytes, err := c.walkRange(from, floor)
+	switch {
+	case err != nil:
+		return c.failed(err)
+	case !c.walk.scan.Retains():
+		c.pieces, c.window.stride = c.pieces[:0], max((c.window.to-from)/2, 1)
+		return nil
+	}
+	enough := windowBytes
+	if c.view.IsOffloaded(from) {
+		enough = remoteWindowBytes
+	}
+	next.stride = c.window.to - next.to
+	if bytes > enough {
+		next.stride = max(next.stride/2, 1)
+	} else if bytes <= enough/2 {
+		next.stride = 2 * min(next.stride, math.MaxInt64/2)
+	}
+	c.window = next
+	return nil
+}
+
+// walkRange fills c.pieces from the offsets [from, c.window.to), and from the rest of the first batch down to floor. It
+// always continues after damage, because the records after it come first.
+func (c *Cursor) walkRange(from, floor int64) (next window, bytes int, _ error) {
+	w := c.begin(backward, from)
+	w.to, w.opts.Follow, w.opts.SkipDamaged = c.window.to, false, true
+	c.singles.reset()
+	next.to = from
+	for w.scan.Retains() && w.next() {
+		if w.err != nil {
+			if !skippable(w.err) {
+				return next, 0, w.err
+			}
+			c.pieces = append(c.pieces, piece{from: w.from, damage: w.err})
+			if !w.stepOver() {
+				break
+			}
+			continue
+		}
+		if bytes == 0 {
+			next.base, next.position = w.scan.Segment().Base(), w.position
+			c.retain(next.base)
+			if len(c.pieces) == 0 && w.batch.BaseOffset() < from {
+				w.from = max(floor, w.batch.BaseOffset())
+				next.to = w.from
+			}
+		}
+		c.pieces = append(c.pieces, w.piece())
+		bytes += w.batch.Size()
+		if w.batch.Count() == 1 {
+			bytes += c.walkSingles()
+		}
+	}
+	return next, bytes, nil
+}
+
+// retain keeps the batches of a range, which begins in the segment with the given base offset.
+func (c *Cursor) retain(base int64) {
+	until := int64(0)
+	if base == c.window.base {
+		until = c.window.position
+	}
+	c.walk.scan.Retain(retainedBytes, until)
+}
+
+// walkSingles adds a piece for the buffered batches of one record, and returns their size.
+func (c *Cursor) walkSingles() (bytes int) {
+	first := len(c.singles.records)
+	for n := 1; n > 0; bytes += n {
+		n = c.walk.addSingles(&c.singles, &c.iterator)
+	}
+	if bytes > 0 {
+		c.pieces = append(c.pieces, piece{singles: c.singles.records[first:]})
+	}
+	return bytes
+}
+
+// takeLastPiece sets c.records to the last records of c.pieces, which may be none, or returns the damage that is last.
+func (c *Cursor) takeLastPiece() error {
+	last := len(c.pieces) - 1
+	p := &c.pieces[last]
+	if p.from < p.to {
+		c.decodeEnd(p)
+		return nil
+	}
+	c.records, c.pieces = p.singles, c.pieces[:last]
+	switch {
+	case p.damage == nil:
+		return nil
+	case !c.skips(p.damage):
+		return c.failed(p.damage)
+	}
+	c.low = min(c.low, p.from)
+	c.high = c.low
+	if !c.isNew(p.damage) {
+		return nil
+	}
+	return p.damage
+}
+
+// decodeEnd takes a run from the end of p. If a record is malformed, it adds a piece for that damage instead.
+func (c *Cursor) decodeEnd(p *piece) {
+	end := *p
+	if b, count := p.batch, int64(p.batch.Count()); count > int64(c.most) {
+		offsets := int64(c.most) * max((b.NextOffset()-b.BaseOffset())/count, 1)
+		if from := min(p.to, b.NextOffset()) - offsets; from > b.BaseOffset() {
+			end.from = max(end.from, from)
+		}
+	}
+	c.most = backwardRun
+	for end.from < end.to && end.damage == nil {
+		p.to, p.cut = end.from, true
+		c.decode(&end, backwardRun)
+	}
+	if end.damage != nil {
+		p.to = end.from
+		c.pieces = append(c.pieces, piece{from: end.from, damage: end.damage})
+		return
+	}
+	c.records = c.decoded.records
+}
+
 // Backward is the iteration of seglog.Log.RecordsBackward.
 func (l *Reader) Backward(ctx context.Context, from int64, opts IterOptions, yield func(record.Record, error) bool) {
-	w := backwardWalks.Get().(*backwardWalk)
-	defer w.release()
-	w.log, w.ctx, w.opts = l, ctx, opts
-	if err := w.run(from, yield); err != nil {
+	c := l.Cursor(opts)
+	defer c.Release()
+	if err := c.yieldBackward(ctx, from, yield); err != nil {
 		yield(record.Record{}, fmt.Errorf("backward: %w", err))
 	}
 }
 
-// backwardWalk is one iteration of RecordsBackward.
-type backwardWalk struct {
-	log  *Reader
-	ctx  context.Context
-	opts IterOptions
-
-	to         int64 // the iteration began below this offset
-	generation int64
-	items      lookup.Backward[backwardItem]
-	reported   *segment.CorruptionError // the damage that was yielded last
-	spare      []byte                   // the unused part of the last shared allocation
-}
-
-var backwardWalks = sync.Pool{New: func() any { return new(backwardWalk) }}
-
-func (w *backwardWalk) release() {
-	w.items.Reset()
-	*w = backwardWalk{items: w.items, spare: w.spare}
-	backwardWalks.Put(w)
-}
-
-// backwardItem is a record, or the damage that takes the place of records.
-type backwardItem struct {
-	record record.Record
-	damage *segment.CorruptionError
-}
-
-func (w *backwardWalk) run(from int64, yield func(record.Record, error) bool) error {
-	if err := w.start(from); err != nil {
-		return err
-	}
-	for {
-		item, err := w.next()
-		switch {
-		case err != nil:
-			return err
-		case item == nil && from != FromStart && w.items.To > from:
-			return w.log.overtaken(from)
-		case item == nil:
-			return nil
-		case item.damage == nil:
-			if !yield(item.record, nil) {
-				return nil
-			}
-		case !w.opts.SkipDamaged:
-			return item.damage
-		case w.isNew(item.damage):
-			w.reported = item.damage
-			if !yield(record.Record{}, fmt.Errorf("backward: %w", item.damage)) {
-				return nil
-			}
-		}
-	}
-}
-
-// start takes the bounds that a forward iteration would have.
-func (w *backwardWalk) start(from int64) error {
-	if w.opts.Follow {
+func (c *Cursor) yieldBackward(ctx context.Context, from int64, yield func(record.Record, error) bool) error {
+	if c.opts.Follow {
 		return &fault.OptionError{Field: "Follow", Value: "true", Want: "false when reading backwards"}
 	}
-	forward := w.log.walk(w.ctx, from, w.opts)
-	defer walks.Put(forward)
-	err := forward.start()
-	w.to = forward.to
-	w.generation = forward.generation
-	w.items.From, w.items.To = forward.from, forward.to
-	w.items.Budget, w.items.Stride, w.items.Scan = backwardBytes, firstPage, w.scan
-	return err
-}
-
-// next returns the next older item. If retention has moved the log start, it continues with what is left.
-func (w *backwardWalk) next() (*backwardItem, error) {
+	if from != FromStart {
+		if err := c.log.Check(from); err != nil {
+			return err
+		}
+		c.floor = from
+	}
 	for {
-		item, err := w.items.NextInPlace()
-		if interrupted := w.interrupted(); interrupted != nil {
-			return nil, interrupted
+		switch {
+		case c.Prev(ctx):
+			if !yield(c.clone(c.Record()), nil) {
+				return nil
+			}
+		case c.err != nil && c.skips(c.err):
+			if !yield(record.Record{}, fmt.Errorf("backward: %w", c.err)) {
+				return nil
+			}
+		case c.err != nil && !errors.Is(c.err, fault.ErrOffsetOutOfRange):
+			return c.err
+		case from == FromStart || c.low <= from || (c.err == nil && c.window.to <= from):
+			return nil
+		default: // the log start has moved above offsets that were not read yet
+			return &fault.OffsetError{Offset: from, Start: c.view.Start, End: c.log.End.Load()}
 		}
-		if err == nil || !errors.Is(err, fault.ErrOffsetOutOfRange) || w.log.logStart() <= w.items.From {
-			return item, err
-		}
-		w.items.From = w.log.logStart()
 	}
 }
 
-// interrupted returns the reason why the records that were read ahead must not be yielded, or nil.
-func (w *backwardWalk) interrupted() error {
-	if err := w.log.Log.Closed(); err != nil {
-		return err
-	}
-	if err := w.log.truncatedBelow(w.to, w.generation); err != nil {
-		return err
-	}
-	return waiting.Err(w.ctx)
-}
-
-// scan reads one step. It always continues after damage, because the records after it come first.
-func (w *backwardWalk) scan(from, to int64) (bytes int, failed error) {
-	step := w.opts
-	step.To = to
-	step.SkipDamaged = true
-	forward := w.log.walk(w.ctx, from, step)
-	defer walks.Put(forward)
-	next := from
-	w.items.Enough = stepRecords
-	forward.yieldAll(func(r record.Record, err error) bool {
-		if err != nil {
-			failed = w.keepDamage(err, next)
-			return failed == nil
-		}
-		if next == from { // the first batch of a step is never one of yieldSingles
-			w.items.Enough = max(stepRecords, stepBatches*min(int(forward.batch.Count()), backwardBytes))
-		}
-		size := lookup.MemoryOf(&r)
-		w.clone(&w.items.KeepInPlace(r.Offset, size).record, &r, size)
-		bytes += size
-		next = r.Offset + 1
-		return true
-	})
-	if w.log.View.Load().IsOffloaded(from) { // each step costs a request
-		w.items.Enough = math.MaxInt
-	}
-	return bytes, failed
-}
-
-// keepDamage holds err in the place of offset, or returns it if the iteration cannot continue.
-func (w *backwardWalk) keepDamage(err error, offset int64) error {
-	var damage *segment.CorruptionError
-	if !errors.As(err, &damage) || errors.Is(err, replay.ErrOutcomeUnknown) {
-		return err
-	}
-	w.items.Keep(backwardItem{damage: damage}, offset, 0)
-	return nil
-}
-
-// clone copies r, which has at most `size` bytes, into a zero record.
-func (w *backwardWalk) clone(into, r *record.Record, size int) {
+// clone copies r. Small records share an allocation.
+func (c *Cursor) clone(r *record.Record) record.Record {
+	size := lookup.MemoryOf(r)
 	if size > sharedBytes/4 || r.Headers != nil {
-		*into = r.Clone()
-		return
+		return r.Clone()
 	}
-	if len(w.spare) <= size {
-		w.spare = make([]byte, sharedBytes)
+	if len(c.spare) <= size {
+		c.spare = make([]byte, sharedBytes)
 	}
-	into.Offset, into.Timestamp = r.Offset, r.Timestamp
-	into.Key = w.share(r.Key)
-	into.Value = w.share(r.Value)
+	return record.Record{Offset: r.Offset, Timestamp: r.Timestamp, Key: c.share(r.Key), Value: c.share(r.Value)}
 }
 
-// share copies b into w.spare. An append to the copy cannot reach another record.
-func (w *backwardWalk) share(b []byte) []byte {
+// share copies b into c.spare. An append to the copy cannot reach another record.
+func (c *Cursor) share(b []byte) []byte {
 	if b == nil {
 		return nil
 	}
-	n := copy(w.spare, b)
-	b, w.spare = w.spare[:n:n], w.spare[n:]
+	n := copy(c.spare, b)
+	b, c.spare = c.spare[:n:n], c.spare[n:]
 	return b
-}
-
-// isNew reports whether damage lies before the damage that was yielded last. Several steps can meet the same.
-func (w *backwardWalk) isNew(damage *segment.CorruptionError) bool {
-	last := w.reported
-	return last == nil || damage.BaseOffset != last.BaseOffset || damage.Position < last.Position
 }

@@ -21,13 +21,20 @@ type IterOptions struct {
 func (l *Reader) Records(ctx context.Context, from int64, opts IterOptions, yield func(record.Record, error) bool) {
 	w := l.walk(ctx, from, opts)
 	defer walks.Put(w)
-	w.yieldAll(yield)
+	it := l.Iterator(false)
+	defer PutIterator(it)
+	for w.next() {
+		if !w.yieldRecords(it, yield) || !w.yieldSingles(it, yield) {
+			return
+		}
+	}
 }
 
 // Batches is the iteration of seglog.Log.Batches.
 func (l *Reader) Batches(ctx context.Context, from int64, opts IterOptions, yield func(record.Batch, error) bool) {
 	w := l.walk(ctx, from, opts)
 	defer walks.Put(w)
+	w.whole = true
 	for first := true; w.next(); first = false {
 		if w.err != nil {
 			if !yield(record.Batch{}, w.err) || !w.stepOver() {
@@ -41,17 +48,6 @@ func (l *Reader) Batches(ctx context.Context, from int64, opts IterOptions, yiel
 			b, err = compaction.Slice(b, w.from, b.NextOffset())
 		}
 		if !yield(b, err) || err != nil {
-			return
-		}
-	}
-}
-
-// yieldAll is the iteration of Records.
-func (w *walk) yieldAll(yield func(record.Record, error) bool) {
-	it := w.log.Iterator(false)
-	defer PutIterator(it)
-	for w.next() {
-		if !w.yieldRecords(it, yield) || !w.yieldSingles(it, yield) {
 			return
 		}
 	}
@@ -124,8 +120,8 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(record.Record, error
 			}
 		}
 		next = r.Offset + 1
-		if r.Offset >= w.to {
-			return false
+		if r.Offset >= w.until {
+			return w.until < w.to // the limit lies within the batch, and may rise
 		}
 		// Advance before the yield, so that this work hides the CPU stall before r can be copied
 		// again.

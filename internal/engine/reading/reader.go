@@ -9,7 +9,9 @@
 //	read.go      raw batches, for fetches
 //	walk.go      the steps from batch to batch, which all iterations share
 //	iterate.go   iterations forwards
-//	backward.go  iterations backwards
+//	cursor.go    a cursor, its position, and its steps forwards
+//	backward.go  its steps backwards, and iterations backwards
+//	piece.go     the records that a cursor has decoded
 //	count*.go    counts of records
 //	aborted.go   aborted transactions
 //	remote.go    offloaded segments

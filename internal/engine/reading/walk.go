@@ -12,7 +12,6 @@ import (
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/base/waiting"
-	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -23,6 +22,13 @@ import (
 // walk iterates over the batches of a log, across segments, rolls, removals and truncations. It
 // acquires a segment only while it fills its read-ahead buffer.
 type walk struct {
+	progress
+	scan    segment.Scanner
+	aborted replay.Aborted
+}
+
+// progress is the state of a walk, without its buffers.
+type progress struct {
 	log  *Reader
 	ctx  context.Context
 	opts IterOptions
@@ -32,16 +38,17 @@ type walk struct {
 	phase      phase
 	atStart    bool            // the walk began at FromStart, and has yielded nothing yet
 	hadSingles bool            // see heldSingles
+	whole      bool            // a batch is loaded only if all of it is below the limit
+	backward   bool            // the walk is one of many that read descending ranges
 	sealed     bool            // the current segment is sealed
 	boundIn    *segmentset.Set // the segment set that the scanner's bound came from
 
 	overlapsFrom int64 // the overlaps of segments with a lower base offset have been reported
 
-	scan     segment.Scanner
 	batch    record.Batch // the current batch, if phase is loaded
 	position int64        // the file position of the current batch
+	until    int64        // the records of the current batch from this offset on must not be yielded
 	err      error        // the error to yield instead of a batch
-	aborted  replay.Aborted
 }
 
 // phase is the state of a walk between two calls of walk.next.
@@ -58,7 +65,7 @@ const (
 
 func (l *Reader) walk(ctx context.Context, from int64, opts IterOptions) *walk {
 	w := walks.Get().(*walk)
-	*w = walk{log: l, ctx: ctx, opts: opts, from: from, scan: w.scan, aborted: w.aborted}
+	w.progress = progress{log: l, ctx: ctx, opts: opts, from: from}
 	w.aborted.Forget()
 	return w
 }
@@ -68,17 +75,11 @@ var walks = sync.Pool{New: func() any { return new(walk) }}
 
 // start fixes the bounds at the first step of the iteration, not when the iterator is created.
 func (w *walk) start() error {
-	w.to = bound.End(w.opts.To)
-	if w.to < 0 {
-		return &fault.OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
-	}
-	if err := w.log.prepare(w.opts.Isolation); err != nil {
+	if err := w.log.prepareFor(&w.opts); err != nil {
 		return err
 	}
 	w.generation = w.log.generation()
-	if !w.opts.Follow {
-		w.to = min(w.to, w.limit())
-	}
+	w.to = w.log.endFor(&w.opts, w.opts.Follow)
 	w.atStart = w.from == FromStart
 	if w.atStart {
 		w.from = w.log.OrStart(w.from)
@@ -87,6 +88,22 @@ func (w *walk) start() error {
 		}
 	}
 	return w.log.Check(w.from)
+}
+
+// prepareFor is like prepare, and also checks To.
+func (l *Reader) prepareFor(o *IterOptions) error {
+	if bound.End(o.To) < 0 {
+		return &fault.OptionError{Field: "To", Value: fmt.Sprint(o.To), Want: "0 or above"}
+	}
+	return l.prepare(o.Isolation)
+}
+
+// endFor returns the offset before which an iteration ends if it begins now.
+func (l *Reader) endFor(o *IterOptions, follow bool) int64 {
+	if follow {
+		return bound.End(o.To)
+	}
+	return min(bound.End(o.To), l.Log.Limit(o.Limit))
 }
 
 // next moves to the next batch, or to an error. It reports false at the end.
@@ -122,9 +139,13 @@ func (w *walk) leavePhase() error {
 	return nil
 }
 
+// leaveBatch moves past the records that were yielded. If that is only a part of the batch, the scanner stays at it.
 func (w *walk) leaveBatch() {
-	w.from, w.phase = w.batch.LastOffset()+1, positioned
-	w.scan.Advance()
+	next := w.batch.NextOffset()
+	w.from, w.phase = min(next, w.until), positioned
+	if w.from == next {
+		w.scan.Advance()
+	}
 }
 
 // step loads the next batch, and waits for one if the walk follows the log.
@@ -136,7 +157,11 @@ func (w *walk) step() (more bool, err error) {
 		switch err := w.loadOrWait(waited); {
 		case err == nil:
 			w.atStart = false
-			return lookup.BeginsBelow(w.batch, w.to), nil
+			if w.batch.BaseOffset() < w.to || w.beginsBelow(w.batch, w.to) {
+				return true, nil
+			}
+			w.phase = positioned // a cursor comes back for this batch when the limit has risen
+			return false, nil
 		case w.atStart && errors.Is(err, fault.ErrOffsetOutOfRange):
 			w.from, w.phase = w.log.OrStart(FromStart), seeking
 		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
@@ -154,6 +179,18 @@ func (w *walk) step() (more bool, err error) {
 }
 
 func (w *walk) limit() int64 { return w.log.Log.Limit(w.opts.Limit) }
+
+// beginsBelow reports whether b has records below offset. A legacy wrapper must be decompressed to
+// find out; if decompression fails, the result is true.
+func (w *walk) beginsBelow(b record.Batch, offset int64) bool {
+	if b.BaseOffset() < offset || b.Magic() == record.MagicV2 {
+		return b.BaseOffset() < offset
+	}
+	it := w.log.Iterator(false)
+	defer PutIterator(it)
+	first, err := b.FirstOffset(it)
+	return err != nil || first < offset
+}
 
 // loadOrWait loads the next batch. If the walk has already waited and still finds no batch,
 // loadOrWait sleeps until the log changes. That avoids a busy loop when the read limit is above
@@ -222,6 +259,8 @@ func (w *walk) load() error {
 		switch {
 		case err == nil:
 			return nil
+		case errors.Is(err, errNotVisible):
+			return err
 		case !errors.Is(err, io.EOF):
 			if a, err = w.log.Log.Retry(a, err); err != nil {
 				return err
@@ -304,7 +343,7 @@ func (w *walk) loadHeld() bool {
 	if !ok || b.BaseOffset() < w.from || b.LastOffset() >= w.limit() {
 		return false
 	}
-	w.batch, w.position, w.phase = b, w.scan.Position(), loaded
+	w.batch, w.position, w.until, w.phase = b, w.scan.Position(), w.to, loaded
 	return true
 }
 
@@ -360,8 +399,12 @@ func (w *walk) takeBatch() error {
 		if err != nil {
 			return err
 		}
-		if b.LastOffset() >= w.limit() {
-			return errNotVisible
+		until := w.to
+		if limit := w.limit(); b.LastOffset() >= limit {
+			if w.whole || w.from >= limit || !w.beginsBelow(b, limit) {
+				return errNotVisible
+			}
+			until = min(until, limit)
 		}
 		if b.LastOffset() >= w.from {
 			leftOut, err := w.leftOut(b)
@@ -369,7 +412,7 @@ func (w *walk) takeBatch() error {
 				return err
 			}
 			if !leftOut {
-				w.batch, w.position, w.phase = b, w.scan.Position(), loaded
+				w.batch, w.position, w.until, w.phase = b, w.scan.Position(), until, loaded
 				return nil
 			}
 			w.from = b.LastOffset() + 1
@@ -390,7 +433,11 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 		}
 	}
 	if !w.aborted.Knows(b) {
-		if err := w.collectAborted(b.BaseOffset(), max(w.to, b.NextOffset())); err != nil {
+		from := b.BaseOffset()
+		if w.backward { // the following walks need the lower offsets
+			from = w.scan.Segment().Base()
+		}
+		if err := w.collectAborted(from, max(w.to, b.NextOffset())); err != nil {
 			return false, err
 		}
 		if !w.aborted.Knows(b) {
@@ -421,9 +468,12 @@ func (w *walk) collectAborted(from, to int64) error {
 }
 
 // recoverable reports whether the iteration can continue after the current error.
-func (w *walk) recoverable() bool {
+func (w *walk) recoverable() bool { return w.opts.SkipDamaged && skippable(w.err) }
+
+// skippable reports whether err is damage after which an iteration can continue.
+func skippable(err error) bool {
 	var damage *segment.CorruptionError
-	return w.opts.SkipDamaged && errors.As(w.err, &damage) && !errors.Is(w.err, replay.ErrOutcomeUnknown)
+	return errors.As(err, &damage) && !errors.Is(err, replay.ErrOutcomeUnknown)
 }
 
 // stepOver moves past damage: to the next valid batch of its segment, or to the next segment.

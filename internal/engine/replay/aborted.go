@@ -16,11 +16,12 @@ import (
 // an empty range.
 type Aborted struct {
 	from, to int64
-	found    []segment.AbortedTxn
-	spans    map[int64][]span // by producer id; each slice is sorted by offset
+	found    []segment.AbortedTxn // sorted by byProducer
 }
 
-type span struct{ first, last int64 }
+func byProducer(a, b segment.AbortedTxn) int {
+	return cmp.Or(cmp.Compare(a.ProducerID, b.ProducerID), cmp.Compare(a.LastOffset, b.LastOffset))
+}
 
 // Knows reports whether b is within the offset range that was collected.
 func (a *Aborted) Knows(b record.Batch) bool {
@@ -37,26 +38,23 @@ func (a *Aborted) Holds(b record.Batch) bool {
 
 // HoldsOffsets is like Holds, for a producer's batch with the offsets [first, last].
 func (a *Aborted) HoldsOffsets(producerID, first, last int64) bool {
-	spans := a.spans[producerID]
-	i, _ := slices.BinarySearchFunc(spans, first, func(s span, offset int64) int { return cmp.Compare(s.last, offset) })
-	return i < len(spans) && spans[i].first <= first && last <= spans[i].last
+	i, _ := slices.BinarySearchFunc(a.found, segment.AbortedTxn{ProducerID: producerID, LastOffset: first}, byProducer)
+	if i == len(a.found) {
+		return false
+	}
+	t := a.found[i]
+	return t.ProducerID == producerID && t.FirstOffset <= first && last <= t.LastOffset
 }
 
 // Collect loads the aborted transactions for the offset range [from, to), which must be below the
 // last stable offset. The function `list` appends them to its argument, as Listed does.
 func (a *Aborted) Collect(from, to int64, list func([]segment.AbortedTxn) ([]segment.AbortedTxn, error)) (err error) {
 	a.Forget()
-	clear(a.spans)
 	a.found, err = list(a.found[:0])
 	if err != nil {
 		return err
 	}
-	if len(a.found) > 0 && a.spans == nil {
-		a.spans = map[int64][]span{}
-	}
-	for _, t := range a.found {
-		a.spans[t.ProducerID] = append(a.spans[t.ProducerID], span{t.FirstOffset, t.LastOffset})
-	}
+	slices.SortFunc(a.found, byProducer)
 	a.from, a.to = from, to
 	return nil
 }
