@@ -39,6 +39,9 @@ offsets. In a store it counts only 64 MiB of compacted segments, and marks furth
 In JSON, records is always the number of offsets. stored_records is added where
 the count is lower.
 
+If the log starts within a segment, STATE says where, and RECORDS counts what cat prints
+of it. JSON has these as log_start_offset and readable_records.
+
 LAST TIME is the largest timestamp. INDEX and TIMEINDEX are numbers of entries. For a
 compacted log, STATE shows which segments are clean and which are dirty. For a log directory,
 CLEANED TO is the first dirty offset and DIRTY is the size that awaits compaction.
@@ -97,7 +100,7 @@ func (o *lsOptions) segments(a *app.App, dir string) error {
 			return err
 		}
 	}
-	l := listing{app: a, dir: dir}
+	l := listing{app: a, dir: dir, log: log, start: log.Offsets().Start}
 	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Tiers().LocalStart {
 		l.firstDirty, l.compacted = d.FirstDirty, true
 	}
@@ -125,8 +128,10 @@ func damageMet(log *seglog.Log, dir string) error {
 type listing struct {
 	app *app.App
 	dir string
+	log *seglog.Log
 	it  record.Iterator
 
+	start      int64 // the log start offset
 	compacted  bool
 	firstDirty int64 // if compacted
 	gapless    int64 // the bytes read since the last segment with an unused offset
@@ -160,6 +165,10 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 			state = "active"
 		}
 		part := l.part(s)
+		shown, trimmed := records, s.BaseOffset < l.start
+		if trimmed {
+			shown, bound = l.readable(s, records)
+		}
 		if out.JSON() {
 			obj := out.Object("segment").Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
 				Int("records", s.LastOffset+1-s.BaseOffset).Int("size", s.Size).
@@ -170,6 +179,12 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 			}
 			if records <= s.LastOffset-s.BaseOffset {
 				obj.Int("stored_records", records)
+			}
+			if trimmed {
+				obj.Int("log_start_offset", l.start)
+			}
+			if trimmed && !bound {
+				obj.Int("readable_records", shown)
 			}
 			if tiered {
 				obj.String("tier", tierOf(s))
@@ -182,7 +197,10 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 			if part != "" {
 				state += ", " + part
 			}
-			count := fmt.Sprint(records)
+			if trimmed {
+				state += fmt.Sprint(", log starts at ", l.start)
+			}
+			count := fmt.Sprint(shown)
 			if bound {
 				count = "<=" + count
 			}

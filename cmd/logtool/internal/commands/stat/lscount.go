@@ -41,6 +41,19 @@ func (l *listing) records(s seglog.SegmentInfo) (n int64, bound bool, _ error) {
 	return max(0, span-unused), err != nil && l.wasCleaned(s), app.Interrupted(l.app.Context())
 }
 
+// readable returns how many of the stored records of a segment are at or above the log start. If the segment is
+// offloaded or damaged, the result is an upper bound.
+func (l *listing) readable(s seglog.SegmentInfo, stored int64) (n int64, bound bool) {
+	if !s.Offloaded {
+		n, err := l.log.Count(l.app.Context(), l.start, &seglog.IterOptions{To: seglog.Before(s.NextOffset)})
+		if err == nil {
+			return n, false
+		}
+		l.app.Verbosef("the readable records of segment %d cannot be counted: %v", s.BaseOffset, err)
+	}
+	return max(0, min(stored, s.LastOffset+1-l.start)), true
+}
+
 func (l *listing) wasCleaned(s seglog.SegmentInfo) bool {
 	return l.compacted && s.BaseOffset < l.firstDirty
 }

@@ -43,6 +43,9 @@ savings, the number of distinct keys (an estimate, typically within 1%), the hea
 keys, and the number of out-of-order timestamps. Only --scan counts the records in
 compressed batches of the formats before Kafka 0.11.
 
+Records below the log start stay in their segment until it is deleted. In JSON, records
+includes them, and readable_records is added if there are any.
+
 The records of offloaded segments are counted only with both --scan and --remote. A PATH
 may be the URL of a store or of a partition in it; only --scan then downloads records.`,
 		Example: `  logtool stat orders-0
@@ -113,6 +116,7 @@ type figures struct {
 	tiers            seglog.Tiers
 	unread           int64 // offloaded segments whose records are not counted
 	records, control int64
+	deleted          int64 // those of the records that are below the log start
 	batches          int64
 	uncounted        int64 // batches whose number of records is not in their header
 	damage           int64
@@ -252,10 +256,15 @@ func (s *figures) part(w *segment.Walker) error {
 	s.magics[p.Summary.Magic]++
 	attributes := attributesOf(head, p.Summary.Magic)
 	s.codecs[attributes.Codec()&7]++
-	if s.first == record.NoTimestamp || s.profile != nil || s.last < 0 && p.Summary.MaxTimestamp < 0 {
+	hasStart := p.Summary.BaseOffset < s.stats.Start && s.stats.Start <= p.Summary.LastOffset
+	if s.first == record.NoTimestamp || s.profile != nil || hasStart || (s.last < 0 && p.Summary.MaxTimestamp < 0) {
 		return s.decode(w)
 	}
+	before := s.records
 	s.countHeader(head, p.Summary.Magic, attributes)
+	if p.Summary.LastOffset < s.stats.Start {
+		s.deleted += s.records - before
+	}
 	return nil
 }
 
@@ -303,6 +312,9 @@ func (s *figures) decode(w *segment.Walker) error {
 			s.control++
 		} else {
 			s.records++
+			if s.it.Record().Offset < s.stats.Start {
+				s.deleted++
+			}
 		}
 		if profiled {
 			s.profile.Record(b, s.it.Record())
@@ -397,6 +409,9 @@ func (s *figures) recordsText() string {
 		return "not counted (--scan downloads them)"
 	}
 	text := fmt.Sprintf("%s in %s", app.Commas(s.records), app.Plural(s.batches, "batch", "batches"))
+	if s.deleted > 0 {
+		text = fmt.Sprintf("%s from the log start %d on; the files have %s", app.Commas(s.records-s.deleted), s.stats.Start, text)
+	}
 	if s.control > 0 {
 		text += fmt.Sprintf(", and %s", app.Plural(s.control, "control record", "control records"))
 	}
@@ -455,6 +470,9 @@ func (s *figures) emit() error {
 	out := s.app.Out
 	obj := out.Object("log").Text("directory", s.dir).Int("start_offset", s.stats.Start).Int("end_offset", s.stats.End)
 	obj.Int("records", s.records).Int("control_records", s.control).Int("batches", s.batches).Int("uncounted_batches", s.uncounted)
+	if s.deleted > 0 {
+		obj.Int("readable_records", s.records-s.deleted)
+	}
 	obj.Int("segments", int64(s.stats.Segments)).Int("size", s.stats.Size).Int("damaged_places", s.damage)
 	if addTierKeys(obj, s.tiers); s.unread > 0 {
 		obj.Int("uncounted_segments", s.unread)

@@ -26,6 +26,7 @@ type logSums struct {
 	unread int64 // offloaded segments that a scan has not read
 
 	records int64 // counted one by one, if scan is set
+	deleted int64 // those of the records that are below the start of their log
 	scan    *profile.Summary
 }
 
@@ -37,6 +38,7 @@ func (sum *logSums) add(one partitionFigures, counted *figures) {
 	sum.size += one.Size
 	sum.offsets += one.End - one.Start
 	sum.records += counted.records
+	sum.deleted += counted.deleted
 	if one.compacted {
 		sum.compacted++
 		sum.clean += one.CleanBytes
@@ -148,6 +150,9 @@ func printFigures(s *logdir.Selection, f dirFigures) error {
 		if f.addKeys(obj); f.scan != nil {
 			obj.Int("records", f.records)
 		}
+		if f.deleted > 0 {
+			obj.Int("readable_records", f.records-f.deleted)
+		}
 		if f.unread > 0 {
 			obj.Int("uncounted_segments", f.unread)
 		}
@@ -175,10 +180,14 @@ func printFigures(s *logdir.Selection, f dirFigures) error {
 	}
 	table.Row("segments", app.Commas(int64(f.segments)))
 	table.Row("offsets", app.Commas(f.offsets))
+	records := app.Commas(f.records)
+	if f.deleted > 0 {
+		records = fmt.Sprintf("%s from the log starts on; the files have %s", app.Commas(f.records-f.deleted), records)
+	}
 	if f.unread > 0 {
-		table.Row("records", app.Commas(f.records)+", not counting the offloaded segments (use --remote)")
+		table.Row("records", records+", not counting the offloaded segments (use --remote)")
 	} else if f.scan != nil {
-		table.Row("records", app.Commas(f.records))
+		table.Row("records", records)
 	}
 	table.Row("log size", out.Size(f.size))
 	f.addRows(out, table)
