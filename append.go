@@ -87,7 +87,8 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 
 // AppendAsync is like Append, but does not wait for the disk, regardless of the sync policy. To wait,
 // call the ticket's Durable method; many tickets share one sync. AppendAsync itself waits for a sync
-// only when it reaches Options.FlushMessages or FlushBytes.
+// only when it reaches Options.FlushMessages or FlushBytes, when it is the first write after Open, and when
+// it writes the first record to an empty log with Options.Replicated.
 func (l *Log) AppendAsync(records []Record) (Ticket, error) { return l.AppendAsyncWith(records, nil) }
 
 // AppendAsyncWith is like AppendAsync, but takes options. It ignores AppendOptions.Sync.

@@ -48,7 +48,6 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	if err := l.storeTruncationLocked(r, fully); err != nil {
 		return err
 	}
-	cutsEpoch := l.epochs.BeginsFrom(offset)
 	var err error
 	if fully || offset < l.files.StateNow().LogStartOffset || offset < l.set().First().Base() {
 		err = l.files.Rewinds().WhileEmptying(cut)
@@ -61,7 +60,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	if err == nil && reusesOffsets {
 		err = l.epochs.Raise(0)
 	}
-	if err == nil && cutsEpoch { // otherwise a new epoch is saved with its first record
+	if err == nil { // now, because the next append may be one that must not wait for the disk
 		err = l.epochs.Save()
 	}
 	if err == nil && offset < l.producers.doubtBelow {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -111,6 +112,41 @@ func TestATruncationAndTheNextAppendWriteTheEpochCheckpointOnce(t *testing.T) {
 		require.NoError(t, l.TruncateTo(1))
 		testkit.Put(t, l, "k", "cut")
 		require.EqualValues(t, 1, writes.Swap(0))
+	}
+}
+
+func TestAppendAsyncWaitsForNoSyncAfterATruncation(t *testing.T) {
+	for name, truncate := range map[string]func(*seglog.Log) error{
+		"between batches":  func(l *seglog.Log) error { return l.TruncateTo(6) },
+		"within a batch":   func(l *seglog.Log) error { return l.TruncateTo(7) },
+		"a sealed segment": func(l *seglog.Log) error { return l.TruncateTo(2) },
+		"fully":            func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(0) },
+		"fully, ahead":     func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(20) },
+	} {
+		for _, replicated := range []bool{false, true} {
+			if replicated && strings.HasPrefix(name, "fully") {
+				continue // an empty replica has no epoch, so its first record must begin one
+			}
+			synctest.Test(t, func(t *testing.T) {
+				disk := crashfs.New(crashfs.Options{})
+				l := testkit.OpenLog(t, "log", seglog.Options{FS: disk, Replicated: replicated})
+				testkit.Plain(t, l, 3)
+				testkit.Roll(t, l)
+				testkit.Plain(t, l, 3)
+				testkit.Plain(t, l, 3)
+				require.NoError(t, truncate(l))
+				synctest.Wait()
+				var syncs atomic.Int32
+				disk.OnOp(func(op crashfs.Op) {
+					if op.Kind == crashfs.Sync || op.Kind == crashfs.SyncDir {
+						syncs.Add(1)
+					}
+				})
+				_, err := l.AppendAsync(testkit.Recent(1))
+				require.NoError(t, err)
+				assert.Zero(t, syncs.Load(), "%s, replicated %v", name, replicated)
+			})
+		}
 	}
 }
 

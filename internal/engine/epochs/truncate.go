@@ -70,12 +70,6 @@ func (e *Epochs) cutMarks(end, reached int64) checkpoint.EpochMarks {
 	return marks
 }
 
-// BeginsFrom reports whether an epoch begins at the offset or after it, so that a truncation there must call Save.
-func (e *Epochs) BeginsFrom(offset int64) bool {
-	latest, _ := e.history.Latest()
-	return latest.StartOffset >= offset
-}
-
 // Cut drops the epochs that begin at the offset `end` or after it. It does not write the checkpoint.
 func (e *Epochs) Cut(end int64) error { return e.history.Cut(end) }
 
