@@ -38,6 +38,10 @@ func TestTheTieredProgramOutlivesItsDirectory(t *testing.T) {
 	require.Equal(t, outputOn(t, "library/remote-store.md", "tiered"), p.finish(""))
 }
 
+func TestTheOffsetsStorePrintsWhatThePageSays(t *testing.T) {
+	require.Equal(t, outputOn(t, "library/offsets-store.md", "offsets"), secondRun(t, "offsets"))
+}
+
 func TestAGroupGoesOnWhereItsLastRunHasStopped(t *testing.T) {
 	require.Equal(t, "orders 1: tea\n", secondRun(t, "group"))
 }

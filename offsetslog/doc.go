@@ -3,6 +3,7 @@
 //
 //	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 //	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
+//	orders := offsetslog.TopicPartition{Topic: "orders", Partition: 0}
 //	err = store.Commit(ctx, offsetslog.CommitRequest{
 //		Group:   "billing",
 //		Offsets: []offsetslog.Commit{{TopicPartition: orders, Offset: 42, LeaderEpoch: -1}},
