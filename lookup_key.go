@@ -32,6 +32,9 @@ type KeyOptions struct {
 // what retention or compaction removes meanwhile. The caller owns the records. An error
 // ends the iteration.
 //
+// Like a ReadCommitted iteration, it stops at the last stable offset. So an open transaction hides all later
+// records, of any key, although KeyAt counts them. Records yields them; examples/eventstore shows how.
+//
 // With Options.KeyIndex it reads only the batches that have the key. Without the
 // index it reads the whole log.
 func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) iter.Seq2[Record, error] {
@@ -137,7 +140,8 @@ func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.file
 
 // LatestByKey returns the last committed record with the given key. That record may be a tombstone,
 // and the caller owns it. Aborted records, and records at or above the last stable offset, are
-// ignored. With concurrent appends, the result was the latest record at some moment during the call.
+// ignored, so an open transaction of any key can hide it; see [Log.RecordsByKey]. With concurrent
+// appends, the result was the latest record at some moment during the call.
 //
 // A read-only log refreshes itself if another process has replaced segments. It sees new
 // appends only after a refresh.
@@ -263,11 +267,12 @@ func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error)
 	return r, found, err
 }
 
-// follow adds newly appended records to the table. After a truncation it rebuilds the table.
+// follow adds newly appended records to the table. It rebuilds the table after a truncation, or if the
+// high watermark was lowered.
 func (k *KeyTable) follow(ctx context.Context) error {
 	l := k.log
 	return l.onOneFileSet(ctx, func() (int64, error) {
-		if generation := l.generation(); generation != k.generation {
+		if generation := l.generation(); generation != k.generation || l.lastStable() < k.next {
 			k.newest.Clear()
 			k.generation, k.next = generation, 0
 		}
