@@ -105,6 +105,7 @@ func (p program) logBytes(dir string) (n int64) {
 func TestEventStoreSurvivesKills(t *testing.T) {
 	p, balance := build(t, "eventstore"), 0
 	require.Equal(t, "ada 100\nada 70\nada 70 refused\n", p.finish("ada 100\nada -30\nada -90\n"))
+	require.Equal(t, "eve 5\neve forgotten, events erased: 1\neve 0\n", p.finish("eve 5\neve forget\neve 0\n"))
 	for round := range *kills {
 		acked := balance + p.kill(func(int) string { return "bob 1" }, func(n int, _ string) bool { return n >= moment(round) })
 		_, err := fmt.Sscanf(p.finish("ada 0\nbob 0\n"), "ada 70\nbob %d", &balance)

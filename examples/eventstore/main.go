@@ -1,5 +1,6 @@
 // Command eventstore keeps bank accounts as streams of events, one key for each account.
 // It reads lines of "ACCOUNT AMOUNT" and refuses overdrafts. An amount of 0 shows the balance.
+// "ACCOUNT forget" erases all events of an account.
 //
 //	printf 'ada 100\nada -30\nada -90\n' | go run ./examples/eventstore
 package main
@@ -37,6 +38,14 @@ func run(ctx context.Context) error {
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		account, number, _ := strings.Cut(lines.Text(), " ")
+		if number == "forget" {
+			erased, err := forget(ctx, events, []byte(account))
+			if err != nil {
+				return err
+			}
+			fmt.Println(account, "forgotten, events erased:", erased)
+			continue
+		}
 		amount, err := strconv.ParseInt(number, 10, 32)
 		if err != nil {
 			return fmt.Errorf("%.40q: want an account and a whole amount", lines.Text())
@@ -72,6 +81,13 @@ func book(ctx context.Context, events *seglog.Log, account []byte, amount int64)
 			return balance + amount, err
 		}
 	}
+}
+
+// forget removes an account's events from the disk. All other events keep their offsets.
+// Book nothing to the account until it has succeeded. After an error or a crash, call it again.
+func forget(ctx context.Context, events *seglog.Log, account []byte) (erased int64, err error) {
+	res, err := events.Erase(ctx, &seglog.EraseOptions{Keys: [][]byte{account}})
+	return res.Records, err
 }
 
 // load replays an account. Its version is the offset of its last event.
