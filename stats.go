@@ -137,7 +137,7 @@ func (l *Log) describe(s *segment.Segment) (SegmentInfo, error) {
 //
 // It reads batch headers, and decodes only the batches at the two ends and those of old message formats. It downloads
 // offloaded segments. The log remembers what it has counted, and the records that it has appended since the last gap
-// or transaction, until the next compaction or truncation. So a repeated count reads little or nothing.
+// or transaction, until the next compaction, erasure or truncation. So a repeated count reads little or nothing.
 //
 // Count returns the damage that it meets, but does not look for any. With IterOptions.SkipDamaged it reads and
 // verifies every batch, and counts the records that can be read.

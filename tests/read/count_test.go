@@ -78,6 +78,17 @@ func TestCountFollowsEveryChangeOfTheLog(t *testing.T) {
 	check()
 }
 
+func TestCountLeavesOutErasedRecords(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{})
+	testkit.Plain(t, l, 5)
+	reader := testkit.OpenBeside(t, l, seglog.Options{})
+	require.EqualValues(t, 5, countOf(t, reader, 0, nil))
+	_, err := l.Erase(t.Context(), &seglog.EraseOptions{Offsets: []seglog.OffsetRange{{First: 1, Next: 3}}})
+	require.NoError(t, err)
+	require.EqualValues(t, 3, countOf(t, l, 0, nil))
+	require.EqualValues(t, 3, countOf(t, reader, 0, nil))
+}
+
 func TestCountSeesTheGapsOfReplicatedBatches(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{})
 	for _, b := range [][]byte{testkit.PlainBatch(t, 0, 2), testkit.PlainBatch(t, 5, 6), append(testkit.PlainBatch(t, 7, 8), testkit.PlainBatch(t, 10, 10)...)} {

@@ -46,20 +46,21 @@ type counter struct {
 
 // attempt counts once. It returns ErrStale if records were removed meanwhile.
 func (c *counter) attempt(from int64) (int64, error) {
-	l, to := c.log, bound.End(c.opts.To)
+	l := c.log
 	switch {
 	case c.opts.Follow:
 		return 0, &fault.OptionError{Field: "Follow", Value: "true", Want: "false when counting"}
-	case to < 0:
-		return 0, &fault.OptionError{Field: "To", Value: fmt.Sprint(to), Want: "0 or above"}
 	case c.ctx.Err() != nil:
 		return 0, waiting.Err(c.ctx)
 	}
-	if err := l.prepare(c.opts.Isolation); err != nil {
+	if err := l.prepareFor(&c.opts); err != nil {
+		return 0, err
+	}
+	if err := l.noticeErasure(); err != nil {
 		return 0, err
 	}
 	generation := l.generation()
-	to = min(to, l.Log.Limit(c.opts.Limit))
+	to := l.endFor(&c.opts, false)
 	first := l.OrStart(from)
 	n, err := int64(0), l.Check(first)
 	if err == nil {
@@ -71,6 +72,22 @@ func (c *counter) attempt(from int64) (int64, error) {
 		return 0, ErrStale
 	}
 	return n, err
+}
+
+// noticeErasure refreshes a read-only log if its writer has erased records. Log.Acquire checks that, but a known count
+// acquires no segment.
+func (l *Reader) noticeErasure() error {
+	if !l.ReadOnly {
+		return nil
+	}
+	return l.Retrying(func() error {
+		s := l.set().Active
+		err := l.Log.Acquire(s, true)
+		if err == nil {
+			s.Release()
+		}
+		return err
+	})
 }
 
 // sum counts the records in [from, to), and reads only the parts that are not known.
@@ -188,10 +205,9 @@ func (c *counter) decode(from, to int64) (n int64, failed error) {
 	opts := c.opts
 	opts.To = bound.Before(to)
 	c.log.Records(c.ctx, from, opts, func(_ record.Record, err error) bool {
-		var damage *segment.CorruptionError
 		if err == nil {
 			n++
-		} else if !opts.SkipDamaged || !errors.As(err, &damage) || errors.Is(err, replay.ErrOutcomeUnknown) {
+		} else if !opts.SkipDamaged || !skippable(err) {
 			failed = err
 		}
 		return failed == nil
