@@ -1,6 +1,6 @@
 // Command released runs the tests of a release, unchanged, against the code of the working tree.
 //
-//	released [-run PATTERN] VERSION [PACKAGE...]
+//	released [-run PATTERN] [-changed] VERSION [PACKAGE...]
 //
 // Run it in the root of the repository. It fails if a test fails or does not compile, unless .ci/differences lists
 // that test, and if a listed test passes. Without packages it runs all that test the product as a user does.
@@ -26,6 +26,7 @@ type options struct {
 	version     string
 	packages    []string // directories below root; empty means all
 	pattern     string
+	changed     bool
 	part, parts int
 	work        string
 }
@@ -33,6 +34,7 @@ type options struct {
 func main() {
 	o := options{root: "."}
 	flag.StringVar(&o.pattern, "run", "", "run only the tests that match this pattern")
+	flag.BoolVar(&o.changed, "changed", false, "skip the tests that the working tree has too, with the same helpers and data")
 	flag.IntVar(&o.part, "part", 1, "run this part of the packages")
 	flag.IntVar(&o.parts, "parts", 1, "the number of parts")
 	flag.StringVar(&o.work, "work", "", "keep the combined tree below this directory, so that a second run compiles less")
@@ -77,18 +79,29 @@ func run(o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	var unchanged map[string][]string
+	if o.changed {
+		var whole []string
+		if unchanged, whole, err = unchangedTests(o.root, tree); err != nil {
+			return err
+		}
+		chosen = slices.DeleteFunc(slices.Clone(chosen), func(dir string) bool {
+			listed := slices.ContainsFunc(accepted, func(t test) bool { return t.dir == dir })
+			return slices.Contains(whole, dir) && !listed
+		})
+	}
 	report := func(some results) {
 		for _, t := range unlisted(some, accepted) {
 			fmt.Fprintf(out, "--- FAIL: %s\n%s\n", t, excerpt(some[t].output))
 		}
 	}
-	found, err := runTests(tree, chosen, o.pattern, slices.Concat(accepted, flaky), out, report)
+	found, err := runTests(tree, chosen, o.pattern, slices.Concat(accepted, flaky), unchanged, out, report)
 	if err != nil {
 		return err
 	}
 	for _, t := range flaky {
 		for n := 1; n < attempts && found[t] != nil && found[t].outcome == failed; n++ {
-			again, err := runTests(tree, []string{t.dir}, "^"+t.name+"$", nil, out, report)
+			again, err := runTests(tree, []string{t.dir}, "^"+t.name+"$", nil, nil, out, report)
 			if err != nil {
 				return err
 			}
@@ -101,7 +114,7 @@ func run(o options, out io.Writer) error {
 		return inOtherPart || notMatched
 	})
 	fmt.Fprintf(out, "%s: %d tests passed, %d failed, %d were skipped\n", o.version, found.count(passed), found.count(failed), found.count(skipped))
-	if found.count(passed)+found.count(failed) == 0 {
+	if found.count(passed)+found.count(failed) == 0 && len(unchanged) == 0 {
 		return errors.New("no test has run")
 	}
 	return compare(found, accepted)

@@ -49,8 +49,8 @@ func (all results) count(outcome string) (n int) {
 }
 
 // runTests compiles one package at a time, because that may edit helpers which they share. The tests run concurrently.
-// It calls done with the results of each package.
-func runTests(tree string, packages []string, pattern string, accepted []test, out io.Writer, done func(results)) (results, error) {
+// It skips the tests that `skip` lists for a package, and calls done with the results of each package.
+func runTests(tree string, packages []string, pattern string, accepted []test, skip map[string][]string, out io.Writer, done func(results)) (results, error) {
 	tree, err := filepath.Abs(tree)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func runTests(tree string, packages []string, pattern string, accepted []test, o
 			defer func() { <-slots }()
 			defer os.Remove(program)
 			if errs[i] == nil {
-				errs[i] = runPackage(tree, dir, program, pattern, accepted, found[i])
+				errs[i] = runPackage(tree, dir, program, pattern, accepted, skip[dir], found[i])
 			}
 			fmt.Fprintf(out, "%-28s %4d passed %3d failed %5.0f s\n", dir, found[i].count(passed), found[i].count(failed), time.Since(began).Seconds())
 			done(found[i])
@@ -85,7 +85,7 @@ func runTests(tree string, packages []string, pattern string, accepted []test, o
 
 // runPackage runs a test program. Without a pattern, each test that is expected to fail gets a process of its own,
 // because it can leave goroutines behind that panic during another test.
-func runPackage(tree, dir, program, pattern string, accepted []test, found results) error {
+func runPackage(tree, dir, program, pattern string, accepted []test, skip []string, found results) error {
 	var ended []string
 	for _, t := range accepted {
 		name, _, _ := strings.Cut(t.name, "/")
@@ -97,7 +97,7 @@ func runPackage(tree, dir, program, pattern string, accepted []test, found resul
 		}
 		ended = append(ended, name)
 	}
-	return runRemaining(tree, dir, program, pattern, ended, found)
+	return runRemaining(tree, dir, program, pattern, append(ended, skip...), found)
 }
 
 // runRemaining runs the tests that match the pattern and have not ended. A failure may be a panic, which ends the

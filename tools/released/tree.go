@@ -23,6 +23,9 @@ var (
 	notUserTests = regexp.MustCompile(`(^|/)(internal|testdata)/|^(bench|interop|packages|tools|tests/repo|examples/sqlconsumer)(/|$)`)
 )
 
+// helpers has the packages that tests share.
+const helpers = "internal/testkit"
+
 // commandTests has the end-to-end tests of logtool.
 const commandTests = "cmd/logtool/internal/cli"
 
