@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,9 @@ func allocate(f *os.File, old, size int64) error {
 			})
 		})
 	})
+	if err == unix.EINVAL { // APFS has been reported to refuse valid requests
+		return errors.ErrUnsupported
+	}
 	if err != nil {
 		return err
 	}
