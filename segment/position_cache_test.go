@@ -2,6 +2,7 @@ package segment
 
 import (
 	"math"
+	"runtime"
 	"strconv"
 	"testing"
 
@@ -59,7 +60,14 @@ func cachedLookup(t *testing.T, s *Segment, offset int64) (found, unknown bool) 
 	return found, unknown
 }
 
+func needsMappings(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no position cache")
+	}
+}
+
 func TestPositionCacheHitsOnSecondLookup(t *testing.T) {
+	needsMappings(t)
 	for _, batch := range []int64{1, 7, 30} {
 		s := cachedSegment(t, newPlaces(1<<20), 210, batch)
 		last := s.open.index.LastOffset()
@@ -78,6 +86,7 @@ func TestPositionCacheHitsOnSecondLookup(t *testing.T) {
 }
 
 func TestPositionCacheIsInvalidatedByTruncateAndClose(t *testing.T) {
+	needsMappings(t)
 	s := cachedSegment(t, newPlaces(1<<20), 210, 7)
 	known := func() bool {
 		cachedLookup(t, s, 20)
@@ -101,6 +110,7 @@ func TestPositionCacheIsInvalidatedByTruncateAndClose(t *testing.T) {
 }
 
 func TestPositionCacheStaysWithinBudget(t *testing.T) {
+	needsMappings(t)
 	p := newPlaces(4000)
 	s := cachedSegment(t, p, 2000, 10)
 	for range 3 {

@@ -127,6 +127,7 @@ func TestCachedTimeLookupMissesOnIrregularTimestamps(t *testing.T) {
 }
 
 func TestCachedTimeLookupMissesAfterIndexIsTruncated(t *testing.T) {
+	needsMappings(t)
 	s := timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset }, -1, 0)
 	cachedLookup(t, s, 299) // caches the last interval
 	require.NoError(t, os.Truncate(s.indexPath(), 0))
@@ -148,7 +149,10 @@ func TestLastIntervalIsCachedOnlyWithSealedBound(t *testing.T) {
 
 func TestCachedTimeLookupMissesAfterFileIsModified(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, f *os.File, at int64){
-		"truncated": func(t *testing.T, f *os.File, at int64) { require.NoError(t, f.Truncate(0)) },
+		"truncated": func(t *testing.T, f *os.File, at int64) {
+			needsMappings(t)
+			require.NoError(t, f.Truncate(0))
+		},
 		"zeros": func(t *testing.T, f *os.File, at int64) {
 			_, err := f.WriteAt(make([]byte, 4096), 0)
 			require.NoError(t, err)

@@ -26,7 +26,6 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     steps:
-      - run: git config --global core.autocrlf false # tests compare files byte by byte
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
@@ -51,7 +50,7 @@ jobs:
         with:
           go-version: "1.26"
       - run: make dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: dist
           path: |

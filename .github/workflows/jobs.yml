@@ -52,13 +52,13 @@ jobs:
           fetch-depth: 0 # the step "api" reads the releases from the history
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 24
       - name: Install Java, Maven and Python
         run: |
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends openjdk-17-jdk-headless maven python3-pip
           git config --global --add safe.directory '*'
-      - uses: mamba-org/setup-micromamba@v2 # the step "remote" installs SeaweedFS with it
+      - uses: mamba-org/setup-micromamba@v3 # the step "remote" installs SeaweedFS with it
       - run: .ci/run "$JOB"
         env:
           JOB: ${{ matrix.job }}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -430,6 +431,7 @@ func TestResetRestoresTheCapacityOfATrimmedTable(t *testing.T) {
 }
 
 func TestMappedFilesThatKeepTheirLengthAreTrimmedByClose(t *testing.T) {
+	needsMappings(t)
 	fixed := newFixedFS()
 	table, path := filled(t, 5, Options{FS: fixed, MaxBytes: 120_000})
 	require.EqualValues(t, 120_000, fileLength(path))
@@ -494,6 +496,9 @@ func TestTablesLetGoOfFilesThatCannotMoveWhileInUse(t *testing.T) {
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
+			if row.name == "not mapped" {
+				needsMappings(t)
+			}
 			fixed := newFixedFS()
 			path := filepath.Join(t.TempDir(), "table")
 			require.NoError(t, os.WriteFile(path, row.file, 0o644))
@@ -506,6 +511,12 @@ func TestTablesLetGoOfFilesThatCannotMoveWhileInUse(t *testing.T) {
 			require.ErrorIs(t, fixed.Rename(path, path+".deleted"), vfs.ErrMapped, "the file system is strict")
 			require.NoError(t, table.Close())
 		})
+	}
+}
+
+func needsMappings(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("indexes are not mapped on Windows")
 	}
 }
 
@@ -533,6 +544,7 @@ func TestClosedTableRefusesChanges(t *testing.T) {
 }
 
 func TestOpeningFailsWithoutLeavingAnythingOpen(t *testing.T) {
+	needsMappings(t)
 	broken := errors.New("cannot map")
 	hooks := &hookFS{FS: vfs.OS, mapFile: func(vfs.File, int, bool) (vfs.Mapping, error) { return nil, broken }}
 	table, path := filled(t, 1, Options{})
