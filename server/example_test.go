@@ -2,20 +2,33 @@ package server_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/server"
 )
 
 func Example() {
-	dir, err := seglog.OpenDir("data", seglog.DirOptions{})
+	path, err := os.MkdirTemp("", "server")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(path)
+	dir, err := seglog.OpenDir(path, seglog.DirOptions{})
 	if err != nil {
 		panic(err)
 	}
 	defer dir.Close()
-	fmt.Println(serve(context.Background(), dir, "127.0.0.1:9092"))
+
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	err = serve(ctx, dir, "127.0.0.1:0")
+	fmt.Println(errors.Is(err, server.ErrServerClosed))
+	// Output: true
 }
 
 func serve(ctx context.Context, dir *seglog.Dir, addr string) error {

@@ -26,7 +26,7 @@ func TestMapAheadMapsWhatItMade(t *testing.T) {
 	require.NoError(t, serr)
 	if errors.Is(err, errors.ErrUnsupported) {
 		require.EqualValues(t, 5000, info.Size())
-		return
+		t.Skip("this file system gets no mapped writes")
 	}
 	require.NoError(t, err)
 	require.EqualValues(t, 300_001, info.Size())

@@ -35,6 +35,21 @@ func ExampleMigrate() {
 	defer store.Close()
 }
 
+// The example uses the working directory, so it has no output to compare.
+func TestTheExampleWorksAtEachStart(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("data", 0o755))
+	writeBolt(t, "data/raft.db", false, 1, 10)
+	for range 2 {
+		ExampleMigrate()
+		store, err := raftstore.Open("data/raft", raftstore.Options{})
+		require.NoError(t, err)
+		last, err := store.LastIndex()
+		require.NoError(t, errors.Join(err, store.Close()))
+		require.EqualValues(t, 10, last)
+	}
+}
+
 func entry(index uint64) *raft.Log {
 	return &raft.Log{
 		Index: index, Term: index / 10, Type: raft.LogType(index % 2), Data: fmt.Append(nil, "data ", index),

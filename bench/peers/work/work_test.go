@@ -181,8 +181,7 @@ func TestFloorsAreMeasured(t *testing.T) {
 	res := Run(Job{Store: Floors, Work: Floors, Dir: t.TempDir(), BoxNs: 1e6}, nil)
 	require.Empty(t, res.Error)
 	if res.Skipped != "" {
-		t.Log(res.Skipped)
-		return
+		t.Skip(res.Skipped)
 	}
 	for _, f := range FloorRows {
 		require.Positive(t, res.Figures[f.ID], f.ID)
