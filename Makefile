@@ -5,7 +5,7 @@ GORELEASER ?= go run github.com/goreleaser/goreleaser/v2@v2.11.2
 BENCH ?= .
 DIST ?= dist
 
-.PHONY: help test lint check bench packages dist
+.PHONY: help test lint check bench packages dist tags
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
@@ -35,3 +35,6 @@ dist: ## build archives of logtool, wheels, npm packages and jars for Linux, mac
 	VERSION=$(VERSION) $(GORELEASER) release --snapshot --clean
 	@$(call compile_java,dist)
 	go run ./packages/pack dist dist/*/logtool* >>dist/checksums.txt
+
+tags: ## create the git tags of the releases in .ci/releases, for both modules
+	.ci/tag
