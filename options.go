@@ -272,7 +272,7 @@ const Forever time.Duration = -1
 // whereas the zero Options have Kafka's default retention. Segments are 16 MiB, so that compaction,
 // DeleteBefore and Backup work on small logs.
 func AppOptions() Options {
-	return Options{RetentionTime: Forever, SegmentBytes: 16 << 20, FileDeleteDelay: -1}
+	return Options{RetentionTime: -1, SegmentBytes: 16 << 20, FileDeleteDelay: -1}
 }
 
 // SyncPolicy says what is on disk when an append returns.

@@ -95,9 +95,12 @@ func (p *Page) Advice() (lines []string) {
 	}
 	switch interval := p.Suggested(); {
 	case interval > 0:
-		return append(lines,
-			fmt.Sprintf("%s is the largest of the measured intervals whose sparse lookups are within %d times the best p50.", IntervalText(interval), tolerance),
-			fmt.Sprintf("To use it, set index.interval.bytes or Options.IndexIntervalBytes to %d, and rebuild the indexes:", interval))
+		lines = append(lines,
+			fmt.Sprintf("%s is the largest of the measured intervals whose sparse lookups are within %d times the best p50.", IntervalText(interval), tolerance))
+		if interval == p.Interval {
+			return append(lines, "The log's settings have that interval already.")
+		}
+		return append(lines, fmt.Sprintf("To use it, set index.interval.bytes or Options.IndexIntervalBytes to %d, and rebuild the indexes:", interval))
 	case p.Failed != "":
 		return append(lines, "No advice: the run is incomplete.")
 	case !slices.ContainsFunc(pointers(p.Results), func(r *Result) bool { return r.Interval > 0 && !p.overflows(r) }) && p.LargestSegment > 0:

@@ -110,6 +110,9 @@ func TestOnlyAnIntervalThatFitsTheRealLogIsSuggested(t *testing.T) {
 	}
 	require.EqualValues(t, 4096, p.Suggested())
 	require.Contains(t, p.Advice()[0], "Intervals below 721 B do not count")
+	require.Contains(t, p.Advice()[2], "To use it")
+	p.Interval = 4096
+	require.Equal(t, "The log's settings have that interval already.", p.Advice()[2])
 	p.SegmentIndexBytes = 1 << 10
 	require.Zero(t, p.Suggested())
 	require.Contains(t, p.Advice(), "No advice: compare larger intervals.")

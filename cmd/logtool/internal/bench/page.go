@@ -26,6 +26,8 @@ type Page struct {
 	// LargestSegment and SegmentIndexBytes are sizes in the real log, of which Copy may have only a part.
 	LargestSegment    int64
 	SegmentIndexBytes int
+	// Interval is the index interval in the settings of the real log, or 0.
+	Interval int64
 	// Apply has the shell commands that apply the suggested interval.
 	Apply []string
 }

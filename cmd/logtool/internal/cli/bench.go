@@ -191,7 +191,8 @@ func (o *benchOptions) run(ctx context.Context, flags *pflag.FlagSet, args []str
 	if failed != nil { // the earlier results are still valid
 		p.Failed = failed.Error()
 	}
-	if interval := p.Suggested(); interval > 0 {
+	p.Apply = []string{} // a list in JSON
+	if interval := p.Suggested(); interval > 0 && interval != p.Interval {
 		p.Apply = o.commandsToApply(dir, log, interval)
 	}
 	if err := o.show(&p, page); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/segment"
 )
 
 // intervalsFlag is a list of index intervals, in rising order.
@@ -69,7 +70,9 @@ func (o *benchOptions) noteRealSizes(dir string, log *seglog.Log, p *bench.Page)
 	}
 	p.SegmentIndexBytes = logfiles.DefaultIndexBytes
 	if !o.synthetic && !o.app.IsLoneSegment(log.Dir()) {
-		p.SegmentIndexBytes = cmp.Or(logdir.TargetAt(o.app, dir).Settings().SegmentIndexBytes, p.SegmentIndexBytes)
+		settings := logdir.TargetAt(o.app, dir).Settings()
+		p.SegmentIndexBytes = cmp.Or(settings.SegmentIndexBytes, p.SegmentIndexBytes)
+		p.Interval = cmp.Or(int64(settings.IndexIntervalBytes), segment.DefaultIndexIntervalBytes)
 	}
 	segments, err := log.Segments()
 	for _, s := range segments {

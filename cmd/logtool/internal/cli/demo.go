@@ -248,5 +248,5 @@ func (d *demo) next() {
 	d.sayf("Change a byte of a .log file and run verify again. Give the files to kafka-dump-log.sh,")
 	d.sayf("or the whole directory to a broker. To open this log in Go:")
 	d.sayf("")
-	d.sayf("  log, err := seglog.Open(%q, seglog.Options{})", d.dir)
+	d.sayf("  log, err := seglog.Open(%q, seglog.AppOptions())", d.dir)
 }

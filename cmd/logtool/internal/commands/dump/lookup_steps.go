@@ -127,7 +127,7 @@ func (p *stepPrinter) enter(s trace.Step) {
 			"%s: the first of %s whose largest timestamp is late enough, %s", s.File, of, app.TimeText(s.Timestamp))
 	case first:
 		p.add("segment", func(o *app.Object) { fields(o).Int("segments", p.segments).Int("relative_offset", s.Target-s.Base) },
-			"%s: the last of %s that begins at or below %d (skip list)", s.File, of, s.Target)
+			"%s: among %s, the last one that begins at or below %d (skip list)", s.File, of, s.Target)
 	default:
 		p.add("segment", func(o *app.Object) { fields(o) }, "%s, the next one", s.File)
 	}

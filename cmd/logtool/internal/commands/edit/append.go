@@ -293,11 +293,8 @@ func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse fu
 				number++
 				continue
 			}
-			if errors.Is(err, errJSONList) {
-				return errors.Join(a.flush(), app.Hint(app.UsageErrorf("line %d: %v", number, err), "jq -c '.[]', which prints one object on each line"))
-			}
 			if err != nil {
-				return errors.Join(a.flush(), app.UsageErrorf("line %d: %v", number, err))
+				return errors.Join(a.flush(), rejectedLine(number, err))
 			}
 			number++
 			timer.Reset(appendLinger)

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/record"
 )
 
@@ -23,7 +24,20 @@ const (
 var (
 	errBlankLine = errors.New("the line has no record")
 	errJSONList  = errors.New("want {")
+	errNoRecord  = errors.New("not a valid JSON record")
 )
+
+// rejectedLine returns the error for a line of the input that cannot be appended.
+func rejectedLine(number int, cause error) error {
+	err := app.UsageErrorf("line %d: %v", number, cause)
+	switch {
+	case errors.Is(cause, errJSONList):
+		return app.Hint(err, "jq -c '.[]', which prints one object on each line")
+	case errors.Is(cause, errNoRecord):
+		return app.Hint(err, "--input lines, which stores each line as a value")
+	}
+	return err
+}
 
 // lineParser converts input lines to records.
 type lineParser struct {
@@ -110,7 +124,7 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
 	}
 	if err := unmarshalObject(text, &in); err != nil {
-		return record.Record{}, fmt.Errorf("not a valid JSON record: %w", err)
+		return record.Record{}, fmt.Errorf("%w: %w", errNoRecord, err)
 	}
 	if in.Error != nil {
 		return record.Record{}, fmt.Errorf("it reports an error in place of records: %.300s", *in.Error)
