@@ -72,9 +72,6 @@ func (c *Cursor) Prev(ctx context.Context) bool { return c.usable() && c.c.Prev(
 // Record returns the record that the cursor is at, or else the zero Record. Its key, value and headers are valid until
 // the next seek, step or Close, and must not be changed. Use Record.Clone to keep them.
 func (c *Cursor) Record() Record {
-	if c.c == nil {
-		return Record{}
-	}
 	return *c.c.Record()
 }
 

@@ -436,6 +436,7 @@ func (l *Log) closeOnce(unlock func() error) error {
 	l.life.Lock()
 	l.life.stage.Store(stageClosing)
 	l.life.Unlock()
+	l.publish(func(*view) {}) // makes cursors drop what they have read ahead
 	l.append.Unlock()
 	close(l.life.stop)
 	l.arrivals.announce()

@@ -253,7 +253,7 @@ func (it *Iterator) Next() bool {
 	if it.batch.legacy() {
 		return it.nextLegacy()
 	}
-	if it.short() {
+	if it.short(&it.slot().rec) {
 		return it.complete()
 	}
 	return it.nextV2()

@@ -3,7 +3,7 @@ package record
 // short is the fast path of nextV2 for a typical record: under 8 KiB, with varints of at most two
 // bytes. It decodes everything but headers without a function call, which halves the time. For any
 // other record, including a damaged one, it returns false without advancing, and nextV2 takes over.
-func (it *Iterator) short() bool {
+func (it *Iterator) short(rec *Record) bool {
 	data, p := it.data, it.pos
 	if len(data)-p < shortHead {
 		return false
@@ -18,7 +18,6 @@ func (it *Iterator) short() bool {
 		return false
 	}
 	end := p + int(begin) + int(length>>1)
-	rec := &it.slot().rec
 	rec.Key = nil
 	p += int(i)
 	if key&1 == 0 { // an odd zigzag value is a negative length, which means null
@@ -56,6 +55,7 @@ func (it *Iterator) short() bool {
 		p++
 	} else if headers < 1<<7 {
 		p = it.decodeHeaders(data[:end:end], p+1, zigzag(uint32(headers)))
+		rec.Headers = it.slot().rec.Headers
 	}
 	if p != end {
 		return false
@@ -68,6 +68,29 @@ func (it *Iterator) short() bool {
 	it.pos = end
 	it.index++
 	return true
+}
+
+// Fill is a fast path of Next, for a caller that holds many records. It decodes the next records into dst, and returns
+// their number. It stops before any record that is left to Next: the last of the batch, one with headers, one whose
+// offset does not rise or is outside [from, to), and any unusual one. The result of Record is invalid afterwards.
+func (it *Iterator) Fill(dst []Record, from, to int64) int {
+	if it.index == it.count || it.large || it.batch.legacy() {
+		return 0
+	}
+	dst = dst[:min(len(dst), it.count-it.index-1)]
+	for i := range dst {
+		rec, pos := &dst[i], it.pos
+		if !it.short(rec) {
+			return i
+		}
+		if rec.Offset < from || rec.Offset >= to || rec.Headers != nil {
+			it.pos = pos
+			it.index--
+			return i
+		}
+		from = rec.Offset + 1
+	}
+	return len(dst)
 }
 
 // shortHead is an upper bound on the bytes that precede the key in a record that Iterator.short

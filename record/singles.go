@@ -40,7 +40,7 @@ func (it *Iterator) NextSingle(singles []byte) (_ *Record, size int) {
 	it.baseOffset, it.baseTimestamp = int64(be.Uint64(h[baseOffsetPos:])), int64(be.Uint64(h[baseTimestampPos:]))
 	it.hasAppendTime = Attributes(be.Uint16(h[attributesPos:])).TimestampType() == LogAppendTime
 	it.appendTime = int64(be.Uint64(h[maxTimestampPos:]))
-	if r := &it.slots[0].rec; (it.short() || it.nextV2()) && it.pos == len(it.data) && r.Offset == it.baseOffset {
+	if r := &it.slots[0].rec; (it.short(r) || it.nextV2()) && it.pos == len(it.data) && r.Offset == it.baseOffset {
 		return r, size
 	}
 	return nil, 0

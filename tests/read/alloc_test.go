@@ -4,6 +4,7 @@ package read_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/seglog/seglog"
@@ -175,4 +176,51 @@ func TestAppendAsyncAllocatesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}))
+}
+
+// AllocsPerRun rounds down, so each run here is a whole scan.
+func TestTheStepsOfACursorAllocateNothing(t *testing.T) {
+	for name, fill := range map[string]func(*seglog.Log){
+		"batches of 1":   func(l *seglog.Log) { appendShaped(t, l, 100, slices.Repeat([]int{1}, 6000)...) },
+		"batches of 100": func(l *seglog.Log) { appendShaped(t, l, 100, slices.Repeat([]int{100}, 100)...) },
+		"compressed": func(l *seglog.Log) {
+			for i := range int64(50) {
+				list := testkit.Many(20, 1)
+				for j := range list {
+					list[j].Offset = 20*i + int64(j)
+				}
+				_, err := l.AppendReplicated(testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 20 * i, Codec: record.Snappy}, list...), nil)
+				require.NoError(t, err)
+			}
+		},
+		"transactions": func(l *seglog.Log) {
+			p := testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
+			for i := range 200 {
+				p.Send(20)
+				p.End([]seglog.TransactionResult{seglog.Commit, seglog.Abort}[i%2])
+			}
+		},
+	} {
+		ctx, l := t.Context(), testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+		fill(l)
+		c, records := openCursor(t, l, &seglog.IterOptions{Isolation: seglog.ReadCommitted}), 0
+		if name != "transactions" {
+			c = openCursor(t, l, nil)
+		}
+		thereAndBack := func() {
+			for c.Next(ctx) {
+				records++
+			}
+			for c.Prev(ctx) {
+				records--
+			}
+		}
+		for range 3 { // the buffers grow
+			thereAndBack()
+		}
+		require.Zero(t, testing.AllocsPerRun(5, thereAndBack), name)
+		require.NoError(t, c.Err())
+		require.Zero(t, records)
+		require.True(t, c.Last(ctx))
+	}
 }

@@ -7,7 +7,6 @@ import (
 	"math"
 
 	"github.com/seglog/seglog/fault"
-	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/record"
 )
 
@@ -114,9 +113,7 @@ func (c *Cursor) walkRange(from, floor int64) (next window, bytes int, _ error) 
 		}
 		c.pieces = append(c.pieces, w.piece())
 		bytes += w.batch.Size()
-		if w.batch.Count() == 1 {
-			bytes += c.walkSingles()
-		}
+		bytes += c.walkSingles()
 	}
 	return next, bytes, nil
 }
@@ -226,24 +223,25 @@ func (c *Cursor) yieldBackward(ctx context.Context, from int64, yield func(recor
 	}
 }
 
-// clone copies r. Small records share an allocation.
+// clone copies r. Small records share an allocation, in which an append to one cannot reach another.
 func (c *Cursor) clone(r *record.Record) record.Record {
-	size := lookup.MemoryOf(r)
+	k, size := len(r.Key), len(r.Key)+len(r.Value)
 	if size > sharedBytes/4 || r.Headers != nil {
 		return r.Clone()
 	}
-	if len(c.spare) <= size {
-		c.spare = make([]byte, sharedBytes)
+	if len(c.shared)-c.sharedUsed <= size {
+		c.shared, c.sharedUsed = make([]byte, sharedBytes), 0
 	}
-	return record.Record{Offset: r.Offset, Timestamp: r.Timestamp, Key: c.share(r.Key), Value: c.share(r.Value)}
+	room := c.shared[c.sharedUsed:]
+	c.sharedUsed += size
+	return record.Record{Offset: r.Offset, Timestamp: r.Timestamp, Key: copyOf(r.Key, room), Value: copyOf(r.Value, room[k:])}
 }
 
-// share copies b into c.spare. An append to the copy cannot reach another record.
-func (c *Cursor) share(b []byte) []byte {
+// copyOf copies b to the start of room.
+func copyOf(b, room []byte) []byte {
 	if b == nil {
 		return nil
 	}
-	n := copy(c.spare, b)
-	b, c.spare = c.spare[:n:n], c.spare[n:]
-	return b
+	n := copy(room, b)
+	return room[:n:n]
 }

@@ -22,7 +22,9 @@ type Cursor struct {
 	decoded  run     // from one batch
 	singles  run     // from batches of one record
 	pieces   []piece // those that are left of the range that was read backwards, oldest first
-	spare    []byte  // the unused part of the last allocation of clone
+
+	shared     []byte // the last allocation of clone
+	sharedUsed int
 }
 
 // cursorState is the state of a Cursor, without its buffers.
@@ -86,9 +88,9 @@ func (c *Cursor) Release() {
 
 var noRecord record.Record
 
-// Record returns the record that the cursor is at, or a zero record. The caller must not change it.
+// Record returns the record that the cursor is at, or a zero record. The caller must not change it. c may be nil.
 func (c *Cursor) Record() *record.Record {
-	if c.index >= len(c.records) {
+	if c == nil || c.index >= len(c.records) {
 		return &noRecord
 	}
 	return &c.records[c.index]
@@ -167,17 +169,17 @@ func (c *Cursor) Prev(ctx context.Context) bool {
 	return c.step(ctx, backward)
 }
 
-// undisturbed is the fast path of check.
+// undisturbed is the fast path of check. A log that begins to close publishes a new view.
 func (c *Cursor) undisturbed(ctx context.Context) bool {
-	return c.log.View.Load() == c.view && c.log.Log.Closed() == nil && ctx.Err() == nil
+	return c.log.View.Load() == c.view && ctx.Err() == nil
 }
 
 // check returns the reason why the cursor cannot move, or nil.
 func (c *Cursor) check() error {
+	v := c.log.View.Load() // first, so that the view of a closed log is never adopted
 	if err := c.log.Log.Closed(); err != nil {
 		return err
 	}
-	v := c.log.View.Load()
 	if v != c.view {
 		if err := c.log.truncatedBelow(c.seen, c.view.Generation); err != nil {
 			return err

@@ -16,7 +16,7 @@ const runBytes = 4 << 20
 type run struct {
 	records []record.Record
 	headers []record.Header // of these records
-	bytes   int
+	bytes   int             // of the records that add has added
 }
 
 func (r *run) reset() { r.records, r.headers, r.bytes = r.records[:0], r.headers[:0], 0 }
@@ -41,6 +41,20 @@ func (r *run) add(rec *record.Record) {
 		added.Headers = r.headers[first:len(r.headers):len(r.headers)]
 		r.bytes += lookup.MemoryOf(rec) - len(rec.Key) - len(rec.Value)
 	}
+}
+
+// fillRecords is the number of records that are decoded between two prefetches.
+const fillRecords = 6
+
+// fill is the fast path of add. It takes up to n records of p that lie below the offset `to`, and returns their number.
+func (r *run) fill(it *record.Iterator, p *piece, n int, to int64) int {
+	first := len(r.records)
+	n = it.Fill(r.records[first:min(first+n, cap(r.records))], p.from, to)
+	if n > 0 {
+		r.records = r.records[:first+n]
+		p.from = r.records[first+n-1].Offset + 1
+	}
+	return n
 }
 
 // piece is what a walk has found, and a cursor has not returned yet: a part of a batch, the records of some batches of
@@ -108,6 +122,11 @@ func (c *Cursor) decode(p *piece, most int) {
 		}
 		r.add(rec)
 		p.from = rec.Offset + 1
+		for filled := rec.Headers == nil; filled; {
+			filled = r.fill(it, p, min(most-len(r.records), fillRecords), min(p.to, last+1)) == fillRecords
+			c.walk.prefetch(it.Position(), it.Position()-prefetched)
+			prefetched = it.Position()
+		}
 		if p.cut && p.from == p.to {
 			return
 		}
@@ -115,7 +134,7 @@ func (c *Cursor) decode(p *piece, most int) {
 			c.walk.prefetch(it.Position(), it.Position()-prefetched)
 			prefetched = it.Position()
 		}
-		if (len(r.records) == most || r.bytes > runBytes) && p.from < p.to {
+		if (len(r.records) >= most || r.bytes > runBytes) && p.from < p.to {
 			return
 		}
 	}
@@ -131,7 +150,7 @@ func (c *Cursor) decode(p *piece, most int) {
 
 // addSingles is like yieldSingles, but adds the records to r. It returns the size of their batches.
 func (w *walk) addSingles(r *run, it *record.Iterator) (bytes int) {
-	if w.phase == loaded {
+	if w.phase == loaded && w.batch.Count() == 1 {
 		w.leaveBatch()
 	}
 	if w.err != nil || w.phase != positioned || !w.mayUseBuffer(w.log.View.Load()) {
