@@ -84,8 +84,8 @@ type EraseRemains struct {
 	Until time.Time
 	// Replicas has the node ids of the other replicas of a Kafka partition.
 	Replicas []int32
-	// Files has the paths of files and directories that Erase has left alone: damaged bytes that were set aside,
-	// other directories of the partition, and the targets of segments that were symbolic links.
+	// Files has the paths of files and directories that Erase has left alone: files that were set aside and
+	// cannot be ruled out, other directories of the partition, and the targets of segments that were symbolic links.
 	Files []string
 }
 
@@ -166,7 +166,7 @@ func (e *erasing) run() (err error) {
 	if err != nil {
 		return err
 	}
-	e.result.Remains.Files = aside.Unreadable
+	e.result.Remains.Files = aside.Doubtful
 	if err := e.eraseSegments(); err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ const (
 	redelivered   = "a confirmed record was delivered again"
 	copiedTwice   = "a record was processed twice"
 	notCopied     = "a record was not processed"
+	unerased      = "an erased record is still there"
 	changeLost    = "an acknowledged change is missing"
 	badForward    = "the forwarded copy differs"
 	wrongBehavior = "a command or a start did not do what the manual says"
@@ -65,6 +66,7 @@ func (h *history) check(v violations) {
 	for _, s := range h.snapshots {
 		h.checkOrder(v, s.name, s.reads)
 		h.checkComplete(v, s)
+		h.checkErased(v, s)
 		if s.final {
 			h.checkTransactions(v, s)
 			h.checkDelivered(v, s)
@@ -194,10 +196,10 @@ func (h *history) contentsOf(reads []read) contents {
 	return c
 }
 
-// lacks reports whether the record is absent, although neither compaction nor a trim has removed it.
+// lacks reports whether the record is absent, although no compaction, trim or erasure has removed it.
 func (c contents) lacks(w *write) bool {
 	trimmed := c.h.trimmed[w.partition]
-	return !c.ids[w.id] && !(w.key != "" && c.newest[w.key] > w.seq) && !(trimmed > 0 && w.offset < trimmed)
+	return !c.ids[w.id] && !w.erasable && !(w.key != "" && c.newest[w.key] > w.seq) && !(trimmed > 0 && w.offset < trimmed)
 }
 
 func (h *history) checkComplete(v violations, s snapshot) {

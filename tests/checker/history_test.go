@@ -45,6 +45,9 @@ type write struct {
 	txn       *transaction
 	// unsynced means that the record is durable, and its offset final, only after the commit.
 	unsynced bool
+	// erasable means that an erasure may have removed the record. From the time `erased` on it must be gone.
+	erasable bool
+	erased   time.Time
 }
 
 type transaction struct {

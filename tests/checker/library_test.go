@@ -188,6 +188,11 @@ func (m *machine) operations() []step {
 			return onLog(partition{ledger, 0}, func(l *seglog.Log) error { return errorOf(l.Pack(ctx, nil)) })
 		}),
 	}
+	if !m.storeAway.Load() {
+		random := rand.New(rand.NewPCG(m.random.Uint64(), 0))
+		steps = append(steps, call("erase an offset", func() error { return m.eraseOffset(dir, random) }),
+			call("erase a key", func() error { return m.eraseKey(dir, random) }))
+	}
 	if m.storeAway.Load() || m.alone {
 		return steps
 	}

@@ -82,6 +82,13 @@ func TestEachKindOfViolationIsFound(t *testing.T) {
 		"a reader that goes back":    {func(e example) { e.deliver(e.reader, later(e.plain[0], 0)) }, []string{reversed}},
 		"a forgotten commit":         {func(e example) { e.confirm(e.reader, time.Now(), e.reader.reads[0]) }, []string{redelivered}},
 		"a record processed twice":   {func(e example) { e.committed.writes[1].source = e.plain[0].id }, []string{copiedTwice}},
+		"an erased record": {func(e example) {
+			e.beginErasure(func(w *write) bool { return w == e.committed.writes[0] }).end(true)
+			e.final.reads = slices.Delete(e.final.reads, 3, 4)
+		}, nil},
+		"an erased record that stays": {func(e example) {
+			e.beginErasure(func(w *write) bool { return w == e.plain[0] }).end(true)
+		}, []string{unerased}},
 		"half a transaction": {func(e example) {
 			e.committed.outcome = unknown
 			e.final.reads = e.final.reads[:4]

@@ -23,8 +23,9 @@ import (
 type Aside struct {
 	// Matching files have a chosen record, and no other record that can be read.
 	Matching []string
-	// Unreadable files have damaged bytes, in which no chosen key or offset was found.
-	Unreadable []string
+	// Doubtful files have no chosen key or offset. But they have damaged bytes, or records of which a producer may have
+	// sent a chosen one again, with another offset.
+	Doubtful []string
 }
 
 // FindAside examines the files that were set aside from the log in dir. It refuses a file that has both chosen and
@@ -44,8 +45,8 @@ func (s *Selection) FindAside(fsys vfs.FS, dir string) (found Aside, err error) 
 			return found, refusal("%s was set aside, and has chosen records as well as others; save what you need of it, and remove it", p.path)
 		case c.chosen:
 			found.Matching = append(found.Matching, p.path)
-		case c.damaged:
-			found.Unreadable = append(found.Unreadable, p.path)
+		case c.damaged || (c.others && len(s.offsets) > 0):
+			found.Doubtful = append(found.Doubtful, p.path)
 		}
 	}
 	return found, nil
