@@ -84,8 +84,8 @@ type EraseRemains struct {
 	Until time.Time
 	// Replicas has the node ids of the other replicas of a Kafka partition.
 	Replicas []int32
-	// Files has the paths of files and directories that Erase has left alone: files that were set aside and
-	// cannot be ruled out, other directories of the partition, and the targets of segments that were symbolic links.
+	// Files has the paths that Erase has left alone: files that were set aside and may have a record, other
+	// directories of the partition, and the targets of segments that were symbolic links.
 	Files []string
 }
 
@@ -110,9 +110,10 @@ func (r EraseRemains) Notes() (notes []string) {
 // compaction. The log end, the producers and the transactions do not change. An empty selection is an ErrOption. If
 // nothing matches, the result has no records, and no segment changes.
 //
-// When Erase returns nil, no file of the log has the records, and no read that begins later returns them, also in
-// another process. A log that ships has then shipped the change, so neither a fetch nor a restore of the latest point
-// brings them back. Erase does not overwrite the disk's free blocks. EraseResult.Remains names what else may have them.
+// When Erase returns nil, no file of the log has the records, and no read or seek that begins later returns them, also
+// in another process. An iteration that is under way may still yield what it has read ahead. A log that ships has
+// shipped the change, so neither a fetch nor a restore of the latest point brings the records back. Erase does not
+// overwrite the disk's free blocks. EraseResult.Remains names what else may have the bytes.
 //
 // After an error or a crash, each segment is either entirely old or entirely new. Call Erase again: it completes the
 // work even if no record matches any more. The error is ErrNotShipped if only the remote store is behind.

@@ -143,6 +143,16 @@ func TestErasingLeavesAllOtherRecordsAsTheyWere(t *testing.T) {
 					require.NoError(t, err)
 				}
 
+				count := func() int64 {
+					n, err := l.Count(t.Context(), 0, nil)
+					require.NoError(t, err)
+					return n
+				}
+				require.EqualValues(t, 90, count())
+				c := l.Cursor(nil)
+				defer c.Close()
+				require.True(t, c.Seek(t.Context(), 2))
+
 				planned := erase(t, l, dry(o))
 				require.Equal(t, before, stored(t, l))
 				o.DryRun = false
@@ -152,6 +162,9 @@ func TestErasingLeavesAllOtherRecordsAsTheyWere(t *testing.T) {
 				require.Len(t, res.Segments, 3)
 				planned.Elapsed = res.Elapsed
 				require.Equal(t, planned, res)
+				require.EqualValues(t, 84, count())
+				require.True(t, c.Next(t.Context()))
+				require.EqualValues(t, 6, c.Record().Offset)
 
 				for range 2 {
 					require.Equal(t, want, stored(t, l))

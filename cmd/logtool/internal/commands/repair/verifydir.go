@@ -220,7 +220,7 @@ func (r *DirReport) MissingText() string {
 	case r.repaired:
 		return "no new loss; .cut files show an earlier repair"
 	case r.gaps > 0:
-		return "no new loss; " + app.Plural(r.gaps, "gap", "gaps") + " in the offsets may come from compaction or an earlier repair"
+		return "no new loss; " + app.Plural(r.gaps, "gap", "gaps") + " in the offsets may come from compaction, an erasure or an earlier repair"
 	}
 	return "no records are missing"
 }
