@@ -109,6 +109,10 @@ func (l *Log) emptyJournal() error {
 	if l.owner == nil {
 		return l.files.CheckNoJournal()
 	}
+	// An append moves the log end before it adds to the journal. The sync waits for such an append.
+	if err := l.syncTo(l.writes.End()); err != nil {
+		return err
+	}
 	return l.owner.emptyJournal()
 }
 
