@@ -27,6 +27,9 @@ var commands = []action{
 		w.maintain("pack", w.path(oneOf(w.random, "plain-0", "ledger-1", "compacted-0")), "--codec", oneOf(w.random, "lz4", "zstd"))
 	}},
 	{"trim", []string{"trim"}, (*world).trim},
+	{"erase a key that no record has", []string{"erase"}, func(w *world) {
+		w.run("erase", w.path("compacted-0"), "--key", "absent", "--yes")
+	}},
 	{"kill and replay", []string{"replay"}, func(w *world) {
 		w.withoutAnswers(w.server.kill)
 		w.run("replay", w.server.dir)

@@ -58,7 +58,7 @@ func TestTheTasksOfTheManualAreInTheirScript(t *testing.T) {
 	script, err := os.ReadFile("testdata/script/tasks.txtar")
 	require.NoError(t, err)
 	rows := regexp.MustCompile("(?m)^\\| \\[.*`logtool .*").FindAllString(string(manual), -1)
-	require.Len(t, rows, 11)
+	require.Len(t, rows, 12)
 	for _, row := range rows {
 		commands := regexp.MustCompile("logtool [^`]*").FindAllString(row, -1)
 		require.LessOrEqual(t, len(commands), 2)
@@ -69,7 +69,7 @@ func TestTheTasksOfTheManualAreInTheirScript(t *testing.T) {
 }
 
 func TestEveryCommandThatChangesSomethingIsConfirmedAlike(t *testing.T) {
-	for _, name := range []string{"append", "compact", "trim", "reindex", "recover", "repair", "transactions",
+	for _, name := range []string{"append", "compact", "erase", "trim", "reindex", "recover", "repair", "transactions",
 		"offsets set", "offsets reset", "offsets import", "offsets delete"} {
 		cmd, _, err := NewRoot(app.System()).Find(strings.Fields(name))
 		require.NoError(t, err)

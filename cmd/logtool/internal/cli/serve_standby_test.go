@@ -89,6 +89,7 @@ func TestACopyIsOnlyReadUntilItIsPromoted(t *testing.T) {
 	}
 	for _, command := range []string{
 		"append DIR/t-0", "append DIR/new-0 --create", "trim DIR/t-0 --before 1 --yes", "compact DIR --yes", "pack DIR/t",
+		"erase DIR/t --offset 0 --yes",
 		"reindex DIR/t-0", "repair DIR --yes", "replay DIR", "handover DIR --yes", "topics create DIR new",
 		"topics alter DIR t --partitions 2", "topics delete DIR t --yes", "offsets set DIR g t 0 --offset 0",
 		"offsets delete DIR g --yes", "transactions abort DIR id --yes", "users grant DIR/users.json shop --write t",

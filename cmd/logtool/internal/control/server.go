@@ -36,6 +36,8 @@ type Options struct {
 	Logger *slog.Logger
 	// MapBytes is the memory for a compaction whose caller names none.
 	MapBytes int64
+	// ForwardedTo, if not nil, returns the URL of the cluster to which a topic is forwarded, or "".
+	ForwardedTo func(topic string) string
 }
 
 // Server answers on the socket of a log directory.

@@ -54,6 +54,7 @@ type request struct {
 	Trim    *Trim
 	Compact *seglog.CompactOptions
 	Pack    *seglog.PackOptions
+	Erase   *seglog.EraseOptions
 	Backup  *backupRequest
 
 	// CompactNow takes the place of Compact for options that a server of version 0.5.0 would ignore.
@@ -81,6 +82,7 @@ type result struct {
 	Trim    Trimmed
 	Compact seglog.CompactResult
 	Pack    Packed
+	Erase   Erased
 	Backup  seglog.BackupResult
 	Err     *wireError
 }
@@ -89,7 +91,7 @@ type result struct {
 var sentinels = []error{
 	context.Canceled, context.DeadlineExceeded, fs.ErrNotExist, fs.ErrPermission, app.ErrDamage, app.ErrNotFound,
 	seglog.ErrOption, seglog.ErrNotALog, seglog.ErrNoSpace, seglog.ErrLocked, seglog.ErrInvalidBackup,
-	remote.ErrExists, remote.ErrNotFound, remote.ErrRefused,
+	remote.ErrExists, remote.ErrNotFound, remote.ErrRefused, seglog.ErrEraseRefused,
 }
 
 // wireError is an error from the other process.

@@ -104,6 +104,8 @@ func (r *request) command() string {
 		return "compact"
 	case r.Pack != nil:
 		return "pack"
+	case r.Erase != nil:
+		return "erase"
 	case r.Backup != nil:
 		return "backup"
 	case r.Changed != nil:
@@ -114,9 +116,9 @@ func (r *request) command() string {
 
 const unknownRequest = "the server does not know this request"
 
-// changesStore is false for the requests that change nothing which is shipped.
+// changesStore is false for the requests that change nothing which is shipped. An erasure waits for the store itself.
 func (r *request) changesStore() bool {
-	return r.Backup == nil && r.Reindex == nil && (r.Repair == nil || r.Repair.Apply)
+	return r.Backup == nil && r.Reindex == nil && r.Erase == nil && (r.Repair == nil || r.Repair.Apply)
 }
 
 // awaitStore waits until the store has what a request has changed, if acknowledgements wait for the store.
@@ -162,6 +164,8 @@ func (c *call) do(ctx context.Context, r *request) (res result, err error) {
 		for i, s := range res.Reindex.Segments {
 			res.Reindex.Segments[i].Damage = toWire(s.Damage).orNil()
 		}
+	case r.Erase != nil:
+		res.Erase, err = c.erase(ctx, r)
 	case r.Backup != nil:
 		opts := seglog.BackupOptions{Window: r.Backup.Window, Timeout: r.Backup.Timeout, Progress: c.setProgress}
 		res.Backup, err = c.dir.BackupTo(ctx, callersStore{c, r.Backup.Store}, opts)

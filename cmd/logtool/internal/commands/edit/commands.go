@@ -1,4 +1,4 @@
-// Package edit has the commands that change the records of a log: append, compact, pack and trim.
+// Package edit has the commands that change the records of a log: append, compact, erase, pack and trim.
 package edit
 
 import (
@@ -10,5 +10,7 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{logdir.ReachesBrokers(newAppendCommand(a), "set-aside", "force"), newCompactCommand(a), newPackCommand(a), newTrimCommand(a)}
+	return []*cobra.Command{
+		logdir.ReachesBrokers(newAppendCommand(a), "set-aside", "force"), newCompactCommand(a), newEraseCommand(a), newPackCommand(a), newTrimCommand(a),
+	}
 }

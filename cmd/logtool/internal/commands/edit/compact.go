@@ -164,14 +164,14 @@ func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglo
 
 // removeMarked unlinks the replaced (.deleted) files. A Dir does that after a delay, which this process
 // does not wait for.
-func (o *compactOptions) removeMarked(dir string) error {
-	entries, err := o.app.FS.ReadDir(dir)
+func removeMarked(a *app.App, dir string) error {
+	entries, err := a.FS.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && f.State == layout.Deleted {
-			if err := o.app.FS.Remove(filepath.Join(dir, e.Name())); err != nil {
+			if err := a.FS.Remove(filepath.Join(dir, e.Name())); err != nil {
 				return err
 			}
 		}
@@ -201,7 +201,7 @@ func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t log
 	}
 	res, err = control.Compact(ctx, log, opts, progress.Update)
 	if err = errors.Join(err, log.Close()); err == nil && !o.DryRun && t.Implicit {
-		err = o.removeMarked(t.Path)
+		err = removeMarked(o.app, t.Path)
 	}
 	return res, err
 }

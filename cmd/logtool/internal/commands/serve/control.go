@@ -11,7 +11,9 @@ import (
 // takeCommands lets logtool change the directory through this server. Without the socket, the server still
 // serves its clients.
 func (s *serve) takeCommands(dir *seglog.Dir, srv *server.Server, config server.Config) (stop func()) {
-	commands, err := control.Listen(dir, control.Options{Logger: config.Server.Logger, MapBytes: config.Dir.Cleaner.MapBytes})
+	commands, err := control.Listen(dir, control.Options{
+		Logger: config.Server.Logger, MapBytes: config.Dir.Cleaner.MapBytes, ForwardedTo: s.forward.clusterOf,
+	})
 	if err != nil {
 		if !errors.Is(err, errors.ErrUnsupported) {
 			s.app.Warnf("logtool cannot change the directory while this server runs: %v", err)

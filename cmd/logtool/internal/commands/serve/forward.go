@@ -11,6 +11,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/forward"
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/cluster/mirror"
 	"github.com/seglog/seglog/server"
 )
 
@@ -31,6 +33,15 @@ func (f *forwardFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.Merge, "forward-merge", false, "forward also to partitions that already have records")
 	flags.StringSliceVar(&f.Force, "forward-force", nil, "continue this `TOPIC` after lost records, or after it was re-created")
 	flags.BoolVar(&f.noGroups, "forward-no-groups", false, "do not forward the offsets of groups")
+}
+
+// clusterOf returns the URL of the cluster to which a topic is forwarded, or "".
+func (f *forwardFlags) clusterOf(topic string) string {
+	url, err := kafka.ParseURL(f.url)
+	if err != nil || !mirror.Patterns(f.Topics).Select(topic) {
+		return ""
+	}
+	return url.Cluster()
 }
 
 // checkForwarding checks the flags before the server changes anything.
