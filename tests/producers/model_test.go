@@ -839,8 +839,8 @@ func (m *producersModel) checkReading(t *rapid.T, l *seglog.Log, stable int64) {
 		for isolation, limit := range map[seglog.Isolation]int64{seglog.ReadLogEnd: m.end, seglog.ReadUncommitted: m.watermark, seglog.ReadCommitted: stable} {
 			var want, got []int64
 			for i, b := range m.history {
-				if b.last >= from && b.last < limit && b.base >= m.first && b.marker == 0 && (isolation != seglog.ReadCommitted || m.outcome(i) == 'c') {
-					want = append(want, testkit.Span(max(from, b.base), b.last)...)
+				if max(from, b.base) <= min(b.last, limit-1) && b.base >= m.first && b.marker == 0 && (isolation != seglog.ReadCommitted || m.outcome(i) == 'c') {
+					want = append(want, testkit.Span(max(from, b.base), min(b.last, limit-1))...)
 				}
 			}
 			for r, err := range l.Records(t.Context(), from, &seglog.IterOptions{Isolation: isolation}) {
