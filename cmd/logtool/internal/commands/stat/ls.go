@@ -320,6 +320,8 @@ func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
 		return "not a regular file: ignored", "foreign"
 	case !ok && cut:
 		return "saved by recovery or repair: ignored", "cut"
+	case !ok && slices.ContainsFunc(layout.AddedFiles, func(a layout.Added) bool { return a.Matches(e.Name(), layout.InLog) }):
+		return "seglog's own state", "state"
 	case !ok:
 		return "not a file of a log: ignored", "foreign"
 	case f.State != layout.Live:
