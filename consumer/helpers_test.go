@@ -29,6 +29,8 @@ type house struct {
 	disk  *logtest.Disk
 	dir   *seglog.Dir
 	store *offsetslog.Store
+
+	topics map[string]seglog.Options // for the next open
 }
 
 func newHouse(t *testing.T) *house {
@@ -52,7 +54,7 @@ func turned(t *testing.T, test func(*testing.T, *house)) {
 func (h *house) open() {
 	h.t.Helper()
 	var err error
-	h.dir, err = seglog.OpenDir("dir", offsetslog.Configure(seglog.DirOptions{ManualMaintenance: true, FS: h.disk.FS(), Log: seglog.Options{SegmentIndexBytes: 64 << 10}}))
+	h.dir, err = seglog.OpenDir("dir", offsetslog.Configure(seglog.DirOptions{ManualMaintenance: true, FS: h.disk.FS(), Topics: h.topics, Log: seglog.Options{SegmentIndexBytes: 64 << 10}}))
 	require.NoError(h.t, err)
 	h.store, err = offsetslog.Open(h.dir, quiet)
 	require.NoError(h.t, err)

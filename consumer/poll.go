@@ -424,7 +424,7 @@ func (c *Consumer) await(ctx context.Context) error {
 			continue
 		}
 		watchers.Go(func() {
-			for range p.reader.log.Batches(watch, f.from.position, &seglog.IterOptions{Follow: true, Isolation: c.opts.Isolation}) {
+			for range p.reader.log.Records(watch, f.from.position, &seglog.IterOptions{Follow: true, Isolation: c.opts.Isolation, Control: true}) {
 				break // also at an error, which reading will meet
 			}
 			select {

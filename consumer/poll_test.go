@@ -493,6 +493,38 @@ func TestReadCommittedStopsAtOpenTransactions(t *testing.T) {
 	require.EqualValues(t, 16, h.committed(orders))
 }
 
+func TestAConsumerReachesAHighWatermarkWithinABatch(t *testing.T) {
+	for _, isolation := range []seglog.Isolation{seglog.ReadUncommitted, seglog.ReadCommitted} {
+		turned(t, func(t *testing.T, h *house) {
+			h.topics = map[string]seglog.Options{"orders": {Replicated: true}}
+			h.reopen()
+			h.write(orders, "0")
+			log := h.log(orders)
+			h.write(orders, "1", "2", "3", "4", "5", "6")
+			h.write(orders, "7", "8")
+			c := h.assigned(Options{OffsetReset: Earliest, Isolation: isolation}, orders)
+			defer h.closeConsumer(c)
+			for _, want := range [][]string{{"0", "1", "2", "3"}, {"4"}, {"5", "6", "7"}, {"8"}} {
+				position, err := c.Position(t.Context(), orders)
+				require.NoError(t, err)
+				time.AfterFunc(time.Millisecond, func() {
+					if _, err := log.SetHighWatermark(position + int64(len(want))); err != nil {
+						t.Error(err)
+					}
+				})
+				began := time.Now()
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				batches, err := c.Poll(ctx)
+				cancel()
+				require.NoError(t, err)
+				require.Equal(t, want, values(batches))
+				require.Equal(t, time.Millisecond, time.Since(began), "the watermark wakes the consumer")
+				require.Empty(t, poll(t, c))
+			}
+		})
+	}
+}
+
 func TestReadCommittedWakesWhenATransactionEnds(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
 		h.topic("orders", 1)

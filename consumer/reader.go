@@ -21,6 +21,8 @@ type reader struct {
 	stop func()
 	// stable is the offset of an open transaction that the iteration will reach, or 0.
 	stable int64
+	// watermark is the offset at which the iteration ends if that lies within a batch, or 0. See beginDivided.
+	watermark int64
 
 	it    record.Iterator
 	batch record.Batch // it goes through its records, if have
@@ -53,7 +55,7 @@ func (r *reader) close() {
 		r.stop()
 	}
 	r.it.Release()
-	r.next, r.stop, r.have, r.ready = nil, nil, false, false
+	r.next, r.stop, r.have, r.ready, r.watermark = nil, nil, false, false, 0
 }
 
 // read returns up to most records, and no further one once they take so many bytes. It
@@ -102,6 +104,9 @@ func (r *reader) advance() (bool, error) {
 		if err := r.it.Err(); err != nil {
 			return false, err
 		}
+		if r.ready && r.watermark > 0 && r.it.Record().Offset >= r.watermark {
+			r.ready = false
+		}
 		if !r.ready {
 			r.pass(r.batch)
 			r.have = false
@@ -133,13 +138,17 @@ func (r *reader) load() (bool, error) {
 	}
 	for {
 		b, err, ok := r.next()
+		divided := r.watermark > 0
 		switch {
-		case !ok:
-			r.close()
-			r.passToStable()
-			return false, nil
 		case err != nil:
 			return false, err
+		case !ok, divided && r.isolation == seglog.ReadCommitted && b.IsTransactional():
+			r.close()
+			r.passToStable()
+			if divided || !r.beginDivided() {
+				return false, nil
+			}
+			continue
 		case b.IsControl():
 			r.pass(b)
 			continue
@@ -149,10 +158,27 @@ func (r *reader) load() (bool, error) {
 	}
 }
 
+// beginDivided begins an iteration for a batch that the high watermark divides, which the usual one holds back. It
+// reports false if there can be none. That iteration ignores transactions, so a reader of committed records must leave
+// it at a transactional batch. The last stable offset never lies within such a batch.
+func (r *reader) beginDivided() bool {
+	end := r.end()
+	if r.position >= end || end != r.log.HighWatermark() || end == r.log.Offsets().End {
+		return false
+	}
+	r.watermark = end
+	r.next, r.stop = iter.Pull2(r.log.Batches(context.Background(), r.position, &seglog.IterOptions{Isolation: seglog.ReadLogEnd, To: end}))
+	return true
+}
+
 // pass moves behind a batch that has no more records to deliver. Its epoch counts all the same: a
 // new leader may begin with the marker of a transaction.
 func (r *reader) pass(b record.Batch) {
-	r.place = place{max(r.position, b.NextOffset()), b.LeaderEpoch()}
+	next := b.NextOffset()
+	if r.watermark > 0 {
+		next = min(next, r.watermark)
+	}
+	r.place = place{max(r.position, next), b.LeaderEpoch()}
 	r.epochs.add(epochRun{r.position - 1, r.place})
 }
 
