@@ -62,6 +62,7 @@ type model struct {
 	replicated seglog.OffsetRange // spans what AppendReplicated has written since the open
 	copies     int                // number of directory copies so far
 	emptied    bool               // an index was emptied, which is valid, so it is not rebuilt
+	cursor     cursorModel
 }
 
 func newModel(t *rapid.T, root string, remote *testkit.Remote) *model {
@@ -295,10 +296,16 @@ func (m *model) Truncate(t *rapid.T) {
 // cutFrom removes the batches that hold an offset or a later one.
 func (m *model) cutFrom(offset int64) {
 	m.batches = slices.DeleteFunc(m.batches, func(b modelBatch) bool { return b.last >= offset })
+	lowest := int64(0)
+	if n := len(m.batches); n > 0 {
+		lowest = m.batches[n-1].last + 1
+	}
+	m.cursor.truncated(lowest, offset)
 	m.end, m.replicated.Next = offset, min(m.replicated.Next, offset)
 }
 
 func (m *model) restart(offset int64) {
+	m.cursor.truncated(-1, offset)
 	m.batches, m.replicated = nil, seglog.OffsetRange{}
 	m.start, m.end, m.first = offset, offset, offset
 }
@@ -615,6 +622,24 @@ func (m *model) Records(t *rapid.T) {
 		n++
 	}
 	require.Len(t, want, n)
+}
+
+// readable returns what an iteration from the log start yields.
+func (m *model) readable(opts seglog.IterOptions) []seglog.Record {
+	return below(m.visible(m.start, opts.Control), opts.To)
+}
+
+// Cursor moves a cursor that stays open during the other actions.
+func (m *model) Cursor(t *rapid.T) {
+	if m.cursor.log != m.log || rapid.IntRange(0, 9).Draw(t, "new cursor") == 0 {
+		m.cursor.open(t, m.log, drawIterOptions(t, m.start, m.end, seglog.ReadUncommitted))
+	}
+	m.cursor.move(t, m.readable(m.cursor.opts), m.start, m.end, m.end)
+}
+
+func (m *model) Count(t *rapid.T) {
+	opts := drawIterOptions(t, m.start, m.end, seglog.ReadUncommitted)
+	requireCount(t, m.log, opts, m.readable(opts), m.start, m.end)
 }
 
 func (m *model) Batches(t *rapid.T) {

@@ -101,12 +101,13 @@ func (m tieredModel) DropRemoteSegments(t *rapid.T) {
 func (m tieredModel) ReadOnly(t *rapid.T) {
 	requireNeedsStore(t, m.log, nil)
 	reader := *m.model
+	reader.cursor = cursorModel{}
 	reader.log = testkit.OpenLog(t, m.dir, seglog.Options{ReadOnly: true, Remote: m.opts.Remote})
 	defer reader.log.Close()
 	m.Offload(t)
 	require.Equal(t, m.start, reader.log.Offsets().Start)
 	require.Equal(t, m.end, reader.log.Offsets().End)
-	for _, read := range rapid.Permutation([]func(*rapid.T){reader.Get, reader.Records, reader.Batches, reader.Read, reader.OffsetForTime}).Draw(t, "order") {
+	for _, read := range rapid.Permutation([]func(*rapid.T){reader.Get, reader.Records, reader.Batches, reader.Read, reader.OffsetForTime, reader.Cursor, reader.Count}).Draw(t, "order") {
 		read(t)
 	}
 }
