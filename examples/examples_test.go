@@ -45,3 +45,9 @@ func TestTheOffsetsStorePrintsWhatThePageSays(t *testing.T) {
 func TestAGroupGoesOnWhereItsLastRunHasStopped(t *testing.T) {
 	require.Equal(t, "orders 1: tea\n", secondRun(t, "group"))
 }
+
+func TestTheWriteAheadLogAndTheQueueContinueAfterARestart(t *testing.T) {
+	p := build(t, "wal")
+	require.Contains(t, p.finish("1\n2\n3\n4\n5\n6\n"), "job 5: sum 21\n")
+	require.Equal(t, outputOn(t, "library/write-ahead-log.md", "wal"), p.finish("7\n8\n"))
+}

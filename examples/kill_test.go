@@ -181,3 +181,30 @@ func TestWorkQueueSurvivesKills(t *testing.T) {
 	}
 	require.Empty(t, open)
 }
+
+func TestTheWriteAheadLogAndTheQueueSurviveKills(t *testing.T) {
+	p, lastJob, lastSum := build(t, "wal"), -1, 0
+	follow := func(line string) {
+		var start, job, sum int
+		if _, err := fmt.Sscanf(line, "replayed from offset %d: the sum is %d", &start, &sum); err == nil {
+			require.GreaterOrEqual(t, sum, lastSum, "a change was lost")
+			return
+		}
+		_, err := fmt.Sscanf(line, "job %d: sum %d", &job, &sum)
+		require.NoError(t, err, line)
+		if job != lastJob { // the last job may run again
+			require.Equal(t, lastJob+1, job)
+			require.Greater(t, sum, lastSum)
+		}
+		lastJob, lastSum = job, sum
+	}
+	for round := range *kills {
+		p.kill(func(int) string { return "1" }, func(n int, line string) bool {
+			follow(line)
+			return n >= moment(round)
+		})
+	}
+	for line := range strings.Lines(p.finish("1\n")) {
+		follow(line)
+	}
+}
