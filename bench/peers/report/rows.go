@@ -111,7 +111,7 @@ func Rows() []Row {
 		case strings.HasPrefix(w.ID, "truncate-"):
 			add(applications, w.ID, "inside", "ms", 1e6, false, "inside a batch")
 			add(applications, w.ID, "between", "ms", 1e6, false, "between batches")
-		case strings.HasPrefix(w.ID, "backward-"):
+		case strings.HasPrefix(w.ID, "backward-"), strings.HasPrefix(w.ID, "cursor-next-"), strings.HasPrefix(w.ID, "cursor-prev-"):
 			add(applications, w.ID, "rec/s", "krec/s", 1e3, true, "")
 		default:
 			add(applications, w.ID, "ns/op", "us", 1e3, false, "")

@@ -136,6 +136,7 @@ func (all *works) reads() {
 		all.add(name, p, times, "time-"+name, "look-up by time"+words)
 		all.add(name, p, scan, "scan-"+name, "scan"+words)
 		all.pages(name, p, words)
+		all.cursors(name, p, words)
 		if log.batch == 100 {
 			all.add(name, p, openClean, "open-clean", "open after a clean close")
 			all.add(name, p, drop, "drop", "drop the first half")
