@@ -3,6 +3,7 @@ package tiered_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -63,6 +64,48 @@ func TestUnavailableStoreReturnsARetriableError(t *testing.T) {
 			w.client.SetFaults(nil)
 			time.Sleep(time.Minute) // the requests that hang are cancelled
 			w.requireSameReads(w.tiered)
+		})
+	}
+}
+
+// Each step has its own context, and one that has failed can be repeated.
+func TestACursorContinuesAfterAnOutageOfTheStore(t *testing.T) {
+	for _, backward := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newTwins(t, 1, 400_000)
+			w.write(1_000, 20_000)
+			w.offload()
+			want := testkit.ReadAll(t, w.local, seglog.FromStart)
+			c := w.tiered.Cursor(nil)
+			defer c.Close()
+			step := c.Next
+			if backward {
+				step = c.Prev
+				slices.Reverse(want)
+			}
+			outages := map[simstore.Fault]error{simstore.Hang: context.DeadlineExceeded, simstore.Fail: seglog.ErrRemoteUnavailable}
+			try := func(limit time.Duration) bool {
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				return step(ctx)
+			}
+			fault, failures := simstore.Hang, 0
+			w.failReads(fault)
+			for _, r := range want {
+				if !try(map[simstore.Fault]time.Duration{simstore.Hang: time.Second, simstore.Fail: time.Hour}[fault]) {
+					require.ErrorIs(t, c.Err(), outages[fault])
+					w.client.SetFaults(nil)
+					time.Sleep(time.Minute) // the requests that hang are cancelled
+					require.True(t, try(time.Hour), "%v", c.Err())
+					fault, failures = simstore.Fail, failures+1
+					w.failReads(fault)
+				}
+				testkit.RequireSame(t, r, c.Record())
+			}
+			require.Greater(t, failures, 1)
+			w.client.SetFaults(nil)
+			require.False(t, try(time.Hour))
+			require.NoError(t, c.Err())
 		})
 	}
 }

@@ -203,6 +203,9 @@ func (c *Cursor) step(ctx context.Context, d direction) bool {
 	}
 	c.records, c.ctx.Context = nil, ctx
 	c.err = c.move(d)
+	if ctx.Err() != nil { // the reader of an offloaded segment may have kept that error for a later step
+		c.ahead = nowhere
+	}
 	if len(c.records) == 0 {
 		c.seen = max(c.seen, c.high)
 		return false
