@@ -134,7 +134,8 @@ func (l *Log) captureSettled() (c capture, err error) {
 func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.LastState()
-	c.state.Compaction = st.Compaction
+	st.EndErasure()
+	c.state.Compaction, c.state.Erasures = st.Compaction, st.Erasures
 	if l.opts.ReadOnly { // in a writable log, the stored values may be newer than the captured epoch
 		c.state.Epochs = st.Epochs
 		c.state.EpochMarks = st.Marks

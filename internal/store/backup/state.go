@@ -176,6 +176,8 @@ type Log struct {
 	LocalStart int64 `json:"local_start,omitempty"`
 	// Truncations is checkpoint.State.Truncations.
 	Truncations int64 `json:"truncations,omitempty"`
+	// Erasures is checkpoint.State.Erasures, rounded up to an even number.
+	Erasures int64 `json:"erasures,omitempty"`
 	// Manifest is the id of the log's manifest, and Change is the number of its last change that the files reflect.
 	Manifest int64 `json:"manifest,omitempty"`
 	Change   int64 `json:"change,omitempty"`
@@ -193,7 +195,7 @@ func (l *Log) State() checkpoint.State {
 	return checkpoint.State{
 		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
 		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
-		Compaction: l.Compaction, Epochs: l.Epochs, Marks: l.EpochMarks,
+		Compaction: l.Compaction, Epochs: l.Epochs, Marks: l.EpochMarks, Erasures: l.Erasures,
 	}
 }
 

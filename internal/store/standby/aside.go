@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/base/crc32c"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
@@ -87,10 +88,15 @@ func warnOfReplaced(log *slog.Logger, path, to string) {
 }
 
 // keepRecords keeps the end of a log. It keeps nothing of a partition that the store has since deleted, or of
-// offsets that it has deleted, tiered or compacted.
+// offsets that it has deleted, tiered or compacted. After an erasure it keeps nothing either, because the erased records
+// would look unshipped.
 func (a *aside) keepRecords(ctx context.Context, dir string) error {
 	stored, _ := a.follower.Local(dir)
 	if stored == nil || stored.Log == nil || !a.hasTopicOf(dir, stored) {
+		return nil
+	}
+	files := checkpoint.StateFiles{FS: a.FS, Dir: filepath.Join(a.Target, dir)}
+	if local, _ := files.Read(); local.Erasures < stored.Log.Erasures { // 0 if the state is lost
 		return nil
 	}
 	entries, err := a.FS.ReadDir(filepath.Join(a.Target, dir))
