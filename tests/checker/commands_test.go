@@ -27,8 +27,10 @@ var commands = []action{
 		w.maintain("pack", w.path(oneOf(w.random, "plain-0", "ledger-1", "compacted-0")), "--codec", oneOf(w.random, "lz4", "zstd"))
 	}},
 	{"trim", []string{"trim"}, (*world).trim},
-	{"erase a key that no record has", []string{"erase"}, func(w *world) {
-		w.run("erase", w.path("compacted-0"), "--key", "absent", "--yes")
+	{"erase", []string{"erase"}, (*world).eraseRecords},
+	{"erase, and then lose the disk", nil, func(w *world) {
+		w.eraseRecords()
+		w.loseDisk()
 	}},
 	{"kill and replay", []string{"replay"}, func(w *world) {
 		w.withoutAnswers(w.server.kill)

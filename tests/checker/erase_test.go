@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -97,6 +98,39 @@ func anyKey(random *rand.Rand) (string, func(*write) bool) {
 // isDueRefusal reports whether the text names a reason for which an erasure may be refused at any time.
 func isDueRefusal(text string) bool {
 	return strings.Contains(text, "is only in the remote store") || strings.Contains(text, "was set aside")
+}
+
+// eraseRecords erases one record by its offset, and one key.
+func (w *world) eraseRecords() {
+	p := oneOf(w.random, erasedPartitions...)
+	reads := slices.DeleteFunc(w.cat(w.server.url(), p.topic), func(r read) bool { return r.partition != p })
+	if r, ok := w.history.oneOfTheLast(w.random, reads); ok {
+		w.erase(func(w *write) bool { return w.id == r.id }, w.path(p.String()), "--offset", r.offset)
+	}
+	key, chooses := anyKey(w.random)
+	w.erase(chooses, w.path(compacted), "--key", key)
+	w.auditServer("the server after an erasure")
+}
+
+// erase runs the command through the server, or now and then on the directory of the stopped server.
+func (w *world) erase(chooses func(*write) bool, args ...any) {
+	stopped := w.cluster == nil && w.random.IntN(3) == 0
+	if stopped {
+		w.withoutAnswers(w.stop)
+		args = append(args, "--remote", storeURL)
+	}
+	e := w.history.beginErasure(chooses)
+	w.logf("  erase %v", args)
+	switch r := w.try("", "erase", append(args, "--yes")...); {
+	case r.status == 0:
+		e.end(true)
+		e.search(w.t, w.found, vfs.OS, w.server.dir, func(path string) bool { return strings.Contains(r.stdout, filepath.Base(path)) })
+	case !isDueRefusal(r.stderr):
+		w.abandon(wrongBehavior, "logtool erase %v: status %d\n%s", args, r.status, r.stderr)
+	}
+	if stopped {
+		w.start()
+	}
 }
 
 func (m *machine) eraseOffset(dir *seglog.Dir, random *rand.Rand) error {

@@ -40,6 +40,7 @@ func (w *world) rewriteLogs() {
 	w.run("reindex", w.anyPartition())
 	w.run("pack", w.path("ledger-1"), "--codec", "lz4")
 	w.run("compact", w.path("compacted-0"))
+	w.eraseRecords()
 }
 
 // changeCopy tries to change a standby's directory.

@@ -148,7 +148,7 @@ var clusterFaults = []clusterFault{
 		w.changeOffsets()
 		w.abortTransaction()
 	})},
-	{"command: trim, pack and compact", 1, afterCommand((*world).rewriteLogs)},
+	{"command: trim, pack, compact and erase", 1, afterCommand((*world).rewriteLogs)},
 	{"command: on a standby", 1, (*cluster).changeCopy},
 	{"failing disk: a partition", 1, failDisk((*world).loseOpenPartition)},
 	{"failing disk: settings", 1, failDisk((*world).zeroSettings)},
