@@ -156,9 +156,14 @@ func (v *verification) isLost(before *segmentCheck, hole segment.OffsetRange) bo
 	return len(now.log.Unexplained(since, hole)) > 0
 }
 
-// isIntended reports whether a gap comes from compaction or replication, and not from an accepted loss.
+// isIntended reports whether a gap comes from compaction, replication or an erasure, and not from an accepted loss.
 func (v *verification) isIntended(hole segment.OffsetRange) bool {
 	m := v.log.Manifest()
+	for _, cut := range m.Cuts { // erased offsets end a segment only after a truncation among them
+		if cut.Offset == hole.Next && v.log.State.Erasures > 0 {
+			return true
+		}
+	}
 	unexplained, repaired := m.Explain(manifest.Point{Truncations: m.Truncations}, hole)
 	return hole.Next <= v.CleanedTo || v.recorded && len(unexplained) == 0 && !repaired
 }

@@ -461,3 +461,33 @@ func TestTheListOfOffsetsIsBounded(t *testing.T) {
 	require.Len(t, res.Offsets, 10_000)
 	require.True(t, res.MoreOffsets)
 }
+
+func TestTheGapsOfAnErasureAllowTruncationsAndLookupsByTime(t *testing.T) {
+	t.Parallel()
+	victims := []int64{2, 3, 4, 6, 7}
+	for end := range int64(8) {
+		l := testkit.OpenLog(t, t.TempDir(), small)
+		for first := int64(0); first < 8; first += 2 {
+			batch := []seglog.Record{recordAt(first, victims), recordAt(first+1, victims)}
+			batch[0].Timestamp, batch[1].Timestamp = 100+first, 101+first
+			_, err := l.Append(batch, nil)
+			require.NoError(t, err)
+		}
+		erase(t, l, byKey(victim))
+		require.EqualValues(t, 5, testkit.OffsetForTime(t, l, 102))
+		_, found, err := l.OffsetForTime(106)
+		require.NoError(t, err)
+		require.False(t, found)
+
+		want := stored(t, l, testkit.Span(end, 7)...)
+		require.NoError(t, l.TruncateTo(end))
+		for _, l := range []*seglog.Log{testkit.OpenLog(t, testkit.Crash(t, l), small), l} {
+			require.Equal(t, want, stored(t, l))
+			require.Empty(t, testkit.Stats(t, l).Recovery.Missing)
+			fill(t, l, 1, 1)
+			require.Len(t, stored(t, l), len(want)+1)
+			testkit.CloseLog(t, l)
+			requireIntact(t, vfs.OS, l.Dir())
+		}
+	}
+}
