@@ -1,6 +1,7 @@
 package read_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ func requireCursorMatchesRecords(t *testing.T, l *seglog.Log, opts seglog.IterOp
 	walk(len(want)+2, -1)
 	for at, round := l.Offsets(), 0; round < 12; round++ {
 		offset := at.Start + random.Int64N(at.End-at.Start+1)
-		i, _ = slices.BinarySearchFunc(want, offset, func(r seglog.Record, offset int64) int { return int(r.Offset - offset) })
+		i, _ = slices.BinarySearchFunc(want, offset, func(r seglog.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
 		if round%2 == 0 {
 			check(c.Seek(ctx, offset))
 		} else {
