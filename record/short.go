@@ -1,5 +1,7 @@
 package record
 
+import "github.com/seglog/seglog/internal/base/hooks"
+
 // short is the fast path of nextV2 for a typical record: under 8 KiB, with varints of at most two
 // bytes. It decodes everything but headers without a function call, which halves the time. For any
 // other record, including a damaged one, it returns false without advancing, and nextV2 takes over.
@@ -70,10 +72,12 @@ func (it *Iterator) short(rec *Record) bool {
 	return true
 }
 
-// Fill is a fast path of Next, for a caller that holds many records. It decodes the next records into dst, and returns
+func init() { hooks.IteratorFill = (*Iterator).fillRecords }
+
+// fillRecords is a fast path of Next, for a caller that holds many records. It decodes the next records into dst, and returns
 // their number. It stops before any record that is left to Next: the last of the batch, one with headers, one whose
 // offset does not rise or is outside [from, to), and any unusual one. The result of Record is invalid afterwards.
-func (it *Iterator) Fill(dst []Record, from, to int64) int {
+func (it *Iterator) fillRecords(dst []Record, from, to int64) int {
 	if it.index == it.count || it.large || it.batch.legacy() {
 		return 0
 	}

@@ -4,15 +4,18 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/record"
 )
 
-// Count returns the number of records in the current batch, and whether they are control records. The number is -1 for
+func init() { hooks.ScannerCount = (*Scanner).countRecords }
+
+// countRecords returns the number of records in the current batch, and whether they are control records. The number is -1 for
 // a legacy wrapper.
 //
 // It reads only the header of a batch of magic 2 if the batch's offsets confirm the number, or if the batch is large.
 // Otherwise it verifies the checksum.
-func (c *Scanner) Count() (n int64, control bool, _ error) {
+func (c *Scanner) countRecords() (n int64, control bool, _ error) {
 	h, err := c.Header()
 	if err != nil {
 		return 0, false, err

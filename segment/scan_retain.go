@@ -1,12 +1,20 @@
 package segment
 
 import (
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/base/prefetch"
 	"github.com/seglog/seglog/record"
 )
 
 // This file has the buffers of a Scanner. Batches can only be found forwards, so a reader that goes backwards scans one
 // range at a time, and needs all batches of that range at once.
+
+func init() {
+	hooks.ScannerRetain = (*Scanner).retain
+	hooks.ScannerRetains = (*Scanner).retains
+	hooks.ScannerEndRetain = (*Scanner).endRetain
+	hooks.ScannerBelow = (*Scanner).prefetchBelow
+}
 
 // buffers is the memory that a Scanner reads into. Reset keeps it.
 type buffers struct {
@@ -16,7 +24,7 @@ type buffers struct {
 	used, limit int    // bytes; the limit is 0 unless batches are retained
 	overflowed  bool
 
-	wanted, wantedEnd uintptr // the part of the mapping that Below has yet to prefetch
+	wanted, wantedEnd uintptr // the part of the mapping that prefetchBelow has yet to prefetch
 }
 
 // room returns a buffer of n bytes for the next read. A new one has at least the given capacity.
@@ -37,18 +45,18 @@ func (b *buffers) retained(n int) []byte {
 	from := b.used
 	b.used += n
 	if b.used > len(b.slab) {
-		return make([]byte, n) // the next Retain enlarges the slab
+		return make([]byte, n) // the next retain enlarges the slab
 	}
 	return b.slab[from:b.used:b.used]
 }
 
-// Retain keeps the current batch and the following ones valid, also in other segments, until EndRetain. It ends the use
-// of the batches that were retained before. After reads of more than limit bytes, Retains reports false, and the
+// retain keeps the current batch and the following ones valid, also in other segments, until endRetain. It ends the use
+// of the batches that were retained before. After reads of more than limit bytes, retains reports false, and the
 // batches are invalid.
 //
 // If `until` is above the current position, it is the position of the first batch that the caller does not need. The
-// scanner then gets there in one read. It is meant only for package seglog, like EndRetain, Retains and Below.
-func (c *Scanner) Retain(limit int, until int64) {
+// scanner then gets there in one read.
+func (c *Scanner) retain(limit int, until int64) {
 	if c.used > len(c.slab) && len(c.slab) < limit {
 		c.slab = make([]byte, min(2*c.used, limit))
 	}
@@ -64,14 +72,14 @@ func (c *Scanner) Retain(limit int, until int64) {
 	}
 }
 
-// Retains reports whether the batches since Retain are still valid.
-func (c *Scanner) Retains() bool { return !c.overflowed }
+// retains reports whether the batches since retain are still valid.
+func (c *Scanner) retains() bool { return !c.overflowed }
 
-// EndRetain makes the next reads overwrite each other again.
-func (c *Scanner) EndRetain() { c.limit, c.overflowed = 0, false }
+// endRetain makes the next reads overwrite each other again.
+func (c *Scanner) endRetain() { c.limit, c.overflowed = 0, false }
 
-// Below is like Ahead, for a reader that goes backwards. It prefetches n more of the bytes before the retained batches.
-func (c *Scanner) Below(n int) {
+// prefetchBelow is like Ahead, for a reader that goes backwards. It prefetches n more of the bytes before the retained batches.
+func (c *Scanner) prefetchBelow(n int) {
 	if n = min(n, int(c.wantedEnd-c.wanted)); n > 0 {
 		prefetch.Bytes(c.wanted, n)
 		c.wanted += uintptr(n)

@@ -67,7 +67,7 @@ func (c *Cursor) readWindow(floor int64) error {
 	switch {
 	case err != nil:
 		return c.failed(err)
-	case !c.walk.scan.Retains():
+	case !retains(&c.walk.scan):
 		c.pieces, c.window.stride = c.pieces[:0], max((c.window.to-from)/2, 1)
 		return nil
 	}
@@ -92,7 +92,7 @@ func (c *Cursor) walkRange(from, floor int64) (next window, bytes int, _ error) 
 	w.to, w.opts.Follow, w.opts.SkipDamaged = c.window.to, false, true
 	c.singles.reset()
 	next.to = from
-	for w.scan.Retains() && w.next() {
+	for retains(&w.scan) && w.next() {
 		if w.err != nil {
 			if !skippable(w.err) {
 				return next, 0, w.err
@@ -124,7 +124,7 @@ func (c *Cursor) retain(base int64) {
 	if base == c.window.base {
 		until = c.window.position
 	}
-	c.walk.scan.Retain(retainedBytes, until)
+	retain(&c.walk.scan, retainedBytes, until)
 }
 
 // walkSingles adds a piece for the buffered batches of one record, and returns their size.

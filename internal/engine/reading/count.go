@@ -179,7 +179,7 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 				return part, 0, err
 			}
 		}
-		n, control, err := scan.Count()
+		n, control, err := countRecords(scan)
 		if err != nil {
 			return part, 0, err
 		}

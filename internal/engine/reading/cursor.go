@@ -248,7 +248,7 @@ func (c *Cursor) begin(d direction, from int64) *walk {
 	w.progress = progress{
 		log: c.log, ctx: &c.ctx, opts: c.opts, from: from, generation: c.view.Generation, phase: seeking, backward: d == backward,
 	}
-	w.scan.EndRetain()
+	endRetain(&w.scan)
 	if c.ahead != d {
 		c.ahead, c.most = d, firstPage
 		c.iterator.SetOptions(c.log.decodeOptions(false))

@@ -49,7 +49,7 @@ const fillRecords = 6
 // fill is the fast path of add. It takes up to n records of p that lie below the offset `to`, and returns their number.
 func (r *run) fill(it *record.Iterator, p *piece, n int, to int64) int {
 	first := len(r.records)
-	n = it.Fill(r.records[first:min(first+n, cap(r.records))], p.from, to)
+	n = decodeRecords(it, r.records[first:min(first+n, cap(r.records))], p.from, to)
 	if n > 0 {
 		r.records = r.records[:first+n]
 		p.from = r.records[first+n-1].Offset + 1
@@ -88,7 +88,7 @@ func (w *walk) piece() piece {
 // given position of the current batch.
 func (w *walk) prefetch(position, n int) {
 	if w.backward {
-		w.scan.Below(n)
+		prefetchBelow(&w.scan, n)
 	} else {
 		w.scan.Ahead(position)
 	}

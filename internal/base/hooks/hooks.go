@@ -1,0 +1,11 @@
+// Package hooks gives the engine private methods of public packages, which would otherwise have to become API.
+// The package of each method sets its variable to the method expression. Package reading asserts the types when it
+// is initialized.
+package hooks
+
+// Methods of record.Iterator and segment.Scanner.
+var (
+	IteratorFill any
+
+	ScannerCount, ScannerRetain, ScannerRetains, ScannerEndRetain, ScannerBelow any
+)
