@@ -17,8 +17,9 @@ import (
 )
 
 // tornState matches the description of a failed write that has torn a state file. Open then uses the other copy, and
-// Verify reports the damage. A crash cannot do that, because the file is one sector.
-var tornState = regexp.MustCompile(`write \S*seglog\.state\S* \S+: .* after \d+ bytes`)
+// Verify reports the damage. A crash cannot do that, because the file is one sector. Background work can move a fault
+// to another file than it was planned for, which only the errors after the fault then name.
+var tornState = regexp.MustCompile(`(?s)write \S*seglog\.state\S* \S+: .* after \d+ bytes|after \d+ bytes.*write \S*seglog\.state\S*: `)
 
 // RequireVerifyAgrees checks that Verify passes the log that a crash has left, unless Open refuses it or reports a
 // loss. It does not change the disk. A tiered log needs the options of its store.
