@@ -158,3 +158,19 @@ func TestABusyJournalOverwritesDeletedRecordsAtTheEndOfAHalf(t *testing.T) {
 		require.Equal(t, before, journalFile(t, disk))
 	})
 }
+
+func TestAnErasureFailsBeforeAnyChangeWhileAnEarlierJournalStays(t *testing.T) {
+	disk, _ := journaled(t, "a", "b")
+	cut := powerCut(disk)
+	second := &seglog.EraseOptions{Offsets: []seglog.OffsetRange{{First: 1, Next: 2}}}
+	l := testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: cut.FS(), SegmentIndexBytes: 1024})
+	_, err := l.Erase(t.Context(), second)
+	require.ErrorContains(t, err, "logtool replay", "b needs the journal")
+	require.Len(t, testkit.ReadAll(t, l, 0), 4)
+	require.NoError(t, l.Close())
+
+	d := testkit.OpenDir(t, "logs", journalOptions(cut))
+	_, err = testkit.Partition(t, d, "a", 0).Erase(t.Context(), second)
+	require.NoError(t, err)
+	require.Equal(t, []int{3, 4}, []int{countRecords(t, d, "a"), countRecords(t, d, "b")})
+}
