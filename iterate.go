@@ -58,7 +58,7 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 	return func(yield func(Record, error) bool) { l.reader.Records(ctx, from, opts.forReader(), yield) }
 }
 
-// RecordsBackward(ctx, FromStart, nil), with a break after ten records, yields the last ten.
+// RecordsBackward yields the last ten records if you pass FromStart and nil, and break after ten.
 //
 // It yields the same records as [Log.Records], but newest first. So it begins at the end of the log, or
 // below IterOptions.To, and `from` is where it stops. The caller owns the records; a [Cursor] copies none.
