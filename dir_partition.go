@@ -15,7 +15,6 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -385,12 +384,9 @@ func (p *partition) removeLater(delay time.Duration, paths ...string) {
 	p.dir.maintenance.removals.AddFiles(delay, paths...)
 }
 
-// removeDeletedPartitions ends the delay for the deleted partitions of p's topic.
+// removeDeletedPartitions ends the delay for the deleted partitions of all topics, since no erasure can name those.
 func (p *partition) removeDeletedPartitions() error {
-	return p.dir.maintenance.removals.RemoveDirsNow(func(name string) bool {
-		deleted, err := layout.ParseDir(name)
-		return err == nil && deleted.Topic == p.topic
-	})
+	return p.dir.maintenance.removals.RemoveDirsNow()
 }
 
 func (p *partition) otherReplicas() []int32 {

@@ -82,6 +82,9 @@ type EraseRemains struct {
 	// Until is when the last of those points expires in the store to which the log ships. The store's next clean-up
 	// then removes it. Until is zero if the log was not opened for shipping.
 	Until time.Time
+	// RestoredCopy is true if the directory was restored, and has not yet shipped to that store. All points of the
+	// store then have the records, also the latest.
+	RestoredCopy bool
 	// Replicas has the node ids of the other replicas of a Kafka partition.
 	Replicas []int32
 	// Files has the paths that Erase has left alone: files that were set aside and may have a record, other
@@ -97,6 +100,9 @@ func (r EraseRemains) Notes() (notes []string) {
 	}
 	for _, store := range r.Stores {
 		notes = append(notes, fmt.Sprintf("earlier restore points in %s, %s", store, until))
+	}
+	if r.RestoredCopy {
+		notes = append(notes, "the store from which this directory was restored, also its latest point")
 	}
 	for _, node := range r.Replicas {
 		notes = append(notes, fmt.Sprintf("the replica on node %d", node))

@@ -127,6 +127,7 @@ func (e *erasing) describeRemains() {
 		r.Stores, r.Until = []string{e.tiers.store}, to.Expiry()
 	} else {
 		r.Stores = slices.Concat(backup.ShippedTo(fsys, e.files.Path), backup.ShippedTo(fsys, parent))
+		r.RestoredCopy = backup.IsRestoredCopy(fsys, e.files.Path) || backup.IsRestoredCopy(fsys, parent)
 	}
 	partition, err := layout.ParseDir(name)
 	if err != nil {

@@ -196,13 +196,13 @@ func (q *Removals) RemoveAllNow() (some bool) {
 	return some
 }
 
-// RemoveDirsNow is like RemoveAllNow, but removes only the directories whose names match, and returns the errors.
-func (q *Removals) RemoveDirsNow(matches func(name string) bool) (err error) {
+// RemoveDirsNow is like RemoveAllNow, but removes only the directories, and returns the errors.
+func (q *Removals) RemoveDirsNow() (err error) {
 	q.mu.Lock()
 	waiting := slices.Clone(q.queue)
 	q.mu.Unlock()
 	for _, r := range waiting {
-		if !r.dir || !matches(filepath.Base(r.path)) {
+		if !r.dir {
 			continue
 		}
 		if failed := vfs.RemoveTree(q.FS, r.path); !errors.Is(failed, fs.ErrNotExist) {

@@ -146,3 +146,37 @@ func TestEraseRemovesTheJournalOfAKilledWriter(t *testing.T) {
 	require.Empty(t, filesWithErased(t, data))
 	require.Equal(t, "first\nlast\n", succeeds(t, "cat", filepath.Join(data, "t-0")))
 }
+
+func TestEraseRemovesADeletedTopicThatWaitsForItsRemoval(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
+	data := t.TempDir()
+	succeeds(t, "topics", "create", data, "kept")
+	succeeds(t, "topics", "create", data, "gone")
+	appendToErase(t, filepath.Join(data, "gone-0"))
+	s := startServing(t, data)
+	succeeds(t, "topics", "delete", "kafka://"+s.addr+"/gone", "--yes")
+	require.NotEmpty(t, filesWithErased(t, data))
+	stopped := t.TempDir()
+	succeeds(t, "topics", "create", stopped, "kept")
+	deleted, err := filepath.Glob(filepath.Join(data, "gone-0.*-delete"))
+	require.NoError(t, err)
+	require.NoError(t, os.CopyFS(filepath.Join(stopped, filepath.Base(deleted[0])), os.DirFS(deleted[0])))
+
+	for _, dir := range []string{data, stopped} {
+		succeeds(t, "erase", dir, "--topic", "*", "--key", keyToErase, "--yes")
+		require.Empty(t, filesWithErased(t, dir))
+	}
+}
+
+func TestEraseInARestoredCopyNamesItsStore(t *testing.T) {
+	data, restored, url := t.TempDir(), t.TempDir(), urlOfStore(t, t.TempDir())
+	succeeds(t, "topics", "create", data, "t")
+	appendToErase(t, filepath.Join(data, "t-0"))
+	succeeds(t, "backup", data, url)
+	succeeds(t, "restore", url, restored)
+	out := succeeds(t, "erase", filepath.Join(restored, "t"), "--key", keyToErase, "--yes")
+	require.Contains(t, out, "the store from which this directory was restored, also its latest point")
+	require.Empty(t, filesWithErased(t, restored))
+}

@@ -60,7 +60,7 @@ func (o *eraseOptions) mayHaveCopies(t logdir.Target) bool {
 	}
 	if t.Home != nil {
 		for _, other := range t.Home.Others {
-			if d, _ := layout.ParseDir(other.Name); d.Topic == t.Topic && d.State == layout.Deleted {
+			if d, _ := layout.ParseDir(other.Name); d.State == layout.Deleted {
 				return true
 			}
 		}

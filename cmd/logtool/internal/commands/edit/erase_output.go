@@ -127,6 +127,7 @@ type remains struct {
 func remainsOf(s *logdir.Selection, logs []erased) (r remains) {
 	for _, e := range logs {
 		r.Stores = append(r.Stores, e.Remains.Stores...)
+		r.RestoredCopy = r.RestoredCopy || e.Remains.RestoredCopy
 		r.Files = append(r.Files, e.Remains.Files...)
 		r.Replicas = slices.Concat(r.Replicas, e.Remains.Replicas, e.OtherReplicas())
 		if e.Remains.Until.After(r.Until) {
