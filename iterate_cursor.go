@@ -26,7 +26,8 @@ import (
 // IterOptions.To. Steps backwards wait only for the remote store.
 //
 // A cursor holds no lock and no file, so it delays neither retention, compaction, a truncation nor [Log.Close]. Its next
-// step sees what they have done. A step that fails does not move the cursor, so you can repeat it. Err has the cause:
+// step sees what they have done. A step that fails does not move the cursor, so you can repeat it. After a seek that
+// fails, the next step begins at the offset of that seek. Err has the cause:
 //
 //   - *OffsetError: the offset of a seek is outside the log, or the log start has moved past the cursor. If the start
 //     has moved less far, Prev ends there.
@@ -53,6 +54,7 @@ func (c *Cursor) Seek(ctx context.Context, offset int64) bool {
 }
 
 // SeekBefore moves to the last record below offset. Any offset above the readable records means the last of them.
+// One below the log start is an *OffsetError.
 func (c *Cursor) SeekBefore(ctx context.Context, offset int64) bool {
 	return c.usable() && c.c.SeekBefore(ctx, offset)
 }

@@ -28,12 +28,13 @@ import (
 //
 //   - Write: [Log.Append], [Log.AppendContext], [Log.AppendAsync], [Log.AppendBatch],
 //     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.Close].
-//   - Read: [Log.Get], [Log.Records], [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify],
-//     [Log.Refresh].
+//   - Read: [Log.Get], [Log.Records], [Log.RecordsBackward], [Log.Cursor], [Log.Count],
+//     [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify], [Log.Refresh].
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
 //     [Log.RecordsByKey].
 //   - Make smaller: [Log.DeleteBefore], [Log.ApplyRetention], [Log.Hold], [Log.Compact],
-//     [Log.Erase], [Log.Pack], [Log.Offload], [Log.Roll], [Log.TruncateTo].
+//     [Log.Erase], [Log.Pack], [Log.Offload], [Log.Roll], [Log.TruncateTo],
+//     [Log.TruncateFullyAndStartAt].
 //   - Transactions: [Log.EndTransaction], [Log.AbortTransaction], [Log.LastStableOffset].
 //   - Replicate and copy: [Log.AppendReplicated], [Log.SetHighWatermark],
 //     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup], [Log.Ship].
