@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -153,19 +154,22 @@ func TestGetWithMoreSegmentsThanMaxOpenSegments(t *testing.T) {
 	maps := segment.NewPlaces(1) != nil // not on Windows, nor with 32 bits
 
 	t.Run("needs no system calls or extra descriptors", func(t *testing.T) {
-		for _, readOnly := range []bool{false, true} {
-			l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, ReadOnly: readOnly, LookupBytes: 48 << 20})
-			getAll(t, l)
-			getAll(t, l)
-			calls := disk.Calls()
-			if getAll(t, l); maps {
-				require.Equal(t, calls, disk.Calls())
-				require.Less(t, disk.Open(), 1024+110)
+		// The clock stands still, because a read-only log looks for erasures at intervals.
+		synctest.Test(t, func(t *testing.T) {
+			for _, readOnly := range []bool{false, true} {
+				l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, ReadOnly: readOnly, LookupBytes: 48 << 20})
+				getAll(t, l)
+				getAll(t, l)
+				calls := disk.Calls()
+				if getAll(t, l); maps {
+					require.Equal(t, calls, disk.Calls())
+					require.Less(t, disk.Open(), 1024+110)
+				}
+				require.Len(t, testkit.ReadAll(t, l, 0), 2*manySegments)
+				testkit.CloseLog(t, l)
+				require.Zero(t, disk.Open()+disk.Mapped())
 			}
-			require.Len(t, testkit.ReadAll(t, l, 0), 2*manySegments)
-			testkit.CloseLog(t, l)
-			require.Zero(t, disk.Open()+disk.Mapped())
-		}
+		})
 	})
 	t.Run("limits mappings by LookupBytes", func(t *testing.T) {
 		const extraMappings = 50

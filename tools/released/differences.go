@@ -10,7 +10,7 @@ import (
 )
 
 // kinds are the only reasons for which the test of a release may fail.
-var kinds = []string{"corrected:", "wording:", "internal:", "timing:"}
+var kinds = []string{"corrected:", "wording:", "internal:", "timing:", "clock:"}
 
 // readTable returns the fields of each line of a file in .ci, without the comments.
 func readTable(root, name string, columns int) (rows [][]string, _ error) {
@@ -41,29 +41,39 @@ func readReleases(root string) (map[string]string, error) {
 	return commits, err
 }
 
-// readDifferences returns the tests of a version that must fail, and those that can fail by chance.
-func readDifferences(root, version string, commits map[string]string) (accepted, flaky []test, _ error) {
+// differences are the tests of one version that .ci/differences lists.
+type differences struct {
+	accepted []test // they must fail, unless they are also in `either`
+	either   []test // they fail only on a slow run
+	flaky    []test // they must pass in one of several runs
+}
+
+func readDifferences(root, version string, commits map[string]string) (d differences, _ error) {
 	rows, err := readTable(root, "differences", 5)
 	for _, row := range rows {
 		t := test{row[1], row[2]}
 		if !slices.Contains(kinds, row[3]) {
-			return nil, nil, fmt.Errorf(".ci/differences: the reason for %s must begin with one of %q", t, kinds)
+			return d, fmt.Errorf(".ci/differences: the reason for %s must begin with one of %q", t, kinds)
 		}
 		for v := range strings.SplitSeq(row[0], ",") {
 			if commits[v] == "" {
-				return nil, nil, fmt.Errorf(".ci/differences: %s is not a release", v)
+				return d, fmt.Errorf(".ci/differences: %s is not a release", v)
 			}
 			if v != version {
 				continue
 			}
-			if row[3] == "timing:" {
-				flaky = append(flaky, t)
-			} else {
-				accepted = append(accepted, t)
+			switch row[3] {
+			case "timing:":
+				d.flaky = append(d.flaky, t)
+			case "clock:":
+				d.either = append(d.either, t)
+				fallthrough
+			default:
+				d.accepted = append(d.accepted, t)
 			}
 		}
 	}
-	return accepted, flaky, err
+	return d, err
 }
 
 // with returns the tests that have an outcome, in order.

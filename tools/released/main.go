@@ -59,10 +59,11 @@ func run(o options, out io.Writer) error {
 	if commits[o.version] == "" {
 		return fmt.Errorf(".ci/releases has no version %s", o.version)
 	}
-	accepted, flaky, err := readDifferences(o.root, o.version, commits)
+	listed, err := readDifferences(o.root, o.version, commits)
 	if err != nil {
 		return err
 	}
+	accepted, flaky := listed.accepted, listed.flaky
 	if o.work == "" {
 		o.work, err = os.MkdirTemp("", "released")
 		if err != nil {
@@ -86,8 +87,8 @@ func run(o options, out io.Writer) error {
 			return err
 		}
 		chosen = slices.DeleteFunc(slices.Clone(chosen), func(dir string) bool {
-			listed := slices.ContainsFunc(accepted, func(t test) bool { return t.dir == dir })
-			return slices.Contains(whole, dir) && !listed
+			mustFail := slices.ContainsFunc(accepted, func(t test) bool { return t.dir == dir })
+			return slices.Contains(whole, dir) && !mustFail
 		})
 	}
 	report := func(some results) {
@@ -111,7 +112,8 @@ func run(o options, out io.Writer) error {
 	accepted = slices.DeleteFunc(accepted, func(t test) bool {
 		inOtherPart := slices.Contains(all, t.dir) && !slices.Contains(chosen, t.dir)
 		notMatched := o.pattern != "" && found[t] == nil
-		return inOtherPart || notMatched
+		wasFast := slices.Contains(listed.either, t) && !slices.Contains(found.with(failed), t)
+		return inOtherPart || notMatched || wasFast
 	})
 	fmt.Fprintf(out, "%s: %d tests passed, %d failed, %d were skipped\n", o.version, found.count(passed), found.count(failed), found.count(skipped))
 	if found.count(passed)+found.count(failed) == 0 && len(unchanged) == 0 {

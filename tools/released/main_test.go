@@ -76,6 +76,10 @@ func TestAChangeFailsUntilItsDifferencesAreListed(t *testing.T) {
 	require.ErrorContains(t, check(""), "TestFlaky, which")
 	t.Setenv("FAIL_ONCE", filepath.Join(t.TempDir(), "listed"))
 	require.NoError(t, check("0.1.0 . TestFlaky timing: a reason\n"))
+	t.Setenv("FAIL_ONCE", filepath.Join(t.TempDir(), "either"))
+	for range 2 { // it fails, and then passes
+		require.NoError(t, check("0.1.0 . TestFlaky clock: a reason\n"))
+	}
 
 	put("p.go", "package p\nvar Default = 8\n")
 	put("p_test.go", "package p\n") // today's tests hide the change
