@@ -332,6 +332,7 @@ func (x *indexCheck) hole(pos, end int64) error {
 
 // finish checks the remaining entries against the end of the log.
 func (x *indexCheck) finish() error {
+	x.s.ended = true
 	if x.File == nil {
 		if x.s.bytes == 0 {
 			return nil

@@ -50,6 +50,7 @@ type segmentCheck struct {
 	lastPos           int64 // position of the last batch
 	damagedFrom       int64 // first offset that may be unreadable, -1 if none
 	thinned           bool  // the segment has offset gaps, as after compaction
+	ended             bool  // all batches were read, so the remaining index entries point past the end
 	gone              bool  // removed before it could be opened
 	txns              txnCheck
 	err               error // error from the file system or the context
@@ -409,7 +410,7 @@ func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
 // with missing entries, or with entries past the end of the log. After a gap in the offsets, an entry that contradicts its batch stays
 // damage, because nothing else shows a wrong base offset in the last batch.
 func (s *segmentCheck) unlessRebuilt(of layout.Kind, p Problem) Problem {
-	blamesLog := of == layout.Log || (s.thinned && p.Kind == "index_position")
+	blamesLog := of == layout.Log || (s.thinned && !s.ended && p.Kind == "index_position")
 	if !blamesLog && p.Severity == Damage && s.left && !s.v.writer() {
 		p.Severity = Warning
 		p.Detail += "; the log was not closed, and the next open rebuilds this index"
