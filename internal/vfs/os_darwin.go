@@ -7,9 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFile uses F_FULLFSYNC, through package os, because fsync on macOS does not flush the drive's
-// cache.
-func syncFile(f *os.File) error { return f.Sync() }
+func syncFile(f *os.File) error { return fullSync(f) }
 
 // allocate reserves the blocks and then sets the length, because F_PREALLOCATE allocates space beyond
 // the end of the file without changing the file's length.

@@ -3,7 +3,6 @@ package vfs
 import (
 	"cmp"
 	"errors"
-	"io/fs"
 	"os"
 	"slices"
 	"unsafe"
@@ -12,15 +11,7 @@ import (
 )
 
 // syncFile uses fdatasync. fsync would also flush the file's timestamps, which need not be durable.
-func syncFile(f *os.File) error {
-	err := control(f, func(fd uintptr) error {
-		return retry(func() error { return unix.Fdatasync(int(fd)) })
-	})
-	if err != nil {
-		return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
-	}
-	return nil
-}
+func syncFile(f *os.File) error { return syncWith(f, unix.Fdatasync) }
 
 // Unlinked uses statx to request only the link count. fstat would also read the timestamps, and since
 // Linux 6.13 that forces the next write to update the inode.

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"runtime"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/seglog/seglog/internal/base/hooks"
 )
 
 // openFile rejects pipes, sockets and devices without opening them. Opening a pipe that has no writer
@@ -37,7 +40,26 @@ func syncDir(name string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return errors.Join(fullSync(dir), dir.Close())
+}
+
+// fullSync is fsync. On macOS, where fsync does not flush the drive's cache, package os uses F_FULLFSYNC instead.
+func fullSync(f *os.File) error {
+	if runtime.GOOS == "darwin" && hooks.SkipDriveFlush {
+		return syncWith(f, unix.Fsync)
+	}
+	return f.Sync()
+}
+
+// syncWith makes a system call on f, and reports an error as File.Sync does.
+func syncWith(f *os.File, call func(fd int) error) error {
+	err := control(f, func(fd uintptr) error {
+		return retry(func() error { return call(int(fd)) })
+	})
+	if err != nil {
+		return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
+	}
+	return nil
 }
 
 func diskSpace(dir string) (free, total int64, err error) {

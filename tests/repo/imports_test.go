@@ -28,7 +28,7 @@ var allowedImports = map[string][]string{
 		"internal/files/producerstate", "internal/engine/keyindex", "internal/files/manifest", "record", "segment", "internal/store/backup", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/files/partitionlist",
 		"internal/store/tier", "internal/vfs"},
 
-	"internal/vfs":                 {},
+	"internal/vfs":                 {"internal/base/hooks"},
 	"internal/files/layout":        {},
 	"internal/base/fields":         {},
 	"internal/engine/rewound":      {"internal/base/cuts", "record", "segment", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch", "internal/files/partitionlist", "internal/vfs"},

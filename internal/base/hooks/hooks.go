@@ -1,6 +1,6 @@
 // Package hooks gives the engine private methods of public packages, which would otherwise have to become API.
 // The package of each method sets its variable to the method expression. Package reading asserts the types when it
-// is initialized.
+// is initialized. It also has a switch that only tests set.
 package hooks
 
 // Methods of record.Iterator and segment.Scanner.

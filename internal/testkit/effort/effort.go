@@ -1,6 +1,7 @@
 // Package effort sizes tests by their [level.Level], which keeps a plain "go test ./..." short. A test package
-// that imports it also keeps its temporary files in memory. It imports no part of the product, so the tests of
-// every package can use it.
+// that imports it also does not wait for the drive: on Linux its temporary files are in memory, and on macOS a sync
+// does not flush the drive's cache. Of the product it imports only package hooks, so the tests of every package can
+// use it.
 package effort
 
 import (
@@ -16,6 +17,7 @@ import (
 
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
 
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/testkit/level"
 )
 
@@ -29,6 +31,7 @@ func init() {
 	}
 	debug.SetGCPercent(400) // test heaps are tiny, so the default would collect constantly
 	tempInMemory()
+	hooks.SkipDriveFlush = true
 }
 
 // stride is the distance between the cases that this run tries from a long list.
