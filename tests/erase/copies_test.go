@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -57,6 +58,28 @@ func TestWhatCompactionHasRemovedLeavesTheDiskToo(t *testing.T) {
 	require.NotEmpty(t, testkit.FilesWith(t, vfs.OS, root, secret))
 	require.Zero(t, erase(t, l, byKey(victim)).Records)
 	requireGone(t, vfs.OS, root)
+}
+
+// An earlier release drops the state's key for erasures, and so does the loss of the state.
+func TestAReaderNoticesAnErasureAfterTheStateHasLostTheLastOne(t *testing.T) {
+	t.Parallel()
+	l := testkit.OpenLog(t, t.TempDir(), small)
+	fill(t, l, 30, 1, 4)
+	erase(t, l, &seglog.EraseOptions{Offsets: []seglog.OffsetRange{{First: 20, Next: 21}}})
+	reader := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
+	_, err := reader.Get(4)
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
+
+	files := checkpoint.StateFiles{FS: vfs.OS, Dir: l.Dir()}
+	state, err := files.Read()
+	require.NoError(t, err)
+	state.Erasures = 0
+	require.NoError(t, files.Write(state))
+
+	erase(t, testkit.OpenLog(t, l.Dir(), small), byKey(victim))
+	_, err = reader.Get(4)
+	require.ErrorIs(t, err, seglog.ErrNoRecord)
 }
 
 func TestAReaderInAnotherProcessGivesUpTheOldFile(t *testing.T) {

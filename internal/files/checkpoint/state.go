@@ -6,6 +6,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -105,8 +106,13 @@ type State struct {
 // Erasing reports whether an erasure has begun, and has not yet told the readers that it is done.
 func (s State) Erasing() bool { return s.Erasures%2 == 1 }
 
-// BeginErasure makes Erasing true.
-func (s *State) BeginErasure() { s.Erasures |= 1 }
+// BeginErasure makes Erasing true. The number comes from the clock, so that it does not repeat after the key was
+// dropped or the state was lost.
+func (s *State) BeginErasure() {
+	if !s.Erasing() {
+		s.Erasures = max(s.Erasures, time.Now().UnixMilli()) | 1
+	}
+}
 
 // EndErasure makes Erasing false.
 func (s *State) EndErasure() { s.Erasures += s.Erasures % 2 }
