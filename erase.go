@@ -129,10 +129,11 @@ func (r EraseRemains) Notes() (notes []string) {
 //   - a record in an offloaded segment, for which the error also matches ErrOffloaded;
 //   - in a compacted log, the offset of a key's latest record while an older record of that key stays;
 //   - a writable log that ships to a store, but was opened without it;
-//   - a file that was set aside with both chosen and other records.
+//   - a file that was set aside with both chosen records and other readable ones. Damaged batches are not readable.
 //
 // Appends and reads continue. Erase waits for a running Compact or Pack, and ignores PauseCompaction. It reads each
 // segment that may have a match, and rewrites those that have one. If that is the active segment, it rolls first.
+// It needs free space for one segment and its indexes.
 // Without a key index, a search for keys reads the whole log, and so does a choice of offsets in a compacted log.
 func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error) {
 	e, began := &erasing{Log: l, ctx: ctx, options: *cmp.Or(opts, &EraseOptions{})}, time.Now()

@@ -216,6 +216,7 @@ func TestUpdateTopicSettingsChangesOnlyTheGivenKeys(t *testing.T) {
 	want("altered", stored)
 	require.Zero(t, d.TopicOptions("altered").FlushMessages)
 	require.ErrorIs(t, d.UpdateTopicSettings("stored", settings{"segment.ms": "6"}), seglog.ErrOption)
+	require.ErrorContains(t, d.UpdateTopicSettings("stored", settings{"segment.ms": "6"}), "segment.ms, want none but "+groups)
 	require.NoError(t, d.UpdateTopicSettings("stored", nil, groups))
 	require.NoError(t, d.Close())
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/engine/properties"
@@ -94,7 +95,8 @@ func (s *Set[O]) check(topic string, settings Settings) (O, Settings, error) {
 func (s *Set[O]) resolve(topic string, settings Settings) (o O, kept Settings, err error) {
 	if o, fixed := s.fixed[topic]; fixed {
 		if len(settings) > len(onlyGroups(settings)) {
-			err = &fault.OptionError{Field: "settings of " + topic, Value: "given", Want: "none: the program sets this topic in DirOptions.Topics"}
+			err = &fault.OptionError{Field: "settings of " + topic, Value: strings.Join(slices.Sorted(maps.Keys(settings)), ", "),
+				Want: "none but " + properties.RetentionGroups + ": the program sets this topic in DirOptions.Topics"}
 		} else if len(settings) > 0 {
 			_, err = s.owner.With(o, settings)
 		}

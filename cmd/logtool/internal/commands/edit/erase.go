@@ -184,6 +184,8 @@ func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans 
 		}
 		if err == nil {
 			plans = append(plans, erased{t, res})
+		} else if errors.Is(err, seglog.ErrCorrupt) {
+			return app.Hint(err, "logtool repair "+typed.ShellWord(t.Path)+" to see the possible repairs")
 		}
 		return err
 	})
@@ -229,7 +231,9 @@ func (o *eraseOptions) eraseAll(ctx context.Context, s *logdir.Selection, plans 
 		if failure == nil || res.matches() {
 			done = append(done, res)
 		}
-		if failure != nil && res.matches() {
+		if errors.Is(failure, seglog.ErrNoSpace) {
+			failure = app.Hint(failure, "the same command again, once the disk has room for one segment")
+		} else if failure != nil && res.matches() {
 			failure = app.Hint(failure, "the same command again, which completes the erasure")
 		}
 		if err = s.HandleError(ctx, plan.Target, failure); err != nil {

@@ -30,7 +30,7 @@ func (e erased) describe() (phrases []string) {
 		phrases = append(phrases, app.Plural(e.Deleted, "record", "records")+" below the log start")
 	}
 	for _, path := range e.Files {
-		phrases = append(phrases, "the file "+path+", which was set aside")
+		phrases = append(phrases, "the file "+path+", which was set aside, with any damaged batches in it")
 	}
 	return phrases
 }
