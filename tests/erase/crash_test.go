@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -202,8 +204,22 @@ func TestRetentionDoesNotAbortAnErasure(t *testing.T) {
 	}
 }
 
+// keepsNamesWhileOpen reports whether a removed file stays in its directory until it is closed, as under Wine.
+func keepsNamesWhileOpen(t *testing.T) bool {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "open")
+	f, err := vfs.OS.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	require.NoError(t, err)
+	defer f.Close()
+	require.NoError(t, vfs.OS.Remove(path))
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	return len(entries) > 0
+}
+
 func TestErasuresRunBesideAllOtherWork(t *testing.T) {
 	t.Parallel()
+	readersKeepFiles := keepsNamesWhileOpen(t)
 	opts := small
 	opts.CleanupPolicy, opts.KeyIndex = seglog.CleanupCompactDelete, true
 	l := testkit.OpenLog(t, t.TempDir(), opts)
@@ -250,7 +266,7 @@ func TestErasuresRunBesideAllOtherWork(t *testing.T) {
 				if err == nil {
 					_, err = l.Erase(ctx, byKey(key))
 				}
-				if left := testkit.FilesWith(t, vfs.OS, l.Dir(), key); err != nil || len(left) > 0 {
+				if left := testkit.FilesWith(t, vfs.OS, l.Dir(), key); err != nil || (len(left) > 0 && !readersKeepFiles) {
 					t.Errorf("%s: %v, and it is in %q", key, err, left)
 				}
 			}
@@ -259,6 +275,7 @@ func TestErasuresRunBesideAllOtherWork(t *testing.T) {
 	erasers.Wait()
 	stop()
 	others.Wait()
+	testkit.CloseLog(t, reader)
 	testkit.CloseLog(t, l)
 	requireGone(t, vfs.OS, l.Dir())
 	requireIntact(t, vfs.OS, l.Dir())
