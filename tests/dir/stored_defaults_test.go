@@ -215,8 +215,9 @@ func TestUpdateTopicSettingsChangesOnlyTheGivenKeys(t *testing.T) {
 	d = testkit.OpenDir(t, d.Path(), fixed)
 	want("altered", stored)
 	require.Zero(t, d.TopicOptions("altered").FlushMessages)
-	require.ErrorIs(t, d.UpdateTopicSettings("stored", settings{"segment.ms": "6"}), seglog.ErrOption)
-	require.ErrorContains(t, d.UpdateTopicSettings("stored", settings{"segment.ms": "6"}), "segment.ms, want none but "+groups)
+	refused := d.UpdateTopicSettings("stored", settings{"segment.ms": "6"})
+	require.ErrorIs(t, refused, seglog.ErrOption)
+	require.ErrorContains(t, refused, "segment.ms, want none but "+groups)
 	require.NoError(t, d.UpdateTopicSettings("stored", nil, groups))
 	require.NoError(t, d.Close())
 

@@ -151,7 +151,7 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	if others := t.OtherReplicas(); len(others) > 0 && losesRecords(r) {
 		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out of the log directory and let the broker fetch it again", logdir.NodesText(others), t.Name())
 	}
-	if o.app.Remote != nil && losesRecords(r) {
+	if o.app.Remote != nil && losesRecords(r) && len(r.InStore) == 0 {
 		o.app.Warnf("%s: the store lacks the lost records, or has them from before a repair, compaction, erasure or truncation; "+
 			"only a restore can read such a copy", t.Name())
 	}

@@ -1,0 +1,41 @@
+package verify_test
+
+import (
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/specimen"
+	"github.com/seglog/seglog/record"
+)
+
+func TestAnIndexEntryPastTheEndAfterACrashIsAWarningAlsoAfterAGap(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{IndexIntervalBytes: 1000, SegmentIndexBytes: 4096})
+	for range 30 {
+		_, err := l.Append([]seglog.Record{{Value: make([]byte, 100)}}, nil)
+		require.NoError(t, err)
+	}
+	crashed := t.TempDir()
+	require.NoError(t, os.CopyFS(crashed, os.DirFS(l.Dir())))
+
+	// The crash has kept the index, but only the batches before its first entry: those at offsets 0 and 2.
+	path := filepath.Join(crashed, specimen.FirstLog)
+	data, err := os.ReadFile(path)
+	require.NoError(t, err)
+	first, err := record.Summarize(data)
+	require.NoError(t, err)
+	binary.BigEndian.PutUint64(data[first.Size:], 2)
+	require.NoError(t, os.WriteFile(path, data[:2*first.Size], 0o600))
+
+	r, err := seglog.Verify(t.Context(), crashed, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	i := slices.IndexFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "index_position" })
+	require.GreaterOrEqual(t, i, 0, "%s", specimen.Lines(r))
+	require.Equal(t, seglog.Warning, r.Problems[i].Severity, "%s", r.Problems[i])
+}
