@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -179,4 +180,31 @@ func TestEraseInARestoredCopyNamesItsStore(t *testing.T) {
 	out := succeeds(t, "erase", filepath.Join(restored, "t"), "--key", keyToErase, "--yes")
 	require.Contains(t, out, "the store from which this directory was restored, also its latest point")
 	require.Empty(t, filesWithErased(t, restored))
+}
+
+func TestEraseRefusesAStoppedDirectoryThatAStandbyMayReplace(t *testing.T) {
+	data, url := t.TempDir(), urlOfStore(t, t.TempDir())
+	partition := filepath.Join(data, "t-0")
+	succeeds(t, "topics", "create", data, "t")
+	appendToErase(t, partition)
+	require.Zero(t, startServing(t, standbyArgs(data, url)...).stop())
+
+	refused := run(t, "erase", partition, "--key", keyToErase, "--remote", url, "--yes")
+	require.Equal(t, app.StatusFailed, refused.status)
+	require.Contains(t, refused.stderr, "a standby may take over")
+	require.Contains(t, refused.stderr, "start its server")
+	require.Equal(t, "one\n"+valueToErase+"\ntwo\n"+valueToErase+"\n", succeeds(t, "cat", partition))
+}
+
+func TestEraseShowsItsProgressOnATerminal(t *testing.T) {
+	data := t.TempDir()
+	partition := filepath.Join(data, "t-0")
+	succeeds(t, "topics", "create", data, "t")
+	appendToErase(t, partition)
+	var stderr bytes.Buffer
+	terminal := app.Env{Stderr: &stderr, StderrTerminal: true, Now: tickingClock(time.Second)}
+	require.Zero(t, runIn(t, terminal, "erase", partition, "--key", keyToErase, "--yes").status)
+	require.Regexp(t, `searching .*t-0 +\d+% of`, stderr.String())
+	require.Regexp(t, `erasing from .*t-0 +\d+% of`, stderr.String())
+	require.NotContains(t, stderr.String(), keyToErase)
 }
