@@ -47,3 +47,31 @@ func TestReadersOfCommittedRecordsCrossSegments(t *testing.T) {
 		}
 	}
 }
+
+// After an open, a log no longer knows which ended transactions have their marker above the high watermark. The last
+// stable offset can then lie within a batch of such a transaction.
+func TestReadersOfCommittedRecordsReachAHighWatermarkWithinATransaction(t *testing.T) {
+	for end, want := range map[string][]int64{"commit:1": {0, 1, 2}, "abort:1": {0}} {
+		h := testkit.NewTxnHistory(t).Run("d:before t1:a,b,c,d " + end + " d:after")
+		l := testkit.Reopen(t, h.Log, seglog.Options{Replicated: true})
+		_, err := l.SetHighWatermark(3)
+		require.NoError(t, err)
+		stable, err := l.LastStableOffset()
+		require.NoError(t, err)
+		require.EqualValues(t, 3, stable)
+
+		o := seglog.IterOptions{Isolation: seglog.ReadCommitted}
+		require.Equal(t, reversed(want), requireBackwardMatchesForward(t, l, 0, o), end)
+		require.EqualValues(t, len(want), countOf(t, l, 0, &o), end)
+		_, found, err := l.LatestByKey(t.Context(), []byte("b"))
+		require.NoError(t, err)
+		require.Equal(t, end == "commit:1", found)
+		c := openCursor(t, l, &o)
+		got := stepped(t, c, c.Next)
+		require.Equal(t, want, got, end)
+
+		_, err = l.SetHighWatermark(l.Offsets().End)
+		require.NoError(t, err)
+		require.Equal(t, testkit.Committed(t, l), append(got, stepped(t, c, c.Next)...), end)
+	}
+}

@@ -407,7 +407,7 @@ func (w *walk) takeBatch() error {
 			until = min(until, limit)
 		}
 		if b.LastOffset() >= w.from {
-			leftOut, err := w.leftOut(b)
+			leftOut, err := w.leftOut(b, until)
 			if err != nil {
 				return err
 			}
@@ -422,8 +422,8 @@ func (w *walk) takeBatch() error {
 }
 
 // leftOut reports whether b must be skipped, because it belongs to an aborted transaction and the
-// walk is ReadCommitted. The caller has acquired the scanner's segment.
-func (w *walk) leftOut(b record.Batch) (bool, error) {
+// walk is ReadCommitted. Only its records below until are wanted. The caller has acquired the scanner's segment.
+func (w *walk) leftOut(b record.Batch, until int64) (bool, error) {
 	if w.opts.Isolation != Committed || !b.IsTransactional() || b.IsControl() {
 		return false, nil
 	}
@@ -432,7 +432,7 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 			return false, t.Err()
 		}
 	}
-	if !w.aborted.Knows(b) {
+	if !w.aborted.Knows(b, until) {
 		from := b.BaseOffset()
 		if w.backward { // the following walks need the lower offsets
 			from = w.scan.Segment().Base()
@@ -440,7 +440,7 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 		if err := w.collectAborted(from, max(w.to, b.NextOffset())); err != nil {
 			return false, err
 		}
-		if !w.aborted.Knows(b) {
+		if !w.aborted.Knows(b, until) {
 			return false, errNotVisible // a truncation removed the marker, so b's transaction is open again
 		}
 	}

@@ -23,9 +23,9 @@ func byProducer(a, b segment.AbortedTxn) int {
 	return cmp.Or(cmp.Compare(a.ProducerID, b.ProducerID), cmp.Compare(a.LastOffset, b.LastOffset))
 }
 
-// Knows reports whether b is within the offset range that was collected.
-func (a *Aborted) Knows(b record.Batch) bool {
-	return a.from <= b.BaseOffset() && b.LastOffset() < a.to
+// Knows reports whether the collected range has the first offset of b, and all its offsets below until.
+func (a *Aborted) Knows(b record.Batch, until int64) bool {
+	return a.from <= b.BaseOffset() && b.BaseOffset() < a.to && min(b.NextOffset(), until) <= a.to
 }
 
 // Forget resets the range to empty, but keeps the allocated memory for reuse.
