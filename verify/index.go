@@ -103,6 +103,11 @@ func (e *entries) begin() error {
 	if e.File == nil {
 		return nil
 	}
+	if e.s.left {
+		if err := e.PadSingleZero(); err != nil {
+			return err
+		}
+	}
 	if err := e.form(); err != nil {
 		return err
 	}

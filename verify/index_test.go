@@ -39,3 +39,18 @@ func TestAnIndexEntryPastTheEndAfterACrashIsAWarningAlsoAfterAGap(t *testing.T) 
 	require.GreaterOrEqual(t, i, 0, "%s", specimen.Lines(r))
 	require.Equal(t, seglog.Warning, r.Problems[i].Severity, "%s", r.Problems[i])
 }
+
+func TestAnIndexOfOneZeroEntryAfterACrashIsPadding(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{SegmentIndexBytes: 4096})
+	_, err := l.AppendReplicated(testkit.BatchAt(t, record.BuilderOptions{BaseOffset: 3}, seglog.Record{Offset: 3}), nil)
+	require.NoError(t, err)
+	crashed := t.TempDir()
+	require.NoError(t, os.CopyFS(crashed, os.DirFS(l.Dir())))
+	require.NoError(t, os.WriteFile(filepath.Join(crashed, "00000000000000000000.index"), make([]byte, 8), 0o600))
+	require.FileExists(t, filepath.Join(crashed, specimen.FirstLog))
+
+	r, err := seglog.Verify(t.Context(), crashed, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	require.Zero(t, r.Damage, "%s", specimen.Lines(r))
+	require.EqualValues(t, 1, r.Records)
+}

@@ -76,6 +76,18 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 	return nil
 }
 
+// PadSingleZero counts a single all-zero entry as padding too. A crash can leave such a file.
+func (e *Reader) PadSingleZero() error {
+	if e.Count != 1 {
+		return nil
+	}
+	used, err := e.used()
+	if err == nil && used == 0 {
+		e.Count, e.Padding = 0, e.Padding+1
+	}
+	return err
+}
+
 // Of returns a Reader for all entries of the open file f, which has the given length. Trailing
 // all-zero entries count as padding. Closing the Reader closes f.
 func Of(f vfs.File, name string, size int, length int64) (*Reader, error) {
