@@ -18,6 +18,7 @@ type Disk struct {
 	crash  *crashfs.FS
 	fault  *faultfs.FS
 	origin string
+	armed  *faultfs.Fault // the fault of a disk that Faults has yielded
 }
 
 // DiskOptions describe a disk. The zero value is a large one of a unix system.
@@ -63,7 +64,12 @@ func (p pagedFS) ReadDir(name string) ([]fs.DirEntry, error) {
 
 // String says how the disk came to be: of which of a number of states after a
 // power loss it is, or what is going to fail on it.
-func (d *Disk) String() string { return d.origin }
+func (d *Disk) String() string {
+	if d.armed != nil {
+		return "disk with the fault " + d.armed.On(d.fault).String()
+	}
+	return d.origin
+}
 
 // States returns at most limit of the disks that a power loss now may leave, no
 // two alike; what happens to d afterwards has no influence on them. If there are

@@ -114,7 +114,7 @@ func (d *Disk) Failed() int { return d.fault.Fired() }
 //
 // The workload must go on to its end whatever fails, and make the same calls in the
 // same order each time until something does. Where work in the background changes
-// the order, now and then another call than the one named will fail.
+// the order, now and then another call fails. String names that call once it has failed.
 func Faults(disk *Disk, workload func(*Disk)) iter.Seq[*Disk] {
 	crash := disk.crash.Kill()
 	return func(yield func(*Disk) bool) {
@@ -123,7 +123,8 @@ func Faults(disk *Disk, workload func(*Disk)) iter.Seq[*Disk] {
 			workload(&Disk{crash: copied, fault: f, origin: "disk without a fault"})
 		})
 		for fault := range faultfs.Faults(calls) {
-			d := newDisk(crash.Kill(), "disk with the fault "+fault.String())
+			d := newDisk(crash.Kill(), "")
+			d.armed = &fault
 			fault.Arm(d.fault)
 			if !yield(d) {
 				return

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,12 +15,17 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/verify"
 )
 
 // tornState matches the description of a failed write that has torn a state file. Open then uses the other copy, and
-// Verify reports the damage. A crash cannot do that, because the file is one sector. Background work can move a fault
-// to another file than it was planned for, which only the errors after the fault then name.
-var tornState = regexp.MustCompile(`(?s)write \S*seglog\.state\S* \S+: .* after \d+ bytes|after \d+ bytes.*write \S*seglog\.state\S*: `)
+// Verify reports the damage. A crash cannot do that, because the file is one sector.
+var tornState = regexp.MustCompile(`write \S*seglog\.state\S* \S+: .* after \d+ bytes`)
+
+// removedTxnIndex matches the description of a failed fsync of a transaction index, or of its directory. The log removes
+// that index, and rebuilds it for the next reader of committed records. Until then Verify reports it, because Kafka would
+// not rebuild it.
+var removedTxnIndex = regexp.MustCompile(`sync (dir \S+|\S*\.txnindex): `)
 
 // RequireVerifyAgrees checks that Verify passes the log that a crash has left, unless Open refuses it or reports a
 // loss. It does not change the disk. A tiered log needs the options of its store.
@@ -31,6 +37,10 @@ func RequireVerifyAgrees(t testing.TB, disk *logtest.Disk, path, what string, ch
 	report, failed := seglog.Verify(context.Background(), path, seglog.VerifyOptions{FS: disk.FS(), Jobs: 1})
 	unborn := errors.Is(failed, fs.ErrNotExist) || errors.Is(failed, seglog.ErrNotALog)
 	if report.Damage == 0 && (failed == nil || unborn) {
+		return
+	}
+	otherDamage := func(p seglog.Problem) bool { return p.Severity == verify.Damage && p.Kind != "txnindex_missing" }
+	if failed == nil && removedTxnIndex.MatchString(what) && !slices.ContainsFunc(report.Problems, otherDamage) {
 		return
 	}
 	opts := seglog.Options{FS: disk.Kill().FS(), SegmentIndexBytes: 4096}

@@ -44,6 +44,7 @@ type FS struct {
 		rules  []*rule
 		calls  int
 		fired  int
+		first  Call // the first call that a rule has affected
 		record bool
 		trace  []Call
 		open   int
@@ -196,6 +197,9 @@ func (f *FS) judge(c Call) (Call, outcome) {
 		}
 	}
 	if !decided.isNothing() {
+		if f.mu.fired == 0 {
+			f.mu.first = c
+		}
 		f.mu.fired++
 	}
 	return c, decided

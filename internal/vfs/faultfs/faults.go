@@ -19,6 +19,16 @@ func (f Fault) String() string { return f.Call.String() + ": " + f.What }
 // rule identifies the call by its number.
 func (f Fault) Arm(fsys *FS) { f.arm(fsys) }
 
+// On returns the fault with the call that it has hit on fsys, if any. Background work can change the order of calls.
+func (f Fault) On(fsys *FS) Fault {
+	fsys.mu.Lock()
+	defer fsys.mu.Unlock()
+	if fsys.mu.fired > 0 {
+		f.Call = fsys.mu.first
+	}
+	return f
+}
+
 // Faults yields, for each of the calls, every way in which that call can fail:
 //
 //	every kind but Unmap    EIO
