@@ -153,9 +153,11 @@ func (c *capture) addStoredState() {
 }
 
 // valid reports whether the bytes of the captured segments are unchanged. Closing the log invalidates
-// the capture, because recovery may truncate the log when it is reopened.
+// the capture, because recovery may truncate the log when it is reopened. So does any change after which the
+// names of the captured files can lead to other files.
 func (f captureFiles) valid() bool {
-	return f.log.generation() == f.view.Generation && f.log.closed() == f.closed && f.log.life.next.Load() == nil
+	l := f.log
+	return l.generation() == f.view.Generation && l.closed() == f.closed && l.life.next.Load() == nil && !l.life.deleted.Load()
 }
 
 // folder lists the files for a backup. If the argument `grown` is true, it lists only the active

@@ -126,6 +126,9 @@ func (p *partition) renameLocked() (PartitionInfo, error) {
 	if err := p.dir.opts.FS.Rename(p.path, p.dir.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return PartitionInfo{}, err
 	}
+	if l := p.log.Load(); l != nil {
+		l.life.deleted.Store(true)
+	}
 	p.gone = true
 	p.setPhase(phaseAbsent)
 	return PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted}, nil

@@ -113,6 +113,8 @@ type life struct {
 	// that wait for durability keep waiting, and they continue on next, the partition's following log.
 	offline, resumes atomic.Bool
 	next             atomic.Pointer[Log]
+	// deleted is set when a Dir has deleted the log, before a new partition can take its path.
+	deleted atomic.Bool
 }
 
 const (

@@ -465,6 +465,8 @@ func (l *Log) restartLocked(offset int64) error {
 
 // replaceAll removes the old segments, and creates an empty segment at offset.
 func (l *Log) replaceAll(old []*segment.Segment, offset int64) (*segment.Segment, error) {
+	// The new segment may get the name of an old one. This invalidates the captures that would open it by that name.
+	l.publish(func(v *view) { v.Generation++ })
 	if err := removeBackwards(old); err != nil {
 		return nil, err
 	}
