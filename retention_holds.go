@@ -56,6 +56,9 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 
 // Advance moves the hold to offset, which releases the records below offset. The offset may be beyond
 // the log end. A hold never moves backwards.
+//
+// A hold also keeps markers and aborted records. So in a log with transactions and Options.MaxBytes, read with
+// IterOptions.Control and advance past each marker, or the log can stay full.
 func (h *Hold) Advance(offset int64) { h.hold.Advance(offset) }
 
 // Release ends the hold. A second call does nothing.

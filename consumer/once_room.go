@@ -71,6 +71,8 @@ func (l *loop) awaitRoom(ctx context.Context, full *fullError) error {
 		case !errors.Is(err, context.DeadlineExceeded):
 			return err
 		case !reported:
+			l.c.logger().Warn("a processor waits for room in its output", "group", l.processor.Group,
+				"topic", full.partition.Topic, "partition", full.partition.Partition, "cause", err)
 			l.c.commitFailed(full.error)
 		}
 	}

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -140,10 +141,11 @@ func TestOnlyWhatFollowsTheLastCommitIsReleased(t *testing.T) {
 }
 
 // copyOrders runs a processor that copies each order with so many more bytes, and counts the runs of its function.
-func (p plant) copyOrders(ctx context.Context, padding int, runs *int) <-chan error {
+func (p plant) copyOrders(ctx context.Context, padding int, runs *int, logged io.Writer) <-chan error {
 	done := make(chan error, 1)
+	processor := Processor{ID: "p", Group: "g", Topics: []string{"orders"}, Consumer: Options{Logger: slog.New(slog.NewTextHandler(logged, nil))}}
 	go func() {
-		done <- ExactlyOnce(ctx, p.coordinator, Processor{ID: "p", Group: "g", Topics: []string{"orders"}}, func(_ context.Context, in []Record, o *Output) error {
+		done <- ExactlyOnce(ctx, p.coordinator, processor, func(_ context.Context, in []Record, o *Output) error {
 			*runs++
 			for _, r := range in {
 				o.Append("out", 0, seglog.Record{Key: make([]byte, padding), Value: r.Value})
@@ -167,7 +169,8 @@ func TestExactlyOnceWaitsForRoomInItsOutput(t *testing.T) {
 			end, runs := p.log(out).Offsets().End, 0
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			done := p.copyOrders(ctx, 10, &runs)
+			var logged strings.Builder
+			done := p.copyOrders(ctx, 10, &runs, &logged)
 			time.Sleep(10 * time.Minute)
 			require.Empty(t, done)
 
@@ -179,6 +182,8 @@ func TestExactlyOnceWaitsForRoomInItsOutput(t *testing.T) {
 			stop()
 			require.ErrorIs(t, <-done, context.Canceled)
 			require.Equal(t, 1, runs)
+			require.Equal(t, 1, strings.Count(logged.String(), "waits for room"))
+			require.Regexp(t, "advance the hold|makes room when it commits", logged.String())
 			require.EqualValues(t, 6, p.committed(orders))
 			reader := p.assigned(Options{Isolation: seglog.ReadCommitted}, out)
 			defer p.closeConsumer(reader)
@@ -205,7 +210,7 @@ func TestExactlyOnceFailsIfNobodyCanMakeRoom(t *testing.T) {
 				require.NoError(t, p.dir.AlterTopic("out", map[string]string{"cleanup.policy": c.policy, "max.message.bytes": "4000"}))
 				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 				defer stop()
-				require.ErrorIs(t, <-p.copyOrders(ctx, c.padding, new(int)), seglog.ErrFull)
+				require.ErrorIs(t, <-p.copyOrders(ctx, c.padding, new(int), io.Discard), seglog.ErrFull)
 				require.EqualValues(t, -1, p.committed(orders))
 			})
 		})

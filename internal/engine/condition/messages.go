@@ -115,6 +115,7 @@ var messages = map[string]treatment{
 	"transaction timed out":                                        notice,
 	"transaction has been open for a long time":                    notice,
 	"a subscribed topic does not exist; the consumer waits for it": notice,
+	"a processor waits for room in its output":                     notice,
 	"a consumer has reset its position":                            notice, // the loss or the deletion has its own line
 	"expelled a member":                                            notice,
 	"cannot bring the share groups up to date":                     recent(Logged),
