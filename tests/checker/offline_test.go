@@ -145,7 +145,11 @@ func (m *machine) verifyOffline() {
 }
 
 func (m *machine) checkNoAlarm(dir *seglog.Dir) {
-	m.must(dir.Load(m.t.Context(), nil))
+	m.must(dir.Load(m.t.Context(), func(p seglog.LoadProgress) {
+		if p.Err != nil {
+			m.found.add(wrongBehavior, "%s-%d of a healthy directory does not open: %v", p.Topic, p.Partition, p.Err)
+		}
+	}))
 	for _, p := range dir.HealthProblems() {
 		if strings.Contains(p.Text, "lost") || strings.Contains(p.Text, "missing") {
 			m.found.add(wrongBehavior, "a healthy directory reports: %s", p.Text)

@@ -63,9 +63,13 @@ func TestReadersOfCommittedRecordsReachAHighWatermarkWithinATransaction(t *testi
 		o := seglog.IterOptions{Isolation: seglog.ReadCommitted}
 		require.Equal(t, reversed(want), requireBackwardMatchesForward(t, l, 0, o), end)
 		require.EqualValues(t, len(want), countOf(t, l, 0, &o), end)
-		_, found, err := l.LatestByKey(t.Context(), []byte("b"))
-		require.NoError(t, err)
-		require.Equal(t, end == "commit:1", found)
+		//lint:ignore SA1019 The deprecated KeyTable must keep working.
+		table := seglog.NewKeyTable(l, 1<<20)
+		for _, latest := range []func(context.Context, []byte) (seglog.Record, bool, error){l.LatestByKey, table.Latest} {
+			_, found, err := latest(t.Context(), []byte("b"))
+			require.NoError(t, err)
+			require.Equal(t, end == "commit:1", found)
+		}
 		c := openCursor(t, l, &o)
 		got := stepped(t, c, c.Next)
 		require.Equal(t, want, got, end)
