@@ -117,7 +117,7 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 		return CompactResult{}, fmt.Errorf("compact: %w", &OptionError{Field: "CleanupPolicy", Value: policy.String(), Want: "compact or compact,delete"})
 	}
 	if l.view.Load().Remote != nil { // a removed tombstone would bring back the remote records of its key
-		return CompactResult{}, fmt.Errorf("compact: %w: the log has remote segments; see Options.RemoteDeleteOnDisable", ErrOffloaded)
+		return CompactResult{}, fmt.Errorf("compact: %w: the log has remote segments, which Options.RemoteDeleteOnDisable removes once no group or hold needs them", ErrOffloaded)
 	}
 	if err := inRange("SegmentBytes", opts.SegmentBytes, 0, math.MaxInt64); err != nil {
 		return CompactResult{}, fmt.Errorf("compact: %w", err)

@@ -23,7 +23,8 @@ import (
 //
 // A cursor is no snapshot. At the end, Next returns false, and continues later with the records that have become
 // readable. With IterOptions.Follow, Next, Seek and First wait for a record instead, unless they have reached
-// IterOptions.To. Steps backwards wait only for the remote store.
+// IterOptions.To. Steps backwards wait only for the remote store. If the high watermark is lowered, a cursor may
+// still return the records that it has read ahead.
 //
 // A cursor holds no lock and no file, so it delays neither retention, compaction, a truncation nor [Log.Close]. Its next
 // step sees what they have done. A step that fails does not move the cursor, so you can repeat it. After a seek that
