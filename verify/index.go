@@ -200,6 +200,11 @@ const maxAlike = 100
 
 // bad reports a problem in entry i, which refers to the given offset.
 func (e *entries) bad(severity Severity, kind string, i, offset int64, detail string, args ...any) error {
+	return e.badTo(e.s.emit, severity, kind, i, offset, detail, args...)
+}
+
+// badTo is like bad, and passes the problem to emit.
+func (e *entries) badTo(emit func(layout.Kind, Problem) error, severity Severity, kind string, i, offset int64, detail string, args ...any) error {
 	if e.alike == nil {
 		e.alike = map[string]int{}
 	}
@@ -207,7 +212,7 @@ func (e *entries) bad(severity Severity, kind string, i, offset int64, detail st
 	if e.alike[kind] > maxAlike {
 		return nil
 	}
-	return e.s.emit(e.of, Problem{
+	return emit(e.of, Problem{
 		Severity: severity, Kind: e.kind + "_" + kind, File: e.Name,
 		Position: i * int64(e.Size), Offset: offset, Entry: int(i), Detail: fmt.Sprintf(detail, args...),
 	})
@@ -299,7 +304,11 @@ func (x *indexCheck) batch(pos, begins int64, b record.Batch) error {
 		case x.entry.value < pos:
 			err = x.bad(Damage, "position", x.next-1, x.entry.key, "position %d does not start a batch", x.entry.value)
 		case begins > x.entry.key:
-			err = x.bad(Damage, "position", x.next-1, x.entry.key, "offset %d is below the batch at position %d, which begins at %d",
+			emit := x.s.emit
+			if x.s.thinned { // this stays damage after a crash, because nothing else shows a base offset that is too high
+				emit = x.s.emitUnchanged
+			}
+			err = x.badTo(emit, Damage, "position", x.next-1, x.entry.key, "offset %d is below the batch at position %d, which begins at %d",
 				x.entry.key, pos, begins)
 		}
 		if err != nil {
@@ -337,7 +346,6 @@ func (x *indexCheck) hole(pos, end int64) error {
 
 // finish checks the remaining entries against the end of the log.
 func (x *indexCheck) finish() error {
-	x.s.ended = true
 	if x.File == nil {
 		if x.s.bytes == 0 {
 			return nil

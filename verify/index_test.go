@@ -54,3 +54,21 @@ func TestAnIndexOfOneZeroEntryAfterACrashIsPadding(t *testing.T) {
 	require.Zero(t, r.Damage, "%s", specimen.Lines(r))
 	require.EqualValues(t, 1, r.Records)
 }
+
+// A power cut can keep an entry from before a truncation, which then points into a later batch.
+func TestAnIndexEntryInsideABatchAfterACrashIsAWarningAlsoAfterAGap(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{SegmentIndexBytes: 4096})
+	for _, offset := range []int64{0, 3} {
+		_, err := l.AppendReplicated(testkit.BatchAt(t, record.BuilderOptions{BaseOffset: offset}, seglog.Record{Offset: offset}), nil)
+		require.NoError(t, err)
+	}
+	crashed := t.TempDir()
+	require.NoError(t, os.CopyFS(crashed, os.DirFS(l.Dir())))
+	entry := []byte{0, 0, 0, 1, 0, 0, 0, 10} // offset 1 at position 10
+	require.NoError(t, os.WriteFile(filepath.Join(crashed, "00000000000000000000.index"), entry, 0o600))
+
+	r, err := seglog.Verify(t.Context(), crashed, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	require.Zero(t, r.Damage, "%s", specimen.Lines(r))
+	require.True(t, slices.ContainsFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "index_position" }))
+}

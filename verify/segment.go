@@ -50,7 +50,6 @@ type segmentCheck struct {
 	lastPos           int64 // position of the last batch
 	damagedFrom       int64 // first offset that may be unreadable, -1 if none
 	thinned           bool  // the segment has offset gaps, as after compaction
-	ended             bool  // all batches were read, so the remaining index entries point past the end
 	gone              bool  // removed before it could be opened
 	txns              txnCheck
 	err               error // error from the file system or the context
@@ -392,10 +391,13 @@ func (s *segmentCheck) report(sev Severity, kind string, pos, offset, length int
 }
 
 func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
+	return s.emitUnchanged(of, s.unlessRebuilt(of, p))
+}
+
+func (s *segmentCheck) emitUnchanged(of layout.Kind, p Problem) error {
 	if s.only != layout.Unknown && s.only != of {
 		return nil
 	}
-	p = s.unlessRebuilt(of, p)
 	switch {
 	case p.Severity == Damage && s.v.writer():
 		s.doubts = append(s.doubts, p)
@@ -407,11 +409,9 @@ func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
 }
 
 // unlessRebuilt turns the damage of an index into a warning if recovery rebuilds that index. A crash can leave it
-// with missing entries, or with entries past the end of the log. After a gap in the offsets, an entry that contradicts its batch stays
-// damage, because nothing else shows a wrong base offset in the last batch.
+// with missing or outdated entries.
 func (s *segmentCheck) unlessRebuilt(of layout.Kind, p Problem) Problem {
-	blamesLog := of == layout.Log || (s.thinned && !s.ended && p.Kind == "index_position")
-	if !blamesLog && p.Severity == Damage && s.left && !s.v.writer() {
+	if of != layout.Log && p.Severity == Damage && s.left && !s.v.writer() {
 		p.Severity = Warning
 		p.Detail += "; the log was not closed, and the next open rebuilds this index"
 	}
