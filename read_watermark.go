@@ -33,7 +33,7 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 
 // LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
 // high watermark and the first offset of the oldest unfinished transaction. A transaction is
-// unfinished until its marker is below the high watermark. As in Kafka, a Replicated log may not apply that rule
+// unfinished until its marker is below the high watermark. A Replicated log may not apply that rule
 // to markers from before it was opened, or from before the high watermark was lowered. Such a transaction
 // can be read in part, if it was committed.
 func (l *Log) LastStableOffset() (int64, error) {

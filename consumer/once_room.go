@@ -72,7 +72,7 @@ func (l *loop) awaitRoom(ctx context.Context, full *fullError) error {
 			return err
 		case !reported:
 			l.c.logger().Warn("a processor waits for room in its output", "group", l.processor.Group,
-				"topic", full.partition.Topic, "partition", full.partition.Partition, "cause", err)
+				"topic", full.partition.Topic, "partition", full.partition.Partition, "cause", full.error)
 			l.c.commitFailed(full.error)
 		}
 	}

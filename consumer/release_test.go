@@ -184,6 +184,7 @@ func TestExactlyOnceWaitsForRoomInItsOutput(t *testing.T) {
 			require.Equal(t, 1, runs)
 			require.Equal(t, 1, strings.Count(logged.String(), "waits for room"))
 			require.Regexp(t, "advance the hold|makes room when it commits", logged.String())
+			require.NotContains(t, logged.String(), "deadline")
 			require.EqualValues(t, 6, p.committed(orders))
 			reader := p.assigned(Options{Isolation: seglog.ReadCommitted}, out)
 			defer p.closeConsumer(reader)

@@ -72,3 +72,26 @@ func TestAnIndexEntryInsideABatchAfterACrashIsAWarningAlsoAfterAGap(t *testing.T
 	require.Zero(t, r.Damage, "%s", specimen.Lines(r))
 	require.True(t, slices.ContainsFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "index_position" }))
 }
+
+// No checksum covers a base offset, so only the index shows that the last batch has a wrong one.
+func TestAnIndexEntryBelowItsBatchStaysDamageAfterACrash(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{IndexIntervalBytes: 1, SegmentIndexBytes: 4096})
+	testkit.Plain(t, l, 1)
+	testkit.Plain(t, l, 1)
+	crashed := t.TempDir()
+	require.NoError(t, os.CopyFS(crashed, os.DirFS(l.Dir())))
+	path := filepath.Join(crashed, specimen.FirstLog)
+	data, err := os.ReadFile(path)
+	require.NoError(t, err)
+	first, err := record.Summarize(data)
+	require.NoError(t, err)
+	binary.BigEndian.PutUint64(data[first.Size:], 5)
+	require.NoError(t, os.WriteFile(path, data, 0o600))
+	entry := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 1}, uint32(first.Size)) // offset 1 at the second batch
+	require.NoError(t, os.WriteFile(filepath.Join(crashed, "00000000000000000000.index"), entry, 0o600))
+
+	r, err := seglog.Verify(t.Context(), crashed, seglog.VerifyOptions{})
+	require.NoError(t, err)
+	isDamage := func(p seglog.Problem) bool { return p.Kind == "index_position" && p.Severity == seglog.Damage }
+	require.True(t, slices.ContainsFunc(r.Problems, isDamage), "%s", specimen.Lines(r))
+}
