@@ -81,6 +81,7 @@ func TestEraseGoesThroughARunningServer(t *testing.T) {
 	succeeds(t, "restore", url, restored)
 	require.Empty(t, filesWithErased(t, restored))
 	load.advances(t, 10)
+	load.stop()
 
 	internal, err := filepath.Glob(filepath.Join(data, "__consumer_offsets-*"))
 	require.NoError(t, err)

@@ -72,7 +72,11 @@ func startLoad(t *testing.T, addr, topic string) *checkedLoad {
 	var ending atomic.Bool
 	writing.Go(func() {
 		for n := int64(0); !ending.Load(); n = l.written.Add(1) {
-			if r, err := client.ProduceSync(t.Context(), kgo.StringRecord(numbered(n))).First(); err != nil || r.Offset != n {
+			r, err := client.ProduceSync(t.Context(), kgo.StringRecord(numbered(n))).First()
+			if err != nil && t.Context().Err() != nil {
+				return // The end of the test cancels the request that is in flight.
+			}
+			if err != nil || r.Offset != n {
 				t.Errorf("%s: record %d got offset %d and error %v", topic, n, r.Offset, err)
 				return
 			}
@@ -89,7 +93,11 @@ func startLoad(t *testing.T, addr, topic string) *checkedLoad {
 		}
 	})
 	l.stop = func() { ending.Store(true); writing.Wait() }
-	t.Cleanup(func() { l.stop(); reading.Wait(); client.Close() })
+	t.Cleanup(func() {
+		client.Close() // first, or a request in flight is retried forever if the server has stopped
+		l.stop()
+		reading.Wait()
+	})
 	return l
 }
 
