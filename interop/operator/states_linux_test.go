@@ -120,6 +120,26 @@ func TestVerifyKnowsWhetherTheBrokerStarts(t *testing.T) {
 	}
 }
 
+func TestVerifyKnowsWhetherTheBrokerCanRecoverItsIndexes(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]string{"clean": "true", "crashed": "rm data/.kafka_cleanshutdown"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := unpacked(t, brokerdir.Clean)
+			require.NoError(t, brokerdir.Apply(n.data, brokerdir.SetTopic("events", "segment.ms", "3600000")))
+			n.shell("cp -p data/.kafka_cleanshutdown .; seq 20 | logtool append data/events-0 --batch 1; mv .kafka_cleanshutdown data")
+			require.NoError(t, brokerdir.Apply(n.data, brokerdir.SetTopic("events", "index.interval.bytes", "1"), brokerdir.SetTopic("events", "segment.index.bytes", "48")))
+			n.refused("logtool reindex data/payments-0", "the broker would not start afterwards")
+			n.shell(change)
+			verdict, _ := n.try("logtool verify data")
+			n.launch()
+			starts := n.serves("events", "payments") && n.staysUp()
+			require.Equal(t, name == "clean", starts)
+			require.Equal(t, starts, strings.Contains(verdict, "the broker will start"), verdict)
+		})
+	}
+}
+
 // staysUp gives the cleaner, which starts last, time to read its checkpoint. Nothing tells
 // when it has.
 func (n *node) staysUp() bool {

@@ -2,11 +2,13 @@ package cli
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
 )
@@ -28,14 +30,40 @@ func TestReindexAndBenchKeepToTheIndexSizeOfTheTopic(t *testing.T) {
 	require.Contains(t, got.stdout, "No advice: compare larger intervals.")
 }
 
-func TestReindexRefusesALogThatItsBrokerCouldNotRecover(t *testing.T) {
+func TestChangesAreRefusedIfTheBrokerCouldNotRecoverAnyPartition(t *testing.T) {
 	data := t.TempDir()
 	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, data))
-	require.NoError(t, brokerdir.Apply(data, brokerdir.SetTopic("events", "index.interval.bytes", "1"), brokerdir.SetTopic("events", "segment.index.bytes", "48")))
+	marker := filepath.Join(data, layout.CleanShutdownName)
+	clean := testkit.ReadFile(t, marker)
 	l := testkit.OpenLog(t, filepath.Join(data, "events-0"), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Recent(20)...)
 	testkit.CloseLog(t, l)
-	got := run(t, "reindex", filepath.Join(data, "events-0"), "--yes")
-	require.Equal(t, 1, got.status, got.stderr)
-	require.Contains(t, got.stderr, "the broker would not start afterwards")
+	require.NoError(t, brokerdir.Apply(data, brokerdir.SetTopic("events", "index.interval.bytes", "1"), brokerdir.SetTopic("events", "segment.index.bytes", "48")))
+
+	got := run(t, "verify", data)
+	require.Equal(t, 3, got.status, got.stdout)
+	require.Contains(t, got.stdout, "the broker will not start")
+	require.Contains(t, got.stdout, "do not fit into the segment.index.bytes of 48")
+
+	testkit.WriteFile(t, marker, clean)
+	got = run(t, "verify", data)
+	require.Zero(t, got.status, got.stdout)
+	require.Contains(t, got.stdout, "could not recover it after a crash")
+	for _, partition := range []string{"events-0", "payments-0"} {
+		for _, command := range [][]string{
+			{"reindex"}, {"repair"}, {"append"}, {"pack"}, {"compact"}, {"trim", "--before", "1"},
+		} {
+			got := run(t, append(command, filepath.Join(data, partition), "--yes")...)
+			require.Equal(t, 1, got.status, "%v: %s", command, got.stderr)
+			require.Regexp(t, `the broker would not start afterwards: it would have to recover \d+\.log of events-0`, got.stderr)
+			require.FileExists(t, marker)
+		}
+	}
+	got = run(t, "trim", data, "--free", "1", "--dry-run")
+	require.Zero(t, got.status, got.stderr)
+	require.Contains(t, got.stderr, "a real run would be refused")
+
+	least := regexp.MustCompile(`index.interval.bytes to (\d+) or more`).FindStringSubmatch(got.stderr)[1]
+	require.NoError(t, brokerdir.Apply(data, brokerdir.SetTopic("events", "index.interval.bytes", least)))
+	succeeds(t, "reindex", data)
 }

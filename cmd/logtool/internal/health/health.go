@@ -108,6 +108,15 @@ type Directory struct {
 	ClusterErr error
 	Missing    []layout.Dir     // the partitions that should have a directory here, but have none
 	Offline    map[string]error // the partitions that a server keeps offline
+	Overflows  []IndexOverflow
+}
+
+// IndexOverflow is a partition that its Kafka broker could not recover. Without the clean shutdown marker,
+// the broker rebuilds the indexes of every last segment with the topic's settings. It does not start if
+// the entries do not fit (LogSegment.recover).
+type IndexOverflow struct {
+	Partition, Segment string
+	Cause, Fix         string
 }
 
 // Check checks the log directories of one broker. properties is its server.properties, or nil.
@@ -122,6 +131,7 @@ func Check(fsys vfs.FS, dirs []Directory, properties map[string]string) ([]Findi
 	}
 	for _, c := range checks { // a partition may have moved to another of the directories
 		c.absentPartitions()
+		c.overflows()
 	}
 	return b.found, nil
 }

@@ -104,6 +104,19 @@ func (c *check) files(partition string) (segments bool) {
 	return segments || err != nil
 }
 
+// overflows reports the segments that the broker could not recover. After a clean shutdown it does not try.
+func (c *check) overflows() {
+	_, err := c.fsys.Stat(c.path(layout.CleanShutdownName))
+	for _, o := range c.Overflows {
+		name := filepath.Join(o.Partition, o.Segment)
+		if err == nil {
+			c.add(seglog.Warning, "index_overflow", name, o.Fix, "the broker could not recover it after a crash: "+o.Cause)
+		} else {
+			c.stops("index_overflow", name, o.Fix, "the broker cannot recover it: "+o.Cause)
+		}
+	}
+}
+
 // lacksOffset reports whether a broker would treat a file as part of a segment and then fail to parse
 // an offset from its name.
 func lacksOffset(name string) bool {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/cluster/kafka"
@@ -38,6 +39,7 @@ type Dir struct {
 	Logs       *seglog.Dir // nil until Open is called
 
 	Cluster     func() (*brokermeta.Metadata, error) // read once
+	Overflows   func() []health.IndexOverflow        // found once
 	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
 	used        func() topicfile.Used                // read once
 	groups      func() *topicconfig.Groups
@@ -57,6 +59,7 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 	}
 	d := &Dir{App: a, Path: path, checkpoints: map[string]map[layout.Dir]int64{}}
 	d.Cluster = sync.OnceValues(d.readCluster)
+	d.Overflows = sync.OnceValue(d.findOverflows)
 	d.used = sync.OnceValue(d.readUsed)
 	d.groups = sync.OnceValue(d.readGroups)
 	for _, e := range entries {

@@ -394,7 +394,7 @@ func (o *appendOptions) check(dir string) error {
 		return app.Hint(fmt.Errorf("%s is a log directory", dir), "pass the directory of one partition")
 	}
 	t := logdir.TargetAt(o.app, dir)
-	checks := []func(logdir.Target) error{o.CheckSettings, o.CheckInternal, o.CheckReplicas}
+	checks := []func(logdir.Target) error{o.CheckSettings, o.CheckInternal, o.CheckReplicas, o.CheckRecovery}
 	if _, err := o.app.FS.Stat(dir); o.create && errors.Is(err, fs.ErrNotExist) {
 		checks = append(checks, o.checkNew)
 	}

@@ -83,7 +83,7 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Allow(s.Logs, o.CheckSettings); err != nil {
+	if err := o.Allow(s.Logs, o.CheckSettings, o.CheckRecovery); err != nil {
 		return err
 	}
 	o.skipUncompacted(s)

@@ -68,7 +68,7 @@ func (o *packOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Allow(s.Logs, o.CheckSettings, o.CheckInternal, o.CheckReplicas); err != nil {
+	if err := o.Allow(s.Logs, o.CheckSettings, o.CheckInternal, o.CheckReplicas, o.CheckRecovery); err != nil {
 		return err
 	}
 	err = s.Visit(ctx, func(t logdir.Target) error { return o.one(ctx, t, s.Label(t)) })

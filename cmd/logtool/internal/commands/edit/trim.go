@@ -122,7 +122,7 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 
 func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []trimmed, err error) {
 	if o.free > 0 {
-		if err := o.Allow(s.Logs); err != nil {
+		if err := o.Allow(s.Logs, o.CheckRecovery); err != nil {
 			return nil, err
 		}
 		return o.planFree(ctx, s)
@@ -130,7 +130,7 @@ func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans [
 	if len(s.Dirs) > 0 && len(o.topics) == 0 {
 		return nil, app.Hint(fmt.Errorf("%s is a log directory", s), "select topics with --topic, or use --free")
 	}
-	if err := o.Allow(s.Logs, o.CheckInternal, o.CheckEnd); err != nil {
+	if err := o.Allow(s.Logs, o.CheckInternal, o.CheckEnd, o.CheckRecovery); err != nil {
 		return nil, err
 	}
 	err = s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {

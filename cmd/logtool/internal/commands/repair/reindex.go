@@ -13,9 +13,6 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/engine/logfiles"
-	"github.com/seglog/seglog/internal/files/indexfile"
-	"github.com/seglog/seglog/internal/files/layout"
 )
 
 func newReindexCommand(a *app.App) *cobra.Command {
@@ -65,7 +62,7 @@ func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error
 	}
 	s, err := logdir.SelectWhole(o.app, args, o.topics)
 	if err == nil {
-		err = o.Allow(s.Logs)
+		err = o.Allow(s.Logs, o.CheckRecovery)
 	}
 	if err != nil {
 		return err
@@ -100,9 +97,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 	} else {
 		opts.IndexIntervalBytes = cmp.Or(opts.IndexIntervalBytes, t.IndexInterval())
 		opts.SegmentIndexBytes = t.Settings().SegmentIndexBytes
-		if err = o.checkBrokerRecovers(ctx, t); err == nil {
-			report, err = seglog.Reindex(ctx, dir, opts)
-		}
+		report, err = seglog.Reindex(ctx, dir, opts)
 	}
 	progress.Clear()
 	if errors.Is(err, seglog.ErrOption) {
@@ -128,31 +123,6 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 		}
 	}
 	return nil
-}
-
-// checkBrokerRecovers refuses to reindex a log that its broker could not recover. After a reindex the broker recovers
-// the last segment with the topic's interval, and does not start if the entries do not fit (LogSegment.recover).
-func (o *reindexOptions) checkBrokerRecovers(ctx context.Context, t logdir.Target) error {
-	if t.Home == nil || !t.Home.BelongsToBroker() || t.Home.Has(layout.ServerStateName) {
-		return nil
-	}
-	found, err := logfiles.New(o.app.FS, t.Path, true).Find(nil, true)
-	if err != nil || len(found.Bases) == 0 {
-		return nil // the reindex reports it
-	}
-	last := found.Bases[len(found.Bases)-1]
-	interval := cmp.Or(t.IndexInterval(), logfiles.DefaultIndexIntervalBytes)
-	indexBytes := cmp.Or(t.Settings().SegmentIndexBytes, logfiles.DefaultIndexBytes)
-	least := indexfile.CoveringInterval(found.Logs[last].Size(), indexBytes)
-	if int64(interval) >= least {
-		return nil
-	}
-	plan, err := seglog.Reindex(ctx, t.Path, seglog.ReindexOptions{DryRun: true, Only: []int64{last}, IndexIntervalBytes: interval, SegmentIndexBytes: indexBytes})
-	if err != nil || len(plan.Segments) == 0 || plan.Segments[0].WidenedInterval == 0 {
-		return err
-	}
-	return app.Hint(fmt.Errorf("%s: the broker would not start afterwards: it would recover %s with the topic's index.interval.bytes of %d, and the entries do not fit into segment.index.bytes",
-		t.Name(), layout.LogName(last), interval), fmt.Sprintf("set the topic's index.interval.bytes to %d or more first", least))
 }
 
 // print prints the report, which may be partial.

@@ -72,7 +72,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 		if len(o.topics) == 0 && !slices.ContainsFunc(s.Dirs, (*logdir.Dir).IsServed) {
 			s.Logs = s.WithMetadata()
 		}
-		err = o.Allow(s.Logs)
+		err = o.Allow(s.Logs, o.CheckRecovery)
 	}
 	if err != nil {
 		return err

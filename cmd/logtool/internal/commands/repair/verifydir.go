@@ -146,6 +146,9 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
 		dir.Missing, dir.Offline = d.Missing(), d.Offline()
 		dir.Cluster, dir.ClusterErr = d.Cluster()
+		if !dir.Running {
+			dir.Overflows = d.Overflows()
+		}
 		if errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
 			r.doubt = "no " + brokermeta.DirName + " was found; pass all log directories of the broker"
 		}
