@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// callOf has the functions that are not named after their system call. "" stands for a function that makes none.
+// callOf has the functions that are not named after their system call. "" stands for a name that makes none.
 var callOf = map[string]string{
 	"CloseOnExec": "fcntl", "FcntlFlock": "fcntl", "FcntlInt": "fcntl", "Fadvise": "fadvise64", "Getdents": "getdents64",
 	"GetsockoptInt": "getsockopt", "GetsockoptString": "getsockopt", "SetsockoptInt": "setsockopt", "SetsockoptString": "setsockopt",
 	"Pread": "pread64", "Seek": "lseek", "SendmsgN": "sendmsg", "SyncFileRange": "sync_file_range",
-	"Errno": "", "Major": "", "Minor": "", "Signal": "", "Syscall": "", "Syscall6": "",
+	"Conn": "", "Errno": "", "Major": "", "Minor": "", "Signal": "", "Syscall": "", "Syscall6": "",
 }
 
 // Under the unit, any other call fails with EPERM, and the server would fall back to a slower way in silence.
@@ -27,7 +27,7 @@ func TestTheUnitAllowsEachSystemCallThatWeMake(t *testing.T) {
 	const ownFiles = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
 	files, err := exec.Command("go", "list", "-C", "../..", "-deps", "-f", ownFiles, "./cmd/logtool").Output()
 	require.NoError(t, err)
-	use := regexp.MustCompile(`\b(?:unix|syscall)\.(?:SYS_(\w+)|([A-Z][a-z]\w*)\()`)
+	use := regexp.MustCompile(`\b(?:unix|syscall)\.(?:SYS_(\w+)|([A-Z][a-z][[:alnum:]]*)[(),])`) // a function is called or passed
 	made := map[string]bool{}
 	for file := range strings.Lines(string(files)) {
 		source, err := os.ReadFile(strings.TrimSpace(file))
