@@ -72,7 +72,7 @@ func (k *link) claim(c backup.Config, live backup.Live, stopped func(error)) err
 	}
 	err := k.Claim(ctx)
 	if err != nil && optional && !errors.Is(err, ErrInvalidBackup) && !errors.Is(err, ErrTakenOver) && !errors.Is(err, remote.ErrRefused) {
-		k.logger.Warn("cannot reach the remote store; shipping begins when it answers", "cause", err)
+		k.logger.Warn("cannot claim the remote store yet; shipping begins once that succeeds", "cause", err)
 	} else if err != nil {
 		return fmt.Errorf("remote store %s: %w", o.Store, err)
 	}

@@ -63,7 +63,7 @@ var messages = map[string]treatment{
 	"the path is empty, so the data in the working directory is used; pass that path, or a dot": notice,
 
 	// The remote store
-	"cannot reach the remote store; shipping begins when it answers":         checkedBy("remote_store"),
+	"cannot claim the remote store yet; shipping begins once that succeeds":  checkedBy("remote_store"),
 	"cannot ship to the remote store":                                        checkedBy("remote_store"),
 	"cannot tier segments":                                                   checkedBy("remote_store"),
 	"shipping has stopped":                                                   checkedBy("remote_store"),
