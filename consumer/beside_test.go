@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -43,6 +44,16 @@ func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
 			require.NoError(t, testkit.Complete(found, kept))
 		})
 	}
+}
+
+// awaitValues polls with a generous deadline. These tests use the real clock, and a reset takes more than one fetch.
+func awaitValues(t *testing.T, c *Consumer) []string {
+	t.Helper()
+	limited, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	batches, err := c.Poll(limited)
+	require.NoError(t, err)
+	return values(batches)
 }
 
 func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
@@ -94,18 +105,18 @@ func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
 				}
 				writer.writeN(orders, 0, 4)
 				start()
-				require.Len(t, poll(t, c), 4)
+				require.Len(t, awaitValues(t, c), 4)
 
 				change.do(writer)
 				writer.write(orders, change.values...)
 				if stopped {
 					restart()
 				}
-				require.Equal(t, change.values, poll(t, c))
+				require.Equal(t, change.values, awaitValues(t, c))
 
 				restart()
 				writer.write(orders, "last")
-				require.Equal(t, []string{"last"}, poll(t, c))
+				require.Equal(t, []string{"last"}, awaitValues(t, c))
 				require.Equal(t, change.to, resets)
 				require.NoError(t, c.Close())
 			})
@@ -131,7 +142,7 @@ func TestAConsumerInAnotherProcessDetectsAnOlderCopy(t *testing.T) {
 			require.NoError(t, err)
 			defer func() { require.NoError(t, c.Close()) }()
 			require.NoError(t, c.Assign(t.Context(), orders))
-			return poll(t, c)
+			return awaitValues(t, c)
 		}
 		write(newer, 0, "kept")
 		require.NoError(t, os.CopyFS(older, os.DirFS(newer)))
@@ -154,11 +165,11 @@ func TestAConsumerInAnotherProcessPassesNoRecordsInSilence(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
 	require.NoError(t, c.Assign(t.Context(), orders))
-	require.Len(t, poll(t, c), 4)
+	require.Len(t, awaitValues(t, c), 4)
 
 	require.NoError(t, writer.log(orders).TruncateTo(1))
 	writer.write(orders, "a")
-	require.Equal(t, []string{"a"}, poll(t, c))
+	require.Equal(t, []string{"a"}, awaitValues(t, c))
 	require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: 4}}))
 	committed, err := c.Committed(t.Context(), orders)
 	require.NoError(t, err)
@@ -166,6 +177,6 @@ func TestAConsumerInAnotherProcessPassesNoRecordsInSilence(t *testing.T) {
 
 	require.NoError(t, writer.log(orders).TruncateFullyAndStartAt(100))
 	writer.write(orders, "b")
-	require.Equal(t, []string{"b"}, poll(t, c))
+	require.Equal(t, []string{"b"}, awaitValues(t, c))
 	require.Equal(t, []int64{2, 100}, skipped)
 }

@@ -410,9 +410,9 @@ func (s *Store) closeOnce() error {
 func (s *Store) Partitions() int32 { return int32(len(s.partitions)) }
 
 // Load loads all partitions. Calling Load is optional. Without it, a partition is loaded by the first
-// call that uses the partition, and concurrent calls get ErrLoading. Loading reads the whole log, and
-// keeps the log's live records in memory. If a partition fails to load, Load continues with the others
-// and returns all errors joined. It stops early when ctx ends.
+// call that uses it, or by the Dir's background work, and concurrent calls get ErrLoading. Loading reads
+// the whole log, and keeps the log's live records in memory. If a partition fails to load, Load continues
+// with the others and returns all errors joined. It stops early when ctx ends.
 func (s *Store) Load(ctx context.Context) error {
 	return s.each(ctx, func(p *partition) error {
 		if p.unchecked.Load() != nil {

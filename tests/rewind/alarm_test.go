@@ -137,6 +137,7 @@ func TestGroupsLearnOfATruncationThroughTheTargetOfALink(t *testing.T) {
 		testkit.RequireSound(t, link)
 		start()
 		w.log(debit)
+		w.must(w.node.Groups().Load(t.Context())) // or a request could meet a load in the background
 		require.EqualValues(t, 5, w.offset("billing"))
 		require.Empty(t, w.problems())
 		w.must(w.node.Close())
