@@ -167,11 +167,11 @@ func TestPassesOverALogOfferEachLargeBatchToTheCache(t *testing.T) {
 	require.Equal(t, []int{0, 0, 0, batches}, offered)
 }
 
+// TestGetReturnsAnErrorWhenAMappedFileIsTruncated in tests/read covers the loss of whole pages, which raises SIGBUS.
 func TestAMappedGetReportsAChangedOrTruncatedFile(t *testing.T) {
 	for name, change := range map[string]func(f *os.File, size int64) error{
 		"a changed value":            func(f *os.File, size int64) error { _, err := f.WriteAt([]byte("x"), size-5); return err },
 		"truncated in its last page": func(f *os.File, size int64) error { return f.Truncate(size - 5) },
-		"emptied":                    func(f *os.File, _ int64) error { return f.Truncate(0) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newCachingLog(t, nil, 1)
