@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -44,16 +43,6 @@ func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
 			require.NoError(t, testkit.Complete(found, kept))
 		})
 	}
-}
-
-// awaitValues polls with a generous deadline. These tests use the real clock, and a reset takes more than one fetch.
-func awaitValues(t *testing.T, c *Consumer) []string {
-	t.Helper()
-	limited, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	batches, err := c.Poll(limited)
-	require.NoError(t, err)
-	return values(batches)
 }
 
 func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
@@ -105,18 +94,18 @@ func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
 				}
 				writer.writeN(orders, 0, 4)
 				start()
-				require.Len(t, awaitValues(t, c), 4)
+				require.Len(t, values(mustPoll(t, c)), 4)
 
 				change.do(writer)
 				writer.write(orders, change.values...)
 				if stopped {
 					restart()
 				}
-				require.Equal(t, change.values, awaitValues(t, c))
+				require.Equal(t, change.values, values(mustPoll(t, c)))
 
 				restart()
 				writer.write(orders, "last")
-				require.Equal(t, []string{"last"}, awaitValues(t, c))
+				require.Equal(t, []string{"last"}, values(mustPoll(t, c)))
 				require.Equal(t, change.to, resets)
 				require.NoError(t, c.Close())
 			})
@@ -142,7 +131,7 @@ func TestAConsumerInAnotherProcessDetectsAnOlderCopy(t *testing.T) {
 			require.NoError(t, err)
 			defer func() { require.NoError(t, c.Close()) }()
 			require.NoError(t, c.Assign(t.Context(), orders))
-			return awaitValues(t, c)
+			return values(mustPoll(t, c))
 		}
 		write(newer, 0, "kept")
 		require.NoError(t, os.CopyFS(older, os.DirFS(newer)))
@@ -165,11 +154,11 @@ func TestAConsumerInAnotherProcessPassesNoRecordsInSilence(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
 	require.NoError(t, c.Assign(t.Context(), orders))
-	require.Len(t, awaitValues(t, c), 4)
+	require.Len(t, values(mustPoll(t, c)), 4)
 
 	require.NoError(t, writer.log(orders).TruncateTo(1))
 	writer.write(orders, "a")
-	require.Equal(t, []string{"a"}, awaitValues(t, c))
+	require.Equal(t, []string{"a"}, values(mustPoll(t, c)))
 	require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: 4}}))
 	committed, err := c.Committed(t.Context(), orders)
 	require.NoError(t, err)
@@ -177,6 +166,6 @@ func TestAConsumerInAnotherProcessPassesNoRecordsInSilence(t *testing.T) {
 
 	require.NoError(t, writer.log(orders).TruncateFullyAndStartAt(100))
 	writer.write(orders, "b")
-	require.Equal(t, []string{"b"}, awaitValues(t, c))
+	require.Equal(t, []string{"b"}, values(mustPoll(t, c)))
 	require.Equal(t, []int64{2, 100}, skipped)
 }

@@ -51,8 +51,9 @@ func (t Target) overflow() (health.IndexOverflow, bool) {
 	}, true
 }
 
-// CheckRecovery refuses a change that would keep the broker from starting. Any change to a log removes
-// the clean shutdown marker of its whole directory, so every partition counts.
+// CheckRecovery refuses a change that would keep the broker from starting. A change to one log removes the
+// clean shutdown marker of its whole directory, so every partition counts. Commands that open the whole
+// directory need no such check, because they write the marker again.
 func (g *Guard) CheckRecovery(t Target) error {
 	if t.Home == nil || !t.Home.Has(layout.CleanShutdownName) || len(t.Home.Overflows()) == 0 {
 		return nil
