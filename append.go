@@ -36,6 +36,10 @@ type appending struct {
 	lastStamp  int64               // the last LogAppendTime that was assigned
 	lastClock  atomic.Int64        // see clock
 	later      linger.Queue        // has its own lock, which is taken before the append lock
+
+	// fileError is the error with which the log's files refused an append, until a later append is written. Such
+	// an append leaves nothing to ship and does not fail the log, so only this tells a writer to ask for a standby.
+	fileError atomic.Pointer[error]
 }
 
 // Append writes records as one batch, all of them or none, and gives them consecutive offsets. It
@@ -188,8 +192,20 @@ func (l *Log) retryWrite(ctx context.Context, wait bool, write func() (size int,
 				return err
 			}
 		default:
+			l.noteFileError(err)
 			return err
 		}
+	}
+}
+
+// noteFileError records the error of an append if the log's files caused it. A lack of space or of file
+// descriptors does not count.
+func (l *Log) noteFileError(err error) {
+	if vfs.IsNoSpace(err) || vfs.IsShortage(err) || errors.Is(err, ErrRemoteUnavailable) {
+		return
+	}
+	if vfs.IsFileError(err) || errors.Is(err, ErrMoved) {
+		l.append.fileError.Store(&err)
 	}
 }
 
@@ -350,6 +366,9 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 	if watches := &l.admission.watches; watches.Any() {
 		watches.Note(w.Bytes, &l.producers.control)
 		l.admission.aborts += int64(len(w.Aborted))
+	}
+	if l.append.fileError.Load() != nil { // a load costs less than a store
+		l.append.fileError.Store(nil)
 	}
 	l.advanced()
 }

@@ -145,6 +145,9 @@ func (p *partition) diskFailure() error {
 	case l.settledNow().failed:
 		return ErrFailed
 	}
+	if err := l.append.fileError.Load(); err != nil {
+		return *err
+	}
 	return l.shipmentRefusal()
 }
 

@@ -162,3 +162,14 @@ func TestAFullDisk(t *testing.T) {
 	b.CreateTopic("hog", 1)
 	require.Empty(t, b.Dir().TopicSettings("hog"))
 }
+
+func TestProducersGetARetriableErrorFromAMovedPartition(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	b, c := startOn(t, disk.FS(), seglog.SyncAlways)
+	b.CreateTopic("x", 1, "segment.bytes=1048576")
+	is(t, 0, c.produce("x", 0, batch(large)).ErrorCode)
+	require.NoError(t, disk.FS().Rename("/data/x-0", "/moved"))
+	is(t, 56, c.produce("x", 0, batch(large)).ErrorCode)
+	require.NoError(t, disk.FS().Rename("/moved", "/data/x-0"))
+	is(t, 1, c.produce("x", 0, batch(large)).BaseOffset)
+}

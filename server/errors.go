@@ -3,12 +3,12 @@ package server
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"strings"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/properties"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/auth"
 	"github.com/seglog/seglog/server/internal/catalog"
@@ -140,7 +140,6 @@ func isInvalid(code int16) bool {
 // translate also logs the errors that are the server's fault.
 func (s *Server) translate(err error) int16 {
 	var refused *auth.Error
-	var file *fs.PathError
 	code := txn.KafkaErrorOf(err).Code
 	switch {
 	case errors.As(err, &refused):
@@ -162,7 +161,7 @@ func (s *Server) translate(err error) int16 {
 		return notLeaderOrFollower // the topic is being deleted
 	case code == unknownServerError && errors.Is(err, seglog.ErrOption):
 		return invalidConfig
-	case code == unknownServerError && errors.As(err, &file):
+	case code == unknownServerError && (vfs.IsFileError(err) || errors.Is(err, seglog.ErrMoved)):
 		code = kafkaStorageError
 	}
 	if code == unknownServerError || code == kafkaStorageError || code == int16(offsetslog.ErrNotCoordinator) || errors.Is(err, txn.ErrNotAvailable) {

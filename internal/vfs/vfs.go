@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"time"
 )
 
@@ -148,6 +149,13 @@ var (
 	// file. Such a path is not opened, because the open could block forever.
 	ErrNotRegular = errors.New("not a regular file")
 )
+
+// IsFileError reports whether err comes from a call to the file system.
+func IsFileError(err error) bool {
+	var file *fs.PathError
+	var rename *os.LinkError
+	return errors.As(err, &file) || errors.As(err, &rename)
+}
 
 // LockError reports that another owner holds a conflicting lock. It matches ErrLocked with errors.Is.
 type LockError struct {

@@ -35,8 +35,22 @@ func (m *member) losePartition() {
 	require.Error(m, m.tryAppend(l))
 }
 
+// failRoll requires that an append which needs a new segment fails. It leaves nothing to ship.
+func (m *member) failRoll(want error) {
+	_, err := m.log("plain", 0).Append([]seglog.Record{{Value: make([]byte, 2900)}}, nil)
+	require.ErrorIs(m, err, want)
+}
+
 var diskFailures = map[string]func(*member){
 	"a partition is removed": (*member).losePartition,
+	"a partition is moved before a roll": func(m *member) {
+		require.NoError(m, m.disk.FS().Rename("data/plain-0", "moved"))
+		m.failRoll(seglog.ErrMoved)
+	},
+	"segments cannot be created": func(m *member) {
+		m.disk.Fail(logtest.Calls{Kind: logtest.Create, Name: "*.log"}, syscall.EACCES)
+		m.failRoll(syscall.EACCES)
+	},
 	"reads fail": func(m *member) {
 		m.disk.Fail(logtest.Calls{Kind: logtest.Read, Name: "*.log"}, syscall.EIO)
 		require.Error(m, m.tryAppend(m.log("plain", 0)))
@@ -86,6 +100,26 @@ func TestAStandbyReplacesAWriterWhoseDiskHasFailed(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestAFullDiskOrASingleFailedAppendCausesNoTakeover(t *testing.T) {
+	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
+		synctest.Test(t, func(t *testing.T) {
+			w := firstWriter(t, 1)
+			s := w.standby()
+			calls := logtest.Calls{Kind: logtest.Create, Name: "*.log"}
+			if cause == syscall.EIO {
+				calls.Nth = 1
+			}
+			w.disk.Fail(calls, cause)
+			w.failRoll(cause)
+			if cause == syscall.EIO {
+				require.NoError(t, w.tryAppend(w.log("plain", 0)))
+			}
+			advanceClock(5 * timeout)
+			require.False(t, s.isWriter(), cause)
+		})
 	}
 }
 
