@@ -10,7 +10,7 @@ import (
 )
 
 // kinds are the only reasons for which the test of a release may fail.
-var kinds = []string{"corrected:", "wording:", "internal:", "timing:", "clock:"}
+var kinds = []string{"corrected:", "wording:", "internal:", "timing:", "clock:", "hangs:"}
 
 // readTable returns the fields of each line of a file in .ci, without the comments.
 func readTable(root, name string, columns int) (rows [][]string, _ error) {
@@ -46,6 +46,7 @@ type differences struct {
 	accepted []test // they must fail, unless they are also in `either`
 	either   []test // they fail only on a slow run
 	flaky    []test // they must pass in one of several runs
+	hanging  []test // they are not run
 }
 
 func readDifferences(root, version string, commits map[string]string) (d differences, _ error) {
@@ -65,6 +66,8 @@ func readDifferences(root, version string, commits map[string]string) (d differe
 			switch row[3] {
 			case "timing:":
 				d.flaky = append(d.flaky, t)
+			case "hangs:":
+				d.hanging = append(d.hanging, t)
 			case "clock:":
 				d.either = append(d.either, t)
 				fallthrough

@@ -91,12 +91,17 @@ func run(o options, out io.Writer) error {
 			return slices.Contains(whole, dir) && !mustFail
 		})
 	}
+	skip := map[string][]string{}
+	maps.Copy(skip, unchanged)
+	for _, t := range listed.hanging {
+		skip[t.dir] = append(skip[t.dir], t.name)
+	}
 	report := func(some results) {
 		for _, t := range unlisted(some, accepted) {
 			fmt.Fprintf(out, "--- FAIL: %s\n%s\n", t, excerpt(some[t].output))
 		}
 	}
-	found, err := runTests(tree, chosen, o.pattern, slices.Concat(accepted, flaky), unchanged, out, report)
+	found, err := runTests(tree, chosen, o.pattern, slices.Concat(accepted, flaky), skip, out, report)
 	if err != nil {
 		return err
 	}

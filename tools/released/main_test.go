@@ -93,6 +93,9 @@ func TestAChangeFailsUntilItsDifferencesAreListed(t *testing.T) {
 0.1.0 . TestDefault/seven corrected: a reason
 0.1.0 . TestSlow/case wording: it does not run at this level
 `))
+	err = check("0.1.0 . TestPanics hangs: it is not run\n")
+	require.ErrorContains(t, err, "TestDefault/seven, which")
+	require.NotContains(t, err.Error(), "TestPanics")
 
 	put("p.go", "package p\nvar Default = missing\n")
 	require.ErrorContains(t, check(""), "undefined: missing")
