@@ -35,9 +35,19 @@ func requireCounts(t *testing.T, l *seglog.Log, random *rand.Rand) {
 			from = at.Start + random.Int64N(at.End-at.Start+1)
 			opts.To = seglog.Before(from + random.Int64N(at.End-from+2))
 		}
-		want, err := yielded(l.Records(t.Context(), from, &opts), nil)
-		require.NoError(t, err)
-		require.EqualValues(t, len(want), countOf(t, l, from, &opts), "%s from %d, %+v", l.Dir(), from, opts)
+		records := func() int64 {
+			all, err := yielded(l.Records(t.Context(), from, &opts), nil)
+			require.NoError(t, err)
+			return int64(len(all))
+		}
+		least := records()
+		count := countOf(t, l, from, &opts)
+		most := least
+		if opts.Durable { // a roll syncs its segment in the background, which raises the durable offset
+			most = records()
+		}
+		require.GreaterOrEqual(t, count, least, "%s from %d, %+v", l.Dir(), from, opts)
+		require.LessOrEqual(t, count, most, "%s from %d, %+v", l.Dir(), from, opts)
 	}
 }
 
