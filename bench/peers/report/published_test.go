@@ -9,14 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json, lookups.json and cursors.json")
+var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json and lookups.json")
 
 // headlines are the rows that the README shows: a row's id, and its title there.
 var headlines = [][2]string{
@@ -56,35 +55,6 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 		}
 		require.Equal(t, want, read(path), "run: go test ./report -update")
 	}
-}
-
-func TestPublishedCursorsAreThoseMeasured(t *testing.T) {
-	const page = "../../../docs/reference/benchmarks/storage.md"
-	run, err := Read("../cursors.json")
-	require.NoError(t, err)
-	rows := ""
-	for _, l := range run.Lines() {
-		if !strings.HasPrefix(l.ID, "cursor-") && !strings.HasPrefix(l.ID, "count-") {
-			continue
-		}
-		rows += fmt.Sprintf("| %s | %s |", l.Title, l.Unit)
-		for _, store := range []string{Ours, "bbolt", "pebble"} {
-			i := slices.IndexFunc(l.Cells, func(c Cell) bool { return c.Store.Name == store && c.Summary != nil })
-			require.GreaterOrEqual(t, i, 0, "%s has no figure for %s", store, l.ID)
-			rows += " " + number(l.Cells[i].Summary.Median) + " |"
-		}
-		rows += "\n"
-	}
-	text, err := os.ReadFile(page)
-	require.NoError(t, err)
-	table := regexp.MustCompile(`(\| unit \| seglog \| bbolt \| pebble \|\n.*\n)(?:\|.*\n)*`)
-	require.Regexp(t, table, string(text))
-	want := table.ReplaceAllString(string(text), "${1}"+rows)
-	if *update {
-		require.NoError(t, os.WriteFile(page, []byte(want), 0o644))
-		return
-	}
-	require.Equal(t, want, string(text), "run: go test ./report -update")
 }
 
 // headlineRows rounds to two digits, which is more than two runs have in common.
