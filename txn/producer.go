@@ -55,6 +55,7 @@ type Tx struct {
 	p       *Producer
 	started bool  // the coordinator may know of it
 	sealed  bool  // Commit or Abort was tried
+	aborted bool  // Abort was tried
 	failed  error // why it cannot commit
 	// decided is the error of a Commit that has written its decision.
 	decided *seglog.UnconfirmedError
@@ -66,9 +67,15 @@ var (
 )
 
 // Begin starts a transaction. A transaction without writes does not touch the disk.
+// If the last transaction's Abort has failed, as on a full disk, Begin repeats it first.
 func (p *Producer) Begin(ctx context.Context) (*Tx, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if t := p.open; t != nil && t.aborted && t.decided == nil {
+		if err := t.abort(ctx); err != nil {
+			return nil, advise(definite(err))
+		}
+	}
 	if p.open != nil {
 		return nil, errStillOpen
 	}
@@ -203,7 +210,7 @@ func (t *Tx) Commit(ctx context.Context) error {
 }
 
 // Abort discards the transaction, even if ctx has ended. After a successful Commit or Abort
-// it does nothing, so you can defer it.
+// it does nothing, so you can defer it. After a *RetryError, call it again or leave that to the next Begin.
 func (t *Tx) Abort(ctx context.Context) error {
 	p := t.p
 	p.mu.Lock()
@@ -211,7 +218,13 @@ func (t *Tx) Abort(ctx context.Context) error {
 	if p.open != t {
 		return nil
 	}
-	t.sealed, t.failed = true, errEnded
+	t.sealed, t.aborted, t.failed = true, true, errEnded
+	return advise(t.afterDecision(t.abort(ctx)))
+}
+
+// abort ends the producer's open transaction. The caller holds the producer's lock.
+func (t *Tx) abort(ctx context.Context) error {
+	p := t.p
 	var err error
 	if t.started {
 		p.session, err = p.c.End(context.WithoutCancel(ctx), p.session, seglog.Abort)
@@ -222,5 +235,5 @@ func (t *Tx) Abort(ctx context.Context) error {
 	if err == nil || errors.Is(err, ErrFenced) { // Begin then names the real cause
 		p.open = nil
 	}
-	return advise(t.afterDecision(err))
+	return err
 }

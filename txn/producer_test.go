@@ -127,6 +127,21 @@ func TestFullDiskDelaysACommit(t *testing.T) {
 	require.EqualValues(t, 2, n.log(b0).Offsets().End, "one marker")
 }
 
+func TestBeginRepeatsAnAbortThatFailed(t *testing.T) {
+	n := newNode(t, manual)
+	p := n.producer("p")
+	tx := n.begin(p, "discarded", a0)
+	n.disk.Fail(logtest.Calls{Kind: logtest.Write}, syscall.ENOSPC)
+	requireError[*RetryError](t, tx.Abort(ctx), seglog.ErrNoSpace)
+	_, err := p.Begin(ctx)
+	requireError[*RetryError](t, err, seglog.ErrNoSpace)
+	n.disk.Heal()
+	next := n.begin(p, "kept", a0)
+	require.NoError(t, tx.Abort(ctx), "an old Tx cannot end the next")
+	require.NoError(t, next.Commit(ctx))
+	require.Equal(t, []string{"kept"}, n.read(a0))
+}
+
 func TestDeletedPartitionHoldsUpNoCommit(t *testing.T) {
 	n := newNode(t, manual)
 	tx := n.begin(n.producer("p"), "x", a0, b0)
