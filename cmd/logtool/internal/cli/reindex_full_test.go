@@ -67,3 +67,21 @@ func TestChangesAreRefusedIfTheBrokerCouldNotRecoverAnyPartition(t *testing.T) {
 	require.NoError(t, brokerdir.Apply(data, brokerdir.SetTopic("events", "index.interval.bytes", least)))
 	succeeds(t, "reindex", data)
 }
+
+func TestAHandedOverDirectoryIsCheckedForIndexOverflows(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	partition := filepath.Join(data, "orders-0")
+	succeeds(t, "topics", "create", data, "orders")
+	for range 20 {
+		appendLines(t, partition, strings.Repeat("v", 200))
+	}
+	succeeds(t, "topics", "alter", data, "orders", "--set", "segment.index.bytes=48", "--set", "index.interval.bytes=1")
+
+	got := run(t, "handover", data, "--listen", "127.0.0.1:9092", "--yes")
+	require.Zero(t, got.status, got.stderr)
+	require.Contains(t, got.stderr, "after a crash, Kafka could not recover orders-0")
+	require.Contains(t, run(t, "verify", data).stdout, "could not recover it after a crash")
+	got = run(t, "reindex", partition, "--yes")
+	require.Equal(t, 1, got.status, got.stderr)
+	require.Contains(t, got.stderr, "the broker would not start afterwards")
+}

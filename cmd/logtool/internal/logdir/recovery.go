@@ -14,7 +14,7 @@ import (
 
 // findOverflows checks the last segment of every partition, if the directory is a Kafka broker's.
 func (d *Dir) findOverflows() (found []health.IndexOverflow) {
-	if !d.BelongsToBroker() || d.Has(layout.ServerStateName) {
+	if !d.BelongsToBroker() {
 		return nil
 	}
 	for _, p := range d.Partitions {

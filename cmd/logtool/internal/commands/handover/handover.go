@@ -162,10 +162,21 @@ func (h *handover) confirmAndApply(ctx context.Context, previewed *plan) (*plan,
 	if err != nil {
 		return nil, fmt.Errorf("the hand-over of %s is not complete: %w", h.path, err)
 	}
+	h.warnOfOverflows()
 	if !h.app.Quiet {
 		h.app.Notef("%s is ready: start Kafka with the printed settings, and do not run kafka-storage format on it", h.path)
 	}
 	return p, nil
+}
+
+// warnOfOverflows names the partitions that Kafka could not recover. It starts on them, because the directory is clean.
+func (h *handover) warnOfOverflows() {
+	logdir.Forget(h.app) // the directory has become a broker's
+	if home := logdir.At(h.app, h.path); home != nil {
+		for _, o := range home.Overflows() {
+			h.app.Warnf("after a crash, Kafka could not recover %s: %s; try: %s", o.Partition, o.Cause, o.Fix)
+		}
+	}
 }
 
 // report shows on stderr what decides whether Kafka deletes records, and what is adjusted.
