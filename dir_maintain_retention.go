@@ -16,11 +16,13 @@ import (
 // PauseRetention postpones the background rounds of retention until resume is called. Holds are not
 // stored, and recovery can take longer than InitialTaskDelay. So call it right after OpenDir, open the
 // logs, create their holds, and resume. Maintain, Close and an append beyond RetentionBytes still apply
-// retention. A second call of resume does nothing.
+// retention. If tiers are off, the offloaded records stay during the pause. A second call of resume does nothing.
 func (d *Dir) PauseRetention() (resume func()) {
 	d.maintenance.pauses.Add(1)
 	return sync.OnceFunc(func() { d.maintenance.pauses.Add(-1) })
 }
+
+func (p *partition) retentionPaused() bool { return p.dir.maintenance.pauses.Load() > 0 }
 
 // retention is the task that applies retention to one log after the other.
 func (d *Dir) retention(first time.Time) upkeep.Task {

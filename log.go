@@ -246,6 +246,7 @@ type dirServices interface {
 	admitBytes(n int) error
 	drawOnReserve(cause error) (retry bool)
 	maintains() bool
+	retentionPaused() bool
 	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)
 	emptyJournal() error

@@ -209,6 +209,9 @@ type tiers struct {
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything
 
+	opened   time.Time   // see awaitsHolds
+	retained atomic.Bool // retention or Offload has run since the open
+
 	erasures atomic.Int32 // the running calls of Erase, during which no segment is tiered or offloaded
 
 	damage atomic.Pointer[remoteDamage] // the latest that a read has met

@@ -44,6 +44,7 @@ func (k *link) attach(l *Log) {
 	if k.opts.Store != nil {
 		l.shipping.to, l.shipping.sync, l.shipping.timeout = k.Shipper, k.opts.Sync, k.opts.Timeout
 		l.tiers.store, l.tiers.cache, l.tiers.interval = k.opts.Store.String(), k.cache, k.opts.Interval
+		l.tiers.opened = time.Now()
 	}
 }
 

@@ -209,6 +209,7 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 // applyLimits implements ApplyRetention. The default RetentionTime of 7 days applies only if
 // defaultTime is set.
 func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
+	l.tiers.retained.Store(true)
 	l.readGroupPositions()
 	defer l.reportRetention(l.logStart())
 	return l.applyLimitsAlone(ctx, defaultTime)

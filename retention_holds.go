@@ -3,6 +3,7 @@ package seglog
 import (
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/topicconfig"
@@ -133,4 +134,19 @@ func (l *Log) mayRetain() error {
 		_, err = l.storedGroups()
 	}
 	return err
+}
+
+// standaloneHoldsDelay is the longest time that a standalone log waits for holds after its open.
+const standaloneHoldsDelay = 30 * time.Second
+
+// awaitsHolds reports whether the program may still be creating its holds, which a restart has lost. That time ends
+// with the first round of retention. A standalone log may never get one, so its wait has a limit.
+func (l *Log) awaitsHolds() bool {
+	switch {
+	case l.owner != nil && l.owner.retentionPaused():
+		return true
+	case !l.opts.dropsRemote() || l.tiers.retained.Load(): // l.opts has the options of the open
+		return false
+	}
+	return l.owner != nil || time.Since(l.tiers.opened) < standaloneHoldsDelay
 }

@@ -45,6 +45,7 @@ func (l *Log) offload(ctx context.Context) error {
 		err = errNoShipping
 	}
 	if err == nil {
+		l.tiers.retained.Store(true)
 		err = l.rollForLocalRetention(ctx)
 	}
 	if err == nil {
@@ -216,8 +217,8 @@ func (l *Log) reconcileRemote(origin tier.Origin) error {
 	})
 }
 
-// holdsOffloaded reports whether groups or holds need an offloaded record, and logs their names whenever those change.
-// The caller holds the maintain lock.
+// holdsOffloaded reports whether groups or holds need an offloaded record, or may still come to need one. It logs their
+// names whenever those change. The caller holds the maintain lock.
 func (l *Log) holdsOffloaded() (bool, error) {
 	v := l.retentionView()
 	if err := l.mayRetain(); err != nil || !v.Offloads() {
@@ -230,7 +231,7 @@ func (l *Log) holdsOffloaded() (bool, error) {
 		l.logger().Warn("tiers are off, but the offloaded records stay until they are consumed", "held_by", names, "local_start", v.LocalStart())
 	}
 	l.tiers.heldBy = names
-	return len(names) > 0, nil
+	return len(names) > 0 || l.awaitsHolds(), nil
 }
 
 // maintaining calls the function `do` with the maintain lock held, if the log may change its files.
