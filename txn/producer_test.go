@@ -3,6 +3,7 @@ package txn
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -140,6 +141,17 @@ func TestBeginRepeatsAnAbortThatFailed(t *testing.T) {
 	require.NoError(t, tx.Abort(ctx), "an old Tx cannot end the next")
 	require.NoError(t, next.Commit(ctx))
 	require.Equal(t, []string{"kept"}, n.read(a0))
+}
+
+func TestBeginDoesNotAbortACommitThatIsDecided(t *testing.T) {
+	n := newNode(t, manual)
+	p := n.producer("p")
+	tx := n.begin(p, "x", a0)
+	n.disk.Fail(logtest.Calls{Kind: logtest.Sync, Name: filepath.Dir(n.log(a0).Dir()) + "/" + Topic + "-*/*"}, syscall.EIO)
+	require.ErrorIs(t, tx.Commit(ctx), seglog.ErrUnconfirmed)
+	require.ErrorIs(t, tx.Abort(ctx), seglog.ErrUnconfirmed)
+	_, err := p.Begin(ctx)
+	require.Same(t, errStillOpen, err)
 }
 
 func TestDeletedPartitionHoldsUpNoCommit(t *testing.T) {

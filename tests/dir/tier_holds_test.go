@@ -33,10 +33,10 @@ func requireKeptForAHold(t *testing.T, l *seglog.Log, then func()) {
 	hold, err := l.Hold("reader", 0, 0)
 	require.NoError(t, err)
 	then()
-	time.Sleep(time.Minute)
+	time.Sleep(time.Minute) // fake clock: rounds of retention and tiering run, and must delete nothing
 	require.Len(t, testkit.ReadAll(t, l, 0), 4)
 	hold.Release()
-	time.Sleep(time.Minute)
+	time.Sleep(time.Minute) // fake clock: the next round of tiering deletes the offloaded records
 	require.EqualValues(t, 3, l.Offsets().Start)
 }
 
@@ -74,7 +74,7 @@ func TestOffloadedRecordsStayUntilAProgramHasCreatedItsHolds(t *testing.T) {
 				if c.offIsLate {
 					require.NoError(t, d.SetTopicOptions("t", tiersOff))
 				}
-				time.Sleep(c.delay)
+				time.Sleep(c.delay) // fake clock: the program is slow to create its hold
 				requireKeptForAHold(t, l, func() {
 					resume()
 					if c.manual {
@@ -86,19 +86,31 @@ func TestOffloadedRecordsStayUntilAProgramHasCreatedItsHolds(t *testing.T) {
 	}
 }
 
+// reopenWithTiersOff returns a standalone log whose offsets 0 to 2 are only in the store.
+func reopenWithTiersOff(t *testing.T) *seglog.Log {
+	path, store := t.TempDir(), simstore.New()
+	open := func(o seglog.Options) *seglog.Log {
+		o.Remote.Store = store.Client()
+		return testkit.OpenLog(t, path, o)
+	}
+	l := open(tiersOn)
+	offloadThree(t, l)
+	require.NoError(t, l.Close())
+	return open(tiersOff)
+}
+
 func TestAStandaloneLogLeavesTimeForHoldsAndThenDropsItsOffloadedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		path, store := t.TempDir(), simstore.New()
-		open := func(o seglog.Options) *seglog.Log {
-			o.Remote.Store = store.Client()
-			return testkit.OpenLog(t, path, o)
-		}
-		l := open(tiersOn)
-		offloadThree(t, l)
-		require.NoError(t, l.Close())
-
-		l = open(tiersOff)
-		time.Sleep(20 * time.Second)
+		l := reopenWithTiersOff(t)
+		time.Sleep(20 * time.Second) // fake clock: the hold comes late, but within the 30 seconds
 		requireKeptForAHold(t, l, func() {})
+	})
+}
+
+func TestOffloadEndsTheWaitForHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := reopenWithTiersOff(t)
+		require.NoError(t, l.Offload(t.Context()))
+		require.EqualValues(t, 3, l.Offsets().Start)
 	})
 }
