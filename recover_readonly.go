@@ -323,7 +323,8 @@ func (l *Log) distrustAborted(set *segmentset.Set) {
 	}
 }
 
-// fileWentAway reports whether err suggests that another process has removed or truncated a file.
+// fileWentAway reports whether err suggests that another process has removed or truncated a file. A read that
+// begins behind the new end of the file gives io.EOF, and one that crosses it io.ErrUnexpectedEOF.
 func fileWentAway(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
