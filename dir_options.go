@@ -399,6 +399,12 @@ func (d *Dir) readRemembered() topicfile.Content {
 func (d *Dir) recallTopics(given DirOptions) topicfile.Remembered {
 	stored := d.readRemembered()
 	earlier, defaults := stored.Remembered, explicitSettings(given.Log, given.named)
+	if given.Served && !given.Log.Tiered { // other programs end compaction with the zero policy
+		kept := topicconfig.OmittedCompaction(earlier, defaults)
+		d.warnOfKept(kept)
+		d.opts.Log = topicconfig.Keep(topicOwner{d}, d.opts.Log, kept)
+		maps.Copy(defaults, kept)
+	}
 	next := earlier
 	next.Defaults, next.Topics = topicconfig.Updated(earlier.Defaults, defaults), map[string]map[string]string{}
 	if earlier.IsZero() && len(given.Topics) == 0 && d.isBrokers() { // omitting these deletes nothing there, so they need no file
@@ -438,10 +444,14 @@ func (d *Dir) recallTopics(given DirOptions) topicfile.Remembered {
 // omitted logs and returns the earlier values of the settings with which o would delete more.
 func (d *Dir) omitted(o Options, earlier, given map[string]string, attrs ...any) map[string]string {
 	kept := topicconfig.Omitted(earlier, properties.FormatTopic(&o), given)
+	d.warnOfKept(kept, attrs...)
+	return kept
+}
+
+func (d *Dir) warnOfKept(kept map[string]string, attrs ...any) {
 	if len(kept) > 0 && !d.opts.ReadOnly {
 		d.logger().Warn("keeping settings of an earlier start that this one omits; set them to change them", append(attrs, "settings", kept)...)
 	}
-	return kept
 }
 
 // explicitSettings returns the remembered settings that a program has set in o, whose defaults are not filled

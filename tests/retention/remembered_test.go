@@ -234,3 +234,42 @@ func TestAProgramsTopicStaysCompactedUntilAStartEndsThat(t *testing.T) {
 		})
 	}
 }
+
+func TestAServersDefaultOfCompactionLastsUntilAStartEndsIt(t *testing.T) {
+	const policy = "log.cleanup.policy"
+	serves := func(pairs ...string) start {
+		s := flags(t, pairs...)
+		s.opts.Served = true
+		return s
+	}
+	compacts, omits, tool := serves(policy, "compact"), serves(), serves(policy, "delete")
+	tool.opts.TransientSettings = true
+	for name, c := range map[string]struct {
+		starts []start
+		want   seglog.CleanupPolicy
+	}{
+		"omitted":              {[]start{compacts, omits}, seglog.CleanupCompact},
+		"omitted again":        {[]start{compacts, omits, omits}, seglog.CleanupCompact},
+		"with retention":       {[]start{serves(policy, "compact,delete", "log.retention.ms", "-1"), omits}, seglog.CleanupCompactDelete},
+		"beside a new limit":   {[]start{compacts, serves("log.retention.hours", "1000"), omits}, seglog.CleanupCompact},
+		"a tool in between":    {[]start{compacts, tool, omits}, seglog.CleanupCompact},
+		"set by a program":     {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupCompact}), omits}, seglog.CleanupCompact},
+		"ended explicitly":     {[]start{compacts, serves(policy, "delete"), omits}, seglog.CleanupDelete},
+		"dropped by a program": {[]start{compacts, {}, omits}, seglog.CleanupNone},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := c.starts[0].open(t, t.TempDir())
+			testkit.Create(t, d, "audit", 0)
+			for _, s := range c.starts[1:] {
+				require.NoError(t, d.Close())
+				d = s.open(t, d.Path())
+			}
+			testkit.Create(t, d, "new", 0)
+			for _, topic := range []string{"audit", "new"} {
+				require.Equal(t, c.want, d.TopicOptions(topic).CleanupPolicy)
+				_, err := testkit.Partition(t, d, topic, 0).Append([]seglog.Record{{Value: []byte("no key")}}, nil)
+				require.Equal(t, c.want.Compacts(), err != nil, "%v", err)
+			}
+		})
+	}
+}

@@ -103,6 +103,16 @@ func Omitted(earlier, now, given Settings) Settings {
 // Compacts reports whether the policy in s includes compaction.
 func Compacts(s Settings) bool { return strings.Contains(s[policy], "compact") }
 
+// OmittedCompaction returns the remembered default policy if `given` omits it, and the previous start has compacted by
+// it. A start without that policy would accept records without keys, which the next start with it deletes. After a
+// start without compaction the result is empty, because the logs may have such records already.
+func OmittedCompaction(r topicfile.Remembered, given Settings) Settings {
+	if _, ok := given[policy]; ok || !Compacts(r.Defaults) || !Compacts(r.Used.Defaults) {
+		return nil
+	}
+	return Settings{policy: r.Defaults[policy]}
+}
+
 // stillCompacted returns the value of r.Compacted for this start. r.Used is that of the previous start. A
 // topic that has been without compaction since is left out, because it may have records without keys.
 func (s *Set[O]) stillCompacted(r topicfile.Remembered, served bool) map[string]bool {

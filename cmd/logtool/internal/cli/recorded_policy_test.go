@@ -163,3 +163,16 @@ func TestCompactFindsTheCompactedSingleLogsOfAParent(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, entries, len(logs), "the parent must not become a log directory")
 }
+
+func TestAServerThatOmitsItsDefaultOfCompactionStillRequiresKeys(t *testing.T) {
+	data := t.TempDir()
+	for _, flags := range [][]string{{"--set", "log.cleanup.policy=compact"}, nil, {"--set", "log.retention.hours=1000"}} {
+		s := startServing(t, append([]string{data}, flags...)...)
+		if len(flags) > 0 && strings.Contains(flags[1], "policy") {
+			succeeds(t, "topics", "create", "kafka://"+s.addr, "state")
+		}
+		require.Equal(t, 1, runWithInput(t, "no key\n", "append", "kafka://"+s.addr+"/state/0").status, flags)
+		require.Zero(t, s.stop())
+		require.Equal(t, 1, runWithInput(t, "no key\n", "append", filepath.Join(data, "state-0")).status, flags)
+	}
+}
