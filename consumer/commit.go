@@ -211,6 +211,7 @@ func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 			failed[p] = ErrStale
 		case p.sent <= o.call: // else a later commit has been there
 			parts = append(parts, p)
+			r.offsets[p] = c.raisedLocked(o)
 		}
 	}
 	c.mu.Unlock()

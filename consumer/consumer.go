@@ -65,6 +65,7 @@ type Consumer struct {
 		group      membership
 		reported   map[offsetslog.TopicPartition]int64            // where the last reported truncation has left each partition
 		trackers   map[offsetslog.TopicPartition]*rewound.Tracker // those that it has joined
+		empty      map[offsetslog.TopicPartition]emptyRange       // it outlasts an assignment, as a program's last commit does
 
 		releaseOffsets func() // see holdOffsetsLocked
 	}
@@ -127,6 +128,7 @@ func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
 	c.mu.assigned = map[offsetslog.TopicPartition]*partition{}
 	c.mu.reported = map[offsetslog.TopicPartition]int64{}
 	c.mu.trackers = map[offsetslog.TopicPartition]*rewound.Tracker{}
+	c.mu.empty = map[offsetslog.TopicPartition]emptyRange{}
 	c.mu.group.member = stranger
 	return c, nil
 }

@@ -118,6 +118,7 @@ type Options struct {
 	// ManualCommit is enable.auto.commit=false. Otherwise everything that Poll has
 	// returned counts as done at the next Poll, and at Close. In a topic that the group holds (see
 	// [seglog.Dir.RetentionGroups]), Poll still moves your last commit past markers and aborted records.
+	// If you repeat that commit, it is moved past them too.
 	ManualCommit bool
 	// AutoCommitInterval is auto.commit.interval.ms. 0 means 5 seconds. With an *offsetslog.Store, an
 	// unchanged offset is written again only after a hundredth of its retention.

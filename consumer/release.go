@@ -27,6 +27,38 @@ type passed struct {
 	delivered int64
 }
 
+// emptyRange is the latest run of offsets that a consumer has released in a partition. A commit within it is raised to
+// its end. A program that repeats its last commit would otherwise undo the release.
+type emptyRange struct {
+	first int64
+	end   numbered
+}
+
+// emptyRangeLocked returns the partition's range, unless its offsets may have other records by now.
+func (c *Consumer) emptyRangeLocked(tp offsetslog.TopicPartition) (r emptyRange, ok bool) {
+	r, ok = c.mu.empty[tp]
+	return r, ok && c.rewoundSince(tp, r.end.checked) >= r.end.Offset && !replaced(r.end.of, c.dir.Incarnation(tp.Topic, tp.Partition))
+}
+
+// noteEmpty records the offsets that o passes. It extends the previous range if no record was delivered in between.
+func (c *Consumer) noteEmpty(o passed) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	first := o.delivered
+	if before, ok := c.emptyRangeLocked(o.TopicPartition); ok && before.first <= first && first <= before.end.Offset {
+		first = before.first
+	}
+	c.mu.empty[o.TopicPartition] = emptyRange{first, o.numbered}
+}
+
+// raisedLocked returns o, moved to the end of the empty range if it lies within that range.
+func (c *Consumer) raisedLocked(o numbered) numbered {
+	if r, ok := c.emptyRangeLocked(o.TopicPartition); ok && r.first <= o.Offset && o.Offset < r.end.Offset {
+		o.Offset, o.LeaderEpoch = r.end.Offset, r.end.LeaderEpoch
+	}
+	return o
+}
+
 // releasePassed commits the positions of the partitions in which all delivered records are committed. It waits for
 // that commit, which could otherwise undo a later one within a transaction. The caller holds turn.
 func (c *Consumer) releasePassed(ctx context.Context) {
@@ -85,17 +117,17 @@ func (c *Consumer) release(ctx context.Context, p *partition, o passed) (done bo
 		return false, nil // the next read reports it
 	}
 	stored := fetched[0]
-	if stored.Offset >= o.Offset {
-		return true, nil
-	}
 	if max(stored.Offset, log.Offsets().Start) < o.delivered {
 		return false, nil
 	}
-	o.Metadata = stored.Metadata
-	r := &commit{offsets: map[*partition]numbered{p: o.numbered}}
-	result, err := c.send(ctx, r)
-	if err == nil {
-		err = result.of(r)
+	c.noteEmpty(o)
+	if stored.Offset < o.Offset {
+		o.Metadata = stored.Metadata
+		r := &commit{offsets: map[*partition]numbered{p: o.numbered}}
+		var result refused
+		if result, err = c.send(ctx, r); err == nil {
+			err = result.of(r)
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -237,3 +237,58 @@ func TestAConsumerLogsEachResetAndMakesNoneForTruncationsAboveIt(t *testing.T) {
 	require.Equal(t, []string{"last"}, poll(t, c))
 	require.Equal(t, 1, strings.Count(logged.String(), "has reset its position"))
 }
+
+func TestARepeatedCommitDoesNotUndoARelease(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, "job")
+		h.bound("orders", "g")
+		c := h.assigned(h.grouped(Options{ManualCommit: true, OffsetReset: Earliest, Isolation: seglog.ReadCommitted}), orders)
+		defer h.closeConsumer(c)
+		commit := func(offset int64) int64 {
+			require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: offset}}))
+			return h.committed(orders)
+		}
+		require.Equal(t, []string{"job"}, poll(t, c))
+		commit(1)
+		var end int64
+		for producer := range int64(3) {
+			h.fill(orders, &seglog.Producer{ID: producer, Transactional: true})
+			h.end(orders, producer, seglog.Abort)
+			end = h.log(orders).Offsets().End
+			for range 10 {
+				require.Empty(t, poll(t, c))
+			}
+			require.Equal(t, end, commit(1))
+
+			require.NoError(t, c.Assign(t.Context())) // as in a rebalance
+			require.NoError(t, c.Assign(t.Context(), orders))
+			require.Equal(t, end, commit(1))
+		}
+		h.write(orders, "next")
+		require.Equal(t, []string{"next"}, poll(t, c))
+		require.Equal(t, end, commit(1), "the next job is not finished")
+		require.Zero(t, commit(0), "a commit below a delivered record is no repetition")
+	})
+}
+
+func TestACommitIsNotRaisedOverRecordsThatReplaceAbortedOnes(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, "job")
+		h.bound("orders", "g")
+		abort := seglog.Abort
+		h.transaction(orders, 1, &abort, "aborted")
+		c := h.assigned(h.grouped(Options{ManualCommit: true, OffsetReset: Earliest, Isolation: seglog.ReadCommitted}), orders)
+		defer h.closeConsumer(c)
+		last := map[tp]OffsetAndMetadata{orders: {Offset: 1}}
+		require.Equal(t, []string{"job"}, poll(t, c))
+		require.NoError(t, c.CommitSync(t.Context(), last))
+		require.Empty(t, poll(t, c))
+		require.EqualValues(t, 3, h.committed(orders))
+
+		require.NoError(t, h.log(orders).TruncateTo(1))
+		h.write(orders, "a", "b", "c")
+		require.Equal(t, []string{"a", "b", "c"}, poll(t, c))
+		require.NoError(t, c.CommitSync(t.Context(), last))
+		require.EqualValues(t, 1, h.committed(orders))
+	})
+}

@@ -57,6 +57,7 @@ func (c *Consumer) forgetDeletedLocked() {
 		if c.dir.Rewinds(tp.Topic, tp.Partition) != t {
 			delete(c.mu.trackers, tp)
 			delete(c.mu.reported, tp)
+			delete(c.mu.empty, tp)
 		}
 	}
 }
