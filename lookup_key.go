@@ -276,6 +276,7 @@ func (k *KeyTable) follow(ctx context.Context) error {
 			k.newest.Clear()
 			k.generation, k.next = generation, 0
 		}
+		lowerings := l.lowerings()
 		from, to := max(k.next, l.logStart()), l.lastStable()
 		if from >= to {
 			return to, nil
@@ -287,7 +288,9 @@ func (k *KeyTable) follow(ctx context.Context) error {
 			k.newest.Add(r.Key, r.Offset)
 			k.next = r.Offset + 1
 		}
-		k.next = max(k.next, to)
+		if l.lastStable() >= to && l.lowerings() == lowerings { // otherwise the iteration may have ended early
+			k.next = max(k.next, to)
+		}
 		return to, nil
 	})
 }

@@ -27,6 +27,7 @@ type visible struct {
 	view      atomic.Pointer[view]
 	watermark atomic.Int64 // high watermark, if Options.Replicated
 	unstable  atomic.Int64 // first unstable offset, or noTransaction
+	lowered   atomic.Int64 // how often SetHighWatermark has lowered the high watermark
 
 	lastFileSet atomic.Pointer[fileSet] // read-only logs only; see refreshIfChanged
 

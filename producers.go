@@ -27,6 +27,8 @@ type producers struct {
 	// The log has had transactions, so segments keep a transaction index even if it is empty.
 	transactional         bool
 	closedWithoutSnapshot bool
+	// knowsUnreplicated says that the Manager has every transaction whose marker is at or above the high watermark.
+	knowsUnreplicated bool
 	// doubtBelow is the offset below which an open transaction may have lost its marker; see producers_doubt.go.
 	doubtBelow int64
 	unlistable unlistable                // saves each abort another scan of the active segment

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/engine/reading"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/segment"
 )
 
 // This file has the high watermark and the last stable offset, which limit reads, and the waiting for them.
@@ -13,6 +16,9 @@ import (
 // clamps offset to the range from the log start to the log end, and returns the new high watermark.
 // Only a Dir stores high watermarks on disk. A standalone log opens with its high watermark at the
 // log start.
+//
+// In a log that has had producers, the first call and each call that lowers the high watermark read the batches above
+// offset. If those include a transaction marker, the call also reads the segment of offset from its start.
 func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	if !l.opts.Replicated {
 		return l.writes.End(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
@@ -23,7 +29,12 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
 	}
 	offset = max(l.logStart(), min(offset, l.writes.End()))
-	l.watermark.Store(offset)
+	if err := l.findUnreplicatedLocked(offset); err != nil {
+		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
+	}
+	if before := l.watermark.Swap(offset); offset < before {
+		l.lowered.Add(1)
+	}
 	if l.producers.any {
 		l.publishStableLocked(offset)
 	}
@@ -31,11 +42,68 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	return offset, nil
 }
 
+// findUnreplicatedLocked prepares for a new high watermark. It finds the transactions whose markers are at or above it.
+// The producer state lacks those that ended before the log was opened, or below an earlier high watermark.
+func (l *Log) findUnreplicatedLocked(watermark int64) error {
+	p := &l.producers
+	if !p.any || (p.knowsUnreplicated && watermark >= l.watermark.Load()) {
+		p.knowsUnreplicated = true
+		return nil
+	}
+	if watermark == l.logStart() { // nothing can be read, so the search can wait
+		p.knowsUnreplicated = false
+		return nil
+	}
+	for {
+		set := l.set()
+		err := l.replayUnreplicatedLocked(set.Slice(), max(watermark, set.First().Base()))
+		if err == nil {
+			break
+		}
+		// The maintain lock is not held, so a segment may have been removed during the replay.
+		if l.set() == set {
+			return err
+		}
+	}
+	p.knowsUnreplicated = true
+	l.unstable.Store(l.firstUnstableLocked()) // before readers see the new high watermark
+	return nil
+}
+
+func (l *Log) replayUnreplicatedLocked(segments []*segment.Segment, from int64) error {
+	end, hasMarker := l.writes.End(), false
+	if from >= end {
+		return nil
+	}
+	err := l.replay(segments).Run(from, end, func(b producerstate.Batch) {
+		hasMarker = hasMarker || b.Kind == producerstate.Commit || b.Kind == producerstate.Abort
+	})
+	if err != nil || !hasMarker {
+		return err
+	}
+	m, err := l.producersAt(segments, from)
+	if err != nil {
+		return err
+	}
+	m.OnHighWatermark(from)
+	if err := l.replay(segments).Run(from, end, m.Apply); err != nil {
+		return err
+	}
+	l.producers.AdoptUnreplicated(m)
+	return nil
+}
+
+func init() { hooks.LogLowerings = (*Log).lowerings }
+
+// lowerings counts the truncations, and the times that the high watermark was lowered. Either can end an iteration
+// early without an error. An iteration has reached an offset if the read limit is still at or above that offset
+// afterwards, and if the count, taken after that check, is the same as before the limit was first read.
+func (l *Log) lowerings() int64 { return l.lowered.Load() + l.generation() }
+
 // LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
 // high watermark and the first offset of the oldest unfinished transaction. A transaction is
-// unfinished until its marker is below the high watermark. A Replicated log may not apply that rule
-// to markers from before it was opened, or from before the high watermark was lowered. Such a transaction
-// can be read in part, if it was committed.
+// unfinished until its marker is below the high watermark. A marker in an offloaded segment
+// always counts as below it.
 func (l *Log) LastStableOffset() (int64, error) {
 	if l.opts.ReadOnly {
 		if err := l.lockProducers(); err != nil {

@@ -7,8 +7,12 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/record"
 )
+
+// lowerings is a private method of seglog.Log, where it has its comment.
+var lowerings = hooks.LogLowerings.(func(*seglog.Log) int64)
 
 // reader goes through the batches of a log and keeps its place between polls. One
 // goroutine at a time may use it.
@@ -21,6 +25,8 @@ type reader struct {
 	stop func()
 	// stable is the offset of an open transaction that the iteration will reach, or 0.
 	stable int64
+	// lowerings is the log's count from before the iteration began.
+	lowerings int64
 	// watermark is the offset at which the iteration ends if that lies within a batch, or 0. See beginDivided.
 	watermark int64
 
@@ -67,6 +73,9 @@ func (r *reader) close() {
 func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 	var room []byte
 	r.epochs = r.epochs[:0]
+	if lowerings(r.log) != r.lowerings { // the current batch may be above the read limit now
+		r.close()
+	}
 	defer func() { r.lately = len(records) }()
 	for {
 		switch ok, err := r.advance(); {
@@ -130,6 +139,7 @@ func (r *reader) load() (bool, error) {
 		if divergent, cut := truncated(r.log, r.place); cut {
 			return false, &seglog.TruncationError{Offset: r.position, TruncatedTo: divergent, End: r.log.Offsets().End}
 		}
+		r.lowerings = lowerings(r.log)
 		r.stable = r.end()
 		if r.isolation != seglog.ReadCommitted || r.stable >= r.log.HighWatermark() {
 			r.stable = 0
@@ -183,9 +193,10 @@ func (r *reader) pass(b record.Batch) {
 }
 
 // passToStable moves behind the aborted records whose marker follows the first record of an open transaction. The
-// iteration yields nothing for them.
+// iteration yields nothing for them. It also yields nothing above a read limit that was lowered while it ran, and those
+// records must not be passed.
 func (r *reader) passToStable() {
-	if r.position >= r.stable {
+	if r.position >= r.stable || r.end() < r.stable || lowerings(r.log) != r.lowerings {
 		return
 	}
 	r.position = r.stable

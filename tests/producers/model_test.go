@@ -782,7 +782,7 @@ func (m *producersModel) stable() (strict, loose int64) {
 			waiting[b.pid] = b.base
 		}
 	}
-	if !m.uncertain {
+	if !m.uncertain || m.remote == nil {
 		loose = strict
 	}
 	return max(strict, min(m.start, m.watermark)), max(loose, min(m.start, m.watermark))

@@ -88,14 +88,14 @@ var allowedImports = map[string][]string{
 	"internal/engine/scrub":       {"internal/files/layout", "internal/vfs", "internal/base/waiting", "verify"},
 	"internal/store/standby":      {"fault", "internal/engine/logfiles", "internal/files/leaderepoch", "remote", "repair", "internal/store/backup", "internal/base/crc32c", "internal/files/producerstate", "internal/files/checkpoint", "internal/files/layout", "internal/files/resume", "internal/store/tier", "internal/vfs", "internal/base/waiting"},
 	"internal/engine/upkeep":      {"internal/files/layout", "internal/vfs"},
-	"": {"internal/base/bound", "internal/engine/rewound", "internal/store/standby", "internal/files/manifest", "internal/files/partitionlist", "internal/store/refetch", "internal/engine/condition", "internal/engine/scrub", "internal/store/tier", "internal/files/trace", "remote", "internal/engine/recovery", "internal/files/resume", "internal/engine/journal", "internal/engine/properties", "internal/engine/upkeep", "verify", "repair", "fault", "internal/engine/logfiles", "internal/engine/segmentset",
+	"": {"internal/base/hooks", "internal/base/bound", "internal/engine/rewound", "internal/store/standby", "internal/files/manifest", "internal/files/partitionlist", "internal/store/refetch", "internal/engine/condition", "internal/engine/scrub", "internal/store/tier", "internal/files/trace", "remote", "internal/engine/recovery", "internal/files/resume", "internal/engine/journal", "internal/engine/properties", "internal/engine/upkeep", "verify", "repair", "fault", "internal/engine/logfiles", "internal/engine/segmentset",
 		"internal/engine/handles", "internal/engine/topicconfig", "internal/files/topicfile", "internal/engine/keyindex", "internal/store/backup", "internal/engine/retention", "internal/engine/lookup", "internal/engine/reading", "internal/engine/replay", "internal/base/waiting",
 		"internal/files/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/files/layout", "internal/files/checkpoint",
 		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/erasure", "internal/engine/epochs", "internal/engine/linger", "internal/engine/durability"},
 	"offsetslog": {"internal/engine/condition", "internal/engine/retention", "internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/engine/rewound", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/files/partitionlist", "internal/base/fields", "internal/engine/rewound", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
 	"share":      {"internal/engine/retention", "internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
-	"consumer":   {"internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
+	"consumer":   {"internal/base/hooks", "internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
@@ -117,7 +117,7 @@ var allowedImports = map[string][]string{
 
 	"internal/cluster/kafka":     {"internal/base/bound", "internal/base/waiting", "", "share", "internal/base/wire", "offsetslog", "record", "txn", "internal/vfs"},
 	"internal/cluster/dirtopics": {"", "offsetslog", "internal/files/checkpoint"},
-	"internal/cluster/mirror":    {"", "share", "internal/cluster/dirtopics", "internal/files/dynamic", "internal/engine/properties", "internal/vfs", "compaction", "offsetslog", "record", "txn", "internal/files/brokermeta", "internal/files/checkpoint", "internal/cluster/kafka", "internal/files/layout", "internal/base/waiting"},
+	"internal/cluster/mirror":    {"internal/base/hooks", "", "share", "internal/cluster/dirtopics", "internal/files/dynamic", "internal/engine/properties", "internal/vfs", "compaction", "offsetslog", "record", "txn", "internal/files/brokermeta", "internal/files/checkpoint", "internal/cluster/kafka", "internal/files/layout", "internal/base/waiting"},
 	"forward":                    {"internal/engine/condition", "", "share", "internal/files/brokermeta", "offsetslog", "internal/cluster/kafka", "internal/cluster/mirror", "internal/base/waiting"},
 
 	"internal/broker/testbroker": {"offsetslog", "server", "internal/files/layout", "internal/vfs"},

@@ -9,3 +9,6 @@ var (
 
 	ScannerCount, ScannerRetain, ScannerRetains, ScannerEndRetain, ScannerBelow any
 )
+
+// Methods of seglog.Log, for its consumers. The packages that use them assert the types.
+var LogLowerings any

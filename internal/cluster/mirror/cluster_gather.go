@@ -99,6 +99,7 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 	copied := *cur // what earlier shipments have copied
 	open := cur.stillOpen(p)
 	_, from := s.readAt(p)
+	reached := from
 	for b, err := range p.log.Batches(ctx, from, p.stop, true) {
 		if err == nil && b.IsControl() {
 			open, err = copied.endTransaction(open, b)
@@ -106,6 +107,7 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 		if err != nil {
 			return err
 		}
+		reached = b.NextOffset()
 		if b.IsControl() {
 			continue
 		}
@@ -140,6 +142,14 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 		if k.pending() >= budget {
 			cur.Next = from
 			return nil
+		}
+	}
+	if reached < p.stop { // the rest is aborted or a gap, unless the source has lowered its read limit
+		if ok, err := p.stillReaches(); err != nil {
+			return err
+		} else if !ok {
+			p.stop = max(reached, cur.Next)
+			p.until = p.stop
 		}
 	}
 	cur.Next = max(p.stop, cur.Last+1)

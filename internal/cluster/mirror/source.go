@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/dynamic"
@@ -98,6 +99,21 @@ type Bounds struct {
 	// source does not track that number. The field lets the copy detect records that the source deleted before
 	// the target had a position for the partition.
 	Missed int64
+
+	lowerings int64 // of a local log, counted before Stable was read
+}
+
+// lowerings is a private method of seglog.Log, where it has its comment.
+var lowerings = hooks.LogLowerings.(func(*seglog.Log) int64)
+
+// stillReaches reports whether an iteration that began after p.bounds was read cannot have ended before p.stop.
+func (p *partition) stillReaches() (bool, error) {
+	now, err := p.log.Bounds()
+	if err != nil || now.Stable < p.stop {
+		return false, err
+	}
+	now, err = p.log.Bounds() // the count must be taken after that check
+	return now.lowerings == p.bounds.lowerings, err
 }
 
 func isGone(err error) bool {
@@ -113,6 +129,7 @@ type Local struct {
 }
 
 func (l Local) Bounds() (Bounds, error) {
+	lowered := lowerings(l.Log)
 	stable, err := l.Log.LastStableOffset()
 	if end := l.Log.Offsets().End; err == nil && l.Sync {
 		// Sync up to the log end, because the commit markers of stable records can lie above the last stable
@@ -120,7 +137,7 @@ func (l Local) Bounds() (Bounds, error) {
 		err = l.Log.SyncLocal(end)
 	}
 	o := l.Log.Offsets()
-	return Bounds{Start: o.Start, Stable: max(o.Start, min(stable, o.Durable)), End: o.End}, err
+	return Bounds{Start: o.Start, Stable: max(o.Start, min(stable, o.Durable)), End: o.End, lowerings: lowered}, err
 }
 
 func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {

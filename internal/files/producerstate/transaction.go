@@ -54,6 +54,10 @@ func (m *Manager) FirstUnstableOffset() (int64, bool) {
 // later call with a lower high watermark does not restore them.
 func (m *Manager) OnHighWatermark(highWatermark int64) { m.unreplicated.below(highWatermark) }
 
+// AdoptUnreplicated replaces the completed transactions that wait for the high watermark with those of another Manager,
+// which has replayed the same log from a lower offset. The other Manager must not be used afterwards.
+func (m *Manager) AdoptUnreplicated(other *Manager) { m.unreplicated = other.unreplicated }
+
 // An OpenTxn is a transaction without a marker.
 type OpenTxn struct {
 	ProducerID    int64
