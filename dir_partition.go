@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -368,6 +369,8 @@ func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
 func (p *partition) IsBrokers() bool                 { return p.dir.remote.expected.brokers }
 func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
+
+func (p *partition) BrokerMetadata() *brokermeta.Metadata { return p.dir.metadata }
 
 func (p *partition) maintains() bool      { return !p.dir.opts.ManualMaintenance }
 func (p *partition) limitsRemovals() bool { return p.dir.opts.RemovalBytesPerSecond > 0 }

@@ -92,8 +92,16 @@ func (e *Epochs) NoteBatch(epoch int32, first, last int64) {
 // AddBatches adds those epochs of the noted batches that the checkpoint lacks.
 func (e *Epochs) AddBatches() { e.history.AddFound() }
 
-// Settle trims the epochs to the log's offsets, and sets the current epoch.
-func (e *Epochs) Settle(start, end int64) error { return e.history.Settle(start, end) }
+// Settle trims the epochs to the log's offsets, and sets the current epoch. It keeps the epochs of the segments that a
+// Kafka broker may have offloaded, because the broker neither serves nor keeps remote segments without them.
+func (e *Epochs) Settle(start, end int64) error {
+	if entries := e.history.Entries(); !e.opts.ReadOnly && len(entries) > 0 && entries[0].StartOffset < start {
+		if tiered, known := e.files.TieredByBroker(); tiered || !known {
+			start = entries[0].StartOffset
+		}
+	}
+	return e.history.Settle(start, end)
+}
 
 // Record copies the owner and the marks to the state of a log that ends at the offset `end`.
 func (e *Epochs) Record(st *checkpoint.State, end int64) { e.history.Record(st, end) }

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
@@ -120,6 +121,8 @@ type Host interface {
 	BrokerClosed() bool
 	// IsBrokers reports whether the log directory is a Kafka broker's.
 	IsBrokers() bool
+	// BrokerMetadata returns that broker's metadata, or nil.
+	BrokerMetadata() *brokermeta.Metadata
 }
 
 // Findings records the problems that opening the log found in its files, and the repairs that it

@@ -2,6 +2,7 @@ package logfiles
 
 import (
 	"cmp"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -124,13 +125,16 @@ func (d *Dir) lostAfter(s Segments, i int) (bool, error) {
 }
 
 // startIsRecorded reports whether the last writer has recorded each removal of first segments. A broker
-// records one by advancing the start of its oldest leader epoch.
+// records one by advancing the start of its oldest leader epoch, unless it has offloaded the segments.
 func (d *Dir) startIsRecorded(first int64) bool {
 	if !d.brokerHadIt {
 		return d.Findings.ManifestLost || d.State.Offloaded || d.Ships
 	}
 	epochs, _ := leaderepoch.ReadFile(d.FS, filepath.Join(d.Path, layout.LeaderEpochCheckpointName)) // damage means unknown
 	if len(epochs) == 0 || epochs[0].StartOffset >= first || d.Manifest().ID == 0 && !(d.BrokerClosed() && d.isDense()) {
+		return false
+	}
+	if tiered, _ := d.TieredByBroker(); tiered {
 		return false
 	}
 	d.State.LogStartOffset = max(d.State.LogStartOffset, epochs[0].StartOffset)
@@ -202,7 +206,7 @@ func (d *Dir) isDense() bool {
 	if err != nil || len(bad) > 0 || d.CleanedTo() > 0 || brokermeta.IsInternal(name.Topic) || d.readOnly && !d.Still && d.LockedElsewhere() {
 		return false
 	}
-	metadata, _ := brokermeta.Read(d.FS, root)
+	metadata := d.brokerMetadata()
 	topic := metadata.Topic(name.Topic)
 	if topic == nil {
 		listed := slices.ContainsFunc(cleaned, func(e checkpoint.OffsetEntry) bool {
@@ -211,5 +215,42 @@ func (d *Dir) isDense() bool {
 		return d.BrokerClosed() && !listed && !d.Compacted && !d.brokerCleaned
 	}
 	policy := cmp.Or(topic.Settings["cleanup.policy"], metadata.BrokerSettings()["log.cleanup.policy"])
-	return !strings.Contains(policy, "compact") && !strings.EqualFold(topic.Settings["remote.storage.enable"], "true")
+	return !strings.Contains(policy, "compact") && !isTiered(topic)
+}
+
+// TieredByBroker reports whether a broker keeps the log's older segments in its own remote storage. If the broker's
+// metadata is on another disk, the result `known` is false, and `tiered` is what the log start checkpoint suggests.
+func (d *Dir) TieredByBroker() (tiered, known bool) {
+	if !d.InBrokersDirectory() {
+		return false, true
+	}
+	root := filepath.Dir(d.Path)
+	name, _ := layout.ParseDir(filepath.Base(d.Path))
+	if topic := d.brokerMetadata().Topic(name.Topic); topic != nil {
+		return isTiered(topic), true
+	}
+	// A broker lists every tiered log there, and another log only if that starts within a segment.
+	starts, _, _ := checkpoint.ReadOffsets(d.FS, filepath.Join(root, layout.LogStartName)) // damage means unknown
+	i := slices.IndexFunc(starts, func(e checkpoint.OffsetEntry) bool { return e.Topic == name.Topic && e.Partition == name.Partition })
+	if i < 0 {
+		return false, false
+	}
+	entries, _ := d.FS.ReadDir(root)
+	hasRemoteStorage := slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), brokermeta.RemoteLogTopic+"-")
+	})
+	return starts[i].Offset == 0 || hasRemoteStorage, false
+}
+
+func isTiered(topic *brokermeta.Topic) bool {
+	return strings.EqualFold(topic.Settings["remote.storage.enable"], "true")
+}
+
+// brokerMetadata returns the metadata of the directory's broker, or nil if that is absent or unreadable.
+func (d *Dir) brokerMetadata() *brokermeta.Metadata {
+	if d.Host != nil && d.Host.BrokerMetadata() != nil {
+		return d.Host.BrokerMetadata()
+	}
+	metadata, _ := brokermeta.Read(d.FS, filepath.Dir(d.Path))
+	return metadata
 }
