@@ -392,9 +392,7 @@ func (p *partition) removeDeletedPartitions() error {
 	return p.dir.maintenance.removals.RemoveDirsNow()
 }
 
-func (p *partition) otherReplicas() []int32 {
-	return p.dir.metadata.OtherReplicas(p.topic, p.partition)
-}
+func (p *partition) brokerMetadata() *brokermeta.Metadata { return p.dir.metadata }
 
 func (p *partition) compacted() {
 	_ = p.dir.report("cleaner checkpoint", p.dir.writeCleaned())
@@ -420,7 +418,7 @@ func (p *partition) closeLog(l *Log) error {
 // replicaChanged calls DirEvents.ReplicaChanged if the partition has replicas on other nodes, and
 // returns the ids of those nodes.
 func (p *partition) replicaChanged() []int32 {
-	others := p.otherReplicas()
+	others := p.dir.metadata.OtherReplicas(p.topic, p.partition)
 	if f := p.dir.opts.Events.ReplicaChanged; f != nil && len(others) > 0 {
 		f(p.topic, p.partition, others)
 	}

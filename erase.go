@@ -53,6 +53,9 @@ type EraseResult struct {
 	MoreOffsets bool
 	// Deleted counts further erased records, which were below the log start but still in the first segment.
 	Deleted int64
+	// KeyRecords has, for each of EraseOptions.Keys, the number of records that the search has found: in the log, below
+	// its start, and in Files. After an error, not all of them are erased.
+	KeyRecords []int64
 	// Segments lists the rewritten segments.
 	Segments []ErasedSegment
 	// Files has the paths of the removed files that recovery, a repair or a standby had set aside. Each had a chosen
@@ -90,6 +93,12 @@ type EraseRemains struct {
 	// Files has the paths that Erase has left alone: files that were set aside and may have a record, other
 	// directories of the partition, and the targets of segments that were symbolic links.
 	Files []string
+	// Topics has the other topics of the log directory to which a consumer.Queue or a share group may have copied the
+	// records, as retries or dead letters. Erase there too.
+	Topics []string
+	// Tombstones counts the erased tombstones, and LastTombstone is the offset of the last one. A consumer that had not
+	// read a tombstone never learns of the deletion, so its cache keeps the key's old value.
+	Tombstones, LastTombstone int64
 }
 
 // Notes returns a line of text for each place that may still have the bytes.
@@ -101,20 +110,29 @@ func (r EraseRemains) Notes() (notes []string) {
 	for _, store := range r.Stores {
 		notes = append(notes, fmt.Sprintf("earlier restore points in %s, %s", store, until))
 	}
+	if len(r.Stores) > 0 {
+		notes = append(notes, "a standby that is stopped or behind, until it has caught up, and the files that a standby has set aside")
+	}
 	if r.RestoredCopy {
 		notes = append(notes, "the store from which this directory was restored, also its latest point")
 	}
 	for _, node := range r.Replicas {
 		notes = append(notes, fmt.Sprintf("the replica on node %d", node))
 	}
+	if len(r.Topics) > 0 {
+		notes = append(notes, "retries and dead letters in the topics "+strings.Join(r.Topics, ", "))
+	}
+	if r.Tombstones > 0 {
+		notes = append(notes, fmt.Sprintf("the cache of a consumer that had not read the erased tombstone at offset %d", r.LastTombstone))
+	}
 	notes = append(notes, r.Files...)
 	return append(notes, "backups, and the targets of copies and forwarders", "the disk's free blocks, which are not overwritten")
 }
 
-// Erase removes the chosen records that the log has when the call begins, whatever its cleanup policy is. All other
-// records keep their offsets, timestamps and bytes, and their batch's codec. An erased offset is a gap, as after a
-// compaction. The log end, the producers and the transactions do not change. An empty selection is an ErrOption. If
-// nothing matches, the result has no records, and no segment changes.
+// Erase removes the chosen records that the log has when the call begins, including those that AppendLater has
+// buffered, whatever its cleanup policy is. All other records keep their offsets, timestamps and bytes, and their
+// batch's codec. An erased offset is a gap, as after a compaction. The log end, the producers and the transactions do
+// not change. An empty selection is an ErrOption. If nothing matches, the result has no records, and no segment changes.
 //
 // When Erase returns nil, no file of the log has the records, and no read or seek that begins later returns them, also
 // in another process. An iteration that is under way may still yield what it has read ahead. A log that ships has
@@ -127,13 +145,19 @@ func (r EraseRemains) Notes() (notes []string) {
 // Erase returns ErrEraseRefused, before any change, for:
 //   - an internal topic, the offset of a transaction marker, or a record of an open transaction;
 //   - a record in an offloaded segment, for which the error also matches ErrOffloaded;
-//   - in a compacted log, the offset of a key's latest record while an older record of that key stays;
+//   - in a compacted log, the offset of a key's latest record while an older record of that key stays. A record that
+//     is not below the high watermark does not count as the latest;
+//   - a topic with remote.storage.enable=true in the metadata of a Kafka broker;
 //   - a writable log that ships to a store, but was opened without it;
-//   - a file that was set aside with both chosen records and other readable ones. Damaged batches are not readable.
+//   - a file that was set aside with both chosen records and other readable ones, or with damaged bytes that may be
+//     either. Damaged batches are not readable;
+//   - a file with a chosen key or record that the log does not own: an unknown one in its directory, or one in another
+//     directory of the partition.
 //
 // Appends and reads continue. Erase waits for a running Compact or Pack, and ignores PauseCompaction. It reads each
 // segment that may have a match, and rewrites those that have one. If that is the active segment, it rolls first.
-// It needs free space for one segment and its indexes.
+// It needs free space for one segment, and for the indexes of all that it rewrites. If space is short, it empties each
+// replaced file that has no other hard link, because another process may keep that file open.
 // Without a key index, a search for keys reads the whole log, and so does a choice of offsets in a compacted log.
 func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error) {
 	e, began := &erasing{Log: l, ctx: ctx, options: *cmp.Or(opts, &EraseOptions{})}, time.Now()
@@ -152,6 +176,11 @@ type erasing struct {
 	ctx       context.Context
 	options   EraseOptions
 	selection *erasure.Selection
+	topic     string // "" unless the log is named like a partition
+	partition int32
+	metadata  *brokermeta.Metadata // of a Kafka broker, or nil
+	places    erasure.Places
+	aside     []string         // the files that were set aside, and are still to be removed
 	index     *keyindex.Index  // nil if the log has none
 	links     map[int64]string // the targets of the segments that are symbolic links; a swap removes only the link
 	searched  []OffsetRange    // where chosen records may be
@@ -164,30 +193,50 @@ func (e *erasing) run() (err error) {
 		return err
 	}
 	defer e.selection.Close()
+	defer e.noteFound()
+	e.identify()
 	if err := e.check(); err != nil {
 		return err
 	}
 	if err := e.listFiles(); err != nil {
 		return err
 	}
-	aside, err := e.selection.FindAside(e.opts.FS, e.located())
-	if err != nil {
-		return err
-	}
-	e.result.Remains.Files = aside.Doubtful
 	if err := e.eraseSegments(); err != nil {
 		return err
 	}
 	e.describeRemains()
 	if e.options.DryRun {
-		e.result.Files = aside.Matching
+		e.result.Files = e.aside
 		return nil
 	}
-	return e.finish(aside.Matching)
+	return e.finish()
+}
+
+// identify sets the topic, the partition and the broker's metadata.
+func (e *erasing) identify() {
+	name, err := layout.ParseDir(filepath.Base(e.located()))
+	if err != nil {
+		return
+	}
+	e.topic, e.partition = name.Topic, name.Partition
+	if e.owner != nil {
+		e.metadata = e.owner.brokerMetadata()
+	} else {
+		e.metadata, _ = brokermeta.Read(e.opts.FS, filepath.Dir(e.located())) // nil has no topics
+	}
+}
+
+// noteFound adds the counts of the search to the result.
+func (e *erasing) noteFound() {
+	for _, key := range e.options.Keys {
+		e.result.KeyRecords = append(e.result.KeyRecords, e.selection.Found(key))
+	}
+	e.result.Remains.Tombstones = e.selection.Tombstones
+	e.result.Remains.LastTombstone = e.selection.LastTombstone
 }
 
 // located returns the path under which the log is a partition, if it is one.
-func (e *erasing) located() string { return logfiles.Located(e.opts.FS, e.files.Path) }
+func (e *erasing) located() string { return filepath.Clean(logfiles.Located(e.opts.FS, e.files.Path)) }
 
 // check makes the checks that need no record.
 func (e *erasing) check() error {
@@ -197,12 +246,13 @@ func (e *erasing) check() error {
 	} else if err == nil && !e.options.DryRun {
 		err = e.mayMaintain()
 	}
-	name, _ := layout.ParseDir(filepath.Base(e.located()))
 	switch {
 	case err != nil:
 		return err
-	case brokermeta.IsInternal(name.Topic), name.Topic == "_seglog_copy", name.Topic == "_schemas":
-		return fmt.Errorf("%w: %s is an internal topic", ErrEraseRefused, name.Topic)
+	case erasure.IsInternal(e.topic):
+		return fmt.Errorf("%w: %s is an internal topic", ErrEraseRefused, e.topic)
+	case erasure.HasKafkaTiers(e.metadata, e.topic):
+		return fmt.Errorf("%w: %s %s; %s", ErrEraseRefused, e.topic, erasure.KafkaTiers, erasure.KafkaTiersAdvice)
 	case e.files.Ships && e.shipping.to == nil && !e.opts.ReadOnly:
 		return fmt.Errorf("%w: the log ships to a remote store, which would bring the records back; "+
 			"open its directory with that store, or remove %s if the store is no longer used", ErrEraseRefused, layout.RemoteStateName)
@@ -218,17 +268,25 @@ func (e *erasing) eraseSegments() error {
 		e.tiers.erasures.Add(1)
 		defer e.tiers.erasures.Add(-1)
 	}
+	e.append.later.Push()
 	e.maintain.Lock()
 	generation, end := e.generation(), e.writes.End()
 	e.maintain.Unlock()
 	e.result.End = end
+	e.selection.End = end
+	aside, err := e.selection.FindAside(e.opts.FS, e.places.Files, e)
+	if err != nil {
+		return err
+	}
+	e.aside = aside.Matching
+	e.result.Remains.Files = aside.Doubtful
 	if !e.options.DryRun { // first, because it can fail, and all chosen records are written by now
 		if err := e.emptyJournal(); err != nil {
 			return err
 		}
 	}
 	for {
-		e.selection.End = end
+		e.selection.Start, e.selection.End = e.logStart(), end
 		err := e.attempt(generation)
 		if err == nil {
 			return nil
@@ -303,6 +361,10 @@ func (e *erasing) refuseOffloaded(ranges []OffsetRange) error {
 func (e *erasing) begin(from int64) error {
 	// A later value of a key must not be lost in a crash after the erased one is gone.
 	if err := e.syncTo(min(e.selection.End, e.writes.End())); err != nil {
+		return err
+	}
+	// A second call could not recognize the copy of a record that it chooses by offset, once the log has lost it.
+	if err := e.removeAside(); err != nil {
 		return err
 	}
 	// The remote copies of these segments must never take the place of the new files. They are tiered again.

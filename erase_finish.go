@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -19,15 +23,44 @@ import (
 
 // finish runs even if no record has matched. An earlier call may have been interrupted, or compaction or retention
 // may have removed the records first.
-func (e *erasing) finish(aside []string) error {
-	for _, path := range aside {
-		if err := vfs.RemoveDurably(e.opts.FS, path); err != nil {
+func (e *erasing) finish() error {
+	for _, step := range []func() error{e.removeAside, e.emptyCaches, e.removeDeleted, e.tellReaders, e.pruneIndex, e.awaitStore} {
+		if err := step(); err != nil {
 			return err
 		}
-		e.result.Files = append(e.result.Files, path)
 	}
-	for _, step := range []func() error{e.removeDeleted, e.tellReaders, e.pruneIndex, e.awaitStore} {
-		if err := step(); err != nil {
+	return nil
+}
+
+// removeAside removes the files that were set aside and have a chosen record.
+func (e *erasing) removeAside() error {
+	for ; len(e.aside) > 0; e.aside = e.aside[1:] {
+		if err := vfs.RemoveDurably(e.opts.FS, e.aside[0]); err != nil {
+			return err
+		}
+		e.result.Files = append(e.result.Files, e.aside[0])
+	}
+	return nil
+}
+
+// emptyCaches empties the cache of remote segments. A log without a store removes the cache that a killed process has
+// left, because no open does that.
+func (e *erasing) emptyCaches() error {
+	if e.tiers.cache != nil {
+		e.tiers.cache.Empty()
+		return nil
+	}
+	dirs := []string{e.files.Path}
+	if root := e.files.Root(); root != "" && !brokermeta.HadBroker(e.opts.FS, root) { // a broker's cache has only indexes
+		dirs = append(dirs, root)
+	}
+	for _, dir := range dirs {
+		cache := filepath.Join(dir, layout.RemoteCacheName)
+		_, err := e.opts.FS.Stat(cache)
+		if err == nil {
+			err = errors.Join(vfs.RemoveTree(e.opts.FS, cache), e.opts.FS.SyncDir(dir))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -36,7 +69,6 @@ func (e *erasing) finish(aside []string) error {
 
 // removeDeleted removes the files with records that wait for their removal.
 func (e *erasing) removeDeleted() error {
-	e.tiers.cache.Empty()
 	if e.owner != nil {
 		if err := e.owner.removeDeletedPartitions(); err != nil {
 			return err
@@ -122,29 +154,28 @@ func (errStoreBehind) Unwrap() error { return ErrNotShipped }
 // describeRemains completes the result's list of what may still have the bytes.
 func (e *erasing) describeRemains() {
 	r, fsys := &e.result.Remains, e.opts.FS
-	parent, name := filepath.Split(e.located())
+	parent := filepath.Dir(e.located())
 	if to := e.shipping.to; to != nil {
 		r.Stores, r.Until = []string{e.tiers.store}, to.Expiry()
 	} else {
 		r.Stores = slices.Concat(backup.ShippedTo(fsys, e.files.Path), backup.ShippedTo(fsys, parent))
 		r.RestoredCopy = backup.IsRestoredCopy(fsys, e.files.Path) || backup.IsRestoredCopy(fsys, parent)
 	}
-	partition, err := layout.ParseDir(name)
-	if err != nil {
+	r.Files = append(r.Files, e.places.Dirs...)
+	if e.topic == "" {
 		return
 	}
-	if e.owner != nil {
-		r.Replicas = e.owner.otherReplicas()
-	} else {
-		metadata, _ := brokermeta.Read(fsys, parent) // nil names no replicas
-		r.Replicas = metadata.OtherReplicas(partition.Topic, partition.Partition)
+	r.Replicas = e.metadata.OtherReplicas(e.topic, e.partition)
+	stored, _ := topicfile.Read(fsys, parent, e.metadata) // without it, only the names of the topics count
+	topics := e.places.Topics
+	if e.metadata != nil {
+		topics = slices.AppendSeq(topics, maps.Keys(e.metadata.Topics))
 	}
-	entries, _ := fsys.ReadDir(parent) // FindAside has reported the error
-	for _, entry := range entries {
-		other, err := layout.ParseDir(entry.Name())
-		removed := other.State == layout.Deleted && e.owner != nil // see removeDeleted
-		if err == nil && other.Topic == partition.Topic && other.Partition == partition.Partition && entry.Name() != name && !removed {
-			r.Files = append(r.Files, filepath.Join(parent, entry.Name()))
+	topics = erasure.CopyTopics(e.topic, topics, func(topic string) map[string]string {
+		if own, found := stored.Topics[topic]; found || e.metadata.Topic(topic) == nil {
+			return own.Settings
 		}
-	}
+		return e.metadata.Topic(topic).Settings
+	})
+	r.Topics = append(r.Topics, topics...)
 }

@@ -14,8 +14,18 @@ import (
 
 // This file has the reads of an erasure. It implements erasure.Log.
 
-// listFiles sets e.index and e.links. It also finds a key index that this open has not asked for.
-func (e *erasing) listFiles() error {
+// listFiles sets e.places, e.index and e.links. It also finds a key index that this open has not asked for.
+func (e *erasing) listFiles() (err error) {
+	deleted := erasure.ExamineDeleted
+	if e.owner != nil { // see removeDeleted
+		deleted = erasure.RemoveDeleted
+	} else if e.opts.ReadOnly { // the writer may be a Dir
+		deleted = erasure.NameDeleted
+	}
+	e.places, err = erasure.FindPlaces(e.opts.FS, e.located(), deleted)
+	if err != nil {
+		return err
+	}
 	entries, err := e.opts.FS.ReadDir(e.files.Path)
 	indexed := e.opts.KeyIndex
 	e.links = map[int64]string{}
@@ -31,7 +41,9 @@ func (e *erasing) listFiles() error {
 	return err
 }
 
-func (e *erasing) Start() int64 { return e.logStart() }
+func (e *erasing) Stored(r OffsetRange, visit func(record.Batch) error) error {
+	return e.eachBatch(r.First, min(r.Next, e.writes.End()), ReadLogEnd, visit)
+}
 
 // Where returns whole segments. They include the records below the log start, which the index lacks.
 func (e *erasing) Where(keys [][]byte) (ranges []OffsetRange, err error) {
@@ -83,8 +95,10 @@ func (e *erasing) Records(r OffsetRange, visit func(*Record, bool) error) error 
 	if err != nil {
 		return err
 	}
+	watermark := e.HighWatermark()
 	it := record.NewIterator(record.DecodeOptions{MaxDecompressed: e.settings().MaxDecompressedBytes})
 	defer it.Close()
+	next, end := max(r.First, e.logStart()), r.Next
 	read := func(from, to int64, isolation Isolation) error {
 		return e.eachBatch(from, to, isolation, func(b record.Batch) error {
 			if b.IsControl() {
@@ -92,8 +106,9 @@ func (e *erasing) Records(r OffsetRange, visit func(*Record, bool) error) error 
 			}
 			committed := isolation == ReadCommitted || !b.IsTransactional()
 			for r, err := range b.Records(it) {
-				if err == nil && r.Offset >= max(from, e.logStart()) && r.Offset < to {
-					err = visit(r, committed)
+				if err == nil && r.Offset >= next && r.Offset < end {
+					next = r.Offset + 1
+					err = visit(r, committed && r.Offset < watermark)
 				}
 				if err != nil {
 					return err
@@ -105,7 +120,8 @@ func (e *erasing) Records(r OffsetRange, visit func(*Record, bool) error) error 
 	if err := read(r.First, min(r.Next, stable), ReadCommitted); err != nil {
 		return err
 	}
-	return read(max(r.First, stable), r.Next, ReadLogEnd)
+	// The high watermark may divide a batch. The first read leaves that out, so the second begins with it.
+	return read(max(r.First, stable), min(max(r.Next, stable+1), e.writes.End()), ReadLogEnd)
 }
 
 // eachBatch visits the batches with offsets in [from, to), except those that retention removes first.

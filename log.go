@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/rewrite"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -278,7 +279,7 @@ type dirServices interface {
 	reportLate(Transaction)
 	reportDamage(*Log, *CorruptionError)
 	replicaChanged() (otherNodes []int32)
-	otherReplicas() []int32
+	brokerMetadata() *brokermeta.Metadata
 }
 
 // newLog returns a log that is not open yet. opts must already be resolved.

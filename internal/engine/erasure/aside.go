@@ -2,100 +2,85 @@ package erasure
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
-	"path/filepath"
-	"slices"
 
-	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
-// This file examines the files that recovery, a repair or a standby has set aside.
+// This file examines the files that may have records and are not segments of the log. files.go lists them.
 
 // Aside has the paths of such files.
 type Aside struct {
-	// Matching files have a chosen record, and no other record that can be read.
+	// Matching files were set aside, and have a chosen record and no other record that can be read.
 	Matching []string
-	// Doubtful files have no chosen key or offset. But they have damaged bytes, or records of which a producer may have
-	// sent a chosen one again, with another offset.
+	// Doubtful files have no chosen record that can be recognized. But they have damaged bytes, or records of which a
+	// producer may have sent a chosen one again, with another offset.
 	Doubtful []string
 }
 
-// FindAside examines the files that were set aside from the log in dir. It refuses a file that has both chosen and
-// other records, because it may be the only copy of those.
-func (s *Selection) FindAside(fsys vfs.FS, dir string) (found Aside, err error) {
-	paths, err := asidePaths(fsys, dir)
-	if err != nil {
-		return found, err
-	}
-	for _, p := range paths {
-		c, err := s.examine(fsys, p)
-		switch {
+// FindAside examines the files. It refuses one that has a chosen record and cannot be removed, because it may be the
+// only copy of other records, or because seglog does not own it.
+func (s *Selection) FindAside(fsys vfs.FS, files []File, log Log) (found Aside, err error) {
+	for _, f := range files {
+		c := content{Selection: s, log: log, matches: map[int]int64{}}
+		switch err := c.examine(fsys, f); {
 		case errors.Is(err, fs.ErrNotExist):
+		case f.Foreign && errors.Is(err, fs.ErrPermission):
+			found.Doubtful = append(found.Doubtful, f.Path)
 		case err != nil:
 			return found, err
+		case f.Foreign && (c.chosen || c.keyBytes):
+			return found, refusal("%s is not a file of the log, and has a chosen key or record; move it away, or remove it", f.Path)
+		case f.Foreign:
+			if c.others && (c.damaged || len(s.offsets) > 0) {
+				found.Doubtful = append(found.Doubtful, f.Path)
+			}
 		case c.chosen && c.others:
-			return found, refusal("%s was set aside, and has chosen records as well as others; save what you need of it, and remove it", p.path)
+			return found, refusal("%s was set aside, and has chosen records as well as others; save what you need of it, and remove it", f.Path)
+		case c.usedAgain || (c.keyBytes && !c.chosen):
+			return found, refusal("%s was set aside, and has damaged bytes that may be a chosen record or another one; "+
+				"save what you need of it, and remove it", f.Path)
 		case c.chosen:
-			found.Matching = append(found.Matching, p.path)
+			found.Matching = append(found.Matching, f.Path)
+			for key, n := range c.matches {
+				s.found[key] += n
+			}
 		case c.damaged || (c.others && len(s.offsets) > 0):
-			found.Doubtful = append(found.Doubtful, p.path)
+			found.Doubtful = append(found.Doubtful, f.Path)
 		}
 	}
 	return found, nil
 }
 
-// asidePath is a file with bytes of the segment `base`.
-type asidePath struct {
-	path string
-	base int64
+// content says what a file has.
+type content struct {
+	*Selection
+	log Log
+
+	chosen    bool          // a chosen record, which may be damaged
+	others    bool          // another readable record
+	damaged   bool          // bytes that are not readable records
+	keyBytes  bool          // among those, the bytes of a chosen key
+	usedAgain bool          // a damaged batch with a chosen offset, at which the log has a different batch
+	matches   map[int]int64 // the number of records of each key; the damaged ones count as one at most
 }
 
-func asidePaths(fsys vfs.FS, dir string) (paths []asidePath, err error) {
-	entries, err := fsys.ReadDir(dir)
+func (c *content) examine(fsys vfs.FS, file File) error {
+	f, err := fsys.OpenFile(file.Path, os.O_RDONLY, 0)
 	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		if f, ok := layout.CutOf(e.Name()); ok && f.Kind == layout.Log && !e.IsDir() {
-			paths = append(paths, asidePath{filepath.Join(dir, e.Name()), f.Base})
-		}
-	}
-	parent, name := filepath.Split(dir)
-	if _, err := layout.ParseDir(name); err != nil {
-		return paths, nil
-	}
-	entries, err = fsys.ReadDir(parent)
-	if errors.Is(err, fs.ErrPermission) { // so no standby has written there
-		return paths, nil
-	}
-	for _, e := range entries {
-		if base, ok := layout.UnshippedOf(e.Name(), name); ok && !e.IsDir() {
-			paths = append(paths, asidePath{filepath.Join(parent, e.Name()), base})
-		}
-	}
-	return paths, err
-}
-
-// content says what a file has: a chosen record, another readable record, or bytes that are not readable records.
-type content struct{ chosen, others, damaged bool }
-
-func (s *Selection) examine(fsys vfs.FS, p asidePath) (c content, err error) {
-	f, err := fsys.OpenFile(p.path, os.O_RDONLY, 0)
-	if err != nil {
-		return c, err
+		return err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return c, err
+		return err
 	}
 	damagedFrom := int64(-1)
 	endDamage := func(end int64) error {
@@ -104,11 +89,15 @@ func (s *Selection) examine(fsys vfs.FS, p asidePath) (c content, err error) {
 		}
 		from := damagedFrom
 		damagedFrom = -1
-		return s.examineDamage(f, from, end, &c)
+		return errors.Join(c.examineDamagedBatches(f, from, end), c.searchDamage(f, from, end))
 	}
-	err = tier.EachBatch(f, p.base, segment.Unbounded.Upper, info.Size(), func(b record.Batch, position int64, damage *segment.CorruptionError) error {
-		if damage == nil && s.examineBatch(b, &c) {
-			return endDamage(position)
+	err = tier.EachBatch(f, file.Base, segment.Unbounded.Upper, info.Size(), func(b record.Batch, position int64, damage *segment.CorruptionError) error {
+		if damage == nil {
+			if readable, err := c.examineBatch(b); err != nil {
+				return err
+			} else if readable {
+				return endDamage(position)
+			}
 		}
 		if damagedFrom < 0 {
 			damagedFrom = position
@@ -119,44 +108,114 @@ func (s *Selection) examine(fsys vfs.FS, p asidePath) (c content, err error) {
 		err = endDamage(info.Size())
 	}
 	if err != nil {
-		return c, fmt.Errorf("read %s: %w", p.path, err)
+		return fmt.Errorf("read %s: %w", file.Path, err)
 	}
-	return c, nil
+	return nil
 }
 
-// examineBatch reports whether the records of b are readable.
-func (s *Selection) examineBatch(b record.Batch, c *content) bool {
+// examineBatch reports whether the records of b are readable. The log may have given a record's offset to another
+// record since. So an offset below the log end chooses a record only if the log has the same one there.
+func (c *content) examineBatch(b record.Batch) (readable bool, err error) {
 	if b.IsControl() {
-		return true
+		return true, nil
 	}
-	for r, err := range b.Records(&s.it) {
-		switch {
-		case err != nil:
-			return false
-		case s.matches(b, r):
+	atChosen := map[int64][2]string{} // the key and the value
+	for r, err := range b.Records(&c.it) {
+		if err != nil {
+			return false, nil
+		}
+		switch key, found := c.indexOf(r.Key); {
+		case found:
+			c.chosen = true
+			c.matches[key]++
+		case !c.overlaps(r.Offset, r.Offset):
+			c.others = true
+		case r.Offset >= c.End:
 			c.chosen = true
 		default:
-			c.others = true
+			atChosen[r.Offset] = [2]string{string(r.Key), string(r.Value)}
 		}
 	}
-	return true
+	if len(atChosen) == 0 {
+		return true, nil
+	}
+	offsets := Range{First: math.MaxInt64}
+	for offset := range atChosen {
+		offsets = Range{First: min(offsets.First, offset), Next: max(offsets.Next, offset+1)}
+	}
+	err = c.log.Stored(offsets, func(own record.Batch) error {
+		for r, err := range own.Records(&c.it) {
+			if err != nil {
+				return err
+			}
+			if aside, found := atChosen[r.Offset]; found && aside == [2]string{string(r.Key), string(r.Value)} {
+				c.chosen = true
+				delete(atChosen, r.Offset)
+			}
+		}
+		return nil
+	})
+	c.others = c.others || len(atChosen) > 0
+	return true, err
 }
 
-// examineDamage looks in the bytes [from, to) for a batch header with a chosen offset, and for a chosen key.
-func (s *Selection) examineDamage(f vfs.File, from, to int64, c *content) error {
-	const step = 1 << 20
-	var patterns [][]byte
-	longest := record.HeaderSize
-	for key := range s.keys {
-		if key == "" { // it would be found anywhere
-			continue
+// noteDamagedRecord notes a damaged record with a chosen key.
+func (c *content) noteDamagedRecord(key int) {
+	c.chosen = true
+	c.matches[key] = max(c.matches[key], 1)
+}
+
+// maxDamagedBatch limits the memory for a batch whose length may be wrong.
+const maxDamagedBatch = 64 << 20
+
+// examineDamagedBatches follows the chain of batch headers at the start of the bytes [from, to). It decodes each batch
+// as far as it can, because a search would miss a key that is compressed.
+func (c *content) examineDamagedBatches(f vfs.File, from, to int64) error {
+	for from < to {
+		header := make([]byte, min(record.HeaderSize, to-from))
+		if _, err := vfs.ReadFull(f, header, from); err != nil {
+			return err
 		}
-		// A key follows its length, which is a varint, or four bytes in a legacy message.
-		patterns = append(patterns, append(binary.AppendVarint(nil, int64(len(key))), key...),
-			append(binary.BigEndian.AppendUint32(nil, uint32(len(key))), key...))
-		longest = max(longest, len(key)+binary.MaxVarintLen32)
+		h, err := record.Summarize(header)
+		if err != nil {
+			return nil
+		}
+		if err := c.examineHeader(h, header); err != nil {
+			return err
+		}
+		whole := make([]byte, min(int64(h.Size), to-from, maxDamagedBatch))
+		if _, err := vfs.ReadFull(f, whole, from); err != nil {
+			return err
+		}
+		if b, err := record.Parse(whole); err == nil && c.it.Reset(b) == nil {
+			for c.it.Next() {
+				if key, found := c.indexOf(c.it.Record().Key); found {
+					c.noteDamagedRecord(key)
+				}
+			}
+		}
+		from += int64(h.Size)
 	}
-	buf := make([]byte, min(to-from, int64(step+longest)))
+	return nil
+}
+
+// examineHeader chooses a damaged batch by its offsets, unless the log has a different batch there.
+func (c *content) examineHeader(h record.Summary, header []byte) error {
+	if !c.overlaps(h.BaseOffset, h.LastOffset) {
+		return nil
+	}
+	c.chosen = true
+	return c.log.Stored(Range{First: h.BaseOffset, Next: min(h.LastOffset, c.End-1) + 1}, func(own record.Batch) error {
+		c.usedAgain = c.usedAgain || !bytes.HasPrefix(own.Bytes(), header)
+		return nil
+	})
+}
+
+// searchDamage looks for the chosen keys in the bytes [from, to).
+func (c *content) searchDamage(f vfs.File, from, to int64) error {
+	const step = 1 << 20
+	search := c.keySearch()
+	buf := make([]byte, min(to-from, int64(step+search.overlap())))
 	for at := from; at < to; at += step {
 		part := buf[:min(int64(len(buf)), to-at)]
 		if _, err := vfs.ReadFull(f, part, at); err != nil {
@@ -166,23 +225,12 @@ func (s *Selection) examineDamage(f vfs.File, from, to int64, c *content) error 
 			continue
 		}
 		c.damaged = true
-		c.chosen = c.chosen || s.hasHeader(part) || slices.ContainsFunc(patterns, func(p []byte) bool { return bytes.Contains(part, p) })
+		for key, afterLength := range search.in(part) {
+			c.keyBytes = true
+			if afterLength {
+				c.noteDamagedRecord(key)
+			}
+		}
 	}
 	return nil
-}
-
-// hasHeader reports whether b begins with a chain of batch headers of which one has a chosen offset.
-func (s *Selection) hasHeader(b []byte) bool {
-	for {
-		h, err := record.Summarize(b)
-		switch {
-		case err != nil:
-			return false
-		case s.overlaps(h.BaseOffset, h.LastOffset):
-			return true
-		case int(h.Size) >= len(b):
-			return false
-		}
-		b = b[h.Size:]
-	}
 }

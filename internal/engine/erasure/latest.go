@@ -9,14 +9,14 @@ import (
 // maxKeyBytes limits the memory for the keys that are checked in one pass. Each key also costs keyOverhead.
 const maxKeyBytes, keyOverhead = 32 << 20, 96
 
-// Log is the interface through which CheckLatest reads a log.
+// Log is the interface through which a Selection reads a log.
 type Log interface {
-	// Start returns the log start offset.
-	Start() int64
+	// Stored visits the batches with offsets of r that are not below the log start.
+	Stored(r Range, visit func(record.Batch) error) error
 	// Where returns sorted, disjoint ranges that include all records of the keys.
 	Where(keys [][]byte) ([]Range, error)
 	// Records visits the records of r in order, without those that are known to be aborted. The argument
-	// `committed` is false if the record's transaction may yet abort.
+	// `committed` is false if the record's transaction may yet abort, or if it is not below the high watermark.
 	Records(r Range, visit func(r *record.Record, committed bool) error) error
 }
 
@@ -31,7 +31,7 @@ type history struct {
 func (s *Selection) CheckLatest(log Log) error {
 	keys, bytes := map[string]*history{}, 0
 	for _, r := range s.offsets {
-		if r.First <= log.Start() { // no older record stays
+		if r.First <= s.Start { // no older record stays
 			continue
 		}
 		err := log.Records(Range{First: r.First, Next: min(r.Next, s.End)}, func(r *record.Record, _ bool) error {
@@ -95,5 +95,5 @@ func (s *Selection) checkKeys(log Log, keys map[string]*history) error {
 		return nil
 	}
 	return refusal("the log is compacted, and without offset %d the older record at offset %d would be the latest of its key; "+
-		"erase the key, or first append a new value or a tombstone", first.erased, first.kept)
+		"erase the key, or first append and commit a new value or a tombstone", first.erased, first.kept)
 }

@@ -28,13 +28,19 @@ type Range = segment.OffsetRange
 
 // Selection chooses the records that have one of some keys or offsets. It is not safe for concurrent use.
 type Selection struct {
-	// End is the offset from which no record is chosen.
-	End int64
+	// Start is the log start offset, and End is the offset from which no record is chosen.
+	Start, End int64
 	// Open has the first offset of each open transaction, by producer id.
 	Open map[int64]int64
 
-	keys    map[string]struct{}
-	offsets []Range // sorted and disjoint
+	// Tombstones counts the tombstones from Start on that Choose has found, and LastTombstone is the offset of the last.
+	Tombstones, LastTombstone int64
+
+	keys    map[string]int // the index in `found`
+	found   []int64        // the number of records of each key
+	counted int64          // Choose has counted the records below this offset
+	search  *keySearch     // nil until it is needed
+	offsets []Range        // sorted and disjoint
 	it      record.Iterator
 	chosen  []int64
 }
@@ -44,12 +50,12 @@ func Select(keys [][]byte, offsets []Range) (*Selection, error) {
 	if len(keys)+len(offsets) == 0 {
 		return nil, &fault.OptionError{Field: "Keys and Offsets", Value: "empty", Want: "a key or a range of offsets"}
 	}
-	s := &Selection{keys: make(map[string]struct{}, len(keys)), offsets: Merge(slices.Clone(offsets))}
+	s := &Selection{keys: make(map[string]int, len(keys)), found: make([]int64, len(keys)), offsets: Merge(slices.Clone(offsets))}
 	for i, key := range keys {
 		if key == nil {
 			return nil, &fault.OptionError{Field: fmt.Sprintf("Keys[%d]", i), Value: "nil", Want: "a key; choose a record without a key by its offset"}
 		}
-		s.keys[string(key)] = struct{}{}
+		s.keys[string(key)] = i
 	}
 	for i, r := range offsets {
 		if r.First < 0 || r.Next <= r.First {
@@ -85,9 +91,32 @@ func (s *Selection) overlaps(first, last int64) bool {
 	return i < len(s.offsets) && s.offsets[i].First <= last
 }
 
+func (s *Selection) indexOf(key []byte) (index int, chosen bool) {
+	index, chosen = s.keys[string(key)]
+	return index, chosen && key != nil
+}
+
 func (s *Selection) hasKey(key []byte) bool {
-	_, found := s.keys[string(key)]
-	return found && key != nil
+	_, chosen := s.indexOf(key)
+	return chosen
+}
+
+// Found returns the number of records that Choose and FindAside have found with one of the chosen keys.
+func (s *Selection) Found(key []byte) int64 { return s.found[s.keys[string(key)]] }
+
+// count counts a chosen record once, although each pass over the log chooses it again.
+func (s *Selection) count(r *record.Record) {
+	if r.Offset < s.counted {
+		return
+	}
+	s.counted = r.Offset + 1
+	if key, chosen := s.indexOf(r.Key); chosen {
+		s.found[key]++
+	}
+	if r.Key != nil && r.Value == nil && r.Offset >= s.Start {
+		s.Tombstones++
+		s.LastTombstone = r.Offset
+	}
 }
 
 // matches ignores s.End. The key of a marker is not a key of the application.
@@ -109,6 +138,7 @@ func (s *Selection) Choose(b record.Batch) ([]int64, error) {
 	for s.it.Next() {
 		if r := s.it.Record(); r.Offset < s.End && s.matches(b, r) {
 			s.chosen = append(s.chosen, r.Offset)
+			s.count(r)
 		}
 	}
 	if err := s.it.Err(); err != nil || len(s.chosen) == 0 {

@@ -199,7 +199,7 @@ func (p *Pinned) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, er
 		return p.FS.OpenFile(name, flag, perm)
 	}
 	if held := s.files[f.Kind]; held != nil {
-		return heldFile{held}, nil
+		return heldFile{held, s, f.Kind}, nil
 	}
 	file, err := p.FS.OpenFile(name, flag, perm)
 	gone := p.check(s)
@@ -227,7 +227,7 @@ func (p *Pinned) Stat(name string) (fs.FileInfo, error) {
 		return p.dirInfo, nil
 	}
 	if s, f := p.segmentOf(name); s != nil && s.files[f.Kind] != nil {
-		return s.files[f.Kind].Stat()
+		return heldFile{s.files[f.Kind], s, f.Kind}.Stat()
 	}
 	return p.FS.Stat(name)
 }
@@ -270,6 +270,35 @@ func (p *Pinned) Abs(name string) (string, error) { return vfs.Abs(p.FS, name) }
 func (p *Pinned) Resolve(name string) string { return vfs.Resolve(p.FS, name) }
 
 // heldFile is a file whose Close does nothing, so that Pinned can keep the file open.
-type heldFile struct{ vfs.File }
+type heldFile struct {
+	vfs.File
+	of   *pin
+	kind layout.Kind
+}
 
 func (heldFile) Close() error { return nil }
+
+// EmptiedSize is the size to which an erasure cuts a replaced log file. It is a part of a batch header, so that no
+// reader takes the file for a segment without records.
+const EmptiedSize = 13
+
+var errEmptied = errors.New("an erasure has replaced the segment: try again")
+
+// Stat fails for a file that an erasure has emptied, which would otherwise look damaged.
+func (f heldFile) Stat() (fs.FileInfo, error) {
+	info, err := f.File.Stat()
+	if err == nil && f.kind == layout.Log && info.Size() == EmptiedSize && f.of.info.Size() > EmptiedSize {
+		return nil, &fs.PathError{Op: "read", Path: f.of.name, Err: errEmptied}
+	}
+	return info, err
+}
+
+func (f heldFile) ReadAt(b []byte, position int64) (int, error) {
+	n, err := f.File.ReadAt(b, position)
+	if n < len(b) {
+		if _, emptied := f.Stat(); errors.Is(emptied, errEmptied) {
+			return 0, emptied
+		}
+	}
+	return n, err
+}

@@ -5,11 +5,16 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -61,6 +66,8 @@ type eraseRun struct {
 	*Rewriter
 	Erasure
 	packer compaction.Packer
+	// emptyBelow is the offset below which replaced segments are emptied. See emptyAndDispose.
+	emptyBelow int64
 }
 
 // Erase first reads every segment in e.Ranges, so that damage and refusals come before any change. It then replaces
@@ -94,7 +101,35 @@ func (w *Rewriter) Erase(ctx context.Context, erasure Erasure) error {
 	if err := e.Begin(matching[0].First); err != nil {
 		return err
 	}
+	// The old files may all stay for a while, so there must be room for all new ones, and for appends.
+	if free, err := w.files.FS.FreeSpace(w.files.Path); err == nil && free/2 < e.sizeOf(matching) {
+		e.emptyBelow = matching[len(matching)-1].First
+	}
 	return e.eachSegment(ctx, matching, true, e.Done)
+}
+
+// emptyAndDispose frees the space of replaced log files at once. Removing a file frees nothing while a read-only log
+// in another process has it open. That log's next read fails as after a truncation, and makes it open the new file.
+func (e *eraseRun) emptyAndDispose(paths []string, snapshots []int64) error {
+	for _, path := range paths {
+		f, _ := layout.ParseFile(filepath.Base(path))
+		if f.Kind == layout.Log && f.Base < e.emptyBelow && !logfiles.Linked(e.files.FS, path) {
+			e.empty(path)
+		}
+	}
+	return e.log.Dispose(paths, snapshots)
+}
+
+// empty truncates a file unless it has another name. It ignores errors, because the erasure may still have room.
+func (e *eraseRun) empty(path string) {
+	f, err := e.files.FS.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil && vfs.Links(f, info) == 1 {
+		_ = f.Truncate(logfiles.EmptiedSize)
+	}
 }
 
 // eachSegment reads or rewrites the segments that have offsets in the ranges, and reports those with chosen records.
@@ -184,7 +219,7 @@ func (e *eraseRun) segment(ctx context.Context, r segment.OffsetRange, seen int6
 		})
 	}
 	if err == nil && rewriting {
-		err = e.swap(ctx, e.Generation, g, (*checkpoint.State).BeginErasure)
+		err = e.swapAnd(ctx, e.Generation, g, (*checkpoint.State).BeginErasure, e.emptyAndDispose)
 	}
 	if removed := !e.log.Look().Set.Has(s); err != nil && removed && e.log.Writable() == nil {
 		return found, ErrRemoved // by retention, so go on with the next segment

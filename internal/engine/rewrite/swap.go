@@ -64,6 +64,11 @@ func (w *Rewriter) note(ctx context.Context, generation int64, change func(*chec
 // the log is marked as failed, and the next open completes the swap. The function `first`, if not
 // nil, is applied to the state file before the commit.
 func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Group, first func(*checkpoint.State)) error {
+	return w.swapAnd(ctx, generation, g, first, w.log.Dispose)
+}
+
+// swapAnd is swap with another function in the place of Log.Dispose.
+func (w *Rewriter) swapAnd(ctx context.Context, generation int64, g compaction.Group, first func(*checkpoint.State), dispose disposal) error {
 	if len(g.Bases) == 0 {
 		return nil
 	}
@@ -90,11 +95,14 @@ func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Grou
 		return errors.Join(err, w.undoSwap())
 	}
 	w.files.Note(manifest.Swapped(true))
-	if err := w.finishSwap(g); err != nil {
+	if err := w.finishSwap(g, dispose); err != nil {
 		return w.log.Fail(err)
 	}
 	return nil
 }
+
+// disposal is the type of Log.Dispose.
+type disposal func(paths []string, snapshots []int64) error
 
 // hasSealed reports whether all the given segments are still sealed segments of the log. It compares
 // identity, not base offsets.
@@ -155,7 +163,7 @@ func (w *Rewriter) dropUnswapped(found logfiles.Listing) error {
 
 // finishSwap publishes the new segments to readers, then removes the old segments. The new files get
 // their final names while readers use them.
-func (w *Rewriter) finishSwap(g compaction.Group) error {
+func (w *Rewriter) finishSwap(g compaction.Group, dispose disposal) error {
 	fresh, err := w.openSwapped(g.Bases)
 	if err != nil {
 		return err
@@ -193,7 +201,7 @@ func (w *Rewriter) finishSwap(g compaction.Group) error {
 		return err
 	}
 	w.files.NoteRenamed(g.Bases)
-	return w.log.Dispose(marked, merged(g))
+	return dispose(marked, merged(g))
 }
 
 // openSwapped opens the new segments before they are published, so that their metadata is loaded
