@@ -103,6 +103,9 @@ func (e *erasing) tellReaders() error {
 	if err != nil || e.files.StateNow().Erasures == 0 {
 		return err
 	}
+	if err := e.copying.Wait(e.ctx); err != nil {
+		return fmt.Errorf("wait for a consumer that is copying records: %w", err)
+	}
 	return waiting.Sleep(e.ctx, erasureCheckInterval)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/bound"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/segmentset"
@@ -30,6 +31,8 @@ type visible struct {
 	lowered   atomic.Int64 // how often SetHighWatermark has lowered the high watermark
 
 	lastFileSet atomic.Pointer[fileSet] // read-only logs only; see refreshIfChanged
+
+	copying waiting.Pending // see delayErasures
 
 	// erasureWatch is for read-only logs only; see read_erased.go.
 	erasureWatch struct {

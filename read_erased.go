@@ -1,14 +1,16 @@
 package seglog
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/segment"
 )
 
 // This file keeps a read-only log from returning records that another process has erased. The log may have the old
-// file open, so it watches checkpoint.State.Erasures.
+// file open, so it watches checkpoint.State.Erasures. Consumers, which keep records in memory, watch the same value.
 
 // erasureCheckInterval is how old the last check may be when a read begins. Erase waits that long before it returns.
 const erasureCheckInterval = 10 * time.Millisecond
@@ -48,3 +50,35 @@ func (l *Log) refreshAfterErasure() error {
 	l.erasureWatch.seen.Store(count)
 	return nil
 }
+
+func init() {
+	hooks.LogErasures = (*Log).erasures
+	hooks.LogHasErased = (*Log).hasErased
+	hooks.LogDelayErasures = (*Log).delayErasures
+}
+
+// erasures returns a value that Erase changes after it has removed records, and before it returns. Take it before a
+// read. As long as it stays the same, no finished erasure has removed a record of that read. It is 0 if the log has
+// never had an erasure.
+func (l *Log) erasures() int64 {
+	if !l.opts.ReadOnly {
+		return l.files.LastState().Erasures
+	}
+	if l.noticeErasure() != nil && l.refreshAfterErasure() != nil {
+		return -1 // the next read reports the error
+	}
+	return l.erasureWatch.seen.Load()
+}
+
+// hasErased reports whether offset, which once had a record, is a gap that only an erasure explains.
+func (l *Log) hasErased(offset int64) bool {
+	if l.erasures() == 0 || l.settings().CleanupPolicy.Compacts() || offset < l.files.LastState().FirstDirty {
+		return false
+	}
+	_, err := l.Get(offset)
+	return errors.Is(err, ErrNoRecord)
+}
+
+// delayErasures keeps Erase from returning until `end` is called. A caller that copies records to another log calls it
+// first, and then reads the records or checks that they still exist. No copy is then written after their erasure.
+func (l *Log) delayErasures() (end func()) { return l.copying.Begin() }

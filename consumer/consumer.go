@@ -42,6 +42,8 @@ type Consumer struct {
 	sending chan struct{} // held during a commit
 	wake    chan struct{} // has Poll look again
 
+	overtaking sync.Mutex // held while Events.Overtaken runs, which the workers of a Queue call too
+
 	lastPoll atomic.Int64 // nanoseconds since began, or polling
 	began    time.Time
 

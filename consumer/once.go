@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -45,6 +46,9 @@ type Processor struct {
 // ExactlyOnce polls the processor's topics, calls work, and commits its output together with the
 // offsets of its input. Each committed input record takes effect once, through crashes,
 // rebalances and timeouts. Read the output with seglog.ReadCommitted.
+//
+// If [seglog.Log.Erase] removes a record of the input before the commit, the output is discarded, and work gets the
+// other records again.
 //
 // If an output has reached its MaxBytes, ExactlyOnce waits while another group or a Hold can make room.
 // Otherwise it returns seglog.ErrFull.
@@ -111,6 +115,7 @@ type loop struct {
 	work      Work
 	out       Output
 	read      map[offsetslog.TopicPartition]bool // in the last poll
+	input     []Batch                            // of the last poll
 }
 
 // retry repeats a call for as long as its error asks for that.
@@ -156,6 +161,12 @@ func (l *loop) round(ctx context.Context) error {
 	}
 	if len(in) == 0 {
 		return l.tx.Abort(ctx)
+	}
+	if err := l.checkInput(ctx); errors.Is(err, errErased) { // Begin may have taken long
+		l.c.forgetPositions()
+		return l.abort(ctx)
+	} else if err != nil {
+		return errors.Join(err, l.abort(ctx))
 	}
 	l.out.reset()
 	err = l.work(ctx, in, &l.out)
@@ -206,6 +217,7 @@ func (l *loop) poll(ctx context.Context) ([]Record, error) {
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = waiting.Err(ctx)
 	}
+	l.input = batches
 	clear(l.read)
 	n := 0
 	for _, b := range batches {
@@ -221,8 +233,29 @@ func (l *loop) poll(ctx context.Context) ([]Record, error) {
 	return in, err
 }
 
+// checkInput returns errErased if a record of the last poll was erased.
+func (l *loop) checkInput(ctx context.Context) error {
+	for _, b := range l.input {
+		if !l.c.erasedSince(b.TopicPartition, b.origin) {
+			continue
+		}
+		for _, r := range b.Records {
+			if erased, _, err := l.c.isErased(ctx, b.TopicPartition, b.origin, r.Offset); err != nil {
+				return err
+			} else if erased {
+				return errErased
+			}
+		}
+	}
+	return nil
+}
+
 // commit writes the output and the positions of the partitions that were read.
 func (l *loop) commit(ctx context.Context, tx *txn.Tx) error {
+	defer l.c.delayErasuresOf(slices.Collect(maps.Keys(l.read))...)()
+	if err := l.checkInput(ctx); err != nil {
+		return err
+	}
 	member, offsets, err := l.c.positions(l.read)
 	if err != nil {
 		return err

@@ -36,6 +36,7 @@ type delivery struct {
 	c          *Consumer
 	safe       *SafePosition
 	generation Generation
+	origin     origin
 }
 
 // Complete says that the record at an offset is finished, with Options.MaxInFlight. It may
@@ -150,7 +151,7 @@ func (c *Consumer) yieldBatch(f fetched, yield func(Record, error) bool) (bool, 
 		if i < len(f.records)-1 {
 			one.to = place{rec.Offset + 1, f.p.reader.epochs.before(rec.Offset + 1)}
 		}
-		if !c.holds(f) {
+		if !c.holds(f) || c.erasedSince(f.p.TopicPartition, f.origin) {
 			return true, nil
 		}
 		var d delivery
@@ -202,6 +203,7 @@ type fetched struct {
 	from    place
 	to      place
 	records []seglog.Record
+	origin  origin
 }
 
 // poll waits until there are records, or an error. The caller holds turn.
@@ -317,6 +319,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 		most = min(most, c.opts.MaxInFlight-p.safe.InFlight())
 	}
 	f.records, err = r.read(most, c.opts.MaxPartitionBytes)
+	f.origin = origin{log, r.erasures}
 	c.noteRead(f)
 	if found, err := c.followRewinds(f, log); found {
 		f.records = nil
@@ -356,7 +359,7 @@ func (c *Consumer) accept(f fetched) (b Batch, ok bool, err error) {
 		return b, false, &PartitionError{p.TopicPartition, f.from.position, err}
 	}
 	f.advanceLocked()
-	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation}}, true, nil
+	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation, f.origin}}, true, nil
 }
 
 func (f *fetched) registerLocked() error {

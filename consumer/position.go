@@ -339,6 +339,8 @@ func (c *Consumer) reportOvertaken(tp offsetslog.TopicPartition, from, to int64)
 	}
 	condition.Overtaken(c.logger(), c.opts.Group, tp.Topic, tp.Partition, from, to)
 	if c.opts.Events.Overtaken != nil {
+		c.overtaking.Lock()
+		defer c.overtaking.Unlock()
 		c.opts.Events.Overtaken(tp, from, to)
 	}
 }

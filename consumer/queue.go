@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -19,6 +20,10 @@ import (
 // Retries wait on disk, in the topics "<Topic>.<Group>.retry.<n>", so attempts and delays
 // survive a restart. Each job runs at least once: a crash repeats the attempts that were
 // not committed yet, and does not count them.
+//
+// Once [seglog.Log.Erase] has removed a job's record, no attempt begins, and a running attempt leaves no retry and no
+// dead letter. The retries and dead letters that exist stay on disk until you erase them too. If Topic is compacted,
+// or has deleted the original record, a waiting retry is stopped only by an erasure in its retry topic.
 type Queue struct {
 	// Topic holds the jobs. Create it before Run, and append a record to add a job.
 	Topic string
@@ -115,7 +120,7 @@ type queueRun struct {
 type task struct {
 	Job
 	due    time.Time
-	from   *delivery
+	from   *Batch // without its records
 	offset int64
 }
 
@@ -171,7 +176,9 @@ func (r *queueRun) poll(ctx context.Context) error {
 				lanes[b.TopicPartition] = lane
 				r.running.Go(func() { r.release(ctx, lane) })
 			}
-			for _, rec := range b.Records {
+			records := b.Records
+			b.Records = nil // so that a waiting job keeps no others in memory
+			for _, rec := range records {
 				select {
 				case lane <- r.taskOf(&b, rec):
 				case <-ctx.Done():
@@ -210,12 +217,16 @@ func (r *queueRun) serve(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if failure := r.attempt(ctx, t.Job); failure != nil {
-			if ctx.Err() != nil {
-				return nil
-			}
-			if err := r.putBack(ctx, t.Job, failure); err != nil {
-				return err
+		if erased, err := r.isErased(ctx, t); err != nil {
+			return err
+		} else if !erased {
+			if failure := r.attempt(ctx, t.Job); failure != nil {
+				if ctx.Err() != nil {
+					return nil
+				}
+				if err := r.putBack(ctx, t, failure); err != nil {
+					return err
+				}
 			}
 		}
 		if err := t.from.complete(t.offset); err != nil && !errors.Is(err, ErrStale) {
@@ -226,6 +237,22 @@ func (r *queueRun) serve(ctx context.Context) error {
 		default:
 		}
 	}
+}
+
+// isErased reports whether the task's record was erased, or the original record of a retry.
+func (r *queueRun) isErased(ctx context.Context, t task) (bool, error) {
+	erased, deleted, err := r.consumer.isErased(ctx, t.from.TopicPartition, t.from.origin, t.offset)
+	if deleted {
+		r.consumer.reportOvertaken(t.from.TopicPartition, t.offset, t.offset+1)
+	}
+	if erased || err != nil || t.from.Topic == r.Topic {
+		return erased, err
+	}
+	original, err := r.consumer.awaitLog(ctx, t.TopicPartition)
+	if err != nil { // a retry does not need its original partition
+		return false, waiting.Err(ctx)
+	}
+	return hasErased(original, t.Offset), nil
 }
 
 func (r *queueRun) attempt(ctx context.Context, job Job) (err error) {

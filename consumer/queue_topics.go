@@ -158,8 +158,14 @@ func deleteUnheld(log *seglog.Log, offset int64) error {
 }
 
 // putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before
-// the failed attempt is committed.
-func (r *queueRun) putBack(ctx context.Context, job Job, failure error) error {
+// the failed attempt is committed. It stores nothing for a job that was erased while it ran.
+func (r *queueRun) putBack(ctx context.Context, t task, failure error) error {
+	endDelay := r.consumer.delayErasuresOf(t.from.TopicPartition, t.TopicPartition)
+	defer endDelay()
+	if erased, err := r.isErased(ctx, t); erased || err != nil {
+		return err
+	}
+	job := t.Job
 	rec := seglog.Record{Key: job.Key, Value: job.Value, Headers: slices.Clip(job.Headers)}
 	add := func(key string, value any) {
 		rec.Headers = append(rec.Headers, seglog.Header{Key: key, Value: fmt.Append(nil, value)})
@@ -185,6 +191,7 @@ func (r *queueRun) putBack(ctx context.Context, job Job, failure error) error {
 	}
 	var written *seglog.UnconfirmedError
 	if errors.As(err, &written) { // if Run ended here, the next one would store the job a second time
+		endDelay()
 		return written.Wait(ctx)
 	}
 	return err
@@ -192,7 +199,7 @@ func (r *queueRun) putBack(ctx context.Context, job Job, failure error) error {
 
 // taskOf undoes putBack. A dead letter that is appended to Topic again starts afresh.
 func (r *queueRun) taskOf(b *Batch, rec seglog.Record) task {
-	t := task{Job: Job{b.TopicPartition, rec, 1}, from: &b.delivery, offset: rec.Offset}
+	t := task{Job: Job{b.TopicPartition, rec, 1}, from: b, offset: rec.Offset}
 	t.Topic, t.Headers = r.Topic, nil
 	for _, h := range rec.Headers {
 		if !strings.HasPrefix(h.Key, headerPrefix) {

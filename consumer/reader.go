@@ -27,6 +27,8 @@ type reader struct {
 	stable int64
 	// lowerings is the log's count from before the iteration began.
 	lowerings int64
+	// erasures is the log's value from before the last read.
+	erasures int64
 	// watermark is the offset at which the iteration ends if that lies within a batch, or 0. See beginDivided.
 	watermark int64
 
@@ -75,6 +77,10 @@ func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 	r.epochs = r.epochs[:0]
 	if lowerings(r.log) != r.lowerings { // the current batch may be above the read limit now
 		r.close()
+	}
+	if now := erasures(r.log); now != r.erasures { // the current batch may have erased records
+		r.close()
+		r.erasures = now
 	}
 	defer func() { r.lately = len(records) }()
 	for {

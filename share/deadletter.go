@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/record"
@@ -203,6 +204,9 @@ func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	return log, err
 }
 
+// delayErasures is a private method of seglog.Log, where it has its comment.
+var delayErasures = hooks.LogDelayErasures.(func(*seglog.Log) (end func()))
+
 // send writes the dead letters of the spans, and returns how many of them are on disk.
 func (c *Coordinator) send(p *partition, due []span) (written int64, err error) {
 	set := c.Settings(p.group)
@@ -216,6 +220,8 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 	} else if err != nil {
 		return 0, err
 	}
+	endDelay := delayErasures(src.log)
+	defer endDelay()
 	w := letterWriter{log: target}
 	for _, s := range due {
 		next := s.first
@@ -228,9 +234,11 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 			w.add(p.letter(src.topic, s, next))
 		}
 	}
+	w.flush()
+	endDelay()
 	// Sync even with SyncNever. Without this sync, a power loss could keep the archived state of the records
 	// and lose their letters.
-	if w.flush(); w.err == nil {
+	if w.err == nil {
 		w.err = target.SyncLocal(w.end)
 	}
 	if w.err != nil {

@@ -11,4 +11,4 @@ var (
 )
 
 // Methods of seglog.Log, for its consumers. The packages that use them assert the types.
-var LogLowerings any
+var LogLowerings, LogErasures, LogHasErased, LogDelayErasures any
