@@ -151,7 +151,7 @@ func (c *Consumer) sendRetrying(ctx context.Context, r *commit) error {
 		if err == nil {
 			err = result.of(r)
 		}
-		if !retriable(err) {
+		if !retriable(err) || (storageFault(err) && c.isLastCommitOfRun()) {
 			if err != nil && last != nil && (ctx.Err() != nil || errors.Is(last, seglog.ErrUnconfirmed)) {
 				return fmt.Errorf("%w, after %w", err, last)
 			}
@@ -164,6 +164,14 @@ func (c *Consumer) sendRetrying(ctx context.Context, r *commit) error {
 			return fmt.Errorf("%w, after %w", err, last)
 		}
 	}
+}
+
+// isLastCommitOfRun reports whether a Queue is closing the consumer. Its context has ended or it has failed, so it does
+// not wait for an operator to repair the disk.
+func (c *Consumer) isLastCommitOfRun() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ownsCommits && c.mu.closed
 }
 
 // refused are the partitions of a commit that were refused by themselves.

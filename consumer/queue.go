@@ -58,6 +58,7 @@ func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dea
 
 // Run calls work for each job until ctx ends. It then waits for the running jobs, commits,
 // and returns nil. An error or a panic of work fails the attempt, unless ctx has ended.
+// If the disk is full, Run returns the error of that last commit at once.
 //
 // Run returns an error if it cannot read a job or store an outcome; the next Run goes on
 // there. A second Run of the same queue at the same time returns ErrConcurrent.
