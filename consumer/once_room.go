@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/seglog/seglog"
@@ -12,13 +13,34 @@ import (
 
 // This file lets ExactlyOnce wait for room in an output that has reached its MaxBytes.
 
-// fullError is seglog.ErrFull of one partition of the output.
+// fullError is seglog.ErrFull or seglog.ErrMessageTooLarge of one partition of the output.
 type fullError struct {
 	error
 	partition offsetslog.TopicPartition
 }
 
 func (e *fullError) Unwrap() error { return e.error }
+
+// oversizeError says that no amount of room lets the output of a poll fit. It replaces the text of the append's error,
+// whose advice is to make room.
+type oversizeError struct {
+	*fullError
+	bytes, limit int64
+}
+
+func (e oversizeError) Error() string {
+	return fmt.Sprintf("the output of one poll has %d bytes for %v, and its Options.MaxBytes is %d; "+
+		"lower Processor.Consumer.MaxPollRecords, write less for each record, or raise MaxBytes", e.bytes, e.partition, e.limit)
+}
+
+// checkOutputSize returns an oversizeError if the output for the partition exceeds its MaxBytes.
+func (l *loop) checkOutputSize(full *fullError) error {
+	bytes, err := l.out.size(full.partition)
+	if limit := l.c.dir.TopicOptions(full.partition.Topic).MaxBytes; err == nil && limit > 0 && bytes > limit {
+		return oversizeError{full, bytes, limit}
+	}
+	return nil
+}
 
 // commitWithRoom is commit, repeated with the same output until that fits. No transaction is open while it waits,
 // because that would stop the readers that make room.
@@ -28,6 +50,12 @@ func (l *loop) commitWithRoom(ctx context.Context) error {
 		var full *fullError
 		if !errors.As(err, &full) {
 			return err
+		}
+		if err := l.checkOutputSize(full); err != nil {
+			return err
+		}
+		if !errors.Is(full, seglog.ErrFull) {
+			return full.error
 		}
 		if err := l.awaitRoom(ctx, full); err != nil {
 			return err

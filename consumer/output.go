@@ -62,7 +62,7 @@ func (o *Output) writeTo(ctx context.Context, tx *txn.Tx) error {
 	for _, tp := range o.partitions {
 		for batch := range o.batches(tp) {
 			_, err := tx.Append(ctx, tp.Topic, tp.Partition, batch...)
-			if errors.Is(err, seglog.ErrFull) {
+			if errors.Is(err, seglog.ErrFull) || errors.Is(err, seglog.ErrMessageTooLarge) {
 				return &fullError{err, tp}
 			} else if err != nil {
 				return err
