@@ -18,7 +18,7 @@ import (
 // With -update, this writes the examples for logtool's table of layouts again.
 func TestMetadataExamplesAreWhatKafkaEncodes(t *testing.T) {
 	const path = "../cmd/logtool/internal/metarecord/testdata/records.tsv"
-	res := RunJava(t, "", "MetadataRecords")
+	res := runJava(t, BuildJava(t, "differential/pom.xml", "java/MetadataRecords.java"), "", "", "MetadataRecords") // Kafka 4.4
 	require.Zero(t, res.Exit, res.Stderr)
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(res.Stdout), 0o644))

@@ -35,7 +35,7 @@ const (
 	bytesKind
 )
 
-// layouts has the records of Kafka 4.3, by topic and type. Kafka defines them in the JSON files of its jars
+// layouts has the records of Kafka 4.4, by topic and type. Kafka defines them in the JSON files of its jars
 // kafka-metadata and kafka-storage.
 var layouts = map[string]map[uint64]layout{
 	brokermeta.MetadataTopic: {
@@ -185,6 +185,9 @@ var layouts = map[string]map[uint64]layout{
 		}},
 		28: {"CLEAR_ELR_RECORD", 0, []field{
 			{name: "topicName", kind: stringKind},
+		}},
+		29: {"UNREGISTER_CONTROLLER_RECORD", 0, []field{
+			{name: "controllerId", kind: int32Kind},
 		}},
 	},
 	brokermeta.RemoteLogTopic: {
