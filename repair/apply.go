@@ -30,6 +30,11 @@ func (r *repairing) apply() error {
 			return err
 		}
 	}
+	if slices.Contains(r.report.Rebuilt, layout.RewoundName) {
+		if err := r.log.Rewinds().RecordLoss(r.report.End); err != nil {
+			return err
+		}
+	}
 	crashed := r.log.crashed()
 	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget()); err != nil {
 		return err

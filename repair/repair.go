@@ -58,8 +58,8 @@ type RepairReport struct {
 	// Replaced lists the offsets of the segments that are another version than the log has recorded, and that the
 	// repair accepts as they are. They may lack records, or have records that were removed.
 	Replaced []segment.OffsetRange
-	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, and the leader
-	// epoch checkpoint.
+	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, the leader
+	// epoch checkpoint, and a damaged seglog.rewound, which becomes a rewind to the log end.
 	Rebuilt []string
 	// SetAside names the damaged small files that are not rebuilt. They are renamed with the suffix
 	// ".cut".
@@ -313,7 +313,13 @@ func (r *repairing) plan() (err error) {
 	if r.noEpochs {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.LeaderEpochCheckpointName)
 	}
-	r.report.Left, r.report.Gaps, r.report.Damage = r.left, r.gaps, r.damage
+	r.report.Left = slices.DeleteFunc(slices.Clone(r.left), func(p verify.Problem) bool {
+		return p.File == layout.RewoundName && p.Kind == "checkpoint_bad"
+	})
+	if len(r.report.Left) < len(r.left) {
+		r.report.Rebuilt = append(r.report.Rebuilt, layout.RewoundName)
+	}
+	r.report.Gaps, r.report.Damage = r.gaps, r.damage
 	return nil
 }
 

@@ -32,7 +32,10 @@ type Rewind struct {
 	Producers Producers `json:",omitempty"`
 }
 
-const header = "version 1"
+const (
+	header  = "version 1"
+	maxFile = 1 << 30
+)
 
 // ThisLog is the Log of a rewind in a log's own directory that no log directory has yet.
 const ThisLog = "."
@@ -64,7 +67,7 @@ type content struct {
 
 // read returns the rewinds of a directory.
 func read(fsys vfs.FS, dir string) (all []Rewind, _ error) {
-	data, err := vfs.ReadFile(fsys, pathIn(dir), 1<<30)
+	data, err := vfs.ReadFile(fsys, pathIn(dir), maxFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
@@ -77,7 +80,7 @@ func read(fsys vfs.FS, dir string) (all []Rewind, _ error) {
 		return slices.Clone(last.all), nil
 	}
 	if list, ok := strings.CutPrefix(string(data), header+"\n"); !ok || json.Unmarshal([]byte(list), &all) != nil {
-		return nil, fmt.Errorf("%s is %w; empty it to go on, and check the offsets of all groups", pathIn(dir), ErrDamaged)
+		return nil, fmt.Errorf("%s is %w; run logtool repair --yes on its directory, or empty it, and check the offsets of all groups", pathIn(dir), ErrDamaged)
 	}
 	return all, nil
 }

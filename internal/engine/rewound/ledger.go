@@ -80,6 +80,24 @@ func (l Ledger) RecordRestore() error {
 	return err
 }
 
+// ReplaceDamaged keeps a damaged file under the name `saved`, and records a restore in its place: any log may have had a
+// rewind. The caller has the directory to itself.
+func (l Ledger) ReplaceDamaged(saved string) error {
+	return l.locked(func() error {
+		if _, err := read(l.FS, l.Dir); !errors.Is(err, ErrDamaged) {
+			return err
+		}
+		data, err := vfs.ReadFile(l.FS, pathIn(l.Dir), maxFile)
+		if err != nil {
+			return err
+		}
+		if err := vfs.WriteFileAtomic(l.FS, saved, data); err != nil {
+			return err
+		}
+		return write(l.FS, l.Dir, []Rewind{{}})
+	})
+}
+
 // Opened records that a log was opened, and returns the rewinds that it had since its last open. It also returns
 // them if it cannot write. Without coordinators, nobody else waits for them.
 func (l Ledger) Opened(log string, hasCoordinators func() bool) (fresh []Rewind, _ error) {

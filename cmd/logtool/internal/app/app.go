@@ -236,6 +236,7 @@ func (a *App) Fork(ctx context.Context, stderr io.Writer) *App {
 	fork := New(env)
 	fork.ctx, fork.Broker, fork.Remote, fork.StoreTimeout = ctx, a.Broker, a.Remote, a.StoreTimeout
 	fork.ClientConfig, fork.PasswordFile, fork.Security, fork.Timeout = a.ClientConfig, a.PasswordFile, a.Security, a.Timeout
+	fork.remoteURL = a.remoteURL
 	return fork
 }
 

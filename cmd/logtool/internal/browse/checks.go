@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -63,6 +65,7 @@ func (c *Checks) Found(fsys vfs.FS, wanted func(log string) bool) (all []Finding
 }
 
 // DamagedSegment returns the finding for the segment with a base offset.
-func DamagedSegment(p *Partition, base int64, text string) Finding {
-	return Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: scrub.RepairCommand(p.Path), Offset: base}
+func DamagedSegment(a *app.App, p *Partition, base int64, text string) Finding {
+	fix := logdir.WithStore(a, p.Path, scrub.RepairCommand(p.Path))
+	return Finding{Severity: "damage", Where: p.Name(), Text: text, Fix: a.WithRemote(fix), Fetch: logdir.FetchFirst(a, fix), Offset: base}
 }

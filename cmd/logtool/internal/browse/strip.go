@@ -150,7 +150,8 @@ func Probes(s trace.Step, describe func(key int64) (text string, goesRight bool)
 type Finding struct {
 	Severity         string // "damage" or "warning"
 	Where, Text, Fix string
-	Offset           int64 // in the affected segment, or -1
+	Fetch            string // see health.Finding
+	Offset           int64  // in the affected segment, or -1
 }
 
 // Draw returns the strip of a partition, with its known damage and the positions of groups.
@@ -169,7 +170,7 @@ func (c *Counting) Draw(p *Partition, damage []Finding, groups []Pin) *Strip {
 			}
 		}
 		if seg.Damage == nil && c.Cache.Damaged(p, info) {
-			seg.Damage = []Finding{DamagedSegment(p, info.BaseOffset, "A read has met damage in this segment.")}
+			seg.Damage = []Finding{DamagedSegment(c.App, p, info.BaseOffset, "A read has met damage in this segment.")}
 			s.Damage = append(s.Damage, seg.Damage...)
 		}
 		s.Segments, s.Size = append(s.Segments, seg), s.Size+info.Size

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -63,8 +64,11 @@ func (c *check) ownFiles() {
 			continue
 		}
 		fix := "restore it from a backup"
-		if name == layout.RewoundName || strings.HasPrefix(name, layout.RemoteStateName) {
-			fix = "" // no backup has it, and the error says what to do
+		switch { // no backup has these files
+		case errors.Is(err, rewound.ErrDamaged):
+			fix = "logtool repair " + c.word("") + " --yes"
+		case name == layout.RewoundName, strings.HasPrefix(name, layout.RemoteStateName):
+			fix = "" // the error says what to do
 		}
 		c.add(seglog.Damage, "checkpoint_bad", name, fix, strings.TrimPrefix(err.Error(), seglog.ErrCorrupt.Error()+": "))
 	}

@@ -40,8 +40,8 @@ type Free struct {
 	Bytes     int64  `json:"bytes"`
 }
 
-// Finding is something that verify has found.
-type Finding struct{ Severity, File, Text, Fix string }
+// Finding is something that verify has found. Fetch is the command to prefer to Fix if there is a backup.
+type Finding struct{ Severity, File, Text, Fix, Fetch string }
 
 // Figures have the keys of stat -o json.
 type Figures struct {

@@ -33,6 +33,9 @@ func (r *request) problems() (all []browse.Finding, err error) {
 	if r.live != nil {
 		for _, p := range monitor.Reasons(r.live.Dir, r.live.Server, r.live.Forwarder) {
 			text, fix := monitor.Advice(p.Cause, p.Text, typed.ShellWord(r.live.Dir.Path()))
+			if p.Cause == "transaction_state" && r.live.Dir.RemoteOptions().Store != nil && strings.HasSuffix(fix, " --yes") {
+				fix += " --remote URL" // the server is stopped for this repair, and cannot lend its store
+			}
 			all = append(all, browse.Finding{Severity: "damage", Where: p.Cause, Text: text, Fix: fix})
 		}
 	} else if kafka.IsURL(r.path) {
@@ -54,17 +57,17 @@ func (r *request) damageOf(p *browse.Partition) (all []browse.Finding) {
 	if r.live != nil {
 		for _, d := range r.live.Dir.Damage() {
 			if d.Topic == p.Topic && d.Partition == p.Partition {
-				all = append(all, browse.DamagedSegment(p, d.BaseOffset, d.Problem))
+				all = append(all, browse.DamagedSegment(r.run, p, d.BaseOffset, d.Problem))
 			}
 		}
 	}
 	if r.open(p).Log != nil {
 		stats, _ := p.Log.Stats() // the strip has the error
 		for _, m := range stats.Recovery.Missing {
-			all = append(all, browse.DamagedSegment(p, m.First, logfiles.DescribeMissing(vfs.OS, p.Log.Dir(), m)))
+			all = append(all, browse.DamagedSegment(r.run, p, m.First, logfiles.DescribeMissing(vfs.OS, p.Log.Dir(), m)))
 		}
 	} else if app.IsDamage(p.Err) {
-		all = append(all, browse.DamagedSegment(p, -1, p.Err.Error()))
+		all = append(all, browse.DamagedSegment(r.run, p, -1, p.Err.Error()))
 	}
 	for _, f := range r.checks.Found(r.run.FS, func(log string) bool { return log == p.Path }) {
 		if !slices.ContainsFunc(all, func(known browse.Finding) bool { return known.Offset == f.Offset }) {
@@ -104,7 +107,10 @@ func (r *request) check(p *browse.Partition) (*checked, error) {
 		if f.Severity == seglog.Note || len(c.Findings) >= maxFindings {
 			return nil
 		}
-		found := browse.Finding{Severity: f.Severity.String(), Where: filepath.Join(f.Partition, f.File), Text: f.Text(), Fix: f.Fix, Offset: f.Offset}
+		found := browse.Finding{
+			Severity: f.Severity.String(), Where: filepath.Join(f.Partition, f.File), Text: f.Text(),
+			Fix: r.run.WithRemote(f.Fix), Fetch: f.Fetch, Offset: f.Offset,
+		}
 		if file, ok := layout.ParseFile(f.File); ok && file.Kind.Segment() {
 			found.Offset = file.Base
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/browse"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
-	"github.com/seglog/seglog/internal/engine/scrub"
 )
 
 func (r *request) record(p *browse.Partition, text string) (*browse.Stored, error) {
@@ -19,7 +18,12 @@ func (r *request) record(p *browse.Partition, text string) (*browse.Stored, erro
 	}
 	s, err := p.Record(r.ctx, offset)
 	if app.IsDamage(err) && p.Log != nil {
-		err = app.Hint(err, scrub.RepairCommand(p.Path))
+		damage := browse.DamagedSegment(r.run, p, -1, "")
+		advice := damage.Fix
+		if damage.Fetch != "" {
+			advice = damage.Fetch + " if there is a backup, or else " + damage.Fix
+		}
+		err = app.Hint(err, advice)
 	}
 	return s, err
 }

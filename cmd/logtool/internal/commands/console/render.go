@@ -68,7 +68,7 @@ func (r *request) explain(err error) string {
 	text := err.Error()
 	if r.session != nil {
 		if try := r.run.Advice(err); try != "" {
-			text += ". Try: " + try
+			text += ". Try: " + r.run.WithRemote(try)
 		}
 		text = r.run.Shown(text)
 	}

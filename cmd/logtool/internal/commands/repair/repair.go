@@ -77,6 +77,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	rewindsErr := o.repairRewinds(s)
 	settingsErr := o.repairSettings(ctx, s)
 	sound := int64(0)
 	err = s.Visit(ctx, func(t logdir.Target) error {
@@ -99,7 +100,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if sound > 0 {
 		o.app.Out.Linef("nothing to repair in %s", app.Plural(sound, "partition", "partitions"))
 	}
-	return cmp.Or(err, settingsErr, s.Failure(o.word("not fully repaired", "in need of repair")))
+	return cmp.Or(err, rewindsErr, settingsErr, s.Failure(o.word("not fully repaired", "in need of repair")))
 }
 
 // repair repairs a log, or only plans the repair in a dry run. With lookFirst it plans first, so that a
@@ -174,9 +175,9 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 		return nil
 	}
 	if r.Needed() && !o.apply {
-		repair := withStore(o.app, t.Path, "logtool repair "+dir+" --yes")
+		repair := logdir.WithStore(o.app, t.Path, "logtool repair "+dir+" --yes")
 		if losesRecords(r) {
-			suggestFetch(o.app, fetchFirst(o.app, repair))
+			suggestFetch(o.app, logdir.FetchFirst(o.app, repair))
 		}
 		return app.Hint(app.Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or "+repair)
 	}

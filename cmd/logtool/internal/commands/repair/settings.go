@@ -27,7 +27,7 @@ func (o *repairOptions) repairSettings(ctx context.Context, s *logdir.Selection)
 		}
 		for _, f := range lost {
 			path := filepath.Join(d.Path, f.Name)
-			repair := withStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
+			repair := logdir.WithStore(o.app, d.Path, "logtool repair "+typed.ShellWord(d.Path)+" --yes")
 			fetched := false
 			if o.apply {
 				fetched, err = o.replaceSettings(ctx, d, f)
@@ -37,7 +37,7 @@ func (o *repairOptions) repairSettings(ctx context.Context, s *logdir.Selection)
 			if err != nil {
 				return fmt.Errorf("replace %s: %w", path, err)
 			}
-			if o.apply && omittedStore(o.app, d.Path) != "" {
+			if o.apply && logdir.OmittedStore(o.app, d.Path) != "" {
 				o.app.Warnf("the store was not asked for its copy of %s; to fetch that, run before the next start: rm -f %s; %s",
 					f.Name, typed.ShellWord(path), repair)
 			}

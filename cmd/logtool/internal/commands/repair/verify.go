@@ -358,8 +358,8 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 		return health.RestoreTiered
 	case filepath.Base(path) == file:
 		return "logtool dump " + path
-	case inLog && omittedStore(o.app, path) != "":
-		return withStore(o.app, path, "logtool repair "+typed.ShellWord(path)+" --yes")
+	case inLog && logdir.OmittedStore(o.app, path) != "":
+		return logdir.WithStore(o.app, path, "logtool repair "+typed.ShellWord(path)+" --yes")
 	case inLog:
 		return fmt.Sprintf("logtool recover %s --output-dir %s", path, o.outputFor(path))
 	case inIndex && r.Segments > 0 && !logdir.IsLogFile(path):

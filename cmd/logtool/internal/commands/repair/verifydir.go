@@ -81,9 +81,9 @@ func VerifyAll(ctx context.Context, s *logdir.Selection, topics []string, found 
 func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found func(health.Finding) error) (*DirReport, error) {
 	r := new(DirReport)
 	take := func(f health.Finding) error {
-		f.Fix = withStore(o.app, filepath.Join(f.Dir, f.Partition), f.Fix)
+		f.Fix = logdir.WithStore(o.app, filepath.Join(f.Dir, f.Partition), f.Fix)
 		if f.Lost {
-			f.Fetch = fetchFirst(o.app, f.Fix)
+			f.Fetch = logdir.FetchFirst(o.app, f.Fix)
 		}
 		r.take(f)
 		return found(f)
@@ -275,4 +275,11 @@ func (o *verifyOptions) print(r *DirReport) error {
 		return out.Flush()
 	}
 	return o.printOK(r.Warnings)
+}
+
+// suggestFetch prints the result of logdir.FetchFirst. It is no "try:" line, because it cannot be run as it is.
+func suggestFetch(a *app.App, fetch string) {
+	if fetch != "" && !a.Quiet {
+		fmt.Fprintf(a.StderrAfterOut(), "first, if there is a backup: %s  # without --remote, the damaged or missing records are given up\n", fetch)
+	}
 }

@@ -124,7 +124,8 @@ func (o *reportOptions) addFindings(ctx context.Context, s *logdir.Selection) (*
 	r, err := repair.VerifyAll(ctx, s, o.topics, func(f health.Finding) error {
 		if listed[f.Severity]++; f.Severity != seglog.Note && listed[f.Severity] <= most {
 			o.page.Findings = append(o.page.Findings, htmlreport.Finding{
-				Severity: f.Severity.String(), File: filepath.Join(f.Partition, f.File), Text: f.Text(), Fix: f.Fix,
+				Severity: f.Severity.String(), File: filepath.Join(f.Partition, f.File), Text: f.Text(),
+				Fix: o.app.WithRemote(f.Fix), Fetch: f.Fetch,
 			})
 		}
 		return nil
