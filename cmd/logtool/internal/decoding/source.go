@@ -65,6 +65,12 @@ func (s *Source) hasRegistry() bool {
 	return s.registry != nil
 }
 
+// MayDecode reports whether there is a registry, even if it cannot be read.
+func (s *Source) MayDecode() bool { return s.hasRegistry() || s.err != nil }
+
+// Off reports whether the user has turned decoding off.
+func (s *Schemas) Off() bool { return s.none }
+
 // isUnavailable reports whether an error is about the registry, not about a schema or a record.
 func (s *Source) isUnavailable(err error) bool {
 	return err != nil && (s.err != nil || s.ctx.Err() != nil || errors.Is(err, schema.ErrUnavailable))

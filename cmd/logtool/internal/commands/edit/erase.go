@@ -3,7 +3,6 @@ package edit
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
@@ -15,13 +14,18 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/control"
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/engine/erasure"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/offsetslog"
 )
 
-// No message of this command has a key in it, because its output may be logged.
+// Only erase_keys.go prints keys. No key reaches the log of a server.
 
 func newEraseCommand(a *app.App) *cobra.Command {
 	opts := eraseOptions{app: a}
@@ -29,21 +33,34 @@ func newEraseCommand(a *app.App) *cobra.Command {
 		Use:   "erase PATH...",
 		Short: "remove the records of a key, or single records",
 		Long: `Remove the records that have one of the keys or offsets, also from the active segment. All
-other records keep their offsets, and the log end does not move. A key is compared with the
-stored bytes, so give one that has a schema with --key-hex. --offset needs a single partition.
+other records keep their offsets, and the log end does not move. --offset needs a single
+partition.
+
+As in cat, a key is compared with the stored bytes, and with their JSON if they have a
+registry's header. If there is a registry, that takes one more pass over the logs, which
+--registry none saves.
+
+--keys-from reads one key from each line, in UTF-8, UTF-16 or Latin-1, and skips empty lines.
+White space around a key is ignored, unless records have the key with it. The command stops
+if only a part of a line is a key, as in a row with quotes or further columns.
+
+The count of each key goes to stderr. A key without a match is quoted there. Other keys are
+shown only on a terminal, and are otherwise named by their position.
 
 When the command has succeeded, no file of the directory has the records. It does not
 overwrite the disk's free blocks, and it lists what else may still have the bytes. If it is
 interrupted, run it again. If nothing matches, it says so, and exits with 0.
 
 All partitions are checked before one is changed. Internal topics, transaction markers, open
-transactions and offloaded records are refused. So is the offset of a key's latest record in
-a compacted topic, if an older one would stay. A stopped directory that ships to a store
-needs --remote, and ships the change.
+transactions, offloaded records and topics in Kafka's remote storage are refused. So is the
+offset of a key's latest record in a compacted topic, if an older one would stay, and a file
+with the key that the command may not remove. A dry run that finds a refusal exits with 1.
+A stopped directory that ships to a store needs --remote, and ships the change.
 
-In a log directory, select topics with --topic. On a terminal it asks for confirmation. In a
-script, pass --yes.`,
+In a log directory, select topics with --topic. A glob leaves out the internal topics. On a
+terminal it asks for confirmation. In a script, pass --yes.`,
 		Example: "  logtool erase /var/lib/kafka/data/orders --key customer-17 --dry-run\n" +
+			"  logtool erase /var/lib/kafka/data --topic '*' --keys-from forgotten.txt --yes\n" +
 			"  logtool erase orders-0 --offset 41022 --offset 41100-41199 --yes",
 		GroupID:           app.GroupChange,
 		Args:              app.SomeArgs("DIR"),
@@ -55,11 +72,13 @@ script, pass --yes.`,
 	flags := cmd.Flags()
 	flags.StringArrayVar(&opts.keys, "key", nil, "erase the records with exactly this `KEY`; may be repeated")
 	flags.StringArrayVar(&opts.hexKeys, "key-hex", nil, "like --key, with the key in `HEX`")
+	flags.StringArrayVar(&opts.keyFiles, "keys-from", nil, "like --key, for each line of this `FILE`, or of stdin if it is -")
 	flags.StringArrayVar(&opts.offsets, "offset", nil, "erase the record at offset N, or those from N to M: `N[-M]`; may be repeated")
 	flags.Var((*app.SizeFlag)(&opts.choice.BytesPerSecond), "max-rate", "limit on bytes read per second")
+	opts.registry.Add(flags, "")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.AddConfirmFlags(cmd, logdir.YesAsks)
-	cmd.MarkFlagsOneRequired("key", "key-hex", "offset")
+	cmd.MarkFlagsOneRequired("key", "key-hex", "keys-from", "offset")
 	for _, name := range []string{"key", "key-hex", "offset", "max-rate"} {
 		app.CompleteFlag(cmd, name)
 	}
@@ -69,10 +88,18 @@ script, pass --yes.`,
 type eraseOptions struct {
 	app                    *app.App
 	keys, hexKeys, offsets []string
-	topics                 []string
+	keyFiles, topics       []string
+	registry               decoding.Flags
 	logdir.Guard
 
-	choice seglog.EraseOptions
+	given     []*givenKey
+	forms     []keyForm
+	decoded   map[string][]keyForm // by scopeOf: further forms, which have a schema
+	undecoded app.OrderedSet       // the topics that seem to need a registry
+	uncounted bool                 // a server of version 0.8.0 has not counted the keys
+	leftOut   app.OrderedSet       // the internal topics that a glob has matched
+
+	choice seglog.EraseOptions // without the keys
 	opened map[*logdir.Dir]*seglog.Dir
 }
 
@@ -80,28 +107,37 @@ type eraseOptions struct {
 type erased struct {
 	logdir.Target
 	control.Erased
+	torn bool // a crash has left bytes after the last record
 }
 
 func (e erased) matches() bool { return len(e.Segments)+len(e.Files) > 0 }
 
 func (o *eraseOptions) run(ctx context.Context, args []string) error {
-	if err := errors.Join(o.parseKeys(), o.parseOffsets()); err != nil {
+	if err := errors.Join(o.parseKeys(ctx), o.parseOffsets()); err != nil {
 		return err
 	}
 	s, err := selectToRewrite(o.app, args, o.topics, "erase from")
 	if err != nil {
 		return err
 	}
+	o.leaveOutInternal(s)
 	if err := o.checkOnePartition(s); err != nil {
 		return err
 	}
-	if err := o.Allow(s.Logs, o.CheckSettings, o.CheckEnd, o.checkRaft, o.checkStore); err != nil {
+	if err := o.Allow(s.Logs, o.CheckSettings, o.CheckEnd, o.checkRaft, o.checkKafkaTiers, o.checkStore); err != nil {
+		return err
+	}
+	if err := o.decodeKeys(ctx, s); err != nil {
 		return err
 	}
 	plans, err := o.planAll(ctx, s)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	o.findUnread(ctx, plans)
+	switch {
+	case o.Refused:
+		return cmp.Or(o.printAll(s, plans, true), errors.New("a real run would be refused"))
 	case o.DryRun:
 		return o.printAll(s, plans, true)
 	case o.Yes:
@@ -117,22 +153,18 @@ func (o *eraseOptions) run(ctx context.Context, args []string) error {
 	return o.eraseAll(ctx, s, plans)
 }
 
-// parseKeys refuses an empty value, which an unset shell variable gives.
-func (o *eraseOptions) parseKeys() error {
-	if slices.Contains(o.keys, "") || slices.Contains(o.hexKeys, "") {
-		return app.Hint(app.UsageErrorf("a key is empty"), "--key-hex 0x, if you mean the key of no bytes")
+// leaveOutInternal drops the internal topics that only a glob has selected, unless it has selected no other.
+func (o *eraseOptions) leaveOutInternal(s *logdir.Selection) {
+	var left app.OrderedSet
+	rest := slices.DeleteFunc(slices.Clone(s.Logs), func(t logdir.Target) bool {
+		internal := erasure.IsInternal(t.Topic) && s.ByPattern(t, o.topics)
+		left.AddIf(internal, t.Topic)
+		return internal
+	})
+	if len(rest) > 0 {
+		s.Logs = rest
+		o.leftOut = left
 	}
-	for _, key := range o.keys {
-		o.choice.Keys = append(o.choice.Keys, []byte(key))
-	}
-	for i, text := range o.hexKeys {
-		key, err := hex.AppendDecode([]byte{}, []byte(strings.TrimPrefix(text, "0x")))
-		if err != nil {
-			return app.UsageErrorf("--key-hex number %d: want pairs of hex digits", i+1)
-		}
-		o.choice.Keys = append(o.choice.Keys, key)
-	}
-	return nil
 }
 
 func (o *eraseOptions) parseOffsets() error {
@@ -173,34 +205,71 @@ func (o *eraseOptions) checkRaft(t logdir.Target) error {
 	return o.Refuse(o.app, t.Name()+" belongs to a raft node, which must not forget entries or votes", "a snapshot, after which the node deletes its old entries")
 }
 
-// planAll makes a dry run in every log, and fails if one of them fails.
-func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []erased, err error) {
-	err = s.Visit(ctx, func(t logdir.Target) error {
-		res, err := o.plan(ctx, t)
-		if o.DryRun && errors.Is(err, seglog.ErrEraseRefused) {
-			o.Refused = true
-			o.app.Warnf("a real run would fail: %v", err)
-			return nil
-		}
-		if err == nil {
-			plans = append(plans, erased{t, res})
-		} else if errors.Is(err, seglog.ErrCorrupt) {
-			return app.Hint(err, "logtool repair "+typed.ShellWord(t.Path)+" to see the possible repairs")
-		}
-		return err
-	})
-	return plans, cmp.Or(err, s.Failure("failed the checks, so nothing was erased"))
+// checkKafkaTiers repeats a check of Log.Erase, which does not know of --metadata-dir.
+func (o *eraseOptions) checkKafkaTiers(t logdir.Target) error {
+	if t.Home == nil {
+		return nil
+	}
+	cluster, unknown := t.Home.Cluster()
+	isOfTiers := func(p layout.Dir) bool { return p.Topic == brokermeta.RemoteLogTopic }
+	switch {
+	case erasure.HasKafkaTiers(cluster, t.Topic):
+		return o.Refuse(o.app, t.Topic+" "+erasure.KafkaTiers, erasure.KafkaTiersAdvice)
+	case unknown != nil && slices.ContainsFunc(t.Home.Partitions, isOfTiers):
+		return o.Refuse(o.app, "the broker has remote storage, and only the cluster's metadata says whether "+t.Topic+" uses it", "--metadata-dir DIR")
+	}
+	return nil
 }
 
-func (o *eraseOptions) plan(ctx context.Context, t logdir.Target) (res control.Erased, err error) {
+// judge returns the error of a search. A dry run only warns of a refusal, and goes on to the next log.
+func (o *eraseOptions) judge(t logdir.Target, err error) error {
+	switch {
+	case o.DryRun && errors.Is(err, seglog.ErrEraseRefused):
+		o.Refused = true
+		if try := o.app.Advice(err); try != "" {
+			err = fmt.Errorf("%w; try: %s", err, try)
+		}
+		o.app.Warnf("a real run would fail: %v", err)
+		return nil
+	case errors.Is(err, seglog.ErrCorrupt):
+		return app.Hint(err, "logtool repair "+typed.ShellWord(t.Path)+" to see the possible repairs")
+	}
+	return err
+}
+
+// planAll makes a dry run in every log, and fails if one of them fails.
+func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []erased, err error) {
+	o.resetCounts()
+	err = s.Visit(ctx, func(t logdir.Target) error {
+		res, err := o.plan(ctx, t)
+		if err == nil {
+			plans = append(plans, res)
+		}
+		return o.judge(t, err)
+	})
+	if err = cmp.Or(err, s.Failure("failed the checks, so nothing was erased"), o.checkReadings()); err != nil {
+		return nil, err
+	}
+	isField := func(f keyForm) bool { return f.reading == firstField }
+	o.forms = slices.DeleteFunc(o.forms, isField)
+	for scope, forms := range o.decoded {
+		o.decoded[scope] = slices.DeleteFunc(forms, isField)
+	}
+	if slices.ContainsFunc(o.given, func(k *givenKey) bool { return k.records[firstField] > 0 }) { // the plans include those records
+		return o.planAll(ctx, s)
+	}
+	return plans, nil
+}
+
+func (o *eraseOptions) plan(ctx context.Context, t logdir.Target) (res erased, err error) {
 	progress := o.app.Progress("searching " + t.Path)
 	defer progress.Clear()
-	choice := o.choice
-	choice.DryRun = true
 	if server, err := o.ServerOf(t); err != nil {
 		return res, err
 	} else if server != nil {
-		return server.Erase(ctx, t.Dir, choice, progress.Update)
+		return o.counting(t, true, func(choice seglog.EraseOptions) (control.Erased, error) {
+			return server.Erase(ctx, t.Dir, choice, progress.Update)
+		})
 	}
 	opts := t.WriteOptions() // the checks depend on the cleanup policy
 	opts.ReadOnly = true
@@ -208,11 +277,96 @@ func (o *eraseOptions) plan(ctx context.Context, t logdir.Target) (res control.E
 	if err != nil {
 		return res, err
 	}
-	res, err = control.Erase(ctx, log, choice, progress.Update)
+	res, err = o.counting(t, true, func(choice seglog.EraseOptions) (control.Erased, error) {
+		return control.Erase(ctx, log, choice, progress.Update)
+	})
+	if err == nil {
+		var stats seglog.Stats
+		stats, err = log.Stats()
+		res.torn = len(stats.Recovery.Cut) > 0
+	}
 	return res, errors.Join(err, log.Close())
 }
 
+func (o *eraseOptions) resetCounts() {
+	for _, k := range o.given {
+		clear(k.records[:])
+	}
+}
+
+// counting calls erase with the options for a log, and adds what it has found to the counts of the keys.
+func (o *eraseOptions) counting(t logdir.Target, dryRun bool, erase func(seglog.EraseOptions) (control.Erased, error)) (erased, error) {
+	forms, choice := slices.Concat(o.forms, o.decoded[scopeOf(t)]), o.choice
+	choice.DryRun = dryRun
+	for _, f := range forms {
+		choice.Keys = append(choice.Keys, f.stored)
+	}
+	res, err := erase(choice)
+	for i, n := range res.KeyRecords {
+		forms[i].key.records[forms[i].reading] += n
+	}
+	o.uncounted = o.uncounted || (err == nil && len(res.KeyRecords) < len(forms))
+	res.KeyRecords = nil // it would take much memory for many keys in many logs
+	return erased{Target: t, Erased: res}, err
+}
+
+// findUnread warns of the groups that have not read a tombstone that is to be erased. It sees only the offsets that
+// are stored in the same log directory.
+func (o *eraseOptions) findUnread(ctx context.Context, plans []erased) {
+	byHome := map[*logdir.Dir]map[offsetslog.TopicPartition]erased{}
+	for _, p := range plans {
+		if p.Home == nil || p.Remains.Tombstones == 0 {
+			continue
+		}
+		if byHome[p.Home] == nil {
+			byHome[p.Home] = map[offsetslog.TopicPartition]erased{}
+		}
+		byHome[p.Home][offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p
+	}
+	for home, plans := range byHome {
+		d, err := offsets.OpenReadOnly(ctx, o.app, home.Path)
+		if err == nil {
+			err = errors.Join(o.warnOfGroups(ctx, d, plans), d.CloseLogs())
+		}
+		if err != nil {
+			o.app.Verbosef("cannot check for unread tombstones: %v", err)
+		}
+	}
+}
+
+func (o *eraseOptions) warnOfGroups(ctx context.Context, d *offsets.Dir, plans map[offsetslog.TopicPartition]erased) error {
+	groups, unreadable := d.Groups(ctx)
+	for _, g := range groups {
+		lags, err := d.Lags(ctx, g.Group)
+		unreadable = cmp.Or(unreadable, err)
+		for _, l := range lags {
+			if p, found := plans[l.TopicPartition]; found && l.Offset >= 0 && l.Offset <= p.Remains.LastTombstone {
+				o.app.Warnf("group %q has not read the tombstone at offset %d of %s; without it, the group's cache keeps the key's old value",
+					g.Group, p.Remains.LastTombstone, p.Name())
+			}
+		}
+	}
+	return unreadable
+}
+
+// sourcesFirst sorts the plans so that a record which moves on to a retry or a dead letter meanwhile is still found.
+func sourcesFirst(plans []erased) {
+	stages := map[string]int{}
+	for _, p := range plans {
+		for _, topic := range p.Remains.Topics {
+			stages[topic] = math.MaxInt
+			if i := strings.LastIndex(topic, ".retry."); i >= 0 {
+				if attempt, err := strconv.Atoi(topic[i+len(".retry."):]); err == nil {
+					stages[topic] = attempt
+				}
+			}
+		}
+	}
+	slices.SortStableFunc(plans, func(a, b erased) int { return cmp.Compare(stages[a.Topic], stages[b.Topic]) })
+}
+
 func (o *eraseOptions) ask(ctx context.Context, plans []erased) error {
+	o.warnOfUnmatched()
 	var lines []string
 	for _, plan := range plans {
 		if plan.matches() {
@@ -225,6 +379,8 @@ func (o *eraseOptions) ask(ctx context.Context, plans []erased) error {
 // eraseAll goes on after a failure in one log, and prints what was erased in any case.
 func (o *eraseOptions) eraseAll(ctx context.Context, s *logdir.Selection, plans []erased) (err error) {
 	o.opened = map[*logdir.Dir]*seglog.Dir{}
+	o.resetCounts()
+	sourcesFirst(plans)
 	var done []erased
 	for _, plan := range plans {
 		res, failure := o.erase(ctx, s, plan)
@@ -232,7 +388,7 @@ func (o *eraseOptions) eraseAll(ctx context.Context, s *logdir.Selection, plans 
 			done = append(done, res)
 		}
 		if errors.Is(failure, seglog.ErrNoSpace) {
-			failure = app.Hint(failure, "the same command again, once the disk has room for one segment")
+			failure = app.Hint(failure, "the same command again, once the disk has room for one segment and the indexes")
 		} else if failure != nil && res.matches() {
 			failure = app.Hint(failure, "the same command again, which completes the erasure")
 		}
@@ -259,15 +415,18 @@ func (o *eraseOptions) erase(ctx context.Context, s *logdir.Selection, plan eras
 	case err != nil:
 		return res, err
 	case server != nil:
-		res.Erased, err = server.Erase(ctx, plan.Dir, o.choice, progress.Update)
-		return res, err
-	case !plan.matches() && !o.mayHaveCopies(plan.Target): // an open for writing would change files
+		return o.counting(plan.Target, false, func(choice seglog.EraseOptions) (control.Erased, error) {
+			return server.Erase(ctx, plan.Dir, choice, progress.Update)
+		})
+	case !plan.matches() && !o.mayHaveCopies(plan): // an open for writing would change files
 		return plan, nil
 	}
 	log, release, err := o.open(s, plan.Target)
 	if err != nil {
 		return res, err
 	}
-	res.Erased, err = control.Erase(ctx, log, o.choice, progress.Update)
+	res, err = o.counting(plan.Target, false, func(choice seglog.EraseOptions) (control.Erased, error) {
+		return control.Erase(ctx, log, choice, progress.Update)
+	})
 	return res, errors.Join(err, release())
 }

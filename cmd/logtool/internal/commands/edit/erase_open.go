@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -48,13 +49,16 @@ func (o *eraseOptions) checkStore(t logdir.Target) error {
 }
 
 // mayHaveCopies reports whether records that the log no longer has may be in another file or in the store, as
-// after a compaction or an interrupted erasure.
-func (o *eraseOptions) mayHaveCopies(t logdir.Target) bool {
-	fsys := o.app.FS
+// after a compaction, a crash or an interrupted erasure.
+func (o *eraseOptions) mayHaveCopies(plan erased) bool {
+	fsys, t := o.app.FS, plan.Target
+	if plan.torn || (t.Home != nil && t.Home.Has(layout.RemoteCacheName) && !brokermeta.HadBroker(fsys, t.Home.Path)) {
+		return true
+	}
 	entries, err := fsys.ReadDir(t.Path)
 	for _, e := range entries {
 		f, _ := layout.ParseFile(e.Name())
-		if (f.Kind == layout.Log && f.State != layout.Live) || e.Name() == layout.TailName || e.Name() == layout.TailTempName {
+		if (f.Kind == layout.Log && f.State != layout.Live) || slices.Contains([]string{layout.TailName, layout.TailTempName, layout.RemoteCacheName}, e.Name()) {
 			return true
 		}
 	}

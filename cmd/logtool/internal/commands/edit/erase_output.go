@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog"
@@ -88,11 +89,20 @@ func (o *eraseOptions) printAll(s *logdir.Selection, logs []erased, dryRun bool)
 		}
 	}
 	out, r := o.app.Out, remainsOf(s, logs)
-	if len(o.choice.Keys) > 0 {
-		r.unsearched = unselected(s)
+	if len(o.given) > 0 {
+		r.unsearched, r.leftOut = unselected(s), o.leftOut
+		r.Files = app.Unique(append(r.Files, o.strayDirs(s)...))
 	}
-	if dryRun && partitions == 0 && slices.ContainsFunc(logs, func(e erased) bool { return o.mayHaveCopies(e.Target) }) {
-		o.app.Warnf("deleted files, a journal or the store may still have such records; --yes removes those copies")
+	if len(o.offsets) == 0 { // an offset says nothing about the records of another topic
+		r.Topics = slices.DeleteFunc(r.Topics, func(topic string) bool {
+			return slices.ContainsFunc(logs, func(e erased) bool { return e.Topic == topic })
+		})
+	}
+	if !o.Refused { // the refused logs are not counted
+		err = errors.Join(err, o.reportKeys(dryRun))
+	}
+	if dryRun && partitions == 0 && slices.ContainsFunc(logs, o.mayHaveCopies) {
+		o.app.Warnf("deleted files, a torn tail, a journal or the store may still have such records; --yes removes those copies")
 	}
 	if out.JSON() {
 		obj := out.Object("erase_summary").Int("records", records).Int("partitions", partitions).Bool("dry_run", dryRun).Bool("refused", o.Refused)
@@ -119,8 +129,10 @@ func (o *eraseOptions) printAll(s *logdir.Selection, logs []erased, dryRun bool)
 // remains is what may still have the bytes of several logs.
 type remains struct {
 	seglog.EraseRemains
-	forwarded       []string // the URLs of clusters
-	unsearched      []string // other partitions of the topics
+	forwarded       []string       // the URLs of clusters
+	unsearched      []string       // other partitions of the topics
+	leftOut         app.OrderedSet // internal topics
+	tombstones      []string       // a note for each log that loses some
 	replicasUnknown bool
 }
 
@@ -129,6 +141,11 @@ func remainsOf(s *logdir.Selection, logs []erased) (r remains) {
 		r.Stores = append(r.Stores, e.Remains.Stores...)
 		r.RestoredCopy = r.RestoredCopy || e.Remains.RestoredCopy
 		r.Files = append(r.Files, e.Remains.Files...)
+		r.Topics = append(r.Topics, e.Remains.Topics...)
+		if e.Remains.Tombstones > 0 {
+			r.tombstones = append(r.tombstones,
+				fmt.Sprintf("the cache of a consumer that had not read the erased tombstone at offset %d of %s", e.Remains.LastTombstone, e.Name()))
+		}
 		r.Replicas = slices.Concat(r.Replicas, e.Remains.Replicas, e.OtherReplicas())
 		if e.Remains.Until.After(r.Until) {
 			r.Until = e.Remains.Until
@@ -142,8 +159,25 @@ func remainsOf(s *logdir.Selection, logs []erased) (r remains) {
 		}
 	}
 	r.Stores, r.Files, r.forwarded = app.Unique(r.Stores), app.Unique(r.Files), app.Unique(r.forwarded)
+	r.Topics = slices.Compact(slices.Sorted(slices.Values(r.Topics)))
 	r.Replicas = slices.Compact(slices.Sorted(slices.Values(r.Replicas)))
 	return r
+}
+
+// strayDirs returns the stray and future directories of the topics that --topic selects. Their partitions may have no
+// other directory here, and are then not searched.
+func (o *eraseOptions) strayDirs(s *logdir.Selection) (paths []string) {
+	for _, home := range s.Dirs {
+		for _, other := range home.Others {
+			d, _ := layout.ParseDir(other.Name)
+			selects := func(pattern string) bool { ok, _ := filepath.Match(pattern, d.Topic); return ok }
+			searched := slices.Contains(home.Partitions, layout.Dir{Topic: d.Topic, Partition: d.Partition})
+			if (d.State == layout.Stray || d.State == layout.Future) && !searched && slices.ContainsFunc(o.topics, selects) {
+				paths = append(paths, filepath.Join(home.Path, other.Name))
+			}
+		}
+	}
+	return paths
 }
 
 // unselected returns the other partitions of the selected topics, in the same log directories or on other brokers.
@@ -177,13 +211,17 @@ func (r remains) notes() (notes []string) {
 		list := app.OrderedSet{List: r.unsearched}
 		notes = append(notes, "the partitions that were not searched: "+list.String())
 	}
+	if len(r.leftOut.List) > 0 {
+		notes = append(notes, "the internal topics, which were left out: "+r.leftOut.String())
+	}
 	if r.replicasUnknown {
-		notes = append(notes, "other replicas, which are unknown without the cluster's metadata; see --metadata-dir")
+		notes = append(notes, "other replicas, which are unknown without the cluster's metadata; see --metadata-dir",
+			"Kafka's remote storage, if the topic uses it, which is unknown too")
 	}
 	for _, url := range r.forwarded {
 		notes = append(notes, url+", to which the server forwards")
 	}
-	return append(notes, r.Notes()...)
+	return slices.Concat(notes, r.tombstones, r.Notes())
 }
 
 func (r remains) addTo(obj *app.Object) *app.Object {
@@ -192,5 +230,6 @@ func (r remains) addTo(obj *app.Object) *app.Object {
 		until = r.Until.UnixMilli()
 	}
 	return obj.Value("remains", r.notes()).Value("stores", orEmpty(r.Stores)).Time("stores_until", until).
-		Value("replicas", orEmpty(r.Replicas)).Value("forwarded_to", orEmpty(r.forwarded)).Value("unsearched", orEmpty(r.unsearched))
+		Value("replicas", orEmpty(r.Replicas)).Value("forwarded_to", orEmpty(r.forwarded)).Value("unsearched", orEmpty(r.unsearched)).
+		Value("topics", orEmpty(r.Topics))
 }

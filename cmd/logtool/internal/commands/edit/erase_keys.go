@@ -1,0 +1,267 @@
+package edit
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+)
+
+// This file has the keys of an erasure, from the flags and from lists.
+
+// givenKey is a key as the user has given it.
+type givenKey struct {
+	where   string // such as "--key number 2" or "line 7 of keys.txt"
+	text    string
+	isHex   bool
+	records [readings]int64 // found so far
+}
+
+// A reading is one way to understand a line of a list. An erasure cannot be undone, so the records decide between
+// the readings, and the command stops if they do not.
+type reading int
+
+const (
+	asGiven reading = iota
+	// cleaned is without the white space around the line, and in UTF-8 if the line is in Latin-1.
+	cleaned
+	// firstField takes the line for a row of a CSV file. It is searched for, but never erased.
+	firstField
+	readings
+)
+
+// keyForm is bytes that a given key may stand for.
+type keyForm struct {
+	stored  []byte
+	key     *givenKey
+	reading reading
+}
+
+func (k *givenKey) total() int64 { return k.records[asGiven] + k.records[cleaned] }
+
+func (k *givenKey) quoted() string {
+	if k.isHex {
+		return fmt.Sprintf("0x%.100x", k.text)
+	}
+	return app.Quoted([]byte(k.text), 200)
+}
+
+func (o *eraseOptions) addKey(key *givenKey) {
+	o.given = append(o.given, key)
+	o.forms = append(o.forms, keyForm{append([]byte{}, key.text...), key, asGiven})
+}
+
+// parseKeys refuses an empty value, which an unset shell variable gives.
+func (o *eraseOptions) parseKeys(ctx context.Context) error {
+	if slices.Contains(o.keys, "") || slices.Contains(o.hexKeys, "") {
+		return app.Hint(app.UsageErrorf("a key is empty"), "--key-hex 0x, if you mean the key of no bytes")
+	}
+	for i, key := range o.keys {
+		o.addKey(&givenKey{where: fmt.Sprint("--key number ", i+1), text: key})
+	}
+	for i, text := range o.hexKeys {
+		key, err := hex.DecodeString(strings.TrimPrefix(text, "0x"))
+		if err != nil {
+			return app.UsageErrorf("--key-hex number %d: want pairs of hex digits", i+1)
+		}
+		o.addKey(&givenKey{where: fmt.Sprint("--key-hex number ", i+1), text: string(key), isHex: true})
+	}
+	listed := map[string]bool{}
+	for _, file := range o.keyFiles {
+		name := file
+		if file == "-" {
+			name = "standard input"
+		}
+		lines, err := o.readList(ctx, file)
+		if err != nil {
+			return app.UsageErrorf("--keys-from %s: %w", file, err)
+		}
+		for i, line := range lines {
+			if clean(line) != "" && !listed[line] {
+				listed[line] = true
+				o.addKey(&givenKey{where: fmt.Sprintf("line %d of %s", i+1, name), text: line})
+			}
+		}
+	}
+	for _, key := range o.given {
+		if !listed[key.text] || key.isHex {
+			continue
+		}
+		line := clean(key.text)
+		if line != key.text && !listed[line] {
+			o.forms = append(o.forms, keyForm{[]byte(line), key, cleaned})
+		}
+		if field := firstFieldOf(line); field != line && field != "" && !listed[field] {
+			o.forms = append(o.forms, keyForm{[]byte(field), key, firstField})
+		}
+	}
+	return nil
+}
+
+// maxListBytes is enough for a million keys.
+const maxListBytes = 64 << 20
+
+// readList returns the lines of a file with at least one key.
+func (o *eraseOptions) readList(ctx context.Context, file string) ([]string, error) {
+	in := o.app.Stdin
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		in = f
+	}
+	var data []byte
+	done := make(chan error, 1)
+	go func() { // a read of a terminal or a pipe cannot be interrupted
+		var err error
+		data, err = io.ReadAll(io.LimitReader(in, maxListBytes+1))
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case err := <-done:
+		if err != nil {
+			return nil, err
+		}
+	}
+	return splitList(data)
+}
+
+func splitList(data []byte) (lines []string, err error) {
+	text := string(data)
+	switch {
+	case len(data) > maxListBytes:
+		return nil, fmt.Errorf("the list is larger than %s: split it", app.SizeText(maxListBytes))
+	case bytes.HasPrefix(data, []byte("\xff\xfe")):
+		text, err = fromUTF16(data, binary.LittleEndian)
+	case bytes.HasPrefix(data, []byte("\xfe\xff")):
+		text, err = fromUTF16(data, binary.BigEndian)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if strings.Contains(text, "\x00") {
+		return nil, errors.New("this is not text, or UTF-16 without a byte order mark: save it as UTF-8, and give a binary key with --key-hex")
+	}
+	lines = strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+	for i, line := range lines {
+		lines[i] = strings.TrimPrefix(line, "\ufeff") // each of several concatenated files may begin with one
+	}
+	if !slices.ContainsFunc(lines, func(line string) bool { return clean(line) != "" }) {
+		return nil, errors.New("the list has no key")
+	}
+	return lines, nil
+}
+
+func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
+	if len(data)%2 != 0 {
+		return "", errors.New("the list begins as UTF-16, but has an odd number of bytes: save it as UTF-8")
+	}
+	units := make([]uint16, len(data)/2)
+	for i := range units {
+		units[i] = order.Uint16(data[2*i:])
+	}
+	return string(utf16.Decode(units)), nil
+}
+
+// clean returns the reading `cleaned` of a line.
+func clean(line string) string {
+	if !utf8.ValidString(line) {
+		var decoded strings.Builder
+		for _, latin1 := range []byte(line) {
+			decoded.WriteRune(rune(latin1))
+		}
+		line = decoded.String()
+	}
+	const zeroWidthSpace, endOfDOSFile = '\u200b', '\x1a'
+	return strings.TrimFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == zeroWidthSpace || r == endOfDOSFile })
+}
+
+// firstFieldOf returns the reading `firstField` of a line that is not empty.
+func firstFieldOf(line string) string {
+	if quote := line[:1]; quote == `"` || quote == "'" {
+		if end := strings.Index(strings.ReplaceAll(line[1:], quote+quote, "  "), quote); end >= 0 {
+			return strings.ReplaceAll(line[1:1+end], quote+quote, quote)
+		}
+	}
+	if end := strings.IndexAny(line, ",;\t"); end >= 0 {
+		return strings.TrimSpace(line[:end])
+	}
+	return line
+}
+
+// checkReadings follows a search. It fails if the records do not show how to read a line.
+func (o *eraseOptions) checkReadings() error {
+	for _, f := range o.forms {
+		k, other := f.key, app.Quoted(f.stored, 200)
+		switch {
+		case f.reading == asGiven:
+		case o.uncounted:
+			return app.Hint(app.UsageErrorf("%s may stand for %s or for %s, and the server is too old to tell", k.where, k.quoted(), other),
+				"upgrade or stop the server")
+		case f.reading == cleaned && k.records[cleaned] > 0 && k.records[asGiven] > 0:
+			return app.Hint(app.UsageErrorf("%s is ambiguous, because there are records with the key %s and with the key %s", k.where, k.quoted(), other),
+				"correct the line, or give that key with --key")
+		case f.reading == firstField && k.records[firstField] > 0 && k.total() == 0:
+			return app.Hint(app.UsageErrorf("%s is %s, which no record has as its key, but some have %s", k.where, k.quoted(), other),
+				"a list with only a key on each line, without quotes or other columns")
+		}
+	}
+	return nil
+}
+
+// reportKeys prints the count of each key. The output may be saved, so it has a key itself only if no record has
+// that key, or on a terminal.
+func (o *eraseOptions) reportKeys(dryRun bool) (err error) {
+	if o.uncounted {
+		o.app.Warnf("the server is older than this logtool, and does not count the records of each key")
+		return nil
+	}
+	defer o.warnOfUnmatched() // last, so that a long list does not hide them
+	for _, k := range o.given {
+		switch records := app.Plural(k.total(), "record", "records"); {
+		case k.total() == 0:
+		case len(o.given) == 1 || o.app.Quiet || o.app.Out.JSON(): // the total or the object has the count
+		case o.app.StderrTerminal:
+			o.app.Notef("key %s: %s", k.quoted(), records)
+		default:
+			o.app.Notef("%s: %s", k.where, records)
+		}
+		if o.app.Out.JSON() && err == nil {
+			obj := o.app.Out.Object("erase_key").Text("given_as", k.where).Int("records", k.total()).Bool("dry_run", dryRun)
+			if k.total() == 0 {
+				obj.Bytes("key", append([]byte{}, k.text...))
+			}
+			err = o.app.Out.Emit(obj)
+		}
+	}
+	return err
+}
+
+// warnOfUnmatched quotes each key without a match once, also if it is called before a confirmation and after it.
+func (o *eraseOptions) warnOfUnmatched() {
+	unmatched := false
+	for _, k := range o.given {
+		if k.total() == 0 && !o.uncounted {
+			o.app.WarnOnce("no record has the key %s (%s)", k.quoted(), k.where)
+			unmatched = unmatched || !k.isHex
+		}
+	}
+	if unmatched && len(o.undecoded.List) > 0 {
+		o.app.WarnOnce("the keys of %s seem to have a schema, and were compared only as they are stored; pass --registry URL, or use --key-hex", &o.undecoded)
+	}
+}
