@@ -21,7 +21,8 @@ type Remembered struct {
 	// Limits are other times, in milliseconds. -1 means no limit.
 	Limits map[string]int64 `json:"limits,omitempty"`
 	// IdleGroups has the groups whose consumers have skipped commits of unchanged offsets. The value is -1 while they
-	// run. If their process ends first, it becomes the time of the next start, in milliseconds since 1970.
+	// run. If their process ends first, it becomes the time of the next start, in milliseconds since 1970. The
+	// empty name stands for all groups.
 	IdleGroups map[string]int64 `json:"idle_groups,omitempty"`
 	// Used is for tools.
 	Used Used `json:"used,omitzero"`
