@@ -1,6 +1,7 @@
 package embedded_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/txn"
 )
 
 func TestOnlyACommitReplacesMissingOffsetsAndTheOriginalIsAccepted(t *testing.T) {
@@ -41,4 +43,43 @@ func TestOnlyACommitReplacesMissingOffsetsAndTheOriginalIsAccepted(t *testing.T)
 	require.NoError(t, os.RemoveAll(offsets))
 	require.NoError(t, os.Rename(aside, offsets))
 	require.Equal(t, 2, run())
+}
+
+func TestAMissingLastPartitionChangesNoPartitionCount(t *testing.T) {
+	const partitions, other, last = 7, 2, 6
+	names := map[int32]string{} // of a group and a transactional id
+	for i := 0; len(names) < partitions; i++ {
+		names[offsetslog.PartitionFor(fmt.Sprint("g", i), partitions)] = fmt.Sprint("g", i)
+	}
+	data, aside := t.TempDir(), t.TempDir()
+	// run uses the partitions below upTo, and returns the number of offsets that were stored before.
+	run := func(count, upTo int32) int {
+		node, err := embedded.Open(data, func(o *embedded.Options) {
+			o.Dir.Log.SegmentIndexBytes = 4096
+			o.Groups.Partitions, o.Transactions.Partitions = count, count
+		})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, node.Close()) }()
+		require.EqualValues(t, partitions, node.Groups().Partitions())
+		require.NoError(t, node.Groups().Load(t.Context()))
+		stored := node.Groups().Stats().Offsets
+		for n := range upTo {
+			require.NoError(t, node.Groups().Commit(t.Context(), offsetslog.CommitRequest{Group: names[n], Offsets: []offsetslog.Commit{
+				{TopicPartition: offsetslog.TopicPartition{Topic: "t"}},
+			}}))
+			_, err := node.Transactions().Init(t.Context(), names[n], 0)
+			require.NoError(t, err)
+		}
+		return stored
+	}
+	run(partitions, partitions)
+	for _, topic := range []string{offsetslog.Topic, txn.Topic} {
+		for _, n := range []int{other, last} {
+			name := fmt.Sprint(topic, "-", n)
+			require.NoError(t, os.Rename(filepath.Join(data, name), filepath.Join(aside, name)))
+		}
+		require.NoError(t, os.Mkdir(filepath.Join(data, fmt.Sprint(topic, "-", other)), 0o755)) // it is given up
+	}
+	require.Equal(t, partitions-2, run(0, last))
+	require.Equal(t, partitions-1, run(partitions, partitions))
 }

@@ -286,14 +286,15 @@ func (s *Store) open() error {
 			last = max(last, p.Partition)
 		}
 	}
-	lost := s.dir.LostPartitions(Topic)
-	for _, n := range lost {
-		if s.awaits(n) && (n < s.opts.Partitions || s.opts.Partitions == 0) {
-			exists[n] = true
+	known, lost := len(exists), s.dir.LostPartitions(Topic)
+	for _, n := range lost { // they count even if their groups go on without them, or all groups would change partitions
+		if n < s.opts.Partitions || s.opts.Partitions == 0 {
+			exists[n] = s.awaits(n)
+			known++
 			last = max(last, n)
 		}
 	}
-	n, err := s.opts.count(int32(len(exists)), last)
+	n, err := s.opts.count(int32(known), last)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 )
 
@@ -85,5 +88,38 @@ func TestCoordinatorsWaitForTheirMissingPartitions(t *testing.T) {
 		is(t, 1, p.committed().Offset)
 		is(t, 0, p.end(3, true).ErrorCode)
 		is(t, []string{"0:1-1*1"}, joinShare(t, b, "third").take(1))
+	}
+}
+
+func TestGivingUpOneOfTwoMissingOffsetsPartitionsFreesItsGroups(t *testing.T) {
+	const partitions = 7
+	groups := map[int32]string{}
+	for i := 0; len(groups) < partitions; i++ {
+		groups[offsetslog.PartitionFor(fmt.Sprint("g", i), partitions)] = fmt.Sprint("g", i)
+	}
+	for _, served := range []bool{true, false} {
+		const other, last = 2, 6
+		b, c := start(t, option(func(o *server.Options) { o.Groups.Partitions = partitions }))
+		data, aside := b.Dir().Path(), t.TempDir()
+		c.produce("t", 0, batch("a"))
+		for _, group := range groups {
+			r := commitRequest(1)
+			r.Group = group
+			is(t, 0, ask(c, r).Topics[0].Partitions[0].ErrorCode)
+		}
+		b.Shutdown()
+		moveAll(t, data, aside, fmt.Sprintf("%s-[%d%d]", offsetslog.Topic, other, last))
+		require.NoError(t, os.Mkdir(filepath.Join(data, fmt.Sprint(offsetslog.Topic, "-", other)), 0o755))
+
+		dir, err := seglog.OpenDir(data, seglog.DirOptions{Served: served})
+		require.NoError(t, err)
+		s, err := server.New(dir, server.Options{})
+		require.NoError(t, err)
+		for n := range int32(last) {
+			fetched, err := s.Groups().Fetch(t.Context(), offsetslog.FetchRequest{Group: groups[n]})
+			require.NoError(t, err)
+			require.Equal(t, n != other, len(fetched) == 1)
+		}
+		require.NoError(t, errors.Join(s.Shutdown(t.Context()), dir.Close()))
 	}
 }

@@ -173,7 +173,7 @@ func (s *Server) openGroups() (err error) {
 			opts.Partitions = t.Partitions
 		}
 	}
-	if n := s.topics.OffsetsPartitions(); s.dir.Options().Served && slices.Contains(s.dir.LostPartitions(offsetslog.Topic), n-1) {
+	if n := s.topics.OffsetsPartitions(); slices.Contains(s.dir.LostPartitions(offsetslog.Topic), n-1) {
 		opts.Partitions = n
 	}
 	s.groups, err = offsetslog.Open(s.dir, opts)

@@ -99,9 +99,12 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 			numbers, s.count, s.topicID = append(numbers, p.Partition), p.Partition+1, dir.Incarnation(Topic, p.Partition).TopicID
 		}
 	}
-	if lost := dir.LostPartitions(Topic); len(lost) > 0 && dir.Options().Served { // they fail to load, and so are not created again
-		numbers = append(numbers, lost...)
-		s.count = min(slices.Max(numbers), maxPartitions-1) + 1
+	if lost := dir.LostPartitions(Topic); len(lost) > 0 {
+		known := append(lost, numbers...)
+		s.count = min(slices.Max(known), maxPartitions-1) + 1
+		if dir.Options().Served { // the lost ones fail to load, and so are not created again
+			numbers = known
+		}
 	}
 	metadata, _ := brokermeta.Read(dir.TopicOptions(Topic).FS, cmp.Or(dir.Options().MetadataDir, dir.Path())) // a nil result has no topics
 	if topic := metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {

@@ -40,13 +40,15 @@ func statePartitions(dir *seglog.Dir) (numbers []int32) {
 func loadStateLog(dir *seglog.Dir, cluster cluster, opts Options) (*stateLog, []Metadata) {
 	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, logs: map[int32]*seglog.Log{}}
 	numbers := statePartitions(dir)
-	if dir.Options().Served { // they fail to load, and so are not created again
-		numbers = append(numbers, dir.LostPartitions(Topic)...)
-		slices.Sort(numbers)
+	known := slices.Sorted(slices.Values(append(dir.LostPartitions(Topic), numbers...)))
+	if dir.Options().Served { // the lost ones fail to load, and so are not created again
+		numbers = known
+	}
+	if len(known) > 0 {
+		s.count = min(known[len(known)-1], maxPartitions) + 1
 	}
 	if len(numbers) > 0 {
-		last := numbers[len(numbers)-1]
-		s.count, s.topicID = min(last, maxPartitions)+1, dir.Incarnation(Topic, last).TopicID
+		s.topicID = dir.Incarnation(Topic, numbers[len(numbers)-1]).TopicID
 	}
 	if topic := cluster.metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
 		s.count, s.topicID = int32(len(topic.Partitions)), topic.ID

@@ -165,7 +165,13 @@ func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
 	case topic != nil && len(topic.Partitions) > int(last):
 		p.count, p.certain = int32(len(topic.Partitions)), true
 	default: // the store rejects an impossible count
-		p.count = int32(min(int64(last)+1, math.MaxInt32))
+		highest := last
+		for _, missing := range s.Dirs[0].Missing() {
+			if missing.Topic == offsetslog.Topic {
+				highest = max(highest, missing.Partition)
+			}
+		}
+		p.count = int32(min(int64(highest)+1, math.MaxInt32))
 		if p.broker && p.present < p.count {
 			p.count = max(p.count, usualPartitions)
 		}
