@@ -21,7 +21,7 @@ func (c *conn) deleteRecords(req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRe
 
 func (c *conn) deleteBefore(topic string, n int32, offset int64) (start int64, err error) {
 	t, missing := c.topicNamed(topic)
-	log, err := c.topics.Log(t, n)
+	log, err := c.partition(t, n, noEpoch)
 	if err := cmp.Or(missing, refuseInternal(topic), err); err != nil {
 		return -1, err
 	}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,8 +17,10 @@ func (c *conn) describeProducers(req *kmsg.DescribeProducersRequest, resp *kmsg.
 		out := kmsg.DescribeProducersResponseTopic{Topic: in.Topic}
 		for _, n := range in.Partitions {
 			var producers []seglog.ProducerInfo
-			log, err := c.topics.Log(t, n)
-			if err == nil {
+			log, err := c.partition(t, n, noEpoch)
+			if errors.Is(err, errUnused) {
+				err = nil
+			} else if err == nil {
 				if seen.repeats(log) {
 					continue
 				}

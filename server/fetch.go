@@ -153,8 +153,10 @@ func (f *fetcher) watch(parts []fetchPartition) {
 		f.timer, f.changed = time.NewTimer(longWait), make(chan struct{}, 1)
 	}
 	for i := range parts {
-		parts[i].log.Notify(f.changed)
-		f.watched = append(f.watched, parts[i].log)
+		if log := parts[i].log; log != nil { // see errUnused
+			log.Notify(f.changed)
+			f.watched = append(f.watched, log)
+		}
 	}
 }
 
@@ -191,6 +193,12 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer, verify bool) (wai
 		err := cmp.Or(refused, missing)
 		if err == nil {
 			p.log, err = c.partition(t, p.partition, p.epoch)
+		}
+		if errors.Is(err, errUnused) {
+			if p.offset == 0 {
+				continue
+			}
+			err = seglog.ErrOffsetOutOfRange
 		}
 		if err == nil {
 			opts.HardLimit = total > 0 // the first batch goes out whatever its size (KIP-74)

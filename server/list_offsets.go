@@ -45,6 +45,8 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 		l := &all[i]
 		list := func() { l.err = c.listOffset(ctx, l, isolation(req.IsolationLevel)) }
 		switch {
+		case errors.Is(l.err, errUnused):
+			l.err = listUnused(l)
 		case l.err != nil:
 		case l.timestamp < 0 && l.timestamp != seglog.MaxTimestamp, localStart(l.log) <= l.log.Offsets().Start:
 			list()
@@ -116,7 +118,7 @@ func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
 			if p.Timestamp == seglog.EarliestTimestamp || p.Timestamp <= seglog.EarliestLocalTimestamp {
 				continue
 			}
-			if log, err := c.topics.Log(t, p.Partition); err == nil {
+			if log, err := c.partition(t, p.Partition, noEpoch); err == nil {
 				writes = append(writes, write{log: log, end: log.Offsets().End})
 			}
 		}
@@ -129,6 +131,17 @@ func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
 		defer cancel()
 	}
 	c.syncAll(ctx, writes)
+}
+
+// listUnused is listOffset for a partition without a log.
+func listUnused(l *listing) error {
+	switch {
+	case l.timestamp == seglog.LatestTimestamp, l.timestamp == seglog.EarliestTimestamp, l.timestamp == seglog.EarliestLocalTimestamp:
+		l.result.Offset, l.result.LeaderEpoch = 0, 0
+	case l.timestamp < seglog.EarliestPendingUploadTimestamp:
+		return refuse(unsupportedVersion, "unknown special timestamp %d", l.timestamp)
+	}
+	return nil
 }
 
 // listOffset leaves the result at -1 if no record matches.

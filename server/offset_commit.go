@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -53,7 +54,10 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetComm
 // the commit and take the records, and the group would skip those that get their offsets.
 // A remote store gets the records no later than the commit.
 func (s *Server) prepareCommit(t *catalog.Topic, n int32, offset int64) error {
-	log, err := s.topics.Log(t, n)
+	log, err := s.partition(t, n, noEpoch)
+	if errors.Is(err, errUnused) {
+		return nil
+	}
 	if err == nil && s.opts.Sync == seglog.SyncAlways {
 		err = log.SyncLocal(offset)
 	}

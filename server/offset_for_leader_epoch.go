@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -16,6 +17,11 @@ func (c *conn) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, resp 
 			if err = cmp.Or(missing, err); err == nil {
 				end := log.EndOffsetForEpoch(p.LeaderEpoch)
 				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
+			} else if errors.Is(err, errUnused) {
+				err = nil
+				if p.LeaderEpoch == 0 {
+					result.LeaderEpoch, result.EndOffset = 0, 0
+				}
 			}
 			result.Partition, result.ErrorCode = p.Partition, c.code(err)
 			out.Partitions = append(out.Partitions, result)

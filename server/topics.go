@@ -39,8 +39,18 @@ func (c *conn) topicNamed(name string) (*catalog.Topic, error) {
 // noEpoch is the leader epoch of a client that wants no check.
 const noEpoch = -1
 
-// partition returns a log of t, which may be nil, if the client's leader epoch is current.
+// errUnused stands for the log of an internal partition that its coordinator has not created yet. A request does not
+// create it either, and is answered as for an empty log in leader epoch 0.
+var errUnused = errors.New("the partition is not used yet")
+
+// partition returns a log of t, which may be nil, if the client's leader epoch is current. The caller handles errUnused.
 func (s *Server) partition(t *catalog.Topic, n, epoch int32) (*seglog.Log, error) {
+	if t != nil && 0 <= n && n < t.Partitions && s.topics.Unused(t, n) {
+		if epoch > 0 {
+			return nil, seglog.ErrUnknownLeaderEpoch
+		}
+		return nil, errUnused
+	}
 	log, err := s.topics.Log(t, n)
 	if err != nil || epoch < 0 {
 		return log, err
