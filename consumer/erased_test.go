@@ -94,12 +94,12 @@ func TestAQueueNeitherRunsNorStoresAnErasedJob(t *testing.T) {
 		attempts int
 		copies   int // in the retry topic
 	}{
-		"while it is buffered":       {30 * time.Second, orders, 0, 0},
-		"during its first attempt":   {90 * time.Second, orders, 1, 0},
-		"while its retry waits":      {30 * time.Minute, orders, 1, 1},
-		"only its waiting retry":     {30 * time.Minute, firstRetry, 1, 0},
-		"during its last attempt":    {62*time.Minute + 30*time.Second, orders, 2, 1},
-		"only its running retry": {62*time.Minute + 30*time.Second, firstRetry, 2, 0},
+		"while it is buffered":     {30 * time.Second, orders, 0, 0},
+		"during its first attempt": {90 * time.Second, orders, 1, 0},
+		"while its retry waits":    {30 * time.Minute, orders, 1, 1},
+		"only its waiting retry":   {30 * time.Minute, firstRetry, 1, 0},
+		"during its last attempt":  {62*time.Minute + 30*time.Second, orders, 2, 1},
+		"only its running retry":   {62*time.Minute + 30*time.Second, firstRetry, 2, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			turned(t, func(t *testing.T, h *house) {
