@@ -18,7 +18,7 @@ func TestCommandsThatOnlyReadCreateNoPartition(t *testing.T) {
 	for _, command := range []string{
 		"ls URL", "ls URL/__consumer_offsets", "topics list URL", "topics describe URL __consumer_offsets", "offsets list URL",
 		"cat URL/__consumer_offsets", "cat URL/__consumer_offsets --from @2026-01-01", "transactions list URL",
-		"transactions hanging URL", "copy URL " + filepath.Join(t.TempDir(), "copy"),
+		"transactions find-hanging URL", "copy URL " + filepath.Join(t.TempDir(), "copy"),
 	} {
 		got := run(t, strings.Fields(strings.ReplaceAll(command, "URL", url))...)
 		require.Zero(t, got.status, "%s: %s", command, got.stderr)
