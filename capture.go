@@ -134,6 +134,7 @@ func (l *Log) captureSettled() (c capture, err error) {
 func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.LastState()
+	c.state.ExactErasures = st.Erasures
 	st.EndErasure()
 	c.state.Compaction, c.state.Erasures = st.Compaction, st.Erasures
 	if l.opts.ReadOnly { // in a writable log, the stored values may be newer than the captured epoch
@@ -207,13 +208,9 @@ func (c *capture) folder(path string, topicID [16]byte, grown bool) (backup.Fold
 }
 
 func (f captureFiles) segmentSource(s *segment.Segment, size int64) backup.Source {
-	type id struct {
-		segment    *segment.Segment
-		generation int64
-	}
 	l, sealed := f.log, s != f.view.Set.Active
 	return backup.Source{
-		Name: layout.LogName(s.Base()), Size: size, ID: id{s, f.view.Generation}, Valid: f.valid,
+		Name: layout.LogName(s.Base()), Size: size, ID: segmentID{s, f.view.Generation}, Valid: f.valid,
 		Sealed: sealed, Closed: !sealed && (f.closed || l.opts.ReadOnly),
 		Open: func() (vfs.File, error) {
 			file, err := l.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)

@@ -341,15 +341,32 @@ func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
 	// The error can be ignored, because the topic id is used only in object names.
 	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName))
 	folder := backup.FolderCapture{Path: filepath.Base(l.files.Path), TopicID: meta.TopicID}
+	before := l.set()
 	for _, base := range bases {
 		path := filepath.Join(l.files.Path, layout.SegmentFileName(layout.Log, base, layout.Cleaned))
 		if info, err := l.opts.FS.Stat(path); err == nil {
 			source := backup.StaticSource(l.opts.FS, path, info.Size())
 			source.Name = layout.LogName(base)
+			source.Swapped = func() any { return l.idOfNewSegment(before, base) }
 			folder.Files = append(folder.Files, source)
 		}
 	}
 	return l.shipping.to.Preload(ctx, folder)
+}
+
+// idOfNewSegment returns the backup.Source.ID of the segment with a base offset, or nil if the set `before` had it too.
+func (l rewritten) idOfNewSegment(before *segmentset.Set, base int64) any {
+	v := l.view.Load()
+	if s := v.Set.Floor(base); s != nil && s.Base() == base && !before.Has(s) {
+		return segmentID{s, v.Generation}
+	}
+	return nil
+}
+
+// segmentID is the backup.Source.ID of a segment.
+type segmentID struct {
+	segment    *segment.Segment
+	generation int64
 }
 
 func (l rewritten) AwaitStore(ctx context.Context) error {

@@ -123,8 +123,8 @@ func (e *erasing) pruneIndex() error {
 	return nil
 }
 
-// awaitStore waits for a shipment of the log as it is now. It gives up only if shipping fails, because the upload
-// may take long.
+// awaitStore waits for a shipment of the log as it is now, and makes the objects with erased records obsolete. It gives
+// up only if the store fails, because the uploads may take long.
 func (e *erasing) awaitStore() error {
 	to := e.shipping.to
 	for to != nil {
@@ -136,6 +136,10 @@ func (e *erasing) awaitStore() error {
 			err = *refused
 		} else if err == nil {
 			err = e.shipmentRefusal()
+		}
+		if err == nil {
+			err = to.Purge(e.ctx)
+			slow = false
 		}
 		if err == nil {
 			e.result.Remains.Until = to.Expiry()

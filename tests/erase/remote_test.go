@@ -59,7 +59,7 @@ func TestTheStoreBringsNoRecordBack(t *testing.T) {
 
 			res := erase(t, l, byKey(victim))
 			require.Equal(t, []string{"sim://store"}, res.Remains.Stores)
-			require.Equal(t, time.Now().Add(testkit.RemoteWindow), res.Remains.Until)
+			require.WithinRange(t, res.Remains.Until, time.Now().Add(testkit.RemoteWindow), time.Now().Add(testkit.RemoteWindow*5/4))
 			requireRestored(t, store, want)
 
 			// The rewritten segment is lost at once, and is fetched.
@@ -73,7 +73,7 @@ func TestTheStoreBringsNoRecordBack(t *testing.T) {
 			testkit.CloseLog(t, fetched)
 
 			require.NotEmpty(t, objectsWith(store, secret), "earlier points have the records")
-			testkit.Pass(time.Until(res.Remains.Until) + testkit.RemoteWindow/2)
+			testkit.Pass(time.Until(res.Remains.Until))
 			require.Empty(t, objectsWith(store, secret))
 			require.NoError(t, l.RemoteStats().Err)
 			if tiered {

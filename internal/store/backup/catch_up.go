@@ -53,7 +53,7 @@ func (s *Shipper) CatchUp(prepareTiers func() bool) {
 		steps = append(steps, s.offload)
 	}
 	if snapshot {
-		steps = append(steps, s.repack, s.snapshot)
+		steps = append(steps, s.repack, s.vacateErased, s.snapshot)
 	}
 	if clean {
 		steps = append(steps, s.clean)

@@ -57,9 +57,6 @@ func (w *Writer) window() time.Duration {
 	return max(w.Window, time.Duration(ms)*time.Millisecond)
 }
 
-// Expiry returns the time until which a point that is superseded now stays restorable.
-func (w *Writer) Expiry() time.Time { return time.Now().Add(w.window()) }
-
 // Tidy does any background work that is pending: looking for lost entries, merging, a snapshot and the
 // clean-up. If no work is pending, Tidy makes no request. The argument `failing` is true while shipments
 // fail. Tidy then runs only the clean-up, which may help if the store is full.
@@ -119,6 +116,9 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 		err = w.merge(ctx, snapshot)
 	}
 	if err == nil && snapshot {
+		err = w.vacateErased(ctx)
+	}
+	if err == nil && snapshot {
 		err = w.snapshot(ctx)
 	}
 	if clean {
@@ -156,13 +156,18 @@ func (w *Writer) snapshot(ctx context.Context) error {
 // forSnapshot returns a copy of the state with UploadsFrom set.
 func (w *Writer) forSnapshot() *State {
 	s := w.state.clone()
-	s.UploadsFrom = s.Seq + 1
+	s.UploadsFrom = w.uploadsFrom()
+	return s
+}
+
+func (w *Writer) uploadsFrom() int64 {
+	from := w.state.Seq + 1
 	for _, pending := range []map[fileKey]*staged{w.staged, w.preloads} {
 		for _, p := range pending {
-			s.UploadsFrom = min(s.UploadsFrom, p.from)
+			from = min(from, p.from)
 		}
 	}
-	return s
+	return from
 }
 
 func isExists(err error) bool { return errors.Is(err, remote.ErrExists) }

@@ -117,6 +117,7 @@ func (s *shipment) firstLoss(stored *Folder, captured *FolderCapture, items []*i
 		case permits(old.Range), s.state.salvaged && follows(stored.Log, captured) && old.Next <= captured.Log.End: // see salvage
 		case it == nil:
 			return old.Range, nil
+		case stored.Log.mayLackErasure() && old.hasStamp(it.stored.Stamp, it.Size) && follows(stored.Log, captured):
 		default:
 			if same, err := it.beginsWith(s.buffer(), old.File); err != nil {
 				return manifest.Range{}, inFolder(it, err)

@@ -29,6 +29,7 @@ const (
 type move struct {
 	key fileKey
 	piece
+	fromStore bool // the piece reads the stored file, not the local one
 }
 
 // merge uploads each sealed segment as an object of its own. If repack is true, it also merges the extents of
@@ -68,7 +69,7 @@ func (w *Writer) sortedUnmerged() []fileKey {
 }
 
 func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
-	return move{key, piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
+	return move{key: key, piece: piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
 }
 
 // planSealed plans one round of uploads. It takes segments from the start of `sealed` until the round reaches
@@ -97,12 +98,7 @@ func (w *Writer) planSealed(sealed []fileKey, maxSegments int) (moves map[*reade
 // planRepack plans to move the small extents out of entries, and all extents out of objects that are
 // more than a quarter unused.
 func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
-	used := map[string]int64{}
-	for _, f := range w.state.files {
-		for _, e := range f.Extents {
-			used[e.Object] += e.Size
-		}
-	}
+	used := w.state.usedBytes()
 	moves = map[*reader]move{}
 	var pieces []piece
 	for _, dir := range slices.Sorted(maps.Keys(w.local)) {
@@ -111,21 +107,38 @@ func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
 			if w.local[dir][name].Sealed {
 				continue
 			}
-			var position int64
-			selected := toRepack(f.Extents, used)
-			for from, to := 0, 0; from < len(selected); from = to {
-				for to < len(selected) && selected[to] == selected[from] {
-					to++
-				}
-				if selected[from] {
-					m := w.newMove(fileKey{dir, name}, position, f.Extents[from:to])
-					moves[m.from], pieces = m, append(pieces, m.piece)
-				}
-				position += sizeOf(f.Extents[from:to])
+			for _, m := range w.movesOf(fileKey{dir, name}, f, toRepack(f.Extents, used)) {
+				moves[m.from], pieces = m, append(pieces, m.piece)
 			}
 		}
 	}
 	return moves, w.naming().packs(pieces)
+}
+
+// usedBytes returns for each object how many of its bytes the files use.
+func (s *State) usedBytes() map[string]int64 {
+	used := map[string]int64{}
+	for _, f := range s.files {
+		for _, e := range f.Extents {
+			used[e.Object] += e.Size
+		}
+	}
+	return used
+}
+
+// movesOf returns a move for each run of selected extents of a file.
+func (w *Writer) movesOf(key fileKey, f File, selected []bool) (moves []move) {
+	var position int64
+	for from, to := 0, 0; from < len(selected); from = to {
+		for to < len(selected) && selected[to] == selected[from] {
+			to++
+		}
+		if selected[from] {
+			moves = append(moves, w.newMove(key, position, f.Extents[from:to]))
+		}
+		position += sizeOf(f.Extents[from:to])
+	}
+	return moves
 }
 
 // toRepack reports for each extent of a file whether planRepack moves it. `used` has the number of bytes in
@@ -164,7 +177,7 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 		for len(u.pieces) > 0 {
 			err := w.put(ctx, u, nil)
 			var bad *pieceError
-			if !errors.As(err, &bad) {
+			if !errors.As(err, &bad) || moves[bad.from].fromStore {
 				return err
 			}
 			// One piece cannot be read, or has changed. Retry the upload without that piece. The state keeps

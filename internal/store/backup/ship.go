@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 )
 
 const (
@@ -278,13 +280,14 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 			s.localDamage(key).Clear(s.Logger)
 		}
 	}()
-	for _, f := range versions {
-		if stamp.Edges != "" && f.Stamp == stamp && f.Size == it.Size && !s.lacksAny(f) {
-			return f, nil
-		}
-	}
-	if s.isAsFollowed(it, stamp, current) {
+	// A rewrite keeps the modification time, and can keep the size and the edges. So a stamp counts only together with a
+	// record that the file is the same.
+	matches := func(f File) bool { return f.hasStamp(stamp, it.Size) && !s.lacksAny(f) }
+	if !s.mayBeRewritten(it) && (matches(current) || s.isAsFollowed(it, stamp, current)) {
 		return current, nil
+	}
+	if p := s.preloads[key]; p != nil && p.became(it.ID) && matches(p.File) {
+		return p.File, nil
 	}
 	for _, f := range versions {
 		prefix := File{Stamp: f.Stamp}
@@ -316,6 +319,34 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 		}
 	}
 	return best, nil
+}
+
+func (f File) hasStamp(stamp Stamp, size int64) bool {
+	return stamp.Edges != "" && f.Stamp == stamp && f.Size == size
+}
+
+// mayBeRewritten reports whether the log has recorded a change of a segment since the last point.
+func (s *shipment) mayBeRewritten(it *item) bool {
+	name, _ := layout.ParseFile(it.Name)
+	folder, now, m := s.state.Folders[it.folder.Path], it.folder.Log, it.folder.Manifest
+	if name.Kind != layout.Log || folder == nil || folder.Log == nil || now == nil || m == nil {
+		return false
+	}
+	was := folder.Log
+	switch {
+	case was.mayLackErasure():
+		return true
+	case was.Manifest != m.ID: // a restore, a broker or a loss has ended the manifest, so only the state can tell
+		return was.Erasures != now.Erasures || was.FirstDirty != now.FirstDirty || was.Packed != now.Packed
+	case was.Change > m.Number: // the log is an older copy
+		return true
+	}
+	offsets := manifest.Range{First: name.Base, Next: math.MaxInt64}
+	if listed, ok := m.At(name.Base); ok {
+		offsets.Next = listed.Next
+	}
+	_, changed := m.Explain(was.Point(), offsets)
+	return changed
 }
 
 // isAsFollowed reports whether a segment is still the stored file f, of which a standby has made a checked copy.

@@ -86,6 +86,9 @@ type Source struct {
 	Data []byte
 	// Valid, if not nil, returns false if the file has been truncated since the capture.
 	Valid func() bool
+	// Swapped is for Writer.Preload, which calls it after the swap. It returns the ID that the file has as a segment of
+	// its log, or nil if the swap was abandoned.
+	Swapped func() any
 	// Sealed is true for a segment that is no longer appended to. Such a segment gets an object of its own.
 	Sealed bool
 	// Closed is true for a file that nothing writes to and that is not a sealed segment.

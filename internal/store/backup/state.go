@@ -52,6 +52,7 @@
 //	upload.go          uploading packs and segment objects
 //	merge.go           merging
 //	clean.go           snapshots and the clean-up
+//	purge.go           moving bytes out of the objects that have erased records
 //	catch_up.go        doing that work at the end of a short run
 //	inventory.go       what the clean-up knows of the store without a listing
 //	tiers.go           tiered segments, whose format is in package tier
@@ -140,7 +141,7 @@ func sizeOf(extents []Extent) (size int64) {
 }
 
 // Stamp is a file's modification time and a partial checksum. It lets a writer recognize an unchanged local
-// file without reading the whole file.
+// file without reading the whole file, unless the log has recorded a rewrite.
 type Stamp struct {
 	Modified int64 `json:"modified"` // nanoseconds since the epoch
 	// Edges has the checksums of the first and the last edgeBytes of the file. It is empty while the
@@ -178,12 +179,18 @@ type Log struct {
 	Truncations int64 `json:"truncations,omitempty"`
 	// Erasures is checkpoint.State.Erasures, rounded up to an even number.
 	Erasures int64 `json:"erasures,omitempty"`
+	// ExactErasures is that number as it is, so it changes again when an erasure ends. Version 0.8.0 does not write it.
+	ExactErasures int64 `json:"exact_erasures,omitempty"`
 	// Manifest is the id of the log's manifest, and Change is the number of its last change that the files reflect.
 	Manifest int64 `json:"manifest,omitempty"`
 	Change   int64 `json:"change,omitempty"`
 	// Unsynced is how many of the last offsets were neither on the local disk nor acknowledged as durable.
 	Unsynced int64 `json:"unsynced,omitempty"`
 }
+
+// mayLackErasure reports whether version 0.8.0 has shipped the log after an erasure. It knew a segment by its Stamp
+// alone, so the stored segment may be the one from before the erasure.
+func (l *Log) mayLackErasure() bool { return l.Erasures != 0 && l.ExactErasures == 0 }
 
 // Point identifies this state in the log's manifest.
 func (l *Log) Point() manifest.Point {
@@ -288,6 +295,8 @@ type State struct {
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
 	// Revived is the number of the last entry that has Revives set; see entry.Revives.
 	Revived int64 `json:"revived,omitempty"`
+	// Erased is the number of the last entry that has changed the ExactErasures of a log; see purge.go.
+	Erased int64 `json:"erased,omitempty"`
 	// LeaderEpoch is the highest leader epoch that any claim or log of the history has had.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 	// Async says that the last point may lack acknowledged writes. It is true if the writer of that point, or
@@ -418,6 +427,9 @@ func (s *State) change(c change) error {
 		s.Folders[c.Path] = folder
 	}
 	if c.Log != nil {
+		if folder.Log != nil && folder.Log.ExactErasures != c.Log.ExactErasures {
+			s.Erased = s.Seq
+		}
 		folder.Log = c.Log
 		s.LeaderEpoch = max(s.LeaderEpoch, c.Log.LeaderEpoch)
 	}

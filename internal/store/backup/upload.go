@@ -35,10 +35,13 @@ const (
 // segment that compaction has not swapped in yet; see Writer.Preload.
 type staged struct {
 	File
-	id       any         // Source.ID
+	id       any         // Source.ID; for a preload, it may be read only once `released` is true
 	from     int64       // a lower bound on the entry numbers in its objects' keys; see State.UploadsFrom
 	released atomic.Bool // for a preload: the swap has happened or was abandoned
 }
+
+// became reports whether a swap has made a preload the source with this ID.
+func (p *staged) became(id any) bool { return p.released.Load() && id != nil && p.id == id }
 
 func (s *shipment) stage(it *item) {
 	from := s.state.Seq + 1
@@ -348,7 +351,10 @@ func (s *shipment) recordInterrupted(ctx context.Context, unrecorded map[string]
 func (w *Writer) Preload(ctx context.Context, captured FolderCapture) (release func(), err error) {
 	var held []*staged
 	release = func() {
-		for _, p := range held {
+		for i, p := range held {
+			if swapped := captured.Files[i].Swapped; swapped != nil {
+				p.id = swapped()
+			}
 			p.released.Store(true)
 		}
 	}

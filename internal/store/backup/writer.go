@@ -103,6 +103,9 @@ type Writer struct {
 	missing  map[string]bool  // objects that w.state uses but the store has lost
 	unmerged map[fileKey]bool // sealed segments that have no object of their own yet
 	tidy     tidying
+	// removed is the number of the writer's last entry that has removed records. Purge has dealt with those up to the
+	// entry `purged`.
+	removed, purged int64
 }
 
 type fileKey struct{ dir, name string }
@@ -267,6 +270,9 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 		return w.fence(&DamageError{entryKey(e.Seq), err})
 	}
 	w.outcomeUnknown, w.attempts = false, 0
+	if stored.removesRecords() || w.state.Erased == stored.Seq {
+		w.removed = stored.Seq
+	}
 	w.Heartbeat.noteEntry(w.state, began)
 	_ = w.advancePosition(w.state, stored) // the earlier position stays valid, and the store has the entry
 	if stored != e {
@@ -319,6 +325,9 @@ func (w *Writer) Once(ctx context.Context, live Live) (*State, error) {
 	err := w.Ship(ctx, live, false)
 	if err == nil {
 		err = w.merge(ctx, true)
+	}
+	if err == nil {
+		err = w.vacateErased(ctx)
 	}
 	if err == nil {
 		err = w.inTurn(ctx, func() error { return w.commit(ctx, &entry{Closes: true}, nil) })
