@@ -235,7 +235,7 @@ func (r *repairing) rewrite(i int) error {
 	if err := r.keep(i); err != nil {
 		return err
 	}
-	w := &segmentWriter{log: l, aborted: out.aborted}
+	w := &segmentWriter{log: l, source: filepath.Join(l.Path, layout.LogName(base)), aborted: out.aborted}
 	add := w.add
 	var err error
 	if r.shadowed(i) { // the copy starts at the first batch, if any, that the previous segment lacks
@@ -298,7 +298,7 @@ func (r *repairing) keep(i int) error {
 // because that file holds the same bytes, or a part of them after a crash.
 func (r *repairing) save(from io.Reader, d DamagedRange) error {
 	path := filepath.Join(r.log.Path, d.SavedAs)
-	f, err := r.log.FS.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := vfs.Like(r.log.FS, filepath.Join(r.log.Path, d.File)).OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}

@@ -155,7 +155,7 @@ func encodeAborted(entries []txnindex.Entry) []byte {
 func (l *closedLog) writeAborted(base int64, entries []txnindex.Entry) error {
 	path := filepath.Join(l.Path, layout.TxnIndexName(base))
 	if len(entries) > 0 {
-		return vfs.WriteFileAtomic(l.FS, path, encodeAborted(entries))
+		return vfs.WriteFileAtomic(vfs.Like(l.FS, filepath.Join(l.Path, layout.LogName(base))), path, encodeAborted(entries))
 	}
 	if err := l.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

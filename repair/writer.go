@@ -7,6 +7,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/txnindex"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -16,10 +17,19 @@ import (
 // renames them.
 type segmentWriter struct {
 	log     *closedLog // nil for a dry run, which only collects the base offsets
+	source  string     // the path of the file that is replaced, or ""
 	out     *segment.Segment
 	bytes   int64            // upper bound on the size of out
 	bases   []int64          // base offsets of the segments so far
 	aborted []txnindex.Entry // index entries for the batches so far, not yet written
+}
+
+// fs returns the file system for the new files, which get the permissions of their source.
+func (w *segmentWriter) fs() vfs.FS {
+	if w.source == "" {
+		return w.log.FS
+	}
+	return vfs.Like(w.log.FS, w.source)
 }
 
 // begin finishes the current segment and starts a new segment of at most the given size.
@@ -33,7 +43,7 @@ func (w *segmentWriter) begin(base, bytes int64) error {
 	}
 	w.bytes = bytes
 	o := w.log.repairOptions(bytes)
-	o.Suffix = layout.CleanedSuffix
+	o.Suffix, o.FS = layout.CleanedSuffix, w.fs()
 	out, err := segment.Create(w.log.Path, base, o)
 	w.bases = append(w.bases, base)
 	w.out = out
@@ -77,7 +87,7 @@ func (w *segmentWriter) end() error {
 		return nil
 	}
 	name := layout.TxnIndexName(s.Base()) + layout.CleanedSuffix
-	err := writeWhole(w.log.FS, filepath.Join(w.log.Path, name), encodeAborted(w.aborted[:n]))
+	err := writeWhole(w.fs(), filepath.Join(w.log.Path, name), encodeAborted(w.aborted[:n]))
 	w.aborted = w.aborted[n:]
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
 )
@@ -102,11 +103,13 @@ func (p *replay) rebuild() error {
 	if *s.indexSuffix.Load() == layout.CleanedSuffix { // such a file is temporary itself
 		temp = ""
 	}
+	offsets, times := s.indexOptions(), s.timeIndexOptions()
+	offsets.FS, times.FS = s.likeLog(), s.likeLog()
 	var err error
-	s.open.index, err = index.Create(s.indexPath()+temp, s.base, s.indexOptions())
+	s.open.index, err = index.Create(s.indexPath()+temp, s.base, offsets)
 	p.offsets = s.open.index
 	if err == nil {
-		s.open.time, err = timeindex.Create(s.timeIndexPath()+temp, s.base, s.timeIndexOptions())
+		s.open.time, err = timeindex.Create(s.timeIndexPath()+temp, s.base, times)
 		p.times = s.open.time
 	}
 	if err == nil {
@@ -132,6 +135,9 @@ func (p *replay) rebuild() error {
 	_ = removeIfThere(s.opts.FS, s.timeIndexPath()+temp)
 	return err
 }
+
+// likeLog returns the file system for a file that is derived from an existing log, and so gets its permissions.
+func (s *Segment) likeLog() vfs.FS { return vfs.Like(s.opts.FS, s.LogPath()) }
 
 // count is like rebuild, but only counts the entries and writes no files.
 func (p *replay) count() error {

@@ -324,7 +324,7 @@ func (s *Segment) openForRecoveryLocked(from *Mark) error {
 	if from != nil {
 		return s.resumeIndexes(*from)
 	}
-	if err := s.createIndexes(); err != nil {
+	if err := s.createIndexes(s.likeLog()); err != nil {
 		return err
 	}
 	return s.beginAborted()
@@ -363,7 +363,7 @@ func (s *Segment) setAside(r *Recovery, end int64) error {
 		return err
 	}
 	name := layout.CutName(s.Name(), r.Bytes, hex.EncodeToString(h.Sum(nil)))
-	f, err := s.opts.FS.OpenFile(filepath.Join(s.dir, name), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := s.likeLog().OpenFile(filepath.Join(s.dir, name), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}

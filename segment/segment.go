@@ -256,7 +256,7 @@ func Create(dir string, base int64, opts Options) (*Segment, error) {
 		err = errors.Join(err, removeIfThere(s.opts.FS, path))
 	}
 	if err == nil {
-		err = s.createIndexes()
+		err = s.createIndexes(s.opts.FS)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("create segment %d: %w", base, err), f.Close(), s.removeFiles())
@@ -276,12 +276,14 @@ func (s *Segment) startEmpty() {
 	s.nextOffset = s.base
 }
 
-func (s *Segment) createIndexes() error {
-	ix, err := index.Create(s.indexPath(), s.base, s.indexOptions())
+func (s *Segment) createIndexes(fsys vfs.FS) error {
+	offsets, times := s.indexOptions(), s.timeIndexOptions()
+	offsets.FS, times.FS = fsys, fsys
+	ix, err := index.Create(s.indexPath(), s.base, offsets)
 	if err != nil {
 		return err
 	}
-	tx, err := timeindex.Create(s.timeIndexPath(), s.base, s.timeIndexOptions())
+	tx, err := timeindex.Create(s.timeIndexPath(), s.base, times)
 	if err != nil {
 		ix.Close()
 		return err

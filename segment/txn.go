@@ -157,7 +157,7 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	s.open.aborted, s.checkpoint = listLost, nil
 	err := s.open.txn.Close() // not every system lets an open file be replaced
 	if err == nil {
-		err = vfs.WriteFileAtomic(s.opts.FS, s.txnIndexPath(), data)
+		err = vfs.WriteFileAtomic(s.likeLog(), s.txnIndexPath(), data)
 	}
 	if vfs.IsNoSpace(err) && !s.is(active) {
 		s.open.list, s.open.aborted = txns, listInMemory
@@ -229,12 +229,12 @@ func (s *Segment) SyncAborted() error { return s.syncAborted() }
 
 // openTxnIndex opens and validates the list of aborted transactions.
 func (s *Segment) openTxnIndex(writable bool) error {
-	open := txnindex.OpenReadOnly
+	open, fsys := txnindex.OpenReadOnly, s.opts.FS
 	if writable {
-		open = txnindex.Open
+		open, fsys = txnindex.Open, s.likeLog()
 	}
 	var err error
-	s.open.txn, err = open(s.txnIndexPath(), s.base, txnindex.Options{FS: s.opts.FS})
+	s.open.txn, err = open(s.txnIndexPath(), s.base, txnindex.Options{FS: fsys})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,9 @@ import (
 	"syscall"
 )
 
+// hasPermissions is true if the mode of a file says who may use it.
+const hasPermissions = true
+
 // Owner returns the numeric user and group IDs of a file's owner. ok is false if info has no such IDs.
 func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 	stat, ok := info.Sys().(*syscall.Stat_t)

@@ -38,7 +38,8 @@ func (t Tail) Prepare(fsys vfs.FS, dir string) error {
 	}
 	data = append(data, t.Batch...)
 	data = binary.BigEndian.AppendUint32(data, crc32c.Sum(data))
-	f, err := fsys.OpenFile(filepath.Join(dir, layout.TailTempName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	like := vfs.Like(fsys, filepath.Join(dir, layout.LogName(t.Segment)))
+	f, err := like.OpenFile(filepath.Join(dir, layout.TailTempName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -52,7 +53,7 @@ func (d *Dir) splitInto(s *segment.Segment, suffix string) (bases []int64, damag
 		return nil, nil, err
 	}
 	defer s.Release()
-	out, err := d.createPart(s.Base(), suffix)
+	out, err := d.createPart(s, s.Base(), suffix)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -75,7 +76,7 @@ func (d *Dir) splitInto(s *segment.Segment, suffix string) (bases []int64, damag
 		if err == nil && !out.Fits(b.LastOffset()) {
 			first := firstOffset(b, out.NextOffset())
 			if err = finish(out, aborted, first); err == nil {
-				out, err = d.createPart(first, suffix)
+				out, err = d.createPart(s, first, suffix)
 				bases = append(bases, first)
 			}
 		}
@@ -101,9 +102,9 @@ func firstOffset(b record.Batch, next int64) int64 {
 	return lowest
 }
 
-func (d *Dir) createPart(base int64, suffix string) (*segment.Segment, error) {
+func (d *Dir) createPart(of *segment.Segment, base int64, suffix string) (*segment.Segment, error) {
 	o := d.SegmentOptions()
-	o.Suffix = suffix
+	o.Suffix, o.FS = suffix, vfs.Like(d.FS, of.LogPath())
 	return segment.Create(d.Path, base, o)
 }
 

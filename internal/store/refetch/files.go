@@ -63,7 +63,7 @@ func (l *Log) replace(name string, modified int64, fill func(io.WriterAt) error,
 		return fill(discard{})
 	}
 	fsys, temporary := l.Files.FS, l.path(layout.SpareLogName) // the next open removes such a file
-	f, err := fsys.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := vfs.Like(fsys, l.path(name)).OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}
