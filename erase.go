@@ -65,7 +65,35 @@ type EraseResult struct {
 	End int64
 	// Remains says what may still have the bytes.
 	Remains EraseRemains
+	// Clients says what the consumers of a Kafka broker would meet in the rewritten segments.
+	Clients EraseClients
 	Elapsed time.Duration
+}
+
+// EraseClients says where consumers may stop if a Kafka broker serves the log. It does not apply to seglog's server.
+type EraseClients struct {
+	// Stalls has the ranges at which kafkajs and kafka-go may stop, or kafka-go may panic or read old records again.
+	// A batch still covers these offsets, because it has a producer's last sequence number or was compacted earlier.
+	// The list has at most 10,000 ranges.
+	Stalls []OffsetRange
+	// EndsInGap is true if no batch ends at the log end. A consumer then reaches it only after the next append.
+	EndsInGap bool
+}
+
+// Notes returns a line of text for each kind of problem.
+func (c EraseClients) Notes() (notes []string) {
+	if n := len(c.Stalls); n > 0 {
+		note := fmt.Sprintf("if Kafka serves this log, kafkajs and kafka-go may stop or fail at offset %d; move their groups to offset %d when they get there",
+			c.Stalls[0].First, c.Stalls[0].Next)
+		if n > 1 {
+			note += fmt.Sprintf(" (the first of %d such places)", n)
+		}
+		notes = append(notes, note)
+	}
+	if c.EndsInGap {
+		notes = append(notes, "if Kafka serves this log, its consumers and new replicas reach the log end only after the next append")
+	}
+	return notes
 }
 
 // ErasedSegment is a segment that has lost records.
@@ -381,6 +409,8 @@ func (e *erasing) add(s rewrite.Erased) {
 	r.Records += s.Records
 	r.Deleted += s.Deleted
 	r.Segments = append(r.Segments, ErasedSegment{s.Base, s.Next, s.Records + s.Deleted, s.Before, s.After})
+	r.Clients.Stalls = append(r.Clients.Stalls, s.Stalls[:min(len(s.Stalls), rewrite.MaxErasedRanges-len(r.Clients.Stalls))]...)
+	r.Clients.EndsInGap = s.EndsInGap && s.Next >= e.writes.End()
 	if target, ok := e.links[s.Base]; ok {
 		r.Remains.Files = append(r.Remains.Files, target)
 	}

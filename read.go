@@ -3,6 +3,7 @@ package seglog
 import (
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 )
 
 // This file has reads by offset.
@@ -88,7 +89,8 @@ type AbortedTransaction struct {
 }
 
 // Read returns up to maxBytes of whole batches as they are stored. It begins with the batch that
-// contains offset or, if offset is in a gap, with the next batch. At the log end it returns no
+// contains offset or, if offset is in a gap, with the next batch. If the log ends in that gap, it returns an
+// empty batch that is not stored, with which a reader reaches the log end. At the log end it returns no
 // batches. An offset outside the log gives an *OffsetError. Without ReadOptions.Verify, Read verifies
 // checksums only in offloaded segments, and the receiver should verify the others.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
@@ -103,8 +105,24 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 		Batches: got.Batches, Section: got.Section, NextOffset: got.NextOffset,
 		Needed: got.Needed, Pending: got.Pending, Offsets: Offsets(got.Offsets),
 	}
+	if got.GapEnd > got.NextOffset {
+		l.coverGap(&res, got.GapEnd, maxBytes, opts)
+	}
 	for _, t := range got.Aborted {
 		res.Aborted = append(res.Aborted, AbortedTransaction{t.ProducerID, t.FirstOffset})
 	}
 	return res, err
+}
+
+// coverGap gives res an empty batch that ends at the offset `end`.
+func (l *Log) coverGap(res *ReadResult, end int64, maxBytes int, opts *ReadOptions) {
+	if opts.HardLimit && maxBytes < record.HeaderSize {
+		res.Needed = record.HeaderSize
+		return
+	}
+	res.NextOffset = end
+	res.Batches = record.AppendEmptyBatch(opts.Buffer[:0], record.BatchHeader{
+		BaseOffset: end - 1, LeaderEpoch: l.LeaderEpochAt(end - 1), MaxTimestamp: record.NoTimestamp,
+		ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence,
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/engine/segmentset"
@@ -332,16 +333,16 @@ func (l *Log) positionOf(s *segment.Segment, offset int64) (int64, error) {
 }
 
 // newestOf returns the largest timestamp of s. It opens the segment only if the timestamp is not
-// cached.
+// cached, or is in the future.
 func (l *Log) newestOf(s *segment.Segment) (TimestampOffset, error) {
-	if newest, known := s.KnownNewest(); known {
+	if newest, known := s.KnownNewest(); known && !lookup.IsFuture(newest.Timestamp) {
 		return newest, nil
 	}
 	if err := l.acquireHere(s); err != nil {
 		return TimestampOffset{}, err
 	}
 	defer s.Release()
-	return s.LargestTimestamp(new(segment.Scanner))
+	return lookup.Newest(s)
 }
 
 // retain removes the segments that the policy selects, and returns after finishRemoval has processed

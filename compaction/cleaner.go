@@ -97,6 +97,10 @@ type Group struct {
 	// has a single source that needs no change.
 	Bases         []int64
 	Before, After Volume
+	// Only Packer.Erase sets these fields. Stalls has the offsets without records at which kafkajs or kafka-go may stop
+	// if Kafka serves the new segment. EndsInGap is true if no batch ends at Next.
+	Stalls    []segment.OffsetRange
+	EndsInGap bool
 }
 
 // Volume is an amount of log.

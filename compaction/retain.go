@@ -40,6 +40,11 @@ type LastRecord struct {
 	Epoch  int16
 }
 
+// isIn reports whether b, a batch of the same producer, holds the producer's state.
+func (last LastRecord) isIn(b record.Batch) bool {
+	return last.Offset == b.LastOffset() || (last.Offset < 0 && b.IsControl() && b.ProducerEpoch() == last.Epoch)
+}
+
 // judgeBatch returns the verdict for b. `done` means that b belongs to an aborted transaction, or is a
 // control batch that is no longer needed. If `active` is set, b's producer is active and `last` is its
 // last record. Kafka: checkBatchRetention. The header of an emptied batch is kept in these cases:
@@ -59,8 +64,7 @@ func judgeBatch(b record.Batch, done bool, last LastRecord, active bool, roundEn
 	default:
 		v.horizon = true
 	}
-	v.keepEmpty = b.NextOffset() == roundEnd || active && (last.Offset == b.LastOffset() ||
-		last.Offset < 0 && b.IsControl() && b.ProducerEpoch() == last.Epoch)
+	v.keepEmpty = b.NextOffset() == roundEnd || (active && last.isIn(b))
 	return v
 }
 

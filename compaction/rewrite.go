@@ -78,7 +78,8 @@ func (r *rewriter) rewrite(b record.Batch) (outcome, error) {
 	case b.Magic() < record.MagicV2:
 		err = r.rewrap(b, &o)
 	default:
-		err = r.rebuild(b, stamp, &o)
+		// Keep the last offset: the producer's last sequence number is derived from it.
+		err = r.rebuild(b, stamp, b.LastOffset(), &o)
 	}
 	return o, err
 }
@@ -192,9 +193,9 @@ func emptied(b record.Batch) record.BatchHeader {
 	}
 }
 
-// rebuild encodes the kept records of b into a new batch with the same header fields as b. If `stamp`
-// is set, the new batch gets a delete horizon.
-func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
+// rebuild encodes the kept records of b into a new batch with the same header fields as b, which ends
+// at the offset `last`. If `stamp` is set, the new batch gets a delete horizon.
+func (r *rewriter) rebuild(b record.Batch, stamp bool, last int64, o *outcome) error {
 	opts := optionsOf(b, new(record.Producer))
 	if stamp {
 		opts.DeleteHorizon, opts.HasDeleteHorizon = r.now+r.retention, true
@@ -203,11 +204,10 @@ func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	if err := r.copyKept(r.builder.AppendAt, o); err != nil {
 		return err
 	}
-	// Keep the last offset: the producer's last sequence number is derived from it.
-	if err := r.builder.SetLastOffset(b.LastOffset()); err != nil {
+	if err := r.builder.SetLastOffset(last); err != nil {
 		return err
 	}
-	o.first, o.last = b.BaseOffset(), b.LastOffset()
+	o.first, o.last = b.BaseOffset(), last
 	var err error
 	o.bytes, err = r.builder.Build()
 	return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -156,6 +157,8 @@ type writer struct {
 	dry     bool
 	most    int64 // maximum size of a segment, in bytes
 	changed bool  // the output differs from the input
+	// noRecords gives the new segment the modification time beforeAnyRecord.
+	noRecords bool
 
 	same *sameStart // not nil while the writing is deferred
 	out  *segment.Segment
@@ -178,6 +181,11 @@ func (w *writer) options() segment.Options {
 	o := w.round.Segment
 	o.Suffix, o.ReadOnly = layout.CleanedSuffix, false
 	o.Open = nil
+	var replaced []string
+	for _, s := range w.sources {
+		replaced = append(replaced, s.seg.LogPath())
+	}
+	o.FS = vfs.Like(cmp.Or(o.FS, vfs.FS(vfs.OS)), replaced...)
 	o.IndexMaxBytes = int(min(max(w.round.IndexBytes, timeIndexEntrySize), math.MaxInt32))
 	return o
 }
@@ -251,8 +259,7 @@ func (w *writer) finish() (bases []int64, err error) {
 		return nil, errors.Join(err, w.discard())
 	}
 	w.done, w.out = append(w.done, w.out), nil
-	// Preserve the modification time for anything that derives a segment's age from it.
-	modified, err := w.sources[len(w.sources)-1].seg.ModTime()
+	modified, err := w.modTime()
 	for _, s := range w.done {
 		full := s.IndexesFull()
 		if w.round.Transactions {
@@ -276,6 +283,23 @@ func (w *writer) finish() (bases []int64, err error) {
 		return nil, errors.Join(err, w.discard())
 	}
 	return bases, nil
+}
+
+// beforeAnyRecord is a modification time below every timestamp that a client can ask for, in milliseconds.
+const beforeAnyRecord = -1000
+
+// modTime returns the modification time for the new segments. It is that of the last source that has an age, because
+// retention uses it if the records have no timestamps.
+func (w *writer) modTime() (int64, error) {
+	if w.noRecords {
+		return beforeAnyRecord, nil
+	}
+	for _, s := range slices.Backward(w.sources) {
+		if modified, err := s.seg.ModTime(); err != nil || modified >= 0 {
+			return modified, err
+		}
+	}
+	return beforeAnyRecord, nil
 }
 
 // announce records in the manifest of the sources' log that the new segments may replace them.

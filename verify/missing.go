@@ -159,10 +159,8 @@ func (v *verification) isLost(before *segmentCheck, hole segment.OffsetRange) bo
 // isIntended reports whether a gap comes from compaction, replication or an erasure, and not from an accepted loss.
 func (v *verification) isIntended(hole segment.OffsetRange) bool {
 	m := v.log.Manifest()
-	for _, cut := range m.Cuts { // erased offsets end a segment only after a truncation among them
-		if cut.Offset == hole.Next && v.log.State.Erasures > 0 {
-			return true
-		}
+	if v.log.State.Erasures > 0 && hole.Next <= v.log.State.KnownGaps {
+		return true
 	}
 	unexplained, repaired := m.Explain(manifest.Point{Truncations: m.Truncations}, hole)
 	return hole.Next <= v.CleanedTo || v.recorded && len(unexplained) == 0 && !repaired

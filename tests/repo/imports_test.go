@@ -102,7 +102,7 @@ var allowedImports = map[string][]string{
 	"internal/engine/epochs":  {"fault", "internal/engine/logfiles", "internal/engine/rewound", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch"},
 	"internal/engine/erasure": {"fault", "record", "segment", "internal/files/brokermeta", "internal/files/layout", "internal/store/tier", "internal/vfs"},
 	"internal/engine/linger":  {"internal/base/waiting", "record"},
-	"internal/engine/rewrite": {"internal/files/manifest", "internal/base/waiting", "compaction", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/engine/segmentset", "internal/vfs"},
+	"internal/engine/rewrite": {"internal/files/manifest", "internal/base/waiting", "compaction", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/engine/lookup", "internal/engine/segmentset", "internal/vfs"},
 
 	"server/access":           {"internal/vfs"},
 	"server/internal/auth":    {"server/access", "internal/broker/x500"},

@@ -141,12 +141,15 @@ type Extent struct {
 	Next          int64 // the offset after the last batch; valid only if Bytes > 0
 	Transactional bool  // at least one of the batches is transactional
 	Needed        int   // the size of the first batch, if it exceeded a hard limit
+	Filled        int   // the number of batches that are not empty
+	AdjacentEmpty bool  // an empty batch follows another one
 }
 
 // Measure returns the extent of the batches, starting at the current batch, that end below the offset
 // `limit` and total at most maxBytes. The first batch may exceed maxBytes unless the argument `hard`
 // is set. With `verify`, the extent ends before the first batch with a wrong checksum.
 func (r *Reader) Measure(maxBytes int, limit int64, hard, verify bool) (e Extent, err error) {
+	afterEmpty := false
 	for {
 		h, err := r.Scan.Header()
 		fits := int64(e.Bytes)+int64(h.Size) <= int64(maxBytes) || (e.Bytes == 0 && !hard)
@@ -169,6 +172,11 @@ func (r *Reader) Measure(maxBytes int, limit int64, hard, verify bool) (e Extent
 			return e, nil
 		}
 		e.Bytes, e.Next, e.Transactional = e.Bytes+h.Size, h.LastOffset+1, e.Transactional || h.Transactional
+		e.AdjacentEmpty = e.AdjacentEmpty || (afterEmpty && isEmpty(h))
+		afterEmpty = isEmpty(h)
+		if !afterEmpty {
+			e.Filled++
+		}
 		if verify {
 			r.Scan.Advance()
 		} else {

@@ -31,6 +31,8 @@ type ReadResult struct {
 	Needed     int
 	Pending    bool
 	Offsets
+	// GapEnd is 0, or the reader's limit if the log has no batch from the offset on.
+	GapEnd int64
 }
 
 // Read implements seglog.Log.Read.
@@ -83,6 +85,9 @@ func (l *Reader) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *Re
 	}
 	err := l.seekBy((*segment.Segment).SeekBelow, &r.Scan, offset, a)
 	if errors.Is(err, io.EOF) {
+		if l.generation() == generation && l.overtaken(offset) == nil {
+			res.GapEnd = min(limit, res.End)
+		}
 		return res, nil
 	}
 	if err != nil {
@@ -94,6 +99,7 @@ func (l *Reader) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *Re
 		return res, err
 	}
 	from := r.Scan.Position()
+	first, _ := r.Scan.Header() // the next step reports the error
 	var e lookup.Extent
 	var remote []byte
 	if s.Source() == nil {
@@ -125,7 +131,9 @@ func (l *Reader) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *Re
 	if remote != nil {
 		return res, nil
 	}
-	if opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes {
+	// The server must see the batches if it may have to drop empty ones, or if none may have a record from offset on.
+	plain := !e.AdjacentEmpty && (e.Filled > 1 || (e.Filled == 1 && first.BaseOffset >= offset))
+	if opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes && plain {
 		res.Section = vfs.OpenSection(s.View().Log, from, e.Bytes)
 		if res.Section.Len() > 0 {
 			return res, nil

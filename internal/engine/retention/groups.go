@@ -111,13 +111,15 @@ func (l Log) BytesFrom(offset int64) (bytes int64) {
 	return bytes
 }
 
-// OldestModTime returns the modification time of the oldest segment, if that is known.
+// OldestModTime returns the modification time of the oldest segment with an age, if that is known.
 func (l Log) OldestModTime() (modified int64, known bool) {
 	for s, err := range l.Segments {
 		if err == nil {
 			modified, err = l.ModTime(s)
 		}
-		return modified, err == nil
+		if err != nil || modified >= 0 { // see Log.ModTime
+			return modified, err == nil
+		}
 	}
 	return 0, false
 }

@@ -40,7 +40,8 @@ type Log struct {
 	Position func(s Segment, offset int64) int64
 
 	// Newest returns the largest timestamp of a segment, or -1. ModTime returns the modification
-	// time of its file. Both may cost I/O, so the planner calls them only if it needs the age.
+	// time of its file. Both may cost I/O, so the planner calls them only if it needs the age. A lower
+	// timestamp or a negative modification time means that the segment has no records, and so no age.
 	Newest  func(Segment) (segment.TimestampOffset, error)
 	ModTime func(Segment) (int64, error)
 }
@@ -84,6 +85,7 @@ type Plan struct {
 func (l Log) Plan(ctx context.Context, p Policy, now int64) (Plan, error) {
 	plan, r := Plan{Start: l.Start}, rules{log: l, policy: p, now: now}
 	var err error
+	needless := true // so far, only segments without an age are chosen
 	plan.Segments, err = l.Choose(ctx, func(s Segment) (bool, error) {
 		v, err := r.apply(s)
 		if err != nil || now <= v.deadline {
@@ -95,9 +97,12 @@ func (l Log) Plan(ctx context.Context, p Policy, now int64) (Plan, error) {
 				return false, nil
 			}
 		}
-		plan.Reason = v.reason
+		plan.Reason, needless = v.reason, needless && v.ageless
 		return true, nil
 	})
+	if needless { // their removal would free nothing, and make the consumers at their offsets reset
+		plan.Segments, plan.Reason = nil, NoRule
+	}
 	if n := len(plan.Segments); n > 0 {
 		plan.Start = max(plan.Start, plan.Segments[n-1].Next)
 	}
@@ -147,6 +152,7 @@ type Outlook struct {
 // Holds, because readers keep advancing them.
 func (l Log) Forecast(p Policy, now int64) (all []Outlook, _ error) {
 	r, deadline := rules{log: l, policy: p, now: now}, Immediately
+	leading := 0 // the number of first segments that have no age, and so go with the next one
 	for s, err := range l.Segments {
 		v := verdict{deadline: Never}
 		if err == nil && !s.emptyActive() {
@@ -157,6 +163,13 @@ func (l Log) Forecast(p Policy, now int64) (all []Outlook, _ error) {
 		}
 		deadline = max(deadline, v.deadline) // no segment is removed before an older segment
 		all = append(all, Outlook{Deadline: deadline, Unreplicated: now > deadline && l.unreplicated(s)})
+		if first := leading == len(all)-1; first && v.ageless {
+			leading++
+		} else if first {
+			for i := range leading {
+				all[i] = all[leading]
+			}
+		}
 	}
 	return all, nil
 }
@@ -176,6 +189,7 @@ type verdict struct {
 	reason   Reason
 	deadline int64                    // as in Outlook
 	bytes    int64                    // the size of the log from this segment on
+	ageless  bool                     // the segment has no records, so it keeps no later segment
 	future   *segment.TimestampOffset // the largest timestamp, if over an hour in the future
 }
 
@@ -200,11 +214,15 @@ func (r *rules) apply(s Segment) (verdict, error) {
 		return v, nil
 	}
 	newest, err := r.log.Newest(s)
-	if err == nil && (newest.Timestamp < 0 || newest.Timestamp > r.now && p.CapsTime) {
+	if err == nil && (newest.Timestamp == -1 || (newest.Timestamp > r.now && p.CapsTime)) {
 		newest.Timestamp, err = r.log.ModTime(s)
 	}
 	if err != nil {
 		return v, err
+	}
+	if newest.Timestamp < 0 {
+		v.reason, v.deadline, v.ageless = ByTime, Immediately, true
+		return v, nil
 	}
 	if newest.Timestamp > r.now+time.Hour.Milliseconds() {
 		v.future = &newest

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -113,8 +114,7 @@ func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, dirty 
 
 // withTimes adds the first and largest timestamps of s to e. The caller has acquired s.
 func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, error) {
-	var c segment.Scanner
-	newest, err := s.LargestTimestamp(&c)
+	newest, err := lookup.Newest(s)
 	if err != nil {
 		return e, err
 	}
@@ -125,6 +125,7 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 			return e, err
 		}
 	}
+	var c segment.Scanner
 	c.Reset(s, 0, e.Size)
 	if h, err := c.Header(); err == nil {
 		e.First = h.MaxTimestamp

@@ -46,6 +46,9 @@ type Erased struct {
 	// Records were readable, and Deleted were below the log start. Offsets has the first ranges of the former.
 	Records, Deleted int64
 	Offsets          []segment.OffsetRange
+	// Stalls and EndsInGap are as in compaction.Group.
+	Stalls    []segment.OffsetRange
+	EndsInGap bool
 }
 
 func (e *Erased) add(offset, start int64) {
@@ -205,6 +208,8 @@ func (e *eraseRun) segment(ctx context.Context, r segment.OffsetRange, seen int6
 	e.packer.Round = compaction.Round{Sources: []*segment.Segment{s}, Next: v.endOf(s), Acquire: e.log.Acquire}
 	if rewriting {
 		err = e.seal(s)
+	} else {
+		e.packer.Round.Producers, err = e.log.LastRecords()
 	}
 	var g compaction.Group
 	if err == nil {
@@ -219,12 +224,19 @@ func (e *eraseRun) segment(ctx context.Context, r segment.OffsetRange, seen int6
 		})
 	}
 	if err == nil && rewriting {
-		err = e.swapAnd(ctx, e.Generation, g, (*checkpoint.State).BeginErasure, e.emptyAndDispose)
+		begin := func(st *checkpoint.State) {
+			st.BeginErasure()
+			if g.EndsInGap {
+				st.KnownGaps = max(st.KnownGaps, g.Next)
+			}
+		}
+		err = e.swapAnd(ctx, e.Generation, g, begin, e.emptyAndDispose)
 	}
 	if removed := !e.log.Look().Set.Has(s); err != nil && removed && e.log.Writable() == nil {
 		return found, ErrRemoved // by retention, so go on with the next segment
 	}
 	found.Base, found.Next, found.Before, found.After = s.Base(), g.Next, g.Before, g.After
+	found.Stalls, found.EndsInGap = g.Stalls, g.EndsInGap
 	return found, err
 }
 

@@ -54,6 +54,9 @@ func (o *eraseOptions) printLogs(s *logdir.Selection, logs []erased, dryRun bool
 		for _, phrase := range e.describe() {
 			err = errors.Join(err, out.Linef("%s %s", verb, phrase))
 		}
+		for _, note := range e.Clients.Notes() {
+			o.app.Warnf("%s: %s", e.Name(), note)
+		}
 	}
 	return err
 }
@@ -66,13 +69,21 @@ func (o *eraseOptions) emit(e erased, partition string, dryRun bool) error {
 		}
 	}
 	obj := o.app.LogObject("erased", partition).Int("records", e.Records).Int("segments", int64(len(e.Segments)))
-	obj.Array("offsets", func() {
-		for _, r := range e.Offsets {
-			obj.Element(func() { obj.Int("first", r.First).Int("last", r.Next-1) })
-		}
-	})
-	return o.app.Out.Emit(obj.Bool("more_offsets", e.MoreOffsets).Int("records_below_start", e.Deleted).Value("files", orEmpty(e.Files)).
-		Int("end_offset", e.End).Bool("dry_run", dryRun))
+	addRanges := func(key string, ranges []seglog.OffsetRange) {
+		obj.Array(key, func() {
+			for _, r := range ranges {
+				obj.Element(func() { obj.Int("first", r.First).Int("last", r.Next-1) })
+			}
+		})
+	}
+	addRanges("offsets", e.Offsets)
+	obj.Bool("more_offsets", e.MoreOffsets).Int("records_below_start", e.Deleted).Value("files", orEmpty(e.Files)).
+		Int("end_offset", e.End).Bool("dry_run", dryRun)
+	if notes := e.Clients.Notes(); len(notes) > 0 {
+		addRanges("kafka_stalls", e.Clients.Stalls)
+		obj.Bool("ends_in_gap", e.Clients.EndsInGap).Value("notes", notes)
+	}
+	return o.app.Out.Emit(obj)
 }
 
 // orEmpty keeps an empty list from becoming null in JSON.
