@@ -67,6 +67,7 @@ type fetched struct {
 	section  seglog.Section
 	from, to int  // where the batches lie in the copy buffer, without a section
 	more     bool // the log has records that did not fit
+	blank    bool // the only batch is an empty one, which does not end the wait
 	pending  bool // the records are being downloaded
 	away     bool // the remote store has failed, and code says so
 	splice   int  // where the section belongs in the response
@@ -179,7 +180,7 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer, verify bool) (wai
 	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
 	var t *catalog.Topic
 	var missing error
-	var ready, pending, away bool
+	var ready, pending, away, blank bool
 	for i := range parts {
 		p := &parts[i]
 		if i == 0 || p.fetchTopic != parts[i-1].fetchTopic {
@@ -212,9 +213,11 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer, verify bool) (wai
 				opts.SectionBytes = 0
 			}
 		}
-		total += p.size()
+		if !p.blank {
+			total += p.size()
+		}
 		ready = ready || err != nil && !p.away || p.more || p.diverged != nil
-		pending, away = pending || p.pending, away || p.away
+		pending, away, blank = pending || p.pending, away || p.away, blank || p.blank
 	}
 	wait = millis(int64(req.MaxWaitMillis))
 	switch {
@@ -224,6 +227,8 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer, verify bool) (wai
 		return c.tuned.Load().RemoteFetchWait
 	case total == 0 && pending:
 		return max(wait, c.tuned.Load().RemoteFetchWait)
+	case total == 0 && blank && wait > 0:
+		return wait + blankMargin
 	case away || total >= int(req.MinBytes):
 		return 0
 	}
@@ -247,14 +252,14 @@ func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions,
 	}
 	end := s.visibleEnd(p.log, opts.Isolation)
 	opts.Buffer = copied.b[len(copied.b):]
-	res, err := p.log.Read(p.offset, maxBytes, opts)
+	res, blank, err := readRecords(p.log, p.offset, maxBytes, opts)
 	if err != nil {
 		return err
 	}
 	p.from = len(copied.b)
 	copied.b = append(copied.b, res.Batches...) // copies nothing if they fitted
 	p.to, p.section, p.aborted = len(copied.b), res.Section, res.Aborted
-	p.more, p.pending = p.size() > 0 && res.NextOffset < end, res.Pending
+	p.more, p.pending, p.blank = p.size() > 0 && !blank && res.NextOffset < end, res.Pending, blank
 	p.bounds = s.boundsOf(p.log, res.Start)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,21 +17,31 @@ import (
 // after a restart of the server.
 func TestClients(t *testing.T) {
 	t.Parallel()
-	python, goClients := append(interop.Python(t, "clients/requirements.txt"), "clients/client.py"), interop.Path("target", "clients.exe")
-	mustRun(t, exec.Command("go", "build", "-o", goClients, "./clients"))
-	oldJava := interop.BuildJava(t, "serve/clients/pom.xml", "java/GroupClient.java")
-	for library, program := range map[string][]string{
-		"librdkafka": python, "librdkafka-848": python, "kafka-python": python, "aiokafka": python,
-		"sarama": {goClients}, "kafka-go": {goClients}, "kafkajs": kafkajs(t),
-		"java":     interop.JavaCommand(t, interop.Classpath(t), "GroupClient").Args,
-		"java-2.1": interop.JavaCommand(t, oldJava, "GroupClient").Args,
-	} {
+	for library, program := range groupClients(t) {
 		t.Run(library, func(t *testing.T) {
 			t.Parallel()
 			groupLife(t, slices.Concat(program, []string{library}))
 		})
 	}
 }
+
+// groupClients returns the command of each library's client. clients/main.go describes its arguments.
+func groupClients(t *testing.T) map[string][]string {
+	buildingClients.Lock()
+	defer buildingClients.Unlock()
+	python, goClients := append(interop.Python(t, "clients/requirements.txt"), "clients/client.py"), interop.Path("target", "clients.exe")
+	mustRun(t, exec.Command("go", "build", "-o", goClients, "./clients"))
+	oldJava := interop.BuildJava(t, "serve/clients/pom.xml", "java/GroupClient.java")
+	return map[string][]string{
+		"librdkafka": python, "librdkafka-848": python, "kafka-python": python, "aiokafka": python,
+		"sarama": {goClients}, "kafka-go": {goClients}, "kafkajs": kafkajs(t),
+		"java":     interop.JavaCommand(t, interop.Classpath(t), "GroupClient").Args,
+		"java-2.1": interop.JavaCommand(t, oldJava, "GroupClient").Args,
+	}
+}
+
+// buildingClients keeps parallel tests from building into the same folders.
+var buildingClients sync.Mutex
 
 func mustRun(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()

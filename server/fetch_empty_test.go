@@ -1,0 +1,99 @@
+package server_test
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/record"
+)
+
+// appendShape appends a batch for each word of shape, in which "." is a record and "x" an offset without one. The word
+// "|" begins a segment. The values are long enough for a response to be sent from the file.
+func appendShape(t *testing.T, log *seglog.Log, shape string) {
+	for word := range strings.FieldsSeq(shape) {
+		if word == "|" {
+			testkit.Roll(t, log)
+			continue
+		}
+		base, last := log.Offsets().End, len(word)-1
+		b := record.NewBuilder(record.BuilderOptions{BaseOffset: base})
+		for i, kind := range word {
+			if kind == '.' {
+				require.NoError(t, b.AppendAt(base+int64(i), record.Record{Value: []byte(large), Timestamp: time.Now().UnixMilli()}))
+			}
+		}
+		encoded := record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: base, LastOffsetDelta: int32(last), ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1})
+		if b.Len() > 0 {
+			require.NoError(t, b.SetLastOffset(base+int64(last)))
+			var err error
+			encoded, err = b.Build()
+			require.NoError(t, err)
+		}
+		_, err := log.AppendReplicated(encoded, nil)
+		require.NoError(t, err)
+	}
+}
+
+// baseOffsets returns the first offset of each batch.
+func baseOffsets(t *testing.T, batches []byte) (bases []int64) {
+	for len(batches) > 0 {
+		b, err := record.Parse(batches)
+		require.NoError(t, err)
+		require.NoError(t, b.Verify(nil))
+		bases, batches = append(bases, b.BaseOffset()), batches[b.Size():]
+	}
+	return bases
+}
+
+func TestAFetchHasARecordIfOneFollowsAndNoAdjacentEmptyBatches(t *testing.T) {
+	for _, c := range []struct {
+		shape    string
+		offset   int64
+		maxBytes int32
+		want     []int64
+	}{
+		{". x | .", 1, math.MaxInt32, []int64{2}},
+		{"x | x x | xx | . .", 0, math.MaxInt32, []int64{5, 6}},
+		{"x x x . .", 0, 1, []int64{3}},
+		{"x .", 0, 100, []int64{1}},
+		{". x x x . x .", 0, math.MaxInt32, []int64{0, 3, 4, 5, 6}},
+		{". x x x", 0, math.MaxInt32, []int64{0, 3}},
+		{".xx | .", 1, math.MaxInt32, []int64{3}},
+		{".x.x | .", 1, math.MaxInt32, []int64{0}},
+		{".x x | .", 1, math.MaxInt32, []int64{3}},
+		{". x | x x", 1, math.MaxInt32, []int64{3}}, // a client needs a batch to reach the log end
+		{".xx", 1, math.MaxInt32, []int64{2}},
+	} {
+		t.Run(fmt.Sprint(c.shape, " from ", c.offset), func(t *testing.T) {
+			b, client := start(t)
+			appendShape(t, logOf(t, b.Dir()), c.shape)
+			req := fetchRequest(c.offset)
+			req.Topics[0].Partitions[0].PartitionMaxBytes = c.maxBytes
+			got := client.fetch(req)
+			require.Zero(t, got.ErrorCode)
+			require.Equal(t, c.want, baseOffsets(t, got.RecordBatches))
+		})
+	}
+}
+
+// kafka-go goes back to offset 1 if a response with only an empty batch comes before its deadline.
+func TestAFetchWaitsForARecordAfterEmptyBatches(t *testing.T) {
+	b, c := start(t)
+	appendShape(t, logOf(t, b.Dir()), ". x")
+	req := fetchRequest(1)
+	req.MaxWaitMillis = 20
+	began := time.Now()
+	require.Equal(t, []int64{1}, baseOffsets(t, c.fetch(req).RecordBatches))
+	require.Greater(t, time.Since(began), 21*time.Millisecond)
+
+	result := poll(t, b, fetchRequest(1))
+	appendShape(t, logOf(t, b.Dir()), "| .")
+	require.Equal(t, []int64{2}, baseOffsets(t, result()[0].RecordBatches))
+}
