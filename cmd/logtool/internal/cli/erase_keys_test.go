@@ -53,7 +53,7 @@ func TestEraseCountsEachKeyAndQuotesThoseWithoutAMatch(t *testing.T) {
 	stoppedAndServed(t, func(t *testing.T, start func(string) func() string) {
 		data := t.TempDir()
 		topicWithKeys(t, data, "t", keyToErase, "stays", keyToErase)
-		topicWithKeys(t, data, "u", keyToErase, "second")
+		topicWithKeys(t, data, "u", keyToErase, "second", "stays")
 		log := start(data)
 		args := []string{"erase", data, "--topic", "*", "--key", keyToErase, "--key", "nobody", "--key", "second", "--key-hex", "ff00"}
 
