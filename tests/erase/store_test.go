@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -262,4 +263,52 @@ func TestTheNextBackupToADirectoryHasNoErasedBytes(t *testing.T) {
 	_, err = d.Backup(t.Context(), target)
 	require.NoError(t, err)
 	requireGone(t, vfs.OS, target)
+}
+
+func TestAStandbyGetsARewriteThatKeepsTheSizeAndKeepsTheDate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const window = 4 * time.Minute
+		store := simstore.New()
+		open := func(fsys vfs.FS) (*seglog.Dir, error) {
+			return seglog.OpenStandby(t.Context(), "data", seglog.DirOptions{
+				FS: fsys, ManualMaintenance: true,
+				Log:    seglog.Options{RetentionTime: -1, CleanupPolicy: seglog.CleanupCompact, DeleteRetention: 20 * time.Millisecond},
+				Remote: seglog.RemoteOptions{Store: store.Client(), Sync: true, Window: window},
+			}, seglog.StandbyOptions{})
+		}
+		first, second := logtest.NewDisk(logtest.DiskOptions{}).FS(), logtest.NewDisk(logtest.DiskOptions{}).FS()
+		writer, err := open(first)
+		require.NoError(t, err)
+		l, other := testkit.Create(t, writer, "t", 0), testkit.Create(t, writer, "other", 0)
+		promoted := make(chan *seglog.Dir, 1)
+		go func() {
+			d, err := open(second)
+			assert.NoError(t, err)
+			promoted <- d
+		}()
+
+		fill(t, other, 3, 1, 1)
+		appendNoise(t, l, "head", 5000)
+		testkit.AppendEach(t, l, seglog.Record{Key: []byte("deleted"), Timestamp: time.Now().Add(time.Minute).UnixMilli()})
+		appendNoise(t, l, "tail", 5000)
+		testkit.Roll(t, l)
+		appendNoise(t, l, "quiet", 10<<10)
+		testkit.Pass(time.Minute)
+		before := firstSegment(t, second, "data/t-0")
+		_, err = l.Compact(t.Context(), nil) // it sets the tombstone's delete horizon
+		require.NoError(t, err)
+		after := firstSegment(t, first, "data/t-0")
+		require.True(t, len(after) == len(before) && string(after) != string(before))
+		until := erase(t, other, byKey(victim)).Remains.Until
+
+		require.NoError(t, writer.Close())
+		next := <-promoted
+		require.NotNil(t, next)
+		defer next.Close()
+		require.True(t, string(firstSegment(t, second, "data/t-0")) == string(after), "the standby has another version")
+		testkit.Pass(time.Until(until))
+		require.Empty(t, objectsWith(store, secret))
+		requireSameFirstSegment(t, second, store)
+	})
 }
