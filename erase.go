@@ -110,8 +110,9 @@ type ErasedSegment struct {
 type EraseRemains struct {
 	// Stores has the URLs of the log's remote stores, whose earlier restore points have the records.
 	Stores []string
-	// Until is when the last of those points expires in the store to which the log ships. The store's next clean-up
-	// then removes it. Until is zero if the log was not opened for shipping.
+	// Until is the time by which the store to which the log ships has no object with the records. That needs a writer
+	// that runs then and may delete, and a window that is not raised. Otherwise the first clean-up after the window
+	// removes them. Until is zero if the log was not opened for shipping.
 	Until time.Time
 	// RestoredCopy is true if the directory was restored, and has not yet shipped to that store. All points of the
 	// store then have the records, also the latest.
@@ -133,7 +134,7 @@ type EraseRemains struct {
 func (r EraseRemains) Notes() (notes []string) {
 	until := "until they expire"
 	if !r.Until.IsZero() {
-		until = "until " + r.Until.UTC().Format(time.RFC3339)
+		until = "until " + r.Until.UTC().Format(time.RFC3339) + " if a writer runs then with the same window"
 	}
 	for _, store := range r.Stores {
 		notes = append(notes, fmt.Sprintf("earlier restore points in %s, %s", store, until))
