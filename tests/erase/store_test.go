@@ -44,6 +44,20 @@ func requireSameFirstSegment(t *testing.T, fsys vfs.FS, store *simstore.Store) {
 	require.True(t, string(firstSegment(t, fsys, "data/t-0")) == string(firstSegment(t, restored, "data/t-0")), "the store has another version")
 }
 
+func laterTombstone() seglog.Record {
+	return seglog.Record{Key: []byte("deleted"), Timestamp: time.Now().Add(time.Minute).UnixMilli()}
+}
+
+// setDeleteHorizon compacts a log whose offset 1 is a laterTombstone. It waits for that record's time, because the batch
+// keeps its size only if the horizon is near.
+func setDeleteHorizon(t *testing.T, l *seglog.Log) {
+	tombstone, err := l.Get(1)
+	require.NoError(t, err)
+	testkit.Pass(time.Until(time.UnixMilli(tombstone.Timestamp)))
+	_, err = l.Compact(t.Context(), nil)
+	require.NoError(t, err)
+}
+
 // The rewrites change only the middle of a segment, and keep its size and its modification time.
 func TestTheStoreGetsARewriteThatKeepsTheSize(t *testing.T) {
 	t.Parallel()
@@ -61,12 +75,8 @@ func TestTheStoreGetsARewriteThatKeepsTheSize(t *testing.T) {
 			}
 			return all
 		}, func(t *testing.T, l *seglog.Log, round int64) { erase(t, l, byOffset(1+round*7%200)) }},
-		"compaction": {opts, func() []seglog.Record { // it sets the tombstone's delete horizon
-			return []seglog.Record{{Key: []byte("deleted")}}
-		}, func(t *testing.T, l *seglog.Log, _ int64) {
-			_, err := l.Compact(t.Context(), nil)
-			require.NoError(t, err)
-		}},
+		"compaction": {opts, func() []seglog.Record { return []seglog.Record{laterTombstone()} },
+			func(t *testing.T, l *seglog.Log, _ int64) { setDeleteHorizon(t, l) }},
 	}
 	for name, c := range rewrites {
 		for _, way := range []string{"shipping", "one-time backups", "one-time backups, and a lost manifest"} {
@@ -89,6 +99,7 @@ func TestTheStoreGetsARewriteThatKeepsTheSize(t *testing.T) {
 					appendNoise(t, l, "tail", 600<<10)
 					testkit.Roll(t, l)
 					require.NoError(t, l.Sync())
+					synctest.Wait() // the roll removes the preallocated space in the background
 					ship := func() {
 						if o.Remote.Store != nil {
 							require.NoError(t, d.Ship(t.Context()))
@@ -290,14 +301,13 @@ func TestAStandbyGetsARewriteThatKeepsTheSizeAndKeepsTheDate(t *testing.T) {
 
 		fill(t, other, 3, 1, 1)
 		appendNoise(t, l, "head", 5000)
-		testkit.AppendEach(t, l, seglog.Record{Key: []byte("deleted"), Timestamp: time.Now().Add(time.Minute).UnixMilli()})
+		testkit.AppendEach(t, l, laterTombstone())
 		appendNoise(t, l, "tail", 5000)
 		testkit.Roll(t, l)
 		appendNoise(t, l, "quiet", 10<<10)
-		testkit.Pass(time.Minute)
+		testkit.Pass(10 * time.Second)
 		before := firstSegment(t, second, "data/t-0")
-		_, err = l.Compact(t.Context(), nil) // it sets the tombstone's delete horizon
-		require.NoError(t, err)
+		setDeleteHorizon(t, l)
 		after := firstSegment(t, first, "data/t-0")
 		require.True(t, len(after) == len(before) && string(after) != string(before))
 		until := erase(t, other, byKey(victim)).Remains.Until
