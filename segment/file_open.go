@@ -66,6 +66,10 @@ func (s *Segment) openWhole() (*File, error) {
 	defer s.Release()
 	last, err := s.LastOffset(new(Scanner))
 	f := newFile(s, last+1, record.None)
+	// The segment has no writer, so the time index is evidence too, and zeros at the end hide no entry.
+	if newest, _ := s.lastTimeEntry(); s.open.lostOffset == 0 {
+		s.open.lostOffset = s.indexedPastEnd(newest.Offset > last)
+	}
 	if lost := s.open.lostOffset; lost > 0 { // an index entry past the end shows that the file was truncated
 		f.bound = Bound{Upper: lost + 1, Sealed: true}
 	}

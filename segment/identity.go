@@ -138,14 +138,18 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 	if s.listed == nil {
 		return nil
 	}
-	id.shortened = id.lostIn(now)
+	// A writer removes its preallocated space before it rolls past a gap. So if zeros follow the batches of a sealed
+	// segment, any offset that is missing before the next segment is lost.
+	cut, zeros := id.lostIn(now), id.next > 0 && s.size.Load() < now.Size()
+	id.shortened = cut || zeros
 	if id.shortened {
 		s.forgetNewest() // the cached value covers only the remaining batches
 		var c Scanner
 		id.lostFrom = s.base
 		c.Reset(s, s.trustedPosition(), s.size.Load())
 		err = c.eachGood(func(h record.Summary) { id.lostFrom = h.LastOffset + 1 })
-	} else {
+	}
+	if !cut {
 		id.whole, id.size = now, s.size.Load()
 	}
 	id.opened = now

@@ -111,7 +111,7 @@ func usable[T anyIndex](x T, err error, padded bool) (none T) {
 func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 	var c Scanner
 	if s.open.index != nil {
-		if e, ok := s.open.index.Last(); ok && e.Position >= s.size.Load() && s.SeekOffset(&c, e.Offset) == io.EOF {
+		if e, ok := s.open.index.Last(); ok && e.Position+record.MinFrame > s.size.Load() && s.SeekOffset(&c, e.Offset) == io.EOF {
 			return e.Offset
 		}
 	}
@@ -126,7 +126,7 @@ func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 
 var (
 	errCutShort  = errors.New("the file ends here, but its index lists later records")
-	errShortened = errors.New("the file ends here, but had later records while the log was open")
+	errShortened = errors.New("the batches end here, but the segment has had later records")
 )
 
 // atEnd returns the error for a scan that has reached its end. This is io.EOF, or a *CorruptionError if

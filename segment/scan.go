@@ -132,8 +132,8 @@ func (c *Scanner) header() (record.Summary, error) {
 	}
 	h, err := record.Summarize(b)
 	if err != nil {
-		if left < record.MinFrame && c.seg.beside() && len(bytes.Trim(b, "\x00")) == 0 {
-			return record.Summary{}, io.EOF // these zeros are left over from preallocation
+		if c.atPreallocated(b) {
+			return record.Summary{}, c.atEnd()
 		}
 		return record.Summary{}, c.damage(left, -1, -1, err)
 	}
@@ -147,6 +147,16 @@ func (c *Scanner) header() (record.Summary, error) {
 			fmt.Errorf("batch claims %d bytes, %d remain: %w", c.size, left, record.ErrShort))
 	}
 	return h, nil
+}
+
+// atPreallocated reports whether `rest`, the last bytes of the scan, are preallocated space that is too short for a frame.
+// The first bytes of a base offset are zeros too, so a sealed segment must have all its offsets before them.
+func (c *Scanner) atPreallocated(rest []byte) bool {
+	next := c.seg.open.id.next
+	if c.bound.Sealed {
+		next = c.bound.Upper
+	}
+	return len(rest) < record.MinFrame && c.seg.beside() && len(bytes.Trim(rest, "\x00")) == 0 && c.last+1 >= next
 }
 
 // All yields the headers from the current batch on. It yields damage as an error and continues
