@@ -147,7 +147,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d.conditions.Checked = isChecked
 	d.groups.Moved, d.groups.SetIdle = d.groupMoved, d.setIdleGroups
 	d.groups.Idle = func() map[string]int64 { return d.topics.IdleGroups() }
-	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
+	vfs.OnShortage(d, func(d *Dir, s vfs.Shortage) { d.open.Relieve(s) })
 	d.unsynced.added = make(chan struct{}, 1)
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()

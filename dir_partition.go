@@ -278,6 +278,8 @@ const (
 	sharedWorkers, unsharedWorkers = 1024, 16
 	// workerFiles keeps the workers well within the limit of descriptors, of which each takes up to six.
 	workerFiles = 32
+	// workerAddressSpace is for a worker's two indexes, and for the stack and the C heap of a thread that waits for the disk.
+	workerAddressSpace = 256 << 20
 )
 
 // forEach calls the function `do` for the partitions concurrently. If there are many, the syncs in their
@@ -290,6 +292,7 @@ func (d *Dir) forEach(parts []*partition, do func(p *partition) error, also ...s
 		if group = vfs.NewSyncGroup(d.opts.FS, d.path); group != nil {
 			most = sharedWorkers
 		}
+		most = int(min(int64(most), vfs.AddressLimit()/workerAddressSpace))
 		workers = max(workers, min(most, d.opts.MaxOpenSegments, vfs.FileLimit()/workerFiles))
 	}
 	defer group.Close()

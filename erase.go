@@ -163,10 +163,10 @@ func (r EraseRemains) Notes() (notes []string) {
 // batch's codec. An erased offset is a gap, as after a compaction. The log end, the producers and the transactions do
 // not change. An empty selection is an ErrOption. If nothing matches, the result has no records, and no segment changes.
 //
-// When Erase returns nil, no file of the log has the records, and no read or seek that begins later returns them, also
-// in another process. An iteration that is under way may still yield what it has read ahead. A log that ships has
-// shipped the change, so neither a fetch nor a restore of the latest point brings the records back. Erase does not
-// overwrite the disk's free blocks. EraseResult.Remains names what else may have the bytes.
+// When Erase returns nil, no file of the log has the records. No later read, and no later step of a running iteration or
+// cursor, returns them, also in another process. A log that ships has shipped the change, so neither a fetch nor a
+// restore of the latest point brings the records back. Erase does not overwrite the disk's free blocks.
+// EraseResult.Remains names what else may have the bytes.
 //
 // After an error or a crash, each segment is either entirely old or entirely new. Call Erase again: it completes the
 // work even if no record matches any more. The error is ErrNotShipped if only the remote store is behind.

@@ -106,7 +106,7 @@ func (e *erasing) tellReaders() error {
 	if err := e.copying.Wait(e.ctx); err != nil {
 		return fmt.Errorf("wait for a consumer that is copying records: %w", err)
 	}
-	return waiting.Sleep(e.ctx, erasureCheckInterval)
+	return waiting.Sleep(e.ctx, erasureWait)
 }
 
 // pruneIndex removes the hashes of the erased keys from the key index.

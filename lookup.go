@@ -2,7 +2,6 @@ package seglog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -44,12 +43,12 @@ const (
 // Options.LookupBytes), it does a binary search instead. The time index has no entries for records that
 // are older than an earlier one, so the search may scan all of those.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
-	return l.searchTime(context.Background(), timestamp, true)
+	return l.searchTime(context.Background(), timestamp)
 }
 
 // OffsetForTimeContext is like OffsetForTime, but stops waiting for the remote store when ctx ends.
 func (l *Log) OffsetForTimeContext(ctx context.Context, timestamp int64) (at TimestampOffset, found bool, err error) {
-	return l.searchTime(ctx, timestamp, true)
+	return l.searchTime(ctx, timestamp)
 }
 
 // OffsetAtOrAfter is like OffsetForTime, but accepts any time and has no special timestamps. As in
@@ -78,21 +77,13 @@ func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error)
 		return rec, false, fmt.Errorf("record for time: %w", &OptionError{
 			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or MaxTimestamp"})
 	}
-	for tried := NoOffset; ; {
-		at, found, err := l.searchTime(context.Background(), timestamp, false)
-		if err != nil || !found {
-			return Record{}, false, err
-		}
-		rec, err = l.Get(at.Offset)
-		removed := errors.Is(err, ErrNoRecord) || errors.Is(err, ErrOffsetOutOfRange)
-		if !removed || at.Offset == tried {
-			return rec, err == nil, err
-		}
-		tried = at.Offset
+	if l.closed() {
+		return rec, false, fmt.Errorf("offset for time: %w", l.errClosed())
 	}
+	return l.reader.RecordForTime(timestamp)
 }
 
-func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
+func (l *Log) searchTime(ctx context.Context, timestamp int64) (at TimestampOffset, found bool, err error) {
 	if l.closed() {
 		return at, false, fmt.Errorf("offset for time: %w", l.errClosed())
 	}
@@ -108,7 +99,7 @@ func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at
 		return at, false, fmt.Errorf("offset for time: %w", &OptionError{
 			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or -1 to -6"})
 	}
-	return l.reader.OffsetForTime(ctx, timestamp, markers)
+	return l.reader.OffsetForTime(ctx, timestamp, true)
 }
 
 // tierOffset answers the special timestamps of tiered storage.

@@ -81,7 +81,7 @@ func (l *Log) open() (opened *Log, err error) {
 	defer func() {
 		if opened != nil && l.owner == nil {
 			// For a log in a Dir, the Dir handles shortages of file descriptors.
-			vfs.OnShortage(opened, (*Log).giveUpFiles)
+			vfs.OnShortage(opened, func(l *Log, s vfs.Shortage) { l.giveUpFiles(s.MaySync) })
 		}
 	}()
 	if l.owner == nil {

@@ -203,12 +203,12 @@ type Options struct {
 	CompactOnly bool
 
 	// MaxOpenSegments limits how many segments keep their files open. An open segment uses one to
-	// three file descriptors, and two or three memory mappings. Other segments are opened on demand.
+	// three file descriptors, and two to four memory mappings. Other segments are opened on demand.
 	// A writer waits if it fills segments much faster than they are synced. Default: an eighth of the
 	// process's limit on open files, at most 1024. A Dir uses DirOptions.MaxOpenSegments instead.
 	//
-	// Unless you lower MaxOpenSegments, up to 8,192 additional segments per process keep their
-	// mappings for look-ups, without holding a descriptor.
+	// Unless you lower MaxOpenSegments, further segments keep their mappings for look-ups, without
+	// holding a descriptor; see MappingLimits.
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up repeated look-ups in compressed batches, and in batches of at
 	// least 4 KiB. The memory is allocated on demand. Default: 48 MiB, enough for the positions of 30 million
@@ -574,4 +574,26 @@ func (o Options) forTopic(topic string) Options {
 		o.RetentionTime, o.RetentionBytes, o.retentionUnset = Forever, -1, false
 	}
 	return o
+}
+
+// MappingLimits limits the mappings that only make reads faster: those of log files and key indexes, and the indexes of
+// idle segments. All logs of a process share them. Beyond the limits a look-up uses pread, and takes about twice as long.
+// Mappings that are no longer used then make room for others.
+//
+// seglog stays below these limits where the system requires it. It leaves an eighth of vm.max_map_count free, and under
+// RLIMIT_AS it takes only a quarter of what would remain if the program grew by the size of the machine's memory.
+type MappingLimits struct {
+	// Bytes is their total size. Each GiB can take 2 MiB of page tables. Default: 8 GiB.
+	Bytes int64
+	// Count is their number. Default: three eighths of vm.max_map_count, which is 24,573 on many systems, and at most 65,536.
+	Count int
+}
+
+// SetMappingLimits changes the limits of the process, and returns the previous ones. A field that is 0 gets its default,
+// and a negative one allows no such mapping. Mappings beyond the new limits are removed, unless they are being read.
+func SetMappingLimits(limits MappingLimits) (previous MappingLimits) {
+	b := vfs.DefaultMapBudget()
+	setDefault(&limits.Bytes, b.Bytes)
+	setDefault(&limits.Count, b.Count)
+	return MappingLimits(vfs.SetMapBudget(vfs.MapBudget(limits)))
 }

@@ -6,14 +6,19 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/hooks"
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/segment"
 )
 
 // This file keeps a read-only log from returning records that another process has erased. The log may have the old
 // file open, so it watches checkpoint.State.Erasures. Consumers, which keep records in memory, watch the same value.
 
-// erasureCheckInterval is how old the last check may be when a read begins. Erase waits that long before it returns.
+// erasureCheckInterval is how old the last check may be when a read begins.
 const erasureCheckInterval = 10 * time.Millisecond
+
+// erasureWait is how long Erase waits before it returns. The steps of a running iteration check less often, and by a
+// timer, which may be late.
+const erasureWait = 2 * (erasureCheckInterval + reading.StepCheckInterval)
 
 // errErased makes a read refresh the log, and try again.
 var errErased = fmt.Errorf("another process has erased records: %w", segment.ErrRetired)
@@ -47,6 +52,7 @@ func (l *Log) refreshAfterErasure() error {
 	if err := l.refreshing(true); err != nil {
 		return err
 	}
+	l.publish(func(v *view) { v.Swaps++ })
 	l.erasureWatch.seen.Store(count)
 	return nil
 }

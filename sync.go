@@ -470,7 +470,7 @@ func (l *Log) writePendingStateLocked() error {
 	return l.files.BeforeWrite()
 }
 
-// giveUpFiles closes all files that are not in use, because the process is short of descriptors.
+// giveUpFiles closes all files that are not in use, because the process is short of descriptors or of room for mappings.
 func (l *Log) giveUpFiles(flush bool) {
 	if l.closed() || l.opened.Count() == 0 {
 		return

@@ -13,9 +13,6 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// preadPrefix is more bytes than a scan reads with pread before it switches to the mmap.
-const preadPrefix = 2 * scanChunk
-
 // newPlaces is like NewPlaces, but also returns a position cache on 32-bit systems, where NewPlaces returns nil.
 func newPlaces(bytes int64) *Places {
 	if p := NewPlaces(bytes); p != nil || bytes <= 0 {
@@ -24,8 +21,7 @@ func newPlaces(bytes int64) *Places {
 	return &Places{budget: bytes}
 }
 
-// mmapFixture is a segment with a position cache. Its log is long enough for a scan to copy part of it from the
-// mmap.
+// mmapFixture is a segment whose log file is mapped, and longer than what a look-up reads from the mapping.
 type mmapFixture struct {
 	s         *Segment
 	log       []byte
@@ -35,9 +31,13 @@ type mmapFixture struct {
 func newMmapFixture(t *testing.T) *mmapFixture {
 	t.Helper()
 	const base = 100
-	log, positions := batches(t, base, (preadPrefix+4*copyChunk)/120)
-	require.Greater(t, len(log), preadPrefix+3*copyChunk)
-	return &mmapFixture{segmentWith(t, log, base, newPlaces(1<<20)), log, positions}
+	log, positions := batches(t, base, 4*lookupReach/120)
+	require.Greater(t, len(log), 3*lookupReach)
+	f := &mmapFixture{segmentWith(t, log, base, newPlaces(1<<20)), log, positions}
+	if vfs.KnowsResident { // other systems cannot truncate a mapped file, or trust only pages that pread has read
+		require.NotNil(t, f.s.mappedTo(int64(len(log))))
+	}
+	return f
 }
 
 func (f *mmapFixture) write(t *testing.T, at int) {
@@ -46,10 +46,12 @@ func (f *mmapFixture) write(t *testing.T, at int) {
 	require.NoError(t, err)
 }
 
+// scan returns a scanner that continues after a look-up of the first batch.
 func (f *mmapFixture) scan() *Scanner {
 	c := new(Scanner)
 	c.Reset(f.s, 0, int64(len(f.log)))
 	c.Bound(Bound{Upper: 1 << 30, Sealed: true})
+	c.reach = lookupReach
 	return c
 }
 
@@ -60,7 +62,7 @@ func (f *mmapFixture) read(c *Scanner) (log []byte, fromCopies int, err error) {
 		if err != nil {
 			return log, fromCopies, err
 		}
-		if c.source == fromAhead {
+		if c.source == fromWindow {
 			fromCopies += b.Size()
 		}
 		log = append(log, b.Bytes()...)
@@ -68,65 +70,20 @@ func (f *mmapFixture) read(c *Scanner) (log []byte, fromCopies int, err error) {
 	}
 }
 
-func TestLongScanCopiesFromMmap(t *testing.T) {
+func TestAScanLeavesTheMappingSoonAfterItsLookUp(t *testing.T) {
 	f := newMmapFixture(t)
-	for _, sealed := range []bool{true, false} {
-		c := f.scan()
-		c.Bound(Bound{Upper: 1 << 30, Sealed: sealed})
-		log, fromCopies, err := f.read(c)
-		require.ErrorIs(t, err, io.EOF)
-		require.Equal(t, f.log, log)
-		if vfs.KnowsResident {
-			require.Greater(t, fromCopies, 2*copyChunk)
-		} else {
-			require.Zero(t, fromCopies)
-		}
-	}
-}
-
-// For a compressed batch, a reader may report more decoded bytes than the batch has on disk. Ahead limits the
-// prefetch to the size on disk.
-func TestScanPrefetchesOneChunkAhead(t *testing.T) {
-	f := newMmapFixture(t)
-	c := f.scan()
-	asked := 0
-	for {
-		b, err := c.Checked()
-		if err != nil {
-			require.ErrorIs(t, err, io.EOF)
-			break
-		}
-		before := c.asked
-		if c.Ahead(10); c.source == fromAhead {
-			require.Equal(t, max(before, min(c.pos+10+copyChunk, int64(len(f.log)))), c.asked)
-			c.Ahead(1 << 30)
-			require.Equal(t, min(c.pos+int64(b.Size())+copyChunk, int64(len(f.log))), c.asked)
-			asked++
-		} else {
-			require.Equal(t, before, c.asked)
-		}
-		c.Advance()
-	}
-	require.Equal(t, vfs.KnowsResident, asked > 0)
-}
-
-func TestShortScanDoesNotMmap(t *testing.T) {
-	f := newMmapFixture(t)
-	c := f.scan()
-	for range 100 {
-		_, err := c.Checked()
-		require.NoError(t, err)
-		c.Advance()
-	}
-	require.Empty(t, f.s.memory.maps)
+	log, fromCopies, err := f.read(f.scan())
+	require.ErrorIs(t, err, io.EOF)
+	require.Equal(t, f.log, log)
+	require.Equal(t, vfs.KnowsResident, fromCopies > lookupReach/2)
+	require.LessOrEqual(t, fromCopies, 2*lookupReach)
 }
 
 func TestScanUsesPreadWhenMmapIsUnsuitable(t *testing.T) {
 	for name, change := range map[string]func(f *mmapFixture, c *Scanner){
-		"no mappings":                func(f *mmapFixture, c *Scanner) { f.s.opts.Places = nil },
-		"written by another process": func(f *mmapFixture, c *Scanner) { f.s.become(sealed); c.Bound(Unbounded) },
-		"the mmap faulted earlier":   func(f *mmapFixture, c *Scanner) { f.s.memory.failed.Store(true) },
-		"a page was not resident":    func(f *mmapFixture, c *Scanner) { c.calls = int64(len(f.log)) },
+		"the scan is no look-up":   func(f *mmapFixture, c *Scanner) { c.Reset(f.s, 0, c.end) },
+		"the mmap faulted earlier": func(f *mmapFixture, c *Scanner) { f.s.memory.failed.Store(true) },
+		"the budget took it back":  func(f *mmapFixture, c *Scanner) { _ = f.s.memory.unmap() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newMmapFixture(t)
@@ -146,7 +103,7 @@ func TestMmapAndPreadScansReportCorruptionAlike(t *testing.T) {
 	f := newMmapFixture(t)
 	n := 0
 	for _, p := range f.positions { // find a batch in the middle of a copied chunk
-		if p > preadPrefix+copyChunk/2 {
+		if p > lookupReach/2 {
 			break
 		}
 		n++
@@ -156,7 +113,7 @@ func TestMmapAndPreadScansReportCorruptionAlike(t *testing.T) {
 		f.log[at] ^= flip
 		f.write(t, int(at))
 		fast, slow := f.scan(), f.scan()
-		slow.calls = int64(len(f.log))
+		slow.reach = 0
 		got, _, gotErr := f.read(fast)
 		want, fromCopies, wantErr := f.read(slow)
 		require.Zero(t, fromCopies)
@@ -173,15 +130,13 @@ func TestMmapAndPreadScansReportCorruptionAlike(t *testing.T) {
 func TestScanOfTruncatedFileReturnsError(t *testing.T) {
 	for _, beyondPage := range []bool{false, true} {
 		f := newMmapFixture(t)
-		if _, _, err := f.read(f.scan()); vfs.KnowsResident { // the first scan maps the file
-			require.ErrorIs(t, err, io.EOF)
-			require.NotEmpty(t, f.s.memory.maps)
-		}
-		cut := int64(preadPrefix + copyChunk + 1000)
+		cut := int64(lookupReach/2 + 1000)
 		if beyondPage {
-			cut = preadPrefix + copyChunk // nothing of the page is left
+			cut = lookupReach / 2 // nothing of the page is left
 		}
 		if vfs.KnowsResident { // other systems cannot truncate a mapped file
+			_, _, err := f.read(f.scan()) // the pages then count as resident
+			require.ErrorIs(t, err, io.EOF)
 			truncateExternally(t, f.s, cut)
 		} else {
 			require.NoError(t, f.s.open.log.Truncate(cut))
@@ -208,11 +163,9 @@ func TestScanFallsBackToPreadAfterMmapFault(t *testing.T) {
 		t.Skip("scans use the mmap only on Linux")
 	}
 	f := newMmapFixture(t)
-	memory := f.s.mappedTo(int64(len(f.log)))
-	require.NotNil(t, memory)
+	memory := f.s.mappedTo(int64(len(f.log))).bytes
 	truncateExternally(t, f.s, 0)
-	buf := make([]byte, copyChunk)
-	require.False(t, f.s.copyMapped(buf, memory[preadPrefix:preadPrefix+copyChunk]))
+	require.False(t, f.s.copyMapped(make([]byte, lookupReach), memory))
 	require.True(t, f.s.memory.failed.Load())
 	truncateExternally(t, f.s, int64(len(f.log)))
 	_, err := vfs.WriteFull(f.s.open.log, f.log, 0)
@@ -223,12 +176,11 @@ func TestScanFallsBackToPreadAfterMmapFault(t *testing.T) {
 	require.Zero(t, fromCopies)
 }
 
-// A batch that is larger than copyChunk is read with pread.
 func TestALargeBatchAmongSmallOnesIsScanned(t *testing.T) {
 	f := newMmapFixture(t)
 	last := int64(100 + 2*len(f.positions))
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: last})
-	require.NoError(t, b.Append(record.Record{Timestamp: 1, Value: make([]byte, 3*copyChunk)}))
+	require.NoError(t, b.Append(record.Record{Timestamp: 1, Value: make([]byte, 2*scanChunk)}))
 	large, err := b.Build()
 	require.NoError(t, err)
 	f.log = append(f.log, large...)
@@ -248,6 +200,7 @@ func TestCopyingAllocatesNothingPerChunk(t *testing.T) {
 	allocs := testing.AllocsPerRun(5, func() {
 		c.Reset(f.s, 0, int64(len(f.log)))
 		c.Bound(Bound{Upper: 1 << 30, Sealed: true})
+		c.reach = lookupReach
 		for {
 			if _, err := c.Checked(); err != nil {
 				return

@@ -31,10 +31,11 @@
 // File is built on [Segment] and [Scanner], as package seglog is. You need those, and the rest of this
 // package, only to manage open files, recovery and renames yourself. A look-up passes through these files:
 //
-//	scan_skip.go        the scan from an index entry to a batch
+//	scan_skip*.go       the scan from an index entry to a batch, by offset or by time
 //	scan.go, order.go   reading a batch, and checking its CRC and its offsets
 //	copy.go, memory.go  reading through the mapping, where the page cache has the bytes
 //	seek.go             reading with one pread, where it does not
-//	find*.go            wrong index entries, damage, and look-ups by time
+//	read_ahead.go       reading ahead where the kernel does not
+//	find*.go            wrong index entries, damage, and long scans by time
 //	position_cache*.go  the cache for large and compressed batches
 package segment

@@ -41,11 +41,7 @@ func (s *Segment) Acquire() error {
 }
 
 // touch marks the segment as recently used.
-func (s *Segment) touch() {
-	if !s.used.Load() { // usually set already; avoid dirtying the cache line
-		s.used.Store(true)
-	}
-}
+func (s *Segment) touch() { set(&s.used) }
 
 // Release undoes one successful call of Acquire. It does nothing if the segment is not acquired.
 func (s *Segment) Release() {
@@ -54,6 +50,9 @@ func (s *Segment) Release() {
 		return
 	}
 	s.open.RUnlock()
+	if m := &s.memory; m.outgrown.Load() && m.current.Load() != nil { // it can be replaced only while nobody reads it
+		s.evictLog(true)
+	}
 }
 
 func (s *Segment) openForReading() error {
@@ -156,7 +155,8 @@ func (s *Segment) findPreallocLocked(size int64) error {
 // setOpen records whether the files are open. The caller holds s.open exclusively.
 func (s *Segment) setOpen(is bool) {
 	if s.open.resting {
-		s.opts.Places.addResting(-1)
+		s.opts.Places.ReleaseMapping()
+		s.open.restLease.Release()
 		s.open.isOpen, s.open.resting = false, false
 	}
 	if s.opts.Open != nil && is != s.open.isOpen {

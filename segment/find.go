@@ -24,16 +24,15 @@ func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 
 // SeekBelow is like SeekOffset, but also takes an upper bound b on the segment's offsets.
 func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error {
-	return s.seek(c, offset, s.floor(offset), b, 0)
+	entry := s.floor(offset)
+	c.Reset(s, entry.Position, s.size.Load())
+	c.Bound(b)
+	return s.seekFrom(c, offset, entry)
 }
 
-// seek implements SeekBelow, from the given index entry. If the argument `until` is not 0, the first read
-// extends to that position.
-func (s *Segment) seek(c *Scanner, offset int64, entry index.Entry, b Bound, until int64) error {
-	end := s.size.Load()
-	c.Reset(s, entry.Position, end)
-	c.Bound(b)
-	c.readUpTo(until)
+// seekFrom implements SeekBelow. c was just reset to the given index entry.
+func (s *Segment) seekFrom(c *Scanner, offset int64, entry index.Entry) error {
+	end, b := c.end, c.bound
 	if c.Trace != nil {
 		c.traceEntry(offset, entry)
 	}
@@ -153,7 +152,6 @@ func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 // there. If the index entry does not match its batch, the scan begins at the offset `start` instead.
 // A timestamp that may be damaged is a *CorruptionError. A run of equal timestamps is read once; see skipRun.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
-	s.mapForLookup(s.size.Load())
 	e := timeindex.Entry{Timestamp: record.NoTimestamp, Offset: s.base}
 	if s.open.time != nil {
 		e = s.timeBelow(timestamp)

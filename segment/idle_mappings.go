@@ -2,7 +2,6 @@ package segment
 
 import (
 	"errors"
-	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -12,38 +11,25 @@ import (
 // closed and its mappings kept, and it also keeps its position cache entries. A read that needs a file
 // descriptor opens the file for that one call. Identifiers that contain `rest` or `resting` refer to
 // this state.
-const (
-	// maxResting limits how many segments in the process may be idle, with their files closed and their
-	// mappings kept. Each such segment uses up to three mappings, and Linux allows 65,530 mappings per
-	// process.
-	maxResting = 8192
-	// budgetPerResting limits the idle segments that keep their mappings, per position cache. The limit
-	// is the cache's size in bytes divided by budgetPerResting.
-	budgetPerResting = 6 << 10
-)
+//
+// The mappings of its indexes then count toward the budget of the process, as that of its log always does.
 
-var restingInProcess atomic.Int64
+// budgetPerResting limits the idle segments that keep their mappings, per position cache. The limit
+// is the cache's size in bytes divided by budgetPerResting.
+const budgetPerResting = 6 << 10
 
 // KeepMappings lets idle segments that have served look-ups keep their mappings. Call it before
 // p is used.
 func (p *Places) KeepMappings() { p.mayRest = true }
 
-// addResting adds n to the number of segments that are idle, with their files closed and their mappings
-// kept. That number is counted both for this cache and for the whole process. addResting reports
-// whether both counts are still within their limits.
-func (p *Places) addResting(n int64) bool {
-	own, all := p.resting.Add(n), restingInProcess.Add(n)
-	return own <= p.budget/budgetPerResting && all <= maxResting
-}
-
-// ReserveMapping counts the mapping of another file of a log against the limit on idle segments, and reports
-// whether there was room. p may be nil.
+// ReserveMapping counts an idle segment, or the mapping of another file of a log, against this cache's limit on idle
+// segments, and reports whether there was room. p may be nil.
 func (p *Places) ReserveMapping() bool {
 	if p == nil || !p.mayRest {
 		return false
 	}
-	if !p.addResting(1) {
-		p.addResting(-1)
+	if p.resting.Add(1) > p.budget/budgetPerResting {
+		p.resting.Add(-1)
 		return false
 	}
 	return true
@@ -52,7 +38,7 @@ func (p *Places) ReserveMapping() bool {
 // ReleaseMapping undoes a successful ReserveMapping.
 func (p *Places) ReleaseMapping() {
 	if p != nil {
-		p.addResting(-1)
+		p.resting.Add(-1)
 	}
 }
 
@@ -65,26 +51,48 @@ func (s *Segment) idleLocked() error {
 		if !p.restWanted.Load() || !p.restWanted.Swap(false) {
 			return nil
 		}
-	case s.open.onlyRead && s.servedLookups() && p.mayRest && !s.faulted():
-		if p.addResting(1) {
-			return s.restLocked()
-		}
-		p.addResting(-1)
+	case !s.open.onlyRead || !s.servedLookups() || !p.mayRest || s.faulted():
+	case !p.ReserveMapping():
 		p.restWanted.Store(true)
+	default:
+		if lease := vfs.Reserve(s, s.indexMappings(), (*Segment).evictResting); lease != nil {
+			return s.restLocked(lease)
+		}
+		p.ReleaseMapping()
 	}
 	return s.closeFilesLocked()
 }
 
-func (s *Segment) servedLookups() bool {
-	return s.memory.owner.Load() != 0 || (s.memory.lookedUp.Load() && s.memory.current.Load() != nil)
+// indexMappings returns at least what the indexes have mapped.
+func (s *Segment) indexMappings() vfs.MapBudget {
+	const offsetEntryBytes, timeEntryBytes = 8, 12
+	bytes := s.open.index.Len() * offsetEntryBytes
+	if s.open.time != nil {
+		bytes += s.open.time.Len() * timeEntryBytes
+	}
+	return vfs.MapBudget{Bytes: int64(bytes + 2*vfs.PageSize()), Count: 2}
 }
+
+// evictResting closes an idle segment completely, unless it is being read.
+func (s *Segment) evictResting(evenIfUsed bool) {
+	if used := s.used.Swap(false); (used && !evenIfUsed) || !s.open.TryLock() {
+		return
+	}
+	defer s.open.Unlock()
+	if s.open.resting {
+		_ = s.closeFilesLocked() // the files were only read
+	}
+}
+
+func (s *Segment) servedLookups() bool { return s.memory.owner.Load() != 0 || s.memory.wanted.Load() }
 
 func (s *Segment) faulted() bool {
 	return s.memory.failed.Load() || s.open.index == nil || s.open.index.Faulted() || s.open.time != nil && s.open.time.Faulted()
 }
 
-func (s *Segment) restLocked() (err error) {
+func (s *Segment) restLocked(lease *vfs.Lease) (err error) {
 	s.setOpen(false) // no longer counted as open, but readers may still use it
+	s.open.restLease = lease
 	s.open.isOpen, s.open.resting = true, true
 	s.trackLocked()
 	s.open.log, err = vfs.Detach(s.opts.FS, s.open.log)

@@ -37,29 +37,25 @@ func TestOnlyResidentPagesAreReadFromTheMapping(t *testing.T) {
 
 	var c Scanner
 	c.Reset(s, 0, size+hole)
+	c.reach = size + hole
 	require.NotNil(t, c.mapped(0, size))
 	c.Reset(s, size+hole/2, size+hole)
+	c.reach = size + hole
 	require.Nil(t, c.mapped(size+hole/2, size+hole/2+100))
 	s.size.Store(size)
 }
 
-func TestAnEvictionIsNoticed(t *testing.T) {
+func TestAfterAMajorFaultAllPagesAreCheckedAgain(t *testing.T) {
 	s := mappableSegment(t, 20_000)
 	size := s.size.Load()
-	require.NotNil(t, s.mappedTo(size))
-	m := s.memory.current.Load()
-	require.GreaterOrEqual(t, m.residentFrom(0, size, false), size)
+	m := s.mappedTo(size)
+	require.GreaterOrEqual(t, m.residentFrom(0, size), size)
 
 	require.NoError(t, os.Truncate(s.LogPath(), 0)) // drops the pages
 	require.NoError(t, os.Truncate(s.LogPath(), size))
-	noticed := false
-	for range 100 * recheckOneOf {
-		var c Scanner
-		c.Reset(s, 0, size)
-		noticed = noticed || c.mapped(0, 100) == nil
-	}
-	require.True(t, noticed)
-	require.Equal(t, size-1, m.residentFrom(size-1, size, false), "the other pages are in doubt too")
+	require.GreaterOrEqual(t, m.residentFrom(size-1, size), size)
+	m.faults.Store(-1) // as if the process had had another number of faults when the pages were seen
+	require.Equal(t, size-1, s.mappedTo(size).residentFrom(size-1, size))
 }
 
 func TestWithoutMincoreALookUpMapsWhatPreadHasRead(t *testing.T) {

@@ -38,13 +38,18 @@ func (v *interval) copied() []byte {
 	return unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(v), int(unsafe.Sizeof(*v))+v.length())), v.copyBytes)
 }
 
-// bytesOf returns the bytes that the positions of v refer to, or nil if they cannot be mapped.
-func (s *Segment) bytesOf(v *interval) []byte {
+// bytesOf returns the bytes that the positions of v refer to. It returns nil if they cannot be mapped, or if the part
+// [from, to) of them, which the caller will read, is not in the page cache.
+func (s *Segment) bytesOf(v *interval, from, to uint32) []byte {
 	if v.copyBytes > 0 && !v.shared {
 		return v.copied()
 	}
-	if memory := s.mappedTo(int64(v.end)); memory != nil {
-		return memory[v.start:v.end]
+	first, end := int64(v.start), int64(v.end)
+	if !v.shared { // otherwise the CRC in the batch header is read too
+		first, end = first+int64(from), min(end, first+int64(to))
+	}
+	if m := s.mappedTo(int64(v.end)); m != nil && m.residentFrom(first, end) >= end {
+		return m.bytes[v.start:v.end]
 	}
 	return nil
 }

@@ -29,12 +29,13 @@ func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec r
 	if !ok {
 		return rec, buf, false, false
 	}
-	memory := s.bytesOf(v)
-	if memory == nil || s.manyFaults(v, i) {
+	at, likelyEnd := v.at(i), v.at(i)+(v.end-v.start)/uint32(v.entries())
+	memory := s.bytesOf(v, at, likelyEnd)
+	if memory == nil {
 		return rec, buf, false, false
 	}
 	if v.copyBytes == 0 {
-		prefetch.Bytes(addressOf(memory)+uintptr(v.at(i)), likelyRecord)
+		prefetch.Bytes(addressOf(memory)+uintptr(at), likelyRecord)
 	}
 	rec, buf, found = s.copyAt(it, v, memory, i, buf)
 	return rec, buf, found, false
@@ -47,18 +48,6 @@ func (s *Segment) CachesTransactions() bool { return s.memory.transactional.Load
 func (v *interval) placeOf(offset int64) (int, bool) {
 	i := offset - v.first
 	return int(i), i >= 0 && i < int64(v.records) && v.at(int(i)) != 0
-}
-
-// manyFaults reports whether record i is large and not in the page cache. Reading it through the
-// mapping would then cost one disk read per page.
-func (s *Segment) manyFaults(v *interval, i int) bool {
-	if v.copyBytes > 0 || int64(v.end-v.start) <= smallPage*int64(v.records) {
-		return false
-	}
-	from := int64(v.start + v.at(i))
-	to := min(int64(v.end), from+copyChunk)
-	m := s.memory.current.Load()
-	return m.residentFrom(from, to, m.evicted(from)) < to
 }
 
 // RememberRecord is like Remember followed by RecordAt, but it takes the record from the bytes that it

@@ -104,7 +104,7 @@ func TestPositionCacheIsInvalidatedByTruncateAndClose(t *testing.T) {
 	require.NoError(t, s.CloseIdle()) // the first call only clears the recently-used flag
 	require.NoError(t, s.CloseIdle())
 	require.False(t, s.open.isOpen)
-	require.Empty(t, s.memory.maps)
+	require.Nil(t, s.memory.current.Load())
 	_, unknown = cachedLookup(t, s, 20)
 	require.True(t, unknown)
 }

@@ -64,12 +64,12 @@ func (s *Segment) endsWith(end index.Entry, e timeindex.Entry) (ok bool) {
 		return false
 	}
 	to := end.Position + record.HeaderSize
-	memory := s.mappedTo(to)
-	if memory == nil || s.memory.current.Load().residentFrom(end.Position, to, false) < to {
+	m := s.mappedTo(to)
+	if m == nil || m.residentFrom(end.Position, to) < to {
 		return false
 	}
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
-	h, err := record.Summarize(memory[end.Position:][:record.HeaderSize])
+	h, err := record.Summarize(m.bytes[end.Position:][:record.HeaderSize])
 	return err == nil && h.LastOffset == e.Offset && h.MaxTimestamp == e.Timestamp
 }
 
@@ -80,7 +80,7 @@ const maxTimeIntervals = 4
 // It verifies the checksums of that record and the previous one, so the result is right even if
 // other bytes of the file have changed.
 func (s *Segment) bisect(it *record.Iterator, v *interval, timestamp int64) (at TimestampOffset, ok bool) {
-	memory := s.bytesOf(v)
+	memory := s.bytesOf(v, 0, v.end-v.start)
 	if memory == nil {
 		return at, false
 	}

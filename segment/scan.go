@@ -16,6 +16,8 @@ const (
 	// the interval, and a little more. Each further read is twice as large, up to scanChunk.
 	seekChunk = 16 << 10
 	scanChunk = 256 << 10
+	// largeBatch is the size of a batch whose copy costs as much as a system call.
+	largeBatch = 14 << 10
 )
 
 // Scanner walks the batches of a segment in file order. The zero value is
@@ -43,8 +45,9 @@ type Scanner struct {
 	start int64 // position of buf[0] in the file
 	buffers
 	copying
-	frame [record.HeaderSize]byte // header bytes of the next batch
-	ahead int64                   // position of the next batch, if `frame` holds its whole header; see Skip
+	advised advice
+	frame   [record.HeaderSize]byte // header bytes of the next batch
+	ahead   int64                   // position of the next batch, if `frame` holds its whole header; see Skip
 
 	walk    *Walker // finds batches after damage; created on first use
 	walking bool    // the field `walk` has been reset for the current range
@@ -58,7 +61,7 @@ type Scanner struct {
 func (c *Scanner) Reset(s *Segment, pos, end int64) {
 	c.seg, c.pos, c.end, c.size = s, pos, end, 0
 	c.chunk = seekChunk
-	c.copying = copying{copySize: firstCopy, mapFrom: pos + scanChunk}
+	c.copying = copying{copySize: firstCopy}
 	c.neighbours = neighbours{last: s.base - 1, bound: Unbounded, passed: -1}
 	c.Forget()
 }
@@ -360,19 +363,17 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 }
 
 // Skip is like Advance, but for a caller that needs only headers. After a large batch, the scanner
-// reads just the next header instead of a whole chunk. Each such read takes a system call, which costs
-// as much as copying about 14 KiB, so a batch counts as large from that size on.
+// reads just the next header instead of a whole chunk.
 func (c *Scanner) Skip() {
 	if c.pass() {
 		c.chunk, c.copySize = 2*record.HeaderSize, 2*record.HeaderSize
-		c.mapFrom = c.pos + scanChunk
 	}
 }
 
 // pass advances past the current batch, and reports whether that batch was large. If it was large and
 // inOrder has already read the next batch's header, pass copies that header into the buffer.
 func (c *Scanner) pass() (large bool) {
-	large = c.size >= 14<<10
+	large = c.size >= largeBatch
 	c.Advance()
 	if large && c.ahead == c.pos {
 		c.buf, c.start = append(c.room(record.HeaderSize, seekChunk)[:0], c.frame[:]...), c.pos

@@ -1,14 +1,47 @@
 package segment
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/record"
 )
 
-func init() { hooks.ScannerCount = (*Scanner).countRecords }
+func init() {
+	hooks.ScannerCount = (*Scanner).countRecords
+	hooks.ScannerCountHeld = (*Scanner).countHeld
+}
+
+// countHeld is the fast path of countRecords. It passes the buffered batches that end below the offset `to`, and returns
+// the number of their records. It takes only batches outside of transactions that have a record at each offset, and
+// whose offsets the next header continues.
+func (c *Scanner) countHeld(to int64) (n int64) {
+	if c.seen || c.suspect != 0 || c.pos < c.start {
+		return 0
+	}
+	if c.bound.Sealed {
+		to = min(to, c.bound.Upper-1) // see CheckOverlap
+	}
+	for c.pos-c.start+record.HeaderSize <= int64(len(c.buf)) {
+		b := c.buf[c.pos-c.start:]
+		h := (*[record.HeaderSize]byte)(b)
+		first, last := int64(be.Uint64(h[:])), lastOffsetIn(h)
+		size := int64(be.Uint32(h[lengthField:])) + record.LogOverhead
+		count, attributes := int64(int32(be.Uint32(h[countPosition:]))), record.Attributes(be.Uint16(h[attributesPosition:]))
+		switch {
+		case int8(h[magicField]) != record.MagicV2, attributes.Transactional(), attributes.Control():
+			return n
+		case first <= c.last, last >= to, last-c.seg.base >= MaxSpan, count < 1, count != last-first+1:
+			return n
+		case size < record.HeaderSize, size+record.MinFrame > int64(len(b)), int64(be.Uint64(b[size:])) != last+1:
+			return n
+		}
+		n += count
+		c.passed, c.before, c.last = c.pos, c.last, last
+		c.moveTo(c.pos + size)
+	}
+	return n
+}
 
 // countRecords returns the number of records in the current batch, and whether they are control records. The number is -1 for
 // a legacy wrapper.
@@ -20,14 +53,17 @@ func (c *Scanner) countRecords() (n int64, control bool, _ error) {
 	if err != nil {
 		return 0, false, err
 	}
+	if size := int64(h.Size); size >= largeBatch && size < scanChunk { // one long read of the disk is faster than one for each header
+		c.readAhead(c.pos, c.pos+min(32*size, maxReadAhead))
+	}
 	if h.Magic == record.MagicV2 {
 		head, err := c.window(record.HeaderSize)
 		if err != nil {
 			return 0, false, err
 		}
-		n = int64(int32(binary.BigEndian.Uint32(head[countPosition:])))
+		n = int64(int32(be.Uint32(head[countPosition:])))
 		if n == width(h) || (0 <= n && n < width(h) && h.Size >= seekChunk) {
-			return n, record.Attributes(binary.BigEndian.Uint16(head[attributesPosition:])).Control(), nil
+			return n, record.Attributes(be.Uint16(head[attributesPosition:])).Control(), nil
 		}
 	}
 	b, err := c.Checked()

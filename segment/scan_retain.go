@@ -2,7 +2,6 @@ package segment
 
 import (
 	"github.com/seglog/seglog/internal/base/hooks"
-	"github.com/seglog/seglog/internal/base/prefetch"
 	"github.com/seglog/seglog/record"
 )
 
@@ -13,7 +12,6 @@ func init() {
 	hooks.ScannerRetain = (*Scanner).retain
 	hooks.ScannerRetains = (*Scanner).retains
 	hooks.ScannerEndRetain = (*Scanner).endRetain
-	hooks.ScannerBelow = (*Scanner).prefetchBelow
 }
 
 // buffers is the memory that a Scanner reads into. Reset keeps it.
@@ -23,8 +21,6 @@ type buffers struct {
 	slab        []byte // the retained reads, back to back
 	used, limit int    // bytes; the limit is 0 unless batches are retained
 	overflowed  bool
-
-	wanted, wantedEnd uintptr // the part of the mapping that prefetchBelow has yet to prefetch
 }
 
 // room returns a buffer of n bytes for the next read. A new one has at least the given capacity.
@@ -61,13 +57,11 @@ func (c *Scanner) retain(limit int, until int64) {
 		c.slab = make([]byte, min(2*c.used, limit))
 	}
 	c.used, c.limit, c.overflowed = 0, limit, false
-	c.wanted, c.wantedEnd = 0, 0
 	if n := until - c.pos; n > 0 && n <= int64(limit) {
 		c.copySize = max(n-c.size, 0) + record.HeaderSize
 		c.chunk = int(c.copySize)
-		if m := c.seg.memory.current.Load(); m != nil && c.pos <= int64(len(m.bytes)) {
-			c.wantedEnd = addressOf(m.bytes) + uintptr(c.pos)
-			c.wanted = c.wantedEnd - uintptr(min(n, c.pos))
+		if n >= lookupReach {
+			c.readAhead(c.pos-min(16*n, maxReadAhead), until)
 		}
 	}
 }
@@ -77,11 +71,3 @@ func (c *Scanner) retains() bool { return !c.overflowed }
 
 // endRetain makes the next reads overwrite each other again.
 func (c *Scanner) endRetain() { c.limit, c.overflowed = 0, false }
-
-// prefetchBelow is like Ahead, for a reader that goes backwards. It prefetches n more of the bytes before the retained batches.
-func (c *Scanner) prefetchBelow(n int) {
-	if n = min(n, int(c.wantedEnd-c.wanted)); n > 0 {
-		prefetch.Bytes(c.wanted, n)
-		c.wanted += uintptr(n)
-	}
-}

@@ -80,7 +80,7 @@ func (c *Scanner) skipBelow(offset int64) error {
 // skipMapped calls skipIn on the mapping, and copies the batch at which that stops, with the next header and up to
 // `more` further bytes. It reports whether the batch and that header could be read from the mapping.
 func (c *Scanner) skipMapped(offset, more int64) (ok bool) {
-	c.seg.mapForLookup(c.end)
+	c.beginLookup(c.end)
 	defer c.seg.memory.catch(debug.SetPanicOnFault(true), &ok)
 	for needed := c.pos + record.HeaderSize; c.pos < c.end; {
 		memory := c.mapped(c.pos, min(needed, c.end))
@@ -90,9 +90,11 @@ func (c *Scanner) skipMapped(offset, more int64) (ok bool) {
 		prefetchInterval(memory[c.pos:])
 		needed = min(c.skipIn(memory, 0, offset), c.end)
 		if needed <= int64(len(memory)) {
-			return c.fill(memory[c.pos:min(needed+more, int64(len(memory)))], fromWindow)
+			c.reach = needed + lookupReach
+			return c.fill(memory[c.pos:min(needed+more, int64(len(memory)))])
 		}
 	}
+	c.reach = 0
 	return false
 }
 

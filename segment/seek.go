@@ -93,6 +93,7 @@ func (s *Segment) seekInterval(c *Scanner, slot int, b Bound, size int64) bool {
 	p := s.spanOf(slot, size)
 	c.Reset(s, p.from.Position, size)
 	c.Bound(b)
+	c.beginLookup(p.to.Position)
 	if c.jumpToIndexedBatch(p) {
 		return true
 	}
@@ -196,10 +197,14 @@ func (s *Segment) floorIn(p span, offset, size int64) index.Entry {
 }
 
 // seekTimeEntry is like SeekBelow, for the offset of a time index entry. The search will end before the next
-// entry, so with small intervals the first read ends there too. It reports whether the log confirms the entry.
+// entry, so one read covers both intervals unless they are very large. It reports whether the log confirms the entry.
 func (s *Segment) seekTimeEntry(c *Scanner, e timeindex.Entry, b Bound) bool {
 	from, until := s.timeRange(e.Offset)
-	if s.seek(c, e.Offset, from, b, until) != nil || c.head.MaxTimestamp != e.Timestamp {
+	c.Reset(s, from.Position, s.size.Load())
+	c.Bound(b)
+	c.beginLookup(max(from.Position, until))
+	c.readUpTo(until)
+	if s.seekFrom(c, e.Offset, from) != nil || c.head.MaxTimestamp != e.Timestamp {
 		return false
 	}
 	return c.pos <= from.Position || !c.passedNewer(from.Position, e.Timestamp)
@@ -218,7 +223,7 @@ func (c *Scanner) passedNewer(position, timestamp int64) bool {
 	return false
 }
 
-// timeRange returns the arguments of seek for the offset of a time index entry.
+// timeRange returns the index entry for the offset of a time index entry, and the end of the first read, or 0.
 func (s *Segment) timeRange(offset int64) (from index.Entry, until int64) {
 	if s.open.index == nil {
 		return s.floor(offset), 0
@@ -230,7 +235,10 @@ func (s *Segment) timeRange(offset int64) (from index.Entry, until int64) {
 		lastBatch = 512     // room for a small batch at the next entry
 		leastRead = 4 << 10 // batches with the same timestamp may fill several tiny intervals
 	)
-	if until := max(p.next+lastBatch, entry.Position+leastRead); until-entry.Position < seekChunk {
+	if entry == p.to && p.next-p.to.Position > 2*s.opts.IndexIntervalBytes { // the batch at the next entry is probably large too
+		p.next = s.spanAround(offset+1, size).next
+	}
+	if until := max(p.next+lastBatch, entry.Position+leastRead); until-entry.Position < scanChunk {
 		return entry, until
 	}
 	return entry, 0

@@ -38,7 +38,7 @@ type Options struct {
 	// AheadBytes is the maximum space to preallocate and mmap after the end of the active segment;
 	// see logWriter. 0 disables preallocation: each record set is written with pwrite.
 	AheadBytes int64
-	// Places, if not nil, is the position cache, which maps offsets to record positions. It also lets readers
+	// Places, if not nil, is the position cache, which maps offsets to record positions. It also lets look-ups
 	// mmap the log file.
 	Places *Places
 	// Open, if not nil, counts the segments whose files are open. It may be a Tracker.
@@ -104,11 +104,12 @@ type Segment struct {
 		sync.RWMutex
 		readers atomic.Int32 // calls of Acquire without a Release yet
 		files
-		isOpen  bool
-		resting bool      // idle, with its files closed and its mappings kept; see idle_mappings.go
-		seen    fileState // state of the log file when its end was last determined
-		parked  bool      // closed by Park and not reopened for writing; only the writer changes it
-		id      identity
+		isOpen    bool
+		resting   bool       // idle, with its files closed and its mappings kept; see idle_mappings.go
+		restLease *vfs.Lease // for the mappings of the indexes, while the segment is resting
+		seen      fileState  // state of the log file when its end was last determined
+		parked    bool       // closed by Park and not reopened for writing; only the writer changes it
+		id        identity
 
 		aborted listPlace
 		list    []AbortedTxn // the aborted transactions, if aborted == listInMemory

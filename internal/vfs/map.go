@@ -2,10 +2,10 @@ package vfs
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"runtime"
+	"syscall"
 
 	"github.com/edsrzf/mmap-go"
 )
@@ -42,7 +42,7 @@ func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	if writable {
 		prot = mmap.RDWR
 	}
-	memory, err := mmap.MapRegion(f.File, length, prot, 0, 0)
+	memory, err := f.mapMakingRoom(length, prot)
 	if err != nil {
 		return nil, f.cannotMap(err)
 	}
@@ -70,11 +70,14 @@ func (f *osFile) MapAhead(from, to int64) (Mapping, error) {
 	if from < 0 || to <= from {
 		return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: fs.ErrInvalid}
 	}
+	if addressSpaceShort(int(to - from)) { // the caller can do without the mapping
+		return nil, f.cannotMap(explainNoRoom(syscall.ENOMEM, int(to-from)))
+	}
 	if err := allocateMapped(f.File, from, to); err != nil {
 		return nil, &fs.PathError{Op: "preallocate", Path: f.Name(), Err: MarkNoSpace(err)}
 	}
 	skip := from % int64(os.Getpagesize())
-	memory, err := mmap.MapRegion(f.File, int(to-from+skip), mmap.RDWR, 0, from-skip)
+	memory, err := f.mapRegion(int(to-from+skip), mmap.RDWR, from-skip)
 	if err != nil {
 		return nil, f.cannotMap(err)
 	}
@@ -83,9 +86,6 @@ func (f *osFile) MapAhead(from, to int64) (Mapping, error) {
 }
 
 func (f *osFile) cannotMap(err error) error {
-	if outOfMappings(err) {
-		err = fmt.Errorf("%w (too many mappings? see vm.max_map_count)", err)
-	}
 	return &fs.PathError{Op: "map", Path: f.Name(), Err: MarkNoSpace(err)}
 }
 
@@ -125,8 +125,11 @@ func (m *osMapping) Unmap() error {
 	if m.memory == nil {
 		return nil
 	}
+	length := len(m.memory)
 	if err := m.memory.Unmap(); err != nil {
 		return &fs.PathError{Op: "unmap", Path: m.file.Name(), Err: err}
 	}
+	mapped.bytes.Add(-int64(length))
+	mapped.count.Add(-1)
 	return nil
 }

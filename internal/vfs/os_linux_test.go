@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -101,7 +102,12 @@ func TestAMappingThatDoesNotFitSaysWhatMayBeFull(t *testing.T) {
 		}
 	}
 	require.ErrorIs(t, err, unix.ENOMEM)
-	require.ErrorContains(t, err, "vm.max_map_count")
+	require.True(t, IsNoRoomToMap(err))
+	if AddressLimit() == math.MaxInt64 {
+		require.ErrorContains(t, err, "vm.max_map_count")
+	} else {
+		require.ErrorContains(t, err, "address space")
+	}
 }
 
 func TestResidentTellsWhatIsInMemory(t *testing.T) {
@@ -129,4 +135,26 @@ func TestFreeSpaceIsCountedInFragments(t *testing.T) {
 	require.EqualValues(t, 4_096_000, availableBytes(&virtiofs))
 	withoutFragments := unix.Statfs_t{Bsize: 1024, Bavail: 1000}
 	require.EqualValues(t, 1_024_000, availableBytes(&withoutFragments))
+}
+
+func TestMincoreIsNotTrustedForRootWithoutCapabilities(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "f")
+	require.NoError(t, os.WriteFile(name, []byte("x"), 0o644))
+	f, err := OS.OpenFile(name, os.O_RDONLY, 0)
+	require.NoError(t, err)
+	defer f.Close()
+	require.False(t, HidesResident(f))
+	if err := os.Chown(name, os.Geteuid()+1, -1); err != nil {
+		t.Skip("only root can give a file away:", err)
+	}
+	require.False(t, HidesResident(f))
+
+	hidden := make(chan bool)
+	go func() {
+		runtime.LockOSThread() // capabilities belong to a thread, and this one ends with the goroutine
+		var none [2]unix.CapUserData
+		err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
+		hidden <- err == nil && HidesResident(f)
+	}()
+	require.True(t, <-hidden)
 }

@@ -58,24 +58,36 @@ func mincore(b, in []byte) (pages int, ok bool) {
 	return pages, true
 }
 
-// HidesResident reports whether the kernel calls every page of f resident. It does so if the process neither owns the
-// file nor may write it.
+// HidesResident reports whether the kernel calls every page of f resident. It does so unless the process owns the file, may
+// write it, or has a capability that root can lack. So for another user's file, HidesResident asks about a page far past
+// the end, which no page cache has.
 func HidesResident(f File) bool {
 	info, err := f.Stat()
 	if err != nil {
 		return true
 	}
-	stat, ok := info.Sys().(*syscall.Stat_t)
-	if user := os.Geteuid(); !ok || user == 0 || int(stat.Uid) == user {
+	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || int(stat.Uid) == os.Geteuid() {
 		return false
 	}
-	return unix.Access(f.Name(), unix.W_OK) != nil
+	file, err := os.Open(f.Name())
+	if err != nil {
+		return true
+	}
+	defer file.Close()
+	const far = 1 << 30
+	page, err := unix.Mmap(int(file.Fd()), (info.Size()/far+2)*far, PageSize(), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return true
+	}
+	defer unix.Munmap(page)
+	return Resident(page)
 }
 
-// AdviseRandom disables read-ahead for a mapping, so that a page fault reads one page and not the
-// half megabyte around it.
-func AdviseRandom(m Mapping) {
-	if m, ok := m.(*osMapping); ok {
-		_ = unix.Madvise(m.memory, unix.MADV_RANDOM) // only a hint, so errors are ignored
+// WillNeed starts to read a range of f into the page cache, and does not wait for it.
+func WillNeed(f File, position, length int64) {
+	if file, ok := f.(*osFile); ok {
+		_ = control(file.File, func(fd uintptr) error { // only a hint, so errors are ignored
+			return unix.Fadvise(int(fd), position, length, unix.FADV_WILLNEED)
+		})
 	}
 }

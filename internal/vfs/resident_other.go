@@ -15,5 +15,5 @@ func ResidentPages([]byte) (pages uint64, known bool) { return 0, false }
 // HidesResident is always true on this system.
 func HidesResident(File) bool { return true }
 
-// AdviseRandom does nothing on this system.
-func AdviseRandom(Mapping) {}
+// WillNeed does nothing on this system.
+func WillNeed(File, int64, int64) {}

@@ -15,7 +15,7 @@ import (
 // File descriptors are shared by the whole process. When they run short, every log closes its idle
 // files, regardless of which log detected the shortage.
 var (
-	closers sync.Map // the values have type func(flush bool)
+	closers sync.Map // the values have type func(Shortage)
 	short   atomic.Bool
 )
 
@@ -23,14 +23,21 @@ var (
 // and syncing a directory needs a descriptor.
 const headroom = 24
 
-// OnShortage registers closeIdle to be called when descriptors run short, for as long as owner is
-// reachable. When its argument `flush` is false, closeIdle is being called from within an open call,
-// whose caller may hold any lock, so closeIdle must not block.
-func OnShortage[T any](owner *T, closeIdle func(owner *T, flush bool)) {
+// Shortage says why idle files should be closed.
+type Shortage struct {
+	// Descriptors is true if descriptors are short, and false if address space or mappings are.
+	Descriptors bool
+	// MaySync allows an fsync of files that could not be closed otherwise. If it is false, the call comes from within an
+	// open or an mmap, whose caller may hold any lock, so it must not block.
+	MaySync bool
+}
+
+// OnShortage registers closeIdle to be called in a shortage, for as long as owner is reachable.
+func OnShortage[T any](owner *T, closeIdle func(*T, Shortage)) {
 	ref := weak.Make(owner)
-	closers.Store(ref, func(flush bool) {
+	closers.Store(ref, func(s Shortage) {
 		if owner := ref.Value(); owner != nil {
-			closeIdle(owner, flush)
+			closeIdle(owner, s)
 		}
 	})
 	runtime.AddCleanup(owner, closers.Delete, any(ref))
@@ -56,8 +63,12 @@ func relieve() {
 
 func closeIdle(flush bool) {
 	short.Store(true)
+	announce(Shortage{Descriptors: true, MaySync: flush})
+}
+
+func announce(s Shortage) {
 	for _, f := range closers.Range {
-		f.(func(bool))(flush)
+		f.(func(Shortage))(s)
 	}
 }
 

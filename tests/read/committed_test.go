@@ -48,17 +48,17 @@ func TestReadersOfCommittedRecordsCrossSegments(t *testing.T) {
 	}
 }
 
-// After an open, a log no longer knows which ended transactions have their marker above the high watermark. The last
-// stable offset can then lie within a batch of such a transaction.
-func TestReadersOfCommittedRecordsReachAHighWatermarkWithinATransaction(t *testing.T) {
-	for end, want := range map[string][]int64{"commit:1": {0, 1, 2}, "abort:1": {0}} {
+// After an open, a log has to find out which ended transactions have their marker above the high watermark.
+func TestReadersOfCommittedRecordsStopAtATransactionThatTheHighWatermarkDivides(t *testing.T) {
+	want := []int64{0}
+	for _, end := range []string{"commit:1", "abort:1"} {
 		h := testkit.NewTxnHistory(t).Run("d:before t1:a,b,c,d " + end + " d:after")
 		l := testkit.Reopen(t, h.Log, seglog.Options{Replicated: true})
 		_, err := l.SetHighWatermark(3)
 		require.NoError(t, err)
 		stable, err := l.LastStableOffset()
 		require.NoError(t, err)
-		require.EqualValues(t, 3, stable)
+		require.EqualValues(t, 1, stable)
 
 		o := seglog.IterOptions{Isolation: seglog.ReadCommitted}
 		require.Equal(t, reversed(want), requireBackwardMatchesForward(t, l, 0, o), end)
@@ -68,7 +68,7 @@ func TestReadersOfCommittedRecordsReachAHighWatermarkWithinATransaction(t *testi
 		for _, latest := range []func(context.Context, []byte) (seglog.Record, bool, error){l.LatestByKey, table.Latest} {
 			_, found, err := latest(t.Context(), []byte("b"))
 			require.NoError(t, err)
-			require.Equal(t, end == "commit:1", found)
+			require.False(t, found)
 		}
 		c := openCursor(t, l, &o)
 		got := stepped(t, c, c.Next)

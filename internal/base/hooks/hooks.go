@@ -7,7 +7,7 @@ package hooks
 var (
 	IteratorFill any
 
-	ScannerCount, ScannerRetain, ScannerRetains, ScannerEndRetain, ScannerBelow any
+	ScannerCount, ScannerCountHeld, ScannerRetain, ScannerRetains, ScannerEndRetain any
 )
 
 // Methods of seglog.Log, for its consumers. The packages that use them assert the types.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -92,14 +93,14 @@ func (d *Dir) reclaimFrom(sample []*Log, target int64, flush bool) {
 	}
 }
 
-// GiveUp makes every log close all files that are not in use. Call it when descriptors run short. If
-// many segments are open, it also lowers the limit temporarily; see Limit.
-func (d *Dir) GiveUp(flush bool) {
-	if open := d.Count(); open > sampleSize && d.ceiling.Load() == nil {
+// Relieve makes every log close all files that are not in use. If descriptors are short and many segments are open, it
+// also lowers the limit temporarily; see Limit.
+func (d *Dir) Relieve(s vfs.Shortage) {
+	if open := d.Count(); s.Descriptors && open > sampleSize && d.ceiling.Load() == nil {
 		d.ceiling.Store(&ceiling{open - open/4, time.Now()})
 	}
 	for _, l := range d.logs.all() {
-		l.giveUp(flush)
+		l.giveUp(s.MaySync)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 	"github.com/stretchr/testify/require"
 )
@@ -42,7 +43,7 @@ func TestReclaimVisitsOnlyLogsWithOpenFiles(t *testing.T) {
 			l.Add(-1)
 		}
 	}
-	d.GiveUp(true)
+	d.Relieve(vfs.Shortage{Descriptors: true, MaySync: true})
 	require.Equal(t, []int{unsynced, 98, 99}, asked)
 	d.Reclaim(0, false)
 	require.ElementsMatch(t, []int{unsynced, unsynced, 98, 99}, visited)
@@ -60,8 +61,8 @@ func TestAShortageLowersTheLimitForAMinute(t *testing.T) {
 		l.Join(&d, func(bool) {}, func(bool) { l.Add(-l.Count()) })
 		l.Add(400)
 		require.EqualValues(t, 1000, d.Limit(1000))
-		d.GiveUp(false)
-		d.GiveUp(true)
+		d.Relieve(vfs.Shortage{Descriptors: true})
+		d.Relieve(vfs.Shortage{Descriptors: true, MaySync: true})
 		require.EqualValues(t, 300, d.Limit(1000))
 		time.Sleep(61 * time.Second) // of the test's clock
 		d.Limit(1000)

@@ -20,6 +20,7 @@ var blockBuffers = sync.Pool{New: func() any { return new(blockBuffer) }}
 type mappedFile struct {
 	once    sync.Once
 	mapping vfs.Mapping // nil if the file is read with pread
+	lease   *vfs.Lease
 	// pieces is like run.blocks, for every pieceSize bytes. Verifying a whole block would be a third of a look-up.
 	pieces []block
 }
@@ -87,13 +88,19 @@ func (x *Index) mapOnce(r *run) bool {
 		if x.closed || !x.places.ReserveMapping() {
 			return
 		}
-		r.file.mapping = x.mapRun(r)
+		size := r.entriesAt() + entrySize*int(r.Entries)
+		r.file.lease = vfs.Reserve(x, vfs.MapBudget{Bytes: int64(size), Count: 1}, func(x *Index, evenIfUsed bool) {
+			x.evict(r, evenIfUsed)
+		})
+		if r.file.lease != nil {
+			r.file.mapping = x.mapRun(r, size)
+		}
 		if r.file.mapping == nil {
+			r.file.lease.Release()
 			x.places.ReleaseMapping()
 			return
 		}
 		r.file.pieces = x.piecesOf(r)
-		vfs.AdviseRandom(r.file.mapping)
 	})
 	return r.file.pieces != nil
 }
@@ -115,13 +122,12 @@ func (x *Index) piecesOf(r *run) []block {
 }
 
 // mapRun returns nil after any error. If the file cannot be read at all, pread reports that.
-func (x *Index) mapRun(r *run) vfs.Mapping {
+func (x *Index) mapRun(r *run, size int) vfs.Mapping {
 	f, err := x.openRun(r)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
-	size := r.entriesAt() + entrySize*int(r.Entries)
 	if info, err := f.Stat(); err != nil || !vfs.ShouldMap(info) || info.Size() < int64(size) {
 		return nil
 	}
@@ -136,7 +142,17 @@ func (x *Index) mapRun(r *run) vfs.Mapping {
 func (x *Index) unmap(r *run) {
 	if r.file.mapping != nil {
 		_ = r.file.mapping.Unmap() // nothing was written through it
+		r.file.lease.Release()
 		x.places.ReleaseMapping()
 	}
 	r.file = mappedFile{}
+}
+
+// evict unmaps a run for the budget of the process, unless the index is in use. Mapping a run again reads all of it, so it
+// yields only to a shortage.
+func (x *Index) evict(r *run, evenIfUsed bool) {
+	if evenIfUsed && x.mu.TryLock() {
+		defer x.mu.Unlock()
+		x.unmap(r)
+	}
 }

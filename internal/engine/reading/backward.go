@@ -14,8 +14,8 @@ import (
 // the batches, and then decodes them, newest first.
 
 const (
-	// windowBytes is the size to which the ranges grow. Two of them fit into the CPU's cache: the one that is decoded,
-	// and the one that is prefetched. In offloaded segments they grow to remoteWindowBytes, because each costs a request.
+	// windowBytes is the size to which the ranges grow. One fits into the CPU's cache with its decoded records.
+	// In offloaded segments they grow to remoteWindowBytes, because each costs a request.
 	windowBytes, remoteWindowBytes = 256 << 10, 2 << 20
 	// retainedBytes limits a range. If it turns out to be larger, the cursor reads half of it.
 	retainedBytes = 3 << 20

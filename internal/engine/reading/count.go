@@ -74,22 +74,6 @@ func (c *counter) attempt(from int64) (int64, error) {
 	return n, err
 }
 
-// noticeErasure refreshes a read-only log if its writer has erased records. Log.Acquire checks that, but a known count
-// acquires no segment.
-func (l *Reader) noticeErasure() error {
-	if !l.ReadOnly {
-		return nil
-	}
-	return l.Retrying(func() error {
-		s := l.set().Active
-		err := l.Log.Acquire(s, true)
-		if err == nil {
-			s.Release()
-		}
-		return err
-	})
-}
-
 // sum counts the records in [from, to), and reads only the parts that are not known.
 func (c *counter) sum(from, to int64) (n int64, _ error) {
 	if c.opts.SkipDamaged { // only a full read tells which batches are damaged
@@ -152,6 +136,9 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 	part = tally{from: from, to: from, segment: s.Base()}
 	upper, collected := min(to, l.boundOf(v.Set, s).Upper), false
 	for stop := scan.Position() + countStepBytes; part.to < to && scan.Position() < stop; scan.Skip() {
+		if n := countHeld(scan, to-1); n > 0 { // leaves a batch for the rest of the loop
+			part.to, part.records = scan.Before()+1, part.records+n
+		}
 		h, err := scan.Header()
 		if err == nil {
 			err = scan.CheckOverlap()

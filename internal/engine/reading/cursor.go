@@ -81,6 +81,7 @@ func (l *Reader) Cursor(opts IterOptions) *Cursor {
 
 // Release returns c to the pool.
 func (c *Cursor) Release() {
+	c.notePageEnd()
 	c.iterator.Release()
 	c.cursorState = cursorState{}
 	cursors.Put(c)
@@ -133,8 +134,21 @@ func (c *Cursor) SeekBefore(ctx context.Context, offset int64) bool {
 
 // place puts the cursor before the record at offset.
 func (c *Cursor) place(offset int64) {
+	c.notePageEnd()
 	c.position = position{offset, offset, offset}
 	c.records, c.reported, c.ahead = nil, nil, nowhere
+}
+
+// notePageEnd records where the steps since the last seek have ended.
+func (c *Cursor) notePageEnd() {
+	switch {
+	case len(c.records) == 0:
+		c.log.notePageEnd(c.high)
+	case c.last == forward:
+		c.log.notePageEnd(c.Record().Offset + 1)
+	default:
+		c.log.notePageEnd(c.Record().Offset)
+	}
 }
 
 // adopt drops what was read ahead in another view.
@@ -171,12 +185,12 @@ func (c *Cursor) Prev(ctx context.Context) bool {
 
 // undisturbed is the fast path of check. A log that begins to close publishes a new view.
 func (c *Cursor) undisturbed(ctx context.Context) bool {
-	return c.log.View.Load() == c.view && ctx.Err() == nil
+	return c.log.stepView() == c.view && ctx.Err() == nil
 }
 
 // check returns the reason why the cursor cannot move, or nil.
 func (c *Cursor) check() error {
-	v := c.log.View.Load() // first, so that the view of a closed log is never adopted
+	v := c.log.stepView() // first, so that the view of a closed log is never adopted
 	if err := c.log.Log.Closed(); err != nil {
 		return err
 	}
@@ -250,6 +264,7 @@ func (c *Cursor) begin(d direction, from int64) *walk {
 	}
 	endRetain(&w.scan)
 	if c.ahead != d {
+		w.lookUp = !c.log.continuesPage(c.low) && !c.log.continuesPage(c.high)
 		c.ahead, c.most = d, firstPage
 		c.iterator.SetOptions(c.log.decodeOptions(false))
 	}

@@ -10,9 +10,9 @@ import (
 var (
 	decodeRecords = hooks.IteratorFill.(func(it *record.Iterator, dst []record.Record, from, to int64) int)
 
-	countRecords  = hooks.ScannerCount.(func(*segment.Scanner) (n int64, control bool, err error))
-	retain        = hooks.ScannerRetain.(func(c *segment.Scanner, limit int, until int64))
-	retains       = hooks.ScannerRetains.(func(*segment.Scanner) bool)
-	endRetain     = hooks.ScannerEndRetain.(func(*segment.Scanner))
-	prefetchBelow = hooks.ScannerBelow.(func(c *segment.Scanner, n int))
+	countRecords = hooks.ScannerCount.(func(*segment.Scanner) (n int64, control bool, err error))
+	countHeld    = hooks.ScannerCountHeld.(func(c *segment.Scanner, to int64) int64)
+	retain       = hooks.ScannerRetain.(func(c *segment.Scanner, limit int, until int64))
+	retains      = hooks.ScannerRetains.(func(*segment.Scanner) bool)
+	endRetain    = hooks.ScannerEndRetain.(func(*segment.Scanner))
 )

@@ -20,7 +20,7 @@ type IterOptions struct {
 // Records is the iteration of seglog.Log.Records.
 func (l *Reader) Records(ctx context.Context, from int64, opts IterOptions, yield func(record.Record, error) bool) {
 	w := l.walk(ctx, from, opts)
-	defer walks.Put(w)
+	defer w.finish()
 	it := l.Iterator(false)
 	defer PutIterator(it)
 	for w.next() {
@@ -33,7 +33,7 @@ func (l *Reader) Records(ctx context.Context, from int64, opts IterOptions, yiel
 // Batches is the iteration of seglog.Log.Batches.
 func (l *Reader) Batches(ctx context.Context, from int64, opts IterOptions, yield func(record.Batch, error) bool) {
 	w := l.walk(ctx, from, opts)
-	defer walks.Put(w)
+	defer w.finish()
 	w.whole = true
 	for first := true; w.next(); first = false {
 		if w.err != nil {
@@ -48,6 +48,7 @@ func (l *Reader) Batches(ctx context.Context, from int64, opts IterOptions, yiel
 			b, err = compaction.Slice(b, w.from, b.NextOffset())
 		}
 		if !yield(b, err) || err != nil {
+			w.from = w.batch.NextOffset()
 			return
 		}
 	}
@@ -68,14 +69,11 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 		}
 		r, size := it.NextSingle(singles)
 		// These checks also hide the CPU stall before r can be copied.
-		if r == nil || r.Offset < w.from || !w.mayUseBuffer(w.log.View.Load()) || w.ctx.Err() != nil {
+		if r == nil || r.Offset < w.from || !w.mayUseBuffer(w.log.stepView()) || w.ctx.Err() != nil {
 			break
 		}
 		w.scan.PassSingle(r.Offset, size)
 		singles, w.from = singles[size:], r.Offset+1
-		if r.Offset%4 == 0 {
-			w.scan.Ahead(0)
-		}
 		if !yield(*r, nil) {
 			return false
 		}
@@ -119,17 +117,20 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(record.Record, error
 				break
 			}
 		}
+		if v := w.log.stepView(); v.Swaps != w.swaps && w.swappedOut(v) {
+			w.from, w.phase = next, seeking
+			return true
+		}
 		next = r.Offset + 1
 		if r.Offset >= w.until {
+			w.from = w.until
 			return w.until < w.to // the limit lies within the batch, and may rise
 		}
 		// Advance before the yield, so that this work hides the CPU stall before r can be copied
 		// again.
 		ok = it.Next()
-		if r.Offset%4 == 0 {
-			w.scan.Ahead(it.Position())
-		}
 		if !yield(r, nil) {
+			w.from = next
 			return false
 		}
 	}

@@ -43,18 +43,14 @@ func (r *run) add(rec *record.Record) {
 	}
 }
 
-// fillRecords is the number of records that are decoded between two prefetches.
-const fillRecords = 6
-
-// fill is the fast path of add. It takes up to n records of p that lie below the offset `to`, and returns their number.
-func (r *run) fill(it *record.Iterator, p *piece, n int, to int64) int {
+// fill is the fast path of add. It takes up to n records of p that lie below the offset `to`.
+func (r *run) fill(it *record.Iterator, p *piece, n int, to int64) {
 	first := len(r.records)
 	n = decodeRecords(it, r.records[first:min(first+n, cap(r.records))], p.from, to)
 	if n > 0 {
 		r.records = r.records[:first+n]
 		p.from = r.records[first+n-1].Offset + 1
 	}
-	return n
 }
 
 // piece is what a walk has found, and a cursor has not returned yet: a part of a batch, the records of some batches of
@@ -84,16 +80,6 @@ func (w *walk) piece() piece {
 	}
 }
 
-// prefetch is called while records are decoded. n bytes were decoded since the last call, and the decoding is at the
-// given position of the current batch.
-func (w *walk) prefetch(position, n int) {
-	if w.backward {
-		prefetchBelow(&w.scan, n)
-	} else {
-		w.scan.Ahead(position)
-	}
-}
-
 // decode fills c.decoded with up to `most` records from the start of p, and takes them out of p. It makes the checks of
 // walk.yieldRecords, and sets p.damage if one fails.
 func (c *Cursor) decode(p *piece, most int) {
@@ -109,7 +95,7 @@ func (c *Cursor) decode(p *piece, most int) {
 		}
 		p.begun, ok = true, err == nil && it.SkipTo(p.from)
 	}
-	last, prefetched := b.LastOffset(), it.Position()
+	last := b.LastOffset()
 	for ; ok; ok = it.Next() {
 		rec := it.Record()
 		if rec.Offset < p.from || rec.Offset > last {
@@ -122,17 +108,11 @@ func (c *Cursor) decode(p *piece, most int) {
 		}
 		r.add(rec)
 		p.from = rec.Offset + 1
-		for filled := rec.Headers == nil; filled; {
-			filled = r.fill(it, p, min(most-len(r.records), fillRecords), min(p.to, last+1)) == fillRecords
-			c.walk.prefetch(it.Position(), it.Position()-prefetched)
-			prefetched = it.Position()
+		if rec.Headers == nil {
+			r.fill(it, p, most-len(r.records), min(p.to, last+1))
 		}
 		if p.cut && p.from == p.to {
 			return
-		}
-		if len(r.records)%4 == 0 {
-			c.walk.prefetch(it.Position(), it.Position()-prefetched)
-			prefetched = it.Position()
 		}
 		if (len(r.records) >= most || r.bytes > runBytes) && p.from < p.to {
 			return
@@ -156,7 +136,7 @@ func (w *walk) addSingles(r *run, it *record.Iterator) (bytes int) {
 	if w.err != nil || w.phase != positioned || !w.mayUseBuffer(w.log.View.Load()) {
 		return 0
 	}
-	for singles, prefetched := w.heldSingles(), 0; bytes < len(singles); {
+	for singles := w.heldSingles(); bytes < len(singles); {
 		rec, size := it.NextSingle(singles[bytes:])
 		if rec == nil || rec.Offset < w.from {
 			break
@@ -164,10 +144,6 @@ func (w *walk) addSingles(r *run, it *record.Iterator) (bytes int) {
 		w.scan.PassSingle(rec.Offset, size)
 		bytes, w.from = bytes+size, rec.Offset+1
 		r.add(rec)
-		if len(r.records)%4 == 0 {
-			w.prefetch(0, bytes-prefetched)
-			prefetched = bytes
-		}
 	}
 	return bytes
 }

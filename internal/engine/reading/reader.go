@@ -4,15 +4,17 @@
 //	get.go       a get; start reading at lookUp
 //	cache.go     when a look-up uses the position cache
 //	seek.go      the search for the batch of an offset, across segments and damage
-//	time*.go     look-ups by time
+//	time*.go     look-ups by time; start reading at lookUpTime
 //	key.go       look-ups by key
 //	read.go      raw batches, for fetches
 //	walk.go      the steps from batch to batch, which all iterations share
 //	iterate.go   iterations forwards
+//	pages.go     when the start of an iteration is a look-up
 //	cursor.go    a cursor, its position, and its steps forwards
 //	backward.go  its steps backwards, and iterations backwards
 //	piece.go     the records that a cursor has decoded
 //	count*.go    counts of records
+//	erased.go    what a step does after an erasure
 //	aborted.go   aborted transactions
 //	remote.go    offloaded segments
 //	trace.go     the steps of a look-up, for logtool
@@ -48,6 +50,8 @@ type Reader struct {
 
 	cache  cacheUse
 	counts knownCounts
+
+	checkedForErasure atomic.Bool // within the last StepCheckInterval
 }
 
 // Log is what a Reader needs from the log that it reads.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
@@ -14,11 +13,8 @@ import (
 // maxTimestamp is seglog.MaxTimestamp.
 const maxTimestamp = -3
 
-// OffsetForTime finds the first record at or after a timestamp >= 0, or the first one with the largest timestamp.
-// With `markers`, transaction markers count as records.
-func (l *Reader) OffsetForTime(ctx context.Context, timestamp int64, markers bool) (at segment.TimestampOffset, found bool, err error) {
-	r := timeSearch{Reader: lookup.Get(), log: l, markers: markers}
-	defer r.Put()
+// searchTime finds the record that lookUpTime has not found, or the reason why there is none.
+func (l *Reader) searchTime(ctx context.Context, r timeSearch, timestamp int64) (at segment.TimestampOffset, found bool, err error) {
 	r.Records.SetOptions(l.decodeOptions(false))
 	defer r.Records.Release()
 	err = l.Retrying(func() (err error) {

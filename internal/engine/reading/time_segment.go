@@ -64,17 +64,18 @@ func (r timeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	}
 	at, found, err = r.firstFrom(s.SeekTime(&r.Scan, timestamp, start, b), timestamp, start)
 	if found && cacheable {
-		if !cached {
-			unknown = at.Offset
-		}
-		r.remember(s, unknown, b)
+		r.remember(s, unknown, at.Offset, b)
 	}
 	return at, found, err
 }
 
-// remember offers the index interval of offset to the position cache, if the scanner's batch is worth caching.
-func (r timeSearch) remember(s *segment.Segment, offset int64, b segment.Bound) {
-	if batch, err := r.Scan.Batch(); err == nil && r.log.admits(batch) {
+// remember offers an index interval to the position cache, if the scanner's batch is worth caching. It is the interval of
+// the offset that the cache has lacked. If that is -1, it is the one of the offset that was found.
+func (r timeSearch) remember(s *segment.Segment, offset, found int64, b segment.Bound) {
+	if offset < 0 {
+		offset = found
+	}
+	if batch, err := r.Scan.Checked(); err == nil && r.log.admits(batch) {
 		filler := r.log.cacheFiller()
 		s.Remember(&filler.Scan, &filler.Records, offset, b)
 		filler.Put()

@@ -35,8 +35,10 @@ type progress struct {
 
 	from, to   int64 // to is exclusive
 	generation int64
+	swaps      int64 // the scanner's segment was in the log at this value of View.Swaps
 	phase      phase
 	atStart    bool            // the walk began at FromStart, and has yielded nothing yet
+	lookUp     bool            // the next seek is a look-up; see pages.go
 	hadSingles bool            // see heldSingles
 	whole      bool            // a batch is loaded only if all of it is below the limit
 	backward   bool            // the walk is one of many that read descending ranges
@@ -70,6 +72,12 @@ func (l *Reader) walk(ctx context.Context, from int64, opts IterOptions) *walk {
 	return w
 }
 
+// finish returns w to the pool.
+func (w *walk) finish() {
+	w.log.notePageEnd(w.from)
+	walks.Put(w)
+}
+
 // walks pools finished walks, to reuse their buffers.
 var walks = sync.Pool{New: func() any { return new(walk) }}
 
@@ -81,6 +89,7 @@ func (w *walk) start() error {
 	w.generation = w.log.generation()
 	w.to = w.log.endFor(&w.opts, w.opts.Follow)
 	w.atStart = w.from == FromStart
+	w.lookUp = !w.log.continuesPage(w.from)
 	if w.atStart {
 		w.from = w.log.OrStart(w.from)
 		if w.log.Log.Closed() == nil {
@@ -331,12 +340,13 @@ func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 // mayUseBuffer reports false for readers of committed records, and if the log has changed other than by
 // appends.
 func (w *walk) mayUseBuffer(v *View) bool {
-	return w.opts.Isolation != Committed && w.log.Log.Closed() == nil && v.Generation == w.generation && v.Set == w.boundIn
+	return w.opts.Isolation != Committed && w.log.Log.Closed() == nil && v.Generation == w.generation && v.Set == w.boundIn &&
+		v.Swaps == w.swaps
 }
 
 // loadHeld is the fast path, for a batch that is already in the buffer.
 func (w *walk) loadHeld() bool {
-	if !w.mayUseBuffer(w.log.View.Load()) {
+	if !w.mayUseBuffer(w.log.stepView()) {
 		return false
 	}
 	b, ok := w.scan.Held()
@@ -373,7 +383,8 @@ func (w *walk) loadBySeek() error {
 	if err := w.log.overtaken(w.from); err != nil {
 		return err
 	}
-	if err := w.log.seekBy((*segment.Segment).SeekPage, &w.scan, w.from, w.access()); err != nil {
+	w.swaps = w.log.View.Load().Swaps
+	if err := w.log.seekBy(w.segmentSeek(), &w.scan, w.from, w.access()); err != nil {
 		return err
 	}
 	defer w.scan.Segment().Release()

@@ -133,7 +133,7 @@ func (t *Table) mapFile(slots int, writable bool) error {
 		return t.readCopy()
 	}
 	mapping, err := t.file.Map(slots*t.layout.EntrySize, writable)
-	if errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, errors.ErrUnsupported) || vfs.IsNoRoomToMap(err) {
 		return t.readCopy()
 	}
 	if err != nil {

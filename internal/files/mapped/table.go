@@ -17,8 +17,9 @@
 // it writes an entry there. As a result, small logs use little disk space, and a full disk causes an
 // error from Append rather than a memory fault on a page that has no disk block.
 //
-// On Windows, and on a file system without mmap, a table keeps a copy of its entries in ordinary
-// memory and writes each change to the file. The file's content is the same in either case.
+// On Windows, on a file system without mmap, and in a process that has no room for the mapping, a table
+// keeps a copy of its entries in ordinary memory and writes each change to the file.
+// The file's content is the same in either case.
 //
 // Trim, which is called when a segment is sealed, truncates the file after its last entry. So does
 // Close. Neither touches a file that already has the right length, so opening and closing an index

@@ -1,0 +1,49 @@
+package reading
+
+import "time"
+
+// This file keeps iterations and cursors from returning erased records that they have read ahead. An erasure swaps
+// segments, so each step compares views. A read-only log gets a new view only when it looks for an erasure.
+
+// StepCheckInterval is how often the steps of a read-only log look for an erasure.
+const StepCheckInterval = 5 * time.Millisecond
+
+// stepView returns the view for a step that uses what was read ahead.
+func (l *Reader) stepView() *View {
+	if l.ReadOnly && !l.checkedForErasure.Load() {
+		l.checkForErasure()
+	}
+	return l.View.Load()
+}
+
+// checkForErasure uses a timer, because reading the clock would take longer than a step.
+func (l *Reader) checkForErasure() {
+	if l.noticeErasure() == nil && !l.checkedForErasure.Swap(true) { // after an error, the next step tries again
+		time.AfterFunc(StepCheckInterval, func() { l.checkedForErasure.Store(false) })
+	}
+}
+
+// noticeErasure refreshes a read-only log if its writer has erased records. Log.Acquire checks that, so this is for a caller
+// that may acquire no segment.
+func (l *Reader) noticeErasure() error {
+	if !l.ReadOnly {
+		return nil
+	}
+	return l.Retrying(func() error {
+		s := l.set().Active
+		err := l.Log.Acquire(s, true)
+		if err == nil {
+			s.Release()
+		}
+		return err
+	})
+}
+
+// swappedOut reports whether another segment has replaced the one that the current batch is from.
+func (w *walk) swappedOut(v *View) bool {
+	if s := w.scan.Segment(); s.Source() == nil && !v.Set.Has(s) {
+		return true
+	}
+	w.swaps = v.Swaps
+	return false
+}
