@@ -15,8 +15,10 @@ import (
 const fetchWaitMs = 500
 
 // errNothing is the error for a response without records. A broker sends none while it throttles the user or
-// waits for a remote store, and for a partition that does not fit into the response.
-var errNothing = again{errors.New("the broker sends no records, although its log ends after that offset")}
+// waits for a remote store, and for a partition that does not fit into the response. Kafka also sends none for
+// a gap at the log end, but nothing tells that from the other causes.
+var errNothing = again{errors.New("the broker sends no records, although its log ends after that offset; " +
+	"if the last records were erased, that lasts until the next append")}
 
 // maxThrottledFetches is how many responses in a row may have a pause in place of the records, once they have also
 // taken the client's timeout. Kafka never sends a batch that alone exceeds the quota of its measuring window, so
