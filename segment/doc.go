@@ -35,7 +35,7 @@
 //	scan.go, order.go   reading a batch, and checking its CRC and its offsets
 //	copy.go, memory.go  reading through the mapping, where the page cache has the bytes
 //	seek.go             reading with one pread, where it does not
-//	read_ahead.go       reading ahead where the kernel does not
+//	read_ahead.go       reading ahead of a scan that goes backwards
 //	find*.go            wrong index entries, damage, and long scans by time
 //	position_cache*.go  the cache for large and compressed batches
 package segment

@@ -2,35 +2,26 @@ package segment
 
 import "github.com/seglog/seglog/internal/vfs"
 
-// The kernel reads ahead only for a scan that reads every byte, forwards. A scan that goes backwards, or reads only headers,
-// would wait for the disk at each read. So it tells the kernel which bytes it will need.
+// The kernel reads ahead only for a scan that goes forwards. One that goes backwards would wait for the disk at each
+// range. So it has the parts before its position read into the page cache, each of them forwards.
 
-const (
-	// maxReadAhead limits the bytes that are read before a scan needs them.
-	maxReadAhead = 4 << 20
-	// adviceBytes is the size of one request. Linux ignores what exceeds the device's read-ahead, which is at least this.
-	adviceBytes = 128 << 10
-)
+const aheadPart, partsAhead = 4 << 20, 2
 
-// advice is the range of a log file that a Scanner has last asked for. Reset keeps it.
+// advice is the part of a file that a Scanner has asked for last. Reset keeps it.
 type advice struct {
-	seg      *Segment
-	from, to int64
+	seg  *Segment
+	part int64
 }
 
-// readAhead starts to read the bytes [from, to) into the page cache, apart from those that it has just asked for.
-func (c *Scanner) readAhead(from, to int64) {
-	from, to = max(from, 0)/adviceBytes*adviceBytes, min(to, c.end)
-	a := &c.advised
-	if a.seg != c.seg || to < a.from || from > a.to {
-		*a = advice{c.seg, from, from}
+// readAheadBelow starts to read the part that the scan is in, and the parts before it.
+func (c *Scanner) readAheadBelow() {
+	a, part := &c.advised, c.pos/aheadPart
+	if a.seg != c.seg || a.part > part || a.part < part-partsAhead {
+		*a = advice{c.seg, part + 1}
 	}
-	for a.from > from {
-		a.from -= adviceBytes
-		vfs.WillNeed(c.seg.open.log, a.from, adviceBytes)
+	for a.part > max(0, part-partsAhead) {
+		a.part--
+		from := a.part * aheadPart
+		vfs.WillNeed(c.seg.open.log, from, min(aheadPart, c.pos-from))
 	}
-	for ; a.to < to; a.to += adviceBytes {
-		vfs.WillNeed(c.seg.open.log, a.to, adviceBytes)
-	}
-	a.from, a.to = from, (to+adviceBytes-1)/adviceBytes*adviceBytes // a later scan of the rest asks again
 }

@@ -53,9 +53,6 @@ func (c *Scanner) countRecords() (n int64, control bool, _ error) {
 	if err != nil {
 		return 0, false, err
 	}
-	if size := int64(h.Size); size >= largeBatch && size < scanChunk { // one long read of the disk is faster than one for each header
-		c.readAhead(c.pos, c.pos+min(32*size, maxReadAhead))
-	}
 	if h.Magic == record.MagicV2 {
 		head, err := c.window(record.HeaderSize)
 		if err != nil {

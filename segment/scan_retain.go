@@ -60,8 +60,8 @@ func (c *Scanner) retain(limit int, until int64) {
 	if n := until - c.pos; n > 0 && n <= int64(limit) {
 		c.copySize = max(n-c.size, 0) + record.HeaderSize
 		c.chunk = int(c.copySize)
-		if n >= lookupReach {
-			c.readAhead(c.pos-min(16*n, maxReadAhead), until)
+		if n >= scanChunk/2 { // the reader has gone back a long way
+			c.readAheadBelow()
 		}
 	}
 }

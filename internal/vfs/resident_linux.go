@@ -3,6 +3,7 @@ package vfs
 import (
 	"os"
 	"slices"
+	"sync"
 	"syscall"
 	"unsafe"
 
@@ -75,19 +76,43 @@ func HidesResident(f File) bool {
 	}
 	defer file.Close()
 	const far = 1 << 30
-	page, err := unix.Mmap(int(file.Fd()), (info.Size()/far+2)*far, PageSize(), unix.PROT_READ, unix.MAP_SHARED)
-	if err != nil {
-		return true
-	}
-	defer unix.Munmap(page)
-	return Resident(page)
+	cached, known := isCached(file.Fd(), (info.Size()/far+2)*far)
+	return cached || !known
 }
 
-// WillNeed starts to read a range of f into the page cache, and does not wait for it.
+// isCached asks mincore about the page of a file that has the given position.
+func isCached(fd uintptr, position int64) (cached, known bool) {
+	size := PageSize()
+	page, err := unix.MmapPtr(int(fd), position-position%int64(size), nil, uintptr(size), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return false, false
+	}
+	defer unix.MunmapPtr(page, uintptr(size))
+	pages, known := ResidentPages(unsafe.Slice((*byte)(page), size))
+	return pages != 0, known
+}
+
+// WillNeed starts to read a range of f into the page cache, unless the page in its middle is there. It is only a hint.
 func WillNeed(f File, position, length int64) {
-	if file, ok := f.(*osFile); ok {
-		_ = control(file.File, func(fd uintptr) error { // only a hint, so errors are ignored
-			return unix.Fadvise(int(fd), position, length, unix.FADV_WILLNEED)
-		})
+	file, ok := f.(*osFile)
+	if !ok {
+		return
+	}
+	if cached, _ := isCached(file.Fd(), position+length/2); !cached {
+		go file.readThrough(position, length)
 	}
 }
+
+// readThrough reads a range in order, and ends at an error, such as that of a closed file. The kernel fills the page cache
+// twice as fast for such reads as for POSIX_FADV_WILLNEED, because it then allocates large pages.
+func (f *osFile) readThrough(position, length int64) {
+	buf := throughBuffers.Get().(*[128 << 10]byte)
+	defer throughBuffers.Put(buf)
+	for end := position + length; position < end; position += int64(len(buf)) {
+		if _, err := f.File.ReadAt(buf[:], position); err != nil {
+			return
+		}
+	}
+}
+
+var throughBuffers = sync.Pool{New: func() any { return new([128 << 10]byte) }}

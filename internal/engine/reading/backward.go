@@ -17,6 +17,8 @@ const (
 	// windowBytes is the size to which the ranges grow. One fits into the CPU's cache with its decoded records.
 	// In offloaded segments they grow to remoteWindowBytes, because each costs a request.
 	windowBytes, remoteWindowBytes = 256 << 10, 2 << 20
+	// turnPage is the number of offsets that a cursor reads first when it turns backwards. Ten records are a common page.
+	turnPage = 12
 	// retainedBytes limits a range. If it turns out to be larger, the cursor reads half of it.
 	retainedBytes = 3 << 20
 	// backwardRun is the number of records that a step backwards decodes at most. A batch with more is read again.
@@ -35,14 +37,18 @@ type window struct {
 
 // readBackward reads the previous run. Without a run or an error, the cursor is at the start.
 func (c *Cursor) readBackward() error {
+	floor := max(c.floor, c.view.Start)
 	if c.ahead != backward {
 		if err := c.log.overtaken(c.low); err != nil {
 			return c.failed(err)
 		}
 		c.window = window{to: min(c.low, c.log.endFor(&c.opts, false)), stride: firstPage}
 		c.pieces = c.pieces[:0]
+		if c.ahead == forward {
+			c.turn(floor)
+		}
 	}
-	for floor := max(c.floor, c.view.Start); len(c.records) == 0; {
+	for len(c.records) == 0 {
 		var err error
 		switch {
 		case len(c.pieces) > 0:
@@ -58,6 +64,22 @@ func (c *Cursor) readBackward() error {
 		}
 	}
 	return nil
+}
+
+// turn makes the batch of the last step forwards the first range, which saves reading and checking it again.
+func (c *Cursor) turn(floor int64) {
+	w := &c.walk
+	if w.phase != loaded || w.err != nil || w.batch.Magic() != record.MagicV2 {
+		return
+	}
+	from, to := max(floor, w.batch.BaseOffset()), c.window.to
+	if to < from || to > min(w.until, w.batch.NextOffset()) {
+		return
+	}
+	w.from, w.until = from, to
+	c.pieces = append(c.pieces, w.piece())
+	c.window = window{to: from, stride: max(turnPage-(to-from), 1), base: w.scan.Segment().Base(), position: w.position}
+	c.startAhead(backward)
 }
 
 // readWindow fills c.pieces from the range below c.window.to, and chooses the size of the next range.

@@ -19,6 +19,10 @@ import (
 // countStepBytes is how far a count reads before it releases the segment, for which a truncation or a removal may wait.
 const countStepBytes = 8 << 20
 
+// countThroughBytes is the size of a batch from which a count reads only its header. With smaller ones, it reads the whole
+// file, so that the kernel reads ahead. That is several times as fast as waiting for the disk at each header.
+const countThroughBytes = 32 << 10
+
 // Count implements seglog.Log.Count.
 func (l *Reader) Count(ctx context.Context, from int64, opts IterOptions) (int64, error) {
 	c := counter{log: l, ctx: ctx, opts: opts, reader: lookup.Get()}
@@ -135,7 +139,7 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 	}
 	part = tally{from: from, to: from, segment: s.Base()}
 	upper, collected := min(to, l.boundOf(v.Set, s).Upper), false
-	for stop := scan.Position() + countStepBytes; part.to < to && scan.Position() < stop; scan.Skip() {
+	for stop := scan.Position() + countStepBytes; part.to < to && scan.Position() < stop; {
 		if n := countHeld(scan, to-1); n > 0 { // leaves a batch for the rest of the loop
 			part.to, part.records = scan.Before()+1, part.records+n
 		}
@@ -175,6 +179,11 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 			part.records += n
 		}
 		part.to = next
+		if h.Size < countThroughBytes {
+			scan.Advance()
+		} else {
+			scan.Skip()
+		}
 	}
 	return part, 0, nil
 }

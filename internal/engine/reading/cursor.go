@@ -44,6 +44,7 @@ type cursorState struct {
 	last     direction                // of the last read
 
 	ahead   direction // in which the walk has read ahead
+	lookUp  bool      // the next walk begins with a look-up; see pages.go
 	most    int       // records in the next run
 	current piece     // of steps forwards
 	window  window    // of steps backwards
@@ -264,11 +265,17 @@ func (c *Cursor) begin(d direction, from int64) *walk {
 	}
 	endRetain(&w.scan)
 	if c.ahead != d {
-		w.lookUp = !c.log.continuesPage(c.low) && !c.log.continuesPage(c.high)
-		c.ahead, c.most = d, firstPage
-		c.iterator.SetOptions(c.log.decodeOptions(false))
+		c.startAhead(d)
 	}
+	w.lookUp, c.lookUp = c.lookUp, false
 	return w
+}
+
+// startAhead begins to read in a direction.
+func (c *Cursor) startAhead(d direction) {
+	c.ahead, c.most = d, firstPage
+	c.lookUp = !c.log.continuesPage(c.low) && !c.log.continuesPage(c.high)
+	c.iterator.SetOptions(c.log.decodeOptions(false))
 }
 
 // readForward reads the next run. Without a run or an error, the cursor is at the end.

@@ -10,15 +10,16 @@ const StepCheckInterval = 5 * time.Millisecond
 
 // stepView returns the view for a step that uses what was read ahead.
 func (l *Reader) stepView() *View {
-	if l.ReadOnly && !l.checkedForErasure.Load() {
+	if l.ReadOnly {
 		l.checkForErasure()
 	}
 	return l.View.Load()
 }
 
-// checkForErasure uses a timer, because reading the clock would take longer than a step.
+// checkForErasure uses a timer, because reading the clock would take longer than a step. After an error, the next step
+// tries again.
 func (l *Reader) checkForErasure() {
-	if l.noticeErasure() == nil && !l.checkedForErasure.Swap(true) { // after an error, the next step tries again
+	if !l.checkedForErasure.Load() && l.noticeErasure() == nil && !l.checkedForErasure.Swap(true) {
 		time.AfterFunc(StepCheckInterval, func() { l.checkedForErasure.Store(false) })
 	}
 }
