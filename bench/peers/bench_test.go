@@ -162,10 +162,11 @@ func TestTheLookupsRunAloneOnLogsThatAreMadeOnce(t *testing.T) {
 			require.EqualValues(t, 4000, res.Figures["ops"], "the calls at the smallest scale")
 		}
 	}
-	const logs, rows = 3, 4
+	const logs, rows, coldLogs, coldRows = 3, 5, 2, 4
 	byOffset, byKey := logs*(1+rows*f.reps), 1+f.reps
+	withFloor := logs*f.reps + coldLogs*(1+coldRows*f.reps) // by time, and cold
 	require.Equal(t, map[string]int{
-		work.Floors: f.reps, report.Ours: byOffset + byKey, work.PlainReader: byOffset, "bbolt": byOffset,
+		work.Floors: f.reps, report.Ours: byOffset + withFloor + byKey, work.PlainReader: byOffset + withFloor, "bbolt": byOffset,
 		work.PreadStore: logs * (1 + f.reps), "pebble": byKey,
 	}, count)
 }

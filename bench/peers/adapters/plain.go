@@ -17,7 +17,7 @@ import (
 // The floor of a look-up by the sparse index. It has no locks, one segment, no codecs and no gaps.
 var plainSpec = work.Spec{
 	Name: work.PlainReader, Of: seglogSpec.Name,
-	How: "reads a segment that seglog has written: it maps .log and .index, searches the index, steps over batch headers, " +
+	How: "reads a segment that seglog has written: it maps the three files, searches the indexes, steps over batch headers, " +
 		"checks the CRC of the whole batch, skips records by their lengths, and copies each record that it returns",
 	Open:       seglogSpec.Open,
 	OpenReader: openPlain,
@@ -25,10 +25,10 @@ var plainSpec = work.Spec{
 	Lacks:      map[string]string{"": "is only the floor of the look-ups", "lookup-": "", "fill-lookup-": ""},
 }
 
-// plainReader reads the formats of docs/reference/format/record-batch.md and offset-index.md.
+// plainReader reads the formats of docs/reference/format/record-batch.md, offset-index.md and time-index.md.
 type plainReader struct {
-	log, index []byte // mapped
-	copied     []byte // the last record
+	log, index, times []byte // mapped
+	copied            []byte // the last record
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -44,16 +44,8 @@ func (p *plainReader) Page(offset, n int64, backward bool, f func(*work.Record) 
 
 // read puts n records into r, one after the other, and passes each to f, which may be nil.
 func (p *plainReader) read(offset, n int64, r *work.Record, f func(*work.Record) error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if fault := recover(); fault != nil { // a file was cut, or a length is wrong
-			err = fmt.Errorf("offset %d: %v", offset, fault)
-		}
-	}()
-	be, rest := binary.BigEndian, p.log
-	if i := sort.Search(len(p.index)/8, func(i int) bool { return int64(be.Uint32(p.index[8*i:])) > offset }); i > 0 {
-		rest = rest[be.Uint32(p.index[8*i-4:]):]
-	}
+	defer catchFault(debug.SetPanicOnFault(true), &err)
+	be, rest := binary.BigEndian, p.from(offset)
 	for end := offset + n; offset < end; {
 		batch := rest[:12+be.Uint32(rest[8:])]
 		rest = rest[len(batch):]
@@ -86,6 +78,55 @@ func (p *plainReader) read(offset, n int64, r *work.Record, f func(*work.Record)
 	return nil
 }
 
+// from returns the log from the last index entry at or below offset.
+func (p *plainReader) from(offset int64) []byte {
+	be := binary.BigEndian
+	if i := sort.Search(len(p.index)/8, func(i int) bool { return int64(be.Uint32(p.index[8*i:])) > offset }); i > 0 {
+		return p.log[be.Uint32(p.index[8*i-4:]):]
+	}
+	return p.log
+}
+
+// catchFault reports a file that was cut, or a wrong length.
+func catchFault(panicOnFault bool, err *error) {
+	debug.SetPanicOnFault(panicOnFault)
+	if fault := recover(); fault != nil {
+		*err = fmt.Errorf("%v", fault)
+	}
+}
+
+// RecordAt checks each batch after that of the time index entry, as seglog does: only its CRC shows a damaged timestamp.
+func (p *plainReader) RecordAt(time int64, r *work.Record) (err error) {
+	defer catchFault(debug.SetPanicOnFault(true), &err)
+	be, older := binary.BigEndian, int64(-1)
+	if i := sort.Search(len(p.times)/12, func(i int) bool { return int64(be.Uint64(p.times[12*i:])) >= time }); i > 0 {
+		older = int64(be.Uint32(p.times[12*i-4:]))
+	}
+	for rest := p.from(older); ; {
+		batch := rest[:12+be.Uint32(rest[8:])]
+		rest = rest[len(batch):]
+		base, baseTime := int64(be.Uint64(batch)), int64(be.Uint64(batch[27:]))
+		if base <= older {
+			continue
+		}
+		if crc32.Checksum(batch[21:], castagnoli) != be.Uint32(batch[17:]) {
+			return fmt.Errorf("the batch at offset %d has a wrong checksum", base)
+		}
+		if int64(be.Uint64(batch[35:])) < time {
+			continue
+		}
+		for records := batch[61:]; ; {
+			var record []byte
+			record, records = sized(records)
+			if delta, _ := varint(record[1:]); baseTime+delta >= time {
+				p.copied = append(p.copied[:0], record...)
+				decodePlain(p.copied, base, baseTime, r)
+				return nil
+			}
+		}
+	}
+}
+
 func decodePlain(record []byte, baseOffset, baseTime int64, r *work.Record) {
 	timeDelta, record := varint(record[1:]) // after the attributes
 	offsetDelta, record := varint(record)
@@ -112,8 +153,9 @@ func openPlain(dir string) (work.Log, error) {
 	first := filepath.Join(dir, "00000000000000000000")
 	log, logErr := mapFile(first + ".log")
 	index, indexErr := mapFile(first + ".index")
-	p := &plainReader{log: log, index: index}
-	if err := errors.Join(logErr, indexErr); err != nil {
+	times, timesErr := mapFile(first + ".timeindex")
+	p := &plainReader{log: log, index: index, times: times}
+	if err := errors.Join(logErr, indexErr, timesErr); err != nil {
 		_ = p.Close() // it fails for the file that is not mapped
 		return nil, err
 	}
@@ -133,12 +175,14 @@ func mapFile(path string) ([]byte, error) {
 	return syscall.Mmap(int(f.Fd()), 0, int(info.Size()), syscall.PROT_READ, syscall.MAP_SHARED)
 }
 
-func (p *plainReader) Reader() work.Reader { return &plainReader{log: p.log, index: p.index} }
+func (p *plainReader) Reader() work.Reader {
+	return &plainReader{log: p.log, index: p.index, times: p.times}
+}
 
 func (p *plainReader) Append([]work.Record) (int64, error) { return 0, errors.ErrUnsupported }
 
 func (p *plainReader) Bounds() (first, next int64, err error) { return 0, 0, errors.ErrUnsupported }
 
 func (p *plainReader) Close() error {
-	return errors.Join(syscall.Munmap(p.log), syscall.Munmap(p.index))
+	return errors.Join(syscall.Munmap(p.log), syscall.Munmap(p.index), syscall.Munmap(p.times))
 }

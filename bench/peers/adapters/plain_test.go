@@ -22,6 +22,8 @@ func TestThePlainReaderReturnsOnlyCheckedRecords(t *testing.T) {
 		for offset := range int64(few) {
 			require.NoError(t, reader.Get(offset, &r))
 			require.NoError(t, source.CheckAll(&r, offset))
+			require.NoError(t, l.(work.RecordFinder).RecordAt(work.TimeOf(offset), &r))
+			require.NoError(t, source.CheckAll(&r, offset/10*10))
 		}
 		require.Error(t, reader.Get(few, &r))
 
@@ -30,6 +32,7 @@ func TestThePlainReaderReturnsOnlyCheckedRecords(t *testing.T) {
 		_, err = file.WriteAt([]byte("damage"), 100)
 		require.NoError(t, err)
 		require.ErrorContains(t, reader.Get(int64(batch)-1, &r), "checksum")
+		require.ErrorContains(t, l.(work.RecordFinder).RecordAt(work.TimeOf(10), &r), "checksum")
 		require.NoError(t, file.Truncate(0))
 		require.Error(t, reader.Get(few/2, &r))
 		require.NoError(t, file.Close())

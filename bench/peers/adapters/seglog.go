@@ -161,6 +161,15 @@ func (l *seglogLog) FirstAt(time int64) (offset, at int64, err error) {
 	return found.Offset, found.Timestamp, err
 }
 
+func (l *seglogLog) RecordAt(time int64, r *work.Record) error {
+	got, ok, err := l.RecordForTime(time)
+	if err == nil && !ok {
+		err = errNotThere
+	}
+	fromSeglog(&got, r)
+	return err
+}
+
 func (l *seglogLog) Follow(ctx context.Context, from int64, f func(*work.Record) error) error {
 	err := eachSeglog(ctx, l.Log, from, &seglog.IterOptions{Follow: true}, f)
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {

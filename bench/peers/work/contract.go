@@ -100,6 +100,11 @@ type TimeFinder interface {
 	FirstAt(time int64) (offset, at int64, err error)
 }
 
+// RecordFinder is like TimeFinder, but reads the record into r.
+type RecordFinder interface {
+	RecordAt(time int64, r *Record) error
+}
+
 // Follower calls f for each record from an offset on, and waits for more until the
 // context ends, which is no error.
 type Follower interface {

@@ -22,6 +22,7 @@ func (all *works) lookups() {
 		w.Stores = stores
 	}
 	stores := []string{"seglog", PlainReader, "bbolt"}
+	withFloor := []string{"seglog", PlainReader}
 	withPread := slices.Concat(stores, []string{PreadStore})
 	for _, batch := range []int{1, 10, 100} {
 		size := fmt.Sprint(batch)
@@ -35,6 +36,18 @@ func (all *works) lookups() {
 		add(log, first, stores, firstGets, "lookup-first-"+size, "the first 14,000 gets after an open"+words)
 		add(log, p, stores, gets, "lookup-warm-"+size, "get after a warm-up"+words)
 		add(log, p, stores, pages, "lookup-page-"+size, "10 records from a random offset"+words)
+		add(log, sparse, withFloor, recordsByTime, "lookup-time-"+size, "the first record at a time"+words)
+		add(log, sparse, stores, seeksAndStepsBack, "lookup-back-"+size, "cursor: seek, and 10 records backwards"+words)
+	}
+	for _, batch := range []int{1, 100} {
+		size := fmt.Sprint(batch)
+		log, words := "lookup-cold-"+size, ", batches of "+size
+		p := Params{Batch: batch, Value: smallValue, Records: 3_000_000, Goroutines: 1}
+		add(log, p, withFloor, fill, "fill-"+log, "make the log of cold reads"+words)
+		add(log, p, withFloor, coldPoint(randomGet), "lookup-cold-get-"+size, "cold: get"+words)
+		add(log, p, withFloor, coldPoint(randomByTime), "lookup-cold-time-"+size, "cold: the first record at a time"+words)
+		add(log, p, withFloor, coldPass(stepBackThroughAll), "lookup-cold-back-"+size, "cold: cursor backwards through the log"+words)
+		add(log, p, withFloor, coldPass(countAll), "lookup-cold-count-"+size, "cold: first count"+words)
 	}
 
 	const records = 5_000_000
@@ -56,6 +69,44 @@ func firstGets(t *task) error {
 		}
 		return t.look(g, 1, unlimited)
 	})
+}
+
+// recordsByTime measures look-ups by time that return the record.
+func recordsByTime(t *task) error {
+	return t.reading(func(l Log) error {
+		one, err := randomByTime(t, l)
+		if err != nil {
+			return err
+		}
+		if _, _, err := repeat(3*t.box(), 1<<62, one); err != nil { // maps the pages
+			return err
+		}
+		ops, took, err := repeat(t.box(), 1<<62, one)
+		t.figures["ns/op"] = float64(took) / float64(ops)
+		return err
+	})
+}
+
+// randomByTime returns a checked look-up of the first record at a random time.
+func randomByTime(t *task, l Log) (func(int64) error, error) {
+	f, err := lacks[RecordFinder](l)
+	var r Record
+	return func(int64) error {
+		n := t.random.Int64N(t.Records)
+		if err := f.RecordAt(TimeOf(n), &r); err != nil {
+			return err
+		}
+		return t.source.Check(&r, n/recordsPerMs*recordsPerMs)
+	}, err
+}
+
+// seeksAndStepsBack measures a cursor. The plain reader has none, and reads as many records forwards.
+func seeksAndStepsBack(t *task) error {
+	if t.spec.Name == PlainReader {
+		return pages(t)
+	}
+	t.Backward = true
+	return cursorPages(t)
 }
 
 // firstLatest is firstGets for the last record of a random key.
