@@ -21,7 +21,8 @@ const maxTimestampField = 35
 // passes must have a valid CRC, because nothing else shows a damaged timestamp. It returns false for anything
 // unusual, including a scan of more than two index intervals. c must then be reset.
 func (c *Scanner) SkipToTime(e timeindex.Entry, timestamp int64) (ok bool) {
-	if c.seg.checkOpen() != nil {
+	indexed := e.Timestamp >= 0 // the scan has not passed the batch of e
+	if c.seg.checkOpen() != nil || (!indexed && c.pos > 0) { // without e, nothing would confirm the offset index
 		return false
 	}
 	c.beginLookup(c.end)
@@ -31,7 +32,6 @@ func (c *Scanner) SkipToTime(e timeindex.Entry, timestamp int64) (ok bool) {
 		return false
 	}
 	prefetchInterval(memory[min(c.pos, int64(len(memory))):])
-	indexed := e.Timestamp >= 0 // the scan has not passed the batch of e
 	mayPass := 2 * max(c.seg.opts.IndexIntervalBytes, DefaultIndexIntervalBytes)
 	for c.pos+record.HeaderSize <= int64(len(memory)) {
 		h := (*[record.HeaderSize]byte)(memory[c.pos:])

@@ -16,6 +16,7 @@ import (
 type Reader struct {
 	Scan    segment.Scanner
 	Records record.Iterator
+	Found   record.Record // the result of a look-up by time
 }
 
 var readers = sync.Pool{New: func() any { return new(Reader) }}

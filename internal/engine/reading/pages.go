@@ -10,12 +10,14 @@ import (
 // scan a log page by page, with one iteration for each. This file recognizes an iteration that begins where a recent one
 // has ended. That one uses pread, like the rest of a scan.
 
-// pageEnds has a hash of the log and the offset at which each recent iteration has ended. A collision costs one pread.
-var pageEnds [1 << 12]atomic.Uint32
+// pageEnds has a hash of the offset at which each recent iteration of a log has ended.
+type pageEnds [1 << pageEndBits]atomic.Uint32
+
+const pageEndBits = 7
 
 func (l *Reader) pageEnd(offset int64) (slot *atomic.Uint32, hash uint32) {
-	h := (uint64(offset) + uint64(l.cache.salt)<<32) * 0x9e3779b97f4a7c15
-	return &pageEnds[h>>52], uint32(h >> 20)
+	h := uint64(offset+1) * 0x9e3779b97f4a7c15
+	return &l.pageEnds[h>>(64-pageEndBits)], uint32(h >> 20)
 }
 
 // notePageEnd records the offset from which another iteration may continue, in either direction.

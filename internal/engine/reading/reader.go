@@ -48,8 +48,9 @@ type Reader struct {
 	Stop     <-chan struct{} // closed when the log begins to close
 	ReadOnly bool            // another process may change the files
 
-	cache  cacheUse
-	counts knownCounts
+	cache    cacheUse
+	counts   knownCounts
+	pageEnds pageEnds
 
 	checkedForErasure atomic.Bool // within the last StepCheckInterval
 }

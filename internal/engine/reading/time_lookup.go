@@ -15,9 +15,6 @@ import (
 type timeRequest struct {
 	timeSearch
 	timestamp int64
-	whole     bool // the caller wants the record, and not only its offset and timestamp
-
-	record record.Record // the result
 }
 
 // lookUpTime is the look-up by time. It reports whether it has found the record. It leaves all other outcomes to
@@ -39,7 +36,7 @@ func (l *Reader) lookUpTime(q *timeRequest, v *View) bool {
 	}
 	found, cacheable, uncached := l.timeFromCache(q, s, v.Start) // only for large or compressed batches that were read before
 	if found {
-		return q.record.Offset < l.End.Load()
+		return q.Found.Offset < l.End.Load()
 	}
 
 	// 2. A binary search of the mapped time index gives the last entry that is older. So are all records up to its offset.
@@ -57,11 +54,11 @@ func (l *Reader) lookUpTime(q *timeRequest, v *View) bool {
 
 	// 5. A copy of that batch is checked against its CRC, and the record is taken from it.
 	batch, err := q.Scan.Checked()
-	if err != nil || !l.takeByTime(q, batch) || q.record.Offset < v.Start || q.record.Offset >= l.End.Load() {
+	if err != nil || !l.takeByTime(q, batch) || q.Found.Offset < v.Start || q.Found.Offset >= l.End.Load() {
 		return false
 	}
 	if cacheable {
-		q.remember(s, uncached, q.record.Offset, bound)
+		q.remember(s, uncached, q.Found.Offset, bound)
 	}
 	return true
 }
@@ -79,11 +76,11 @@ func (l *Reader) takeByTime(q *timeRequest, batch record.Batch) bool {
 		if rec.Timestamp < q.timestamp {
 			continue
 		}
-		q.record.Offset, q.record.Timestamp = rec.Offset, rec.Timestamp
+		q.Found.Offset, q.Found.Timestamp = rec.Offset, rec.Timestamp
 		if q.whole {
-			q.record, _ = it.Take(nil)
+			q.Found, _ = it.Take(nil)
 		}
-		return lookup.InOrder(batch, q.record.Offset, batch.BaseOffset()) == nil
+		return lookup.InOrder(batch, q.Found.Offset, batch.BaseOffset()) == nil
 	}
 	return false
 }
@@ -94,9 +91,9 @@ func (l *Reader) timeFromCache(q *timeRequest, s *segment.Segment, start int64) 
 		return false, true, -1
 	}
 	at, found, uncached := s.TimeAt(&q.Records, q.timestamp, start)
-	q.record.Offset, q.record.Timestamp = at.Offset, at.Timestamp
+	q.Found.Offset, q.Found.Timestamp = at.Offset, at.Timestamp
 	if found && q.whole {
-		q.record, _, found, _ = s.RecordAt(&q.Records, at.Offset, nil)
+		q.Found, _, found, _ = s.RecordAt(&q.Records, at.Offset, nil)
 	}
 	return found, uncached >= 0, uncached
 }
@@ -107,24 +104,32 @@ func (l *Reader) OffsetForTime(ctx context.Context, timestamp int64, markers boo
 	q := timeRequest{timeSearch: timeSearch{Reader: lookup.Get(), log: l, markers: markers}, timestamp: timestamp}
 	defer q.Put()
 	if l.lookUpTime(&q, l.View.Load()) {
-		return segment.TimestampOffset{Timestamp: q.record.Timestamp, Offset: q.record.Offset}, true, nil
+		return segment.TimestampOffset{Timestamp: q.Found.Timestamp, Offset: q.Found.Offset}, true, nil
 	}
 	return l.searchTime(ctx, q.timeSearch, timestamp)
 }
 
 // RecordForTime implements seglog.Log.RecordForTime, for a valid timestamp.
 func (l *Reader) RecordForTime(timestamp int64) (_ record.Record, found bool, _ error) {
-	q := timeRequest{timeSearch: timeSearch{Reader: lookup.Get(), log: l}, timestamp: timestamp, whole: true}
-	defer q.Put()
+	q := timeRequest{timeSearch: timeSearch{Reader: lookup.Get(), log: l, whole: true}, timestamp: timestamp}
+	defer func() {
+		q.Found = record.Record{} // the caller owns it
+		q.Put()
+	}()
 	if l.lookUpTime(&q, l.View.Load()) {
-		return q.record, true, nil
+		return q.Found, true, nil
 	}
 	for tried := int64(-1); ; {
+		generation := l.generation()
+		q.Found.Offset = -1
 		at, found, err := l.searchTime(context.Background(), q.timeSearch, timestamp)
 		if err != nil || !found {
 			return record.Record{}, false, err
 		}
-		rec, _, err := l.Get(at.Offset, nil)
+		if q.Found.Offset == at.Offset && l.generation() == generation {
+			return q.Found, true, nil
+		}
+		rec, _, err := l.Get(at.Offset, nil) // the position cache has answered, or the log was truncated
 		removed := errors.Is(err, fault.ErrNoRecord) || errors.Is(err, fault.ErrOffsetOutOfRange)
 		if !removed || at.Offset == tried {
 			return rec, err == nil, err

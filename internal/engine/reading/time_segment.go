@@ -17,6 +17,7 @@ type timeSearch struct {
 	*lookup.Reader
 	log     *Reader
 	markers bool // transaction markers count as records
+	whole   bool // the caller wants the record in Found, and not only its offset and timestamp
 }
 
 // first finds the first record with a timestamp >= the given timestamp. Kafka searches only the first
@@ -111,6 +112,9 @@ func (r timeSearch) firstInBatch(timestamp, start int64) (segment.TimestampOffse
 	}
 	for r.Records.Next() {
 		if rec := r.Records.Record(); rec.Timestamp >= timestamp && rec.Offset >= start {
+			if r.whole {
+				r.Found = rec.Clone()
+			}
 			return segment.TimestampOffset{Timestamp: rec.Timestamp, Offset: rec.Offset}, true, nil
 		}
 	}
