@@ -78,6 +78,9 @@ type EraseClients struct {
 	Stalls []OffsetRange
 	// EndsInGap is true if no batch ends at the log end. A consumer then reaches it only after the next append.
 	EndsInGap bool
+	// Emptied has the offsets of the segments that have lost all their records, if the directory is a Kafka broker's.
+	// Kafka's retention deletes such a segment as soon as it is the oldest, which resets the consumers that are still in it.
+	Emptied []OffsetRange
 }
 
 // Notes returns a line of text for each kind of problem.
@@ -92,6 +95,14 @@ func (c EraseClients) Notes() (notes []string) {
 	}
 	if c.EndsInGap {
 		notes = append(notes, "if Kafka serves this log, its consumers and new replicas reach the log end only after the next append")
+	}
+	if n := len(c.Emptied); n > 0 {
+		note := fmt.Sprintf("Kafka's retention deletes %v early, because their segments have no record; move the groups that are there to offset %d, or they will be reset",
+			c.Emptied[0], c.Emptied[0].Next)
+		if n > 1 {
+			note += fmt.Sprintf(" (the first of %d such ranges)", n)
+		}
+		notes = append(notes, note)
 	}
 	return notes
 }
@@ -412,6 +423,9 @@ func (e *erasing) add(s rewrite.Erased) {
 	r.Segments = append(r.Segments, ErasedSegment{s.Base, s.Next, s.Records + s.Deleted, s.Before, s.After})
 	r.Clients.Stalls = append(r.Clients.Stalls, s.Stalls[:min(len(s.Stalls), rewrite.MaxErasedRanges-len(r.Clients.Stalls))]...)
 	r.Clients.EndsInGap = s.EndsInGap && s.Next >= e.writes.End()
+	if e.metadata != nil && s.After.Records == 0 {
+		r.Clients.Emptied = erasure.Merge(append(r.Clients.Emptied, OffsetRange{First: s.Base, Next: s.Next}))
+	}
 	if target, ok := e.links[s.Base]; ok {
 		r.Remains.Files = append(r.Remains.Files, target)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -200,6 +201,19 @@ func TestATopicInKafkasRemoteStorageIsRefused(t *testing.T) {
 
 	require.NoError(t, brokerdir.Apply(root, brokerdir.SetTopic("events", "remote.storage.enable", "false")))
 	require.EqualValues(t, 1, erase(t, testkit.OpenLog(t, l.Dir(), seglog.Options{}), byOffset(10)).Records)
+}
+
+func TestTheResultNamesTheSegmentsThatKafkaWillDeleteEarly(t *testing.T) {
+	t.Parallel()
+	root := filepath.Join(t.TempDir(), "broker")
+	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, root))
+	l := testkit.OpenLog(t, filepath.Join(root, "events-0"), seglog.Options{})
+	require.Empty(t, erase(t, l, byOffset(10)).Clients.Emptied)
+	segments := testkit.Segments(t, l)
+	first := seglog.OffsetRange{First: segments[0].BaseOffset, Next: segments[1].BaseOffset}
+	clients := erase(t, l, &seglog.EraseOptions{Offsets: []seglog.OffsetRange{first}}).Clients
+	require.Equal(t, []seglog.OffsetRange{first}, clients.Emptied)
+	require.Contains(t, strings.Join(clients.Notes(), "\n"), fmt.Sprintf("move the groups that are there to offset %d", first.Next))
 }
 
 func TestManyKeysAreSearchedInOnePass(t *testing.T) {
