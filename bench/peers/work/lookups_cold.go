@@ -72,6 +72,9 @@ func randomGet(t *task, l Log) (func(int64) error, error) {
 func coldPass(pass func(*task, Log) error) func(*task) error {
 	return func(t *task) error {
 		path, err := t.coldLog()
+		if err == nil { // a virtual machine gets memory faster that it has just used, so both sides begin with such memory
+			err = errors.Join(readThrough(path), Evict(path))
+		}
 		if err != nil {
 			return err
 		}
