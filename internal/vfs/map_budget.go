@@ -5,6 +5,7 @@ import (
 	"math"
 	"runtime"
 	"sync"
+	"time"
 	"weak"
 )
 
@@ -41,6 +42,7 @@ var owner struct {
 	crowded  bool  // the process was close to its limit on mappings when they were last counted
 	countAt  int64 // they are counted again when mapped.count reaches this number, or after recountAfter refusals
 	refusals int
+	staleAt  time.Time // the next mmap after this time counts them too, because the program may have made mappings of its own
 }
 
 // Reserve returns a lease for the mappings of holder, or nil if there is no room. It may ask other holders to give up
@@ -180,13 +182,15 @@ func spareAddressSpaceLocked() int64 {
 const recountAfter = 1024
 
 // crowdedLocked reports whether less than an eighth of the process's mappings is free. Counting them takes milliseconds if
-// there are many, so it is repeated only after this package has made some more.
+// there are many, so it is repeated only after this package has made some more, or the count is stale.
 func crowdedLocked() bool {
 	ours := mapped.count.Load()
 	if ours < owner.countAt && owner.refusals < recountAfter {
 		return owner.crowded
 	}
+	began := time.Now()
 	spare := int64(MapLimit() - MapLimit()/8 - countMappings())
+	owner.staleAt = began.Add(max(time.Second, 100*time.Since(began))) // so such counts take at most 1% of the time
 	owner.crowded, owner.refusals = spare <= 0, 0
 	owner.countAt = ours + min(max(spare/2, 16), 1024)
 	return owner.crowded
@@ -195,6 +199,9 @@ func crowdedLocked() bool {
 // yieldToOthers takes back all leases if the process has come close to one of its limits since they were given.
 func yieldToOthers() {
 	owner.Lock()
+	if time.Now().After(owner.staleAt) {
+		owner.countAt = 0
+	}
 	tooMany := owner.leases.Len() > 0 && (crowdedLocked() || owner.used.Bytes > spareAddressSpaceLocked())
 	owner.Unlock()
 	if tooMany {

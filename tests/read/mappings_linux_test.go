@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -259,6 +260,16 @@ func TestAnIndexThatDoesNotFitIntoTheAddressSpaceIsCopied(t *testing.T) {
 	})
 }
 
+// leaveMappings maps single pages until the process can make only this many more mappings.
+func leaveMappings(t *testing.T, left int) {
+	maps, err := os.ReadFile("/proc/self/maps")
+	require.NoError(t, err)
+	for n := range vfs.MapLimit() - strings.Count(string(maps), "\n") - left {
+		_, err := unix.MmapPtr(-1, 0, nil, 1, n%2*unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANON) // neighbours differ, so they are not merged
+		require.NoError(t, err)
+	}
+}
+
 func TestLookUpsLeaveTheLastMappingsToTheProgram(t *testing.T) {
 	effort.Slow(t)
 	if vfs.MapLimit() > 1<<21 {
@@ -267,17 +278,55 @@ func TestLookUpsLeaveTheLastMappingsToTheProgram(t *testing.T) {
 	mappedtest.InChild(t, func(t *testing.T) {
 		const segments, left = 300, 200
 		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
-		maps, err := os.ReadFile("/proc/self/maps")
-		require.NoError(t, err)
-		for n := range vfs.MapLimit() - strings.Count(string(maps), "\n") - left {
-			_, err := unix.MmapPtr(-1, 0, nil, 1, n%2*unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANON) // neighbours differ, so they are not merged
-			require.NoError(t, err)
-		}
+		leaveMappings(t, left)
 		getNumbered(t, l, 5000, 0, segments*perSegment)
 		mappings, _ := logMappings(t)
 		require.Empty(t, mappings)
 		appendNumbered(t, l, 1)
 		testkit.Roll(t, l)
+	})
+}
+
+func TestLookUpsGiveTheirMappingsUpWhenTheProgramHasMadeManyOfItsOwn(t *testing.T) {
+	effort.Slow(t)
+	if vfs.MapLimit() > 1<<21 {
+		t.Skip("vm.max_map_count is too large to reach")
+	}
+	mappedtest.InChild(t, func(t *testing.T) {
+		const segments = 10
+		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
+		getNumbered(t, l, 500, 0, segments*perSegment)
+		mappings, _ := logMappings(t)
+		require.Len(t, mappings, segments)
+
+		leaveMappings(t, 2000)
+		other := t.TempDir()
+		for deadline := time.Now().Add(time.Minute); len(mappings) > 0; mappings, _ = logMappings(t) {
+			require.True(t, time.Now().Before(deadline), "the look-ups keep their mappings")
+			time.Sleep(100 * time.Millisecond)
+			opened := testkit.OpenLog(t, other, seglog.Options{Sync: seglog.SyncNever})
+			appendNumbered(t, opened, 1) // maps two indexes
+			testkit.CloseLog(t, opened)
+		}
+	})
+}
+
+func TestPagesThatEachHaveANewCursorAreNotMapped(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
+		const segments = 20
+		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
+		for from := int64(0); from < segments*perSegment; from++ {
+			c := l.Cursor(nil)
+			require.True(t, c.Seek(t.Context(), from))
+			require.NoError(t, c.Close())
+		}
+		for to := int64(segments * perSegment); to > 0; to-- {
+			for _, err := range l.RecordsBackward(t.Context(), to-1, &seglog.IterOptions{To: to}) {
+				require.NoError(t, err)
+			}
+		}
+		mappings, _ := logMappings(t)
+		require.LessOrEqual(t, len(mappings), 1, "only the first page is a look-up")
 	})
 }
 

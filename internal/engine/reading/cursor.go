@@ -143,6 +143,7 @@ func (c *Cursor) place(offset int64) {
 // notePageEnd records where the steps since the last seek have ended.
 func (c *Cursor) notePageEnd() {
 	switch {
+	case c.last == nowhere: // a new cursor has made no step
 	case len(c.records) == 0:
 		c.log.notePageEnd(c.high)
 	case c.last == forward:
