@@ -161,6 +161,7 @@ func (r *reader) load() (bool, error) {
 		case !ok, divided && r.isolation == seglog.ReadCommitted && b.IsTransactional():
 			r.close()
 			r.passToStable()
+			r.passGap()
 			if divided || !r.beginDivided() {
 				return false, nil
 			}
@@ -210,6 +211,21 @@ func (r *reader) passToStable() {
 		r.epoch = -1
 	}
 	r.epochs.add(epochRun{r.position - 1, r.place})
+}
+
+// passGap moves to the end if only a gap is left, as after an erasure of the newest records. An iteration yields
+// nothing for a gap, but Read returns an empty batch. After an error the position stays, and the next read tries again.
+func (r *reader) passGap() {
+	if r.position >= r.end() {
+		return
+	}
+	res, err := r.log.Read(r.position, record.HeaderSize, &seglog.ReadOptions{Isolation: r.isolation, HardLimit: true, NoWait: true, Verify: true})
+	if _, cut := truncated(r.log, r.place); err != nil || cut {
+		return
+	}
+	if b, err := record.Parse(res.Batches); err == nil && b.Count() == 0 {
+		r.pass(b)
+	}
 }
 
 // end is where reading ends for now.

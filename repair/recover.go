@@ -292,6 +292,10 @@ func (r *recovering) copy() (err error) {
 	r.out.State.Compaction = r.log.State.Compaction
 	r.out.State.Epochs = r.log.State.Epochs
 	r.out.State.Marks = r.log.State.Marks
+	if len(r.report.LeftOut) == 0 { // otherwise Verify would take the lost offsets for erased ones
+		r.out.State.Erasures = r.log.State.Erasures
+		r.out.State.EndErasure()
+	}
 	if err := r.out.relist(); err != nil {
 		return err
 	}
@@ -345,14 +349,22 @@ func (r *recovering) knownGaps() int64 {
 	return min(max(r.log.CleanedTo(), r.log.State.KnownGaps), r.report.End)
 }
 
-// beginEmpty handles a copy without batches: it starts an empty log at r.from.
+// beginEmpty handles a copy without batches: it starts an empty log at r.from. If the source has only a gap from
+// there on, the copy keeps that gap, so that its offsets are not used again.
 func (r *recovering) beginEmpty() error {
 	if r.opts.From > r.next {
 		return &fault.OffsetError{Offset: r.opts.From, Start: r.dir.Bases[0], End: r.next}
 	}
+	bases := r.writer.bases
 	r.writer.discard()
 	r.writer = segmentWriter{log: r.writer.log}
-	return r.writer.begin(r.from, 0)
+	if err := r.writer.begin(r.from, 0); err != nil {
+		return err
+	}
+	if n := len(bases); n > 0 && bases[n-1] > r.from && len(r.report.LeftOut) == 0 {
+		return r.writer.begin(bases[n-1], 0)
+	}
+	return nil
 }
 
 // segments copies the batches of one segment after the other.
