@@ -120,6 +120,12 @@ func TestEraseReadsListsOfKeysAsPeopleSaveThem(t *testing.T) {
 	require.Equal(t, `stays|Jürgen|a|"json"| padded|twin|twin |`, keysIn(t, partition))
 }
 
+func TestEraseReadsAListInWindows1252(t *testing.T) {
+	partition := topicWithKeys(t, t.TempDir(), "t", "€", "O’Neil", "stays", "Miloš", "Ÿé")
+	require.Zero(t, runWithInput(t, "\x80\r\nO\x92Neil\r\nMilo\x9a\r\n\x9f\xe9\r\n", "erase", partition, "--keys-from", "-", "--yes").status)
+	require.Equal(t, "stays|", keysIn(t, partition))
+}
+
 func TestEraseTakesAHundredThousandKeys(t *testing.T) {
 	stoppedAndServed(t, func(t *testing.T, start func(string) func() string) {
 		data, file := t.TempDir(), filepath.Join(t.TempDir(), "keys.txt")

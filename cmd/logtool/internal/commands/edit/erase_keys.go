@@ -178,12 +178,19 @@ func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
 	return string(utf16.Decode(units)), nil
 }
 
+// windows1252 has the characters that Windows stores as the bytes 0x80 to 0x9f, which are control codes in Latin-1.
+var windows1252 = []rune("€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ")
+
 // clean returns the reading `cleaned` of a line.
 func clean(line string) string {
 	if !utf8.ValidString(line) {
 		var decoded strings.Builder
 		for _, latin1 := range []byte(line) {
-			decoded.WriteRune(rune(latin1))
+			if i := int(latin1) - 0x80; i >= 0 && i < len(windows1252) {
+				decoded.WriteRune(windows1252[i])
+			} else {
+				decoded.WriteRune(rune(latin1))
+			}
 		}
 		line = decoded.String()
 	}
