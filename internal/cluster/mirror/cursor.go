@@ -56,6 +56,15 @@ type cursor struct {
 	// needs this count to read those offsets again; see cursor.unchecked. The count is used only until the
 	// first record is copied. After that it is 0, because the offsets to read again begin at cursor.Last+1.
 	Skipped int64 `json:"skipped,omitempty"`
+
+	// gap is set if the target is a directory whose last offset has no record, as after an erasure.
+	gap *copiedGap
+}
+
+// copiedGap is the last offset of a gap, and its leader epoch.
+type copiedGap struct {
+	last  int64
+	epoch int32
 }
 
 // noteLast sets r, a record of the batch b, as the last copied record.
@@ -142,16 +151,26 @@ func (cur *cursor) checkBounds(p *partition) error {
 // truncation. Removal by retention or compaction is not an error. Call checkLast after reading the next
 // records to copy, so that it also detects a truncation that happened just before that read.
 func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Iterator) error {
+	if cur.gap != nil {
+		if err := checkEpoch(ctx, p, cur.gap.last, cur.gap.epoch); err != nil {
+			return err
+		}
+	}
 	found, err := cur.compareLast(ctx, p, it)
 	if err != nil || found || cur.Epoch == nil {
 		return err
 	}
 	// The source has no record at cur.Last, so the digest cannot be compared. The leader epochs still show
 	// whether the source was truncated below cur.Last.
-	shared, err := p.log.EndOffsetForEpoch(ctx, *cur.Epoch)
-	if err == nil && shared.Epoch >= 0 && (shared.Epoch != *cur.Epoch || shared.EndOffset <= cur.Last) {
+	return checkEpoch(ctx, p, cur.Last, *cur.Epoch)
+}
+
+// checkEpoch returns an error if a copied offset no longer belongs to its leader epoch in the source.
+func checkEpoch(ctx context.Context, p *partition, offset int64, epoch int32) error {
+	shared, err := p.log.EndOffsetForEpoch(ctx, epoch)
+	if err == nil && shared.Epoch >= 0 && (shared.Epoch != epoch || shared.EndOffset <= offset) {
 		return fmt.Errorf("%w: the source has lost its tail: offset %d was copied in leader epoch %d, but epoch %d now ends at offset %d",
-			ErrDiverged, cur.Last, *cur.Epoch, shared.Epoch, shared.EndOffset)
+			ErrDiverged, offset, epoch, shared.Epoch, shared.EndOffset)
 	}
 	return err
 }

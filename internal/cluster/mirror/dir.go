@@ -173,7 +173,7 @@ func (s *dirSink) initPartition(ctx context.Context, p *partition) error {
 	return err
 }
 
-// noteLast reads the last record of the replica into its cursor.
+// noteLast reads the last record of the replica into its cursor, and notes a gap after that record.
 func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 	o := r.Offsets()
 	for b, err := range r.Batches(ctx, max(o.Start, o.End-1), nil) {
@@ -185,6 +185,12 @@ func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 				return err
 			}
 			r.cursor.noteLast(b, last)
+		}
+	}
+	r.gap = nil
+	if last := o.End - 1; last >= o.Start && r.Last < last {
+		if epoch := r.LeaderEpochAt(last); epoch >= 0 {
+			r.gap = &copiedGap{last, epoch}
 		}
 	}
 	return nil

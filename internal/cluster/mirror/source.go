@@ -147,8 +147,26 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 	opts := &seglog.IterOptions{To: seglog.Before(to)}
 	if committed {
 		opts.Isolation = seglog.ReadCommitted
+		return l.Log.Batches(ctx, from, opts)
 	}
-	return l.Log.Batches(ctx, from, opts)
+	return func(yield func(record.Batch, error) bool) {
+		next := from
+		for b, err := range l.Log.Batches(ctx, from, opts) {
+			if !yield(b, err) || err != nil {
+				return
+			}
+			next = b.NextOffset()
+		}
+		if next >= to {
+			return
+		}
+		// If the log ends in a gap, Read returns an empty batch, as the server does. A replica needs it to reach the
+		// log end. After an error the replica stays before the gap.
+		res, _ := l.Log.Read(next, record.HeaderSize, &seglog.ReadOptions{HardLimit: true, NoWait: true, Verify: true})
+		if b, err := record.Parse(res.Batches); err == nil && b.Count() == 0 && b.NextOffset() <= to {
+			yield(b, nil)
+		}
+	}
 }
 
 func (l Local) OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error) {

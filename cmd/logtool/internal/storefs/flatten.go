@@ -61,6 +61,12 @@ func Flatten(ctx context.Context, fsys vfs.FS, dir string, p *Partition, store r
 		f.addSegment(ctx, list, s, local)
 		edits = append(edits, manifest.List(manifest.Segment{Base: s.BaseOffset, End: s.LastOffset + 1, Next: min(s.Next, local), Size: s.Size}))
 	}
+	for _, gap := range emptySegments(fsys, dir, list, local) {
+		for _, name := range []string{layout.LogName(gap.First), layout.OffsetIndexName(gap.First), layout.TimeIndexName(gap.First)} {
+			f.files[name] = nodeOf(nil)
+		}
+		edits = append(edits, manifest.List(manifest.Segment{Base: gap.First, End: gap.First, Next: gap.Next}))
+	}
 	recorded := manifest.File{FS: fsys, Path: filepath.Join(dir, layout.ManifestName)}
 	if err := recorded.Read(0); err != nil {
 		return nil, err
@@ -81,6 +87,32 @@ func Flatten(ctx context.Context, fsys vfs.FS, dir string, p *Partition, store r
 		f.dirs[key(spelling)] = func() (folder, error) { return f.files, nil }
 	}
 	return f, nil
+}
+
+// emptySegments returns the offsets below `local` whose segments were offloaded without a copy, because they had no
+// batches. They are the known gaps that the list lacks.
+func emptySegments(fsys vfs.FS, dir string, list *tier.List, local int64) (gaps []manifest.Range) {
+	if list == nil {
+		return nil
+	}
+	var known int64
+	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
+		if state, err := checkpoint.ReadState(fsys, filepath.Join(dir, name)); err == nil {
+			known = max(known, state.KnownGaps)
+		}
+	}
+	next := list.Start
+	addUpTo := func(base int64) {
+		if next < base && base <= known {
+			gaps = append(gaps, manifest.Range{First: next, Next: base})
+		}
+	}
+	for s := range list.Between(0, local) {
+		addUpTo(s.BaseOffset)
+		next = s.Next
+	}
+	addUpTo(local)
+	return gaps
 }
 
 func (f *Flat) addSegment(ctx context.Context, list *tier.List, s *tier.Segment, until int64) {
