@@ -21,7 +21,7 @@ const maxTimestampField = 35
 // passes must have a valid CRC, because nothing else shows a damaged timestamp. It returns false for anything
 // unusual, including a scan of more than two index intervals. c must then be reset.
 func (c *Scanner) SkipToTime(e timeindex.Entry, timestamp int64) (ok bool) {
-	indexed := e.Timestamp >= 0 // the scan has not passed the batch of e
+	indexed := e.Timestamp >= 0                              // the scan has not passed the batch of e
 	if c.seg.checkOpen() != nil || (!indexed && c.pos > 0) { // without e, nothing would confirm the offset index
 		return false
 	}
