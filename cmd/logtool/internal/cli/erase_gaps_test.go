@@ -43,7 +43,7 @@ func TestVerifyAcceptsErasedSegmentsAmongOffloadedOnes(t *testing.T) {
 
 			partition := filepath.Join(data, "t-0")
 			require.NotContains(t, succeeds(t, "verify", partition, "--remote", store.String()), "lost")
-			succeeds(t, "verify", store.String()+"/t-0")
+			require.NotContains(t, succeeds(t, "verify", store.String()+"/t-0"), "lost")
 			copied := filepath.Join(t.TempDir(), "t-0")
 			succeeds(t, "recover", partition, "--output-dir", copied, "--remote", store.String())
 			require.Contains(t, keysIn(t, copied), "c|")

@@ -1,11 +1,10 @@
-//go:build unix
-
 package erase_test
 
 import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -17,6 +16,9 @@ import (
 )
 
 func TestARewrittenSegmentKeepsItsPermissionsAndOwner(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no permission bits")
+	}
 	t.Parallel()
 	opts := unrolled
 	opts.CleanupPolicy = seglog.CleanupCompact

@@ -1,17 +1,18 @@
 package read_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
@@ -21,16 +22,19 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// These tests change limits of the process, so each runs in a child.
+// inChild runs a test in a child process, because these tests change the limits of the process and read its mappings.
+func inChild(t *testing.T, rest func(t *testing.T)) {
+	if _, err := os.Stat("/proc/self/smaps"); err != nil || runtime.GOOS != "linux" || segment.NewPlaces(1) == nil {
+		t.Skip("this system has no /proc, or does not map log files")
+	}
+	mappedtest.InChild(t, rest)
+}
 
 // A sealed segment of openSegments has this many records of 1,000 bytes.
 const perSegment = 100
 
 // openSegments returns a log that was just opened, with sealed segments of about 100 KiB.
 func openSegments(t *testing.T, dir string, segments int, opts seglog.Options) *seglog.Log {
-	if segment.NewPlaces(1) == nil {
-		t.Skip("this system does not map log files")
-	}
 	opts.Sync = seglog.SyncNever
 	l := testkit.OpenLog(t, dir, opts)
 	for range segments {
@@ -81,7 +85,7 @@ func logMappings(t *testing.T) (all []logMapping, bytes int64) {
 func TestMappingsStayWithinTheLimitsAndMoveToTheSegmentsInUse(t *testing.T) {
 	for name, limits := range map[string]seglog.MappingLimits{"bytes": {Bytes: 550 << 10}, "count": {Count: 5}} {
 		t.Run(name, func(t *testing.T) {
-			mappedtest.InChild(t, func(t *testing.T) {
+			inChild(t, func(t *testing.T) {
 				l := openSegments(t, t.TempDir(), 30, seglog.Options{})
 				getNumbered(t, l, 1000, 0, 30*perSegment)
 				mappings, _ := logMappings(t)
@@ -115,7 +119,7 @@ func TestMappingsStayWithinTheLimitsAndMoveToTheSegmentsInUse(t *testing.T) {
 }
 
 func TestAGrowingSegmentHasOneMappingForReads(t *testing.T) {
-	mappedtest.InChild(t, func(t *testing.T) {
+	inChild(t, func(t *testing.T) {
 		w := openSegments(t, t.TempDir(), 0, seglog.Options{})
 		r := testkit.OpenLog(t, w.Dir(), seglog.Options{ReadOnly: true})
 		for range 100 {
@@ -133,8 +137,12 @@ func TestAGrowingSegmentHasOneMappingForReads(t *testing.T) {
 
 // inLimitedChild keeps the C library from reserving 64 MiB for each thread of the child.
 func inLimitedChild(t *testing.T, rest func(t *testing.T)) {
+	const noLimit = 1<<64 - 1
+	if err := errors.Join(mappedtest.LimitAddressSpace(noLimit-1), mappedtest.LimitAddressSpace(noLimit)); err != nil {
+		t.Skip("cannot change RLIMIT_AS:", err)
+	}
 	t.Setenv("MALLOC_ARENA_MAX", "1")
-	mappedtest.InChild(t, rest)
+	inChild(t, rest)
 }
 
 // limitAddressSpace leaves the process this many more bytes.
@@ -144,11 +152,7 @@ func limitAddressSpace(t *testing.T, bytes uint64) {
 	var pages uint64
 	_, err = fmt.Sscan(string(statm), &pages)
 	require.NoError(t, err)
-	limit := unix.Rlimit{Cur: pages*uint64(os.Getpagesize()) + bytes, Max: unix.RLIM_INFINITY}
-	require.NoError(t, unix.Setrlimit(unix.RLIMIT_AS, &limit))
-	if require.NoError(t, unix.Getrlimit(unix.RLIMIT_AS, &limit)); limit.Cur == unix.RLIM_INFINITY {
-		t.Skip("this emulator ignores RLIMIT_AS")
-	}
+	require.NoError(t, mappedtest.LimitAddressSpace(pages*uint64(os.Getpagesize())+bytes))
 }
 
 func TestLookUpsTakeNoAddressSpaceThatTheHeapMayNeed(t *testing.T) {
@@ -264,10 +268,7 @@ func TestAnIndexThatDoesNotFitIntoTheAddressSpaceIsCopied(t *testing.T) {
 func leaveMappings(t *testing.T, left int) {
 	maps, err := os.ReadFile("/proc/self/maps")
 	require.NoError(t, err)
-	for n := range vfs.MapLimit() - strings.Count(string(maps), "\n") - left {
-		_, err := unix.MmapPtr(-1, 0, nil, 1, n%2*unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANON) // neighbours differ, so they are not merged
-		require.NoError(t, err)
-	}
+	require.NoError(t, mappedtest.AddMappings(vfs.MapLimit()-strings.Count(string(maps), "\n")-left))
 }
 
 func TestLookUpsLeaveTheLastMappingsToTheProgram(t *testing.T) {
@@ -275,7 +276,7 @@ func TestLookUpsLeaveTheLastMappingsToTheProgram(t *testing.T) {
 	if vfs.MapLimit() > 1<<21 {
 		t.Skip("vm.max_map_count is too large to reach")
 	}
-	mappedtest.InChild(t, func(t *testing.T) {
+	inChild(t, func(t *testing.T) {
 		const segments, left = 300, 200
 		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
 		leaveMappings(t, left)
@@ -292,7 +293,7 @@ func TestLookUpsGiveTheirMappingsUpWhenTheProgramHasMadeManyOfItsOwn(t *testing.
 	if vfs.MapLimit() > 1<<21 {
 		t.Skip("vm.max_map_count is too large to reach")
 	}
-	mappedtest.InChild(t, func(t *testing.T) {
+	inChild(t, func(t *testing.T) {
 		const segments = 10
 		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
 		getNumbered(t, l, 500, 0, segments*perSegment)
@@ -312,7 +313,7 @@ func TestLookUpsGiveTheirMappingsUpWhenTheProgramHasMadeManyOfItsOwn(t *testing.
 }
 
 func TestPagesThatEachHaveANewCursorAreNotMapped(t *testing.T) {
-	mappedtest.InChild(t, func(t *testing.T) {
+	inChild(t, func(t *testing.T) {
 		const segments = 20
 		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
 		for from := int64(0); from < segments*perSegment; from++ {
@@ -332,12 +333,12 @@ func TestPagesThatEachHaveANewCursorAreNotMapped(t *testing.T) {
 
 func TestLookUpsNoticeAnEvictionAfterAFewMajorFaults(t *testing.T) {
 	effort.Slow(t)
-	mappedtest.InChild(t, func(t *testing.T) {
-		dir, err := os.MkdirTemp("/var/tmp", "seglog") // other temporary files are in memory
-		if err != nil {
-			t.Skip(err)
-		}
-		t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	dir, err := os.MkdirTemp("/var/tmp", "seglog") // other temporary files are in memory
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	inChild(t, func(t *testing.T) {
 		const segments = 400
 		l := openSegments(t, dir, segments, seglog.Options{})
 		getNumbered(t, l, 20_000, 0, segments*perSegment)
@@ -348,12 +349,7 @@ func TestLookUpsNoticeAnEvictionAfterAFewMajorFaults(t *testing.T) {
 		mappings, _ := logMappings(t)
 		require.Len(t, mappings, segments)
 		for _, m := range mappings {
-			_, _, errno := unix.Syscall(unix.SYS_MADVISE, m.from, m.to-m.from, unix.MADV_DONTNEED)
-			require.Zero(t, errno)
-			f, err := os.Open(filepath.Join(dir, m.name))
-			require.NoError(t, err)
-			require.NoError(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
-			require.NoError(t, f.Close())
+			require.NoError(t, mappedtest.Evict(filepath.Join(dir, m.name), m.from, m.to))
 		}
 		before := vfs.MajorFaults()
 		getNumbered(t, l, 2000, 0, segments*perSegment)

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"reflect"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -33,6 +34,9 @@ var noise = counts{Mappings: 2, ResidentKiB: 4608, HeapKiB: 2048, Descriptors: 4
 
 func TestCostsStayWithinTheirLimitsAndGrowNoFasterThanTheWork(t *testing.T) {
 	effort.Slow(t)
+	if runtime.GOOS != "linux" {
+		t.Skip("the counts come from /proc")
+	}
 	var released map[string]counts
 	if *against != "" {
 		data, err := os.ReadFile(*against)

@@ -1,6 +1,8 @@
 package costs_test
 
 import (
+	"bytes"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -8,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -94,12 +95,16 @@ func reachableHeap() int64 {
 // idleCPU returns the lowest of up to five samples, because the workload's background tasks may not have ended yet.
 func idleCPU(t *testing.T) time.Duration {
 	used := func() time.Duration {
-		var usage syscall.Rusage
-		require.NoError(t, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+		stat, err := os.ReadFile("/proc/self/stat")
+		require.NoError(t, err)
+		afterName := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')'):]))
+		var user, system time.Duration // in hundredths of a second
+		_, err = fmt.Sscan(afterName[12]+" "+afterName[13], &user, &system)
+		require.NoError(t, err)
+		return (user + system) * 10 * time.Millisecond
 	}
 	lowest := time.Hour
-	for try := 0; try < 5 && lowest > idleTime/50; try++ {
+	for try := 0; try < 5 && lowest > 0; try++ {
 		before := used()
 		time.Sleep(idleTime)
 		lowest = min(lowest, used()-before)
@@ -138,15 +143,15 @@ func (m *meter) descriptors(t *testing.T) (n int64) {
 	return n
 }
 
-func (m *meter) ownFiles(t *testing.T) (bytes int64) {
+func (m *meter) ownFiles(t *testing.T) (size int64) {
 	require.NoError(t, filepath.WalkDir(m.dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || isSegmentFile(path) {
 			return nil // a background task may have removed the file
 		}
 		if info, err := e.Info(); err == nil {
-			bytes += info.Size()
+			size += info.Size()
 		}
 		return nil
 	}))
-	return bytes
+	return size
 }
