@@ -168,8 +168,8 @@ func shrinkTo(limit MapBudget) {
 // cannot grow. So under a limit they get a quarter of what would remain if the heap grew by the machine's memory.
 func spareAddressSpaceLocked() int64 {
 	limit := AddressLimit()
-	if limit == math.MaxInt64 {
-		return limit
+	if limit == addressable { // with 32 bits, logs ask for no lease
+		return math.MaxInt64
 	}
 	spare := limit - totalMemory()
 	if spare <= 0 {

@@ -91,7 +91,7 @@ func TestMappingsStayWithinTheLimitsAndMoveToTheSegmentsInUse(t *testing.T) {
 				mappings, _ := logMappings(t)
 				require.Len(t, mappings, 30)
 
-				require.EqualValues(t, 8<<30, seglog.SetMappingLimits(limits).Bytes)
+				require.Equal(t, int64(8<<30), seglog.SetMappingLimits(limits).Bytes)
 				var readers sync.WaitGroup
 				for range 4 {
 					readers.Go(func() { getNumbered(t, l, 3000, 0, 20*perSegment) })
