@@ -107,12 +107,12 @@ func TestAQueueNeitherRunsNorStoresAnErasedJob(t *testing.T) {
 				q, attempts := Queue{Topic: "orders", Group: "g", Delays: []time.Duration{time.Hour}}, map[string]int{}
 				time.AfterFunc(c.at, func() {
 					h.erase(c.in, "secret")
-					time.Sleep(time.Minute)
+					time.Sleep(time.Minute) // of the fake clock: a running attempt ends, and could write a retry
 					assert.LessOrEqual(t, len(h.filesWith("dir/orders.g.retry.1-0", "secret")), c.copies)
 				})
 				h.runQueue(q, 2*time.Hour, func(_ context.Context, j Job) error {
 					attempts[string(j.Value)]++
-					time.Sleep(time.Minute)
+					time.Sleep(time.Minute) // of the fake clock: an erasure can come during the attempt
 					return errors.New("failed")
 				})
 				require.Equal(t, []int{2, c.attempts, 2}, []int{attempts["a"], attempts["secret"], attempts["b"]})
@@ -202,7 +202,7 @@ func TestEraseWaitsForACopyThatIsBeingWritten(t *testing.T) {
 				writing := make(chan struct{})
 				stall := sync.OnceFunc(func() {
 					close(writing)
-					time.Sleep(time.Second)
+					time.Sleep(time.Second) // of the fake clock: the erasure comes while the copy is being written
 				})
 				p.disk.FS().(*faultfs.FS).Do(faultfs.Op(faultfs.Write).Name("*/"+topic+"-0/*.log"), func(faultfs.Call) error {
 					stall()

@@ -19,7 +19,7 @@ func TestNoDeadLetterCopiesARecordAfterItsErasure(t *testing.T) {
 		writing := make(chan struct{})
 		stall := sync.OnceFunc(func() {
 			close(writing)
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // of the fake clock: the erasure comes while the copy is being written
 		})
 		w.disk.FS().(*faultfs.FS).Do(faultfs.Op(faultfs.Write).Name("*/dlq.jobs-0/*.log"), func(faultfs.Call) error {
 			stall()

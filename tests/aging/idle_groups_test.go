@@ -73,7 +73,7 @@ func TestTheOffsetsOfManyKilledIdleConsumersAgeFromTheNextStart(t *testing.T) {
 		for _, c := range startIdleGroups(t, node, groups)[:groups-1] {
 			require.NoError(t, c.Close())
 		}
-		time.Sleep(2 * time.Hour)
+		time.Sleep(2 * time.Hour) // of the fake clock: longer than the retention of the next runs
 		disk = disk.Kill()
 		require.NoError(t, node.Close())
 
@@ -82,7 +82,7 @@ func TestTheOffsetsOfManyKilledIdleConsumersAgeFromTheNextStart(t *testing.T) {
 			kept  bool
 		}{{11 * time.Minute, true}, {41 * time.Minute, true}, {11 * time.Minute, false}} {
 			node = openWithOffsetsRetention(t, disk, time.Hour)
-			time.Sleep(run.lasts)
+			time.Sleep(run.lasts) // of the fake clock: the expiry runs meanwhile
 			fetched, err := node.Groups().Fetch(t.Context(), offsetslog.FetchRequest{Group: fmt.Sprint("group-", groups-1)})
 			require.NoError(t, err)
 			require.Equal(t, run.kept, len(fetched) == 1)

@@ -106,7 +106,7 @@ func idleCPU(t *testing.T) time.Duration {
 	lowest := time.Hour
 	for try := 0; try < 5 && lowest > 0; try++ {
 		before := used()
-		time.Sleep(idleTime)
+		time.Sleep(idleTime) // the CPU time during this wait is what is measured
 		lowest = min(lowest, used()-before)
 	}
 	return lowest

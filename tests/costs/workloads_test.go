@@ -285,5 +285,5 @@ func idle(t *testing.T, m *meter, size int) {
 	t.Cleanup(iterations.Wait)
 	t.Cleanup(pollInVain(t.Context(), all))
 	m.restart()
-	time.Sleep(time.Second)
+	time.Sleep(time.Second) // this wait is the workload
 }

@@ -304,7 +304,7 @@ func TestLookUpsGiveTheirMappingsUpWhenTheProgramHasMadeManyOfItsOwn(t *testing.
 		other := t.TempDir()
 		for deadline := time.Now().Add(time.Minute); len(mappings) > 0; mappings, _ = logMappings(t) {
 			require.True(t, time.Now().Before(deadline), "the look-ups keep their mappings")
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) // the mappings are counted again only after a second
 			opened := testkit.OpenLog(t, other, seglog.Options{Sync: seglog.SyncNever})
 			appendNumbered(t, opened, 1) // maps two indexes
 			testkit.CloseLog(t, opened)
@@ -335,7 +335,7 @@ func TestLookUpsNoticeAnEvictionAfterAFewMajorFaults(t *testing.T) {
 	effort.Slow(t)
 	dir, err := os.MkdirTemp("/var/tmp", "seglog") // other temporary files are in memory
 	if err != nil {
-		t.Skip(err)
+		t.Skip("no directory on a disk:", err)
 	}
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	inChild(t, func(t *testing.T) {
