@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
+	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -70,7 +71,8 @@ func backupResult(s *backup.State, copied int64) BackupResult {
 // Appends, reads and maintenance continue during the backup. The log must be open for writing. Offloaded
 // segments are downloaded, so the backup does not depend on the remote store.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
-	return backupInto(ctx, target, l.opts.ReadOnly, l.opts.Logger, backup.Config{FS: l.opts.FS, Source: l.files.Path}, &logSource{Log: l})
+	return backupInto(ctx, target, l.opts.ReadOnly, l.opts.Logger, backup.Config{FS: l.opts.FS, Source: l.files.Path},
+		shipment.NewLogBackup(shippedLog{l}, l.mayMaintain))
 }
 
 // Backup is like Log.Backup, but opens and saves all partitions. It captures all partitions at the
@@ -81,7 +83,7 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
 	}
 	defer d.working.Done()
-	return backupInto(ctx, target, d.opts.ReadOnly, d.opts.Logger, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, backup.OnceOpen))
+	return backupInto(ctx, target, d.opts.ReadOnly, d.opts.Logger, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, d.newSource(backup.OnceOpen))
 }
 
 // BackupTo is like the function [BackupTo] for a Dir that is open for writing. Appends and reads continue,
@@ -101,7 +103,7 @@ func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptio
 		res, err = backupOnce(ctx, backup.Config{
 			Store: store, FS: d.opts.FS, Source: d.path, Directory: true, Mode: backup.OnceOpen,
 			Window: cmp.Or(opts.Window, defaultRemoteWindow), WindowOmitted: opts.Window == 0, Timeout: opts.Timeout, Progress: opts.Progress,
-		}, newDirSource(d, backup.OnceOpen))
+		}, d.newSource(backup.OnceOpen))
 		return err
 	})
 	if err != nil {
@@ -148,10 +150,10 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 	res := backupResult(s, w.Uploaded())
 	res.Incomplete = slices.Sorted(slices.Values(w.Incomplete))
 	res.Recreated = slices.Sorted(slices.Values(w.Recreated))
-	if source, ok := live.(*dirSource); ok {
+	if source, ok := live.(*shipment.DirSource); ok {
 		absent := maps.Clone(res.Logs)
-		for p := range source.fingerprints {
-			delete(absent, p.String())
+		for p := range source.Shipped() {
+			delete(absent, p.Folder())
 		}
 		res.Absent = slices.Compact(slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(absent)), s.LeftOut...))))
 	}
@@ -243,7 +245,7 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	res, err = backupOnce(ctx, backup.Config{
 		Store: store, FS: fsys, Source: d.path, Directory: true, Mode: backup.OnceClosed, Needs: d.remote.needs,
 		Window: cmp.Or(opts.Window, defaultRemoteWindow), WindowOmitted: opts.Window == 0, Timeout: opts.Timeout, Progress: opts.Progress,
-	}, newDirSource(d, backup.OnceClosed))
+	}, d.newSource(backup.OnceClosed))
 	for _, p := range d.all() {
 		if logfiles.LacksJournal(fsys, p.path) {
 			res.JournalMissing = append(res.JournalMissing, filepath.Base(p.path))

@@ -126,7 +126,7 @@ func (d *Dir) watchDisk(h *backup.Heartbeat) {
 				return fmt.Errorf("partition %s: %w", p.topicPartition, err)
 			}
 		}
-		return d.remote.source.top.Failure()
+		return d.remote.source.Top().Failure()
 	})
 }
 

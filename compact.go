@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -358,15 +359,9 @@ func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
 func (l rewritten) idOfNewSegment(before *segmentset.Set, base int64) any {
 	v := l.view.Load()
 	if s := v.Set.Floor(base); s != nil && s.Base() == base && !before.Has(s) {
-		return segmentID{s, v.Generation}
+		return shipment.SegmentID{Segment: s, Generation: v.Generation}
 	}
 	return nil
-}
-
-// segmentID is the backup.Source.ID of a segment.
-type segmentID struct {
-	segment    *segment.Segment
-	generation int64
 }
 
 func (l rewritten) AwaitStore(ctx context.Context) error {

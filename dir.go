@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/dir/checkpoints"
+	"github.com/seglog/seglog/internal/dir/roster"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/handles"
 	"github.com/seglog/seglog/internal/engine/journal"
@@ -80,7 +82,8 @@ type Dir struct {
 		err error
 	}
 
-	checkpoints  checkpoints
+	checkpoints  *checkpoints.Files
+	roster       *roster.Roster
 	maintenance  maintenance
 	cleaner      *Cleaner
 	scrubber     *scrub.Scrubber
@@ -149,6 +152,8 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d.groups.Idle = func() map[string]int64 { return d.topics.IdleGroups() }
 	vfs.OnShortage(d, func(d *Dir, s vfs.Shortage) { d.open.Relieve(s) })
 	d.unsynced.added = make(chan struct{}, 1)
+	d.checkpoints = checkpoints.New(opts.FS, path, opts.ReadOnly, d.checkpointedPartitions)
+	d.roster = roster.New(opts.FS, path, opts.ReadOnly, rosterDir{d})
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
 	d.scrubber = d.newScrubber()
@@ -184,6 +189,11 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 }
 
 func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
+
+func (d *Dir) exists(path string) bool {
+	_, err := d.opts.FS.Stat(path)
+	return err == nil
+}
 
 // checkDirectory returns an error if d.path is a partition directory or a backup.
 func (d *Dir) checkDirectory() error {
@@ -234,7 +244,7 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.list(); err != nil {
 		return err
 	}
-	if err := d.loadExpected(); err != nil {
+	if err := d.loadRoster(); err != nil {
 		return err
 	}
 	if err := d.loadDeletions(); err != nil {
@@ -250,7 +260,7 @@ func (d *Dir) start(given DirOptions) error {
 		return err
 	}
 	if !d.hasTopic(brokermeta.ShareTopic) { // that would open logs, so it waits for the next deletion
-		d.pruneList()
+		d.roster.Prune()
 	}
 	d.startMaintenance()
 	d.startScrubber()
@@ -312,51 +322,55 @@ func reserved(id checkpoint.UUID) bool {
 	return !id.IsZero() && id[last] < 100 && checkpoint.UUID(append(make([]byte, last, len(id)), id[last])) == id
 }
 
-// list finds the partitions. Like Kafka, it follows symlinks to partitions on other disks. It
-// leaves all other entries alone.
+// list finds the partitions.
 func (d *Dir) list() error {
-	entries, err := d.opts.FS.ReadDir(d.path)
-	if err != nil {
-		return err
-	}
-	d.checkpoints.Lock()
-	defer d.checkpoints.Unlock()
+	parts, others, err := d.readEntries()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, e := range entries {
-		d.addEntryLocked(e)
-	}
-	return nil
+	d.addListedLocked(parts, others)
+	return err
 }
 
-// addEntryLocked registers one directory entry. The caller holds checkpoints and mu.
-func (d *Dir) addEntryLocked(e fs.DirEntry) {
-	if layout.ReservedDir(e.Name()) || !vfs.IsDir(d.opts.FS, d.path, e) {
-		return
-	}
-	name, err := layout.ParseDir(e.Name())
-	info := PartitionInfo{Topic: name.Topic, Partition: name.Partition, Name: e.Name(), Err: err}
-	switch {
-	case err != nil:
-		info.State = PartitionUnknown
-	case name.State == layout.Live:
-		p := d.newPartition(topicPartition{name.Topic, name.Partition})
-		d.checkpoints.applyTo(p)
-		p.brokerClosed = d.wasClean
+func (d *Dir) addListedLocked(parts []*partition, others []PartitionInfo) {
+	for _, p := range parts {
 		d.mu.partitions[p.topicPartition] = p
 		d.countLocked(p.topic, 1)
-		return
-	case name.State == layout.Deleted:
-		info.State = PartitionDeleted
-		if !d.opts.ReadOnly {
-			d.maintenance.removals.AddDir(0, d.file(e.Name()))
-		}
-	case name.State == layout.Future:
-		info.State = PartitionFuture
-	default:
-		info.State = PartitionStray
 	}
-	d.mu.others = append(d.mu.others, info)
+	d.mu.others = others
+}
+
+// readEntries returns the live partitions and the other subdirectories. Like Kafka, it follows symlinks to
+// partitions on other disks. It queues the directories of deleted partitions for removal.
+func (d *Dir) readEntries() (parts []*partition, others []PartitionInfo, err error) {
+	entries, err := d.opts.FS.ReadDir(d.path)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range entries {
+		if layout.ReservedDir(e.Name()) || !vfs.IsDir(d.opts.FS, d.path, e) {
+			continue
+		}
+		name, err := layout.ParseDir(e.Name())
+		info := PartitionInfo{Topic: name.Topic, Partition: name.Partition, Name: e.Name(), Err: err}
+		switch {
+		case err != nil:
+			info.State = PartitionUnknown
+		case name.State == layout.Live:
+			parts = append(parts, d.foundPartition(topicPartition{name.Topic, name.Partition}))
+			continue
+		case name.State == layout.Deleted:
+			info.State = PartitionDeleted
+			if !d.opts.ReadOnly {
+				d.maintenance.removals.AddDir(0, d.file(e.Name()))
+			}
+		case name.State == layout.Future:
+			info.State = PartitionFuture
+		default:
+			info.State = PartitionStray
+		}
+		others = append(others, info)
+	}
+	return parts, others, nil
 }
 
 // Path returns the absolute path of the directory.
@@ -448,7 +462,7 @@ func (d *Dir) closeOnce() error {
 	if d.opts.ReadOnly {
 		return d.closed(errs)
 	}
-	errs = append(errs, d.journal.Close(), d.writeCheckpoints(), d.noteSettings())
+	errs = append(errs, d.journal.Close(), d.writeCheckpoints(), d.roster.RecordSettingsFiles())
 	if errors.Join(errs...) == nil && d.isSound() {
 		errs = append(errs, checkpoint.WriteCleanShutdown(d.opts.FS, d.file(layout.CleanShutdownName), d.brokerEpoch))
 	}

@@ -129,20 +129,14 @@ func (d *Dir) groupMoved(group, topic string, n int32, back bool) {
 	}
 }
 
-// holdsMoved wakes the writers that wait for room. After a move back it waits for a removal that is under way.
+// holdsMoved tells the partition's log that a group has moved, or has moved back.
 func (p *partition) holdsMoved(back bool) {
 	if back {
 		p.resets.Add(1)
 	}
-	l := p.log.Load()
-	if l == nil {
-		return
+	if l := p.log.Load(); l != nil {
+		l.holdsMoved(back)
 	}
-	if back {
-		l.maintain.Lock()
-		defer l.maintain.Unlock()
-	}
-	l.holds.Moved.Ring()
 }
 
 // awaitNewGroups follows a change of a topic's settings. It returns when every removal respects the topic's groups.

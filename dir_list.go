@@ -100,7 +100,7 @@ func (d *Dir) Leftovers() []PartitionInfo {
 // next checkpoints drop their lines, so that warning appears at one start only. It also logs a journal
 // that is kept for such partitions, at every start.
 func (d *Dir) warnOfMissingPartitions() error {
-	missing, err := d.absentPartitions()
+	missing, err := d.roster.Missing(namesOf(d.all()), d.metadata)
 	if err != nil {
 		return err
 	}
@@ -125,13 +125,13 @@ func (d *Dir) warnOfMissingPartitions() error {
 // condition ends when that partition opens or is deleted.
 func (d *Dir) missingPartition(p checkpoint.OffsetEntry, what string) condition.Condition {
 	tp, hadOthers := topicPartition{p.Topic, p.Partition}, d.hasTopic(p.Topic)
-	wasLost := d.isLost(tp)
+	wasLost := d.roster.IsLost(tp.name())
 	lasts := func() bool {
-		listed := d.remote.expected.Get(tp.String())
+		listed := d.roster.Get(tp.name())
 		deleted := wasLost && !listed.Exists() && listed.State != partitionlist.Lost
 		return !deleted && (!hadOthers || d.hasTopic(p.Topic))
 	}
-	if expected, err := d.partition(tp); err == nil { // see addAbsent
+	if expected, err := d.partition(tp); err == nil { // it is absent, not lost
 		lasts = func() bool { return expected.log.Load() == nil && expected.phase.Load() != phaseAbsent }
 	}
 	return condition.Condition{Cause: condition.MissingPartition, Subject: what + " " + tp.String(), Lasts: lasts}

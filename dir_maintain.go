@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/dir/checkpoints"
 	"github.com/seglog/seglog/internal/engine/upkeep"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -35,14 +36,14 @@ func (d *Dir) startMaintenance() {
 	tasks := []upkeep.Task{
 		{Name: "flush", At: m.flush.At, Step: d.flushDue},
 		upkeep.Every("high watermark checkpoint", d.opts.HighWatermarkCheckpointInterval, func() error {
-			return d.write(&d.checkpoints.high, highWatermark)
+			return d.writeCheckpoint(checkpoints.HighWatermark)
 		}),
-		upkeep.Every("list of settings files", d.opts.HighWatermarkCheckpointInterval, d.noteSettings),
+		upkeep.Every("list of settings files", d.opts.HighWatermarkCheckpointInterval, d.roster.RecordSettingsFiles),
 		upkeep.Every("recovery point checkpoint", d.opts.RecoveryCheckpointInterval, func() error {
-			return d.write(&d.checkpoints.recovery, recoveryPoint)
+			return d.writeCheckpoint(checkpoints.RecoveryPoint)
 		}),
 		upkeep.Every("log start checkpoint", d.opts.StartCheckpointInterval, func() error {
-			return errors.Join(d.write(&d.checkpoints.start, logStart), d.writeCleaned())
+			return errors.Join(d.writeCheckpoint(checkpoints.LogStart), d.writeCheckpoint(checkpoints.Cleaned))
 		}),
 		upkeep.Every("producer expiry", d.opts.ProducerExpirationCheckInterval, d.expireProducers),
 		upkeep.Every("late transactions", transactionCheckInterval, d.watchTransactions),

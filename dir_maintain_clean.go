@@ -164,7 +164,7 @@ func (d *Dir) cleanBriefly() {
 			others = append(others, p)
 		}
 	}
-	if hasRun || !appended || d.remote.expected.brokers {
+	if hasRun || !appended || d.roster.IsBrokers() {
 		return
 	}
 	began := time.Now()

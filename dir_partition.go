@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/dir/checkpoints"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -54,11 +55,8 @@ type partition struct {
 	// the repair that has taken the partition offline.
 	setAside atomic.Pointer[setAside]
 
-	// The fields `given` and highWatermark hold the checkpointed values from when the Dir was opened.
-	// Once the log has been opened, the log's own state supersedes them.
-	given         checkpoint.State
-	highWatermark int64 // -1 if there is none
-	brokerClosed  bool  // the last writer shut down cleanly; guarded by mu
+	checkpointed *checkpoints.Partition
+	brokerClosed bool // the last writer shut down cleanly; guarded by mu
 
 	rewinds rewound.Tracker
 
@@ -86,12 +84,8 @@ type setAside struct {
 	at  time.Time
 }
 
-// The phases of a partition, as a backup sees them.
-const (
-	phaseLive     int32 = iota
-	phaseDeleting       // the log is closed or closing, and its directory is still in place
-	phaseAbsent         // the directory is not created yet, or has been renamed for removal
-)
+// The phases of a partition, as a shipment sees them.
+const phaseLive, phaseDeleting, phaseAbsent = shipment.Live, shipment.Deleting, shipment.Absent
 
 // setPhase lets a backup capture the Dir without taking p.mu. A creation or deletion holds that lock
 // while it removes committed offsets, which under RemoteOptions.Sync waits for a shipment.
@@ -101,10 +95,17 @@ func (p *partition) setPhase(phase int32) {
 }
 
 func (d *Dir) newPartition(tp topicPartition) *partition {
-	return &partition{
-		topicPartition: tp, dir: d, path: d.file(tp.String()), serial: d.serial.Add(1),
-		given: checkpoint.State{RecoveryPoint: math.MaxInt64}, highWatermark: -1,
-	}
+	p := &partition{topicPartition: tp, dir: d, path: d.file(tp.String()), serial: d.serial.Add(1)}
+	p.checkpointed = checkpoints.NewPartition(tp.topic, tp.partition, p.checkpointedLog)
+	return p
+}
+
+// foundPartition returns a partition that is older than the Dir, with what the last writer has recorded of it.
+func (d *Dir) foundPartition(tp topicPartition) *partition {
+	p := d.newPartition(tp)
+	p.brokerClosed = d.wasClean
+	d.checkpoints.Fill(p.checkpointed)
+	return p
 }
 
 // Partition returns the log of a partition, or ErrNoPartition. The first call opens the log, and
@@ -166,7 +167,7 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {
 		return nil, aside.err
 	}
-	if err := p.checkExpected(); err != nil {
+	if err := p.dir.roster.Check(p.forRoster()); err != nil {
 		p.put(err)
 		return nil, err
 	}
@@ -180,36 +181,23 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 		return nil, err
 	}
 	p.adopt(l)
-	p.recordOpened()
+	if p.dir.roster.IsOutdated(p.name()) {
+		_ = p.dir.recordCreated([]*partition{p}, p.readTopicID()) // Close writes the entry too
+	}
 	p.dir.closeExcessFiles(true)
 	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
 	return l, nil
 }
 
-// adopt makes a reopened log the partition's log. It and openLog pass state from one Log to the next.
+// adopt makes a reopened log the partition's log. It, Log.succeed and openLog pass state from one Log to the next.
 // What must also outlive the process, such as a producer's recent batches, is in the log's files.
 func (p *partition) adopt(l *Log) {
-	if before, known := highWatermark(p); known && l.opts.Replicated && !l.opts.ReadOnly {
+	if before, known := p.checkpointed.HighWatermark(); known && l.opts.Replicated && !l.opts.ReadOnly {
 		// Restore the previous high watermark, as a broker does from its checkpoint.
 		l.SetHighWatermark(min(before, l.writes.End()))
 	}
 	if earlier := p.log.Load(); earlier != nil {
-		l.holds = earlier.holds
-		l.shipping.overtaken.Store(earlier.shipping.overtaken.Load())
-		l.append.Lock()
-		l.append.lastStamp = earlier.append.lastStamp
-		l.append.Unlock()
-		if l.writes.End() < earlier.writes.End() { // other records may get the offsets that callers wait for
-			earlier.life.resumes.Store(false)
-			p.rewinds.Note(l.writes.End())
-		}
-		earlier.settled.Lock()
-		l.settled.Lock()
-		l.shipping.ordered = min(earlier.shipping.ordered, l.writes.End())
-		l.settled.Unlock()
-		earlier.life.next.Store(l)
-		earlier.settled.Unlock()
-		earlier.arrivals.announce()
+		l.succeed(earlier)
 	}
 	p.setAside.Store(nil)
 	p.log.Store(l)
@@ -322,7 +310,11 @@ func (d *Dir) Revision() int64 {
 
 // openLog opens the partition's log, with the partition as its dirServices.
 func (p *partition) openLog(opts Options) (*Log, error) {
-	if err := p.rewindIfReturned(); err != nil {
+	returned, err := p.dir.roster.HasReturned(p.name())
+	if returned {
+		err = p.dir.ledger().RecordLoss(p.String(), 0)
+	}
+	if err != nil {
 		return nil, err
 	}
 	l := newLog(p.path, opts)
@@ -331,15 +323,15 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	p.dir.remote.attach(l)
 	l.files.Ships, l.files.Thorough = p.dir.remote.ships, p.dir.remote.backsUp
-	listed := p.dir.remote.expected.Get(p.String())
+	listed := p.dir.roster.Get(p.name())
 	l.tiers.replaces = listed.Unshipped()
-	l.files.Existed = !p.dir.remote.expected.copied && listed.Exists()
+	l.files.Existed = !p.dir.roster.IsCopied() && listed.Exists()
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {
 		l.sync.journal = j.Stream(p.path, func() error { return l.syncTo(l.writes.End()) })
 	}
-	l, err := l.open()
+	l, err = l.open()
 	if err != nil {
 		return nil, err
 	}
@@ -369,7 +361,7 @@ func (p *partition) onLog(closeFiles func(l *Log, flush bool)) func(flush bool) 
 func (p *partition) LogDirectory() string            { return p.dir.path }
 func (p *partition) DirectoryLock() io.Closer        { return p.dir.lock }
 func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
-func (p *partition) IsBrokers() bool                 { return p.dir.remote.expected.brokers }
+func (p *partition) IsBrokers() bool                 { return p.dir.roster.IsBrokers() }
 func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
 
@@ -396,10 +388,6 @@ func (p *partition) removeDeletedPartitions() error {
 }
 
 func (p *partition) brokerMetadata() *brokermeta.Metadata { return p.dir.metadata }
-
-func (p *partition) compacted() {
-	_ = p.dir.report("cleaner checkpoint", p.dir.writeCleaned())
-}
 
 func (p *partition) reportFailure(what string, err error) {
 	_ = p.dir.report(what, fmt.Errorf("partition %s: %w", p.topicPartition, err))

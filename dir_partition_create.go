@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/seglog/seglog/internal/dir/checkpoints"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -66,7 +67,7 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 	id := cmp.Or(opts, &CreateOptions{}).TopicID
 	if brokermeta.IsInternal(topic) {
 		d.reserve.Release()
-		id = cmp.Or(d.lostTopicID(topic), id) // or the lost directories would be refused when they are put back
+		id = cmp.Or(d.roster.LostTopicID(topic), id) // or the lost directories would be refused when they are put back
 	}
 	parts, err := d.register(topic, numbers, id)
 	if err == nil {
@@ -90,8 +91,8 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 		return nil
 	}, d.path)
 	recordErr := d.recordCreated(parts, id)
-	if recordErr == nil && d.remote.expected.brokers { // there the checkpoints tell a lost partition from a deleted one
-		recordErr = d.write(&d.checkpoints.high, highWatermark)
+	if recordErr == nil && d.roster.IsBrokers() { // there the checkpoints tell a lost partition from a deleted one
+		recordErr = d.writeCheckpoint(checkpoints.HighWatermark)
 	}
 	if err := failed.Load(); err != nil {
 		return nil, *err
@@ -144,7 +145,7 @@ func (d *Dir) clearNames(topic string, parts []*partition) error {
 			return err
 		}
 	}
-	if err := d.remote.expected.Flush(); err != nil { // the file may still have the ids of deleted partitions
+	if err := d.roster.Flush(); err != nil { // the file may still have the ids of deleted partitions
 		return err
 	}
 	// Old checkpoint lines would be applied to the new partitions after a crash.

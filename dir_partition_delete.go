@@ -14,7 +14,6 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/deletions"
 	"github.com/seglog/seglog/internal/files/layout"
-	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -65,7 +64,7 @@ func (d *Dir) delete(topic string, numbers []int32) error {
 	defer d.working.Done()
 	defer d.topics.Release(topic) // after the partitions are unlocked
 	d.reserve.Release()
-	d.pruneList()
+	d.roster.Prune()
 	for _, p := range parts {
 		p.lockOnline()
 		defer p.mu.Unlock()
@@ -86,6 +85,48 @@ func (d *Dir) delete(topic string, numbers []int32) error {
 	return d.deleteLocked(topic, parts)
 }
 
+// lostAmong returns the lost partitions that a deletion of the given partitions includes. The deletion of all that
+// the Dir has of a topic includes all its lost partitions.
+func (d *Dir) lostAmong(topic string, numbers []int32) (lost []int32) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	has := func(n int32) bool { return d.mu.partitions[topicPartition{topic, n}] != nil }
+	present := 0
+	for _, n := range numbers {
+		if has(n) {
+			present++
+		}
+	}
+	whole := present > 0 && present == d.mu.perTopic[topic]
+	for _, n := range d.roster.ListedAsLost(topic) {
+		if !has(n) && (whole || slices.Contains(numbers, n)) {
+			lost = append(lost, n)
+		}
+	}
+	return lost
+}
+
+// deleteLost records the deletion of lost partitions, and removes their committed offsets.
+func (d *Dir) deleteLost(topic string, numbers []int32) error {
+	if len(numbers) == 0 {
+		return nil
+	}
+	parts := make([]*partition, len(numbers))
+	for i, n := range numbers {
+		parts[i] = d.newPartition(topicPartition{topic, n})
+	}
+	undo, err := d.noteDeletion(topic, parts)
+	if err != nil {
+		return err
+	}
+	if _, err := d.roster.RecordDeleted(namesOf(parts)); err != nil {
+		undo(numbers)
+		return err
+	}
+	d.report(forgetOffsets, d.deletions.Deleted(topic, numbers))
+	return d.forget(parts)
+}
+
 func (d *Dir) deleteLocked(topic string, parts []*partition) error {
 	d.forEach(parts, func(p *partition) error {
 		if l := p.log.Load(); l != nil {
@@ -95,7 +136,7 @@ func (d *Dir) deleteLocked(topic string, parts []*partition) error {
 	})
 	var leftovers []PartitionInfo
 	kept := len(parts)
-	relist, err := d.recordDeleted(parts)
+	relist, err := d.roster.RecordDeleted(namesOf(parts))
 	undo := func([]int32) {}
 	if err == nil {
 		undo, err = d.noteDeletion(topic, parts)
@@ -108,7 +149,7 @@ func (d *Dir) deleteLocked(topic string, parts []*partition) error {
 			leftovers, kept = append(leftovers, leftover), kept-1
 		}
 	}
-	relist(parts[:kept])
+	relist(namesOf(parts[:kept]))
 	if len(leftovers) == 0 {
 		return err
 	}
@@ -156,11 +197,8 @@ func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []Parti
 // precede the removal of their renamed directories, after which those lines would show a loss.
 func (d *Dir) forgetDeleted() error {
 	var parts []*partition
-	for _, name := range d.remote.expected.Names(partitionlist.Deleted, partitionlist.Discarded, partitionlist.Gone) {
-		dir, err := layout.ParseDir(name)
-		if err == nil && !d.has(deletions.Partition{Topic: dir.Topic, N: dir.Partition}) {
-			parts = append(parts, d.newPartition(topicPartition{dir.Topic, dir.Partition}))
-		}
+	for _, name := range d.roster.Deleted() {
+		parts = append(parts, d.newPartition(topicPartition{name.Topic, name.N}))
 	}
 	if len(parts) == 0 {
 		return nil

@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-
-	"github.com/seglog/seglog/internal/engine/logfiles"
-	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
 // This file opens and refreshes a read-only Dir.
@@ -94,22 +91,18 @@ func (p *partition) deletedMeanwhile(err error) bool {
 // listAgain replaces the list of partitions, and returns the partitions that have been removed. A
 // partition that still exists keeps its *partition value.
 func (d *Dir) listAgain() ([]*partition, error) {
-	entries, err := d.opts.FS.ReadDir(d.path)
+	parts, others, err := d.readEntries()
 	if err != nil {
 		return nil, err
 	}
-	d.checkpoints.Lock() // open logs may reread the checkpoints concurrently
-	defer d.checkpoints.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.mu.partitions
 	clear(d.mu.perTopic)
 	clear(d.mu.perFolded)
 	d.mu.revision++
-	d.mu.partitions, d.mu.others, d.mu.sorted = map[topicPartition]*partition{}, nil, nil
-	for _, e := range entries {
-		d.addEntryLocked(e)
-	}
+	d.mu.partitions, d.mu.sorted = map[topicPartition]*partition{}, nil
+	d.addListedLocked(parts, others)
 	var gone []*partition
 	for tp, p := range before {
 		if d.mu.partitions[tp] != nil {
@@ -130,36 +123,4 @@ func (p *partition) forget() error {
 		return l.close()
 	}
 	return nil
-}
-
-// CheckpointState returns the partition's checkpointed offsets. A writable Dir owns the checkpoint
-// files, so it uses the values that it read in OpenDir. A read-only Dir rereads the files.
-func (p *partition) CheckpointState() checkpoint.State {
-	c := &p.dir.checkpoints
-	if !p.dir.opts.ReadOnly {
-		state := p.given
-		// Use the current FirstDirty, so that a log that is closed and reopened keeps the progress of
-		// compactions since OpenDir.
-		state.FirstDirty = c.firstDirty(p)
-		c.Lock()
-		defer c.Unlock()
-		if offset, ok := c.recovery.Find(p.topic, p.partition); ok { // a truncation may have lowered it
-			state.RecoveryPoint = min(state.RecoveryPoint, offset)
-		}
-		return state
-	}
-	c.Lock()
-	defer c.Unlock()
-	state := checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}
-	for _, f := range []*checkpoint.OffsetsFile{&c.recovery, &c.start, &c.cleaned} {
-		f.ReadAgain()
-	}
-	if offset, ok := c.recovery.Find(p.topic, p.partition); ok {
-		state.RecoveryPoint = offset
-	}
-	state.LogStartOffset, _ = c.start.Find(p.topic, p.partition)
-	if state != (checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}) {
-		state.FirstDirty, _ = c.cleaned.Find(p.topic, p.partition)
-	}
-	return state
 }

@@ -7,24 +7,25 @@ import (
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/dir/roster"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// This file starts and stops the shipping of a Dir, and reports its state.
+// This file starts and stops the shipping of a Dir, reports its state, and gives package shipment access to it.
 
 // dirShipping is a Dir's state for its remote store.
 type dirShipping struct {
 	link
-	source *dirSource  // nil unless the Dir ships
-	needs  tier.Origin // where the offloaded segments are, if there are any
+	source *shipment.DirSource // nil unless the Dir ships
+	needs  tier.Origin         // where the offloaded segments are, if there are any
 
-	expected expectations
-	ships    bool // the directory ships, or has shipped
-	backsUp  bool // the read-only Dir is opened for a backup
+	ships   bool // the directory ships, or has shipped
+	backsUp bool // the read-only Dir is opened for a backup
 }
 
 // linkStore refuses a directory with offloaded segments unless it has a store, and registers the directory
@@ -45,9 +46,9 @@ func (d *Dir) linkStore() error {
 	if err := d.checkBeforeClaim(); err != nil {
 		return err
 	}
-	r.source = newDirSource(d, backup.Continuous)
+	r.source = d.newSource(backup.Continuous)
 	if h := d.opts.heartbeat; h != nil {
-		r.source.top.Check = h.CheckFile
+		r.source.Top().Check = h.CheckFile
 	}
 	c := backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Sync: r.opts.Sync, Needs: r.needs, Tier: d.keepTiers, Heartbeat: d.opts.heartbeat}
 	err := r.claim(c, r.source, func(cause error) {
@@ -134,7 +135,7 @@ func (d *Dir) stopShipping() {
 	if d.remote.Shipper != nil {
 		d.remote.Stop(ErrClosed)
 		d.remote.CatchUp(d.prepareOffload)
-		_, _, _ = d.remote.source.newSelection(true).openAll(d.remote.source.present(), true) // finishShipping reports the same errors
+		d.remote.source.OpenAll()
 	}
 }
 
@@ -143,10 +144,10 @@ func (d *Dir) finishShipping() error {
 	if d.remote.Shipper == nil {
 		return nil
 	}
-	d.remote.source.closed = true
+	d.remote.source.SetClosed()
 	err := d.remote.finishShipping(d.hasUnshipped)
-	for p := range d.remote.source.reported {
-		if l := p.log.Load(); err == nil && l != nil {
+	for p := range d.remote.source.LeftOut() {
+		if l := p.(shippedPartition).log.Load(); err == nil && l != nil {
 			err = l.leftOut(l.writes.End())
 		}
 	}
@@ -172,7 +173,7 @@ func (d *Dir) hasUnshipped() bool {
 // and Log.Ship fails for them.
 func (d *Dir) Ship(ctx context.Context) error {
 	if d.remote.source != nil {
-		d.remote.source.top.Expire()
+		d.remote.source.Top().Expire()
 	}
 	return shipNow(ctx, d.remote.Shipper)
 }
@@ -189,8 +190,8 @@ func (d *Dir) RemoteStats() RemoteStats {
 	}
 	stats := remoteStats(r.opts.Store.String(), r.Shipper, r.cache, d.hasUnshipped())
 	if r.source != nil {
-		if skipped := r.source.skipped.Load(); skipped != nil {
-			stats.Err = errors.Join(stats.Err, *skipped)
+		if skipped := r.source.Skipped(); skipped != nil {
+			stats.Err = errors.Join(stats.Err, skipped)
 		}
 	}
 	for _, p := range d.all() {
@@ -206,4 +207,105 @@ func (d *Dir) RemoteStats() RemoteStats {
 		}
 	}
 	return stats
+}
+
+func (d *Dir) newSource(mode backup.Mode) *shipment.DirSource {
+	return shipment.NewDirSource(shippedDir{d}, shipment.DirConfig{
+		FS: d.opts.FS, Path: d.path, Mode: mode, Sync: d.opts.Remote.Sync, Lock: d.lock, Threads: d.opts.RecoveryThreads, Logger: d.logger(),
+	})
+}
+
+// shippedDir implements shipment.Dir.
+type shippedDir struct{ *Dir }
+
+func (d shippedDir) Changes() int64 { return d.Revision() + d.phaseChanges.Load() }
+
+func (d shippedDir) Partitions() []shipment.Partition {
+	all := d.all()
+	parts := make([]shipment.Partition, len(all))
+	for i, p := range all {
+		parts[i] = shippedPartition{p}
+	}
+	return parts
+}
+
+func (d shippedDir) OpenEach(parts []shipment.Partition, open func(shipment.Partition) error) error {
+	if h := d.opts.heartbeat; h != nil && h.Followed != nil { // no log needs recovery, but each fsyncs a new epoch
+		own := make([]*partition, len(parts))
+		for i, p := range parts {
+			own[i] = p.(shippedPartition).partition
+		}
+		return errors.Join(d.forEach(own, func(p *partition) error { return open(shippedPartition{p}) })...)
+	}
+	errs := make([]error, len(parts))
+	waiting.ForEach(d.opts.RecoveryThreads, len(parts), func(i int) { errs[i] = open(parts[i]) })
+	return errors.Join(errs...)
+}
+
+func (d shippedDir) DescribeAbsent(m *backup.Capture, continuous bool) {
+	d.roster.DescribeAbsent(m, continuous)
+}
+
+func (d shippedDir) RecordShipped(removed map[string]bool, shipped func(shipment.Partition) bool) {
+	d.roster.RecordShipped(removed, func(name roster.Name) bool {
+		d.mu.RLock() // Dir.partition would refuse after Close, which ships once more
+		p := d.mu.partitions[topicPartition{name.Topic, name.N}]
+		d.mu.RUnlock()
+		return p != nil && shipped(shippedPartition{p})
+	})
+}
+
+// shippedPartition implements shipment.Partition.
+type shippedPartition struct{ *partition }
+
+func (p shippedPartition) Name() (string, int32) { return p.topic, p.topicPartition.partition }
+func (p shippedPartition) Folder() string        { return filepath.Base(p.path) }
+func (p shippedPartition) TopicID() [16]byte     { return p.readTopicID() }
+func (p shippedPartition) Phase() shipment.Phase { return p.phase.Load() }
+func (p shippedPartition) TryOpen()              { p.openForMaintenance() }
+
+func (p shippedPartition) Log() shipment.Log {
+	if l := p.log.Load(); l != nil {
+		return shippedLog{l}
+	}
+	return nil
+}
+
+func (p shippedPartition) SetAside() error {
+	if aside := p.setAside.Load(); aside != nil {
+		return aside.err
+	}
+	return nil
+}
+
+func (p shippedPartition) Open() error {
+	if _, err := p.open(); !errors.Is(err, ErrNoPartition) {
+		return err
+	}
+	return nil
+}
+
+// Refuse reopens the log, which fetches what it lacks, or is refused too. A coordinator has the content of its
+// partitions in memory, so those wait for a restart.
+func (p shippedPartition) Refuse(refused shipment.Log, r *backup.RefusedError) {
+	l := refused.(shippedLog).Log
+	cause := l.noteRefusal(r)
+	if p.dir.begin() != nil {
+		return
+	}
+	go func() { // the holder of p.mu may be waiting for this shipment
+		defer p.dir.working.Done()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.gone || p.online != nil || p.log.Load() != l {
+			return
+		}
+		l.life.offline.Store(true)
+		_ = l.close() // the next open treats a failed close as a crash
+		if p.hasCoordinator() || r.Damage != nil {
+			p.put(cause)
+		} else {
+			_, _ = p.openLocked(p.dir.TopicOptions(p.topic)) // it reports its error
+		}
+	}()
 }

@@ -13,8 +13,6 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/segment"
-	"github.com/seglog/seglog/verify"
 )
 
 // This file has damage in an open Dir: taking a partition offline, scrubbing, and health problems.
@@ -56,7 +54,7 @@ func (d *Dir) beginWork(ctx context.Context) (_ context.Context, done func(), er
 }
 
 func (p *partition) hasCoordinator() bool {
-	return p.topic == brokermeta.OffsetsTopic || p.topic == brokermeta.TransactionsTopic || p.topic == brokermeta.ShareTopic
+	return brokermeta.HasCoordinator(p.topic)
 }
 
 // changes says which files of a partition some work may change.
@@ -316,14 +314,6 @@ func (p *partition) reportDamage(l *Log, damage *CorruptionError) {
 	}
 }
 
-// stillHas returns a function that reports whether l is open and has s, unchanged except for appends.
-func stillHas(l *Log, s *segment.Segment, generation int64) func() bool {
-	return func() bool {
-		v := l.view.Load()
-		return !l.closed() && v.Generation == generation && v.Set.Has(s)
-	}
-}
-
 // scrubbedLogs implements scrub.Logs.
 type scrubbedLogs struct{ *Dir }
 
@@ -346,40 +336,7 @@ func (d scrubbedLogs) Segment(name scrub.Partition, offset int64) (scrub.Segment
 	if l == nil {
 		return scrub.Segment{}, scrub.ErrUnavailable
 	}
-	// A replacement, truncation or removal holds this lock, so each file now has its usual name.
-	l.maintain.Lock()
-	v, flushed := l.view.Load(), l.files.StateNow().RecoveryPoint
-	l.maintain.Unlock()
-	if l.mayMaintain() != nil { // a failed log may have stopped in the middle of such a change
-		return scrub.Segment{}, scrub.ErrUnavailable
-	}
-	s, next := v.Set.Floor(offset), int64(-1)
-	if s == nil {
-		s = v.Set.First()
-	}
-	if after := v.Set.After(s.Base()); after != nil {
-		next = after.Base()
-	}
-	// Opening a segment rebuilds its malformed indexes, so those need no operator. The check reports any error.
-	if l.acquire(s) == nil {
-		s.Release()
-	}
-	size := func() (int64, error) {
-		l.append.Lock() // an append changes the size and the indexes in separate steps
-		defer l.append.Unlock()
-		return s.Size()
-	}
-	current, failed := stillHas(l, s, v.Generation), false
-	return scrub.Segment{
-		Segment: verify.Segment{Dir: l.files.Path, Base: s.Base(), Next: next, Flushed: next >= 0 && next <= flushed, Size: size},
-		Newest:  v.Set.Active.Base(),
-		Current: func() bool { return !failed && current() },
-		Settle: func() {
-			l.maintain.Lock()
-			defer l.maintain.Unlock()
-			failed = l.mayMaintain() != nil
-		},
-	}, nil
+	return l.segmentToScrub(offset)
 }
 
 // HealthProblem is a problem that was logged, and that needs an operator.

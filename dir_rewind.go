@@ -42,7 +42,7 @@ func (p *partition) hasCoordinators() bool {
 		if l := other.log.Load(); l != nil {
 			return l.writes.End() > 0
 		}
-		return !p.dir.wasClean || other.highWatermark != 0
+		return !p.dir.wasClean || other.checkpointed.CheckpointedHighWatermark() != 0
 	})
 }
 
@@ -110,7 +110,7 @@ func (d *Dir) rewindShareGroups(parts []*partition) error {
 	}
 	var rewinds []rewound.Rewind
 	for _, p := range parts {
-		if was := d.remote.expected.Get(p.String()); was.WasDeleted() && was.TopicID == p.readTopicID() {
+		if was := d.roster.Get(p.name()); was.WasDeleted() && was.TopicID == p.readTopicID() {
 			r := rewound.New(0)
 			r.Log = p.String()
 			r.Truncated = true

@@ -67,7 +67,7 @@ func (d *Dir) change(do func() error) error {
 	if err := do(); err != nil {
 		return err
 	}
-	_ = d.noteSettings() // the change is made; maintenance and Close try again
+	_ = d.roster.RecordSettingsFiles() // the change is made; maintenance and Close try again
 	return nil
 }
 
@@ -186,7 +186,7 @@ func (d *Dir) adoptSettings(given DirOptions) error {
 		err = d.topics.Save()
 	}
 	if err == nil && !d.opts.ReadOnly {
-		err = d.noteSettings()
+		err = d.roster.RecordSettingsFiles()
 	}
 	d.warnOfUnknownRetention()
 	if err != nil && d.opts.ReadOnly {
@@ -223,7 +223,7 @@ func (d *Dir) readBroker(kafka *topicconfig.Kafka, given Options) (err error) {
 	}
 	kafka.Metadata = d.metadata
 	for _, p := range d.all() {
-		kafka.Partitions = append(kafka.Partitions, topicconfig.Partition{Topic: p.topic, Path: p.path, Compacted: d.checkpoints.firstDirty(p) > 0})
+		kafka.Partitions = append(kafka.Partitions, topicconfig.Partition{Topic: p.topic, Path: p.path, Compacted: d.checkpoints.FirstDirty(p.checkpointed) > 0})
 	}
 	return nil
 }

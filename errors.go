@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/dir/roster"
 	"github.com/seglog/seglog/internal/engine/erasure"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/producerstate"
@@ -346,9 +347,6 @@ var (
 
 // These errors keep a partition offline until an operator acts, as a failed disk does in Kafka.
 var (
-	errAbsent      = errors.New("absent or empty, and was not deleted")
-	errOtherTopic  = errors.New("its directory belongs to another topic of this name")
-	errDiscarded   = errors.New("it was deleted while its directory was absent")
 	errCannotFetch = errors.New("files of the log are absent, and cannot be fetched")
 	errInDoubt     = errors.New("the log may have lost records")
 )
@@ -380,9 +378,9 @@ var kafkaErrors = []struct {
 	{ErrOffline, kafkaStorageError},
 	{ErrRemoteUnavailable, kafkaStorageError},
 	{ErrNeedsStore, kafkaStorageError},
-	{errAbsent, kafkaStorageError},
-	{errOtherTopic, kafkaStorageError},
-	{errDiscarded, kafkaStorageError},
+	{roster.ErrAbsent, kafkaStorageError},
+	{roster.ErrOtherTopic, kafkaStorageError},
+	{roster.ErrDiscarded, kafkaStorageError},
 	{errInDoubt, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/retention"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -47,7 +48,7 @@ import (
 type Log struct {
 	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append, settled. The lock of
 	// append.later is taken before append, and with none of the others. A truncation locks the partition's
-	// rewound.Tracker before all of these. captureAll holds the lock `settled` of many logs, and takes Dir.mu
+	// rewound.Tracker before all of these. A shipment holds the lock `settled` of many logs, and takes Dir.mu
 	// under them. notified.damage is held while Events.Damaged runs. Every other lock is a leaf: it is taken
 	// last, and no call is made while it is held. If a method's name ends in Locked, the caller must hold the
 	// append lock.
@@ -79,13 +80,13 @@ type Log struct {
 	notified  notifiedEvents   // events.go
 
 	reader       reading.Reader
-	source       *logSource // nil unless the log is standalone, writable and has a store
+	source       *standaloneShipping // nil unless the log is standalone, writable and has a store
 	rewriter     *rewrite.Rewriter
 	places       *segment.Places
-	recovery     Recovery // guarded by the append lock once the log is open
-	writerClosed bool     // read-only logs only: the writer closed the log; guarded by the append lock
-	storedID     int64    // read-only logs only: the id in the manifest file, or 0; guarded by the append lock
-	samples      []sample // read-only logs that were ever truncated; guarded by the maintain lock
+	recovery     Recovery          // guarded by the append lock once the log is open
+	writerClosed bool              // read-only logs only: the writer closed the log; guarded by the append lock
+	storedID     int64             // read-only logs only: the id in the manifest file, or 0; guarded by the append lock
+	samples      revisions.Samples // read-only logs only; guarded by the maintain lock
 }
 
 // appendLock is a mutex that can run a function at the end of each critical section.

@@ -546,3 +546,23 @@ func (l *Log) closedWell() bool {
 	state := l.files.StateNow()
 	return l.closed() && state.Clean != nil && !l.producers.closedWithoutSnapshot
 }
+
+// succeed gives a reopened log the state of the partition's earlier log, and the callers that wait on that log.
+func (l *Log) succeed(earlier *Log) {
+	l.holds = earlier.holds
+	l.shipping.overtaken.Store(earlier.shipping.overtaken.Load())
+	l.append.Lock()
+	l.append.lastStamp = earlier.append.lastStamp
+	l.append.Unlock()
+	if l.writes.End() < earlier.writes.End() { // other records may get the offsets that callers wait for
+		earlier.life.resumes.Store(false)
+		l.owner.tracker().Note(l.writes.End())
+	}
+	earlier.settled.Lock()
+	l.settled.Lock()
+	l.shipping.ordered = min(earlier.shipping.ordered, l.writes.End())
+	l.settled.Unlock()
+	earlier.life.next.Store(l)
+	earlier.settled.Unlock()
+	earlier.arrivals.announce()
+}

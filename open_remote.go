@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
@@ -106,51 +106,11 @@ func (k *link) finishShipping(unshipped func() bool) error {
 	return nil
 }
 
-// logSource implements backup.Live for one log.
-type logSource struct {
+// standaloneShipping is the connection of a standalone log to its store.
+type standaloneShipping struct {
 	*Log
-	link             // zero for a single backup
-	shut        bool // Close has closed the log
-	fingerprint captureFingerprint
-}
-
-func (s *logSource) Capture(full bool) (m backup.Capture, err error) {
-	continuous := s.Shipper != nil
-	if !continuous {
-		if err := s.mayMaintain(); err != nil {
-			return m, err
-		}
-	}
-	if refused := s.shipping.refused.Load(); refused != nil && continuous {
-		return m, *refused
-	} else if continuous {
-		m.Refused = func(r *backup.RefusedError) { _ = s.fail(s.noteRefusal(r)) }
-	} else if err := s.syncTo(s.writes.End()); err != nil { // or a power cut could leave the log behind its backup
-		return m, err
-	}
-	at, captures, err := captureAll([]*Log{s.Log}, func(int) bool { return s.shut }, nil)
-	if err != nil {
-		return m, err
-	}
-	c := &captures[0]
-	m.Time = at
-	if !full && c.captureFingerprint == s.fingerprint {
-		return m, nil
-	}
-	grown := !full && c.files == s.fingerprint.files
-	var meta checkpoint.PartitionMetadata
-	if !grown { // the error can be ignored, because the topic id is used only in object names
-		meta, _ = checkpoint.ReadPartitionMetadata(s.Log.opts.FS, filepath.Join(s.files.Path, layout.PartitionMetadataName))
-	}
-	c.continuous, c.independent = continuous, !continuous
-	folder, err := c.folder(".", meta.TopicID, grown)
-	m.Folders, m.Shipped = []backup.FolderCapture{folder}, func() {
-		s.fingerprint = c.captureFingerprint
-		if continuous {
-			c.shipped()
-		}
-	}
-	return m, err
+	link
+	captures *shipment.LogSource
 }
 
 // refuseChangeOfCopy keeps a program from writing to a partition that a standby would overwrite.
@@ -175,24 +135,25 @@ func (l *Log) claimStore(list *tier.List, offloads bool) error {
 	if l.owner != nil || l.opts.Remote.Store == nil {
 		return nil
 	}
-	s := &logSource{Log: l, link: newLink(l.opts.Remote, l.opts.FS, l.files.Path, false, l.logger())}
+	s := &standaloneShipping{Log: l, link: newLink(l.opts.Remote, l.opts.FS, l.files.Path, false, l.logger())}
+	s.captures = shipment.NewLogSource(shippedLog{l}, func(r *backup.RefusedError) { _ = l.fail(l.noteRefusal(r)) })
 	c := backup.Config{FS: l.opts.FS, Source: l.files.Path, Tier: func(ctx context.Context) { l.keepTiers(ctx, ".") }}
 	if offloads {
 		c.Needs = list.Origin
 	}
-	err := s.claim(c, s, func(error) { l.arrivals.announce() })
+	err := s.claim(c, s.captures, func(error) { l.arrivals.announce() })
 	s.attach(l)
 	l.source = s
 	return err
 }
 
 // closeStandalone closes a standalone log that ships, and ships its last point.
-func (s *logSource) closeStandalone() error {
+func (s *standaloneShipping) closeStandalone() error {
 	s.BeginClose()
 	s.Stop(ErrClosed)
 	s.CatchUp(s.prepareOffload)
 	err := s.closeOnce(func() error { return nil })
-	s.shut = true
+	s.captures.SetClosed()
 	err = errors.Join(err, s.finishShipping(s.hasUnshipped))
 	return errors.Join(err, s.files.Unlock())
 }

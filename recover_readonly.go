@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
@@ -162,7 +163,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 			err = errStale
 		}
 		if err == nil {
-			fresh.takeSamples()
+			fresh.samples = revisions.TakeSamples(revised{fresh})
 		}
 		if err == nil && producers {
 			err = fresh.knowProducersLocked()

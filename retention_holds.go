@@ -150,3 +150,12 @@ func (l *Log) awaitsHolds() bool {
 	}
 	return l.owner != nil || time.Since(l.tiers.opened) < standaloneHoldsDelay
 }
+
+// holdsMoved wakes the writers that wait for room. After a move back it waits for a removal that is under way.
+func (l *Log) holdsMoved(back bool) {
+	if back {
+		l.maintain.Lock()
+		defer l.maintain.Unlock()
+	}
+	l.holds.Moved.Ring()
+}

@@ -10,9 +10,11 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/keyindex"
+	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
+	"github.com/seglog/seglog/verify"
 )
 
 // SegmentInfo describes one segment.
@@ -292,4 +294,50 @@ func (l *Log) lockProducers() error {
 		}
 		return err
 	})
+}
+
+// segmentToScrub describes the segment with an offset, or the first one, for a check of its files.
+func (l *Log) segmentToScrub(offset int64) (scrub.Segment, error) {
+	// A replacement, truncation or removal holds this lock, so each file now has its usual name.
+	l.maintain.Lock()
+	v, flushed := l.view.Load(), l.files.StateNow().RecoveryPoint
+	l.maintain.Unlock()
+	if l.mayMaintain() != nil { // a failed log may have stopped in the middle of such a change
+		return scrub.Segment{}, scrub.ErrUnavailable
+	}
+	s, next := v.Set.Floor(offset), int64(-1)
+	if s == nil {
+		s = v.Set.First()
+	}
+	if after := v.Set.After(s.Base()); after != nil {
+		next = after.Base()
+	}
+	// Opening a segment rebuilds its malformed indexes, so those need no operator. The check reports any error.
+	if l.acquire(s) == nil {
+		s.Release()
+	}
+	size := func() (int64, error) {
+		l.append.Lock() // an append changes the size and the indexes in separate steps
+		defer l.append.Unlock()
+		return s.Size()
+	}
+	current, failed := stillHas(l, s, v.Generation), false
+	return scrub.Segment{
+		Segment: verify.Segment{Dir: l.files.Path, Base: s.Base(), Next: next, Flushed: next >= 0 && next <= flushed, Size: size},
+		Newest:  v.Set.Active.Base(),
+		Current: func() bool { return !failed && current() },
+		Settle: func() {
+			l.maintain.Lock()
+			defer l.maintain.Unlock()
+			failed = l.mayMaintain() != nil
+		},
+	}, nil
+}
+
+// stillHas returns a function that reports whether l is open and has s, unchanged except for appends.
+func stillHas(l *Log, s *segment.Segment, generation int64) func() bool {
+	return func() bool {
+		v := l.view.Load()
+		return !l.closed() && v.Generation == generation && v.Set.Has(s)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/backup"
+	"github.com/seglog/seglog/internal/store/shipment"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -152,7 +153,7 @@ func (l *Log) rebuildIndexes(ctx context.Context) error {
 	cache, list := l.tiers.cache, l.view.Load().Remote
 	for _, s := range cache.BadIndexes(list) {
 		// Only a local segment has a snapshot at its base offset, and the log needs no other.
-		producers, _ := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(s.Next)), maxSmallFile)
+		producers, _ := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(s.Next)), shipment.MaxSmallFile)
 		rebuilt, indexes, manifest, err := cache.Rebuild(ctx, list, s, producers, l.epochs.Entries())
 		if errors.Is(err, ErrCorrupt) { // the records are damaged too, which their readers report
 			cache.ForgetBadIndexes(s.Key)
@@ -323,7 +324,7 @@ func (l *Log) untiered(ctx context.Context, v *view) (ready []sealed, sources []
 		}
 		if bytes += size; size > 0 {
 			ready = append(ready, sealed{s, next.Base()})
-			sources = append(sources, captureFiles{log: l, view: v}.segmentSource(s, size))
+			sources = append(sources, shipment.SegmentSource(shippedLog{l}, v, s, size))
 		}
 	}
 	return ready, sources, nil
@@ -410,7 +411,7 @@ func (l *Log) snapshotAt(base int64) ([]byte, error) {
 	if !some {
 		return producerstate.Append(nil, nil), nil
 	}
-	if data, err := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(base)), maxSmallFile); err == nil {
+	if data, err := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(base)), shipment.MaxSmallFile); err == nil {
 		if _, err := producerstate.Parse(data); err == nil {
 			return data, nil
 		}

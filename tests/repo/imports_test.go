@@ -88,7 +88,7 @@ var allowedImports = map[string][]string{
 	"internal/engine/scrub":       {"internal/files/layout", "internal/vfs", "internal/base/waiting", "verify"},
 	"internal/store/standby":      {"fault", "internal/engine/logfiles", "internal/files/leaderepoch", "remote", "repair", "internal/store/backup", "internal/base/crc32c", "internal/files/producerstate", "internal/files/checkpoint", "internal/files/layout", "internal/files/resume", "internal/store/tier", "internal/vfs", "internal/base/waiting"},
 	"internal/engine/upkeep":      {"internal/files/layout", "internal/vfs"},
-	"": {"internal/base/hooks", "internal/base/bound", "internal/engine/rewound", "internal/store/standby", "internal/files/manifest", "internal/files/partitionlist", "internal/store/refetch", "internal/engine/condition", "internal/engine/scrub", "internal/store/tier", "internal/files/trace", "remote", "internal/engine/recovery", "internal/files/resume", "internal/engine/journal", "internal/engine/properties", "internal/engine/upkeep", "verify", "repair", "fault", "internal/engine/logfiles", "internal/engine/segmentset",
+	"": {"internal/dir/roster", "internal/dir/checkpoints", "internal/store/shipment", "internal/engine/revisions", "internal/base/hooks", "internal/base/bound", "internal/engine/rewound", "internal/store/standby", "internal/files/manifest", "internal/files/partitionlist", "internal/store/refetch", "internal/engine/condition", "internal/engine/scrub", "internal/store/tier", "internal/files/trace", "remote", "internal/engine/recovery", "internal/files/resume", "internal/engine/journal", "internal/engine/properties", "internal/engine/upkeep", "verify", "repair", "fault", "internal/engine/logfiles", "internal/engine/segmentset",
 		"internal/engine/handles", "internal/engine/topicconfig", "internal/files/topicfile", "internal/engine/keyindex", "internal/store/backup", "internal/engine/retention", "internal/engine/lookup", "internal/engine/reading", "internal/engine/replay", "internal/base/waiting",
 		"internal/files/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/files/layout", "internal/files/checkpoint",
 		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/erasure", "internal/engine/epochs", "internal/engine/linger", "internal/engine/durability"},
@@ -103,6 +103,11 @@ var allowedImports = map[string][]string{
 	"internal/engine/erasure": {"fault", "record", "segment", "internal/files/brokermeta", "internal/files/layout", "internal/store/tier", "internal/vfs"},
 	"internal/engine/linger":  {"internal/base/waiting", "record"},
 	"internal/engine/rewrite": {"internal/files/manifest", "internal/base/waiting", "compaction", "fault", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/engine/lookup", "internal/engine/segmentset", "internal/vfs"},
+
+	"internal/dir/roster":       {"internal/engine/journal", "internal/engine/scrub", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/partitionlist", "internal/store/backup", "internal/store/refetch", "internal/store/tier", "internal/vfs"},
+	"internal/dir/checkpoints":  {"internal/engine/logfiles", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
+	"internal/store/shipment":   {"fault", "internal/base/waiting", "internal/engine/condition", "internal/engine/epochs", "internal/engine/logfiles", "internal/engine/reading", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/store/backup", "internal/store/tier", "internal/vfs", "segment"},
+	"internal/engine/revisions": {"internal/engine/segmentset", "internal/files/manifest", "record", "segment"},
 
 	"server/access":           {"internal/vfs"},
 	"server/internal/auth":    {"server/access", "internal/broker/x500"},

@@ -113,6 +113,11 @@ func IsInternal(topic string) bool {
 	return slices.Contains([]string{MetadataTopic, OffsetsTopic, TransactionsTopic, ShareTopic, RemoteLogTopic}, topic)
 }
 
+// HasCoordinator reports whether a topic has the state of the coordinator of groups, transactions or share groups.
+func HasCoordinator(topic string) bool {
+	return topic == OffsetsTopic || topic == TransactionsTopic || topic == ShareTopic
+}
+
 // HadBroker reports whether a log directory holds a file that only Kafka writes.
 // meta.properties does not count, since a Dir with an Identity writes one too.
 func HadBroker(fsys vfs.FS, logDir string) bool {

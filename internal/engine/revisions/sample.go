@@ -1,18 +1,15 @@
-package seglog
+package revisions
 
 import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"math"
 	"slices"
 
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
-
-// This file tells from the records of a read-only log whether they were replaced.
 
 // sample has checksums of the record at an offset. A writer records a truncation before it changes the files. If a
 // reader opens the log in between, only a changed sample tells it later that it has seen the old records.
@@ -29,50 +26,55 @@ type sample struct {
 	first, count int64
 }
 
-// takeSamples samples the first offset that the latest truncation may have yet to remove, and the log's last offset.
-func (l *Log) takeSamples() {
-	first := max(l.files.Manifest().Cuts.Last().Offset, l.set().First().Base())
-	last := l.writes.End() - 1
-	if l.files.Manifest().Truncations == 0 {
+// Samples are what a read-only log remembers of its records from one refresh to the next, in the order of their offsets.
+type Samples []sample
+
+// TakeSamples samples the first offset that the latest truncation may have yet to remove, and the log's last offset.
+func TakeSamples(l Log) (samples Samples) {
+	_, m := l.Stored()
+	first := max(m.Cuts.Last().Offset, l.LocalSegments().First().Base())
+	last := l.End() - 1
+	if m.Truncations == 0 {
 		first = last
 	}
 	for _, offset := range slices.Compact([]int64{min(first, last), last}) {
-		if s, ok := l.sampleAt(offset, 0); ok {
-			l.samples = append(l.samples, s)
+		if s, ok := sampleAt(l, offset, 0); ok {
+			samples = append(samples, s)
 		}
 	}
+	return samples
 }
 
-// compareSamples returns the offset of the first sample that differs from l's records, or math.MaxInt64. The result
+// compare returns the offset of the first sample that differs from l's records, or Unchanged. The result
 // `confirmed` is the offset of the last sample before it that l still has, or -1.
-func (l *Log) compareSamples(samples ...sample) (changed, confirmed int64) {
+func (s Samples) compare(l Log) (changed, confirmed int64) {
 	confirmed = -1
-	for _, was := range samples {
-		now, found := l.sampleAt(was.offset, was.first)
+	for _, was := range s {
+		now, found := sampleAt(l, was.offset, was.first)
 		switch {
 		case !found:
 		case was.count == 0 && (was.batch == now.batch || was.batch == now.record):
 			confirmed = was.offset
-		case was.count == 0 && l.mayBeRewritten(was.offset):
+		case was.count == 0 && mayBeRewritten(l, was.offset):
 		case was.count == 0, was.record != now.record, was.count == now.count && was.batch != now.batch:
 			return was.offset, confirmed
 		default:
 			confirmed = was.offset
 		}
 	}
-	return math.MaxInt64, confirmed
+	return Unchanged, confirmed
 }
 
 // mayBeRewritten reports whether compaction, packing or a repair has ever changed the segment with an offset.
-func (l *Log) mayBeRewritten(offset int64) bool {
-	m := l.files.Manifest()
+func mayBeRewritten(l Log, offset int64) bool {
+	_, m := l.Stored()
 	covers := func(r manifest.Range) bool { return r.First <= offset && offset < r.Next }
 	return slices.ContainsFunc(m.Ranges(manifest.Rewritten), covers) || slices.ContainsFunc(m.Ranges(manifest.Lost), covers)
 }
 
 // sampleAt leaves out the records below the offset `from`. It fails if no record with the offset can be read.
-func (l *Log) sampleAt(offset, from int64) (_ sample, ok bool) {
-	set := l.set()
+func sampleAt(l Log, offset, from int64) (_ sample, ok bool) {
+	set := l.LocalSegments()
 	if offset < set.First().Base() {
 		return sample{}, false
 	}

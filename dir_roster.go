@@ -1,0 +1,166 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/seglog/seglog/internal/dir/roster"
+	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/store/backup"
+)
+
+// This file connects a Dir to its roster, which decides which partitions must exist.
+
+// OfflinePartitions returns the partitions that OpenDir would keep offline because their directories are absent,
+// empty, of another topic, or back after a deletion. The keys are names such as "orders-0", and the values say
+// what to do. It changes no file and asks no store. A nil fsys is the operating system's.
+func OfflinePartitions(dir string, fsys FS) (map[string]error, error) {
+	d, err := OpenDir(dir, DirOptions{ReadOnly: true, FS: fsys, LookupBytes: -1, opensNoLog: true})
+	if err != nil {
+		return nil, err
+	}
+	offline, err := d.dropOffline()
+	return offline, errors.Join(err, d.Close())
+}
+
+// LostPartitions returns the sorted numbers of a topic's partitions that Partitions omits because their directories
+// are absent, although nobody has deleted them. DeletePartitions accepts them.
+func (d *Dir) LostPartitions(topic string) (lost []int32) { return d.roster.Lost(topic) }
+
+// loadRoster compares the listed directory with seglog.partitions and with the remote store.
+func (d *Dir) loadRoster() error {
+	found := roster.Found{Leftovers: map[roster.Name]string{}, Brokers: d.isBrokers(), Ships: d.remote.opts.ships(), Logger: d.logger()}
+	if d.remote.Shipper != nil {
+		found.Store = d.remote.Shipper
+	}
+	if o := d.opts.Remote; o.Store != nil {
+		reader := backup.NewReader(o.Store, o.Timeout)
+		found.Reader = &reader
+	}
+	for _, l := range d.Leftovers() {
+		if l.State == PartitionDeleted {
+			found.Leftovers[roster.Name{Topic: l.Topic, N: l.Partition}] = l.Name
+		}
+	}
+	parts := d.all()
+	for _, p := range parts {
+		listed := p.forRoster()
+		listed.TopicID = p.readTopicID()
+		found.Partitions = append(found.Partitions, listed)
+	}
+	if err := d.roster.Load(found); err != nil {
+		return err
+	}
+	for i, judged := range found.Partitions {
+		parts[i].discarded = judged.Discarded
+		if id := judged.TopicID; id != [16]byte{} {
+			parts[i].topicID.Store(&id)
+		}
+	}
+	return nil
+}
+
+// dropOffline takes the partitions that a writer would keep offline out of a read-only Dir, and returns the reasons.
+func (d *Dir) dropOffline() (map[string]error, error) {
+	if err := d.loadRoster(); err != nil {
+		return nil, err
+	}
+	offline := map[string]error{}
+	for _, p := range d.all() {
+		if err := d.roster.Check(p.forRoster()); roster.IsRefusal(err) {
+			offline[p.String()] = err
+			d.drop(p)
+		}
+	}
+	return offline, d.roster.RecordLost(slices.Collect(maps.Keys(offline)))
+}
+
+// noPartition returns the error for a partition that the Dir does not have.
+func (d *Dir) noPartition(tp topicPartition) error {
+	if !d.roster.IsLost(tp.name()) {
+		return ErrNoPartition
+	}
+	return fmt.Errorf("%w: its directory is %w; put it back and restart, or create it again to give up its records",
+		ErrNoPartition, partitionlist.ErrLost)
+}
+
+// recordCreated lists those of the new partitions that have been opened.
+func (d *Dir) recordCreated(parts []*partition, id [16]byte) error {
+	opened := slices.DeleteFunc(slices.Clone(parts), func(p *partition) bool { return p.phase.Load() != phaseLive || p.log.Load() == nil })
+	return d.roster.RecordCreated(namesOf(opened), id)
+}
+
+func (tp topicPartition) name() roster.Name { return roster.Name{Topic: tp.topic, N: tp.partition} }
+
+func namesOf(parts []*partition) []roster.Name {
+	names := make([]roster.Name, len(parts))
+	for i, p := range parts {
+		names[i] = p.name()
+	}
+	return names
+}
+
+func (p *partition) forRoster() roster.Partition {
+	return roster.Partition{Name: p.name(), HighWatermark: p.checkpointed.CheckpointedHighWatermark(), Discarded: p.discarded}
+}
+
+func (p *partition) wasLost() bool { return p.dir.roster.IsLost(p.name()) }
+
+// rosterDir implements roster.Dir.
+type rosterDir struct{ *Dir }
+
+func (d rosterDir) Has(name roster.Name) bool {
+	_, err := d.partition(topicPartition{name.Topic, name.N})
+	return err == nil
+}
+
+func (d rosterDir) IsLive(name roster.Name) bool {
+	p, err := d.partition(topicPartition{name.Topic, name.N})
+	return err == nil && p.phase.Load() == phaseLive
+}
+
+func (d rosterDir) Count() (partitions int, doubtful bool) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return len(d.mu.partitions), d.mu.doubtful
+}
+
+func (d rosterDir) AddAbsent(name roster.Name, topicID [16]byte, cause error) bool {
+	p := d.foundPartition(topicPartition{name.Topic, name.N})
+	if topicID != [16]byte{} {
+		p.topicID.Store(&topicID)
+	}
+	if d.add(p, false) != nil {
+		return false
+	}
+	p.put(cause)
+	return true
+}
+
+func (d rosterDir) ShareKeys() iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for _, p := range d.all() {
+			if p.topic != brokermeta.ShareTopic {
+				continue
+			}
+			l, err := p.open()
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for r, err := range l.Records(d.running, FromStart, &IterOptions{Isolation: ReadLogEnd}) {
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				if !yield(r.Key, nil) {
+					return
+				}
+			}
+		}
+	}
+}

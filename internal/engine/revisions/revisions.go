@@ -1,0 +1,137 @@
+// Package revisions tells whether another process has replaced the records of a read-only log, and from which offset.
+// Records are replaced after a truncation, after a loss, and when the log is deleted or an older copy is put back.
+//
+// There are three kinds of evidence. The manifest has an id and a record of each truncation. A leader epoch begins
+// where the log ended after a truncation. And samples, which are checksums of single records, show the changes that
+// nobody has recorded.
+//
+//   - Within a process, [Samples.FindCut] compares a log with its reopened files at each refresh.
+//   - Across restarts, a reader stores the text of [Of] with its position, and passes it to [ReplacedSince].
+//
+// The text is a list of decimal numbers, separated by spaces: the manifest's id, its count of truncations, and of the
+// last record read its offset (or -1), its batch checksum and its leader epoch. Since 0.8.0, three more follow unless
+// that offset is below 1: the record's own checksum, and the first offset and number of the records that the batch
+// checksum covers. Readers store this text, so later releases must accept it.
+package revisions
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/manifest"
+)
+
+// Unchanged is the offset that means that no record was replaced.
+const Unchanged = math.MaxInt64
+
+// Log is a read-only log.
+type Log interface {
+	// Stored returns the manifest, and the id in its file. The id is 0 if there is no valid file.
+	Stored() (id int64, m *manifest.Manifest)
+	// Truncations returns the number of the recorded truncations that the segments reflect.
+	Truncations() int64
+	LocalSegments() *segmentset.Set
+	Start() int64
+	End() int64
+	LeaderEpochAt(offset int64) int32
+	// EndOfEpoch returns where the highest leader epoch up to the given one ends.
+	EndOfEpoch(epoch int32) (end int64, found bool)
+}
+
+const revisionFormat, sampleFormat = "%d %d %d %d %d", " %d %d %d"
+
+// Of returns a text that identifies a log and its records below a position.
+func Of(l Log, position int64) string {
+	id, m := l.Stored()
+	last, ok := sampleAt(l, position-1, 0)
+	if !ok {
+		last.offset = -1
+	}
+	text := fmt.Sprintf(revisionFormat, id, m.Truncations, last.offset, last.batch, l.LeaderEpochAt(position-1))
+	if last.offset > 0 { // at the offset 0, the batch checksum covers only that record
+		text += fmt.Sprintf(sampleFormat, last.record, last.first, last.count)
+	}
+	return text
+}
+
+// ReplacedSince returns the offset from which a log may have other records than it had at a revision, and whether it
+// was deleted and created again. The offset is the log start if nothing shows where the change begins. It is Unchanged
+// if nothing was replaced, or if the text is no revision.
+func ReplacedSince(l Log, text string) (offset int64, recreated bool) {
+	var id, truncations int64
+	var last sample
+	var epoch int32
+	fields, _ := fmt.Sscanf(text, revisionFormat+sampleFormat,
+		&id, &truncations, &last.offset, &last.batch, &epoch, &last.record, &last.first, &last.count)
+	if fields < 5 {
+		return Unchanged, false
+	}
+	if last.offset == 0 {
+		last.record, last.count = last.batch, 1
+	}
+	if replaces(l, id) {
+		return l.Start(), true
+	}
+	changed, confirmed := Samples{last}.compare(l)
+	offset = cutAfter(l, truncations, confirmed >= 0 && l.LeaderEpochAt(confirmed) == epoch)
+	if changed < offset { // a loss, an older copy, or a broker's truncation
+		offset = 0
+		if end, found := l.EndOfEpoch(epoch); found && end <= last.offset {
+			offset = end
+		}
+	}
+	return max(offset, l.Start()), false
+}
+
+// Reopened is a log as its files are now.
+type Reopened struct {
+	Log
+	// Cut is the offset of a truncation that the log end or a new leader epoch shows. Without one, it is at or after
+	// the old log end.
+	Cut int64
+}
+
+// FindCut returns the lowest offset from which the files have other records than the log `old`, whose samples s are.
+// It leaves out what Reopened.Cut shows. It calls reopen once or twice, and its result holds for the last call.
+func (s Samples) FindCut(old Log, reopen func() (Reopened, error)) (int64, error) {
+	fresh, err := reopen()
+	if err != nil {
+		return 0, err
+	}
+	seen := old.Truncations()
+	changed, confirmed := s.compare(fresh)
+	recorded := func() int64 { return cutAfter(fresh, seen, confirmed == old.End()-1) }
+	if changed < recorded() {
+		// The cause may be a truncation that began after fresh read the manifest.
+		fresh, err = reopen()
+		if err != nil {
+			return 0, err
+		}
+		if changed < min(recorded(), fresh.Cut) { // or one that was recorded, but not finished, when old was opened
+			seen = max(seen-1, 0)
+		}
+	}
+	start := min(old.Start(), fresh.Start())
+	unexplained := changed < min(recorded(), fresh.Cut) // a loss, or an older copy
+	if oldID, _ := old.Stored(); unexplained || replaces(fresh, oldID) {
+		return start, nil
+	}
+	return max(recorded(), start), nil // a full truncation is recorded with the offset 0
+}
+
+// replaces reports whether l was created in the place of the log with this manifest id.
+func replaces(l Log, id int64) bool {
+	own, m := l.Stored()
+	return id != 0 && own != 0 && id != own && !m.Rebuilt
+}
+
+// cutAfter returns the lowest offset of the truncations after the first n, or Unchanged. If a sample has confirmed
+// the last record that was read, the truncations whose offsets are lost do not count.
+func cutAfter(l Log, n int64, confirmed bool) int64 {
+	_, m := l.Stored()
+	if confirmed {
+		n = max(n, m.Inexact)
+	}
+	return m.Cuts.Since(n)
+}
