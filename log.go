@@ -44,7 +44,7 @@ import (
 //     [Log.Transactions], [Log.Tiers], [Log.RemoteStats].
 //
 // These methods are hooks for the coordinators of groups and transactions, and for the server. An
-// application rarely needs them: [Log.SharesSync], [Log.SyncLocal], [Log.OrderShipment].
+// application rarely needs them: [Log.SharesSync], [Log.SyncLocal], [Log.OrderShipment], [Log.Invalidations].
 type Log struct {
 	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append, settled. The lock of
 	// append.later is taken before append, and with none of the others. A truncation locks the partition's

@@ -276,7 +276,7 @@ func (k *KeyTable) follow(ctx context.Context) error {
 			k.newest.Clear()
 			k.generation, k.next = generation, 0
 		}
-		lowerings := l.lowerings()
+		lowerings := l.Invalidations().Lowerings()
 		from, to := max(k.next, l.logStart()), l.lastStable()
 		if from >= to {
 			return to, nil
@@ -288,7 +288,7 @@ func (k *KeyTable) follow(ctx context.Context) error {
 			k.newest.Add(r.Key, r.Offset)
 			k.next = r.Offset + 1
 		}
-		if l.lastStable() >= to && l.lowerings() == lowerings { // otherwise the iteration may have ended early
+		if l.lastStable() >= to && l.Invalidations().Lowerings() == lowerings { // otherwise the iteration may have ended early
 			k.next = max(k.next, to)
 		}
 		return to, nil

@@ -32,7 +32,7 @@ type visible struct {
 
 	lastFileSet atomic.Pointer[fileSet] // read-only logs only; see refreshIfChanged
 
-	copying waiting.Pending // see delayErasures
+	copying waiting.Pending // see reading.Invalidations.DelayErasures
 
 	// erasureWatch is for read-only logs only; see read_erased.go.
 	erasureWatch struct {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/segment"
 )
@@ -57,16 +56,16 @@ func (l *Log) refreshAfterErasure() error {
 	return nil
 }
 
-func init() {
-	hooks.LogErasures = (*Log).erasures
-	hooks.LogHasErased = (*Log).hasErased
-	hooks.LogDelayErasures = (*Log).delayErasures
-}
+// Invalidations is a hook for consumers, which keep records in memory. An application does not need it, and its result
+// may change in any release.
+func (l *Log) Invalidations() reading.Invalidations { return invalidations{l} }
 
-// erasures returns a value that Erase changes after it has removed records, and before it returns. Take it before a
-// read. As long as it stays the same, no finished erasure has removed a record of that read. It is 0 if the log has
-// never had an erasure.
-func (l *Log) erasures() int64 {
+// invalidations implements reading.Invalidations, which has the comments of its methods.
+type invalidations struct{ *Log }
+
+func (l invalidations) Lowerings() int64 { return l.lowered.Load() + l.generation() }
+
+func (l invalidations) Erasures() int64 {
 	if !l.opts.ReadOnly {
 		return l.files.LastState().Erasures
 	}
@@ -76,15 +75,12 @@ func (l *Log) erasures() int64 {
 	return l.erasureWatch.seen.Load()
 }
 
-// hasErased reports whether offset, which once had a record, is a gap that only an erasure explains.
-func (l *Log) hasErased(offset int64) bool {
-	if l.erasures() == 0 || l.settings().CleanupPolicy.Compacts() || offset < l.files.LastState().FirstDirty {
+func (l invalidations) HasErased(offset int64) bool {
+	if l.Erasures() == 0 || l.settings().CleanupPolicy.Compacts() || offset < l.files.LastState().FirstDirty {
 		return false
 	}
 	_, err := l.Get(offset)
 	return errors.Is(err, ErrNoRecord)
 }
 
-// delayErasures keeps Erase from returning until `end` is called. A caller that copies records to another log calls it
-// first, and then reads the records or checks that they still exist. No copy is then written after their erasure.
-func (l *Log) delayErasures() (end func()) { return l.copying.Begin() }
+func (l invalidations) DelayErasures() (end func()) { return l.copying.Begin() }

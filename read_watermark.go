@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/segment"
@@ -92,13 +91,6 @@ func (l *Log) replayUnreplicatedLocked(segments []*segment.Segment, from int64) 
 	l.producers.AdoptUnreplicated(m)
 	return nil
 }
-
-func init() { hooks.LogLowerings = (*Log).lowerings }
-
-// lowerings counts the truncations, and the times that the high watermark was lowered. Either can end an iteration
-// early without an error. An iteration has reached an offset if the read limit is still at or above that offset
-// afterwards, and if the count, taken after that check, is the same as before the limit was first read.
-func (l *Log) lowerings() int64 { return l.lowered.Load() + l.generation() }
 
 // LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
 // high watermark and the first offset of the oldest unfinished transaction. A transaction is

@@ -6,23 +6,15 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/offsetslog"
 )
 
 // This file keeps records that are in memory from being delivered or copied after seglog.Log.Erase has removed them.
 
-// These are private methods of seglog.Log, where they have their comments.
-var (
-	erasures      = hooks.LogErasures.(func(*seglog.Log) int64)
-	hasErased     = hooks.LogHasErased.(func(l *seglog.Log, offset int64) bool)
-	delayErasures = hooks.LogDelayErasures.(func(*seglog.Log) (end func()))
-)
-
 // errErased makes ExactlyOnce read its input again.
 var errErased = fmt.Errorf("%w: a record of the input was erased", ErrStale)
 
-// origin is the log from which records were read, and the result of `erasures` before that read.
+// origin is the log from which records were read, and the result of Invalidations.Erasures before that read.
 type origin struct {
 	log      *seglog.Log
 	erasures int64
@@ -30,11 +22,11 @@ type origin struct {
 
 // erasedSince reports whether the partition has had an erasure since the read. It may have another Log by now.
 func (c *Consumer) erasedSince(tp offsetslog.TopicPartition, o origin) bool {
-	if erasures(o.log) != o.erasures {
+	if o.log.Invalidations().Erasures() != o.erasures {
 		return true
 	}
 	log, err := c.dir.Partition(tp.Topic, tp.Partition)
-	return err == nil && log != o.log && erasures(log) != o.erasures
+	return err == nil && log != o.log && log.Invalidations().Erasures() != o.erasures
 }
 
 // isErased reports whether a record that was read has left its log, and the log has had an erasure since. If the record
@@ -79,7 +71,7 @@ func (c *Consumer) delayErasuresOf(partitions ...offsetslog.TopicPartition) (end
 	var ends []func()
 	for _, tp := range partitions {
 		if log, err := c.dir.Partition(tp.Topic, tp.Partition); err == nil { // otherwise no erasure can run
-			ends = append(ends, delayErasures(log))
+			ends = append(ends, log.Invalidations().DelayErasures())
 		}
 	}
 	return func() {

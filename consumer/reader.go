@@ -7,12 +7,8 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/record"
 )
-
-// lowerings is a private method of seglog.Log, where it has its comment.
-var lowerings = hooks.LogLowerings.(func(*seglog.Log) int64)
 
 // reader goes through the batches of a log and keeps its place between polls. One
 // goroutine at a time may use it.
@@ -75,10 +71,10 @@ func (r *reader) close() {
 func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 	var room []byte
 	r.epochs = r.epochs[:0]
-	if lowerings(r.log) != r.lowerings { // the current batch may be above the read limit now
+	if r.log.Invalidations().Lowerings() != r.lowerings { // the current batch may be above the read limit now
 		r.close()
 	}
-	if now := erasures(r.log); now != r.erasures { // the current batch may have erased records
+	if now := r.log.Invalidations().Erasures(); now != r.erasures { // the current batch may have erased records
 		r.close()
 		r.erasures = now
 	}
@@ -145,7 +141,7 @@ func (r *reader) load() (bool, error) {
 		if divergent, cut := truncated(r.log, r.place); cut {
 			return false, &seglog.TruncationError{Offset: r.position, TruncatedTo: divergent, End: r.log.Offsets().End}
 		}
-		r.lowerings = lowerings(r.log)
+		r.lowerings = r.log.Invalidations().Lowerings()
 		r.stable = r.end()
 		if r.isolation != seglog.ReadCommitted || r.stable >= r.log.HighWatermark() {
 			r.stable = 0
@@ -203,7 +199,7 @@ func (r *reader) pass(b record.Batch) {
 // iteration yields nothing for them. It also yields nothing above a read limit that was lowered while it ran, and those
 // records must not be passed.
 func (r *reader) passToStable() {
-	if r.position >= r.stable || r.end() < r.stable || lowerings(r.log) != r.lowerings {
+	if r.position >= r.stable || r.end() < r.stable || r.log.Invalidations().Lowerings() != r.lowerings {
 		return
 	}
 	r.position = r.stable

@@ -1,6 +1,6 @@
 package record
 
-import "github.com/seglog/seglog/internal/base/hooks"
+import "github.com/seglog/seglog/internal/base/fastpath"
 
 // short is the fast path of nextV2 for a typical record: under 8 KiB, with varints of at most two
 // bytes. It decodes everything but headers without a function call, which halves the time. For any
@@ -72,12 +72,13 @@ func (it *Iterator) short(rec *Record) bool {
 	return true
 }
 
-func init() { hooks.IteratorFill = (*Iterator).fillRecords }
+// FastPaths is for seglog's engine. An application does not need it, and its result may change in any release.
+func (it *Iterator) FastPaths() fastpath.Iterator[Record] { return fastIterator{it} }
 
-// fillRecords is a fast path of Next, for a caller that holds many records. It decodes the next records into dst, and returns
-// their number. It stops before any record that is left to Next: the last of the batch, one with headers, one whose
-// offset does not rise or is outside [from, to), and any unusual one. The result of Record is invalid afterwards.
-func (it *Iterator) fillRecords(dst []Record, from, to int64) int {
+// fastIterator implements fastpath.Iterator, which has the comment of its method.
+type fastIterator struct{ *Iterator }
+
+func (it fastIterator) Fill(dst []Record, from, to int64) int {
 	if it.index == it.count || it.large || it.batch.legacy() {
 		return 0
 	}

@@ -3,19 +3,17 @@ package segment
 import (
 	"fmt"
 
-	"github.com/seglog/seglog/internal/base/hooks"
+	"github.com/seglog/seglog/internal/base/fastpath"
 	"github.com/seglog/seglog/record"
 )
 
-func init() {
-	hooks.ScannerCount = (*Scanner).countRecords
-	hooks.ScannerCountHeld = (*Scanner).countHeld
-}
+// FastPaths is for seglog's engine. An application does not need it, and its result may change in any release.
+func (c *Scanner) FastPaths() fastpath.Scanner { return fastScanner{c} }
 
-// countHeld is the fast path of countRecords. It passes the buffered batches that end below the offset `to`, and returns
-// the number of their records. It takes only batches outside of transactions that have a record at each offset, and
-// whose offsets the next header continues.
-func (c *Scanner) countHeld(to int64) (n int64) {
+// fastScanner implements fastpath.Scanner, which has the comments of its methods.
+type fastScanner struct{ *Scanner }
+
+func (c fastScanner) CountHeld(to int64) (n int64) {
 	if c.seen || c.suspect != 0 || c.pos < c.start {
 		return 0
 	}
@@ -43,12 +41,7 @@ func (c *Scanner) countHeld(to int64) (n int64) {
 	return n
 }
 
-// countRecords returns the number of records in the current batch, and whether they are control records. The number is -1 for
-// a legacy wrapper.
-//
-// It reads only the header of a batch of magic 2 if the batch's offsets confirm the number, or if the batch is large.
-// Otherwise it verifies the checksum.
-func (c *Scanner) countRecords() (n int64, control bool, _ error) {
+func (c fastScanner) Count() (n int64, control bool, _ error) {
 	h, err := c.Header()
 	if err != nil {
 		return 0, false, err

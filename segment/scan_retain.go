@@ -1,18 +1,9 @@
 package segment
 
-import (
-	"github.com/seglog/seglog/internal/base/hooks"
-	"github.com/seglog/seglog/record"
-)
+import "github.com/seglog/seglog/record"
 
 // This file has the buffers of a Scanner. Batches can only be found forwards, so a reader that goes backwards scans one
 // range at a time, and needs all batches of that range at once.
-
-func init() {
-	hooks.ScannerRetain = (*Scanner).retain
-	hooks.ScannerRetains = (*Scanner).retains
-	hooks.ScannerEndRetain = (*Scanner).endRetain
-}
 
 // buffers is the memory that a Scanner reads into. Reset keeps it.
 type buffers struct {
@@ -41,18 +32,12 @@ func (b *buffers) retained(n int) []byte {
 	from := b.used
 	b.used += n
 	if b.used > len(b.slab) {
-		return make([]byte, n) // the next retain enlarges the slab
+		return make([]byte, n) // the next Retain enlarges the slab
 	}
 	return b.slab[from:b.used:b.used]
 }
 
-// retain keeps the current batch and the following ones valid, also in other segments, until endRetain. It ends the use
-// of the batches that were retained before. After reads of more than limit bytes, retains reports false, and the
-// batches are invalid.
-//
-// If `until` is above the current position, it is the position of the first batch that the caller does not need. The
-// scanner then gets there in one read.
-func (c *Scanner) retain(limit int, until int64) {
+func (c fastScanner) Retain(limit int, until int64) {
 	if c.used > len(c.slab) && len(c.slab) < limit {
 		c.slab = make([]byte, min(2*c.used, limit))
 	}
@@ -66,8 +51,6 @@ func (c *Scanner) retain(limit int, until int64) {
 	}
 }
 
-// retains reports whether the batches since retain are still valid.
-func (c *Scanner) retains() bool { return !c.overflowed }
+func (c fastScanner) Retains() bool { return !c.overflowed }
 
-// endRetain makes the next reads overwrite each other again.
-func (c *Scanner) endRetain() { c.limit, c.overflowed = 0, false }
+func (c fastScanner) EndRetain() { c.limit, c.overflowed = 0, false }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/record"
@@ -204,9 +203,6 @@ func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	return log, err
 }
 
-// delayErasures is a private method of seglog.Log, where it has its comment.
-var delayErasures = hooks.LogDelayErasures.(func(*seglog.Log) (end func()))
-
 // send writes the dead letters of the spans, and returns how many of them are on disk.
 func (c *Coordinator) send(p *partition, due []span) (written int64, err error) {
 	set := c.Settings(p.group)
@@ -220,7 +216,7 @@ func (c *Coordinator) send(p *partition, due []span) (written int64, err error) 
 	} else if err != nil {
 		return 0, err
 	}
-	endDelay := delayErasures(src.log)
+	endDelay := src.log.Invalidations().DelayErasures()
 	defer endDelay()
 	w := letterWriter{log: target}
 	for _, s := range due {

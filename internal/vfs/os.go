@@ -214,3 +214,7 @@ func fillZeros(f io.WriterAt, old, size int64) error {
 	}
 	return nil
 }
+
+// SkipDriveFlush makes a sync on macOS a plain fsync, which does not wait for the drive. Only package effort sets
+// it, before the tests of a package start.
+var SkipDriveFlush bool

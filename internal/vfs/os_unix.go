@@ -9,8 +9,6 @@ import (
 	"runtime"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/seglog/seglog/internal/base/hooks"
 )
 
 // openFile rejects pipes, sockets and devices without opening them. Opening a pipe that has no writer
@@ -45,7 +43,7 @@ func syncDir(name string) error {
 
 // fullSync is fsync. On macOS, where fsync does not flush the drive's cache, package os uses F_FULLFSYNC instead.
 func fullSync(f *os.File) error {
-	if runtime.GOOS == "darwin" && hooks.SkipDriveFlush {
+	if runtime.GOOS == "darwin" && SkipDriveFlush {
 		return syncWith(f, unix.Fsync)
 	}
 	return f.Sync()

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/dynamic"
@@ -103,9 +102,6 @@ type Bounds struct {
 	lowerings int64 // of a local log, counted before Stable was read
 }
 
-// lowerings is a private method of seglog.Log, where it has its comment.
-var lowerings = hooks.LogLowerings.(func(*seglog.Log) int64)
-
 // stillReaches reports whether an iteration that began after p.bounds was read cannot have ended before p.stop.
 func (p *partition) stillReaches() (bool, error) {
 	now, err := p.log.Bounds()
@@ -129,7 +125,7 @@ type Local struct {
 }
 
 func (l Local) Bounds() (Bounds, error) {
-	lowered := lowerings(l.Log)
+	lowered := l.Log.Invalidations().Lowerings()
 	stable, err := l.Log.LastStableOffset()
 	if end := l.Log.Offsets().End; err == nil && l.Sync {
 		// Sync up to the log end, because the commit markers of stable records can lie above the last stable

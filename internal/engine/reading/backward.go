@@ -89,7 +89,7 @@ func (c *Cursor) readWindow(floor int64) error {
 	switch {
 	case err != nil:
 		return c.failed(err)
-	case !retains(&c.walk.scan):
+	case !c.walk.scan.FastPaths().Retains():
 		c.pieces, c.window.stride = c.pieces[:0], max((c.window.to-from)/2, 1)
 		return nil
 	}
@@ -114,7 +114,7 @@ func (c *Cursor) walkRange(from, floor int64) (next window, bytes int, _ error) 
 	w.to, w.opts.Follow, w.opts.SkipDamaged = c.window.to, false, true
 	c.singles.reset()
 	next.to = from
-	for retains(&w.scan) && w.next() {
+	for w.scan.FastPaths().Retains() && w.next() {
 		if w.err != nil {
 			if !skippable(w.err) {
 				return next, 0, w.err
@@ -146,7 +146,7 @@ func (c *Cursor) retain(base int64) {
 	if base == c.window.base {
 		until = c.window.position
 	}
-	retain(&c.walk.scan, retainedBytes, until)
+	c.walk.scan.FastPaths().Retain(retainedBytes, until)
 }
 
 // walkSingles adds a piece for the buffered batches of one record, and returns their size.

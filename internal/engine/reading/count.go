@@ -140,7 +140,7 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 	part = tally{from: from, to: from, segment: s.Base()}
 	upper, collected := min(to, l.boundOf(v.Set, s).Upper), false
 	for stop := scan.Position() + countStepBytes; part.to < to && scan.Position() < stop; {
-		if n := countHeld(scan, to-1); n > 0 { // leaves a batch for the rest of the loop
+		if n := scan.FastPaths().CountHeld(to - 1); n > 0 { // leaves a batch for the rest of the loop
 			part.to, part.records = scan.Before()+1, part.records+n
 		}
 		h, err := scan.Header()
@@ -170,7 +170,7 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 				return part, 0, err
 			}
 		}
-		n, control, err := countRecords(scan)
+		n, control, err := scan.FastPaths().Count()
 		if err != nil {
 			return part, 0, err
 		}

@@ -264,7 +264,7 @@ func (c *Cursor) begin(d direction, from int64) *walk {
 	w.progress = progress{
 		log: c.log, ctx: &c.ctx, opts: c.opts, from: from, generation: c.view.Generation, phase: seeking, backward: d == backward,
 	}
-	endRetain(&w.scan)
+	w.scan.FastPaths().EndRetain()
 	if c.ahead != d {
 		c.startAhead(d)
 	}

@@ -46,7 +46,7 @@ func (r *run) add(rec *record.Record) {
 // fill is the fast path of add. It takes up to n records of p that lie below the offset `to`.
 func (r *run) fill(it *record.Iterator, p *piece, n int, to int64) {
 	first := len(r.records)
-	n = decodeRecords(it, r.records[first:min(first+n, cap(r.records))], p.from, to)
+	n = it.FastPaths().Fill(r.records[first:min(first+n, cap(r.records))], p.from, to)
 	if n > 0 {
 		r.records = r.records[:first+n]
 		p.from = r.records[first+n-1].Offset + 1

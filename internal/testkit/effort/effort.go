@@ -1,6 +1,6 @@
 // Package effort sizes tests by their [level.Level], which keeps a plain "go test ./..." short. A test package
 // that imports it also does not wait for the drive: on Linux its temporary files are in memory, and on macOS a sync
-// does not flush the drive's cache. Of the product it imports only package hooks, so the tests of every package can
+// does not flush the drive's cache. Of the product it imports only package vfs, so the tests of every other package can
 // use it.
 package effort
 
@@ -17,8 +17,8 @@ import (
 
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
 
-	"github.com/seglog/seglog/internal/base/hooks"
 	"github.com/seglog/seglog/internal/testkit/level"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 func init() {
@@ -31,7 +31,7 @@ func init() {
 	}
 	debug.SetGCPercent(400) // test heaps are tiny, so the default would collect constantly
 	tempInMemory()
-	hooks.SkipDriveFlush = true
+	vfs.SkipDriveFlush = true
 }
 
 // stride is the distance between the cases that this run tries from a long list.

@@ -1,0 +1,37 @@
+// Package fastpath declares the methods of record.Iterator and segment.Scanner that only the engine uses. The method
+// FastPaths of each type returns them. The interfaces are internal, so they may change in any release.
+package fastpath
+
+// Iterator has the fast path of record.Iterator. R is record.Record, which this package cannot import.
+type Iterator[R any] interface {
+	// Fill is like Next, for a caller that holds many records. It decodes the next records into dst, and returns their
+	// number. It stops before any record that is left to Next: the last of the batch, one with headers, one whose offset
+	// does not rise or is outside [from, to), and any unusual one. The result of Record is invalid afterwards.
+	Fill(dst []R, from, to int64) int
+}
+
+// Scanner has the fast paths of segment.Scanner: for counting, and for reading backwards.
+type Scanner interface {
+	// Count returns the number of records in the current batch, and whether they are control records. The number is -1
+	// for a legacy wrapper.
+	//
+	// It reads only the header of a batch of magic 2 if the batch's offsets confirm the number, or if the batch is large.
+	// Otherwise it verifies the checksum.
+	Count() (n int64, control bool, err error)
+	// CountHeld passes the buffered batches that end below the offset `to`, and returns the number of their records. It
+	// takes only batches outside of transactions that have a record at each offset, and whose offsets the next header
+	// continues.
+	CountHeld(to int64) int64
+
+	// Retain keeps the current batch and the following ones valid, also in other segments, until EndRetain. It ends the
+	// use of the batches that were retained before. After reads of more than limit bytes, Retains reports false, and the
+	// batches are invalid.
+	//
+	// If `until` is above the current position, it is the position of the first batch that the caller does not need. The
+	// scanner then gets there in one read.
+	Retain(limit int, until int64)
+	// Retains reports whether the batches since Retain are still valid.
+	Retains() bool
+	// EndRetain makes the next reads overwrite each other again.
+	EndRetain()
+}
