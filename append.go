@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/epochs"
@@ -18,6 +19,8 @@ import (
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
+
+// This file has the appends of records and of the markers that end a transaction, and their options.
 
 // An append goes through the following steps. This file calls them in order, and no step calls an
 // earlier step.
@@ -380,4 +383,194 @@ func (l *Log) noteFull(err error) error {
 		l.removal.diskFull.Store(true)
 	}
 	return err
+}
+
+// AppendOptions are choices for one append. nil means none.
+type AppendOptions struct {
+	// Sync overrides Options.Sync if not nil.
+	Sync *SyncPolicy
+	// Producer makes Append idempotent or transactional. AppendBatch reads it from the batch.
+	Producer *Producer
+	// LeaderEpoch, if not nil, must equal the log's current epoch; otherwise the error is an
+	// *EpochError. AppendReplicated also accepts a newer epoch.
+	LeaderEpoch *int32
+	// CoordinatorEpoch applies to transaction markers. The log refuses a marker if this epoch is
+	// older than the last coordinator epoch recorded for the producer.
+	CoordinatorEpoch int32
+	// If makes the append conditional; see EndsAt and KeyAt. When the condition does not hold, the
+	// error is a *ConflictError. AppendReplicated and transaction markers do not accept a condition.
+	If Condition
+	// MaxProducers, if above 0, limits the number of producers that the log tracks. At the limit the
+	// log first forgets producers that have been idle for 15 minutes. If it is still at the limit, it
+	// refuses a new idempotent producer with ErrTooManyProducers.
+	MaxProducers int
+	// FirstSequence, if not nil, is the sequence number that the first batch of an unknown producer
+	// must have. By default, a log that never had a record requires sequence 0, and any other log
+	// accepts any sequence.
+	FirstSequence *int32
+	// Recompress makes AppendBatch re-encode the batch as a broker does: with the codec
+	// Options.Compression, or without compression if Options.Uncompressed is set. MaxMessageBytes
+	// then applies to both the original and the re-encoded batch. If the log sets neither option, the
+	// batch is stored unchanged.
+	Recompress bool
+	// ShipAfterSync makes a shipment to the remote store wait until the batch is on the local disk. Without it,
+	// the store can get a batch that a power loss then removes from the log. Use it for a decision that must be
+	// the same in both, such as the commit of a transaction.
+	ShipAfterSync bool
+}
+
+// unconditional returns an error if o.If is set. Appends that do not support conditions call it.
+func (o *AppendOptions) unconditional() error {
+	if o == nil || o.If == (Condition{}) {
+		return nil
+	}
+	return &OptionError{Field: "If", Value: "set", Want: "none for replicated batches and transaction markers"}
+}
+
+func (o *AppendOptions) firstSequence() *int32 {
+	if o == nil {
+		return nil
+	}
+	return o.FirstSequence
+}
+
+func (o *AppendOptions) producer() *Producer {
+	if o == nil {
+		return nil
+	}
+	return o.Producer
+}
+
+func (o *AppendOptions) coordinatorEpoch() int32 {
+	if o == nil {
+		return 0
+	}
+	return o.CoordinatorEpoch
+}
+
+func (o *AppendOptions) leaderEpoch() *int32 {
+	if o == nil {
+		return nil
+	}
+	return o.LeaderEpoch
+}
+
+// check rejects option values that are out of range.
+func (o *AppendOptions) check() error {
+	if o == nil || o.Sync == nil {
+		return nil
+	}
+	return inRange("Sync", *o.Sync, SyncAlways, SyncNever)
+}
+
+func (o *AppendOptions) sync(log SyncPolicy) SyncPolicy {
+	if o != nil && o.Sync != nil {
+		return *o.Sync
+	}
+	return log
+}
+
+// TransactionResult is how a transaction ends.
+type TransactionResult int8
+
+const (
+	// Abort hides the records of the transaction from readers of committed records.
+	Abort TransactionResult = iota
+	// Commit makes the records of the transaction visible to readers of committed records.
+	Commit
+)
+
+func (r TransactionResult) String() string {
+	switch r {
+	case Abort:
+		return "abort"
+	case Commit:
+		return "commit"
+	}
+	return fmt.Sprintf("TransactionResult(%d)", int8(r))
+}
+
+// EndTransaction writes the marker that ends the open transaction of producer p, and returns the
+// marker's offset. Only p.ID and p.Epoch are used. As on a broker, the marker is written even if no
+// transaction is open. The call is refused if the producer was fenced by a newer epoch, or if a
+// coordinator with a newer epoch has already written a marker for the producer.
+func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendOptions) (AppendResult, error) {
+	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
+	if err == nil {
+		err = l.settings().batchFits(marker)
+	}
+	var at AppendResult
+	if err == nil {
+		at, err = l.admitAndWrite(context.Background(), false, marker, opts)
+	}
+	if err != nil {
+		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
+	}
+	return at, nil
+}
+
+// endMarker builds the batch that ends a transaction. It gets the append time like any other batch
+// (LogValidator.assignOffsetsNonCompressed).
+func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordinatorEpoch int32) (record.Batch, error) {
+	m := record.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
+	switch result {
+	case Abort:
+		m.Type = record.Abort
+	case Commit:
+		m.Type = record.Commit
+	default:
+		return record.Batch{}, invalid(fmt.Errorf("a transaction ends with %d or %d", Abort, Commit))
+	}
+	if id < 0 || epoch < 0 || coordinatorEpoch < 0 {
+		return record.Batch{}, invalid(fmt.Errorf("producer %d, epoch %d, coordinator epoch %d: want 0 or above", id, epoch, coordinatorEpoch))
+	}
+	bytes, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
+		Timestamp: time.Now().UnixMilli(), ProducerID: id, ProducerEpoch: epoch, Marker: m,
+	})
+	if err != nil {
+		return record.Batch{}, invalid(err)
+	}
+	b, err := record.Parse(bytes)
+	if err == nil && l.settings().TimestampType == record.LogAppendTime {
+		err = b.SetMaxTimestamp(record.LogAppendTime, b.MaxTimestamp())
+	}
+	return b, err
+}
+
+// AbortTransaction aborts a hanging transaction, which would otherwise block ReadCommitted readers
+// for ever. First make sure that no producer or coordinator is going to end the transaction.
+// AbortTransaction returns ErrNoTransaction if the producer has no open transaction.
+func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	t := l.newTicket()
+	err := l.retryWrite(context.Background(), false, func() (size int, err error) {
+		l.append.Lock()
+		defer l.append.Unlock()
+		t.AppendResult, err = l.abortTransactionLocked(producerID, opts)
+		return 0, err // MaxBytes does not apply to a marker
+	})
+	if err == nil {
+		l.notifyReplicaChanged()
+		err = l.finishAppend(&t, opts)
+	}
+	if err != nil {
+		return t.AppendResult, fmt.Errorf("abort transaction of producer %d: %w", producerID, err)
+	}
+	return t.AppendResult, nil
+}
+
+// abortTransactionLocked writes the ABORT marker. It uses the producer's last coordinator epoch,
+// unless opts has a newer coordinator epoch.
+func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	if err := l.writableLocked(); err != nil {
+		return AppendResult{}, err
+	}
+	known, found := l.producers.Producer(producerID)
+	if !found || !known.HasOpenTxn() {
+		return AppendResult{}, ErrNoTransaction
+	}
+	marker, err := l.endMarker(producerID, known.ProducerEpoch, Abort, max(opts.coordinatorEpoch(), known.CoordinatorEpoch))
+	if err != nil {
+		return AppendResult{}, err
+	}
+	return l.admitAndWriteLocked(marker, opts, nil)
 }

@@ -67,7 +67,7 @@ type Log struct {
 	admission admission        // admit.go
 	producers producers        // producers.go
 	epochs    *epochs.Epochs   // producers_epochs.go
-	settled   settled          // producers_settled.go
+	settled   settled          // producers.go
 	sync      syncing          // sync.go
 	shipping  shipping         // sync_remote.go
 	tiers     tiers            // offsets.go

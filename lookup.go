@@ -1,14 +1,24 @@
 package seglog
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"iter"
+	"math"
+	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/bound"
+	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/keyindex"
+	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/record"
 )
 
-// This file has look-ups by time.
+// This file has look-ups by time and by key.
 
 // Special timestamps for OffsetForTime, as in Kafka's ListOffsets request.
 const (
@@ -117,4 +127,281 @@ func (l *Log) tierOffset(timestamp int64) (at TimestampOffset, found bool) {
 		return TimestampOffset{}, false
 	}
 	return at, true
+}
+
+// KeyOptions are choices for RecordsByKey. nil means none.
+type KeyOptions struct {
+	// NewestFirst reverses the order.
+	NewestFirst bool
+	// From and To limit the search to the offsets [From, To). Default: the whole log. A To of 0 means no
+	// limit, so pass a computed offset through [Before].
+	From, To int64
+}
+
+// RecordsByKey yields the committed records that have the given key, oldest first,
+// tombstones included. It covers what the log held when the iteration began, except
+// what retention or compaction removes meanwhile. The caller owns the records. An error
+// ends the iteration.
+//
+// Like a ReadCommitted iteration, it stops at the last stable offset. So an open transaction hides all later
+// records, of any key, although KeyAt counts them. Records yields them; examples/eventstore shows how.
+//
+// With Options.KeyIndex it reads only the batches that have the key. Without the
+// index it reads the whole log.
+func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) iter.Seq2[Record, error] {
+	if opts == nil {
+		opts = &KeyOptions{}
+	}
+	return func(yield func(Record, error) bool) {
+		to, err := l.LastStableOffset()
+		to = min(to, bound.End(opts.To))
+		if to < 0 {
+			err = &OptionError{Field: "To", Value: fmt.Sprint(opts.To), Want: "0 or above"}
+		}
+		if err == nil {
+			q := keyindex.Query{Key: key, From: opts.From, To: to, NewestFirst: opts.NewestFirst}
+			err = l.searchKey(ctx, q, ReadCommitted, func(r Record) bool { return yield(r, nil) })
+		}
+		if err != nil {
+			yield(Record{}, fmt.Errorf("records by key: %w", err))
+		}
+	}
+}
+
+// lastOfKey returns the newest record of a key in [from, to).
+func (l *Log) lastOfKey(ctx context.Context, key []byte, from, to int64, isolation Isolation) (last Record, found bool, err error) {
+	err = l.searchKey(ctx, keyindex.Query{Key: key, From: from, To: to, NewestFirst: true}, isolation, func(r Record) bool {
+		last, found = r, true
+		return false
+	})
+	return last, found, err
+}
+
+// searchKey yields the records that match q, until yield returns false.
+func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolation, yield func(Record) bool) error {
+	var index *keyindex.Index
+	if l.opts.KeyIndex {
+		index = l.keyIndex()
+	}
+	return l.reader.SearchKey(ctx, index, q, isolation == ReadCommitted, yield)
+}
+
+// keys holds the key index of a log, which is created on first use. The index has its own lock, which
+// is taken before any lock of the log.
+type keys struct {
+	once  sync.Once
+	index *keyindex.Index
+}
+
+func (l *Log) keyIndex() *keyindex.Index {
+	l.keys.once.Do(func() {
+		l.keys.index = keyindex.New(l.opts.FS, l.files.Path, &indexedLog{log: l, seen: new(view)}, l.places)
+	})
+	return l.keys.index
+}
+
+// keepKeyIndex keeps the key index up to date until the log is closed.
+func (l *Log) keepKeyIndex() {
+	seen, end := l.view.Load(), l.writes.End()
+	l.keyIndex().Follow(l.life.stop, l.writes.End, func() {
+		changed := l.arrivals.Subscribe()
+		defer l.arrivals.Unsubscribe()
+		if seen == l.view.Load() && end == l.writes.End() && !l.closed() {
+			<-changed
+		}
+		seen, end = l.view.Load(), l.writes.End()
+	})
+}
+
+// indexedLog implements keyindex.Log.
+type indexedLog struct {
+	log  *Log
+	seen *view // at the last call of Look
+}
+
+func (x *indexedLog) Look() keyindex.View {
+	l, before := x.log, x.seen
+	x.seen = l.view.Load()
+	at := l.Offsets()
+	return keyindex.View{
+		Start: at.Start, End: at.End, Cut: l.truncatedSince(before.Generation),
+		Rewritten: x.seen.Swaps != before.Swaps || (l.opts.ReadOnly && x.seen.Set != before.Set),
+		OnlyGrown: l.view.Load() == before,
+	}
+}
+
+func (x *indexedLog) Unchanged() bool { return x.log.view.Load() == x.seen }
+
+func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Record, error] {
+	return x.log.Records(ctx, from, &IterOptions{To: Before(to), Isolation: ReadLogEnd})
+}
+
+func (x *indexedLog) BatchID(offset int64) (keyindex.BatchID, error) {
+	id, err := x.log.reader.BatchID(offset)
+	switch {
+	case x.log.generation() != x.seen.Generation:
+		return keyindex.BatchID{}, ErrTruncated
+	case errors.Is(err, io.EOF):
+		return id, nil
+	}
+	return id, err
+}
+
+func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.files.CheckPath() == nil }
+
+// LatestByKey returns the last committed record with the given key. That record may be a tombstone,
+// and the caller owns it. Aborted records, and records at or above the last stable offset, are
+// ignored, so an open transaction of any key can hide it; see [Log.RecordsByKey]. With concurrent
+// appends, the result was the latest record at some moment during the call.
+//
+// A read-only log refreshes itself if another process has replaced segments. It sees new
+// appends only after a refresh.
+//
+// With Options.KeyIndex it reads one record, as Get does. Without the index it reads the log backwards, a
+// segment at a time, so a missing key costs reading the whole log.
+func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found bool, err error) {
+	var from, generation int64
+	err = l.onOneFileSet(ctx, func() (int64, error) {
+		if generation != l.generation() {
+			from, found, generation = 0, false, l.generation()
+		}
+		// Compaction proceeds from the oldest record to the newest. So if the record found by the
+		// previous attempt still exists, no later record of the key has been dropped.
+		if found && l.stillHas(last.Offset) {
+			return math.MaxInt64, nil
+		} else if found {
+			from = 0
+		}
+		to := l.lastStable()
+		last, found, err = l.lastOfKey(ctx, key, from, to, ReadCommitted)
+		if err == nil {
+			from = to
+		}
+		return to, err
+	})
+	if err != nil {
+		return Record{}, false, fmt.Errorf("latest by key: %w", err)
+	}
+	return last, found, nil
+}
+
+// stillHas reports whether there is a record at offset.
+func (l *Log) stillHas(offset int64) bool {
+	_, err := l.Get(offset)
+	return err == nil
+}
+
+// onOneFileSet calls read, and calls it again if segments were replaced or removed meanwhile. The
+// function read returns `to`, the offset at which it stopped. A retry is needed because compaction
+// may have dropped the key's newest record below `to` in favour of a record at or above `to`.
+// Compaction considers only sealed segments, so one retry is enough unless the writer has also
+// rolled.
+func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error)) error {
+	again := false
+	for {
+		before, err := l.refreshIfChanged(-1)
+		if err == nil {
+			_, err = l.LastStableOffset() // makes a read-only log load its producers
+		}
+		if err != nil {
+			return err
+		}
+		to, err := read()
+		after, serr := l.currentFileSet()
+		if serr != nil {
+			return serr
+		}
+		if after.same(&before) || err != nil && !reading.RecordsWentAway(err) {
+			return err
+		}
+		sealedAbove := after.files.SealedAbove(to) || l.set().Active.Base() > to
+		if again && err == nil && !sealedAbove && after.generation == before.generation {
+			return nil
+		}
+		again = true
+		if cause := waiting.Err(ctx); cause != nil {
+			return cause
+		}
+	}
+}
+
+// KeyTable remembers the offset of the last record of each key, so a look-up costs about one Log.Get.
+// For a read-only log, a look-up also checks each segment's file for changes. The first look-up reads
+// the whole log, and later look-ups read only new records. A KeyTable is safe for concurrent use, but
+// does one look-up at a time.
+//
+// A key takes about 60 bytes. When the table is full, it searches for further keys as
+// Log.LatestByKey does. It always compares the record's key, not only a hash.
+//
+// Deprecated: Use [Log.LatestByKey] with [Options.KeyIndex].
+type KeyTable struct {
+	log *Log
+
+	mu         sync.Mutex
+	newest     *keyindex.Newest
+	next       int64 // the table covers the offsets below this one
+	generation int64 // the log's generation when the table was filled
+}
+
+// NewKeyTable returns a table for the keys of a log. It grows to about budget bytes.
+//
+// Deprecated: Use [Log.LatestByKey] with [Options.KeyIndex].
+func NewKeyTable(l *Log, budget int64) *KeyTable {
+	return &KeyTable{log: l, newest: keyindex.NewNewest(budget)}
+}
+
+// Latest is like Log.LatestByKey, but uses the table. The first call reads the whole log.
+func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.follow(ctx); err != nil {
+		return Record{}, false, fmt.Errorf("latest by key: %w", err)
+	}
+	offset, known := k.newest.Find(key)
+	if !known && k.newest.Complete() {
+		return Record{}, false, nil
+	}
+	if known {
+		r, err := k.log.Get(offset)
+		if err == nil && r.Key != nil && bytes.Equal(r.Key, key) {
+			return r, true, nil
+		}
+		if err != nil && !errors.Is(err, ErrNoRecord) && !errors.Is(err, ErrOffsetOutOfRange) {
+			return Record{}, false, fmt.Errorf("latest by key: %w", err)
+		}
+	}
+	// The table was full, two keys share a hash, or the record was just removed.
+	r, found, err := k.log.LatestByKey(ctx, key)
+	if err == nil && !found && k.newest.Complete() {
+		k.newest.Remove(key)
+	}
+	return r, found, err
+}
+
+// follow adds newly appended records to the table. It rebuilds the table after a truncation, or if the
+// high watermark was lowered.
+func (k *KeyTable) follow(ctx context.Context) error {
+	l := k.log
+	return l.onOneFileSet(ctx, func() (int64, error) {
+		if generation := l.generation(); generation != k.generation || l.lastStable() < k.next {
+			k.newest.Clear()
+			k.generation, k.next = generation, 0
+		}
+		lowerings := l.Invalidations().Lowerings()
+		from, to := max(k.next, l.logStart()), l.lastStable()
+		if from >= to {
+			return to, nil
+		}
+		for r, err := range l.Records(ctx, from, &IterOptions{To: Before(to), Isolation: ReadCommitted}) {
+			if err != nil {
+				return to, err
+			}
+			k.newest.Add(r.Key, r.Offset)
+			k.next = r.Offset + 1
+		}
+		if l.lastStable() >= to && l.Invalidations().Lowerings() == lowerings { // otherwise the iteration may have ended early
+			k.next = max(k.next, to)
+		}
+		return to, nil
+	})
 }

@@ -34,7 +34,7 @@ type visible struct {
 
 	copying waiting.Pending // see reading.Invalidations.DelayErasures
 
-	// erasureWatch is for read-only logs only; see read_erased.go.
+	// erasureWatch is for read-only logs only; see noticeErasure.
 	erasureWatch struct {
 		began      time.Time
 		validUntil atomic.Int64 // the time since `began` from which a read must check again

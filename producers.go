@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/engine/epochs"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/segmentset"
@@ -18,7 +21,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file has what a log knows about its producers and their transactions.
+// This file has what a log knows about its producers and their transactions, and the copy of that state which is read
+// without the append lock.
 
 // producers is a log's state for idempotent and transactional producers. The append lock guards it.
 type producers struct {
@@ -29,7 +33,7 @@ type producers struct {
 	closedWithoutSnapshot bool
 	// knowsUnreplicated says that the Manager has every transaction whose marker is at or above the high watermark.
 	knowsUnreplicated bool
-	// doubtBelow is the offset below which an open transaction may have lost its marker; see producers_doubt.go.
+	// doubtBelow is the offset below which an open transaction may have lost its marker; see checkDoubtLocked.
 	doubtBelow int64
 	unlistable unlistable                // saves each abort another scan of the active segment
 	snapshots  []*producerstate.Snapshot // queued; the next flush writes them
@@ -440,5 +444,118 @@ func (l *Log) pointLocked() resume.Source {
 	return resume.Source{
 		Sealed: l.writes.Sealed(), Active: l.set().Active, Producers: p.Manager, Snapshots: p.snapshots,
 		Flags: resume.Flags{Any: p.any, Transactional: p.transactional},
+	}
+}
+
+// A transaction that was open when the log lost records is in doubt: it may have ended, and lost its marker. If its
+// producer could go on, the marker of the next transaction would decide both. A coordinator ends such a transaction
+// by itself. A program that runs transactions on the Log must do so.
+
+// checkDoubtLocked refuses the records of a producer whose transaction is in doubt.
+func (l *Log) checkDoubtLocked(b record.Batch) error {
+	if l.producers.doubtBelow == 0 || b.IsControl() {
+		return nil
+	}
+	p, known := l.producers.Producer(b.ProducerID())
+	if first := p.CurrentTxnFirstOffset; known && 0 <= first && first < l.producers.doubtBelow {
+		return fmt.Errorf("producer %d: %w since offset %d, and the log may have lost its marker or its records; end it first",
+			b.ProducerID(), ErrInvalidTxnState, first)
+	}
+	return nil
+}
+
+// limitDoubtLocked sets the offset below which open transactions are in doubt. The log's seglog.rewound keeps it,
+// and is removed if there is no such transaction.
+func (l *Log) limitDoubtLocked(below int64) error {
+	l.producers.doubtBelow = 0
+	if l.firstUnstableLocked() < below {
+		l.producers.doubtBelow = below
+	}
+	return l.files.Rewinds().Done(l.producers.doubtBelow, l.files.IsDetached())
+}
+
+// findUndecidedLocked publishes the transactions whose marker may be in a lost segment. No transaction index lists
+// them, so they would be read as committed.
+func (l *Log) findUndecidedLocked() error {
+	if l.noProducers() {
+		return nil
+	}
+	set := l.set()
+	var found []replay.Undecided
+	for _, lost := range l.recovery.Missing {
+		if lost.First <= set.First().Base() || lost.Next > set.Active.Base() { // after a lost end they are open
+			continue
+		}
+		m, err := l.producersAt(set.Slice(), lost.First)
+		if err != nil {
+			return err
+		}
+		base, _, _ := l.files.HolderOf(lost)
+		for t := range m.OpenTransactions() {
+			found = append(found, replay.Undecided{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, Lost: lost, Segment: base})
+		}
+	}
+	l.publish(func(v *view) { v.Undecided = found })
+	return nil
+}
+
+// settled holds the settledState. Its lock is never held during I/O.
+type settled struct {
+	sync.Mutex
+	settledState
+}
+
+// settledState is a copy of some state under the append lock, as of the last time that the lock was released.
+// Work that covers many logs, such as a shipment, reads it instead of taking that lock, which is held during I/O.
+type settledState struct {
+	view       *view // nil until the log is observed
+	end        int64
+	activeSize int64
+	sizeErr    error
+	epochs     epochs.Status
+	queued     []*producerstate.Snapshot // not yet on disk
+	recent     []byte                    // see producerstate.RecentName; nil if the log has not read it
+	syncFirst  int64                     // see shipping.syncFirst
+
+	producers, transactional, closed, failed bool
+}
+
+// observe makes the log keep its settledState from now on.
+func (l *Log) observe() {
+	if l.settledNow().view == nil {
+		l.append.Lock()
+		l.append.beforeUnlock = func() { l.settleLocked(l.writes.End()) }
+		l.append.Unlock()
+	}
+}
+
+// settledNow returns the settledState. It does not wait for the append lock.
+func (l *Log) settledNow() settledState {
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	return l.settled.settledState
+}
+
+// settleLocked updates the settledState. The active segment ends at the offset `end`.
+func (l *Log) settleLocked(end int64) {
+	size, err := l.set().Active.Size()
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	s := &l.settled
+	s.view = l.view.Load()
+	s.end = end
+	s.activeSize, s.sizeErr = size, err
+	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.writes.Failure() != nil
+	s.epochs = l.epochs.Status(end)
+	s.syncFirst = min(l.shipping.syncFirst, end)
+	if !slices.Equal(s.queued, l.producers.snapshots) {
+		s.queued = slices.Clone(l.producers.snapshots)
+	}
+	s.recent = nil
+	if l.producers.Manager != nil {
+		s.recent = l.producers.Recent()
+	}
+	if l.opts.ReadOnly { // a read-only log may not have loaded its producers
+		s.producers = !l.noProducers() || !l.writerClosed
 	}
 }

@@ -1,12 +1,27 @@
 package seglog
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"time"
+
 	"github.com/seglog/seglog/internal/engine/reading"
+	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/producerstate"
+	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/remote"
+	"github.com/seglog/seglog/segment"
 )
 
-// This file has reads by offset.
+// This file has reads by offset, the high watermark and the last stable offset that limit them, and the retry of a read
+// during which the log has changed. Package reading does the work.
 
 // Get returns the record at offset. The caller owns the record. Get ignores the high watermark and
 // transactions: it returns any record below the log end.
@@ -125,4 +140,417 @@ func (l *Log) coverGap(res *ReadResult, end int64, maxBytes int, opts *ReadOptio
 		BaseOffset: end - 1, LeaderEpoch: l.LeaderEpochAt(end - 1), MaxTimestamp: record.NoTimestamp,
 		ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence,
 	})
+}
+
+// SetHighWatermark sets the high watermark of a log with Options.Replicated, and wakes readers. It
+// clamps offset to the range from the log start to the log end, and returns the new high watermark.
+// Only a Dir stores high watermarks on disk. A standalone log opens with its high watermark at the
+// log start.
+//
+// In a log that has had producers, the first call and each call that lowers the high watermark read the batches above
+// offset. If those include a transaction marker, the call also reads the segment of offset from its start.
+func (l *Log) SetHighWatermark(offset int64) (int64, error) {
+	if !l.opts.Replicated {
+		return l.writes.End(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.writableLocked(); err != nil {
+		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
+	}
+	offset = max(l.logStart(), min(offset, l.writes.End()))
+	if err := l.findUnreplicatedLocked(offset); err != nil {
+		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
+	}
+	if before := l.watermark.Swap(offset); offset < before {
+		l.lowered.Add(1)
+	}
+	if l.producers.any {
+		l.publishStableLocked(offset)
+	}
+	l.advanced()
+	return offset, nil
+}
+
+// findUnreplicatedLocked prepares for a new high watermark. It finds the transactions whose markers are at or above it.
+// The producer state lacks those that ended before the log was opened, or below an earlier high watermark.
+func (l *Log) findUnreplicatedLocked(watermark int64) error {
+	p := &l.producers
+	if !p.any || (p.knowsUnreplicated && watermark >= l.watermark.Load()) {
+		p.knowsUnreplicated = true
+		return nil
+	}
+	if watermark == l.logStart() { // nothing can be read, so the search can wait
+		p.knowsUnreplicated = false
+		return nil
+	}
+	for {
+		set := l.set()
+		err := l.replayUnreplicatedLocked(set.Slice(), max(watermark, set.First().Base()))
+		if err == nil {
+			break
+		}
+		// The maintain lock is not held, so a segment may have been removed during the replay.
+		if l.set() == set {
+			return err
+		}
+	}
+	p.knowsUnreplicated = true
+	l.unstable.Store(l.firstUnstableLocked()) // before readers see the new high watermark
+	return nil
+}
+
+func (l *Log) replayUnreplicatedLocked(segments []*segment.Segment, from int64) error {
+	end, hasMarker := l.writes.End(), false
+	if from >= end {
+		return nil
+	}
+	err := l.replay(segments).Run(from, end, func(b producerstate.Batch) {
+		hasMarker = hasMarker || b.Kind == producerstate.Commit || b.Kind == producerstate.Abort
+	})
+	if err != nil || !hasMarker {
+		return err
+	}
+	m, err := l.producersAt(segments, from)
+	if err != nil {
+		return err
+	}
+	m.OnHighWatermark(from)
+	if err := l.replay(segments).Run(from, end, m.Apply); err != nil {
+		return err
+	}
+	l.producers.AdoptUnreplicated(m)
+	return nil
+}
+
+// LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
+// high watermark and the first offset of the oldest unfinished transaction. A transaction is
+// unfinished until its marker is below the high watermark. A marker in an offloaded segment
+// always counts as below it.
+func (l *Log) LastStableOffset() (int64, error) {
+	if l.opts.ReadOnly {
+		if err := l.lockProducers(); err != nil {
+			return 0, fmt.Errorf("last stable offset: %w", err)
+		}
+		l.append.Unlock()
+	}
+	return l.lastStable(), nil
+}
+
+// stableAsIs is like LastStableOffset, but never calls Refresh. It is for callers that hold the
+// maintain lock, because Refresh takes that lock.
+func (l *Log) stableAsIs() (int64, error) {
+	if l.opts.ReadOnly {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if err := l.knowProducersLocked(); err != nil {
+			return 0, err
+		}
+	}
+	return l.lastStable(), nil
+}
+
+// Notify sends to ch whenever the log may have more to read, was truncated or was closed, until
+// StopNotify is called. The send never blocks, so give ch a buffer of size 1. One goroutine can wait
+// for many logs by passing the same channel to each.
+func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
+
+// StopNotify undoes Notify.
+func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.Watch(ch, false) }
+
+// Wait returns once the log end is above offset, or with ctx's error or ErrClosed. It keeps
+// waiting through a truncation.
+func (l *Log) Wait(ctx context.Context, offset int64) error {
+	_, err := l.waitFor(ctx, offset, -1, reading.Limit{Isolation: reading.LogEnd})
+	return err
+}
+
+// waitFor waits until the read limit b is above offset. If generation >= 0, waitFor also returns when
+// the log has been truncated since that generation, and sets the result `truncated`.
+func (l *Log) waitFor(ctx context.Context, offset, generation int64, b reading.Limit) (truncated bool, err error) {
+	for {
+		w := l.arrivals.offsets.Add(b, offset)
+		switch {
+		case l.closed():
+			err = l.errClosed()
+		case generation >= 0 && l.generation() != generation:
+			truncated = true
+		case l.limit(b) > offset:
+		default:
+			if err := l.arrivals.offsets.Sleep(ctx, w); err != nil {
+				return false, err
+			}
+			continue
+		}
+		l.arrivals.offsets.Remove(w)
+		return truncated, err
+	}
+}
+
+// maxRetries is how many times in a row a reader retries the same error while the log keeps
+// changing.
+const maxRetries = 10
+
+// retrying calls read until it succeeds, or fails with an error that no concurrent change explains.
+func (l *Log) retrying(read func() error) error { return l.reader.Retrying(read) }
+
+// retry returns nil if the read should be tried again. Otherwise it returns the error to report. The
+// caller holds no lock and no segment.
+func (l *Log) retry(a *reading.Attempt, err error) error {
+	var lost *replay.UnlistedError
+	if errors.As(err, &lost) {
+		err = l.listAborted(lost.Segment)
+	}
+	if l.tiers.cache != nil {
+		err = l.judgeRemote(a, err)
+	}
+	switch damaged := errors.Is(err, ErrCorrupt); {
+	case errors.Is(err, errStale):
+		err = nil
+	case errors.Is(err, errErased):
+		err = l.refreshAfterErasure()
+	case errors.Is(err, segment.ErrRetired):
+		err = l.awaitOtherSet(a.Set)
+	case (damaged || errors.Is(err, ErrNoRecord)) && l.generation() != a.Generation:
+		err = nil
+	case l.opts.ReadOnly && (damaged || fileWentAway(err)):
+		err = l.refreshAfter(a, err)
+	}
+	v := l.view.Load()
+	a.Set, a.Generation = v.Set, v.Generation
+	return err
+}
+
+// judgeRemote returns the error to report for a read of a log that has a store. It returns errStale if
+// another attempt may find the damage gone.
+func (l *Log) judgeRemote(a *reading.Attempt, err error) error {
+	err = tier.Reported(err)
+	var damage *CorruptionError
+	if !errors.As(err, &damage) || a.Distrusted {
+		return err
+	}
+	// Retention may have dropped the segment, and the clean-up its objects, since the read began.
+	if l.tiers.cache.Distrust(damage) || errors.Is(err, remote.ErrNotFound) && damage.BaseOffset < l.logStart() {
+		a.Distrusted = true
+		return errStale
+	}
+	return err
+}
+
+// awaitOtherSet waits until set, which contains a retired segment, has been replaced. Taking the
+// append lock is enough: code that retires a segment has either already published a new set, or holds
+// the append lock until it has published the new set.
+func (l *Log) awaitOtherSet(set *segmentset.Set) error {
+	if l.set() == set {
+		l.append.Lock()
+		defer l.append.Unlock()
+		if l.set() == set {
+			return cmp.Or(l.failureLocked(), l.errClosed())
+		}
+	}
+	if l.closed() {
+		return l.errClosed()
+	}
+	return nil
+}
+
+// refreshAfter refreshes a read-only log after a failed read, if the log's files have changed. If the
+// files are unchanged, it returns the original error, cause.
+func (l *Log) refreshAfter(a *reading.Attempt, cause error) error {
+	if text := cause.Error(); text != a.Cause {
+		a.Cause, a.Retries = text, 0
+	}
+	var damage *CorruptionError
+	concerns, limit := int64(math.MaxInt64), maxRetries
+	if errors.As(cause, &damage) {
+		concerns = damage.BaseOffset
+	}
+	var err error
+	gone := errors.Is(cause, fs.ErrNotExist)
+	if gone {
+		limit *= maxRetries // a writer may replace the same segment repeatedly
+	}
+	a.Retries++
+	switch {
+	case a.Retries > limit:
+		return cause
+	case !gone:
+		_, err = l.refreshIfChanged(concerns)
+	case l.set() == a.Set:
+		err = l.refreshing(true)
+	}
+	if err != nil {
+		return errors.Join(cause, err)
+	}
+	if l.set() == a.Set {
+		return cause
+	}
+	return nil
+}
+
+func (l *Log) currentFileSet() (now fileSet, err error) {
+	if l.opts.ReadOnly {
+		now.files, err = l.files.Stamps(l.set())
+	}
+	now.swaps, now.generation, now.start = l.view.Load().Swaps, l.generation(), l.logStart()
+	return now, err
+}
+
+// same reports whether s differs from the earlier file set `before` only by appends.
+func (s *fileSet) same(before *fileSet) bool {
+	return s.swaps == before.swaps && s.generation == before.generation && s.start == before.start && s.files.Extends(before.files)
+}
+
+// refreshIfChanged refreshes a read-only log if its files have changed since the last check. The
+// argument `concerns` is the base offset of a segment. Appends count as a change only if they can
+// affect that segment.
+func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
+	now, err := l.currentFileSet()
+	if !l.opts.ReadOnly || err != nil {
+		return now, err
+	}
+	if before := l.lastFileSet.Load(); before != nil && now.same(before) && !now.files.GrewAt(concerns, before.files) {
+		return now, nil
+	}
+	if err := l.refreshing(true); err != nil {
+		return now, err
+	}
+	now.generation, now.start = l.generation(), l.logStart()
+	l.lastFileSet.Store(&now)
+	return now, nil
+}
+
+// A read-only log may have the old file open after another process has erased records, so it watches
+// checkpoint.State.Erasures. Consumers, which keep records in memory, watch the same value.
+
+// erasureCheckInterval is how old the last check may be when a read begins.
+const erasureCheckInterval = 10 * time.Millisecond
+
+// erasureWait is how long Erase waits before it returns. The steps of a running iteration check less often, and by a
+// timer, which may be late.
+const erasureWait = 2 * (erasureCheckInterval + reading.StepCheckInterval)
+
+// errErased makes a read refresh the log, and try again.
+var errErased = fmt.Errorf("another process has erased records: %w", segment.ErrRetired)
+
+// watchErasures is called when a read-only log has been opened.
+func (l *Log) watchErasures() {
+	l.erasureWatch.began = time.Now()
+	l.erasureWatch.seen.Store(l.files.StateNow().Erasures)
+}
+
+// noticeErasure returns errErased if a read-only log must be refreshed.
+func (l *Log) noticeErasure() error {
+	w := &l.erasureWatch
+	now := time.Since(w.began)
+	if now < time.Duration(w.validUntil.Load()) {
+		return nil
+	}
+	if count, ok := l.files.StoredErasures(); ok && count != w.seen.Load() {
+		return errErased
+	}
+	w.validUntil.Store(int64(now + erasureCheckInterval))
+	return nil
+}
+
+// refreshAfterErasure refreshes the log, unless another read has just done so.
+func (l *Log) refreshAfterErasure() error {
+	count, ok := l.files.StoredErasures()
+	if !ok || count == l.erasureWatch.seen.Load() {
+		return nil
+	}
+	if err := l.refreshing(true); err != nil {
+		return err
+	}
+	l.publish(func(v *view) { v.Swaps++ })
+	l.erasureWatch.seen.Store(count)
+	return nil
+}
+
+// Invalidations is a hook for consumers, which keep records in memory. An application does not need it, and its result
+// may change in any release.
+func (l *Log) Invalidations() reading.Invalidations { return invalidations{l} }
+
+// invalidations implements reading.Invalidations, which has the comments of its methods.
+type invalidations struct{ *Log }
+
+func (l invalidations) Lowerings() int64 { return l.lowered.Load() + l.generation() }
+
+func (l invalidations) Erasures() int64 {
+	if !l.opts.ReadOnly {
+		return l.files.LastState().Erasures
+	}
+	if l.noticeErasure() != nil && l.refreshAfterErasure() != nil {
+		return -1 // the next read reports the error
+	}
+	return l.erasureWatch.seen.Load()
+}
+
+func (l invalidations) HasErased(offset int64) bool {
+	if l.Erasures() == 0 || l.settings().CleanupPolicy.Compacts() || offset < l.files.LastState().FirstDirty {
+		return false
+	}
+	_, err := l.Get(offset)
+	return errors.Is(err, ErrNoRecord)
+}
+
+func (l invalidations) DelayErasures() (end func()) { return l.copying.Begin() }
+
+// readLog implements reading.Log.
+type readLog struct{ l *Log }
+
+func (r readLog) Closed() error {
+	if r.l.closed() {
+		return r.l.errClosed()
+	}
+	return nil
+}
+
+func (r readLog) Limit(b reading.Limit) int64 { return r.l.limit(b) }
+func (r readLog) MaxDecompressed() int64      { return r.l.settings().MaxDecompressedBytes }
+func (r readLog) Store() *tier.Cache          { return r.l.tiers.cache }
+func (r readLog) Damaged(err error) error     { return r.l.notifyDamaged(err) }
+
+func (r readLog) LoadProducers() error {
+	_, err := r.l.LastStableOffset()
+	return err
+}
+
+func (r readLog) Wait(ctx context.Context, offset, generation int64, b reading.Limit) (truncated bool, err error) {
+	return r.l.waitFor(ctx, offset, generation, b)
+}
+
+func (r readLog) SettledEnd() int64 {
+	r.l.append.Lock()
+	defer r.l.append.Unlock()
+	return r.l.writes.End()
+}
+
+func (r readLog) Acquire(s *segment.Segment, mayWait bool) error {
+	if !mayWait {
+		return r.l.acquireHere(s)
+	}
+	if r.l.opts.ReadOnly {
+		if err := r.l.noticeErasure(); err != nil {
+			return err
+		}
+	}
+	return r.l.acquire(s)
+}
+
+func (r readLog) Retry(a reading.Attempt, err error) (reading.Attempt, error) {
+	err = r.l.retry(&a, err)
+	return a, err
+}
+
+// acquire calls s.Acquire and enforces the limit on open segments.
+func (l *Log) acquire(s *segment.Segment) error {
+	err := s.Acquire()
+	if err == nil && l.tryCloseExcessFiles() {
+		// Release the segment first: closeExcessFiles may block.
+		s.Release()
+		l.closeExcessFiles()
+		return s.Acquire()
+	}
+	return err
 }

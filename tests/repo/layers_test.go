@@ -7,51 +7,52 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// layers orders the source files of the root package, from the lowest up. A function may use the
-// functions, types, constants and variables of its own layer and of those below. A name also stands
-// for the files that have it as a prefix: "dir" for dir.go and dir_topic.go.
-var layers = []struct{ name, files string }{
-	{"state", "log offsets events options config errors"},
-	{"producers", "producers"},
-	{"syncing and rolling", "sync roll"},
-	{"removing", "retention removal truncate"},
-	{"recovering", "recover"},
-	{"reading", "read iterate lookup stats"},
-	{"appending", "append admit"},
-	{"compacting", "compact"},
-	{"shipping", "capture tiering"},
-	{"erasing", "erase"},
-	{"opening and closing", "open"},
-	{"many logs", "dir"},
-	{"tools", "inspect backup doc"},
+// layer is a layer of the root package. A function may use the functions, types, constants and variables of its own
+// layer and of those below, which have a higher depth.
+type layer struct {
+	name  string
+	depth int
 }
 
-func layerOf(t *testing.T, file string) int {
-	for i, layer := range layers {
-		for name := range strings.FieldsSeq(layer.files) {
-			if file == name+".go" || strings.HasPrefix(file, name+"_") {
-				return i
-			}
+// layers returns the layer of each source file of the root package, as the architecture's table has it.
+func layers(t *testing.T) map[string]layer {
+	_, section, _ := strings.Cut(read(t, "docs/internals/architecture.md"), "## Layers of the root package")
+	section, _, _ = strings.Cut(section, "\n## ")
+	all, current := map[string]layer{}, layer{}
+	for _, row := range regexp.MustCompile("(?m)^\\| ([a-z ]*)\\| `(\\w+\\.go)` \\|").FindAllStringSubmatch(section, -1) {
+		if name := strings.TrimSpace(row[1]); name != "" {
+			current = layer{name, current.depth + 1}
 		}
+		all[row[2]] = current
 	}
-	t.Fatalf("%s has no layer: add it to layers, and to docs/internals/architecture.md", file)
-	return 0
+	require.ElementsMatch(t, sourceFiles(t), slices.Collect(maps.Keys(all)), "docs/internals/architecture.md must list each file of the root")
+	return all
+}
+
+func sourceFiles(t *testing.T) []string {
+	names, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
 }
 
 func TestCallsPointDown(t *testing.T) {
 	t.Chdir(top)
 	fset := token.NewFileSet()
 	pkg, uses := typeCheck(t, fset)
-	calls := 0
+	layerOf, calls := layers(t), 0
 	for id, used := range uses {
 		_, isFunc := used.(*types.Func)
 		_, isType := used.(*types.TypeName)
@@ -61,8 +62,8 @@ func TestCallsPointDown(t *testing.T) {
 		}
 		calls++
 		caller, callee := fset.Position(id.Pos()), fset.Position(used.Pos()).Filename
-		if from, to := layerOf(t, caller.Filename), layerOf(t, callee); from < to {
-			t.Errorf("%s (%s) uses %s in %s (%s)", caller, layers[from].name, id.Name, callee, layers[to].name)
+		if from, to := layerOf[caller.Filename], layerOf[callee]; from.depth > to.depth {
+			t.Errorf("%s (%s) uses %s in %s (%s)", caller, from.name, id.Name, callee, to.name)
 		}
 	}
 	require.Greater(t, calls, 500)
@@ -77,16 +78,7 @@ func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Iden
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		compiled[path] = file
 	}
-	names, err := filepath.Glob("*.go")
-	require.NoError(t, err)
-	var files []*ast.File
-	for _, name := range names {
-		if !strings.HasSuffix(name, "_test.go") {
-			file, err := parser.ParseFile(fset, name, nil, 0)
-			require.NoError(t, err)
-			files = append(files, file)
-		}
-	}
+	files := parseRoot(t, fset)
 	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(compiled[path])
 	})}
@@ -96,11 +88,42 @@ func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Iden
 	return pkg, info.Uses
 }
 
-func TestTheManualListsTheLayers(t *testing.T) {
-	t.Chdir(top)
-	rows := ""
-	for _, layer := range layers {
-		rows = "| " + layer.name + " | `" + strings.ReplaceAll(layer.files, " ", "`, `") + "` |\n" + rows
+func parseRoot(t *testing.T, fset *token.FileSet) (files []*ast.File) {
+	for _, name := range sourceFiles(t) {
+		file, err := parser.ParseFile(fset, name, nil, 0)
+		require.NoError(t, err)
+		files = append(files, file)
 	}
-	require.True(t, strings.Contains(manualPages(t)["docs/internals/architecture.md"], rows), "docs/internals/architecture.md lacks:\n%s", rows)
+	return files
+}
+
+func TestADirTakesNoLockOfALog(t *testing.T) {
+	t.Chdir(top)
+	fset := token.NewFileSet()
+	pkg, uses := typeCheck(t, fset)
+	log := pkg.Scope().Lookup("Log").Type().Underlying().(*types.Struct)
+	partsOfLog := map[token.Position]bool{} // the positions of the names that select a field of Log
+	for id, used := range uses {
+		if field, ok := used.(*types.Var); ok && slices.Contains(slices.Collect(log.Fields()), field) {
+			partsOfLog[fset.Position(id.Pos())] = true
+		}
+	}
+	layerOf, locks := layers(t), 0
+	for _, file := range parseRoot(t, fset) {
+		ast.Inspect(file, func(n ast.Node) bool {
+			call, ok := n.(*ast.SelectorExpr)
+			if !ok || !strings.HasSuffix(call.Sel.Name, "Lock") {
+				return true
+			}
+			for part, ok := call.X.(*ast.SelectorExpr); ok; part, ok = part.X.(*ast.SelectorExpr) {
+				if at := fset.Position(part.Sel.Pos()); partsOfLog[at] {
+					locks++
+					assert.NotEqual(t, "many logs", layerOf[at.Filename].name, "%s takes a lock of a Log; give the Log a method", at)
+				}
+			}
+			return true
+		})
+	}
+	require.Greater(t, locks, 50)
+	require.Equal(t, "many logs", layerOf["dir.go"].name)
 }

@@ -8,10 +8,7 @@
 //   - Within a process, [Samples.FindCut] compares a log with its reopened files at each refresh.
 //   - Across restarts, a reader stores the text of [Of] with its position, and passes it to [ReplacedSince].
 //
-// The text is a list of decimal numbers, separated by spaces: the manifest's id, its count of truncations, and of the
-// last record read its offset (or -1), its batch checksum and its leader epoch. Since 0.8.0, three more follow unless
-// that offset is below 1: the record's own checksum, and the first offset and number of the records that the batch
-// checksum covers. Readers store this text, so later releases must accept it.
+// Consumers store that text, so later releases must accept it. Package rewound describes its format.
 package revisions
 
 import (
