@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -21,11 +20,21 @@ import (
 // Clean is the name of the undamaged broker directory.
 const Clean = "broker-directory-clean-stop"
 
+// fixtures is testdata/broker. It is found from the directory in which the test begins, because a build with -trimpath
+// does not record where its source is.
+var fixtures = func() string {
+	dir, _ := os.Getwd() // after an error, opening a fixture fails
+	for {
+		path := filepath.Join(dir, "testdata", "broker")
+		if _, err := os.Stat(path); err == nil || dir == filepath.Dir(dir) {
+			return path
+		}
+		dir = filepath.Dir(dir)
+	}
+}()
+
 // Path returns the path of a file in testdata/broker.
-func Path(name string) string {
-	_, source, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(source), "../../../testdata/broker", name)
-}
+func Path(name string) string { return filepath.Join(fixtures, name) }
 
 // Unpack extracts the named broker directory from its archive into dir.
 func Unpack(name, dir string) error {
