@@ -112,6 +112,65 @@ func ExampleLog_OffsetForTime() {
 }
 
 // A log directory has many partitions. Each is a Log, opened when it is asked for.
+// fiveReadings returns a log with the values "reading 0" to "reading 4", a minute apart from noon on.
+func fiveReadings(dir string, noon time.Time) (*seglog.Log, error) {
+	var records []seglog.Record
+	for i := range 5 {
+		at := noon.Add(time.Duration(i) * time.Minute)
+		records = append(records, seglog.Record{Timestamp: at.UnixMilli(), Value: fmt.Append(nil, "reading ", i)})
+	}
+	readings, err := seglog.Open(dir, seglog.AppOptions())
+	if err != nil {
+		return nil, err
+	}
+	_, err = readings.Append(records, nil)
+	return readings, err
+}
+
+func ExampleLog_RecordForTime() {
+	root, _ := os.MkdirTemp("", "seglog-example-")
+	defer os.RemoveAll(root)
+	noon := time.Date(2026, 9, 1, 12, 0, 0, 0, time.UTC)
+	readings, err := fiveReadings(root, noon)
+	if err != nil {
+		panic(err)
+	}
+	defer readings.Close()
+
+	rec, found, err := readings.RecordForTime(noon.Add(90 * time.Second).UnixMilli())
+	if err != nil {
+		panic(err)
+	}
+	if found { // false if all records are older
+		fmt.Printf("%d %s\n", rec.Offset, rec.Value)
+	}
+	// Output: 2 reading 2
+}
+
+func ExampleCursor() {
+	root, _ := os.MkdirTemp("", "seglog-example-")
+	defer os.RemoveAll(root)
+	readings, err := fiveReadings(root, time.Now().Add(-time.Hour))
+	if err != nil {
+		panic(err)
+	}
+	defer readings.Close()
+	ctx := context.Background()
+
+	c := readings.Cursor(nil)
+	defer c.Close()
+	for ok := c.Seek(ctx, 2); ok; ok = c.Prev(ctx) {
+		fmt.Printf("%d %s\n", c.Record().Offset, c.Record().Value)
+	}
+	if err := c.Err(); err != nil {
+		panic(err)
+	}
+	// Output:
+	// 2 reading 2
+	// 1 reading 1
+	// 0 reading 0
+}
+
 func ExampleDir() {
 	path, err := os.MkdirTemp("", "")
 	if err != nil {

@@ -18,13 +18,19 @@ func secondRun(t *testing.T, name string) string {
 	return p.finish("")
 }
 
-// outputOn returns what a page of the manual shows as the output of a program.
-func outputOn(t *testing.T, page, name string) string {
+// outputOn returns what a page of the manual shows as the output of a program, in one block or in several.
+func outputOn(t *testing.T, page, name string) (output string) {
 	text, err := os.ReadFile("../docs/" + page)
 	require.NoError(t, err)
-	want := regexp.MustCompile("(?s)<!-- output: examples/" + name + " -->\n```text\n(.*?)```").FindSubmatch(text)
-	require.NotNil(t, want)
-	return string(want[1])
+	for _, block := range regexp.MustCompile("(?s)<!-- output: examples/"+name+" -->\n```text\n(.*?)```").FindAllSubmatch(text, -1) {
+		output += string(block[1])
+	}
+	require.NotEmpty(t, output)
+	return output
+}
+
+func TestTheEngineProgramPrintsWhatTheChapterSays(t *testing.T) {
+	require.Equal(t, outputOn(t, "library/engine.md", "engine"), secondRun(t, "engine"))
 }
 
 func TestTheFirstProgramPrintsWhatThePageSays(t *testing.T) {
