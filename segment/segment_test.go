@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These are the scenarios of Kafka's LogSegmentTest.java that apply here. docs/internals/conformance.md explains
+// These are the scenarios of Kafka's LogSegmentTest.java that apply here. tests/kafka/README.md explains
 // the row numbers. The scenarios for transactions, leader epochs and preallocation belong to other packages or
 // have no counterpart.
 

@@ -55,11 +55,10 @@ func TestKafkaGoSuite(t *testing.T) {
 	require.Empty(t, regexp.MustCompile(`.*(level=ERROR|malformed|is not served).*`).FindAllString(s.Output(), 5))
 }
 
-// kafkaGoExceptions returns the tests that the manual lists with a reason.
+// kafkaGoExceptions returns the tests that README.md lists with a reason.
 func kafkaGoExceptions(t *testing.T) (names []string) {
-	_, section, _ := strings.Cut(readFile(t, interop.Path("..", "docs", "internals", "testing.md")), "\n## kafka-go's test suite\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, row := range regexp.MustCompile(`(?m)^\|[^|]*`).FindAllString(section, -1) {
+	page := readFile(t, interop.Path("serve", "README.md"))
+	for _, row := range regexp.MustCompile(`(?m)^\|[^|]*`).FindAllString(page, -1) {
 		names = append(names, regexp.MustCompile(`Test[\w/]+`).FindAllString(row, -1)...)
 	}
 	require.NotEmpty(t, names)

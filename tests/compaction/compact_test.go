@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Conformance rows 301 to 317, from Kafka's LogCleanerTest; see docs/internals/conformance.md. The expected
+// Conformance rows 301 to 317, from Kafka's LogCleanerTest; see tests/kafka/README.md. The expected
 // offsets include markers and the records of the active segment. The step "clean" rolls and then compacts.
 func TestBatchesAndMarkersStayAsLongAsTheyAreNeeded(t *testing.T) {
 	for _, row := range []struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// More scenarios from Kafka's own tests. docs/internals/conformance.md explains the row numbers.
+// More scenarios from Kafka's own tests. tests/kafka/README.md explains the row numbers.
 
 // Conformance row 193: the high watermark does not depend on where segments begin.
 func TestTheHighWatermarkCrossesARoll(t *testing.T) {

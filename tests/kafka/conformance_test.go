@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Scenarios from Kafka's own tests that apply to a single log. docs/internals/conformance.md explains the row
+// Scenarios from Kafka's own tests that apply to a single log. tests/kafka/README.md explains the row
 // numbers. Each group of tests starts with the name of the Kafka file that it comes from.
 
 // LogLoaderTest.scala

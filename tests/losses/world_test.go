@@ -1,6 +1,6 @@
 // Package losses_test loses files of a partition, alone and in pairs, and checks what the library then
 // serves and ships. It uses a simulated disk, a simulated store and the fake clock of testing/synctest.
-// docs/internals/checker.md describes the cases and the rules.
+// README.md describes the cases and the rules.
 package losses_test
 
 import (

@@ -24,7 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A conformance row is a scenario from Kafka's own tests; see docs/internals/conformance.md. These rows do
+// A conformance row is a scenario from Kafka's own tests; see tests/kafka/README.md. These rows do
 // not apply here: 195 and 222 (no Raft leader, no appends of magic 1); 246 (the broker does verification);
 // 256 (files are removed immediately); 279, 280, 284, 294, 296 to 300 (AppendBatch takes one batch of magic 2
 // and never converts). Rows 262 to 273 are tested in leaderepoch, 123 to 160 in producerstate, and 237 in

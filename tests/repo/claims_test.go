@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The manual names tests and their files, mostly in docs/internals/conformance.md.
+// The manual names tests and their files, mostly in tests/kafka/README.md.
 func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 	t.Chdir(top)
 	defined := map[string]bool{}
