@@ -1,5 +1,5 @@
 // Package bucket_test measures Kafka clients against a server that waits for a slow bucket. Each benchmark runs for
-// a fixed time, so pass -benchtime 1x. See docs/reference/benchmarks/bucket.md.
+// a fixed time, so pass -benchtime 1x. See docs/reference/benchmarks.md#a-slow-bucket.
 package bucket_test
 
 import (

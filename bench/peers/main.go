@@ -3,7 +3,7 @@
 // Command peers compares logs for Go, and stores that are used as logs, with seglog:
 //
 //	go run . failures    what comes of five small failures; see docs/reference/comparison.md
-//	go run . bench       how fast they are; see docs/reference/benchmarks/README.md
+//	go run . bench       how fast they are; see bench/README.md
 package main
 
 import (

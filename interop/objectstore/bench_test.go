@@ -39,7 +39,7 @@ func size[T any](quick, measured T) T {
 // distances are added to each request: none, and that of a service in the same region.
 var distances = []time.Duration{0, 20 * time.Millisecond}
 
-// benchmarks asserts no time. docs/reference/benchmarks/storage.md#shipping-and-restore has the method.
+// benchmarks asserts no time. bench/others.md#shipping-and-restore has the method.
 func benchmarks(t *testing.T, server *interop.S3Server) {
 	t.Run("appends", func(t *testing.T) { benchAppends(t, server) })
 	t.Run("requests", func(t *testing.T) { benchRequests(t, server) })

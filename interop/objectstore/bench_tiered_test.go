@@ -26,7 +26,7 @@ const (
 )
 
 // tieredBenchmarks asserts the numbers of requests and bytes, and no time.
-// docs/reference/benchmarks/storage.md#tiered-storage has the method.
+// bench/others.md#tiered-storage has the method.
 func tieredBenchmarks(t *testing.T, server *interop.S3Server) {
 	large := newOffloaded(t, server, 8, size(200<<10, 128<<20))
 	many := newOffloaded(t, server, size(10, 5000), 130<<10)

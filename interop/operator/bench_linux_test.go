@@ -25,7 +25,7 @@ import (
 
 var benchDir = flag.String("bench.dir", "", "keep the broker's directories here, and use them again")
 
-// BenchmarkLogtool measures docs/reference/benchmarks/server.md#logtool-on-a-brokers-directory. It needs GNU time.
+// BenchmarkLogtool measures bench/others.md#logtool-on-a-brokers-directory. It needs GNU time.
 func BenchmarkLogtool(b *testing.B) {
 	root := cmp.Or(*benchDir, b.TempDir())
 	for _, mib := range []int{512, 2048} {

@@ -95,7 +95,7 @@ func idleMillis(t *testing.T, p *interop.Process) int {
 	return 10 * (procNumber(t, p, "stat", userAndSystem) - before)
 }
 
-// TestConsolePages is described in docs/reference/benchmarks/server.md#console. It needs 12 GB of disk.
+// TestConsolePages is described in bench/others.md#console. It needs 12 GB of disk.
 func TestConsolePages(t *testing.T) {
 	dir := fillForConsole(t)
 	plain := interop.StartServer(t, dir)

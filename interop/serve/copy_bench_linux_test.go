@@ -69,7 +69,7 @@ func fillForCopy(t *testing.T, path, topic string, partitions int) {
 	require.NoError(t, dir.Close())
 }
 
-// TestCopyBesideMirrorMaker is described in docs/reference/benchmarks/server.md#copying.
+// TestCopyBesideMirrorMaker is described in bench/others.md#copying.
 func TestCopyBesideMirrorMaker(t *testing.T) {
 	require.Positive(t, *copyRounds)
 	broker := interop.StartKafka(t, interop.BrokerOptions{})

@@ -63,7 +63,7 @@ func rateOf(t *testing.T, pattern, class string, args ...string) copyRun {
 	return copyRun{perSecond: rate}
 }
 
-// TestCopyOverALongLink is described in docs/reference/benchmarks/server.md#copying.
+// TestCopyOverALongLink is described in bench/others.md#copying.
 func TestCopyOverALongLink(t *testing.T) {
 	link := farKafka(t)
 	kafka, url := at(t, link.Addr), "kafka://"+link.Addr

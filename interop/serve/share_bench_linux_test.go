@@ -108,7 +108,7 @@ func (m *measured) firstRecord() (java, franz float64) {
 
 func middle(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
-// TestShareGroupsBesideKafka is described in docs/reference/benchmarks/server.md#share-groups.
+// TestShareGroupsBesideKafka is described in bench/others.md#share-groups.
 func TestShareGroupsBesideKafka(t *testing.T) {
 	interop.Classpath(t)
 	// The options of kafka-server-start.sh, with the optimizing compiler that the other tests turn off.

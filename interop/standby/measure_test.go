@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-// The benchmark asserts no time. docs/reference/benchmarks/storage.md#takeovers has the method.
+// The benchmark asserts no time. docs/reference/benchmarks.md#takeovers has the method.
 func TestBenchmark(t *testing.T) {
 	require.Positive(t, *stored, "pass -stored")
 	store := interop.StartMinIO(t)

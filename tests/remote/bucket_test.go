@@ -20,7 +20,7 @@ import (
 )
 
 // These tests measure Remote.Sync on the fake clock, where only the bucket takes time. With -v they print the
-// figures of docs/reference/benchmarks/bucket.md.
+// figures of docs/reference/benchmarks.md#a-slow-bucket.
 
 func onBucket(t *testing.T, slowEvery int64, minInterval time.Duration) (*world, *simstore.Bucket) {
 	bucket := &simstore.Bucket{SlowEvery: slowEvery}

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package brokers measures "logtool serve" beside Apache Kafka, through the same client.
-// docs/reference/benchmarks/server.md has the method and the figures.
+// docs/reference/benchmarks.md#produce-and-consume has the method and the figures.
 package brokers
 
 import (

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command raft measures raftstore beside raft-wal, raft-boltdb and a plain file.
-// docs/reference/benchmarks/storage.md#raft-store has the method and the figures.
+// docs/reference/benchmarks.md#raft-store has the method and the figures.
 //
 //	go run . [-dir DIR] [-rounds 5] [-entries 200000]
 package main

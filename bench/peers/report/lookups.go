@@ -27,7 +27,7 @@ func (r *Run) lookupTable(w io.Writer) {
 	p("\n## %s\n", lookups)
 	p("A million records of 144 bytes, in the page cache. By the sparse index alone, seglog maps its files and caches nothing (`LookupBytes: 1`).")
 	p("With `pread` it maps no log (a negative `LookupBytes`). Look-ups by time and the cursor's seeks have `LookupBytes: 1` too, and the other rows the defaults.")
-	p("The [plain reader](../../../bench/peers/adapters/plain.go) of seglog's files is a floor: it has no locks and one segment.")
+	p("The [plain reader](peers/adapters/plain.go) of seglog's files is a floor: it has no locks and one segment.")
 	p("By time it checks the CRC of each batch that it passes, as seglog does. In place of a cursor's steps backwards, it reads forwards.\n")
 	p("The cold rows have three million records, of which only the indexes are in the page cache. Their floor is the disk alone:")
 	p("one read of a batch for a look-up, and one sequential read of the file for a pass.\n")

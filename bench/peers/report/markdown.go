@@ -15,7 +15,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	m := r.Machine
 	p("# Benchmark results\n")
-	p("Written by `bench/peers`. [Benchmarks](README.md) has the method, and says what limits each row.\n")
+	p("Written by `bench/peers`. [The method](README.md) says how each row is measured, and what limits it.\n")
 	p("| | |")
 	p("| --- | --- |")
 	p("| took | %v |", m.Took.Round(time.Second))
@@ -31,7 +31,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 
 	p("Figures are medians. The ratio says how many times better seglog is than the best peer: **below 1 it loses**.")
 	p("A second setting of a store never counts as the best peer. `rows.md` has those settings, and the rows that are not comparable.")
-	p("Gets follow a warm-up, unless a row says otherwise. In large or compressed batches they then come from the [position cache](README.md#the-position-cache), which checks less.")
+	p("Gets follow a warm-up, unless a row says otherwise. In large or compressed batches they then come from the [position cache](../docs/reference/benchmarks.md#the-position-cache), which checks less.")
 	lines = slices.DeleteFunc(slices.Clone(lines), func(l Line) bool { return l.NoBest || l.Group == lookups })
 	for len(lines) > 0 {
 		n := 1

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json and lookups.json")
+var update = flag.Bool("update", false, "write the published results, the plot and the README's figures from results.json and lookups.json")
 
 // headlines are the rows that the README shows: a row's id, and its title there.
 var headlines = [][2]string{
@@ -29,8 +29,29 @@ var headlines = [][2]string{
 	{"scan-100", "read in order"},
 }
 
+// plotted are the rows of the plot, with their titles there.
+var plotted = [][2]string{
+	{"append-1", "Append one record, no sync"},
+	{"sync-16", "Append one record and sync, 16 writers"},
+	{"lookup-first-1", "Find a record by offset, batches of 1"},
+	{"time-100", "Find a record by time, batches of 100"},
+}
+
+func titledLines(t *testing.T, run *Run, rows [][2]string) (lines []Line) {
+	for _, row := range rows {
+		from := run
+		if strings.HasPrefix(row[0], "lookup-") {
+			from = cmp.Or(run.Lookups, run)
+		}
+		l := lineOf(t, from, row[0])
+		l.Title = row[1]
+		lines = append(lines, l)
+	}
+	return lines
+}
+
 func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
-	const docs, readme = "../../../docs/reference/benchmarks", "../../../README.md"
+	const results, plot, readme = "../../results.md", "../../../docs/images/peers.svg", "../../../README.md"
 	run, err := Read("../results.json")
 	require.NoError(t, err)
 	run.Lookups, err = Read("../lookups.json")
@@ -47,8 +68,9 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	rows := regexp.MustCompile(`(best other store \|\n.*\n)(?:\|.*\n)+`)
 	require.Regexp(t, rows, read(readme))
 	for path, want := range map[string]string{
-		docs + "/results.md": read(dir, "results.md"),
-		readme:               rows.ReplaceAllString(read(readme), "${1}"+headlineRows(t, run)),
+		results: read(dir, "results.md"),
+		plot:    string(overview(titledLines(t, run, plotted))),
+		readme:  rows.ReplaceAllString(read(readme), "${1}"+headlineRows(t, run)),
 	} {
 		if *update {
 			require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
@@ -59,12 +81,7 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 
 // headlineRows rounds to two digits, which is more than two runs have in common.
 func headlineRows(t *testing.T, run *Run) (rows string) {
-	for _, h := range headlines {
-		from := run
-		if strings.HasPrefix(h[0], "lookup-") {
-			from = cmp.Or(run.Lookups, run)
-		}
-		l := lineOf(t, from, h[0])
+	for _, l := range titledLines(t, run, headlines) {
 		scale, unit := 1.0, l.Unit
 		switch unit {
 		case "krec/s":
@@ -85,7 +102,7 @@ func headlineRows(t *testing.T, run *Run) (rows string) {
 			}
 			return number(v)
 		}
-		rows += fmt.Sprintf("| %s | %s %s | %s |\n", h[1], round(l.Ours), unit, withStore(round(l.Best), l.Best))
+		rows += fmt.Sprintf("| %s | %s %s | %s |\n", l.Title, round(l.Ours), unit, withStore(round(l.Best), l.Best))
 	}
 	return rows
 }

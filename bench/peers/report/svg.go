@@ -1,25 +1,60 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"math"
+	"slices"
 	"strings"
 )
 
-// picture is a row as bars, an SVG that needs nothing else. Bars are linear unless some
-// are more than thirty times others, and then logarithmic, which it says.
+// picture is a row as bars, an SVG that needs nothing else.
 func picture(l Line) []byte {
-	const (
-		left, bars, right = 170.0, 420.0, 130.0
-		top, line, bar    = 44.0, 22.0, 14.0
-	)
 	var cells []Cell
 	for _, c := range l.Cells {
 		if c.Summary != nil {
 			cells = append(cells, c)
 		}
 	}
+	const left, bars, right = 170.0, 420.0, 130.0
+	drawing, height := panel(l, cells, left, bars)
+	return document(left+bars+right, height, drawing)
+}
+
+// overview shows rows in two columns. Each has the stores in their default settings, the best first.
+func overview(lines []Line) []byte {
+	const left, bars, width = 110.0, 230.0, 410.0
+	var drawings strings.Builder
+	y := 0.0
+	for pair := range slices.Chunk(lines, 2) {
+		tallest := 0.0
+		for column, l := range pair {
+			cells := slices.DeleteFunc(slices.Clone(l.Cells), func(c Cell) bool { return c.Summary == nil || c.Store.Of != "" })
+			slices.SortStableFunc(cells, func(a, b Cell) int { return cmp.Compare(a.Summary.Median, b.Summary.Median) })
+			if l.Higher {
+				slices.Reverse(cells)
+			}
+			drawing, height := panel(l, cells, left, bars)
+			fmt.Fprintf(&drawings, "<g transform=\"translate(%.0f %.0f)\">\n%s</g>\n", float64(column)*width, y, drawing)
+			tallest = max(tallest, height)
+		}
+		y += tallest
+	}
+	return document(2*width, y, drawings.String())
+}
+
+func document(width, height float64, drawing string) []byte {
+	return fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="%.0f" height="%.0f" viewBox="0 0 %.0f %.0f" font-family="sans-serif" font-size="12">
+<rect width="100%%" height="100%%" fill="#ffffff"/>
+%s</svg>
+`, width, height, width, height, drawing)
+}
+
+// panel draws a bar for each cell. `left` is the width of the names, and `bars` that of the longest bar. Bars are linear
+// unless some are more than thirty times others, and then logarithmic, which it says.
+func panel(l Line, cells []Cell, left, bars float64) (drawing string, height float64) {
+	const top, line, bar = 44.0, 22.0, 14.0
 	scale, logarithmic := axis(cells)
 	better := "less is better"
 	if l.Higher {
@@ -28,12 +63,8 @@ func picture(l Line) []byte {
 	if logarithmic {
 		better += ", logarithmic"
 	}
-	width, height := left+bars+right, top+line*float64(max(1, len(cells)))+8
 	var b strings.Builder
 	p := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	p(`<svg xmlns="http://www.w3.org/2000/svg" width="%.0f" height="%.0f" viewBox="0 0 %.0f %.0f" font-family="sans-serif" font-size="12">`,
-		width, height, width, height)
-	p(`<rect width="100%%" height="100%%" fill="#ffffff"/>`)
 	p(`<text x="8" y="18" font-size="14" font-weight="bold" fill="#222222">%s</text>`, html.EscapeString(l.Title))
 	p(`<text x="8" y="34" fill="#666666">%s (%s)</text>`, html.EscapeString(l.Unit), better)
 	for i, c := range cells {
@@ -53,8 +84,7 @@ func picture(l Line) []byte {
 		p(`<text x="%.1f" y="%.1f" fill="#222222">%s</text>`, left+6+bars*scale(max(c.Summary.Median, c.Summary.Max)), middle+4,
 			number(c.Summary.Median))
 	}
-	p(`</svg>`)
-	return []byte(b.String())
+	return b.String(), top + line*float64(max(1, len(cells))) + 8
 }
 
 // axis returns the part of the width that a value takes.
