@@ -37,6 +37,14 @@ var plotted = [][2]string{
 	{"time-100", "Find a record by time, batches of 100"},
 }
 
+func withPlainUnits(lines []Line) []Line {
+	plain := map[string]string{"krec/s": "thousand records/s", "rec/s": "records/s", "us": "µs"}
+	for i, l := range lines {
+		lines[i].Unit = cmp.Or(plain[l.Unit], l.Unit)
+	}
+	return lines
+}
+
 func titledLines(t *testing.T, run *Run, rows [][2]string) (lines []Line) {
 	for _, row := range rows {
 		from := run
@@ -69,7 +77,7 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	require.Regexp(t, rows, read(readme))
 	for path, want := range map[string]string{
 		results: read(dir, "results.md"),
-		plot:    string(overview(titledLines(t, run, plotted))),
+		plot:    string(overview(withPlainUnits(titledLines(t, run, plotted)))),
 		readme:  rows.ReplaceAllString(read(readme), "${1}"+headlineRows(t, run)),
 	} {
 		if *update {

@@ -22,7 +22,7 @@ func picture(l Line) []byte {
 	return document(left+bars+right, height, drawing)
 }
 
-// overview shows rows in two columns. Each has the stores in their default settings, the best first.
+// overview shows rows in two columns. Each has our store and the three best peers, the best first.
 func overview(lines []Line) []byte {
 	const left, bars, width = 110.0, 230.0, 410.0
 	var drawings strings.Builder
@@ -30,18 +30,28 @@ func overview(lines []Line) []byte {
 	for pair := range slices.Chunk(lines, 2) {
 		tallest := 0.0
 		for column, l := range pair {
-			cells := slices.DeleteFunc(slices.Clone(l.Cells), func(c Cell) bool { return c.Summary == nil || c.Store.Of != "" })
-			slices.SortStableFunc(cells, func(a, b Cell) int { return cmp.Compare(a.Summary.Median, b.Summary.Median) })
-			if l.Higher {
-				slices.Reverse(cells)
-			}
-			drawing, height := panel(l, cells, left, bars)
+			drawing, height := panel(l, bestCells(l, 3), left, bars)
 			fmt.Fprintf(&drawings, "<g transform=\"translate(%.0f %.0f)\">\n%s</g>\n", float64(column)*width, y, drawing)
 			tallest = max(tallest, height)
 		}
 		y += tallest
 	}
 	return document(2*width, y, drawings.String())
+}
+
+// bestCells returns our cell and those of the best peers in their default settings, the best first.
+func bestCells(l Line, peers int) []Cell {
+	better := func(a, b Cell) int {
+		if l.Higher {
+			a, b = b, a
+		}
+		return cmp.Compare(a.Summary.Median, b.Summary.Median)
+	}
+	cells := slices.DeleteFunc(slices.Clone(l.Cells), func(c Cell) bool { return c.Summary == nil || c.Store.Of != "" || c.Store.Name == Ours })
+	slices.SortStableFunc(cells, better)
+	cells = append(cells[:min(peers, len(cells))], *l.Ours)
+	slices.SortStableFunc(cells, better)
+	return cells
 }
 
 func document(width, height float64, drawing string) []byte {
