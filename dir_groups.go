@@ -158,8 +158,12 @@ func (d *Dir) logNewGroups(topic string, change topicconfig.GroupChange) {
 		log.Info("the groups that hold a topic have changed", "before", before, "now", now)
 	}
 	for _, group := range now {
-		if properties.LooksLikePattern(group) && !slices.Contains(before, group) {
+		switch {
+		case slices.Contains(before, group):
+		case properties.LooksLikePattern(group):
 			log.Warn("a name in seglog.retention.groups is not a pattern; an absent group holds every record", "group", group)
+		case properties.LooksLikeList(group):
+			log.Warn("only commas separate the names in seglog.retention.groups; an absent group holds every record", "group", group)
 		}
 	}
 }

@@ -410,3 +410,11 @@ func TestHealthNamesAGroupThatStaysUnknown(t *testing.T) {
 		require.Equal(t, 1, strings.Count(logged.String(), "not a pattern"))
 	})
 }
+
+func TestANameThatLooksLikeAListOfGroupsIsLoggedOnce(t *testing.T) {
+	var logged strings.Builder
+	q := fullQueue(t, "billing;audit", logTo(&logged))
+	q.name("billing;audit,reports")
+	require.NoError(t, q.Close())
+	require.Equal(t, 1, strings.Count(logged.String(), "only commas separate"))
+}

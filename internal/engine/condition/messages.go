@@ -57,9 +57,12 @@ var messages = map[string]treatment{
 
 	"a topic can exceed its size limit by a whole segment, which is larger than the limit; lower segment.bytes": notice,
 
-	"tiers are off, but the offloaded records stay until they are consumed":                     notice,
-	"the groups that hold a topic have changed":                                                 notice,
-	"a name in seglog.retention.groups is not a pattern; an absent group holds every record":    notice,
+	"tiers are off, but the offloaded records stay until they are consumed":                  notice,
+	"the groups that hold a topic have changed":                                              notice,
+	"a name in seglog.retention.groups is not a pattern; an absent group holds every record": notice,
+
+	"only commas separate the names in seglog.retention.groups; an absent group holds every record": notice,
+
 	"the path is empty, so the data in the working directory is used; pass that path, or a dot": notice,
 
 	// The remote store

@@ -25,6 +25,9 @@ func RefuseUnstoredGroups() error {
 // because a group can have any name.
 func LooksLikePattern(group string) bool { return strings.ContainsAny(group, "*?") }
 
+// LooksLikeList reports whether a name in RetentionGroups was probably meant as several names. It is valid too.
+func LooksLikeList(group string) bool { return strings.ContainsAny(group, ";| ") }
+
 // groupNames refuses the usual mistakes in a list, after which a group that does not exist would hold the topic.
 func groupNames(value string) (want string, ok bool) {
 	wrong := func(name string) bool {

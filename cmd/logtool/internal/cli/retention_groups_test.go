@@ -48,3 +48,26 @@ func TestHealthPrintsWarningsAndSucceeds(t *testing.T) {
 	defer server.Close()
 	require.Contains(t, succeeds(t, "health", server.URL, "-o", "json"), `"warnings":["overtaken"]`)
 }
+
+func TestANameThatIsNoKnownGroupIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{filepath.Join(t.TempDir(), "data"), startConsole(t, "serve", t.TempDir()).broker()} {
+		created := run(t, "topics", "create", where, "jobs", "--set", "seglog.retention.groups=billing")
+		require.Zero(t, created.status, created.stderr)
+		require.Contains(t, created.stderr, `"billing" is no known group`)
+		for _, group := range []string{"billing", "a;b"} {
+			require.Zero(t, run(t, "offsets", "set", where, group, "jobs", "0", "--offset", "0").status)
+		}
+		for groups, warning := range map[string]string{
+			"billing,a;b":    "",
+			"billing,biling": `"biling" is no known group`,
+			"billing;audit":  `"billing;audit" is taken as one name`,
+			"bill*":          "not as a pattern",
+		} {
+			got := run(t, "topics", "alter", where, "jobs", "--set", "seglog.retention.groups="+groups)
+			require.Zero(t, got.status, got.stderr)
+			require.Contains(t, got.stderr, warning, groups)
+			require.Equal(t, min(len(warning), 1), strings.Count(got.stderr, "\n"), got.stderr)
+		}
+	}
+}

@@ -63,11 +63,6 @@ func (c *change) settings() (map[string]string, error) {
 		}
 		settings[key] = strings.TrimSpace(value)
 	}
-	for _, group := range properties.Items(settings[properties.RetentionGroups]) {
-		if properties.LooksLikePattern(group) {
-			c.app.Warnf("%q is taken as the name of a group, not as a pattern; a group that does not exist holds every record", group)
-		}
-	}
 	return settings, nil
 }
 
@@ -114,6 +109,9 @@ func (c *change) create(ctx context.Context, ifMissing bool) error {
 	var created kafka.Topic
 	err = c.apply(true, func(client *kafka.Client) (err error) {
 		created, err = client.CreateTopic(ctx, c.name, int32(orDefault(c.partitions)), int16(orDefault(c.replicas)), settings)
+		if err == nil {
+			c.warnOfUnknownGroups(ctx, client, settings)
+		}
 		return err
 	})
 	out, t := c.app.Out, topicOf(created, []kafka.Setting{})
@@ -177,6 +175,7 @@ func (c *change) alter(ctx context.Context) error {
 			if err := client.AlterTopic(ctx, c.name, settings, app.Unique(c.unset)); err != nil {
 				return err
 			}
+			c.warnOfUnknownGroups(ctx, client, settings)
 		}
 		if c.partitions > has {
 			if err = client.AddPartitions(ctx, c.name, int32(c.partitions)); err != nil && len(settings)+len(c.unset) > 0 {
@@ -209,6 +208,29 @@ func (c *change) warnOfUnknown(ctx context.Context, client *kafka.Client) {
 	for _, key := range c.unset {
 		if err == nil && !slices.ContainsFunc(all[c.name], func(s kafka.Setting) bool { return s.Name == key && s.Own }) {
 			c.app.Warnf("%s is not set for topic %s", key, c.name)
+		}
+	}
+}
+
+// warnOfUnknownGroups warns of each name in properties.RetentionGroups that no group has. Such a name is valid, because
+// the group may start later, but a mistyped one keeps retention from deleting anything.
+func (c *change) warnOfUnknownGroups(ctx context.Context, client *kafka.Client, settings map[string]string) {
+	names := app.Unique(properties.Items(settings[properties.RetentionGroups]))
+	if len(names) == 0 {
+		return
+	}
+	committing, shares, err := client.Groups().Names(ctx)
+	for _, name := range names {
+		switch {
+		case slices.Contains(committing, name), slices.Contains(shares, name):
+		case properties.LooksLikePattern(name):
+			c.app.Warnf("%q is taken as the name of a group, not as a pattern; a group that does not exist holds every record", name)
+		case properties.LooksLikeList(name):
+			c.app.Warnf("%q is taken as one name, because only commas separate groups; a group that does not exist holds every record", name)
+		case err != nil:
+			c.app.Warnf("cannot check that the group %q exists: %v", name, err)
+		default:
+			c.app.Warnf("%q is no known group; until a group of that name commits, it holds every record of the topic", name)
 		}
 	}
 }
