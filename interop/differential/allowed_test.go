@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-// allowed has the differences that docs/reference/kafka-differences.md lists, by the first cell of their
+// allowed has the differences that README.md and docs/reference/kafka-differences.md list, by the first cell of their
 // row. Each expression matches all of "Request (label) Field: Kafka's value / ours", where
 // Field lacks the keys of its entries. Each must match at least once.
 var allowed = map[string][]string{
@@ -154,14 +154,18 @@ func sortOut(found []difference) (unexpected []difference, unused []string) {
 	return unexpected, unused
 }
 
-func TestThePageListsTheAllowedDifferences(t *testing.T) {
-	page, err := os.ReadFile(interop.Path("..", "docs", "reference", "kafka-differences.md"))
-	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## The server's answers\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+func TestThePagesListTheAllowedDifferences(t *testing.T) {
 	var cases []string
-	for _, row := range regexp.MustCompile(`(?m)^\| (.+) \| .+ \| .+ \| .+ \|$`).FindAllStringSubmatch(section, -1) {
-		cases = append(cases, row[1])
+	for _, path := range []string{interop.Path("differential", "README.md"), interop.Path("..", "docs", "reference", "kafka-differences.md")} {
+		page, err := os.ReadFile(path)
+		require.NoError(t, err)
+		_, section, _ := strings.Cut(string(page), "\n## The server's answers\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		rows := regexp.MustCompile(`(?m)^\| (.+) \| .+ \| .+ \| .+ \|$`).FindAllStringSubmatch(section, -1)
+		require.Greater(t, len(rows), 2, path)
+		for _, row := range rows[2:] { // after the two lines of the table's header
+			cases = append(cases, row[1])
+		}
 	}
-	require.ElementsMatch(t, append(slices.Collect(maps.Keys(allowed)), "case", "---"), cases)
+	require.ElementsMatch(t, slices.Collect(maps.Keys(allowed)), cases)
 }
