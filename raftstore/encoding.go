@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// These values are written to disk and never change; see docs/reference/format/raft-store.md.
+// These values are written to disk and never change; see the package comment.
 const (
 	formatVersion    = 1
 	extensionsHeader = "extensions"

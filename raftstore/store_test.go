@@ -190,7 +190,7 @@ func TestDamageIsNeverTakenForAMissingEntry(t *testing.T) {
 	}
 }
 
-// The bytes are those of docs/reference/format/raft-store.md.
+// The bytes are those that the package comment describes.
 func TestTheFormatStaysAndAnotherVersionIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	store := open(t, dir, raftstore.Options{})

@@ -6,7 +6,7 @@ import (
 )
 
 // Before magic 2 a log was a sequence of single messages. A message with a codec is a wrapper: its value
-// decompresses to further messages. docs/reference/format/legacy-message-sets.md has the bytes.
+// decompresses to further messages. The package comment has the bytes.
 //
 // The positions are written to disk and never change.
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Package txn writes this header with each decision; see docs/reference/format/transaction-state.md.
+// Package txn writes this header with each decision, and its comment describes the value.
 const outcomeHeader, outcomeFormat = "seglog.outcome.v1", "%s %d %d %d %t"
 
 // outcomes has the decided transactions of a log, by producer id and first offset.

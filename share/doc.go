@@ -43,7 +43,7 @@
 //   - The memory that a share-partition uses depends on Settings.MaxLocks, and not on the backlog.
 //
 // The share-partitions are stored in the state topic, and the members in the offsetslog.Store. A Kafka broker
-// can read both. docs/reference/format/share-state.md describes the records of the state topic.
+// can read both. The last two sections describe their records.
 //
 // You may call all methods from any goroutine. The errors come from package offsetslog and from the logs.
 //
@@ -62,4 +62,55 @@
 //	deadletter.go   writing dead letters
 //	maintain.go     removing obsolete states, and pruning the state topic
 //	progress.go     start offsets and lag, for monitoring
+//
+// # The records of __share_group_state
+//
+// The state topic has cleanup.policy=delete and no retention. It has 50 partitions by default, which seglog
+// creates on first use. The partition that stores a share-partition is Java's string hash of
+// "GROUP:TOPIC_ID:PARTITION", without its sign, modulo the number of partitions. The records are Kafka's
+// (ShareSnapshotValue.json, ShareUpdateValue.json, PersisterStateBatchCombiner.java). All numbers are
+// big-endian.
+//
+// The key has the kind of the record (an int16: 0 for a snapshot, 1 for an update), the group (an int16
+// length, then UTF-8), the topic id (16 bytes) and the partition (an int32). A snapshot replaces the state,
+// an update adds to it, and a record without a value removes it. The value has these fields:
+//
+//	int16            version: 0
+//	int32            snapshot epoch, which counts the snapshots
+//	int32            only in a snapshot: state epoch, which is the group's epoch when the state was
+//	                 created or reset
+//	int32            leader epoch: 0, or what a broker has stored
+//	int64            start offset, or -1 before the first fetch
+//	int64, int64     only in a snapshot: the time of the state's creation, and the time of this record
+//	unsigned varint  the number of batches, plus one
+//	batches          each has its first offset (int64), last offset (int64), state (int8), delivery
+//	                 count (int16) and tagged fields
+//	tagged fields    tag 0 is an int32 that counts the finished offsets after the start offset. seglog
+//	                 omits it while the start offset is -1.
+//
+// The states are 0 for available, 2 for acknowledged, 3 for archiving, and 4 for archived, which means given
+// up or nothing to deliver. State 1, acquired, is never stored: the record appears as available, without that
+// delivery.
+//
+// Offsets below the start offset are finished, and those in no batch are available. Where batches overlap,
+// the higher delivery count wins, and then the higher state. From one snapshot to the next, no update lowers
+// the start offset.
+//
+// seglog writes a snapshot after 500 updates. Every five minutes it prunes each partition of the state topic
+// that has grown by 500 records: it writes a snapshot of each state into a new segment, and deletes the
+// records before them. When it loads the topic, it skips damaged records and logs that. The acknowledgements
+// in them are lost, so those records are delivered again.
+//
+// # The records of members
+//
+// __consumer_offsets has the rest of a group, in records of version 0 with these types of key:
+//
+//	10      a member: its rack, client, host and topics
+//	11, 12  the epochs of the group and of its assignment. The hash of the topics is 0, so a broker
+//	        computes its own assignment.
+//	13, 14  a member's target and current assignment, and its epochs
+//	15      the partitions that have a state
+//
+// Kafka needs the record of type 15 to agree with the state topic. seglog writes the state first. After a
+// crash, the next start of the server and "logtool handover" correct the list.
 package share

@@ -10,7 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/base/wire"
 )
 
-// The records are laid out in docs/reference/format/transaction-state.md.
+// The package comment describes the layout of the records.
 
 // Tagged fields of a value of version 1.
 const (

@@ -30,4 +30,46 @@
 //
 // The methods of Coordinator that take or return a Session answer Kafka's requests.
 // KafkaErrorOf gives the codes of their errors.
+//
+// # The records of __transaction_state
+//
+// The topic is compacted, and has a record for each change of a transactional id. The last record of an id is
+// its state, and a record without a value removes the id. An id's partition is Java's string hash of the id,
+// without its sign, modulo the number of partitions. [ParseRecord] decodes the records, whose format is
+// Kafka's (TransactionLogValue.json). All numbers are big-endian.
+//
+// The key is an int16 of 0, and then the transactional id as an int16 length and UTF-8.
+//
+// seglog reads values of the versions 0 and 1, and writes version 1. Version 0 has an int16 length before a
+// string, and an int32 count before a list. Version 1 has an unsigned varint of the length plus one in both
+// places. It also has tagged fields after each topic and at the end.
+//
+//	int16  version
+//	int64  producer id
+//	int16  producer epoch
+//	int32  timeout in milliseconds
+//	int8   state: 0 Empty, 1 Ongoing, 2 PrepareCommit, 3 PrepareAbort, 4 CompleteCommit, 5
+//	       CompleteAbort, 6 Dead, 7 PrepareEpochFence
+//	list   the topics, each a name and a list of int32 partitions; null in the state Empty
+//	int64  time of this change, in milliseconds since 1970
+//	int64  time at which the transaction started, or -1
+//
+// These tagged fields may follow at the end:
+//
+//	tag    type   meaning
+//	0      int64  the previous producer id
+//	1      int64  the next producer id, when the epochs have run out
+//	2      int16  2 if the end of the transaction raises the epoch (KIP-890)
+//	3      int16  the epoch of the next producer id
+//	10000  int8   seglog's own, with the value 1: the producer lives in the coordinator's process, so
+//	              the next Open aborts the transaction. A broker skips this tag.
+//
+// The records of a decision and of its end have a header seglog.outcome.v1 for each partition in which the
+// transaction has records. The header identifies a transaction whose marker is lost, and Kafka ignores it.
+// Its value is text, such as "orders-0 281474976710656 17 20 true". That is the partition, the producer id,
+// the offset of the first record, the offset after the last one, and whether the transaction is committed. In
+// __consumer_offsets the two offsets may cover only the first record.
+//
+// The reserved producer ids are in the file seglog.producer-ids, which package internal/files/checkpoint
+// describes.
 package txn

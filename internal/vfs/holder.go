@@ -11,7 +11,7 @@ import (
 
 // A folder that a host shares with a virtual machine may keep the guest's locks in the guest. Both sides can then
 // lock the same file. So the writer of a log or a log directory also names itself in the lock file, and a process
-// that has the lock checks that record. docs/reference/format/lock-file.md describes it.
+// that has the lock checks that record. The package comment describes it.
 
 const (
 	// recordedLock is the name of the lock files that have a holder record.

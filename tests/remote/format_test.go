@@ -19,7 +19,7 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// header follows docs/reference/format/remote-store.md, and uses none of seglog's code.
+// header follows the comment of internal/store/backup, and uses none of seglog's code.
 func header(version uint32, json string) []byte {
 	var compressed bytes.Buffer
 	z := gzip.NewWriter(&compressed)

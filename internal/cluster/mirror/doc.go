@@ -52,4 +52,73 @@
 //	origins.go           detecting copies that form a loop
 //	groups.go            moving the offsets of groups
 //	shares.go            moving share groups
+//
+// # The records of _seglog_copy
+//
+// A target cluster has the compacted topic _seglog_copy, which is [StateTopic]. Only its partition 0 is used.
+// A copy named NAME writes with the transactional id seglog-copy-NAME. Each transaction has the copied
+// records and the records below, so only the committed records of this topic count.
+//
+// Keys are text, and values are JSON objects with a "version". The version is 1, except that the record NAME
+// can have version 2. A reader refuses an unknown version or an unknown key under its name, and ignores
+// unknown fields.
+//
+//	NAME                         "run" is a random text that names the run which has last taken the copy
+//	                             over. An earlier run that finds another text stops. "ids" is how many
+//	                             transactional ids may have an unfinished transaction with copied
+//	                             records.
+//	NAME/TOPIC/PARTITION         The position of a partition.
+//	NAME/TOPIC/PARTITION/OFFSET  "runs" is a full page of pairs of offsets. OFFSET is the source offset
+//	                             after the last of them.
+//
+// # Spare transactional ids
+//
+// Before a run copies with the first free spare id, it commits the record NAME with a higher "ids" and with
+// version 2. So release 0.3.0, which would not fence the spare ids, refuses the record. The next run that
+// finds no id blocked writes version 1 again.
+//
+// Each run fences all ids that "ids" counts, but Kafka cannot fence a blocked one. So a run also checks this
+// topic before each commit. It aborts if another run has written under NAME since it last read or wrote the
+// topic. A record without "ids" comes from 0.3.0, which lacks this check, so the next run then waits until it
+// can fence the usual id.
+//
+// # A position
+//
+// The first position of a partition is committed before its first record.
+//
+//	{
+//	  "version": 1, "source_id": "L6N92IRXc3GgAhCbzw58Og", "next": 18, "last": 16, "digest": 2915743301,
+//	  "target_id": "c2VnbG9nLWludGVyb3AtMQ", "target_start": 0, "target_end": 6, "foreign": -1,
+//	  "forgotten": 0, "runs": "CgADAgEC"
+//	}
+//
+// A position has these fields:
+//
+//	source_id, target_id  the topic's id on each side. A missing id is not compared.
+//	next                  the source offset below which everything is copied
+//	last                  the source offset of the last copied record, or -1
+//	digest                the CRC-32C of that record's timestamp and key length (big-endian int64s), key
+//	                      and value. Null counts as empty.
+//	epoch                 the leader epoch of that record. Without it, only the digest is compared.
+//	open                  the producer ids of copied transactions whose commit markers lie after "last"
+//	skipped               while "last" is -1: how many offsets below "next" had no committed record
+//	origins               the ids of the topics from which other copies had brought these records to the
+//	                      source
+//	target_start          the target's log end when the copy began
+//	target_end            the target offset after the last copied record
+//	foreign               the target offset from which there may be records of other writers, or -1
+//	forgotten             the source offset below which the pairs were deleted
+//	runs                  the last page of pairs, which is not full
+//
+// # Pairs of offsets
+//
+// In this section, a run is a series of records with consecutive offsets on both sides. "runs" is the base64
+// of three unsigned varints for each run: its distance from the end of the previous run in the source, the
+// same distance in the target, and its number of records. The first run of a page counts from 0.
+//
+// The example above has the runs 10 0 3 and 2 1 2. So the offsets 10 to 12 became 0 to 2, and 15 and 16
+// became 4 and 5.
+//
+// A page is full from 256 bytes on. A tombstone deletes it once it lies below the source's log start, or
+// below both the oldest group and the newest 256 pages.
 package mirror

@@ -3,13 +3,12 @@ package mirror
 import (
 	"encoding/json"
 	"math"
-	"os"
-	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/seglog/seglog/internal/testkit/doccomment"
 	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -72,10 +71,8 @@ func TestMalformedStateIsAnError(t *testing.T) {
 	}
 }
 
-func TestTheExampleOfTheFormatsPageIsRead(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/reference/format/copy-state.md")
-	require.NoError(t, err)
-	example := regexp.MustCompile("(?s)```json\r?\n(.*?)```").FindSubmatch(text)[1]
+func TestTheExampleOfThePackageCommentIsRead(t *testing.T) {
+	example := []byte(doccomment.Example(t, "doc.go", "{"))
 	all, err := (&stateReader{values: map[string][]byte{"default/orders/0": example}}).positions()
 	require.NoError(t, err)
 	pos := all[offsetslog.TopicPartition{Topic: "orders"}]

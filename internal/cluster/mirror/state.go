@@ -17,7 +17,7 @@ import (
 )
 
 // StateTopic is the compacted topic in which a target cluster stores the positions of all copies.
-// docs/reference/format/copy-state.md describes its records.
+// The package comment describes its records.
 const StateTopic = "_seglog_copy"
 
 const (

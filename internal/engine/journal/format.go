@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// docs/reference/format/journal.md describes the files.
+// The package comment describes the files.
 const (
 	// MinBytes and MaxBytes bound the size of a journal.
 	MinBytes, MaxBytes = 1 << 10, 256 << 20

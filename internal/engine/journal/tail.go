@@ -17,7 +17,7 @@ import (
 )
 
 // Tail is the redo record of a truncation inside a batch. That truncation overwrites the batch with a shorter one,
-// and a crash can tear the write. See docs/reference/format/truncation.md.
+// and a crash can tear the write. The package comment describes the file.
 type Tail struct {
 	// Segment is the base offset of the segment, which must end with Batch at Position.
 	Segment, Position int64

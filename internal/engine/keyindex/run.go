@@ -10,7 +10,7 @@ import (
 	"sort"
 )
 
-// The file format is described in docs/reference/format/key-index.md.
+// The file format is described in the package comment.
 const (
 	magic        = 0x534c4b49 // "SLKI"
 	version      = 1

@@ -2,4 +2,69 @@
 //
 // A [Ledger] stores rewinds until the coordinators have acted on them. No other package changes seglog.rewound or
 // the epoch floor. A [Tracker] tells the consumers in this process.
+//
+// # The file seglog.rewound
+//
+// The file lies in the log directory while coordinators have yet to act on a truncation, or on a possible
+// loss of acknowledged records. They act by resetting their clients. The file is replaced atomically, before
+// the records are removed. A process that does not hold the whole directory locks seglog.checkpoints.lock for
+// that.
+//
+// An empty file means that the whole directory was restored. Otherwise the first line is the version, and the
+// second is a JSON array with an object for each [Rewind]:
+//
+//	version 1
+//	[{"Log":"orders-0","End":5,"Epoch":10000,"Opened":true,"Done":["__consumer_offsets-49"],"ID":7150263318,"Time":1798748627636}]
+//
+// The fields from ID on may be absent.
+//
+//	Log        The partition, or "" for a restore.
+//	End        The offset at which the log continues.
+//	Epoch      The lowest leader epoch in which it continues, or 0. A repair, a fetch and a re-creation
+//	           choose an epoch that is 10,000 above the previous epoch floor and the log's last epoch,
+//	           and make that the new floor.
+//	Opened     Whether the log has been opened since. That open reports the loss.
+//	Done       Who has acted, or need not act: partitions of __consumer_offsets, and the topics
+//	           __transaction_state and __share_group_state.
+//	ID         A random number that tells entries apart.
+//	Time       In milliseconds since 1970. A Kafka broker ignores the file, so in its directory an
+//	           offset that was committed after this time is not lowered.
+//	Truncated  True if a program has removed the records on purpose.
+//	Emptying   Only in a log's own file; see below.
+//	Producers  The transactional producers whose batches a truncation has removed, by id. Each has the
+//	           first marker that it lost, if any: {"7":{"Offset":5,"Epoch":2,"Commit":true}}
+//
+// An entry is removed once the log has been opened, and all the coordinators that the directory has are done.
+// A restore waits only for __transaction_state. Opened entries with the same Log, Done and Truncated are
+// merged into the newest, which gets the lowest End. In a Kafka broker's directory up to four stay apart.
+//
+// docs/reference/format/directory-layout.md#a-damaged-list-of-rewinds says what happens if the file is
+// damaged.
+//
+// # The file in a log's own directory
+//
+// Recovery and logtool's commands repair and recover write a file of the same name and format into the log's
+// own directory, so that the fact moves with the log. The next open for writing begins a leader epoch, copies
+// each entry whose Log is "." to the log directory, and removes the file.
+//
+// A partition that is opened outside its log directory, for example through the target of a link, keeps these
+// entries. It adds its truncations, with "." in Done.
+//
+// During a truncation of all records, the file has an entry with "Emptying":true. It says that absent
+// segments are no loss.
+//
+// If a transaction in a single log is in doubt, one entry with Opened stays until an open finds that this
+// transaction has ended. A damaged file counts as a rewind to the log end, and an open for writing or a
+// repair replaces it with such a rewind.
+//
+// # Headers in __consumer_offsets
+//
+// Package offsetslog adds these headers to the records of committed offsets:
+//
+//	seglog.rewound.v1   A rewind has lowered the offset. The value is the offset that the group had
+//	                    reached, in decimal.
+//	seglog.seen.v1      The partition was open at the commit, and had reached that offset. If it later
+//	                    opens with a lower end, it is rewound. The header has no value.
+//	seglog.revision.v1  Takes the place of seglog.seen.v1 if the consumer reads the files of another
+//	                    process. Package revisions describes the value.
 package rewound

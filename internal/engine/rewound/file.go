@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Rewind is an entry of docs/reference/format/rewound.md: the log, or without one the directory, may have lost records.
+// Rewind is an entry of the file seglog.rewound: the log, or without one the directory, may have lost records.
 type Rewind struct {
 	Log       string
 	End       int64

@@ -17,7 +17,7 @@ const (
 	maxStateBytes = 128 << 20
 )
 
-// state is the content of the state file. See docs/reference/format/scrub.md.
+// state is the content of the state file, which the package comment describes.
 type state struct {
 	Version int `json:"version"`
 	progress

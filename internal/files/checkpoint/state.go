@@ -51,7 +51,7 @@ const (
 )
 
 // A State is what a log persists between opens, in the file seglog.state of its directory and in a
-// copy; see StateFiles. docs/reference/format/checkpoints.md#seglogstate describes the file.
+// copy; see StateFiles. The package comment describes the file.
 //
 // Kafka keeps the same facts in one checkpoint for a whole log directory. seglog's state file is in
 // the log's own directory, because a log may be opened standalone. A broker ignores the file.

@@ -17,13 +17,14 @@ import (
 	"github.com/seglog/seglog/internal/files/leaderepoch"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/txnindex"
+	"github.com/seglog/seglog/internal/testkit/doccomment"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/timeindex"
 )
 
-// The pages in docs/reference/format say that their bytes are real. They are read here with
-// the packages they describe. This package is the one that knows every kind of
-// file, so the test is here.
+// The pages in docs/reference/format, and the package comments to which they link, say that their bytes
+// are real. They are read here with the packages they describe. This package is the one that knows every
+// kind of file, so the test is here.
 
 func page(t *testing.T, name string) string {
 	text, err := os.ReadFile(filepath.Join("../../../docs/reference/format", name))
@@ -58,9 +59,14 @@ type field struct {
 	meaning string
 }
 
-// annotated returns the fields of the blocks of annotated bytes of a page.
+// annotated returns the fields of the blocks of annotated bytes of a page, or of a Go file's package comment.
 func annotated(t *testing.T, name string) (fields [][]field, texts []string) {
-	_, all := blocks(t, name)
+	var all []string
+	if strings.HasSuffix(name, ".go") {
+		all = doccomment.Blocks(t, name)
+	} else {
+		_, all = blocks(t, name)
+	}
 	for _, text := range all {
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 		if !annotatedLine.MatchString(lines[0]) {
@@ -112,7 +118,7 @@ func requireNumbers(t *testing.T, fields []field) {
 }
 
 func TestFormatPagesShowRealBatches(t *testing.T) {
-	for name, count := range map[string]int{"record-batch.md": 2, "legacy-message-sets.md": 1} {
+	for name, count := range map[string]int{"record-batch.md": 2, "../../../record/doc.go": 1} {
 		fields, texts := annotated(t, name)
 		require.Len(t, texts, count, name)
 		for i, text := range texts {
@@ -150,7 +156,7 @@ func TestFormatPagesShowRealIndexes(t *testing.T) {
 	require.Equal(t, timeindex.Entry{Timestamp: 1767225600000, Offset: 141000}, y.Lookup(1767225600001))
 	require.Equal(t, 3, y.Len())
 
-	fields, _ = annotated(t, "txn-index.md")
+	fields, _ = annotated(t, "../txnindex/doc.go")
 	require.Len(t, fields, 1)
 	requireNumbers(t, fields[0])
 	e, err := txnindex.ParseEntry(join(fields[0]))
@@ -159,7 +165,7 @@ func TestFormatPagesShowRealIndexes(t *testing.T) {
 }
 
 func TestFormatPagesShowARealSnapshot(t *testing.T) {
-	fields, _ := annotated(t, "producer-snapshot.md")
+	fields, _ := annotated(t, "../producerstate/doc.go")
 	require.Len(t, fields, 1)
 	requireNumbers(t, fields[0])
 	entries, err := producerstate.Parse(join(fields[0]))
@@ -188,10 +194,6 @@ func TestFormatPagesShowRealCheckpoints(t *testing.T) {
 			require.Equal(t, int32(1), m.NodeID)
 			return []byte(text), err
 		},
-		"`seglog.state`": func(text string) ([]byte, error) {
-			s, err := checkpoint.ParseState([]byte(text))
-			return checkpoint.AppendState(nil, s), err
-		},
 	}
 	for i, heading := range headings {
 		parse := read[heading]
@@ -204,6 +206,13 @@ func TestFormatPagesShowRealCheckpoints(t *testing.T) {
 		require.Equal(t, texts[i], string(again), heading)
 	}
 	require.Empty(t, read)
+}
+
+func TestThePackageCommentShowsARealState(t *testing.T) {
+	text := doccomment.Example(t, "../checkpoint/doc.go", "0\n")
+	s, err := checkpoint.ParseState([]byte(text))
+	require.NoError(t, err)
+	require.Equal(t, text, string(checkpoint.AppendState(nil, s)))
 }
 
 func TestFormatPagesNameEveryFile(t *testing.T) {

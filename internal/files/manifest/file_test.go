@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/doccomment"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
@@ -95,11 +96,8 @@ swapped 1 9d6b0640
 	require.Equal(t, []Segment{sealed(0, 2391, 2400, 20114)}, read(t, diskWith(t, ofVersion050)).Manifest().Segments)
 }
 
-func TestTheFormatPageHasAValidExample(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/format/manifest.md")
-	require.NoError(t, err)
-	_, example, _ := strings.Cut(string(page), "```text\n")
-	example, _, _ = strings.Cut(example, "```")
+func TestThePackageCommentHasAValidExample(t *testing.T) {
+	example := doccomment.Example(t, "doc.go", "version 1\n")
 	compacted := Segment{0, 2391, 2400, 20114, Content{1502276930, 2209871455, 19240}, 1798761720904417362}
 	want := Manifest{ID: 50308357340083990, Number: 2, Segments: []Segment{compacted}, Changes: []Change{{Rewritten, 2, 0, 2400, false}}}
 	require.Equal(t, want, copyOf(read(t, diskWith(t, example)).Manifest()))

@@ -1,4 +1,53 @@
 // Package partitionlist keeps seglog.partitions, the record of what a log directory should contain. With
 // it, a partition directory that is absent is not taken for a deleted one, and one of another topic is not
-// taken for the original. docs/reference/format/partition-list.md describes the file.
+// taken for the original.
+//
+// # The file seglog.partitions
+//
+// Every log directory has this file.
+//
+//	version 1
+//	flipped-0 present d74c41215d8e4a4a881b5a26c3839012 d063d7a2
+//
+// Each line after the first has a name, a state, the topic id in hex (zeros for none), and the CRC-32C of the
+// text before the last space. The states are:
+//
+//	present    The partition exists.
+//	deleted    It was deleted, and the remote store may still have it. This line is durable before the
+//	           partition's directory is renamed.
+//	discarded  It was deleted while its directory was absent. If that directory comes back, it stays
+//	           offline.
+//	replaced   It exists, and the remote store may still have a deleted partition of this name.
+//	gone       It was deleted, and the log directory does not ship, or has shipped the deletion. A
+//	           one-time backup drops its copy.
+//	lost       It is absent from a log directory that does not ship. The health report, "logtool verify"
+//	           and a one-time backup name it, and transactions wait for it.
+//	recreated  It was lost, and was created again. The new directory has the empty file
+//	           seglog.recreated. If a directory without that file takes its place, the partition is
+//	           rewound to offset 0; see package rewound.
+//	unlisted   The name is not in the list. This line cancels the lines of that name above it.
+//
+// Changes are appended, and the last line of a name counts. Readers skip a line whose checksum is wrong. The
+// file is replaced atomically when most of its lines are outdated, or when one is damaged.
+//
+// The names seglog.topics, seglog.settings, seglog.server and seglog.epoch-floor are not partitions. Their
+// lines say that these files exist.
+//
+// # How the list changes
+//
+// Each open adds the partitions that the list lacks. In a server's directory, such a partition must have the
+// id of its topic's listed partitions. If none is listed, it must have the id that more than half of the
+// topic's partitions have.
+//
+// The states "gone" and "lost" last until the name is used again, and do not prevent that.
+//
+// A Kafka broker does not update the list. So in a broker's directory that does not ship, the list has no
+// ids, and a partition is lost only if the checkpoints still have it.
+//
+// An open or a deletion drops the "gone" lines once there are 64 of them, plus one for every four partitions.
+// A line stays while a checkpoint, the journal or a share group's state refers to its partition. The line
+// "seglog.pruned gone" records when that last happened: the last eight bytes of its id are the time in
+// nanoseconds since 1970. A one-time backup drops its copy of an unlisted partition only if all of this
+// holds: the last point is not newer than that time, that point did not leave the partition out, and another
+// log continues it.
 package partitionlist

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/internal/testkit/doccomment"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -53,11 +53,8 @@ func TestADamagedLineCostsOnlyItsEntry(t *testing.T) {
 	}
 }
 
-func TestTheFormatPageHasAValidExample(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/format/partition-list.md")
-	require.NoError(t, err)
-	_, example, _ := strings.Cut(string(page), "```text\n")
-	example, _, _ = strings.Cut(example, "```")
+func TestThePackageCommentHasAValidExample(t *testing.T) {
+	example := doccomment.Example(t, "doc.go", "version 1\n")
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, FileName), []byte(example), 0o644))
 	require.Equal(t, Present, read(t, dir).Get("flipped-0").State)

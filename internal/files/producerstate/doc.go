@@ -37,4 +37,75 @@
 // A producer takes about 240 bytes of memory: 192 bytes, plus its entries in a map and a list. Check
 // and Apply cost a map look-up, and allocate only for a new producer. Producers expire after a long
 // idle time (see Manager.RemoveExpired), not when their records are deleted.
+//
+// # The snapshot file
+//
+// The format is Kafka's (ProducerSnapshot.json). All numbers are big-endian, and "at" is a position in bytes.
+//
+//	at  type    field
+//	0   int16   version: 1
+//	2   uint32  CRC-32C of everything from byte 6 to the end
+//	6   int32   number of entries, which may be 0
+//	10          the entries, of 46 bytes each, in no order
+//
+// Each [Entry] has these fields:
+//
+//	at  type   field
+//	0   int64  producer id
+//	8   int16  producer epoch
+//	10  int32  last sequence of the last batch with data, or -1 if there is none
+//	14  int64  last offset of that batch, or -1
+//	22  int32  offset delta: the last offset of that batch minus its first
+//	26  int64  timestamp of the last batch or marker
+//	34  int32  coordinator epoch of the last marker, or -1
+//	38  int64  first offset of the open transaction, or -1
+//
+// The first sequence of the batch is the last sequence minus the offset delta. Sequences wrap from 2147483647
+// to 0, so the first may be the larger one.
+//
+// These are the bytes of the snapshot in Kafka's ProducerStateManagerTest.java:
+//
+//	00-02: 00 01                    # version 1
+//	02-06: 5b 83 e0 57              # crc32c of bytes 6 onward
+//	06-10: 00 00 00 01              # number of entries 1
+//	10-18: 00 00 00 00 00 00 00 01  # producer id 1
+//	18-20: 00 02                    # producer epoch 2
+//	20-24: 00 00 00 01              # last sequence 1
+//	24-32: 00 00 00 00 00 00 00 02  # last offset 2
+//	32-36: 00 00 00 03              # offset delta 3
+//	36-44: ff ff ff ff ff ff ff ff  # timestamp -1
+//	44-48: 00 00 00 03              # coordinator epoch 3
+//	48-56: 00 00 00 00 00 00 00 64  # first offset of the transaction 100
+//
+// If the version, the length, the number of entries or the checksum is wrong, the snapshot is damaged. Kafka
+// overwrites a snapshot without truncating it, which can break the checksum. seglog writes a new file and
+// renames it.
+//
+// Once a producer with an id has written to the log, seglog writes a snapshot at the log end at each roll,
+// close and recovery. The snapshot of a roll is synced later, with the old segment. Recovery also writes the
+// snapshots at the base offsets of the last two segments. A snapshot at a base offset is deleted with its
+// segment. An open removes all other snapshots, except the latest if it is not below the last segment.
+//
+// # The file seglog.producers
+//
+// A log recognizes retries of a producer's last five batches, but a snapshot keeps only one. This file of
+// seglog's own keeps all five. It is replaced whenever a snapshot is written at the log end.
+//
+//	uint32   CRC-32C of the rest of the file
+//	int16    version: 1
+//	varints  for each producer: its id; its epoch; 1 if it has written recently, or else 0; and the
+//	         number of its batches
+//	varints  after each producer, for each of its batches, oldest first: last offset, timestamp, last
+//	         sequence and offset delta
+//
+// The varints are signed, with zigzag encoding. "Recently" means within the last 15 minutes, or within the
+// time after which producers expire if that is shorter. A producer is left out if the snapshot says all there
+// is to say about it.
+//
+// An entry counts only if one of its batches is the one that the loaded snapshot has for that id and epoch.
+// It then supplies the batches before that one. A producer that has written recently does not expire while
+// the file itself is recent, however old the producer's timestamps are.
+//
+// If the file is missing, damaged or of another version, the log knows the snapshot's batch and the batches
+// after the snapshot, as Kafka does. It then refuses older retries as out of order.
 package producerstate

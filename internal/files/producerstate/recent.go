@@ -15,7 +15,7 @@ import (
 
 // Kafka's snapshot has only the last batch of each producer, but a client may retry five. The log cannot
 // supply the other four, because retention and compaction remove them. So each snapshot is written
-// together with the file RecentName, which has all five. docs/reference/format/producer-snapshot.md has its layout.
+// together with the file RecentName, which has all five. The package comment has its layout.
 //
 // There is one such file, for the newest snapshot. It also completes an older snapshot, because the caller
 // then applies the batches in between. An entry counts only if it contains the batch that the snapshot has

@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// docs/reference/format/producer-snapshot.md describes a snapshot file.
+// The package comment describes a snapshot file.
 //
 // These values are written to disk and never change.
 const (

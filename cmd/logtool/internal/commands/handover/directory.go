@@ -27,7 +27,7 @@ import (
 
 // This file reads what the directory says about itself, and refuses one that Kafka could not use.
 
-// served is what a server has left in the directory. docs/reference/format/server-files.md describes the files.
+// served is what a server has left in the directory. The packages serverfile, topicfile and dynamic describe the files.
 type served struct {
 	serverfile.State `json:"-"`
 	// These are from seglog.settings.
