@@ -91,24 +91,6 @@ type Options struct {
 // disk cannot be read, the call says so and the index is Faulted for good: calls
 // with an error result fail with a *FaultError, and look-ups answer as those of
 // an empty index do, which is slow and right.
-//
-// Index also has these methods, which the two indexes share:
-//
-//	At(i int) Entry                 entry i; it panics unless 0 <= i < Len
-//	Base() int64                    the base offset
-//	Len() int                       the number of entries
-//	Cap() int                       the maximum number; Len if the index is trimmed or read-only
-//	Padding() int                   the zero slots after the entries when the file was opened
-//	Faulted() bool                  whether the mapped memory has failed
-//	Reserve() error                 preallocates one entry, so that a full disk cannot fail the next append
-//	TruncateTo(offset int64) error  removes the entries at or above offset
-//	Reset() error                   removes all entries
-//	Trim() error                    truncates the file after its entries; the index is then full
-//	Grow() error                    makes a trimmed index usable up to MaxBytes again
-//	Check() error                   checks every entry, and returns a *CorruptError or a *FaultError
-//	Sync() error                    fsyncs the entries
-//	Close() error                   trims and releases the index, without a sync
-//	Drop() error                    releases it without trimming
 type Index struct{ shared }
 
 type shared = mapped.Index[Entry]
@@ -275,6 +257,24 @@ func (x *Index) ceiling(v mapped.View, position int64) (Entry, bool) {
 	return entry(v, slot, x.Base()), true
 }
 
+// At returns entry i. It panics unless 0 <= i < Len. A faulted index returns {base, 0}, and does not panic.
+func (x *Index) At(i int) Entry { return mapped.MustEntryAt(&x.shared, i) }
+
+// Base returns the base offset.
+func (x *Index) Base() int64 { return mapped.BaseOf(&x.shared) }
+
+// Len returns the number of entries.
+func (x *Index) Len() int { return x.table().Len() }
+
+// Cap returns the maximum number of entries. That is Len for an index that is trimmed or read-only.
+func (x *Index) Cap() int { return x.table().Cap() }
+
+// Padding returns the number of zero slots that followed the entries when the file was opened.
+func (x *Index) Padding() int { return x.table().Padding() }
+
+// Faulted reports whether the mapped memory has failed. To recover, reopen or rebuild the file.
+func (x *Index) Faulted() bool { return x.table().Faulted() }
+
 // Full reports whether Append would fail with ErrFull.
 func (x *Index) Full() bool { return x.Len() >= x.Cap() }
 
@@ -301,6 +301,38 @@ func (x *Index) LastOffset() int64 {
 	last, _ := x.Last()
 	return last.Offset
 }
+
+// Reserve preallocates one more entry and touches its mapped page, so that the next append fails
+// neither with ENOSPC nor with a memory fault. Call it before the batch is written to the log, so that
+// a full disk cannot make the two disagree.
+func (x *Index) Reserve() error { return x.table().Reserve() }
+
+// TruncateTo removes all entries whose offset is at or above offset. The index keeps its capacity;
+// one that was trimmed needs Grow before the next append.
+func (x *Index) TruncateTo(offset int64) error { return mapped.TruncateTo(&x.shared, offset) }
+
+// Reset removes all entries and makes the index usable up to MaxBytes.
+func (x *Index) Reset() error { return x.table().Reset() }
+
+// Trim truncates the file after its last entry, as when a segment is sealed. The index is then full.
+func (x *Index) Trim() error { return x.table().Trim() }
+
+// Grow makes a trimmed index usable up to MaxBytes again.
+func (x *Index) Grow() error { return x.table().Grow() }
+
+// Check reads the whole index, but not the log. It returns a *CorruptError for the first broken rule, or
+// a *FaultError if the index cannot be read.
+func (x *Index) Check() error { return x.table().Check() }
+
+// Sync makes all entries durable. It costs an fsync, and may run beside an append.
+func (x *Index) Sync() error { return x.table().Sync() }
+
+// Close trims the index, if it is open for appending, and releases its memory and its file. It does not
+// sync. A closed index is empty, and closing it again does nothing.
+func (x *Index) Close() error { return x.table().Close() }
+
+// Drop is Close without trimming, for an index that is about to be removed.
+func (x *Index) Drop() error { return x.table().Drop() }
 
 func entry(v mapped.View, slot int, base int64) Entry {
 	return Entry{

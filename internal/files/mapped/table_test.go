@@ -579,7 +579,7 @@ func TestFloorAgreesWithPlainBinarySearch(t *testing.T) {
 }
 
 // TestFloorOfFieldsThatRiseUnevenly has long stretches at one pace, jumps, and fields that
-// stand still, up to the ends of what they can be: Floor guesses by how fast they rise.
+// stand still, up to the ends of what they can be.
 func TestFloorOfFieldsThatRiseUnevenly(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		table, err := Create(filepath.Join(t.TempDir(), "table"), layout, Options{FS: newHeapFS()})
