@@ -31,4 +31,76 @@
 //   - A Store checks requests as Kafka does, and returns Kafka's errors: see Error.
 //
 // You may call all methods from any goroutine.
+//
+// # Reading the source
+//
+// A Store has one partition for each partition of the topic. A partition has a log, and the state that results
+// from replaying that log: its groups, and a table of offsets for each group. To follow a commit, start at
+// Store.Commit. It finds the group's partition, appends the records that an encoder has collected, waits until they are
+// durable, and then applies them with state.replay, which is also how a partition is loaded.
+//
+// The store and its state:
+//
+//	store.go               the options, opening and closing, and the checks that all requests share
+//	partition.go           one partition: its locks, loading, appending and applying
+//	state.go               the groups of a partition, and how a record changes them
+//	table.go               the offsets of one group
+//	errors.go              Kafka's error codes, and the errors of single partitions
+//	embedded.go            what a Store inside an application needs
+//
+// The bytes:
+//
+//	key.go                 the keys of records, and PartitionFor
+//	value.go               the values of committed offsets and of classic groups
+//	protocol.go            the subscriptions and assignments that consumers exchange
+//	wire.go                errors of decoding, and strings in the classic encoding
+//	encoder.go             the records of one append
+//
+// Offsets:
+//
+//	commit.go              commits
+//	fetch.go               fetches of committed offsets
+//	transaction.go         commits within a transaction, and its end
+//	delete.go              deleting offsets and groups on request
+//	deleted.go             removing the offsets of deleted partitions
+//	expire.go              the expiry of offsets and of empty groups
+//	expiry_clock.go        its clock, which discounts forward jumps of the wall clock
+//	idle.go                keeping the offsets of a consumer that was killed while idle
+//	retention.go           telling the retention of the Dir how far the groups have read
+//
+// After a log has lost records that a group had read, which is called a rewind:
+//
+//	rewound.go             lowering the stored offsets, and making members rejoin
+//	commit_rewound.go      lowering a commit of an offset that was reached before the rewind
+//	evidence.go            finding such a loss from the committed offsets
+//
+// Groups with the classic protocol, in which one member assigns the partitions:
+//
+//	group.go               a group and its members
+//	join.go                JoinGroup
+//	rebalance.go           the phases of a rebalance, and their timers
+//	sync.go                SyncGroup, which hands out the assignments
+//	session.go             heartbeats and session timers
+//	leave.go               leaving, and removing members
+//	assignor.go            the range and round-robin assignors, for the member that assigns
+//
+// Groups with the newer protocols, in which the Store assigns the partitions. Package internal/consumergroup has
+// their state and their assignors, without locks or I/O:
+//
+//	modern.go              the stored records of consumer, share and streams groups
+//	consumer_group.go      changing and storing a consumer group (KIP-848), and its timers
+//	consumer_heartbeat.go  the heartbeat, with which its members also join and leave
+//	consumer_classic.go    its members that use the classic protocol
+//	consumer_migrate.go    converting a classic group to a consumer group, and back
+//	consumer_times.go      the times that one group may set for itself
+//	share_group.go         the members of share groups (KIP-932)
+//	topics.go              the names, ids and partitions of the topics to assign
+//
+// For operators:
+//
+//	list.go                listing and describing groups, and their lag
+//	reset.go               resetting offsets
+//	csv*.go                offsets as CSV, also from a spreadsheet
+//	events.go              the log messages about rebalances and expelled members
+//	format.go              how offsets print with package fmt
 package offsetslog

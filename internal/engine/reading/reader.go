@@ -19,6 +19,29 @@
 //	remote.go    offloaded segments
 //	trace.go     the steps of a look-up, for logtool
 //	view.go      the segments and offsets that a reader sees
+//
+// # The cursor
+//
+// A cursor's position is a pair of offsets, one for each direction, and everything else in it is read ahead.
+// The records pass through these stages:
+//
+//	forwards             walk -> piece  -> run -> Next
+//	backwards  window -> walk -> pieces -> run -> Prev
+//
+// A walk (walk.go) finds and checks one batch after the other, and it can only go forwards. A piece (piece.go) is what
+// the walk has found and the cursor has not decoded or returned yet: a range of offsets in one batch, the records
+// of some batches of one record, or damage. A run (piece.go) is a slice of decoded records, with nothing between them
+// in the log that the cursor would return. Next and Prev usually only move an index within the run, and call
+// Cursor.step when they leave it.
+//
+// Going forwards (cursor.go), the cursor keeps one walk and one piece. It decodes the next run from the start of the
+// piece, and asks the walk for another piece when that one is used up. Most batches of one record need no piece in
+// this direction, because the walk decodes many of them straight into a run. Start reading at readForward.
+//
+// Going backwards (backward.go), the cursor also needs a window, which is the range of offsets just below those that it
+// has read. It restarts the walk at the low end of the window, and keeps all that the walk finds as a list of pieces.
+// It then decodes runs from the end of the last piece. When no piece is left, the window moves down, and grows or
+// shrinks towards windowBytes. Start reading at readBackward.
 package reading
 
 import (
