@@ -3,6 +3,8 @@ package offsetslog
 import (
 	"encoding/binary"
 	"fmt"
+
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
 // Committed is a committed offset together with its stored metadata.
@@ -83,26 +85,23 @@ func viewOffsetValue(b []byte) (c Committed, metadata []byte, version int16, err
 // (GroupCoordinatorRecordHelpers.newOffsetCommitRecord). Metadata must not be longer than 32767 bytes.
 func (c Committed) AppendValue(dst []byte) []byte {
 	version := c.version()
-	dst = binary.BigEndian.AppendUint16(dst, uint16(version))
-	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Offset))
+	w := wire.Writer(dst).Int16(version).Int64(c.Offset)
 	if version >= 3 {
-		dst = binary.BigEndian.AppendUint32(dst, uint32(c.LeaderEpoch))
+		w = w.Int32(c.LeaderEpoch)
 	}
 	if version >= 4 {
-		dst = binary.AppendUvarint(dst, uint64(len(c.Metadata))+1)
-		dst = append(dst, c.Metadata...)
+		w = w.String(c.Metadata)
 	} else {
-		dst = appendString(dst, c.Metadata)
+		w = appendString(w, c.Metadata)
 	}
-	dst = binary.BigEndian.AppendUint64(dst, uint64(c.CommitTimestamp))
+	w = w.Int64(c.CommitTimestamp)
 	switch version {
 	case 1:
-		dst = binary.BigEndian.AppendUint64(dst, uint64(c.ExpireTimestamp))
+		w = w.Int64(c.ExpireTimestamp)
 	case 4:
-		dst = append(dst, 1, topicIDTag, byte(len(c.TopicID)))
-		dst = append(dst, c.TopicID[:]...)
+		w = w.Tags(1).Tag(topicIDTag, len(c.TopicID)).UUID(c.TopicID)
 	}
-	return dst
+	return w
 }
 
 func (c Committed) version() int16 {

@@ -1,14 +1,14 @@
 package server
 
 import (
-	"encoding/binary"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
-// encoder writes the responses to produces and fetches. kmsg writes all others.
+// encoder writes the responses to produces and fetches, in the classic or the flexible encoding. kmsg writes all others.
 type encoder struct {
-	b        []byte
+	b        wire.Writer
 	flexible bool
 }
 
@@ -56,14 +56,14 @@ func (e *encoder) producedTo(p *kmsg.ProduceResponseTopicPartition) {
 	e.tags()
 }
 
-func (e *encoder) int16(v int16) { e.b = binary.BigEndian.AppendUint16(e.b, uint16(v)) }
-func (e *encoder) int32(v int32) { e.b = binary.BigEndian.AppendUint32(e.b, uint32(v)) }
-func (e *encoder) int64(v int64) { e.b = binary.BigEndian.AppendUint64(e.b, uint64(v)) }
+func (e *encoder) int16(v int16) { e.b = e.b.Int16(v) }
+func (e *encoder) int32(v int32) { e.b = e.b.Int32(v) }
+func (e *encoder) int64(v int64) { e.b = e.b.Int64(v) }
 
 // length writes the length of an array or of bytes. -1 is null.
 func (e *encoder) length(n int) {
 	if e.flexible {
-		e.b = binary.AppendUvarint(e.b, uint64(n+1))
+		e.b = e.b.Length(n)
 	} else {
 		e.int32(int32(n))
 	}
@@ -84,7 +84,7 @@ func (e *encoder) nullableString(s *string) {
 
 func (e *encoder) nameOrID(name string, id [16]byte, byID bool) {
 	if byID {
-		e.b = append(e.b, id[:]...)
+		e.b = e.b.UUID(id)
 	} else {
 		e.nullableString(&name)
 	}
@@ -92,6 +92,6 @@ func (e *encoder) nameOrID(name string, id [16]byte, byID bool) {
 
 func (e *encoder) tags() {
 	if e.flexible {
-		e.b = append(e.b, 0)
+		e.b = e.b.NoTags()
 	}
 }

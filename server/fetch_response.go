@@ -132,7 +132,7 @@ func (e *fetchEncoder) partition(p *fetchPartition) {
 		e.tags()
 		return
 	}
-	e.b = append(e.b, 1, 0, 13) // one tag: number 0, of 13 bytes
+	e.b = e.b.Tags(1).Tag(0, 13) // the diverging epoch
 	e.int32(p.diverged.Epoch)
 	e.int64(p.diverged.EndOffset)
 	e.tags()

@@ -59,25 +59,23 @@ type value struct {
 }
 
 func (v *value) append(b []byte, kind uint16) []byte {
-	be := binary.BigEndian
-	b = be.AppendUint32(append(b, 0, 0), uint32(v.snapshot))
+	const version, finishedTag = 0, 0
+	w := wire.Writer(b).Int16(version).Int32(v.snapshot)
 	if kind == snapshotKey {
-		b = be.AppendUint32(b, uint32(v.state))
+		w = w.Int32(v.state)
 	}
-	b = be.AppendUint64(be.AppendUint32(b, uint32(v.leader)), uint64(v.start))
+	w = w.Int32(v.leader).Int64(v.start)
 	if kind == snapshotKey {
-		b = be.AppendUint64(be.AppendUint64(b, uint64(v.created)), uint64(v.written))
+		w = w.Int64(v.created).Int64(v.written)
 	}
-	b = binary.AppendUvarint(b, uint64(len(v.batches)+1))
+	w = w.Length(len(v.batches))
 	for _, s := range v.batches {
-		b = be.AppendUint64(be.AppendUint64(b, uint64(s.first)), uint64(s.last))
-		b = append(be.AppendUint16(append(b, byte(s.state)), uint16(s.count)), 0)
+		w = w.Int64(s.first).Int64(s.last).Int8(int8(s.state)).Int16(s.count).NoTags()
 	}
 	if v.start == noStart {
-		return append(b, 0)
+		return w.NoTags()
 	}
-	// v.finished is the only tagged field. Its tag is 0, and its size is 4 bytes.
-	return be.AppendUint32(append(b, 1, 0, 4), uint32(min(v.finished, math.MaxInt32)))
+	return w.Tags(1).Tag(finishedTag, 4).Int32(int32(min(v.finished, math.MaxInt32)))
 }
 
 func decodeError(what, field string, position int, detail string) error {
@@ -92,7 +90,7 @@ func parseKey(b []byte) (k key, kind int16, err error) {
 		return k, kind, nil
 	}
 	k.group = r.String("group")
-	copy(k.TopicID[:], r.Take("topic id", len(k.TopicID)))
+	k.TopicID = r.UUID("topic id")
 	k.Number = r.Int32("partition")
 	return k, kind, r.End()
 }
@@ -116,9 +114,7 @@ func parseValue(b []byte, kind int16) (v value, err error) {
 	}
 	for range r.Count("batches", 20) {
 		s := span{first: r.Int64("first offset"), last: r.Int64("last offset")}
-		if b := r.Take("state", 1); b != nil {
-			s.state = state(b[0])
-		}
+		s.state = state(r.Int8("state"))
 		s.count = r.Int16("delivery count")
 		if s.first < 0 || s.last < s.first || s.last >= endless || s.state < available || s.state > archived || s.count < 0 {
 			r.Fail("batch", fmt.Sprintf("offsets %d to %d, state %d, count %d", s.first, s.last, s.state, s.count))

@@ -100,27 +100,22 @@ func (m *Metadata) readTag(tag uint32, b []byte) {
 
 // appendValue writes version 1, as a broker does that has KIP-890.
 func (m *Metadata) appendValue(dst []byte) []byte {
-	dst = be.AppendUint16(dst, 1)
-	dst = be.AppendUint64(dst, uint64(m.ProducerID))
-	dst = be.AppendUint16(dst, uint16(m.Epoch))
-	dst = be.AppendUint32(dst, uint32(m.Timeout.Milliseconds()))
-	dst = append(dst, byte(m.State))
+	w := wire.Writer(dst).Int16(1).Int64(m.ProducerID).Int16(m.Epoch).Int32(int32(m.Timeout.Milliseconds())).Int8(int8(m.State))
 	if m.State == Empty && len(m.Partitions) == 0 {
-		dst = append(dst, 0) // null
+		w = w.Null()
 	} else {
-		dst = appendPartitions(dst, m.Partitions)
+		w = appendPartitions(w, m.Partitions)
 	}
-	dst = be.AppendUint64(dst, uint64(m.Updated))
-	dst = be.AppendUint64(dst, uint64(m.Started))
+	w = w.Int64(m.Updated).Int64(m.Started)
 
-	count := len(dst)
-	dst = append(dst, 0)
-	tag := func(present bool, tag uint64, size int, value int64) {
+	count := len(w) // the position of the number of tags, which fits into one byte
+	w = w.Tags(0)
+	tag := func(present bool, tag uint32, size int, value int64) {
 		if present {
 			var b [8]byte
 			be.PutUint64(b[:], uint64(value))
-			dst = append(append(binary.AppendUvarint(dst, tag), byte(size)), b[8-size:]...)
-			dst[count]++
+			w = append(w.Tag(tag, size), b[8-size:]...)
+			w[count]++
 		}
 	}
 	tag(m.previousID != -1, tagPreviousID, 8, m.previousID)
@@ -128,24 +123,24 @@ func (m *Metadata) appendValue(dst []byte) []byte {
 	tag(m.version != 0, tagVersion, 2, int64(m.version))
 	tag(m.nextEpoch != -1, tagNextEpoch, 2, int64(m.nextEpoch))
 	tag(m.local, tagLocal, 1, 1)
-	return dst
+	return w
 }
 
-func appendPartitions(dst []byte, sorted []TopicPartition) []byte {
+func appendPartitions(w wire.Writer, sorted []TopicPartition) wire.Writer {
 	topics := 0
 	for rest := sorted; len(rest) > 0; rest = rest[sameTopic(rest):] {
 		topics++
 	}
-	dst = appendLength(dst, topics)
+	w = w.Length(topics)
 	for len(sorted) > 0 {
-		topic, n := sorted[0].Topic, sameTopic(sorted)
-		dst = appendLength(append(appendLength(dst, len(topic)), topic...), n)
+		n := sameTopic(sorted)
+		w = w.String(sorted[0].Topic).Length(n)
 		for _, tp := range sorted[:n] {
-			dst = be.AppendUint32(dst, uint32(tp.Partition))
+			w = w.Int32(tp.Partition)
 		}
-		dst, sorted = append(dst, 0), sorted[n:] // no tags
+		w, sorted = w.NoTags(), sorted[n:]
 	}
-	return dst
+	return w
 }
 
 // sameTopic counts the leading partitions that share a topic.
@@ -155,5 +150,3 @@ func sameTopic(sorted []TopicPartition) (n int) {
 	}
 	return n
 }
-
-func appendLength(dst []byte, n int) []byte { return binary.AppendUvarint(dst, uint64(n)+1) }

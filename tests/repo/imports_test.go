@@ -63,7 +63,7 @@ var allowedImports = map[string][]string{
 	"internal/files/trace":       {"internal/files/mapped", "index", "timeindex", "record"},
 	"internal/files/plaindir":    {"internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
 	"segment":                    {"internal/base/fastpath", "internal/files/plaindir", "internal/files/trace", "fault", "record", "index", "timeindex", "internal/base/crc32c", "internal/files/mapped", "internal/base/prefetch", "internal/vfs", "internal/files/layout", "internal/files/txnindex"},
-	"internal/files/brokermeta":  {"record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
+	"internal/files/brokermeta":  {"internal/base/wire", "record", "segment", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
 	"fault":                      {},
 	"internal/files/indexfile":   {"internal/vfs"},
 	"internal/engine/handles":    {"segment", "internal/vfs"},

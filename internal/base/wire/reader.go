@@ -1,4 +1,5 @@
-// Package wire decodes the fields of the records in Kafka's internal topics.
+// Package wire decodes and encodes the fields of Kafka's messages, such as the records of its internal topics
+// and of its metadata log.
 package wire
 
 import (
@@ -50,6 +51,14 @@ func (r *Reader) Take(field string, n int) []byte {
 	return b
 }
 
+// Int8 reads one byte.
+func (r *Reader) Int8(field string) int8 {
+	if b := r.Take(field, 1); b != nil {
+		return int8(b[0])
+	}
+	return 0
+}
+
 // Int16 reads two bytes.
 func (r *Reader) Int16(field string) int16 {
 	if b := r.Take(field, 2); b != nil {
@@ -74,8 +83,14 @@ func (r *Reader) Int64(field string) int64 {
 	return 0
 }
 
-// uvarint reads an unsigned varint of at most 32 bits.
-func (r *Reader) uvarint(field string) uint32 {
+// UUID reads 16 bytes.
+func (r *Reader) UUID(field string) (id [16]byte) {
+	copy(id[:], r.Take(field, len(id)))
+	return id
+}
+
+// Uvarint reads an unsigned varint of at most 32 bits.
+func (r *Reader) Uvarint(field string) uint32 {
 	if r.Err != nil {
 		return 0
 	}
@@ -94,7 +109,7 @@ func (r *Reader) uvarint(field string) uint32 {
 func (r *Reader) Length(field string, size int) int {
 	switch {
 	case r.Flexible:
-		return int(int64(r.uvarint(field)) - 1)
+		return int(min(int64(r.Uvarint(field))-1, math.MaxInt))
 	case size == 2:
 		return int(r.Int16(field))
 	default:
@@ -154,9 +169,9 @@ func (r *Reader) Tags(known func(tag uint32, b []byte)) {
 	if !r.Flexible {
 		return
 	}
-	for n := r.uvarint("tagged fields"); n > 0 && r.Err == nil; n-- {
-		tag := r.uvarint("tag")
-		size := r.uvarint("size of tagged field")
+	for n := r.Uvarint("tagged fields"); n > 0 && r.Err == nil; n-- {
+		tag := r.Uvarint("tag")
+		size := r.Uvarint("size of tagged field")
 		if b := r.Take("tagged field", int(min(int64(size), math.MaxInt32))); b != nil && known != nil {
 			known(tag, b)
 		}

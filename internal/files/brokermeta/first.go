@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/wire"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -144,46 +145,46 @@ func (c *NewCluster) Write(fsys vfs.FS, logDir string, now time.Time) error {
 // snapshot follows RecordsSnapshotWriter.java: a header with the voters, the records, and a footer.
 func (c *NewCluster) snapshot(now int64) ([]byte, error) {
 	const kraftVersion = 1
-	control := func(kind record.ControlType, value encoder) record.Record {
-		return record.Record{Key: encoder{}.int16(0).int16(int16(kind)), Value: value.end()}
+	control := func(kind record.ControlType, value wire.Writer) record.Record {
+		return record.Record{Key: wire.Writer{}.Int16(0).Int16(int16(kind)), Value: value.NoTags()}
 	}
-	version := func() encoder { return encoder{}.int16(0) }
-	voters := version().count(1).int32(c.NodeID).uuid(c.DirectoryID).
-		count(1).text(c.Controller.Listener).text(c.Controller.Host).int16(int16(c.Controller.Port)).end().
-		int16(0).int16(kraftVersion).end().end()
+	version := func() wire.Writer { return wire.Writer{}.Int16(0) }
+	voters := version().Length(1).Int32(c.NodeID).UUID(c.DirectoryID).
+		Length(1).String(c.Controller.Listener).String(c.Controller.Host).Int16(int16(c.Controller.Port)).NoTags().
+		Int16(0).Int16(kraftVersion).NoTags().NoTags()
 
 	w := snapshotWriter{now: now}
-	w.write(true, control(record.SnapshotHeader, version().int64(now)))
-	w.write(true, control(record.KRaftVersion, version().int16(kraftVersion)), control(record.KRaftVoters, voters))
+	w.write(true, control(record.SnapshotHeader, version().Int64(now)))
+	w.write(true, control(record.KRaftVersion, version().Int16(kraftVersion)), control(record.KRaftVoters, voters))
 	var records []record.Record
-	c.records(func(value encoder) { records = append(records, record.Record{Value: value.end()}) })
+	c.records(func(value wire.Writer) { records = append(records, record.Record{Value: value.NoTags()}) })
 	w.write(false, records...)
 	w.write(true, control(record.SnapshotFooter, version()))
 	return w.file, w.err
 }
 
 // records yields the metadata records, each without the end of its outermost structure.
-func (c *NewCluster) records(add func(encoder)) {
+func (c *NewCluster) records(add func(wire.Writer)) {
 	const first = "metadata.version"
-	add(newRecord(featureRecord, 0).text(first).int16(c.Features[first]))
+	add(newRecord(featureRecord, 0).String(first).Int16(c.Features[first]))
 	for _, name := range slices.Sorted(maps.Keys(c.Features)) {
 		if name != first && c.Features[name] > 0 {
-			add(newRecord(featureRecord, 0).text(name).int16(c.Features[name]))
+			add(newRecord(featureRecord, 0).String(name).Int16(c.Features[name]))
 		}
 	}
 	configure := func(resource int8, name string, settings map[string]string) {
 		for _, key := range slices.Sorted(maps.Keys(settings)) {
-			add(newRecord(configRecord, 0).int8(resource).text(name).text(key).text(settings[key]))
+			add(newRecord(configRecord, 0).Int8(resource).String(name).String(key).String(settings[key]))
 		}
 	}
 	for _, t := range c.Topics {
-		add(newRecord(topicRecord, 0).text(t.Name).uuid(t.ID))
+		add(newRecord(topicRecord, 0).String(t.Name).UUID(t.ID))
 		for n := range int32(len(t.Partitions)) {
 			// The controller elects the broker when it has registered, which raises the leader epoch.
 			const noLeader = -1
-			add(newRecord(partitionRecord, 1).int32(n).uuid(t.ID).
-				count(1).int32(c.NodeID).count(1).int32(c.NodeID).count(0).count(0). // replicas, in sync, removing, adding
-				int32(noLeader).int32(t.Partitions[n].LeaderEpoch).int32(0).count(1).uuid(c.DirectoryID))
+			add(newRecord(partitionRecord, 1).Int32(n).UUID(t.ID).
+				Length(1).Int32(c.NodeID).Length(1).Int32(c.NodeID).Length(0).Length(0). // replicas, in sync, removing, adding
+				Int32(noLeader).Int32(t.Partitions[n].LeaderEpoch).Int32(0).Length(1).UUID(c.DirectoryID))
 		}
 		configure(topicResource, t.Name, t.Settings)
 	}
@@ -194,24 +195,30 @@ func (c *NewCluster) records(add func(encoder)) {
 	}
 	if c.NextProducerID > 0 {
 		const noBroker, noEpoch = -1, -1 // as in ProducerIdsImage.java
-		add(newRecord(producerIDsRecord, 0).int32(noBroker).int64(noEpoch).int64(c.NextProducerID))
+		add(newRecord(producerIDsRecord, 0).Int32(noBroker).Int64(noEpoch).Int64(c.NextProducerID))
 	}
 	for _, s := range c.Credentials {
-		add(newRecord(scramRecord, 0).text(s.User).int8(s.Mechanism).bytes(s.Salt).bytes(s.StoredKey).bytes(s.ServerKey).int32(s.Iterations))
+		add(newRecord(scramRecord, 0).String(s.User).Int8(s.Mechanism).Bytes(s.Salt).Bytes(s.StoredKey).Bytes(s.ServerKey).Int32(s.Iterations))
 	}
 	for _, a := range c.ACLs {
-		add(newRecord(aclRecord, 0).uuid(a.ID).int8(a.Resource).text(a.Name).int8(a.Pattern).text(a.Principal).text(a.Host).int8(a.Operation).int8(a.Permission))
+		add(newRecord(aclRecord, 0).UUID(a.ID).Int8(a.Resource).String(a.Name).Int8(a.Pattern).String(a.Principal).String(a.Host).Int8(a.Operation).Int8(a.Permission))
 	}
 	for _, q := range c.Quotas {
-		e := newRecord(quotaRecord, 0).count(1).text("user")
+		e := newRecord(quotaRecord, 0).Length(1).String("user")
 		if q.User == "" {
-			e = e.null()
+			e = e.Null()
 		} else {
-			e = e.text(q.User)
+			e = e.String(q.User)
 		}
 		const remove = 0
-		add(e.end().text(q.Key).int64(int64(math.Float64bits(q.Value))).int8(remove))
+		add(e.NoTags().String(q.Key).Int64(int64(math.Float64bits(q.Value))).Int8(remove))
 	}
+}
+
+// newRecord begins the value of a metadata record.
+func newRecord(kind, version uint32) wire.Writer {
+	const frameVersion = 1
+	return wire.Writer{}.Uvarint(frameVersion).Uvarint(kind).Uvarint(version)
 }
 
 // snapshotWriter joins batches. It keeps the first error.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/seglog/seglog/internal/base/wire"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/record"
 )
@@ -42,11 +43,11 @@ func newReplay() *replay {
 }
 
 func (r *replay) record(value []byte) error {
-	d := &decoder{rest: value}
-	frame, kind, version := d.uvarint(), d.uvarint(), d.uvarint()
+	d := newReader(value)
+	frame, kind, version := d.Uvarint("frame version"), d.Uvarint("type"), d.Uvarint("version")
 	switch {
-	case d.err != nil:
-		return d.err
+	case d.Err != nil:
+		return d.Err
 	case frame > 1:
 		return fmt.Errorf("unknown frame version %d", frame)
 	case kind == beginTransactionRecord, kind == abortTransactionRecord:
@@ -64,19 +65,19 @@ func (r *replay) record(value []byte) error {
 	default:
 		r.apply(kind, version, d)
 	}
-	return d.err
+	return d.Err
 }
 
-func (m *Metadata) apply(kind, version uint64, d *decoder) {
+func (m *Metadata) apply(kind, version uint32, d *wire.Reader) {
 	switch kind {
 	case registerBrokerRecord:
-		m.Nodes[d.int32()] = true
+		m.Nodes[d.Int32("broker id")] = true
 	case topicRecord:
-		name, _ := d.text()
-		t := &Topic{Name: name, ID: d.uuid(), Partitions: map[int32]*Partition{}, Settings: map[string]string{}}
+		name := string(d.Bytes("name", 2))
+		t := &Topic{Name: name, ID: d.UUID("topic id"), Partitions: map[int32]*Partition{}, Settings: map[string]string{}}
 		m.Topics[name], m.byID[t.ID] = t, t
 	case removeTopicRecord:
-		if t := m.byID[d.uuid()]; t != nil {
+		if t := m.byID[d.UUID("topic id")]; t != nil {
 			delete(m.Topics, t.Name)
 			delete(m.byID, t.ID)
 		}
@@ -87,59 +88,65 @@ func (m *Metadata) apply(kind, version uint64, d *decoder) {
 	case configRecord:
 		m.configure(d)
 	case producerIDsRecord:
-		d.take(4 + 8) // skip the broker id and the broker epoch
-		m.NextProducerID = d.int64()
+		d.Take("broker id and epoch", 4+8)
+		m.NextProducerID = d.Int64("next producer id")
 	}
 }
 
-func (m *Metadata) addPartition(version uint64, d *decoder) {
-	n, t := d.int32(), m.byID[d.uuid()]
-	p := &Partition{Replicas: array(d, d.int32)}
-	for range 3 { // skip the ISR, the removing replicas and the adding replicas
-		array(d, d.int32)
-	}
-	d.int32() // the leader
-	p.LeaderEpoch = d.int32()
-	d.int32() // the partition epoch
+func (m *Metadata) addPartition(version uint32, d *wire.Reader) {
+	n, t := d.Int32("partition"), m.byID[d.UUID("topic id")]
+	p := &Partition{Replicas: array(d, "replicas", d.Int32)}
+	array(d, "in-sync replicas", d.Int32)
+	array(d, "removing replicas", d.Int32)
+	array(d, "adding replicas", d.Int32)
+	d.Int32("leader")
+	p.LeaderEpoch = d.Int32("leader epoch")
+	d.Int32("partition epoch")
 	if version >= 1 {
-		p.Directories = array(d, d.uuid)
+		p.Directories = directoriesIn(d)
 	}
 	if t != nil {
 		t.Partitions[n] = p
 	}
 }
 
-func (m *Metadata) changePartition(d *decoder) {
+func (m *Metadata) changePartition(d *wire.Reader) {
 	const leaderTag, replicasTag, directoriesTag = 1, 2, 8
 	const sameLeader = -2
-	n, t := d.int32(), m.byID[d.uuid()]
+	n, t := d.Int32("partition"), m.byID[d.UUID("topic id")]
 	if t == nil || t.Partitions[n] == nil {
 		return
 	}
 	p := t.Partitions[n]
-	d.tagged(func(tag uint64, field *decoder) {
+	d.Tags(func(tag uint32, b []byte) {
+		field := newReader(b)
 		switch tag {
 		case leaderTag:
-			if field.int32() != sameLeader {
+			if field.Int32("leader") != sameLeader {
 				p.LeaderEpoch++
 			}
 		case replicasTag:
-			if replicas := array(field, field.int32); replicas != nil {
+			if replicas := array(field, "replicas", field.Int32); replicas != nil {
 				p.Replicas = replicas
 			}
 		case directoriesTag:
-			if directories := array(field, field.uuid); directories != nil {
+			if directories := directoriesIn(field); directories != nil {
 				p.Directories = directories
 			}
 		}
+		d.Err = field.Err // d has no error yet, and this one ends its loop
 	})
 }
 
-func (m *Metadata) configure(d *decoder) {
-	resource := d.uint8()
-	name, _ := d.text()
-	key, _ := d.text()
-	value, set := d.text()
+func directoriesIn(d *wire.Reader) []checkpoint.UUID {
+	return array(d, "directories", func(field string) checkpoint.UUID { return d.UUID(field) })
+}
+
+func (m *Metadata) configure(d *wire.Reader) {
+	resource := d.Int8("resource type")
+	name := string(d.Bytes("resource name", 2))
+	key := string(d.Bytes("name", 2))
+	value := d.Nullable("value")
 	var settings map[string]string
 	switch {
 	case resource == topicResource && m.Topics[name] != nil:
@@ -157,8 +164,8 @@ func (m *Metadata) configure(d *decoder) {
 	default:
 		return
 	}
-	if set {
-		settings[key] = value
+	if value != nil {
+		settings[key] = *value
 	} else {
 		delete(settings, key)
 	}

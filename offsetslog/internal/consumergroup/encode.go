@@ -1,86 +1,86 @@
 package consumergroup
 
 import (
-	"encoding/binary"
 	"time"
+
+	"github.com/seglog/seglog/internal/base/wire"
 )
 
 // Each value has version 0 and the flexible encoding of ConsumerGroup*Value.json.
 
-func epochValue(epoch int32) []byte { return value().int32(epoch).noTags() }
+func epochValue(epoch int32) []byte { return value().Int32(epoch).NoTags() }
 
 // patternValue encodes the topics that a pattern matches. It writes 0 as the version of the topic
 // metadata, so that a broker that loads the record evaluates the pattern again.
 func patternValue(topics []string, now time.Time) []byte {
-	return value().strings(topics).int64(0).int64(now.UnixMilli()).noTags()
+	return appendStrings(value(), topics).Int64(0).Int64(now.UnixMilli()).NoTags()
 }
 
 func (m *Member) memberValue() []byte {
-	w := value().nullable(m.InstanceID).nullable(m.Rack).string(m.ClientID).string(m.ClientHost)
-	w = w.strings(m.Topics).string(m.Pattern).millis(m.RebalanceTimeout).nullable(m.Assignor)
+	w := appendNullable(value(), m.InstanceID)
+	w = appendNullable(w, m.Rack).String(m.ClientID).String(m.ClientHost)
+	w = appendStrings(w, m.Topics).String(m.Pattern).Int32(millis(m.RebalanceTimeout))
+	w = appendNullable(w, m.Assignor)
 	if m.Classic == nil {
-		return w.tagZero(writer{null}) // without the tag, a broker treats the member as classic
+		return appendTagZero(w, wire.Writer{null}) // without the tag, a broker treats the member as classic
 	}
-	classic := writer{notNull}.millis(m.Classic.SessionTimeout).length(len(m.Classic.Protocols))
+	classic := wire.Writer{notNull}.Int32(millis(m.Classic.SessionTimeout)).Length(len(m.Classic.Protocols))
 	for _, p := range m.Classic.Protocols {
-		classic = classic.string(p.Name).string(string(p.Metadata)).noTags()
+		classic = classic.String(p.Name).Bytes(p.Metadata).NoTags()
 	}
-	return w.tagZero(classic.noTags())
+	return appendTagZero(w, classic.NoTags())
 }
 
-func (m *Member) targetValue() []byte { return value().set(m.Target, false).noTags() }
+func (m *Member) targetValue() []byte { return appendSet(value(), m.Target, false).NoTags() }
 
 func (m *Member) currentValue() []byte {
-	w := append(value().int32(m.Epoch).int32(m.PreviousEpoch), byte(m.State))
-	return w.set(m.Assigned, true).set(m.Revoking, true).noTags()
+	w := value().Int32(m.Epoch).Int32(m.PreviousEpoch).Int8(int8(m.State))
+	w = appendSet(w, m.Assigned, true)
+	return appendSet(w, m.Revoking, true).NoTags()
 }
 
 // One of these bytes precedes every nullable struct.
 const null, notNull = 0, 1
 
-type writer []byte
+// value begins a value with its version.
+func value() wire.Writer { return make(wire.Writer, 0, 128).Int16(0) }
 
-func value() writer { return make(writer, 2, 128) }
+func millis(d time.Duration) int32 { return int32(d.Milliseconds()) }
 
-func (w writer) int32(n int32) writer          { return binary.BigEndian.AppendUint32(w, uint32(n)) }
-func (w writer) int64(n int64) writer          { return binary.BigEndian.AppendUint64(w, uint64(n)) }
-func (w writer) millis(d time.Duration) writer { return w.int32(int32(d.Milliseconds())) }
-func (w writer) length(n int) writer           { return binary.AppendUvarint(w, uint64(n+1)) }
-func (w writer) string(s string) writer        { return append(w.length(len(s)), s...) }
-func (w writer) noTags() writer                { return append(w, 0) }
-
-func (w writer) tagZero(field writer) writer {
-	return append(binary.AppendUvarint(append(w, 1, 0), uint64(len(field))), field...)
+// appendTagZero ends a structure whose only tagged field has the tag 0.
+func appendTagZero(w, field wire.Writer) wire.Writer {
+	return append(w.Tags(1).Tag(0, len(field)), field...)
 }
 
-func (w writer) nullable(s string) writer {
+// appendNullable writes an empty string as null.
+func appendNullable(w wire.Writer, s string) wire.Writer {
 	if s == "" {
-		return w.length(-1)
+		return w.Null()
 	}
-	return w.string(s)
+	return w.String(s)
 }
 
-func (w writer) strings(all []string) writer {
-	w = w.length(len(all))
+func appendStrings(w wire.Writer, all []string) wire.Writer {
+	w = w.Length(len(all))
 	for _, s := range all {
-		w = w.string(s)
+		w = w.String(s)
 	}
 	return w
 }
 
-func (w writer) set(s Set, withEpochs bool) writer {
+func appendSet(w wire.Writer, s Set, withEpochs bool) wire.Writer {
 	topics := s.ByTopic()
-	w = w.length(len(topics))
+	w = w.Length(len(topics))
 	for _, t := range topics {
-		w = append(w, t.TopicID[:]...).length(len(t.Partitions))
-		epochs := writer{}.length(len(t.Partitions))
+		w = w.UUID(t.TopicID).Length(len(t.Partitions))
+		epochs := wire.Writer{}.Length(len(t.Partitions))
 		for _, n := range t.Partitions {
-			w, epochs = w.int32(n), epochs.int32(s[Partition{t.TopicID, n}])
+			w, epochs = w.Int32(n), epochs.Int32(s[Partition{t.TopicID, n}])
 		}
 		if withEpochs {
-			w = w.tagZero(epochs)
+			w = appendTagZero(w, epochs)
 		} else {
-			w = w.noTags()
+			w = w.NoTags()
 		}
 	}
 	return w

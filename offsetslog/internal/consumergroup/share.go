@@ -65,8 +65,8 @@ func (g *Share) Put(m *Member, known int32) (records []Record) {
 		return records
 	}
 	m.PreviousEpoch = known
-	current := append(value().int32(m.Epoch).int32(m.PreviousEpoch), byte(Stable)).set(m.Assigned, false).noTags()
-	return append(records, Record{shareTargetKey, m.ID, value().set(m.Assigned, false).noTags()}, Record{shareCurrentKey, m.ID, current})
+	current := appendSet(value().Int32(m.Epoch).Int32(m.PreviousEpoch).Int8(int8(Stable)), m.Assigned, false).NoTags()
+	return append(records, Record{shareTargetKey, m.ID, appendSet(value(), m.Assigned, false).NoTags()}, Record{shareCurrentKey, m.ID, current})
 }
 
 // Remove returns the records that remove a member, in the order that a broker requires.
@@ -79,25 +79,26 @@ func (g *Share) List(topics []SharedTopic) (records []Record) {
 	if g.Epoch == 0 {
 		records = shareEpochRecords(1)
 	}
-	w := value().length(0).length(len(topics)) // none is being initialized
+	w := value().Length(0).Length(len(topics)) // none is being initialized
 	for _, t := range topics {
-		w = append(w, t.ID[:]...).string(t.Name).length(len(t.Partitions))
+		w = w.UUID(t.ID).String(t.Name).Length(len(t.Partitions))
 		for _, n := range t.Partitions {
-			w = w.int32(n)
+			w = w.Int32(n)
 		}
-		w = w.noTags()
+		w = w.NoTags()
 	}
-	return append(records, Record{shareTopicsKey, "", w.length(0).noTags()}) // none is being deleted
+	return append(records, Record{shareTopicsKey, "", w.Length(0).NoTags()}) // none is being deleted
 }
 
 // shareEpochRecords writes 0 as the hash of the topics' metadata, so that a broker that loads the group
 // computes an assignment of its own.
 func shareEpochRecords(epoch int32) []Record {
-	return []Record{{shareGroupKey, "", value().int32(epoch).int64(0).noTags()}, {shareTargetEpochKey, "", epochValue(epoch)}}
+	return []Record{{shareGroupKey, "", value().Int32(epoch).Int64(0).NoTags()}, {shareTargetEpochKey, "", epochValue(epoch)}}
 }
 
 func (m *Member) shareValue() []byte {
-	return value().nullable(m.Rack).string(m.ClientID).string(m.ClientHost).strings(m.Topics).noTags()
+	w := appendNullable(value(), m.Rack).String(m.ClientID).String(m.ClientHost)
+	return appendStrings(w, m.Topics).NoTags()
 }
 
 // Replay applies a stored record. As in Group.Replay, records can come in any order, and a member is
