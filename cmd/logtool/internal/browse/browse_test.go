@@ -208,8 +208,13 @@ func TestDamageMakesACountABoundAndARow(t *testing.T) {
 	testkit.Edit(t, testkit.SegmentFile(dir, 0, ".log"), func(b []byte) []byte { return bytes.Replace(b, []byte("value 70."), []byte("VALUE 70."), 1) })
 	p := opened(t, testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true}), 0)
 
-	n, _ := countFully(t, &Counts{}, p, 0, 119)
+	cache := &Counts{}
+	n, _ := countFully(t, cache, p, 0, 119)
 	require.Equal(t, Count{N: 120, Bound: true}, n)
+	n, _ = countFully(t, cache, p, 60, 59)
+	require.Equal(t, Count{N: 60, Bound: true}, n, "a lag that has the damage, which Log.Count would not notice")
+	n, _ = countFully(t, cache, p, 80, 40)
+	require.Equal(t, Count{N: 40}, n, "a lag after the damage")
 	for _, start := range []string{"", "start"} {
 		rows, _ := listAll(t, Listing{Start: startAt(t, start)}, p)
 		require.Len(t, rows, 120, start)

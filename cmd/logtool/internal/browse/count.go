@@ -21,6 +21,10 @@ import (
 // aborted batches, and the headers of the others have their counts. Counts below the last stable offset
 // are cached for each segment. They also depend on transaction markers, which can be in later segments.
 // So a count stays true until the log is truncated, or its segment or a later one is rewritten.
+//
+// The first pass over a range cannot use Log.Count. That method does not look for damage, which a page must show, and
+// it cannot stop after some bytes. Its cache also ends with the Log, which a read-only console opens for each request.
+// Once the first pass has found a span to be sound, Log.Count counts any part of it, such as the lag of a group.
 
 const (
 	// countTime is how long one request counts. The next request goes on from there.
@@ -174,10 +178,16 @@ func (t *tally) holds(ctx context.Context, p *Partition, s seglog.SegmentInfo, l
 	return t.last == lastBatches[t.end]
 }
 
-// count is countSpan for a result that the tally will keep.
-func (t *tally) count(ctx context.Context, p *Partition, from, to int64) (span, error) {
+// count counts a range for a result that the tally will keep. It leaves a range that is known to be sound to Log.Count.
+func (t *tally) count(ctx context.Context, p *Partition, from, to int64, sound bool) (span, error) {
 	if p.End > t.end {
 		t.end, t.last = p.End, batchAt(ctx, p, p.End-1)
+	}
+	if sound {
+		n, err := p.Log.Count(ctx, from, &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadCommitted})
+		if err == nil { // otherwise countSpan finds out which offsets cannot be read
+			return span{from: from, to: to, Count: Count{N: n}}, nil
+		}
 	}
 	return countSpan(ctx, p, from, to)
 }
@@ -210,12 +220,12 @@ func (c *Counting) mayCount() bool {
 // countSegment counts [from, to), which reaches to the end of the segment or to the last stable offset.
 func (c *Counting) countSegment(p *Partition, t *tally, from, to int64) (total Count) {
 	if from > t.next && to-from <= fewOffsets && time.Since(c.Began) < countTime { // a small lag need not wait for the whole segment
-		if n, done := c.countTail(p, t, from, to); done {
+		if n, done := c.countTail(p, t, from, to, false); done {
 			return n
 		}
 	}
 	for t.next < to && c.mayCount() {
-		s, err := t.count(c.App.Context(), p, t.next, to)
+		s, err := t.count(c.App.Context(), p, t.next, to, false)
 		if err != nil {
 			c.App.Warnf("%s cannot be counted: %v", p.Name(), err)
 			break
@@ -226,7 +236,7 @@ func (c *Counting) countSegment(p *Partition, t *tally, from, to int64) (total C
 		if s.from >= from {
 			total.Add(s.Count)
 		} else if s.to > from {
-			n, _ := c.countTail(p, t, from, s.to)
+			n, _ := c.countTail(p, t, from, s.to, !s.damaged && !s.Bound)
 			total.Add(n)
 		}
 	}
@@ -246,8 +256,9 @@ func (t *tally) append(s span) {
 	last.to, last.bytes, last.damaged = s.to, last.bytes+s.bytes, last.damaged || s.damaged
 }
 
-// countTail counts a range of at most one span, and reports whether it has read all of it.
-func (c *Counting) countTail(p *Partition, t *tally, from, to int64) (_ Count, done bool) {
+// countTail counts a range of at most one span, and reports whether it has read all of it. `sound` means that
+// the range has been read before, without damage.
+func (c *Counting) countTail(p *Partition, t *tally, from, to int64, sound bool) (_ Count, done bool) {
 	key := [2]int64{from, to}
 	if n, known := t.tails[key]; known {
 		return n, true
@@ -255,7 +266,7 @@ func (c *Counting) countTail(p *Partition, t *tally, from, to int64) (_ Count, d
 	if !c.mayCount() {
 		return Unread(from, to), false
 	}
-	s, err := t.count(c.App.Context(), p, from, to)
+	s, err := t.count(c.App.Context(), p, from, to, sound)
 	if err != nil || s.to < to {
 		return Unread(from, to), false
 	}
