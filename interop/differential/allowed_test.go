@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/seglog/seglog/interop"
 )
 
 // allowed has the differences that README.md and docs/reference/kafka-differences.md list, by the first cell of their
@@ -156,7 +154,7 @@ func sortOut(found []difference) (unexpected []difference, unused []string) {
 
 func TestThePagesListTheAllowedDifferences(t *testing.T) {
 	var cases []string
-	for _, path := range []string{interop.Path("differential", "README.md"), interop.Path("..", "docs", "reference", "kafka-differences.md")} {
+	for _, path := range []string{"README.md", "../../docs/reference/kafka-differences.md"} {
 		page, err := os.ReadFile(path)
 		require.NoError(t, err)
 		_, section, _ := strings.Cut(string(page), "\n## The server's answers\n")

@@ -3,7 +3,7 @@
 // three of seglog's own. docs/reference/format/checkpoints.md describes Kafka's files, and the
 // sections below describe seglog's.
 //
-// All of these files are derived or optional. A caller that reads a damaged file gets a
+// Kafka's files and the state are derived or optional. A caller that reads a damaged one gets a
 // *CorruptError, treats the content as unknown, and writes a new file. Writing goes through a
 // temporary file and a rename, so that a full disk or a crash leaves the previous content in place.
 // StateFiles is the exception: it overwrites two copies in turn.
