@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
 )
 
 func ExampleLog() {
@@ -290,4 +293,45 @@ func ExampleAppDirOptions_boundedSize() {
 	defer dir.Close()
 	fmt.Println(dir.TopicProperties("events")["retention.bytes"])
 	// Output: 176160768
+}
+
+// One call compacts a closed log. The records that are left keep their offsets.
+func ExampleCompact() {
+	dir := tempDir()
+	defer os.RemoveAll(dir)
+	f, err := segment.CreateFile(dir, 0, nil)
+	check(err)
+	_, err = f.Append(
+		record.Record{Key: []byte("ann"), Value: []byte("Oslo")},
+		record.Record{Key: []byte("bob"), Value: []byte("Lima")},
+		record.Record{Key: []byte("ann"), Value: []byte("Rome")},
+		record.Record{Key: []byte("bob")}, // a tombstone
+	)
+	check(err)
+	check(f.Close())
+
+	// By default a tombstone stays for a day, so that slow readers see it.
+	_, err = seglog.Compact(context.Background(), dir, &seglog.CompactOptions{DeleteRetention: -1})
+	check(err)
+
+	f, err = segment.OpenFile(f.Path())
+	check(err)
+	defer f.Close()
+	for r, err := range f.Records(0) {
+		check(err)
+		fmt.Printf("%d %s %s\n", r.Offset, r.Key, r.Value)
+	}
+	// Output: 2 ann Rome
+}
+
+func tempDir() string {
+	dir, err := os.MkdirTemp("", "example")
+	check(err)
+	return dir
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
 }

@@ -3,32 +3,21 @@ package main
 import (
 	"bytes"
 	"errors"
-	"go/ast"
-	"go/parser"
-	"go/printer"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/seglog/seglog/tools/internal/decls"
 )
 
-// This file finds the tests of a release that the working tree has too, with the same helpers and data. Today's tests
-// cover those. It follows names and not types, so it may call a test changed that is not.
-
-// declaration is a top-level declaration in a test or a helper.
-type declaration struct {
-	dir    string
-	names  []string
-	shared bool // other packages can import it
-	source string
-	uses   map[string]bool // identifiers, and dataDir if a string names that directory
-}
-
-// dataDir is the name of the directories with test data. It stands for their files, as if it were a declaration.
-const dataDir = "testdata"
+// This file finds the tests of a release that the working tree has too, with the same helpers and data, in the same
+// directory or in another one. Today's tests cover those. It follows names and not types, so it may call a test changed
+// that is not.
 
 // unchangedTests returns the unchanged tests of each package. tree has the files of the release, and root today's.
 // A package in which all tests are unchanged is also in `whole`.
@@ -41,62 +30,121 @@ func unchangedTests(root, tree string) (tests map[string][]string, whole []strin
 	if err != nil {
 		return nil, nil, err
 	}
-	kept := map[[2]string]bool{}
-	for _, d := range current {
-		kept[[2]string{d.dir, d.source}] = true
-	}
+	where := places{then: directoriesOf(old), now: directoriesOf(current)}
 
 	changed := changes{}
 	for _, name := range oldData {
 		if !sameFile(filepath.Join(root, name), filepath.Join(tree, name)) {
-			owner, _, _ := strings.Cut("./"+name, "/"+dataDir+"/")
-			changed.add(declaration{dir: path.Clean(owner), names: []string{dataDir}, shared: owner == "."})
+			owner, _, _ := strings.Cut("./"+name, "/"+decls.DataDir+"/")
+			changed.add(decls.Decl{Dir: path.Clean(owner), Names: []string{decls.DataDir}, Shared: owner == "."})
 		}
 	}
-	for before := -1; before != len(old); {
-		before = len(old)
-		old = slices.DeleteFunc(old, func(d declaration) bool {
-			if kept[[2]string{d.dir, d.source}] && !changed.affect(d) {
-				return false
-			}
-			changed.add(d)
-			return true
-		})
-	}
+	shared := slices.DeleteFunc(slices.Clone(old), func(d decls.Decl) bool { return !d.Shared })
+	changed.spread(shared, func(d decls.Decl) bool { return where.has(d.Dir, d) })
 
-	tests = map[string][]string{}
+	packages := map[string][]decls.Decl{}
 	for _, d := range old {
-		if !d.shared && testName.MatchString(d.names[0]) && !changed.inSetup(d.dir) {
-			tests[d.dir] = append(tests[d.dir], d.names[0])
+		if !d.Shared {
+			packages[d.Dir] = append(packages[d.Dir], d)
 		}
 	}
-	for dir := range tests {
-		if !changed.inTests(dir) {
+	tests = map[string][]string{}
+	for dir, all := range packages {
+		hasData := slices.ContainsFunc(oldData, func(name string) bool { return strings.HasPrefix(name, path.Join(dir, decls.DataDir)+"/") })
+		unchanged, of := unchangedInPackage(dir, all, hasData, changed, where)
+		if len(unchanged) > 0 {
+			tests[dir] = unchanged
+		}
+		if len(unchanged) > 0 && len(unchanged) == of {
 			whole = append(whole, dir)
 		}
 	}
 	return tests, whole, nil
 }
 
+// unchangedInPackage returns the unchanged tests among the declarations of the release's directory dir, and the number
+// of all its tests. A test that has moved is unchanged if its new directory has all its helpers too.
+func unchangedInPackage(dir string, all []decls.Decl, hasData bool, outside changes, where places) (unchanged []string, of int) {
+	homes := map[string]bool{dir: true}
+	names := map[string]bool{}
+	for _, d := range all {
+		if !d.IsTest() {
+			continue
+		}
+		of++
+		if !where.has(dir, d) {
+			for _, home := range where.now[d.Source] {
+				homes[home] = true
+			}
+		}
+	}
+	for home := range homes {
+		changed := maps.Clone(outside)
+		changed[dir] = slices.Clone(changed[dir])
+		if hasData && home != dir { // the same path names another file there
+			changed.add(decls.Decl{Dir: dir, Names: []string{decls.DataDir}})
+		}
+		left := changed.spread(all, func(d decls.Decl) bool { return where.has(home, d) })
+		for _, d := range left {
+			if d.IsTest() && !changed.inSetup(dir) {
+				names[d.Names[0]] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names)), of
+}
+
+// places has the directories in which each source stands, in the release and today.
+type places struct{ then, now map[string][]string }
+
+func directoriesOf(all []decls.Decl) map[string][]string {
+	dirs := map[string][]string{}
+	for _, d := range all {
+		dirs[d.Source] = append(dirs[d.Source], d.Dir)
+	}
+	return dirs
+}
+
+// has reports whether today's directory dir has the release's declaration d. If dir already had a test with the same
+// source, then that is a test of another package, and d has not moved there.
+func (p places) has(dir string, d decls.Decl) bool {
+	twin := dir != d.Dir && d.IsTest() && slices.Contains(p.then[d.Source], dir)
+	return !twin && slices.Contains(p.now[d.Source], dir)
+}
+
 // changes has the changed names of each directory. Those that other packages can import are also under "".
 type changes map[string][]string
 
-func (c changes) add(d declaration) {
-	c[d.dir] = append(c[d.dir], d.names...)
-	if d.shared {
-		c[""] = append(c[""], slices.DeleteFunc(slices.Clone(d.names), isPrivate)...)
+func (c changes) add(d decls.Decl) {
+	c[d.Dir] = append(c[d.Dir], d.Names...)
+	if d.Shared {
+		c[""] = append(c[""], slices.DeleteFunc(slices.Clone(d.Names), isPrivate)...)
 	}
 }
 
-func isPrivate(name string) bool { return name != dataDir && !token.IsExported(name) }
-
-// affect reports whether d uses a changed name.
-func (c changes) affect(d declaration) bool {
-	used := func(name string) bool { return d.uses[name] }
-	return slices.ContainsFunc(c[d.dir], used) || slices.ContainsFunc(c[""], used)
+// spread adds the declarations that are not kept, and all that use them. It returns the others.
+func (c changes) spread(all []decls.Decl, kept func(decls.Decl) bool) []decls.Decl {
+	left := slices.Clone(all)
+	for before := -1; before != len(left); {
+		before = len(left)
+		left = slices.DeleteFunc(left, func(d decls.Decl) bool {
+			if kept(d) && !c.affect(d) {
+				return false
+			}
+			c.add(d)
+			return true
+		})
+	}
+	return left
 }
 
-func (c changes) inTests(dir string) bool { return slices.ContainsFunc(c[dir], testName.MatchString) }
+func isPrivate(name string) bool { return name != decls.DataDir && !token.IsExported(name) }
+
+// affect reports whether d uses a changed name.
+func (c changes) affect(d decls.Decl) bool {
+	used := func(name string) bool { return d.Uses[name] }
+	return slices.ContainsFunc(c[d.Dir], used) || slices.ContainsFunc(c[""], used)
+}
 
 // inSetup reports whether something has changed that affects each test of a package without being named there: its
 // TestMain, an init function of it or of a helper package, or a program below it.
@@ -118,91 +166,19 @@ func sameFile(a, b string) bool {
 }
 
 // declarationsIn returns the declarations of the tests and helpers below top, and the names of their data files.
-func declarationsIn(top string) (all []declaration, dataFiles []string, _ error) {
+func declarationsIn(top string) (all []decls.Decl, dataFiles []string, _ error) {
 	err := fs.WalkDir(os.DirFS(top), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil || entry.IsDir() || !ofTheRelease.MatchString(name):
 			return err
-		case strings.Contains("/"+name, "/"+dataDir+"/"):
+		case strings.Contains("/"+name, "/"+decls.DataDir+"/"):
 			dataFiles = append(dataFiles, name)
 		case strings.HasSuffix(name, ".go"):
-			some, err := parseDeclarations(top, name)
+			some, err := decls.Parse(top, name)
 			all = append(all, some...)
 			return err
 		}
 		return nil
 	})
 	return all, dataFiles, err
-}
-
-func parseDeclarations(top, name string) (all []declaration, _ error) {
-	files := token.NewFileSet()
-	file, err := parser.ParseFile(files, filepath.Join(top, name), nil, parser.SkipObjectResolution|parser.ParseComments)
-	if err != nil {
-		return nil, err
-	}
-	for _, node := range file.Decls {
-		d := declaration{dir: path.Dir(name), names: namesOf(node), shared: !strings.HasSuffix(name, "_test.go"), uses: usesOf(node)}
-		if len(d.names) == 0 {
-			continue
-		}
-		var source strings.Builder
-		// The comments in a function count, because an example has its expected output there.
-		commented := &printer.CommentedNode{Node: withoutDoc(node), Comments: file.Comments}
-		if err := printer.Fprint(&source, files, commented); err != nil {
-			return nil, err
-		}
-		d.source = source.String()
-		all = append(all, d)
-	}
-	return all, nil
-}
-
-func withoutDoc(node ast.Decl) ast.Decl {
-	switch d := node.(type) {
-	case *ast.FuncDecl:
-		d.Doc = nil
-	case *ast.GenDecl:
-		d.Doc = nil
-	}
-	return node
-}
-
-// namesOf returns the names that a declaration declares. A method counts as a part of its type, since an interface
-// can call it without its name.
-func namesOf(node ast.Decl) (names []string) {
-	if f, ok := node.(*ast.FuncDecl); ok {
-		if f.Recv == nil {
-			return []string{f.Name.Name}
-		}
-		for name := range usesOf(f.Recv.List[0].Type) {
-			names = append(names, name)
-		}
-		return names
-	}
-	for _, spec := range node.(*ast.GenDecl).Specs {
-		switch s := spec.(type) {
-		case *ast.TypeSpec:
-			names = append(names, s.Name.Name)
-		case *ast.ValueSpec:
-			for _, name := range s.Names {
-				names = append(names, name.Name)
-			}
-		}
-	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == "_" })
-}
-
-func usesOf(node ast.Node) map[string]bool {
-	uses := map[string]bool{}
-	ast.Inspect(node, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.Ident:
-			uses[n.Name] = true
-		case *ast.BasicLit:
-			uses[dataDir] = uses[dataDir] || strings.Contains(n.Value, dataDir)
-		}
-		return true
-	})
-	return uses
 }

@@ -65,3 +65,55 @@ func TestATestIsUnchangedOnlyIfItsHelpersAndDataAreToo(t *testing.T) {
 		})
 	}
 }
+
+func TestAMovedTestIsUnchangedOnlyIfItsHelpersHaveMovedToo(t *testing.T) {
+	const (
+		plain  = "func TestPlain() { plain() }\n"
+		helped = "func TestHelped() { helper() }\n"
+		helper = "func helper() { one() }\n"
+		data   = "func TestData() { read(`testdata/a`) }\n"
+		setup  = "func init() { setup() }\n"
+		sample = "func Example() { show() }\n"
+	)
+	for name, tt := range map[string]struct {
+		old, stayed, moved string
+		unchanged          []string
+		whole              bool
+	}{
+		"a whole package":      {plain + helped + helper, "", plain + helped + helper, []string{"TestHelped", "TestPlain"}, true},
+		"a part of it":         {plain + helped + helper, plain, helped + helper, []string{"TestHelped", "TestPlain"}, true},
+		"without its helper":   {plain + helped + helper, plain + helper, helped, []string{"TestPlain"}, false},
+		"to another helper":    {plain + helped + helper, helper, plain + helped + "func helper() { two() }", []string{"TestPlain"}, false},
+		"away from its data":   {plain + data, "", plain + data, []string{"TestPlain"}, false},
+		"without its setup":    {plain + setup, setup, plain, nil, false},
+		"with its setup":       {plain + setup, "", plain + setup, []string{"TestPlain"}, true},
+		"an example, new name": {sample, "", "func ExampleShow() { show() }", []string{"Example"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			root, tree := t.TempDir(), t.TempDir()
+			for name, content := range map[string]string{
+				filepath.Join(tree, "p/p_test.go"):  "package p\n" + tt.old,
+				filepath.Join(tree, "p/testdata/a"): "golden",
+				filepath.Join(root, "p/p_test.go"):  "package p\n" + tt.stayed,
+				filepath.Join(root, "p/testdata/a"): "golden",
+				filepath.Join(root, "q/q_test.go"):  "package q\n" + tt.moved,
+			} {
+				require.NoError(t, write(name, []byte(content), 0o644))
+			}
+			unchanged, whole, err := unchangedTests(root, tree)
+			require.NoError(t, err)
+			require.Equal(t, tt.unchanged, unchanged["p"])
+			require.Equal(t, tt.whole, len(whole) == 1)
+		})
+	}
+}
+
+func TestATestDoesNotMoveToAPackageThatAlwaysHadItsSource(t *testing.T) {
+	root, tree := t.TempDir(), t.TempDir()
+	for _, name := range []string{filepath.Join(tree, "p/a_test.go"), filepath.Join(tree, "q/a_test.go"), filepath.Join(root, "q/a_test.go")} {
+		require.NoError(t, write(name, []byte("package a\nfunc TestOpen() { Open() }"), 0o644))
+	}
+	unchanged, _, err := unchangedTests(root, tree)
+	require.NoError(t, err)
+	require.Equal(t, map[string][]string{"q": {"TestOpen"}}, unchanged)
+}

@@ -12,12 +12,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+
+	"github.com/seglog/seglog/tools/internal/decls"
 )
 
-var (
-	compilerError = regexp.MustCompile(`(?m)^(\S+\.go):(\d+):\d+: .*$`)
-	testName      = regexp.MustCompile(`^(Test|Example|Fuzz)`)
-)
+var compilerError = regexp.MustCompile(`(?m)^(\S+\.go):(\d+):\d+: .*$`)
 
 // compile builds the test program of a package. It removes the release's declarations that do not compile, so that
 // the other tests still run, and records each removed test as failed.
@@ -43,7 +42,7 @@ func compile(tree, dir, program string, found results) error {
 				return err
 			}
 			progress = progress || removed != nil
-			if f, ok := removed.(*ast.FuncDecl); ok && f.Recv == nil && testName.MatchString(f.Name.Name) {
+			if f, ok := removed.(*ast.FuncDecl); ok && f.Recv == nil && decls.TestName.MatchString(f.Name.Name) {
 				found[test{dir, f.Name.Name}] = &result{failed, fmt.Appendf(nil, "does not compile: %s\n%.1000s", match[0], errorsSoFar)}
 			}
 		}

@@ -1,4 +1,4 @@
-package segment_test
+package read_test
 
 import (
 	"os"

@@ -1,5 +1,4 @@
-// Package resume_test proves that a recovery may start within a segment.
-package resume_test
+package recovery_test
 
 import (
 	"fmt"
@@ -18,6 +17,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
 )
+
+// The tests in resume_*_test.go prove that a recovery may start within a segment.
 
 // These tests save a resume point every 8 KiB instead of every 8 MiB, and allow an open to read 64 KiB.
 const (

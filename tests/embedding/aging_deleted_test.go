@@ -1,4 +1,4 @@
-package aging_test
+package embedding_test
 
 import (
 	"fmt"

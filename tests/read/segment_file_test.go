@@ -1,4 +1,4 @@
-package segment_test
+package read_test
 
 import (
 	"fmt"
@@ -20,6 +20,20 @@ import (
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
+
+// These tests of segment.File are not in its package, because they import the root. See "Where a test goes" in ../README.md.
+
+func contents(t *testing.T, dir string) map[string]string {
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	files := map[string]string{}
+	for _, e := range entries {
+		data, err := os.ReadFile(filepath.Join(dir, e.Name()))
+		require.NoError(t, err)
+		files[e.Name()] = string(data)
+	}
+	return files
+}
 
 func recordsOf(f *segment.File, from int64) (all []record.Record, _ error) {
 	for r, err := range f.Records(from) {

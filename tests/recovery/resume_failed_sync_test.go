@@ -1,4 +1,4 @@
-package resume_test
+package recovery_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package misuse_test
+package robustness_test
 
 import (
 	"context"

@@ -1,6 +1,4 @@
-// Package misuse_test calls the public packages as a newcomer might: with zero options, with values out of
-// range, and with nil.
-package misuse_test
+package robustness_test
 
 import (
 	"errors"
@@ -31,6 +29,9 @@ import (
 	"github.com/seglog/seglog/timeindex"
 	"github.com/seglog/seglog/txn"
 )
+
+// The tests in misuse_*_test.go call the public packages as a newcomer might: with zero options, with values out of
+// range, and with nil.
 
 // checkOptions requires that call accepts the zero options, and refuses a negative value in each numeric
 // field. `allowed` names the fields for which such a value has a meaning, and the structs that have their own check.

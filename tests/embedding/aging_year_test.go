@@ -1,6 +1,4 @@
-// Package aging_test checks that idle programs write nothing, and that costs do not grow with age. Most tests run on
-// the fake clock of testing/synctest.
-package aging_test
+package embedding_test
 
 import (
 	"bytes"
@@ -27,6 +25,9 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/remote"
 )
+
+// The tests in aging_*_test.go check that idle programs write nothing, and that costs do not grow with age. Most of them
+// run on the fake clock of testing/synctest.
 
 const day = 24 * time.Hour
 

@@ -1,4 +1,4 @@
-package packing_test
+package append_test
 
 import (
 	"fmt"

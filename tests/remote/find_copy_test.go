@@ -1,4 +1,4 @@
-package backup_test
+package remote_test
 
 import (
 	"sync/atomic"
