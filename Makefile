@@ -11,11 +11,13 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
 
 test: ## run the tests that need only Go, with the slow ones
-	SEGLOG_TESTS=slow go test ./...
+	SEGLOG_TESTS=slow go test -vet=off ./...
 
 lint: ## check formatting and module files, and run vet, staticcheck and actionlint
 	.ci/run lint
 
+# With the flags of lint, the tests need not compile all packages again.
+check: export GOFLAGS = $(shell .ci/goflags)
 check: lint test ## before a commit: lint and test
 
 bench: ## run the library's benchmarks; BENCH=Append selects some

@@ -37,7 +37,7 @@ func main() {
 	flag.BoolVar(&o.changed, "changed", false, "skip the tests that the working tree has too, with the same helpers and data")
 	flag.IntVar(&o.part, "part", 1, "run this part of the packages")
 	flag.IntVar(&o.parts, "parts", 1, "the number of parts")
-	flag.StringVar(&o.work, "work", "", "keep the combined tree below this directory, so that a second run compiles less")
+	flag.StringVar(&o.work, "work", "", "put the combined tree in the folder seglog of this directory, so that a second run compiles less")
 	flag.Parse()
 	if flag.NArg() == 0 || o.part < 1 || o.part > o.parts {
 		fmt.Fprintln(os.Stderr, "usage: released [flags] VERSION [PACKAGE...]")
@@ -71,8 +71,8 @@ func run(o options, out io.Writer) error {
 		}
 		defer os.RemoveAll(o.work)
 	}
-	tree := filepath.Join(o.work, "tests-of-"+o.version)
-	all, err := combine(o.root, commits[o.version], tree)
+	tree := filepath.Join(o.work, "seglog")
+	all, err := combine(o.root, o.version, commits[o.version], tree)
 	if err != nil {
 		return err
 	}

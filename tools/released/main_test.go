@@ -99,4 +99,11 @@ func TestAChangeFailsUntilItsDifferencesAreListed(t *testing.T) {
 
 	put("p.go", "package p\nvar Default = missing\n")
 	require.ErrorContains(t, check(""), "undefined: missing")
+
+	put(adapters+"0.0.9/older.go", "package p\nvar name, missing = `a`, 8\n")
+	require.ErrorContains(t, check(""), "undefined: missing")
+	put(adapters+"0.1.0/released.go", "package p\nvar name, missing = `a`, 7\n")
+	require.NoError(t, check(""))
+	put(adapters+"internal/released.go", "package p\n")
+	require.ErrorContains(t, check(""), "named for a version")
 }

@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"golang.org/x/mod/semver"
 )
 
 var (
@@ -30,16 +32,17 @@ const helpers = "internal/testkit"
 const commandTests = "cmd/logtool/internal/cli"
 
 // adapters has Go files that supply internal names which have moved, and which only the tests of releases use. Each
-// joins the package that its path names.
+// joins the package that its path names, below a directory that is named for the last release that needs it. Later
+// releases do not get it, because Go would compile all that imports the package again.
 const adapters = ".ci/adapters/"
 
 // combine fills the directory `tree` with the tests of a commit and all other files of the working tree. It returns
 // the packages to test.
-func combine(root, commit, tree string) (packages []string, _ error) {
+func combine(root, version, commit, tree string) (packages []string, _ error) {
 	if err := os.RemoveAll(tree); err != nil {
 		return nil, err
 	}
-	if err := copyProduct(root, tree); err != nil {
+	if err := copyProduct(root, version, tree); err != nil {
 		return nil, err
 	}
 	data, err := git(root, "archive", commit)
@@ -73,7 +76,7 @@ func combine(root, commit, tree string) (packages []string, _ error) {
 	}
 }
 
-func copyProduct(root, tree string) error {
+func copyProduct(root, version, tree string) error {
 	names, err := git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	if err != nil {
 		return err
@@ -81,6 +84,17 @@ func copyProduct(root, tree string) error {
 	for name := range strings.SplitSeq(string(names), "\x00") {
 		if name == "" || ofTheRelease.MatchString(name) {
 			continue
+		}
+		target := name
+		if rest, ok := strings.CutPrefix(name, adapters); ok {
+			var last string
+			last, target, _ = strings.Cut(rest, "/")
+			if !semver.IsValid("v" + last) {
+				return fmt.Errorf("%s is not below a directory that is named for a version", name)
+			}
+			if semver.Compare("v"+version, "v"+last) > 0 {
+				continue
+			}
 		}
 		info, err := os.Stat(filepath.Join(root, name))
 		if errors.Is(err, fs.ErrNotExist) { // the deletion is not committed yet
@@ -93,7 +107,7 @@ func copyProduct(root, tree string) error {
 		if err != nil {
 			return err
 		}
-		if err := write(filepath.Join(tree, strings.TrimPrefix(name, adapters)), content, info.Mode()); err != nil {
+		if err := write(filepath.Join(tree, target), content, info.Mode()); err != nil {
 			return err
 		}
 	}
