@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"errors"
-	"go/token"
 	"io/fs"
 	"maps"
 	"os"
@@ -21,12 +20,16 @@ import (
 
 // unchangedTests returns the unchanged tests of each package. tree has the files of the release, and root today's.
 // A package in which all tests are unchanged is also in `whole`.
-func unchangedTests(root, tree string) (tests map[string][]string, whole []string, _ error) {
+func unchangedTests(root, tree string, equivalents []equivalent) (tests map[string][]string, whole []string, _ error) {
 	old, oldData, err := declarationsIn(tree)
 	if err != nil {
 		return nil, nil, err
 	}
 	current, _, err := declarationsIn(root)
+	if err != nil {
+		return nil, nil, err
+	}
+	current, err = withEquivalents(current, old, equivalents)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -112,13 +115,19 @@ func (p places) has(dir string, d decls.Decl) bool {
 	return !twin && slices.Contains(p.now[d.Source], dir)
 }
 
-// changes has the changed names of each directory. Those that other packages can import are also under "".
+// changes has the changed names of each directory. Those that other packages can import are also under "", with the
+// name of their package, and so is the data of the root.
 type changes map[string][]string
 
 func (c changes) add(d decls.Decl) {
 	c[d.Dir] = append(c[d.Dir], d.Names...)
-	if d.Shared {
-		c[""] = append(c[""], slices.DeleteFunc(slices.Clone(d.Names), isPrivate)...)
+	for _, name := range d.Names {
+		switch {
+		case d.Shared && name == decls.DataDir:
+			c[""] = append(c[""], name)
+		case d.Shared:
+			c[""] = append(c[""], path.Base(d.Dir)+"."+name)
+		}
 	}
 }
 
@@ -137,8 +146,6 @@ func (c changes) spread(all []decls.Decl, kept func(decls.Decl) bool) []decls.De
 	}
 	return left
 }
-
-func isPrivate(name string) bool { return name != decls.DataDir && !token.IsExported(name) }
 
 // affect reports whether d uses a changed name.
 func (c changes) affect(d decls.Decl) bool {

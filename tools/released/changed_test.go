@@ -3,6 +3,7 @@ package main
 import (
 	"maps"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -50,7 +51,7 @@ func TestATestIsUnchangedOnlyIfItsHelpersAndDataAreToo(t *testing.T) {
 				require.NoError(t, write(filepath.Join(tree, name), []byte(content), 0o644))
 				require.NoError(t, write(filepath.Join(root, name), []byte(strings.ReplaceAll(content, tt.old, tt.new)), 0o644))
 			}
-			unchanged, whole, err := unchangedTests(root, tree)
+			unchanged, whole, err := unchangedTests(root, tree, nil)
 			require.NoError(t, err)
 			got := tt.changed
 			for names := range maps.Values(unchanged) {
@@ -100,7 +101,7 @@ func TestAMovedTestIsUnchangedOnlyIfItsHelpersHaveMovedToo(t *testing.T) {
 			} {
 				require.NoError(t, write(name, []byte(content), 0o644))
 			}
-			unchanged, whole, err := unchangedTests(root, tree)
+			unchanged, whole, err := unchangedTests(root, tree, nil)
 			require.NoError(t, err)
 			require.Equal(t, tt.unchanged, unchanged["p"])
 			require.Equal(t, tt.whole, len(whole) == 1)
@@ -113,7 +114,36 @@ func TestATestDoesNotMoveToAPackageThatAlwaysHadItsSource(t *testing.T) {
 	for _, name := range []string{filepath.Join(tree, "p/a_test.go"), filepath.Join(tree, "q/a_test.go"), filepath.Join(root, "q/a_test.go")} {
 		require.NoError(t, write(name, []byte("package a\nfunc TestOpen() { Open() }"), 0o644))
 	}
-	unchanged, _, err := unchangedTests(root, tree)
+	unchanged, _, err := unchangedTests(root, tree, nil)
 	require.NoError(t, err)
 	require.Equal(t, map[string][]string{"q": {"TestOpen"}}, unchanged)
+}
+
+func TestAChangedSharedHelperAffectsItsUsersUnlessItIsListedAsEquivalent(t *testing.T) {
+	root, tree := t.TempDir(), t.TempDir()
+	put := func(top, name, content string) {
+		require.NoError(t, write(filepath.Join(top, name), []byte(content), 0o644))
+	}
+	for _, top := range []string{root, tree} {
+		put(top, "p/a_test.go", "package p\nfunc TestPlain() { testkit.Path() }\nfunc TestMethod() { f.Path() }")
+		put(top, "p/b_test.go", "package p\nimport kit \"m/internal/testkit\"\nfunc TestRenamed() { kit.Path() }")
+		put(top, "p/c_test.go", "package p\nimport . \"m/internal/testkit\"\nfunc TestDot() { Path() }")
+	}
+	put(tree, "internal/testkit/kit.go", "package testkit\nfunc Path() { one() }")
+	put(root, "internal/testkit/kit.go", "package testkit\nfunc Path() { two() }")
+	unchanged, _, err := unchangedTests(root, tree, nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"TestMethod"}, unchanged["p"])
+
+	listed := []equivalent{{"internal/testkit", "Path", "unknown"}}
+	_, _, err = unchangedTests(root, tree, listed)
+	require.ErrorContains(t, err, "write the fingerprint")
+	listed[0].fingerprint = regexp.MustCompile(`[0-9a-f]{8}`).FindString(err.Error())
+	_, whole, err := unchangedTests(root, tree, listed)
+	require.NoError(t, err)
+	require.Equal(t, []string{"p"}, whole)
+
+	put(root, "internal/testkit/kit.go", "package testkit\nfunc Path() { three() }")
+	_, _, err = unchangedTests(root, tree, listed)
+	require.ErrorContains(t, err, "has changed again")
 }

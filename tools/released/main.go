@@ -82,8 +82,12 @@ func run(o options, out io.Writer) error {
 	}
 	var unchanged map[string][]string
 	if o.changed {
+		equivalents, err := readEquivalents(o.root, o.version)
+		if err != nil {
+			return err
+		}
 		var whole []string
-		if unchanged, whole, err = unchangedTests(o.root, tree); err != nil {
+		if unchanged, whole, err = unchangedTests(o.root, tree, equivalents); err != nil {
 			return err
 		}
 		chosen = slices.DeleteFunc(slices.Clone(chosen), func(dir string) bool {

@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/printer"
 	"go/token"
+	"maps"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -44,6 +45,9 @@ func Parse(top, name string) (all []Decl, _ error) {
 		if len(d.Names) == 0 {
 			continue
 		}
+		for _, spec := range file.Imports {
+			addRenamedUses(d.Uses, spec)
+		}
 		var source strings.Builder
 		// The comments in a function count, because an example has its expected output there.
 		commented := &printer.CommentedNode{Node: withoutDoc(node), Comments: file.Comments}
@@ -55,6 +59,22 @@ func Parse(top, name string) (all []Decl, _ error) {
 		all = append(all, d)
 	}
 	return all, nil
+}
+
+// addRenamedUses adds the names that are used through an import with a name of its own, qualified as usual.
+func addRenamedUses(uses map[string]bool, spec *ast.ImportSpec) {
+	if spec.Name == nil {
+		return
+	}
+	prefix := spec.Name.Name + "."
+	if spec.Name.Name == "." {
+		prefix = ""
+	}
+	for _, use := range slices.Collect(maps.Keys(uses)) {
+		if name, ok := strings.CutPrefix(use, prefix); ok {
+			uses[path.Base(strings.Trim(spec.Path.Value, `"`))+"."+name] = true
+		}
+	}
 }
 
 var exampleName = regexp.MustCompile(`^func Example\w*\(`)
