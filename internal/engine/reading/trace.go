@@ -17,6 +17,7 @@ func (l *Reader) TraceGet(offset int64) ([]trace.Step, error) {
 		err := l.get(&q)
 		if err == nil {
 			r.Scan.Trace.Found(q.record.Offset, q.record.Timestamp, nil)
+			r.Scan.Trace.Returned(q.record)
 		}
 		return err
 	})
@@ -29,9 +30,11 @@ func (l *Reader) TraceTime(timestamp int64) ([]trace.Step, error) {
 	}
 	return l.traced(func(r *lookup.Reader) error {
 		r.Records.SetOptions(l.decodeOptions(false))
-		at, found, err := l.publishedAt(context.Background(), timeSearch{Reader: r, log: l, markers: true}, timestamp)
+		r.Found.Offset = -1 // it stays so if the position cache answers
+		at, found, err := l.publishedAt(context.Background(), timeSearch{Reader: r, log: l, markers: true, whole: true}, timestamp)
 		if found {
 			r.Scan.Trace.Found(at.Offset, at.Timestamp, nil)
+			r.Scan.Trace.Returned(r.Found)
 		}
 		return err
 	})

@@ -82,6 +82,7 @@ type Step struct {
 	Batches []Batch // the first maxBatches batches and the last batch
 
 	Control *record.ControlType // nil for a data record
+	Record  *record.Record      // of the Found step, if the search has returned that record
 }
 
 // Batch is a batch whose header a Scan has read.
@@ -219,4 +220,11 @@ func (t *Trace) Found(offset, timestamp int64, control *record.ControlType) {
 		}
 	}
 	t.found = []Step{s}
+}
+
+// Returned adds the record that the search returns to the Found step. The trace keeps r.
+func (t *Trace) Returned(r record.Record) {
+	if t.found != nil && t.found[0].Offset == r.Offset {
+		t.found[0].Record = &r
+	}
 }
