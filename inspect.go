@@ -66,7 +66,8 @@ type VerifyOptions = verify.VerifyOptions
 //
 //   - Damage, Warnings and Notes count the problems of each severity. Problems lists the first
 //     thousand problems.
-//   - ReadableBelow is the offset below which every record can be read.
+//   - ReadableBelow is the offset below which every record can be read. DamagedOffsets lists the
+//     first thousand ranges of offsets whose batches are damaged.
 //   - Segments is the number of .log files, and Bytes is their total size.
 //   - Offloaded counts the segments that are only in the remote store, and were not checked.
 //   - DamagedSegments counts the segments with damage, and Unreadable counts the bytes that are not

@@ -96,6 +96,7 @@ func (s *segmentCheck) order(b record.Batch, pos int64) error {
 		begins = min(first, s.next) // a wrapper's header holds its last offset
 	}
 	if first >= s.next {
+		s.ranges.end(first)
 		s.thinned = s.thinned || first > s.next || b.Count() >= 0 && int64(b.Count()) <= last-first
 		s.before, s.next, s.span = s.next, last+1, last+1-first
 		return s.enter(b, pos, begins)

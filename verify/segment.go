@@ -51,6 +51,7 @@ type segmentCheck struct {
 	damagedFrom       int64 // first offset that may be unreadable, -1 if none
 	thinned           bool  // the segment has offset gaps, as after compaction
 	gone              bool  // removed before it could be opened
+	ranges            damagedRanges
 	txns              txnCheck
 	err               error // error from the file system or the context
 
@@ -108,6 +109,7 @@ func (s *segmentCheck) confirm() error {
 	if again.err != nil {
 		return again.err
 	}
+	s.ranges.keepConfirmed(again.ranges)
 	for _, p := range s.doubts {
 		same := func(q Problem) bool {
 			return q.Kind == p.Kind && q.File == p.File && q.Position == p.Position && q.Entry == p.Entry
@@ -391,6 +393,9 @@ func (s *segmentCheck) report(sev Severity, kind string, pos, offset, length int
 }
 
 func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
+	if of == layout.Log {
+		s.ranges.begin(p, s.next)
+	}
 	return s.emitUnchanged(of, s.unlessRebuilt(of, p))
 }
 

@@ -59,6 +59,8 @@ type VerifyReport struct {
 	Damage, Warnings, Notes int
 	// Problems holds the first 1000 problems. VerifyOptions.OnProblem receives every problem.
 	Problems []Problem
+	// DamagedOffsets holds the first 1000 ranges of offsets whose batches are damaged.
+	DamagedOffsets []DamagedOffsets
 	// Stopped is true if FailFast or an error ended the check early.
 	Stopped bool
 }
@@ -226,9 +228,12 @@ func (v *verification) segments(jobs []*segmentCheck) error {
 	}()
 	var before *segmentCheck
 	txns := newOpenTxns()
-	for _, job := range jobs {
+	for i, job := range jobs {
 		if err := v.takeProblems(job); err != nil {
 			return err
+		}
+		if job.err == nil {
+			v.addDamagedOffsets(job, jobs[i+1:])
 		}
 		switch {
 		case job.alone:
