@@ -20,13 +20,16 @@ const (
 // decisive names the workloads on which the advice rests.
 var decisive = []string{"get-sparse", "time-sparse"}
 
-// inconclusive returns why a decisive workload does not show what an interval costs, or "".
+// inconclusive returns why a workload does not show what an interval costs, or "".
 func (b *bench) inconclusive(name string, c *Copy, interval int64) string {
+	const leftOut = "is left out of the advice and the plots"
 	switch {
 	case c.indexes.entries < minEntries:
-		return fmt.Sprintf("%s was not measured: the copy is too small to get %d index entries.", IntervalText(interval), minEntries)
+		return fmt.Sprintf("%s %s: the copy is too small to get %d index entries.", IntervalText(interval), leftOut, minEntries)
 	case c.indexes.indexedBytes < c.Bytes/2:
-		return fmt.Sprintf("%s was not measured: most of the copy is in segments too small to get an index entry.", IntervalText(interval))
+		return fmt.Sprintf("%s %s: most of the copy is in segments too small to get an index entry.", IntervalText(interval), leftOut)
+	case !slices.Contains(decisive, name):
+		return ""
 	}
 	different := map[int64]bool{}
 	for _, t := range b.targets {
@@ -39,12 +42,12 @@ func (b *bench) inconclusive(name string, c *Copy, interval int64) string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("%s does not count: the sample has fewer than %d different lookups.", name, minLookups)
+	return fmt.Sprintf("%s %s: the sample has fewer than %d different lookups.", name, leftOut, minLookups)
 }
 
 // conclusive returns the results of a workload that can be compared: none, unless at least two indexes differ.
 func (p *Page) conclusive(name string) []*Result {
-	results := slices.DeleteFunc(p.measured(name), func(r *Result) bool { return r.Inconclusive != "" })
+	results := p.measured(name)
 	if len(results) < 2 || !slices.ContainsFunc(results[1:], func(r *Result) bool { return !r.SameIndexes }) {
 		return nil
 	}

@@ -82,7 +82,7 @@ type Result struct {
 	Interval, IndexBytes int64
 	// SameIndexes says that the next smaller interval gave as many index entries.
 	SameIndexes bool
-	// Inconclusive says why no advice may rest on this result.
+	// Inconclusive says why the advice and the plots leave this result out.
 	Inconclusive string
 	// NotPossible says why the workload was skipped for this log, which is not an error. The
 	// measurements are then zero.

@@ -66,7 +66,7 @@ func (b *bench) runWithInterval(ctx context.Context, c *Copy, interval int64) ([
 			r.IndexBytes = c.indexes.bytes
 			r.SameIndexes = c.indexes == before
 		}
-		if slices.Contains(decisive, r.Name) && r.NotPossible == "" {
+		if !isBaseline(r.Name) && r.NotPossible == "" {
 			r.Inconclusive = b.inconclusive(r.Name, c, interval)
 		}
 	}
@@ -135,7 +135,7 @@ func (p *Page) ComparisonLegend() [][2]string {
 		[2]string{"scanned", "the size of the batches that it passes or reads, on average"})
 }
 
-// measured returns the results of a workload, one for each interval.
+// measured returns the results of a workload, one for each interval, except those that show nothing about their interval.
 func (p *Page) measured(name string) []*Result {
-	return slices.DeleteFunc(pointers(p.Results), func(r *Result) bool { return r.Name != name || r.NotPossible != "" })
+	return slices.DeleteFunc(pointers(p.Results), func(r *Result) bool { return r.Name != name || r.NotPossible != "" || r.Inconclusive != "" })
 }

@@ -74,13 +74,13 @@ func TestOnlyAMeasuredIntervalIsSuggested(t *testing.T) {
 		batch, sample         int
 		intervals             []int64
 		want                  int64
-		why                   string
+		why, plotted          string
 	}{
-		{5, 200_000, 1, 50, []int64{256, 4096, 1 << 20}, 0, "256 B was not measured"},
-		{3000, 200_000, 1, 50, []int64{256, 4096, 1 << 20}, 4096, "1 MiB was not measured"},
-		{300, 3000, 1, 50, []int64{256, 1024, 4096}, 1024, "4 KiB was not measured"},
-		{3000, 200_000, 100, 50, []int64{256, 4096}, 0, "whose indexes differ"},
-		{3000, 200_000, 1, 1, []int64{256, 4096}, 0, "different lookups"},
+		{5, 200_000, 1, 50, []int64{256, 4096, 1 << 20}, 0, "256 B is left out", ""},
+		{3000, 200_000, 1, 50, []int64{256, 4096, 1 << 20}, 4096, "1 MiB is left out", "256 B, 4 KiB"},
+		{300, 3000, 1, 50, []int64{256, 1024, 4096}, 1024, "4 KiB is left out", "256 B, 1 KiB"},
+		{3000, 200_000, 100, 50, []int64{256, 4096}, 0, "whose indexes differ", "256 B, 4 KiB"},
+		{3000, 200_000, 1, 1, []int64{256, 4096}, 0, "different lookups", ""},
 	} {
 		o := quick(t)
 		o.Sample = row.sample
@@ -95,9 +95,15 @@ func TestOnlyAMeasuredIntervalIsSuggested(t *testing.T) {
 		require.Equal(t, row.want, p.Suggested(), row.why)
 		require.Contains(t, strings.Join(p.Advice(), "\n"), row.why)
 
-		axis := spacePlots(&p)[0].Across
-		require.Equal(t, "256 B", axis[0].Text)
-		require.Less(t, axis[0].At, axis[1].At)
+		var plotted []string
+		for _, plot := range spacePlots(&p) {
+			require.Less(t, plot.Across[0].At, plot.Across[1].At)
+			require.Len(t, plot.Lines[0].Marks, len(plot.Across))
+			for _, tick := range plot.Across {
+				plotted = append(plotted, tick.Text)
+			}
+		}
+		require.Equal(t, row.plotted, strings.Join(plotted, ", "), row.why)
 	}
 }
 
