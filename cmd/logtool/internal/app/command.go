@@ -39,6 +39,7 @@ var equivalents = map[string]string{
 	"tail": "cat --from -10 --follow", "head": "cat -n 10", "grep": "cat --value-match", "read": "cat", "consume": "cat",
 	"write": "append", "produce": "append", "get": "lookup", "find": "lookup", "list": "ls", "du": "top",
 	"check": "verify", "fsck": "verify", "start": "serve", "benchmark": "bench",
+	"lag": "offsets list", "groups": "offsets list", "group": "offsets list", "consumer-groups": "offsets list",
 }
 
 // suggestions returns the commands that an unknown word may mean.
@@ -46,6 +47,9 @@ func suggestions(parent *cobra.Command, word string) []string {
 	word = strings.ToLower(word)
 	if command, ok := equivalents[word]; ok && !parent.HasParent() {
 		return []string{command}
+	}
+	if word == "lag" && parent.Name() == "offsets" {
+		return []string{"list"}
 	}
 	parent.SuggestionsMinimumDistance = 2
 	near := parent.SuggestionsFor(word)

@@ -125,6 +125,8 @@ type Column struct {
 	Name  string
 	Right bool // aligned right, as numbers are
 	Width int  // minimum width, for streamed tables
+
+	short, usual string // see Fit
 }
 
 // Left is a column that is aligned to the left, for text.

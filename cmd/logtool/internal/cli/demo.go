@@ -7,27 +7,26 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 func newDemoCommand(a *app.App) *cobra.Command {
 	demo := demo{app: a}
 	return &cobra.Command{
 		Use:   "demo [DIR]",
-		Short: "create a small log and inspect it",
-		Long: `Create a small log and inspect it with the other commands. Then commit the offsets of two
-consumer groups, delete one of them, and compact the offsets topic.
+		Short: "create a small log directory and inspect it",
+		Long: `Create a small log directory and inspect it with the other commands. It has the topic orders,
+the compacted topic menu, and consumer groups with a lag. The demo finds records in orders,
+commits offsets, deletes a group, and compacts the offsets topic.
 
-The log is created in DIR, which must be empty or not exist, and is kept. Without DIR it
-is created in a new temporary directory.`,
+The log directory is DIR, which must be empty or not exist, and is kept. Without DIR it is
+a new temporary directory. Its records never expire, and "logtool serve" can serve it.`,
 		Example:           "  logtool demo\n  logtool demo /tmp/demo",
 		GroupID:           app.GroupTry,
 		Args:              cobra.MaximumNArgs(1),
@@ -40,35 +39,24 @@ is created in a new temporary directory.`,
 // demo is many users' first contact with the project. It explains each step and runs only commands that
 // the user can repeat.
 type demo struct {
-	app *app.App
-	dir string // the log's directory
+	app  *app.App
+	root string // the log directory
+	dir  string // the partition orders-0 in it
 }
 
-// The log of the demo: the orders of a day, one every 10 seconds, a segment for
-// each codec.
-const (
-	demoRecords = 8640
-	demoEvery   = 10 * time.Second
-	demoBatch   = 24
-)
-
-var (
-	demoDay    = time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC)
-	demoCodecs = []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd}
-)
-
 func (d *demo) run(ctx context.Context, args []string) error {
-	root, err := d.root(args)
+	root, err := d.makeRoot(args)
 	if err != nil {
 		return err
 	}
-	d.dir = filepath.Join(root, "orders-0")
+	d.root, d.dir = root, filepath.Join(root, "orders-0")
 	d.sayf("A seglog log is a directory of files in Apache Kafka's own format: here, partition 0")
 	d.sayf("of a topic called orders. The demo writes one day of orders, with one segment for")
 	d.sayf("each codec:")
 	d.sayf("")
 	d.sayf("  %s", d.dir)
-	if err := d.write(ctx); err != nil {
+	err = changeSample(ctx, root, writeOrders, writeMenu, writeFirstCommits)
+	if err != nil {
 		return err
 	}
 	err = d.showAll(ctx, []demoStep{
@@ -81,11 +69,29 @@ func (d *demo) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.showCompaction(ctx, root); err != nil {
+	if err := d.showCompaction(ctx); err != nil {
+		return err
+	}
+	// These groups come last, so that the compaction has only a few records to show.
+	err = changeSample(ctx, root, writeLastCommits)
+	if err != nil {
 		return err
 	}
 	d.next()
 	return nil
+}
+
+// showCompaction is the second part of the demo: the offsets topic, before and after a compaction.
+func (d *demo) showCompaction(ctx context.Context) error {
+	dump := []string{"offsets", "dump", d.root}
+	return d.showAll(ctx, []demoStep{
+		{"Consumer groups keep their positions in a log too, the topic __consumer_offsets. Here billing\n" +
+			"has committed three times. audit has committed once and was deleted. That wrote a tombstone\n" +
+			"(NULL) for its commit, and one for the group itself, which Kafka's format does not show:", dump},
+		{"Compaction keeps the last record of each key. Tombstones stay for a day, unless told otherwise:",
+			[]string{"compact", d.root, "--topic", offsetslog.Topic, "--active", "--delete-retention", "0"}},
+		{"Only the latest commit of billing is left:", dump},
+	})
 }
 
 // demoStep is a command, and the words that introduce it.
@@ -103,8 +109,8 @@ func (d *demo) showAll(ctx context.Context, steps []demoStep) error {
 	return nil
 }
 
-// root returns the directory to make the log in.
-func (d *demo) root(args []string) (string, error) {
+// makeRoot returns an empty directory for the sample.
+func (d *demo) makeRoot(args []string) (string, error) {
 	if len(args) == 0 {
 		return os.MkdirTemp("", "seglog-demo-")
 	}
@@ -118,53 +124,6 @@ func (d *demo) root(args []string) (string, error) {
 		return "", app.Hint(fmt.Errorf("%s is not empty", args[0]), "logtool demo without DIR, which uses a new directory")
 	}
 	return args[0], nil
-}
-
-// write makes the log.
-func (d *demo) write(ctx context.Context) error {
-	log, err := seglog.Open(d.dir, seglog.Options{Sync: seglog.SyncNever}) // Close syncs
-	if err != nil {
-		return err
-	}
-	var builder record.Builder
-	for from := 0; from < demoRecords && err == nil; from += demoBatch {
-		if err = app.Interrupted(ctx); err != nil {
-			break
-		}
-		part := demoRecords / len(demoCodecs)
-		if from > 0 && from%part == 0 {
-			if _, err = log.Roll(); err != nil {
-				break
-			}
-		}
-		builder.Reset(record.BuilderOptions{Codec: demoCodecs[from/part]})
-		for n := from; n < from+demoBatch; n++ {
-			if err = builder.Append(demoOrder(n)); err != nil {
-				break
-			}
-		}
-		err = appendBuilt(log, &builder)
-	}
-	return errors.Join(err, log.Close())
-}
-
-func appendBuilt(log *seglog.Log, builder *record.Builder) error {
-	b, err := builder.Build()
-	if err == nil {
-		_, err = log.AppendBatch(b, nil)
-	}
-	return err
-}
-
-// demoOrder is record n of the log, the same every time.
-func demoOrder(n int) record.Record {
-	items := [...]string{"espresso", "cappuccino", "croissant", "tea", "sandwich", "orange juice"}
-	return record.Record{
-		Timestamp: demoDay.Add(time.Duration(n) * demoEvery).UnixMilli(),
-		Key:       fmt.Appendf(nil, "table-%d", n*7%23),
-		Value:     fmt.Appendf(nil, `{"order":%d,"item":%q,"cents":%d}`, n, items[n*5%len(items)], 180+n*37%520),
-		Headers:   []record.Header{{Key: "till", Value: strconv.AppendInt(nil, int64(n%3), 10)}},
-	}
 }
 
 // sayf prints a line of narration: on stdout, or on stderr with -o json.
@@ -194,9 +153,11 @@ func (d *demo) show(ctx context.Context, what string, args []string) error {
 		return err
 	}
 	env := d.app.Env
-	env.Stdout, env.StdoutTerminal = d.app.Out, false
+	env.Stdout = d.app.Out
 	if d.app.Out.Color {
 		args = append(args, "--color", "always")
+	} else {
+		args = append(args, "--color", "never")
 	}
 	if status := Run(ctx, env, args); status != app.StatusOK {
 		if err := app.Interrupted(ctx); err != nil {
@@ -231,13 +192,16 @@ func (d *demo) next() {
 	d.sayf("")
 	d.sayf("What to try next (in a clone of the project, run logtool as go run ./cmd/logtool):")
 	d.sayf("")
-	dir := shellWord(d.dir)
+	root, dir := shellWord(d.root), shellWord(d.dir)
 	for _, line := range [][2]string{
-		{"logtool console " + dir, "its records and segments in your browser"},
+		{"logtool console " + root, "the topics, records, groups and segments in your browser"},
+		{"logtool offsets list " + root, "the lag of billing, and of the groups kitchen and website that the demo has added"},
+		{"logtool cat " + shellWord(filepath.Join(d.root, "menu-0")) + ` --format '%o %k %v\n'`, "a compacted topic of prices, with gaps in its offsets"},
+		{"logtool serve " + root, "a Kafka broker for this directory"},
 		{"logtool dump " + dir + " -n 3 --records", "batches as they are stored"},
 		{"logtool dump " + dir + " --kafka", "the same lines as Kafka's own dump tool"},
 		{"logtool cat " + dir + " --from @2026-09-01T18:00:00Z -n 5 -o json", "records as JSON"},
-		{"logtool bench " + dir + " --index-interval 256,4KiB,64KiB", "what a denser or sparser index would cost and gain"},
+		{"logtool bench " + dir + " --index-interval 256,4KiB,16KiB", "what a denser or sparser index would cost and gain"},
 		{"echo hello | logtool append " + dir, "one more record"},
 		{"logtool cat " + dir + " --from -1 --follow", "follow new records"},
 	} {
@@ -245,8 +209,9 @@ func (d *demo) next() {
 		d.sayf("      %s", line[1])
 	}
 	d.sayf("")
-	d.sayf("Change a byte of a .log file and run verify again. Give the files to kafka-dump-log.sh,")
-	d.sayf("or the whole directory to a broker. To open this log in Go:")
+	d.sayf("Change a byte of a .log file and run verify again. Give the files to kafka-dump-log.sh.")
+	d.sayf("To open the log directory in Go:")
 	d.sayf("")
-	d.sayf("  log, err := seglog.Open(%q, seglog.AppOptions())", d.dir)
+	d.sayf("  dir, err := seglog.OpenDir(%q, seglog.AppDirOptions())", d.root)
+	d.sayf(`  log, err := dir.Partition("orders", 0)`)
 }

@@ -3,29 +3,43 @@ package cli
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
 // addHelp replaces cobra's help with one that prints the description, then examples, then usage and
-// flags. The help of logtool itself has the commands before all but the first paragraph.
+// flags. The help of logtool itself lists the commands, and leaves the rest to the help topics.
 func addHelp(root *cobra.Command) {
 	root.PersistentFlags().BoolP("help", "h", false, "show the help of a command")
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd) })
 	root.SetHelpCommand(&cobra.Command{
-		Use:               "help [COMMAND]",
-		Short:             "show the help of a command",
-		Example:           "  logtool help dump\n  logtool dump --help",
+		Use:               "help [COMMAND|TOPIC]",
+		Short:             "show the help of a command, or a help topic",
+		Example:           "  logtool help dump\n  logtool dump --help\n  logtool help times",
 		GroupID:           app.GroupOther,
 		ValidArgsFunction: completeCommands,
 		RunE: func(_ *cobra.Command, args []string) error {
+			name := strings.Join(args, " ")
+			var names []string
+			for _, topic := range helpTopics {
+				if topic.name == name {
+					_, err := fmt.Fprintln(root.OutOrStdout(), strings.TrimRight(topic.text(root), "\n"))
+					return err
+				}
+				names = append(names, topic.name)
+			}
 			cmd, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
-				return app.UsageErrorf("unknown command %q", strings.Join(args, " "))
+				for _, sub := range root.Commands() {
+					names = append(names, sub.Name())
+				}
+				return app.Hint(app.WithNearest(app.UsageErrorf("unknown command %q", name), name, names), "logtool --help")
 			}
 			return cmd.Help()
 		},
@@ -33,42 +47,78 @@ func addHelp(root *cobra.Command) {
 	root.SetHelpCommandGroupID(app.GroupOther)
 }
 
+// pathsHelp explains the arguments that name files.
+const pathsHelp = logdir.PathsHelp + "\n\n" + logdir.HeldHelp + "\n\n" + logdir.URLHelp
+
+// helpTopics explain what many commands have in common. "logtool help NAME" prints one.
+var helpTopics = []struct {
+	name, short string
+	text        func(root *cobra.Command) string
+}{
+	{"paths", "the forms of a PATH, and the URLs of stores", func(*cobra.Command) string { return pathsHelp }},
+	{"times", "how to write times, ages, sizes and numbers", func(*cobra.Command) string { return app.ValuesHelp }},
+	{"kafka", "kafka:// URLs, and the flags for TLS and logins", func(root *cobra.Command) string {
+		return logdir.BrokerHelp + "\n\nFlags:\n" + globalFlags(root, true)
+	}},
+	{"flags", "the global flags", func(root *cobra.Command) string {
+		return "Every command has these flags. \"logtool help kafka\" lists those for a broker.\n\n" + globalFlags(root, false)
+	}},
+}
+
+// globalFlags describes either the global flags for kafka://, or the others.
+func globalFlags(root *cobra.Command, ofBrokers bool) string {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	root.PersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if slices.Contains(app.ClientFlags, f.Name) == ofBrokers {
+			shown := *f
+			shown.Usage = strings.TrimPrefix(f.Usage, "for kafka://: ")
+			flags.AddFlag(&shown)
+		}
+	})
+	return flags.FlagUsagesWrapped(app.TerminalWidth)
+}
+
+// usualFlags names the global flags that the help of each command mentions.
+const usualFlags = "-o/--output, -q/--quiet, -v/--verbose, --color, --bytes, --no-header, --metadata-dir"
+
+func writeOverview(w io.Writer, root *cobra.Command) {
+	fmt.Fprintf(w, "%s.\n\n", root.Short)
+	writeCommands(w, root)
+	fmt.Fprintf(w, "\nGlobal flags:\n  %s, --remote\n", usualFlags)
+	fmt.Fprint(w, "\nA PATH is a log directory, or a topic, a partition or a file in it. These help topics say more:\n")
+	for _, topic := range helpTopics {
+		fmt.Fprintf(w, "  logtool help %-7s %s\n", topic.name, topic.short)
+	}
+	fmt.Fprint(w, "\nBegin with logtool demo. Run logtool COMMAND --help for details, or logtool --version.\n")
+}
+
 func writeHelp(w io.Writer, cmd *cobra.Command) {
+	if !cmd.HasParent() {
+		writeOverview(w, cmd)
+		return
+	}
 	about := cmd.Long
 	if about == "" {
 		about = cmd.Short + "."
 	}
-	details := ""
-	if !cmd.HasParent() {
-		about, details, _ = strings.Cut(about, "\n\n")
-	}
 	fmt.Fprintf(w, "%s\n\n", strings.TrimSpace(about))
-	if cmd.Example != "" && cmd.HasParent() {
+	if cmd.Example != "" {
 		fmt.Fprintf(w, "%s\n\n", strings.TrimRight(cmd.Example, "\n"))
 	}
-	switch {
-	case !cmd.HasParent():
-		writeCommands(w, cmd)
-		fmt.Fprintf(w, "\nExamples:\n%s\n\n%s\n", cmd.Example, details)
-	case cmd.HasSubCommands():
-		fmt.Fprintf(w, "Usage: %s [flags]\n\n", strings.TrimSuffix(cmd.UseLine(), " [flags]"))
+	fmt.Fprintf(w, "Usage: %s [flags]\n", strings.TrimSuffix(cmd.UseLine(), " [flags]"))
+	if cmd.HasSubCommands() {
+		fmt.Fprintln(w)
 		writeSubcommands(w, cmd)
-	default:
-		fmt.Fprintf(w, "Usage: %s [flags]\n", strings.TrimSuffix(cmd.UseLine(), " [flags]"))
 	}
 	cmd.InitDefaultHelpFlag()
 	if flags := cmd.LocalNonPersistentFlags(); flags.HasAvailableFlags() {
 		fmt.Fprintf(w, "\nFlags:\n%s", flags.FlagUsages())
 	}
-	if cmd.HasParent() {
-		fmt.Fprint(w, "\nGlobal flags: -o/--output, -q/--quiet, -v/--verbose, --color, --bytes, --no-header, --metadata-dir\n")
-		if logdir.TakesBrokers(cmd) {
-			fmt.Fprintf(w, "For kafka://: --%s\n", strings.Join(app.ClientFlags, ", --"))
-		}
-	} else {
-		fmt.Fprintf(w, "\nGlobal flags:\n%s", cmd.PersistentFlags().FlagUsages())
-		fmt.Fprintf(w, "\nRun %s COMMAND --help for details.\n", cmd.Name())
+	fmt.Fprintf(w, "\nGlobal flags: %s\n", usualFlags)
+	if logdir.TakesBrokers(cmd) {
+		fmt.Fprintf(w, "For kafka://: --%s\n", strings.Join(app.ClientFlags, ", --"))
 	}
+	fmt.Fprint(w, "See also: logtool help paths, times, kafka or flags\n")
 	if text := cmd.Annotations[app.ExitStatusKey]; text != "" {
 		fmt.Fprintf(w, "\nExit status: %s\n", text)
 	}
@@ -76,7 +126,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 
 // writeCommands lists the commands by group.
 func writeCommands(w io.Writer, root *cobra.Command) {
-	fmt.Fprintf(w, "Usage: %s COMMAND [flags]\n", root.Name())
+	fmt.Fprintf(w, "Usage: %s COMMAND [flags]\n\n", root.Name())
 	for _, group := range root.Groups() {
 		var lines []string
 		width := 0
@@ -90,7 +140,7 @@ func writeCommands(w io.Writer, root *cobra.Command) {
 			}
 		}
 		if len(lines) > 0 {
-			fmt.Fprintf(w, "\n%s:\n%s\n", group.Title, strings.Join(lines, "\n"))
+			fmt.Fprintf(w, "%s:\n%s\n", group.Title, strings.Join(lines, "\n"))
 		}
 	}
 }
@@ -101,47 +151,4 @@ func writeSubcommands(w io.Writer, cmd *cobra.Command) {
 		fmt.Fprintf(w, "  %-8s %s\n", sub.Name(), sub.Short)
 	}
 	fmt.Fprintf(w, "\nRun %s COMMAND --help for details.\n", cmd.CommandPath())
-}
-
-// shells are the shells that completion supports.
-var shells = []string{"bash", "zsh", "fish", "powershell"}
-
-func newCompletionCommand(a *app.App) *cobra.Command {
-	return &cobra.Command{
-		Use:   "completion SHELL",
-		Short: "print a shell completion script",
-		Long: `Print a script for bash, zsh, fish or powershell that completes the commands and
-flags of logtool, their values, and directories.`,
-		Example: `  source <(logtool completion bash)
-  logtool completion zsh > "${fpath[1]}/_logtool"`,
-		GroupID:           app.GroupOther,
-		Args:              app.OneArg("SHELL"),
-		ValidArgsFunction: app.CompleteOnce(shells...),
-		Annotations:       app.ExitStatus("0 done, 2 usage."),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			root := cmd.Root()
-			switch args[0] {
-			case "bash":
-				return root.GenBashCompletionV2(a.Out, true)
-			case "zsh":
-				return root.GenZshCompletion(a.Out)
-			case "fish":
-				return root.GenFishCompletion(a.Out, true)
-			case "powershell":
-				return root.GenPowerShellCompletionWithDesc(a.Out)
-			}
-			return app.UsageErrorf("unknown shell %q, want bash, zsh, fish or powershell", args[0])
-		},
-	}
-}
-
-// completeCommands completes to the names of commands.
-func completeCommands(cmd *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective) {
-	var names []string
-	for _, sub := range cmd.Root().Commands() {
-		if sub.IsAvailableCommand() {
-			names = append(names, sub.Name()+"\t"+sub.Short)
-		}
-	}
-	return app.CompleteOnce(names...)(cmd, args, toComplete)
 }

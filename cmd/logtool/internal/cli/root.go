@@ -89,7 +89,7 @@ func newRoot(a *app.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
-		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.HeldHelp + "\n\n" + logdir.URLHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
+		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + pathsHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
 		Example: "  logtool demo\n  logtool bench --synthetic\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -123,6 +123,8 @@ func newRoot(a *app.App) *cobra.Command {
 		root.AddCommand(commands(a)...)
 	}
 	addHelp(root)
+	completeNames(a, root)
+	root.SetFlagErrorFunc(app.ExplainFlag)
 	wrap(a, root)
 	return root
 }
@@ -142,7 +144,7 @@ func wrap(a *app.App, cmd *cobra.Command) {
 		if err := logdir.CheckPaths(a, cmd, args); err != nil {
 			return err
 		}
-		err := run(cmd, args)
+		err := logdir.SuggestNearest(a, args, run(cmd, args))
 		return cmp.Or(err, a.StoreDamage())
 	}
 }

@@ -46,6 +46,14 @@ func (g *Guard) AddForceFlag(cmd *cobra.Command) {
 	app.CompleteFlag(cmd, "force")
 }
 
+// ForceFlags repeats the --force flags of this run for a suggested command. Each begins with a space.
+func (g *Guard) ForceFlags() (flags string) {
+	for _, topic := range g.force {
+		flags += " --force " + typed.ShellWord(topic)
+	}
+	return flags
+}
+
 // AddReplicasFlag adds --all-replicas-stopped, which overrides CheckReplicas.
 func (g *Guard) AddReplicasFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&g.replicasStopped, "all-replicas-stopped", false, "confirm that all replicas are stopped and that you will copy this one to the others")

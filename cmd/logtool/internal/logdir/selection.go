@@ -71,7 +71,6 @@ type Selection struct {
 // AddTopicFlag adds --topic, whose values are the topics argument of Select.
 func AddTopicFlag(cmd *cobra.Command, topics *[]string) {
 	cmd.Flags().StringSliceVar(topics, "topic", nil, "only this `TOPIC`, or those that match a glob; may be repeated")
-	app.CompleteFlag(cmd, "topic")
 }
 
 // Select finds the logs that args name, and filters them by topics unless that is empty. A log
@@ -158,7 +157,12 @@ func (s *Selection) keep(topics []string) error {
 	matches := func(pattern string, t Target) bool { return matchesTopic(pattern, t.Topic, t.Internal()) }
 	for _, pattern := range topics {
 		if !slices.ContainsFunc(s.Logs, func(t Target) bool { return matches(pattern, t) }) {
-			return app.Hint(app.NotFoundf("there is no topic %q in %s", pattern, s), "logtool ls "+s.String())
+			var names []string
+			for topic := range s.ByTopic {
+				names = append(names, topic)
+			}
+			err := app.NotFoundf("there is no topic %q in %s", pattern, s)
+			return app.Hint(app.WithNearest(err, pattern, names), "logtool ls "+s.String())
 		}
 	}
 	s.Logs = slices.DeleteFunc(s.Logs, func(t Target) bool {

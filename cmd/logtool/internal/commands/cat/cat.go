@@ -35,7 +35,8 @@ partitions, each line also has partition, offset, time and key. Internal topics 
 read only if they are named.
 
 --from @A --to @B selects all records with A <= time < B, even if timestamps are out
-of order. --from @A alone starts at the first record at or after A.
+of order. --from @A alone starts at the first record at or after A. If --from N names an
+offset in a gap, as compaction leaves them, cat begins at the next record and says so on stderr.
 
 --format sets the output for each record. No newline is added:
 
@@ -94,7 +95,6 @@ partitions without joining the group, so the group must have no running consumer
 	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
 	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
 	flags.StringVar(&opts.groupName, "group", "", "for kafka://: continue at the offsets of this `GROUP`, and commit new ones")
-	app.CompleteFlag(cmd, "group")
 	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
 	cmd.MarkFlagsMutuallyExclusive("group", "reverse", "last")
 	logdir.AddTopicFlag(cmd, &opts.topics)

@@ -2,6 +2,7 @@ package cat
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -38,6 +39,8 @@ func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, e
 	if d, err := g.groups.DescribeGroup(ctx, name); err == nil && d.Type == offsetslog.ShareGroup { // CheckEmpty meets an error again
 		return nil, app.Hint(app.NotFoundf("--group %s: it is a share group, which has no committed offsets", name),
 			"another group; or --from with a start offset that logtool offsets list shows")
+	} else if errors.Is(err, offsetslog.ErrGroupNotFound) {
+		g.warnOfTypo(ctx)
 	}
 	if err := g.groups.CheckEmpty(ctx, name); err != nil {
 		return nil, fmt.Errorf("--group %s: %w", name, err)
@@ -96,4 +99,18 @@ func (g *group) commit(ctx context.Context) error {
 		g.committed[o.TopicPartition] = o.Offset
 	}
 	return nil
+}
+
+// warnOfTypo warns if the name of a new group is near that of an existing one.
+func (g *group) warnOfTypo(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, app.NamesTimeout)
+	defer cancel()
+	listed, _ := g.groups.Groups(ctx) // after an error there is just no suggestion
+	var names []string
+	for _, l := range listed {
+		names = append(names, l.Group)
+	}
+	if near := app.Nearest(g.name, names); near != "" {
+		g.app.Warnf("group %q is new; did you mean %q?", g.name, near)
+	}
 }

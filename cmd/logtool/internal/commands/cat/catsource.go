@@ -40,6 +40,7 @@ type source struct {
 	late         bool  // a record at or after until was seen
 	scanned      int   // bytes read by the last scan
 	consumed     int64 // for --group: all below this offset was printed or filtered out; -1 at first
+	awaited      int64 // the offset N of --from N, until the scan has reached a record; otherwise -1
 }
 
 // hit is a record that is to be printed, or one that could not be searched.
@@ -71,7 +72,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, consumed: -1, decoder: c.decoderOf(t, log)}
+		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, consumed: -1, awaited: -1, decoder: c.decoderOf(t, log)}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
@@ -148,6 +149,9 @@ func (s *source) bound() (err error) {
 	if err != nil {
 		return err
 	}
+	if asked := s.span.From; asked.IsSet() && asked.Base == app.OffsetAbsolute && asked.N == s.next && !s.reverse && !s.last {
+		s.awaited = s.next
+	}
 	s.to = math.MaxInt64
 	switch {
 	case to.Base == app.OffsetAtTime && from.Base == app.OffsetAtTime:
@@ -165,6 +169,9 @@ func (s *source) bound() (err error) {
 	i := slices.IndexFunc(segments, func(info seglog.SegmentInfo) bool { return info.BaseOffset == f.Base })
 	if i < 0 || f.Kind != layout.Log || f.State != layout.Live {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a .log segment", s.File), "logtool dump "+typed.ShellWord(s.File)))
+	}
+	if s.awaited < f.Base { // the records in between are in other files
+		s.awaited = -1
 	}
 	s.next, s.to = max(s.next, f.Base), min(s.to, segments[i].NextOffset)
 	return nil
@@ -230,6 +237,7 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 
 // damaged reports damage immediately, so that the message appears where the records are missing.
 func (s *source) damaged(err error) {
+	s.awaited = -1 // the damage explains the gap
 	if !s.selection.Single {
 		err = fmt.Errorf("%s: %w", s.Name(), err)
 	}
@@ -241,12 +249,18 @@ func (s *source) damaged(err error) {
 
 func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take func(*hit) error) error {
 	if b.IsControl() && !s.control {
+		if b.Count() > 0 && b.BaseOffset() < to {
+			s.reach(b.BaseOffset())
+		}
 		return nil
 	}
 	h, asked := &s.present, false
 	bad := s.it.Reset(b)
 	for bad == nil && s.it.Next() {
 		r := s.it.Record()
+		if s.awaited >= 0 && r.Offset < to {
+			s.reach(r.Offset)
+		}
 		if r.Timestamp >= s.until && s.until < math.MaxInt64 {
 			s.late = true
 			continue
@@ -294,7 +308,35 @@ func (s *source) forward(ctx context.Context) error {
 	if err = s.scan(ctx, from, end, s.print); err == nil {
 		s.consumed = s.next
 	}
+	if err == nil && !s.follow && s.awaited >= 0 && s.awaited < end {
+		s.noteGap(end, "")
+	}
 	return err
+}
+
+// reach is called with the offset of each record, before any filter. It tells of a gap at --from.
+func (s *source) reach(offset int64) {
+	if s.awaited < 0 || offset < s.awaited {
+		return
+	}
+	if offset > s.awaited {
+		s.noteGap(offset, fmt.Sprint(", so reading begins at offset ", offset))
+	}
+	s.awaited = -1
+}
+
+// noteGap says that no record has an offset from --from up to next.
+func (s *source) noteGap(next int64, consequence string) {
+	text := fmt.Sprintf("there is no record at offsets %d to %d", s.awaited, next-1)
+	if next == s.awaited+1 {
+		text = fmt.Sprint("there is no record at offset ", s.awaited)
+	}
+	if !s.selection.Single {
+		text = s.Name() + ": " + text
+	}
+	if !s.app.Quiet {
+		s.app.Notef("%s%s; compaction, an erasure or a repair leaves such gaps", text, consequence)
+	}
 }
 
 // backward returns a reader of the matching records, newest first, that holds about budget bytes of them.
@@ -328,7 +370,7 @@ func (s *source) refresh() error {
 		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", kept, s.next, seglog.ErrTruncated)
 	case at.Start > s.next:
 		s.app.Warnf("offsets %d to %d were deleted before they could be shown", s.next, at.Start-1)
-		s.next = at.Start
+		s.next, s.awaited = at.Start, -1
 	}
 	return nil
 }

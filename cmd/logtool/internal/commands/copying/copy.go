@@ -141,7 +141,7 @@ func (c *copyCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	source, err := c.source()
+	source, err := c.source(c.topics)
 	if err != nil {
 		return err
 	}
@@ -171,13 +171,30 @@ func (c *copyCommand) checkTopics(ctx context.Context, source mirror.Source) err
 	list := "logtool ls " + typed.ShellWord(c.from)
 	for _, pattern := range c.topics {
 		if !slices.ContainsFunc(topics, func(t mirror.Topic) bool { return mirror.Patterns{pattern}.Match(t.Name) }) {
-			return app.Hint(app.NotFoundf("there is no topic %q to copy in %s", pattern, c.from), list)
+			err := app.NotFoundf("there is no topic %q to copy in %s", pattern, c.from)
+			return app.Hint(app.WithNearest(err, pattern, c.allTopics(ctx)), list)
 		}
 	}
 	if len(topics) == 0 {
 		return app.Hint(app.NotFoundf("there is no topic to copy in %s", c.from), list)
 	}
 	return nil
+}
+
+// allTopics returns the topics of FROM whatever --topic says, for a suggestion. After an error it returns none.
+func (c *copyCommand) allTopics(ctx context.Context) (names []string) {
+	source, err := c.source(nil)
+	if err != nil {
+		return nil
+	}
+	defer source.Close()
+	ctx, cancel := context.WithTimeout(ctx, app.NamesTimeout)
+	defer cancel()
+	topics, _ := source.Topics(ctx)
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	return names
 }
 
 func (c *copyCommand) cluster(side, arg string, security func(*app.App) (kafka.Security, error)) (cluster mirror.Cluster, err error) {
@@ -191,9 +208,9 @@ func (c *copyCommand) cluster(side, arg string, security func(*app.App) (kafka.S
 	return cluster, err
 }
 
-func (c *copyCommand) source() (mirror.Source, error) {
+func (c *copyCommand) source(topics []string) (mirror.Source, error) {
 	if !kafka.IsURL(c.from) {
-		return openFiles(c.app, c.from, c.topics, c.Follow)
+		return openFiles(c.app, c.from, topics, c.Follow)
 	}
 	cluster, err := c.cluster("source", c.from, func(a *app.App) (kafka.Security, error) {
 		switch {
@@ -204,7 +221,7 @@ func (c *copyCommand) source() (mirror.Source, error) {
 		}
 		return kafka.Security{}, nil // the target's password is not for the source
 	})
-	return cluster.Source(c.topics), err
+	return cluster.Source(topics), err
 }
 
 func (c *copyCommand) target() (mirror.Target, error) {

@@ -22,9 +22,12 @@ func newLookupCommand(a *app.App) *cobra.Command {
 		Use:   "lookup DIR [OFFSET]",
 		Short: "show how an offset or a time is found",
 		Long: `Find an offset or a time and show each step of the library's search: the segment, the
-index entries, the batches read, and the record. --cache adds the position cache, which
-starts empty, as in a program that has just opened the log. OFFSET is short for
---offset OFFSET, and @TIME for --time TIME. -N needs the flag.
+index entries, the batches read, and the check of the batch that has the record. Then print
+the record as it is stored. The text shows only the beginning of a long key or value, and
+JSON has all of it.
+
+--cache adds the position cache, which starts empty, as in a program that has just opened
+the log. OFFSET is short for --offset OFFSET, and @TIME for --time TIME. -N needs the flag.
 
 For an offloaded segment, and for the URL of a partition in a store, it also shows each
 request to the store with its bytes.`,

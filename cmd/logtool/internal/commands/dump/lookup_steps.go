@@ -21,6 +21,7 @@ type stepPrinter struct {
 	lone     bool       // the log is a single file
 	current  trace.Step // the step that is being described
 	lines    []stepLine
+	result   lookupResult
 
 	remote          bool // the search enters a remote segment
 	requests, bytes int64
@@ -42,6 +43,7 @@ func (p *stepPrinter) describeAll(steps []trace.Step) {
 		p.current = s
 		p.describe(s)
 	}
+	p.result = resultOf(steps)
 }
 
 func (p *stepPrinter) print(found bool) error {
@@ -53,9 +55,9 @@ func (p *stepPrinter) print(found bool) error {
 			}
 		}
 		if p.requests > 0 {
-			return out.Linef("%-9s%s, %s", "total", app.Plural(p.requests, "request", "requests"), app.Plural(p.bytes, "byte", "bytes"))
+			out.Linef("%-9s%s, %s", "total", app.Plural(p.requests, "request", "requests"), app.Plural(p.bytes, "byte", "bytes"))
 		}
-		return nil
+		return p.result.print(out)
 	}
 	obj := out.Object("lookup")
 	if p.requests > 0 {
@@ -66,7 +68,8 @@ func (p *stepPrinter) print(found bool) error {
 			obj.Element(func() { line.fields(obj.String("step", line.Name)) })
 		}
 	})
-	return out.Emit(obj.Bool("found", found))
+	p.result.add(obj.Bool("found", found))
+	return out.Emit(obj)
 }
 
 func (p *stepPrinter) describe(s trace.Step) {

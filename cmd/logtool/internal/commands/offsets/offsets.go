@@ -103,6 +103,7 @@ type Dir struct {
 	unreadShares error
 
 	spellings map[string]string // see warnIfNew
+	searches  int               // how often warnIfNew has searched them for the nearest
 }
 
 // offsetsPlace describes a log directory as listed, before its offsets are opened.
@@ -404,7 +405,7 @@ func (d *Dir) find(ctx context.Context, wanted []string) (found []offsetslog.Gro
 	for _, name := range app.Unique(wanted) {
 		g, err := d.DescribeGroup(ctx, name)
 		if errors.Is(err, offsetslog.ErrGroupNotFound) {
-			return nil, app.NotFoundf("no group %q", name)
+			return nil, d.withNearestGroup(ctx, app.NotFoundf("no group %q", name), name)
 		}
 		if err != nil {
 			return nil, err
@@ -429,7 +430,6 @@ func (d *Dir) omitted() string {
 // addGroupFlag adds --group, which may be repeated.
 func addGroupFlag(cmd *cobra.Command, groups *[]string, usage string) {
 	cmd.Flags().StringArrayVar(groups, "group", nil, usage)
-	app.CompleteFlag(cmd, "group")
 }
 
 // args requires the named arguments. Names that end in ? are optional.

@@ -110,7 +110,6 @@ rows and spaces, in UTF-8, UTF-16 or Latin-1. Creating a new group prints a warn
 	}
 	opts.add(cmd)
 	cmd.Flags().StringVar(&opts.group, "group", "", "the `GROUP` for lines that have no group column")
-	app.CompleteFlag(cmd, "group")
 	return cmd
 }
 

@@ -267,7 +267,15 @@ func (d *Dir) get(ctx context.Context, group string, tp offsetslog.TopicPartitio
 			return d.show(group, l)
 		}
 	}
-	return app.NotFoundf("no committed offset for group %q, topic %q, partition %d", group, tp.Topic, tp.Partition)
+	err = app.NotFoundf("no committed offset for group %q, topic %q, partition %d", group, tp.Topic, tp.Partition)
+	if len(lags) == 0 {
+		return d.withNearestGroup(ctx, err, group)
+	}
+	var topics []string
+	for _, l := range lags {
+		topics = append(topics, l.Topic)
+	}
+	return app.WithNearest(err, tp.Topic, topics)
 }
 
 func (d *Dir) show(group string, l offsetslog.Lag) error {

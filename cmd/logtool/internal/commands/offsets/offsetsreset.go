@@ -94,7 +94,7 @@ A new group is a classic one unless you pass --share. --all-groups leaves share 
 	cmd.MarkFlagsOneRequired(resetModes...)
 	cmd.MarkFlagsMutuallyExclusive("group", "all-groups")
 	cmd.MarkFlagsMutuallyExclusive("share", "all-groups")
-	for _, name := range []string{"topic", "to-offset", "shift-by", "to-datetime", "by-duration"} {
+	for _, name := range []string{"to-offset", "shift-by", "to-datetime", "by-duration"} {
 		app.CompleteFlag(cmd, name)
 	}
 	return cmd
@@ -240,10 +240,14 @@ func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string]
 			}
 		}
 		if len(tps) == from {
-			if d.cluster != nil {
-				return nil, app.NotFoundf("there is no topic %q", topic)
+			var names []string
+			for _, tp := range known {
+				names = append(names, tp.Topic)
 			}
-			return nil, app.NotFoundf("the directory has no partition of topic %q", topic)
+			if d.cluster != nil {
+				return nil, app.WithNearest(app.NotFoundf("there is no topic %q", topic), topic, names)
+			}
+			return nil, app.WithNearest(app.NotFoundf("the directory has no partition of topic %q", topic), topic, names)
 		}
 		slices.SortFunc(tps[from:], func(a, b offsetslog.TopicPartition) int { return int(a.Partition) - int(b.Partition) })
 		tps = append(tps[:from], slices.Compact(tps[from:])...)
@@ -274,7 +278,7 @@ func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error
 		return fmt.Errorf("group %q: %w", r.Group, err)
 	}
 	if len(rows) == 0 {
-		return app.NotFoundf("group %q has no committed offset", r.Group)
+		return t.withNearestGroup(ctx, app.NotFoundf("group %q has no committed offset", r.Group), r.Group)
 	}
 	for _, row := range rows {
 		t.rows++

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -193,7 +194,7 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 	g, err := d.DescribeGroup(ctx, group)
 	if err != nil {
 		if errors.Is(err, offsetslog.ErrGroupNotFound) {
-			err = app.NotFoundf("no group %q", group)
+			err = d.withNearestGroup(ctx, app.NotFoundf("no group %q", group), group)
 		}
 		return err
 	}
@@ -394,6 +395,9 @@ func (f *offsetsFlags) write(ctx context.Context, d *Dir, group string, change f
 	return one.Close(f.write(ctx, one, group, change))
 }
 
+// maxSearches is how many new groups of one run are compared with all others. An import may have thousands.
+const maxSearches = 10
+
 // warnIfNew warns of a group that does not exist yet, which is often a typo.
 func (d *Dir) warnIfNew(ctx context.Context, group string, isShare bool) bool {
 	if _, err := d.DescribeGroup(ctx, group); !errors.Is(err, offsetslog.ErrGroupNotFound) {
@@ -407,7 +411,12 @@ func (d *Dir) warnIfNew(ctx context.Context, group string, isShare bool) bool {
 		}
 	}
 	text := fmt.Sprintf("group %q is new", group)
-	if similar, ok := d.spellings[plain(group)]; ok {
+	similar := d.spellings[plain(group)]
+	if similar == "" && d.searches < maxSearches {
+		d.searches++
+		similar = app.Nearest(group, slices.Sorted(maps.Values(d.spellings)))
+	}
+	if similar != "" {
 		text += fmt.Sprintf("; did you mean %q?", similar)
 	}
 	if !isShare {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +28,8 @@ func newRepairCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair PATH...",
 		Short: "remove damage from a log in place",
-		Long: `Show what is needed to repair a log in place, and repair it if --yes is given.
+		Long: `Show what is needed to repair a log in place, and repair it if --yes is given. Without
+--yes, the last line is the command that does what was shown.
 To leave the log untouched, use recover, which copies the valid batches elsewhere.
 
 Valid batches are not changed. Removed bytes are saved in the log's directory, in .cut
@@ -61,7 +64,8 @@ type repairOptions struct {
 	topics []string
 	logdir.Guard
 
-	partition string // label of the current log, if there are several
+	partition string          // label of the current log, if there are several
+	planned   []logdir.Target // the logs that a dry run would repair
 }
 
 func (o *repairOptions) run(ctx context.Context, args []string) error {
@@ -92,6 +96,9 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 			sound++
 			return nil
 		}
+		if r.Needed() {
+			o.planned = append(o.planned, t)
+		}
 		if err := o.print(r); err != nil {
 			return err
 		}
@@ -100,7 +107,56 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if sound > 0 {
 		o.app.Out.Linef("nothing to repair in %s", app.Plural(sound, "partition", "partitions"))
 	}
-	return cmp.Or(err, rewindsErr, settingsErr, s.Failure(o.word("not fully repaired", "in need of repair")))
+	if err != nil {
+		return err
+	}
+	filesErr := cmp.Or(rewindsErr, settingsErr)
+	err = cmp.Or(filesErr, s.Failure(o.word("not fully repaired", "in need of repair")))
+	if o.apply || s.Single || (len(o.planned) == 0 && !app.IsDamage(filesErr)) {
+		return err
+	}
+	if err == nil {
+		o.app.Suggest(o.commandForAll(s))
+	}
+	return app.Hint(err, o.commandForAll(s))
+}
+
+// command returns the command that does what a dry run has shown for args, which are quoted for a shell.
+func (o *repairOptions) command(args string) string {
+	if dir := o.app.Broker.MetadataDir; dir != "" {
+		args += " --metadata-dir " + typed.ShellWord(dir)
+	}
+	return "logtool repair " + args + o.ForceFlags() + " --yes"
+}
+
+// commandForAll is command for a selection of several logs.
+func (o *repairOptions) commandForAll(s *logdir.Selection) string {
+	topics := ""
+	for _, topic := range o.topics {
+		topics += " --topic " + typed.ShellWord(topic)
+	}
+	homes := s.Homes()
+	if len(homes) == 1 {
+		return logdir.WithStore(o.app, homes[0].Path, o.command(s.String()+topics))
+	}
+	if !slices.ContainsFunc(homes, func(d *logdir.Dir) bool { return logdir.OmittedStore(o.app, d.Path) != "" }) {
+		return o.command(s.String() + topics)
+	}
+	// Each log directory has its own store, and a command takes only one.
+	var paths, commands []string
+	for _, t := range o.planned {
+		paths = append(paths, t.Path)
+	}
+	if len(o.topics) == 0 {
+		for _, d := range s.Dirs {
+			paths = slices.DeleteFunc(paths, func(path string) bool { return filepath.Dir(path) == filepath.Clean(d.Path) })
+			paths = append(paths, d.Path)
+		}
+	}
+	for _, path := range paths {
+		commands = append(commands, logdir.WithStore(o.app, path, o.command(typed.ShellWord(path))))
+	}
+	return strings.Join(commands, " && ")
 }
 
 // repair repairs a log, or only plans the repair in a dry run. With lookFirst it plans first, so that a
@@ -171,11 +227,11 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 		return app.Hint(app.Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
 	}
 	if r.Needed() && !o.apply && r.Damage == 0 {
-		o.app.Suggest("logtool repair " + dir + " --yes")
+		o.app.Suggest(o.command(dir))
 		return nil
 	}
 	if r.Needed() && !o.apply {
-		repair := logdir.WithStore(o.app, t.Path, "logtool repair "+dir+" --yes")
+		repair := logdir.WithStore(o.app, t.Path, o.command(dir))
 		if losesRecords(r) {
 			suggestFetch(o.app, logdir.FetchFirst(o.app, repair))
 		}

@@ -40,8 +40,9 @@ are repaired when the log is next opened for writing. A warning of a missing jou
 partition means that records may be missing, and the summary says so. In JSON, a known loss
 is "records_missing", and a possible one is "records_may_be_missing".
 A partition that "logtool serve" keeps offline is damage.
-After a bad batch the check continues at the next valid one. A writer may be running: an
-incomplete batch at the end of the log is then not reported as damage.
+After a bad batch the check continues at the next valid one. The offsets between the valid
+batches are named on stderr, and are those that repair would give up. A writer may be running:
+an incomplete batch at the end of the log is then not reported as damage.
 
 With the URL of a store (see "logtool backup") it checks that the history has no hole, and
 downloads every object to compare its checksums. It also lists gaps: records that retention
@@ -74,6 +75,9 @@ type verifyOptions struct {
 	// started, so that progress also appears for many small partitions.
 	place string
 	began time.Time
+
+	// checked, if not nil, is called by checkAll after the findings of each log.
+	checked func(logdir.Target, seglog.VerifyReport)
 
 	topics     []string
 	padded     int64 // number of index files that end in padding
@@ -128,6 +132,7 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	}
 	path := cmp.Or(s.Logs[0].File, s.Logs[0].Path)
 	report, err := o.check(ctx, s.Logs[0], func(p seglog.Problem) error { return o.problem(health.Finding{Problem: p}, false) })
+	o.noteOffsets("", report)
 	o.printPadding()
 	switch {
 	case errors.Is(err, errWriting):
@@ -241,6 +246,17 @@ func (o *verifyOptions) line(f health.Finding) error {
 	}
 	// The width aligns the names of a segment's files, except the longest ones.
 	return o.app.Out.Linef("%-27s %s", filepath.Join(f.Dir, f.Partition, f.File)+":", o.app.Out.Paint(style, text))
+}
+
+// noteOffsets names the offsets of the damaged batches of a log. dir precedes the names of its files. It writes
+// to stderr, because the results have exactly one line for each finding.
+func (o *verifyOptions) noteOffsets(dir string, r seglog.VerifyReport) {
+	if o.app.Quiet {
+		return
+	}
+	for _, d := range r.DamagedOffsets {
+		o.app.Notef("%s: the damage affects %s", filepath.Join(dir, d.File), d)
+	}
 }
 
 func (o *verifyOptions) printPadding() {

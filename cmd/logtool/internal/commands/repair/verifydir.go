@@ -128,6 +128,9 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 			r.doubt = "not all partitions could be checked"
 			o.app.Notef("%s: %v", t.Name(), err)
 		}
+		if o.checked != nil {
+			o.checked(t, one)
+		}
 		r.Partitions++
 		r.segments += int64(one.Segments)
 		r.batches += one.Batches
@@ -169,7 +172,15 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 }
 
 func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
-	r, err := o.checkAll(ctx, s, func(f health.Finding) error { return o.problem(f, len(s.Homes()) > 1) })
+	withDir := len(s.Homes()) > 1
+	o.checked = func(t logdir.Target, one seglog.VerifyReport) {
+		if withDir {
+			o.noteOffsets(o.app.Shown(t.Path), one)
+		} else {
+			o.noteOffsets(filepath.Base(t.Path), one)
+		}
+	}
+	r, err := o.checkAll(ctx, s, func(f health.Finding) error { return o.problem(f, withDir) })
 	if err != nil {
 		return err
 	}

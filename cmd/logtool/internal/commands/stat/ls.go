@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -51,7 +52,11 @@ count the local disk, and OFFLOADED is the size that is only in the store. A PAT
 URL of a store or of a partition in it. There, TIER is backup for a segment that is not tiered.
 
 A PATH may be kafka://HOST:PORT[/TOPIC]. A broker tells only of whole partitions, and not of
-their segments or their compaction. END is then the high watermark.`,
+their segments or their compaction. END is then the high watermark.
+
+On a terminal the table is narrowed to 100 columns: headings get shorter, and then columns are
+left out, first those that say nothing. The empty partitions of internal topics share one row,
+unless --all or --topic is given. A pipe and JSON always get every row and column.`,
 		Example: `  logtool ls orders-0
   logtool ls /var/lib/kafka/data
   logtool ls kafka://localhost:9092/orders
@@ -66,7 +71,7 @@ their segments or their compaction. END is then the high watermark.`,
 	}
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.span.AddFlags(cmd, a.Now)
-	cmd.Flags().BoolVar(&opts.all, "all", false, "also list leftovers, checkpoints and foreign files; in a log directory, other directories")
+	cmd.Flags().BoolVar(&opts.all, "all", false, "also list leftovers, checkpoints and foreign files; in a log directory, other directories and each empty internal partition")
 	return cmd
 }
 
@@ -80,7 +85,7 @@ func (o *lsOptions) run(a *app.App, args []string) error {
 	case o.span.IsSet():
 		return app.UsageErrorf("--from and --to need a single partition, but %s selects several", s)
 	}
-	return listPartitions(s, o.all)
+	return listPartitions(s, o.all, a.StdoutTerminal && !a.Out.JSON() && !o.all && len(o.topics) == 0)
 }
 
 func (o *lsOptions) segments(a *app.App, dir string) error {
@@ -140,7 +145,7 @@ type listing struct {
 
 func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error {
 	out := l.app.Out
-	columns := []app.Column{app.Right("BASE OFFSET"), app.Right("NEXT OFFSET"), app.Right("RECORDS"), app.Right("SIZE"), app.Right("INDEX"),
+	columns := []app.Column{app.Right("BASE OFFSET").Or("BASE"), app.Right("NEXT OFFSET").Or("NEXT"), app.Right("RECORDS"), app.Right("SIZE"), app.Right("INDEX"),
 		app.Right("TIMEINDEX"), app.Left("FIRST TIME"), app.Left("LAST TIME"), app.Left("STATE")}
 	tiered := slices.ContainsFunc(segments, func(s seglog.SegmentInfo) bool { return s.Remote || s.Offloaded })
 	if tiered {
@@ -214,7 +219,22 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 	if out.JSON() {
 		return nil
 	}
+	defer fit(l.app, table, "TIMEINDEX", "INDEX", "FIRST TIME", "NEXT OFFSET")()
 	return table.Flush()
+}
+
+// fit narrows a table that goes to a terminal. Call the result after the table is printed: it names the columns
+// that were left out.
+func fit(a *app.App, table *app.Table, expendable ...string) (explain func()) {
+	var removed []string
+	if a.StdoutTerminal && !a.Out.JSON() {
+		removed = table.Fit(expendable...)
+	}
+	return func() {
+		if len(removed) > 0 && !a.Quiet {
+			a.Notef("no room for %s; add \"| cat\" to see all columns", strings.Join(removed, ", "))
+		}
+	}
 }
 
 // part reports whether a segment of a compacted log is clean, dirty or partly clean.
@@ -378,11 +398,13 @@ func (f *partitionFigures) clean(out *app.Output) (to, dirty string) {
 	return fmt.Sprint(f.FirstDirty), out.Size(f.DirtyBytes)
 }
 
-// listPartitions prints one line per partition and, if all is set, one per other directory.
-func listPartitions(s *logdir.Selection, all bool) error {
+// listPartitions prints one line per partition and, if all is set, one per other directory. With fold,
+// the empty internal partitions share one line.
+func listPartitions(s *logdir.Selection, all, fold bool) error {
 	out := s.App.Out
-	columns := []app.Column{app.Left("TOPIC"), app.Right("PARTITION"), app.Right("START"), app.Right("END"), app.Right("SEGMENTS"), app.Right("SIZE"),
-		app.Right("CLEANED TO"), app.Right("DIRTY"), app.Left("LAST TIME"), app.Left("STATE")}
+	columns := []app.Column{app.Left("TOPIC"), app.Right("PARTITION").Or("PART"), app.Right("START"), app.Right("END"),
+		app.Right("SEGMENTS").Or("SEGS").Usually("-"), app.Right("SIZE"), app.Right("CLEANED TO").Or("CLEANED").Usually("-"),
+		app.Right("DIRTY").Usually("-"), app.Left("LAST TIME"), app.Left("STATE").Usually(layout.Live.String())}
 	tiered := slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return s.App.IsTiered(t.Path) })
 	if tiered {
 		columns = append(columns, app.Right("LOCAL START"), app.Right("OFFLOADED"))
@@ -395,15 +417,27 @@ func listPartitions(s *logdir.Selection, all bool) error {
 		return err
 	}
 	table := out.Table(columns...)
+	var folded []string                        // the topic of each such partition
 	for _, late := range []bool{false, true} { // a broker's internal topics have dozens of partitions
 		for _, t := range s.Logs {
 			if late != (t.Broker != nil && t.Internal()) {
 				continue
 			}
-			if err := listPartition(s, table, t, tiered, brokers); err != nil {
+			f, unread := readPartition(s, t, brokers)
+			if fold && unread == nil && t.Implicit && t.Internal() && f.Start == f.End && f.Size <= 0 {
+				folded = append(folded, t.Topic)
+			} else if err := listPartition(s, table, t, tiered, f, unread); err != nil {
 				return err
 			}
 		}
+	}
+	if len(folded) > 0 {
+		of := "internal topics"
+		if topics := app.Unique(folded); len(topics) == 1 {
+			of = topics[0]
+		}
+		count := app.Plural(int64(len(folded)), "empty partition", "empty partitions")
+		table.Row(app.Styled(app.Dim, fmt.Sprintf("(%s of %s; --all lists each)", count, of)))
 	}
 	for _, d := range s.Dirs {
 		for _, o := range d.Others {
@@ -414,11 +448,12 @@ func listPartitions(s *logdir.Selection, all bool) error {
 			}
 		}
 	}
+	defer fit(s.App, table, "CLEANED TO", "SEGMENTS", "DIRTY", "LOCAL START", "LAST TIME")()
 	return app.EndTable(out, table, len(s.Logs), s.Unread())
 }
 
-func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiered bool, brokers brokerFigures) (err error) {
-	f := partitionFigures{lastTime: record.NoTimestamp}
+func readPartition(s *logdir.Selection, t logdir.Target, brokers brokerFigures) (f partitionFigures, err error) {
+	f.lastTime = record.NoTimestamp
 	var log *seglog.Log
 	if t.Broker != nil {
 		f, err = brokers.of(t.Broker)
@@ -426,6 +461,11 @@ func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiere
 		f, err = figuresOf(s.App, log)
 		log.Close()
 	}
+	return f, err
+}
+
+// listPartition prints the results of readPartition.
+func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiered bool, f partitionFigures, err error) error {
 	state, style := layout.Live.String(), app.Style("")
 	if err != nil {
 		if state, style = s.CannotRead(t, err), app.Bad; state == layout.Deleted.String() {

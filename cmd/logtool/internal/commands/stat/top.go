@@ -3,6 +3,7 @@ package stat
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 )
@@ -38,6 +40,7 @@ timestamps, and PER HOUR is the average over the last day. If no writer is runni
 count back from the last write. DUE NOW is what the next retention check deletes. IN 24H
 includes DUE NOW. NEXT is the first deletion after that, if nothing more is written.
 Nothing is due that a group of seglog.retention.groups holds; a line gives its size.
+What compaction would free is not counted: "logtool compact --dry-run" shows that.
 
 For a tiered topic, SIZE and what is due count the local disk, and include what local
 retention offloads. OFFLOADED is the size that is only in the store, which top does not read.
@@ -77,7 +80,8 @@ func (o *topOptions) run(ctx context.Context, args []string) error {
 			return cmp.Or(cmp.Compare(b.lastHour, a.lastHour), cmp.Compare(b.perHour, a.perHour))
 		})
 	}
-	switch shown := use.topics[:min(int64(len(use.topics)), o.limit)]; {
+	shown := use.topics[:min(int64(len(use.topics)), o.limit)]
+	switch {
 	case o.segments:
 		o.listSegments(shown)
 	case o.app.Out.JSON():
@@ -88,7 +92,26 @@ func (o *topOptions) run(ctx context.Context, args []string) error {
 	for _, d := range s.Dirs {
 		o.printDisk(d)
 	}
+	o.suggestCompaction(s, shown)
 	return cmp.Or(o.app.Out.Flush(), s.Unread())
+}
+
+// suggestCompaction names the command that shows what a compaction would free, which top cannot know without
+// reading the keys. It does so for the first compacted topic that is shown.
+func (o *topOptions) suggestCompaction(s *logdir.Selection, shown []*topicUse) {
+	i := slices.IndexFunc(shown, func(u *topicUse) bool {
+		return u.size > 0 && u.settings.CleanupPolicy.Compacts() && !brokermeta.IsInternal(u.name)
+	})
+	if i < 0 || o.app.Out.JSON() {
+		return
+	}
+	args := s.String()
+	if first := shown[i].logs[0]; len(s.Dirs) > 0 || (len(shown[i].logs) > 1 && first.Topic != "") {
+		args += " --topic " + first.Topic
+	} else {
+		args = typed.ShellWord(first.Path)
+	}
+	o.app.Suggest(fmt.Sprintf("logtool compact %s --dry-run  # shows what compaction would free of %s", args, shown[i].name))
 }
 
 func (o *topOptions) print(shown []*topicUse, use *diskUse) {
