@@ -470,8 +470,8 @@ func (c *Consumer) dueLocked() time.Duration {
 		if p.position < 0 {
 			sooner(c.mu.locateAt)
 		}
-		if c.hasPassedLocked(p) {
-			sooner(p.releaseAt)
+		if at, ok := c.nextReleaseLocked(p); ok {
+			sooner(at)
 		}
 	}
 	return max(0, due.Sub(now))

@@ -11,13 +11,22 @@ import (
 // This file commits past the offsets that have nothing to deliver: markers, aborted records and gaps. Poll does not
 // return for them, so nobody else would commit, and a log that the group holds would stay full.
 
-// unheldInterval is how often a consumer that has passed such offsets checks whether its group now holds the topic.
+// unheldInterval is how often a consumer that has passed such offsets checks whether its group now holds the topic, or
+// whether a commit has undone its release.
 const unheldInterval = 5 * time.Second
 
-// hasPassedLocked reports whether the position follows offsets that have delivered nothing, and may not be committed.
-// The consumer of a read-only Dir holds nothing, and its stored offset may be that of replaced records.
-func (c *Consumer) hasPassedLocked(p *partition) bool {
-	return c.opts.Group != "" && !c.readOnly && p.position > max(p.delivered, p.released)
+// nextReleaseLocked returns the time of the next release, if the position follows offsets that have delivered nothing,
+// and may not be committed. The consumer of a read-only Dir holds nothing, and its stored offset may be that of
+// replaced records.
+func (c *Consumer) nextReleaseLocked(p *partition) (at time.Time, ok bool) {
+	switch {
+	case c.opts.Group == "" || c.readOnly || p.position <= p.delivered:
+		return time.Time{}, false
+	case p.position > p.released:
+		return p.releaseAt, true
+	}
+	// A program can repeat its last commit in a transaction, where raisedLocked does not see it.
+	return p.releaseAt.Add(unheldInterval), c.opts.ManualCommit && !c.ownsCommits
 }
 
 // passed is a commit that is allowed if the group has committed the offset `delivered`.
@@ -93,7 +102,7 @@ func (c *Consumer) dueForRelease() (due map[*partition]passed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.mu.order {
-		if !c.hasPassedLocked(p) || time.Now().Before(p.releaseAt) {
+		if at, ok := c.nextReleaseLocked(p); !ok || time.Now().Before(at) {
 			continue
 		}
 		if due == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 // The sleeps of these tests are in a bubble.
@@ -268,6 +269,32 @@ func TestARepeatedCommitDoesNotUndoARelease(t *testing.T) {
 		require.Equal(t, []string{"next"}, poll(t, c))
 		require.Equal(t, end, commit(1), "the next job is not finished")
 		require.Zero(t, commit(0), "a commit below a delivered record is no repetition")
+	})
+}
+
+// Tx.SendOffsets commits without the consumer, as this test does.
+func TestAReleaseIsRepeatedAfterACommitThatBypassesTheConsumer(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, "job")
+		h.bound("orders", "g")
+		abort := seglog.Abort
+		h.transaction(orders, 1, &abort, "aborted")
+		c := h.assigned(h.grouped(Options{ManualCommit: true, OffsetReset: Earliest, Isolation: seglog.ReadCommitted}), orders)
+		defer h.closeConsumer(c)
+		commitAndWait := func(offset int64) int64 {
+			commit := offsetslog.Commit{TopicPartition: orders}
+			commit.Offset = offset
+			require.NoError(t, h.store.Commit(t.Context(), offsetslog.CommitRequest{Group: "g", Offsets: []offsetslog.Commit{commit}}))
+			idle, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+			defer cancel()
+			_, err := c.Poll(idle)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			return h.committed(orders)
+		}
+		require.Equal(t, []string{"job"}, poll(t, c))
+		require.EqualValues(t, 3, commitAndWait(1))
+		require.EqualValues(t, 3, commitAndWait(1))
+		require.Zero(t, commitAndWait(0), "a commit below a delivered record is no repetition")
 	})
 }
 
