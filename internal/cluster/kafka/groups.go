@@ -43,6 +43,9 @@ func (g *Groups) Groups(ctx context.Context) (all []offsetslog.GroupListing, err
 	listed, err := g.list(ctx, offsetslog.Topic)
 	for _, in := range listed {
 		d, err := g.DescribeGroup(ctx, in.Group)
+		if strings.EqualFold(in.GroupType, offsetslog.ConsumerGroup.String()) {
+			d.Type = offsetslog.ConsumerGroup // seglog's server also describes such a group as if it were classic
+		}
 		if err == nil {
 			all = append(all, d.GroupListing)
 		} else if !errors.Is(err, offsetslog.ErrGroupNotFound) && !IsDenied(err) {
