@@ -134,7 +134,8 @@ type EraseRemains struct {
 	// Replicas has the node ids of the other replicas of a Kafka partition.
 	Replicas []int32
 	// Files has the paths that Erase has left alone: files that were set aside and may have a record, other
-	// directories of the partition, and the targets of segments that were symbolic links.
+	// directories of the partition, copies beside it such as "orders-0.bak", and the targets of segments that were
+	// symbolic links.
 	Files []string
 	// Topics has the other topics of the log directory to which a consumer.Queue or a share group may have copied the
 	// records, as retries or dead letters. Erase there too.

@@ -113,6 +113,19 @@ func TestAFileOrADirectoryThatTheLogDoesNotOwnIsRefusedIfItHasTheKey(t *testing.
 	}
 }
 
+func TestTheResultNamesCopiesBesideThePartition(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	l := testkit.OpenLog(t, filepath.Join(root, "orders-1"), small)
+	fill(t, l, 5, 1, 3)
+	for _, name := range []string{"orders-1.bak", "orders-1 copy", "orders-10", "orders-10.bak", "orders-1-0"} {
+		require.NoError(t, os.Mkdir(filepath.Join(root, name), 0o755))
+	}
+	testkit.WriteFile(t, filepath.Join(root, "orders-1.tar.gz"), []byte("an archive"))
+	want := []string{filepath.Join(root, "orders-1 copy"), filepath.Join(root, "orders-1.bak"), filepath.Join(root, "orders-1.tar.gz")}
+	require.ElementsMatch(t, want, erase(t, l, byKey(victim)).Remains.Files)
+}
+
 func TestTheCacheOfAStoreThatIsNoLongerUsedIsRemoved(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

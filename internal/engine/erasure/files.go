@@ -23,7 +23,8 @@ type File struct {
 // Places are where the records of a log may be, apart from its segments.
 type Places struct {
 	Files []File
-	// Dirs has the paths of the partition's other directories, and of those that cannot be listed.
+	// Dirs has the paths of the partition's other directories, of those that cannot be listed, and of what is named like a
+	// copy of the partition.
 	Dirs []string
 	// Topics has the topics of the log directory, in no order. It is empty if the log is not a partition.
 	Topics []string
@@ -60,6 +61,8 @@ func FindPlaces(fsys vfs.FS, dir string, deleted Deleted) (p Places, err error) 
 			p.Files = append(p.Files, File{Path: path, Base: base})
 		}
 		switch other, notADir := layout.ParseDir(e.Name()); {
+		case notADir != nil && isNamedLikeACopy(e.Name(), name):
+			p.Dirs = append(p.Dirs, path)
 		case notADir != nil, e.Name() == name:
 		case other.Topic != partition.Topic || other.Partition != partition.Partition:
 			if other.State == layout.Live {
@@ -74,6 +77,12 @@ func FindPlaces(fsys vfs.FS, dir string, deleted Deleted) (p Places, err error) 
 		}
 	}
 	return p, err
+}
+
+// isNamedLikeACopy reports whether name is that of the partition with a suffix, such as "orders-0.bak" or "orders-0 copy".
+func isNamedLikeACopy(name, partition string) bool {
+	suffix, ok := strings.CutPrefix(name, partition)
+	return ok && strings.IndexAny(suffix, "._- ~") == 0
 }
 
 // addDir adds the files below dir that may have records. Unless dir is foreign, it leaves out the segments.
