@@ -120,6 +120,27 @@ func TestEraseReadsListsOfKeysAsPeopleSaveThem(t *testing.T) {
 	require.Equal(t, `stays|Jürgen|a|"json"| padded|twin|twin |`, keysIn(t, partition))
 }
 
+func TestEraseStopsIfAnyPartOfALineIsAKey(t *testing.T) {
+	stoppedAndServed(t, func(t *testing.T, start func(string) func() string) {
+		data := t.TempDir()
+		partition := topicWithKeys(t, data, "t", "anna", "Jürgen/1", `say "hi", bye`, "42", "id", `{"id":42}`)
+		start(data)
+		for line, key := range map[string]string{
+			`7,anna`: "anna", `7; "anna" ;x`: "anna", "7\tanna": "anna", `| 7 | anna |`: "anna", `“anna”`: "anna", `'x','anna'`: "anna",
+			`7,"say ""hi"", bye"`: `say "hi", bye`, `["say \"hi\", bye"]`: `say "hi", bye`,
+			`["nobody","anna"]`: "anna", `['anna']`: "anna", `[41, 42]`: "42", `{"id": 42}`: "42", `{"user":{"id":"J\u00fcrgen\/1"}}`: "Jürgen/1",
+		} {
+			got := runWithInput(t, line+"\n", "erase", partition, "--keys-from", "-", "--yes")
+			require.Equal(t, app.StatusUsage, got.status, line)
+			require.Contains(t, got.stderr, fmt.Sprintf("but some have %q", key), line)
+		}
+		for _, line := range []string{`{"id":43}`, "anna smith", "user:anna", `"anna`, `[`, `{"id":42}`} {
+			require.Zero(t, runWithInput(t, line, "erase", partition, "--keys-from", "-", "--yes").status, line)
+		}
+		require.Equal(t, `anna|Jürgen/1|say "hi", bye|42|id|`, keysIn(t, partition))
+	})
+}
+
 func TestEraseReadsAListInWindows1252(t *testing.T) {
 	partition := topicWithKeys(t, t.TempDir(), "t", "€", "O’Neil", "stays", "Miloš", "Ÿé")
 	require.Zero(t, runWithInput(t, "\x80\r\nO\x92Neil\r\nMilo\x9a\r\n\x9f\xe9\r\n", "erase", partition, "--keys-from", "-", "--yes").status)

@@ -42,12 +42,12 @@ registry's header. If there is a registry, that takes one more pass over the log
 
 --keys-from reads one key from each line, in UTF-8, UTF-16 or Latin-1, and skips empty lines.
 White space around a key is ignored, unless records have the key with it. The command stops
-if only a part of a line is a key, as in a row with quotes or further columns.
+if only a part of a line is a key, as in a row with quotes or further columns, or in JSON.
 
 The count of each key goes to stderr. A key without a match is quoted there. Other keys are
 shown only on a terminal, and are otherwise named by their position.
 
-When the command has succeeded, no file of the directory has the records. It does not
+When the command has succeeded, no file of the partitions has the records. It does not
 overwrite the disk's free blocks, and it lists what else may still have the bytes. If it is
 interrupted, run it again. If nothing matches, it says so, and exits with 0.
 
@@ -250,12 +250,12 @@ func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans 
 	if err = cmp.Or(err, s.Failure("failed the checks, so nothing was erased"), o.checkReadings()); err != nil {
 		return nil, err
 	}
-	isField := func(f keyForm) bool { return f.reading == firstField }
-	o.forms = slices.DeleteFunc(o.forms, isField)
+	isPart := func(f keyForm) bool { return f.reading == asPart }
+	o.forms = slices.DeleteFunc(o.forms, isPart)
 	for scope, forms := range o.decoded {
-		o.decoded[scope] = slices.DeleteFunc(forms, isField)
+		o.decoded[scope] = slices.DeleteFunc(forms, isPart)
 	}
-	if slices.ContainsFunc(o.given, func(k *givenKey) bool { return k.records[firstField] > 0 }) { // the plans include those records
+	if slices.ContainsFunc(o.given, func(k *givenKey) bool { return k.records[asPart] > 0 }) { // the plans include those records
 		return o.planAll(ctx, s)
 	}
 	return plans, nil
@@ -304,6 +304,9 @@ func (o *eraseOptions) counting(t logdir.Target, dryRun bool, erase func(seglog.
 	res, err := erase(choice)
 	for i, n := range res.KeyRecords {
 		forms[i].key.records[forms[i].reading] += n
+		if n > 0 {
+			forms[i].key.part = cmp.Or(forms[i].key.part, forms[i].part)
+		}
 	}
 	o.uncounted = o.uncounted || (err == nil && len(res.KeyRecords) < len(forms))
 	res.KeyRecords = nil // it would take much memory for many keys in many logs

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ type givenKey struct {
 	text    string
 	isHex   bool
 	records [readings]int64 // found so far
+	part    string          // a part of the line that records have as their key
 }
 
 // A reading is one way to understand a line of a list. An erasure cannot be undone, so the records decide between
@@ -36,8 +38,8 @@ const (
 	asGiven reading = iota
 	// cleaned is without the white space around the line, and in UTF-8 if the line is in Latin-1.
 	cleaned
-	// firstField takes the line for a row of a CSV file. It is searched for, but never erased.
-	firstField
+	// asPart is one field of a line that is a row of a table, or JSON. It is searched for, but never erased.
+	asPart
 	readings
 )
 
@@ -46,6 +48,7 @@ type keyForm struct {
 	stored  []byte
 	key     *givenKey
 	reading reading
+	part    string // for asPart
 }
 
 func (k *givenKey) total() int64 { return k.records[asGiven] + k.records[cleaned] }
@@ -59,7 +62,7 @@ func (k *givenKey) quoted() string {
 
 func (o *eraseOptions) addKey(key *givenKey) {
 	o.given = append(o.given, key)
-	o.forms = append(o.forms, keyForm{append([]byte{}, key.text...), key, asGiven})
+	o.forms = append(o.forms, keyForm{stored: append([]byte{}, key.text...), key: key, reading: asGiven})
 }
 
 // parseKeys refuses an empty value, which an unset shell variable gives.
@@ -94,16 +97,21 @@ func (o *eraseOptions) parseKeys(ctx context.Context) error {
 			}
 		}
 	}
+	spare := maxFurtherParts
 	for _, key := range o.given {
 		if !listed[key.text] || key.isHex {
 			continue
 		}
 		line := clean(key.text)
 		if line != key.text && !listed[line] {
-			o.forms = append(o.forms, keyForm{[]byte(line), key, cleaned})
+			o.forms = append(o.forms, keyForm{stored: []byte(line), key: key, reading: cleaned})
 		}
-		if field := firstFieldOf(line); field != line && field != "" && !listed[field] {
-			o.forms = append(o.forms, keyForm{[]byte(field), key, firstField})
+		parts := partsOf(line, 1+spare)
+		spare -= max(0, len(parts)-1)
+		for _, part := range parts {
+			if !listed[part] {
+				o.forms = append(o.forms, keyForm{stored: []byte(part), key: key, reading: asPart, part: part})
+			}
 		}
 	}
 	return nil
@@ -111,6 +119,9 @@ func (o *eraseOptions) parseKeys(ctx context.Context) error {
 
 // maxListBytes is enough for a million keys.
 const maxListBytes = 64 << 20
+
+// maxFurtherParts limits how many parts are searched for in all lists, besides the first part of each line.
+const maxFurtherParts = 1 << 20
 
 // readList returns the lines of a file with at least one key.
 func (o *eraseOptions) readList(ctx context.Context, file string) ([]string, error) {
@@ -198,17 +209,59 @@ func clean(line string) string {
 	return strings.TrimFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == zeroWidthSpace || r == endOfDOSFile })
 }
 
-// firstFieldOf returns the reading `firstField` of a line that is not empty.
-func firstFieldOf(line string) string {
-	if quote := line[:1]; quote == `"` || quote == "'" {
-		if end := strings.Index(strings.ReplaceAll(line[1:], quote+quote, "  "), quote); end >= 0 {
-			return strings.ReplaceAll(line[1:1+end], quote+quote, quote)
+// closingQuotes has the quotes of CSV, JSON and SQL, and those that a word processor puts in their place.
+var closingQuotes = map[rune]string{'"': `"`, '\'': "'", '“': "”", '‘': "’"}
+
+// partsOf returns up to `limit` readings `asPart` of a line: the columns of a row, or the values of JSON.
+func partsOf(line string, limit int) (parts []string) {
+	separators := ",;\t|"
+	isJSON := strings.ContainsAny(line[:1], "[{")
+	if isJSON {
+		separators += "[]{}"
+	}
+	for rest := line; rest != "" && len(parts) < limit; {
+		var part string
+		part, rest = cutField(strings.TrimSpace(rest), separators, isJSON)
+		if after, isName := strings.CutPrefix(strings.TrimSpace(rest), ":"); isName && isJSON {
+			rest = after
+		} else if part != "" && part != line {
+			parts = append(parts, part)
 		}
 	}
-	if end := strings.IndexAny(line, ",;\t"); end >= 0 {
-		return strings.TrimSpace(line[:end])
+	return parts
+}
+
+// cutField returns the first field of text without its quotes, and the text after it.
+func cutField(text, separators string, isJSON bool) (field, rest string) {
+	if isJSON && strings.HasPrefix(text, `"`) {
+		decoder := json.NewDecoder(strings.NewReader(text))
+		err := decoder.Decode(&field)
+		if err == nil {
+			return field, text[decoder.InputOffset():]
+		}
 	}
-	return line
+	opening, size := utf8.DecodeRuneInString(text)
+	if quote, isQuoted := closingQuotes[opening]; isQuoted {
+		for end := size; ; end += 2 * len(quote) { // a doubled quote stands for itself
+			next := strings.Index(text[end:], quote)
+			if next < 0 { // the quote is never closed, so the field is the last one that can be told apart
+				field, _ = cutUnquoted(text, separators)
+				return field, ""
+			}
+			end += next
+			if !strings.HasPrefix(text[end+len(quote):], quote) {
+				return strings.ReplaceAll(text[size:end], quote+quote, quote), text[end+len(quote):]
+			}
+		}
+	}
+	return cutUnquoted(text, separators)
+}
+
+func cutUnquoted(text, separators string) (field, rest string) {
+	if end := strings.IndexAny(text, separators); end >= 0 {
+		return strings.TrimSpace(text[:end]), text[end+1:]
+	}
+	return text, ""
 }
 
 // checkReadings follows a search. It fails if the records do not show how to read a line.
@@ -223,9 +276,9 @@ func (o *eraseOptions) checkReadings() error {
 		case f.reading == cleaned && k.records[cleaned] > 0 && k.records[asGiven] > 0:
 			return app.Hint(app.UsageErrorf("%s is ambiguous, because there are records with the key %s and with the key %s", k.where, k.quoted(), other),
 				"correct the line, or give that key with --key")
-		case f.reading == firstField && k.records[firstField] > 0 && k.total() == 0:
+		case f.reading == asPart && k.records[asPart] > 0 && f.part == k.part && k.total() == 0:
 			return app.Hint(app.UsageErrorf("%s is %s, which no record has as its key, but some have %s", k.where, k.quoted(), other),
-				"a list with only a key on each line, without quotes or other columns")
+				"a list with only a key on each line, without quotes or other columns; if the whole line is the key, give it with --key")
 		}
 	}
 	return nil
