@@ -105,7 +105,7 @@ func (f *findings) checkOnce() error {
 // resolve decides which batches to keep where segments overlap. It keeps the batches of the segment
 // that has more offsets in the overlap, so that a stray file or a single wrong base offset cannot hide
 // records. On a tie it keeps the batches of the later segment, because the file name of that segment
-// matches those offsets.
+// matches those offsets. A last batch whose base offset is evidently wrong is never kept.
 func (f *findings) resolve() error {
 	f.floors, f.limits = map[int]int64{}, map[int]int64{}
 	for _, base := range f.overlap {
@@ -117,6 +117,9 @@ func (f *findings) resolve() error {
 		end := f.floor(i)
 		if err := f.goodRanges(i, func(r segment.OffsetRange) { mine, end = append(mine, r), max(end, r.Next) }); err != nil {
 			return err
+		}
+		if f.lastIsMisplaced(i, mine) {
+			continue // the default limit rejects that batch
 		}
 		// Count the overlap in all later segments that begin below the end of this one.
 		last, first := i, int64(math.MaxInt64)
@@ -148,6 +151,21 @@ func (f *findings) resolve() error {
 		}
 	}
 	return nil
+}
+
+// lastIsMisplaced reports whether the last of the batches of segment i has exactly as many offsets as
+// lie between the previous batch and the next segment. If such a batch overlaps the next segment, its
+// base offset is wrong, and it must not be kept in place of that segment's records.
+func (f *findings) lastIsMisplaced(i int, batches []segment.OffsetRange) bool {
+	n := len(batches)
+	if n == 0 {
+		return false
+	}
+	from := f.floor(i)
+	if n > 1 {
+		from = batches[n-2].Next
+	}
+	return batches[n-1].Next-batches[n-1].First == f.baseAt(i+1)-from
 }
 
 // goodRanges calls visit with the offset range of each good batch of segment i, ignoring any overlap
