@@ -41,8 +41,9 @@ partition means that records may be missing, and the summary says so. In JSON, a
 is "records_missing", and a possible one is "records_may_be_missing".
 A partition that "logtool serve" keeps offline is damage.
 After a bad batch the check continues at the next valid one. The offsets between the valid
-batches are named on stderr, and are those that repair would give up. A writer may be running:
-an incomplete batch at the end of the log is then not reported as damage.
+batches are named on stderr. A dry run of repair shows which of them it would give up, and also
+the offsets of a batch whose base offset is wrong. A writer may be running: an incomplete batch
+at the end of the log is then not reported as damage.
 
 With the URL of a store (see "logtool backup") it checks that the history has no hole, and
 downloads every object to compare its checksums. It also lists gaps: records that retention
