@@ -112,7 +112,8 @@ func (l *Log) describeTruncationLocked(r rewound.Rewind, fully bool) (_ rewound.
 		return r, true
 	}
 	r.Done = []string{brokermeta.TransactionsTopic}
-	return r, r.End < l.HighWatermark()
+	// Groups may have committed offsets above the high watermark: it can be lowered, and is stored only at intervals.
+	return r, r.End < l.writes.End()
 }
 
 func (l *Log) addRewind(r rewound.Rewind) error {

@@ -76,3 +76,32 @@ func TestAConsumerWaitsForAMarkerAboveTheWatermarkAfterAReopen(t *testing.T) {
 		})
 	}
 }
+
+// A group can have committed offsets above the watermark, because the watermark can go down.
+func TestATruncationAboveTheWatermarkLowersCommits(t *testing.T) {
+	for name, truncate := range map[string]func(*seglog.Log, int64) error{
+		"the end": (*seglog.Log).TruncateTo,
+		"fully":   (*seglog.Log).TruncateFullyAndStartAt,
+	} {
+		t.Run(name, func(t *testing.T) {
+			turned(t, func(t *testing.T, h *house) {
+				h.replicate()
+				h.write(orders, "kept", "old", "old")
+				h.setWatermark(3)
+				c := h.assigned(h.grouped(Options{OffsetReset: Earliest}), orders)
+				require.Len(t, pollAll(t, c), 3)
+				h.closeConsumer(c)
+				require.EqualValues(t, 3, h.committed(orders))
+
+				h.setWatermark(1)
+				require.NoError(t, truncate(h.log(orders), 1))
+				require.EqualValues(t, 1, h.committed(orders))
+				h.write(orders, "a", "b", "c")
+				h.setWatermark(4)
+				c = h.assigned(h.grouped(Options{OffsetReset: Earliest}), orders)
+				defer h.closeConsumer(c)
+				require.Equal(t, []string{"a", "b", "c"}, pollAll(t, c))
+			})
+		})
+	}
+}
