@@ -321,6 +321,9 @@ func (c *Consumer) read(f *fetched, most int) error {
 	f.records, err = r.read(most, c.opts.MaxPartitionBytes)
 	f.origin = origin{log, r.erasures}
 	c.noteRead(f)
+	if errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated) {
+		c.awaitTruncation(p.TopicPartition)
+	}
 	if found, err := c.followRewinds(f, log); found {
 		f.records = nil
 		f.to = f.from

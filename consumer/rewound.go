@@ -62,6 +62,14 @@ func (c *Consumer) forgetDeletedLocked() {
 	}
 }
 
+// awaitTruncation waits until a running truncation has ended. A truncation changes the log before it notes its rewind,
+// and only the rewind says where the consumer must continue.
+func (c *Consumer) awaitTruncation(tp offsetslog.TopicPartition) {
+	truncations := c.dir.Rewinds(tp.Topic, tp.Partition)
+	truncations.Hold()
+	truncations.Release()
+}
+
 // followRewinds applies the rewinds since the last read. It reports whether there was one; the caller must then
 // drop what it has read. The caller holds turn.
 func (c *Consumer) followRewinds(f *fetched, log *seglog.Log) (found bool, err error) {
