@@ -105,7 +105,7 @@ func (f *findings) checkOnce() error {
 // resolve decides which batches to keep where segments overlap. It keeps the batches of the segment
 // that has more offsets in the overlap, so that a stray file or a single wrong base offset cannot hide
 // records. On a tie it keeps the batches of the later segment, because the file name of that segment
-// matches those offsets. A last batch whose base offset is evidently wrong is never kept.
+// matches those offsets. A batch whose base offset is evidently wrong is never kept.
 func (f *findings) resolve() error {
 	f.floors, f.limits = map[int]int64{}, map[int]int64{}
 	for _, base := range f.overlap {
@@ -118,8 +118,8 @@ func (f *findings) resolve() error {
 		if err := f.goodRanges(i, func(r segment.OffsetRange) { mine, end = append(mine, r), max(end, r.Next) }); err != nil {
 			return err
 		}
-		if f.lastIsMisplaced(i, mine) {
-			continue // the default limit rejects that batch
+		if f.endIsRecorded(i) || f.lastIsMisplaced(i, mine) {
+			continue // the default limit rejects the batches that overlap
 		}
 		// Count the overlap in all later segments that begin below the end of this one.
 		last, first := i, int64(math.MaxInt64)
@@ -151,6 +151,16 @@ func (f *findings) resolve() error {
 		}
 	}
 	return nil
+}
+
+// endIsRecorded reports whether the manifest lists segment i with its present size, and says that the
+// next segment begins where it does. A batch of segment i that overlaps it then has a wrong base offset.
+func (f *findings) endIsRecorded(i int) bool {
+	if !f.log.HasManifest() || f.log.Manifest().Rebuilt { // a rebuilt one may list a stray file
+		return false
+	}
+	s, listed := f.log.Manifest().At(f.dir.Bases[i])
+	return listed && s.Size == f.sizes[i] && s.Next == f.baseAt(i+1)
 }
 
 // lastIsMisplaced reports whether the last of the batches of segment i has exactly as many offsets as

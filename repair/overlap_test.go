@@ -3,6 +3,7 @@ package repair_test
 import (
 	"encoding/binary"
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,6 +30,9 @@ func TestAWrongBaseOffsetDoesNotDisplaceTheNextSegment(t *testing.T) {
 					want = append(want, at.BaseOffset)
 				}
 				require.NoError(t, log.Close())
+				if later > 0 { // without a manifest, an empty segment counts as left by a failed roll
+					v.ForgetState() // as in a Kafka broker's log
+				}
 				second := specimen.Positions(t, v.Read(specimen.FirstLog))[1]
 				v.Edit(specimen.FirstLog, specimen.Put(second, binary.BigEndian.AppendUint64(nil, wrong)...))
 
@@ -50,4 +54,36 @@ func TestAWrongBaseOffsetDoesNotDisplaceTheNextSegment(t *testing.T) {
 			})
 		}
 	}
+}
+
+// After a compaction, the batch need not fill the space before the next segment. The manifest then
+// says where the segment ends.
+func TestAWrongBaseOffsetAfterAGapDoesNotDisplaceTheNextSegment(t *testing.T) {
+	v := specimen.Log{T: t, Dir: filepath.Join(t.TempDir(), "keys-0")}
+	opts := seglog.AppOptions()
+	opts.CleanupPolicy = seglog.CleanupCompact
+	log, err := seglog.Open(v.Dir, opts)
+	require.NoError(t, err)
+	appendKeys := func(keys string) {
+		var records []seglog.Record
+		for _, key := range []byte(keys) {
+			records = append(records, seglog.Record{Key: []byte{key}, Value: []byte("v")})
+		}
+		_, err := log.Append(records, nil)
+		require.NoError(t, err)
+	}
+	appendKeys("a")
+	appendKeys("b") // removed by the compaction
+	appendKeys("bcdef")
+	_, err = log.Compact(t.Context(), &seglog.CompactOptions{Active: true})
+	require.NoError(t, err)
+	appendKeys("z")
+	require.NoError(t, log.Close())
+	second := specimen.Positions(t, v.Read(specimen.FirstLog))[1]
+	v.Edit(specimen.FirstLog, specimen.Put(second, binary.BigEndian.AppendUint64(nil, 18)...))
+
+	r := v.Repaired()
+	require.Len(t, r.Removed, 1)
+	require.Equal(t, specimen.FirstLog, r.Removed[0].File)
+	require.Equal(t, "offsets 1 to 6", r.Removed[0].Offsets())
 }
