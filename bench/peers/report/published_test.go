@@ -38,8 +38,13 @@ var plotted = [][2]string{
 }
 
 func withPlainUnits(lines []Line) []Line {
-	plain := map[string]string{"krec/s": "thousand records/s", "rec/s": "records/s", "us": "µs"}
+	plain := map[string]string{"krec/s": "thousand records/s", "rec/s": "records/s", "us": "µs", "ns": "µs"}
 	for i, l := range lines {
+		for j, c := range l.Cells {
+			if s := c.Summary; s != nil && l.Unit == "ns" {
+				l.Cells[j].Summary = &Summary{Median: s.Median / 1000, Min: s.Min / 1000, Max: s.Max / 1000}
+			}
+		}
 		lines[i].Unit = cmp.Or(plain[l.Unit], l.Unit)
 	}
 	return lines
