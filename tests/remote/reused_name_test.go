@@ -94,10 +94,10 @@ func TestAShipmentDoesNotTakeTheSegmentOfAFullTruncationForDamage(t *testing.T) 
 			select {
 			case <-open.reached:
 			case err := <-shipped:
-				open.left.Store(0)
+				reached = open.left.Swap(0) <= 0 // the store's clean-up also opens the file, and may have been paused
+				close(open.resumed)
 				require.NoError(t, err)
-				require.Greater(t, nth, int64(1))
-				reached = false
+				require.True(t, reached || nth > 1)
 				return
 			}
 			created, resumed := make(chan struct{}), make(chan struct{})
