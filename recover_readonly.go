@@ -84,7 +84,7 @@ func (l *Log) refresh(keepEnd bool) error {
 	l.publish(func(v *view) {
 		now := fresh.view.Load()
 		v.Set, v.Start, v.Remote, v.Local, v.Point = set, now.Start, now.Remote, now.Local, now.Point
-		v.Undecided = now.Undecided
+		v.Undecided, v.PastEnd = now.Undecided, now.PastEnd
 		if cut < before {
 			v.Truncate(cut)
 		}
@@ -288,6 +288,16 @@ func (l *Log) findEnd(remote *tier.List) error {
 	}
 	start := max(l.files.State.LogStartOffset, set.First().Base())
 	end := max(set.Active.NextOffset(), start)
+	if clean := l.files.State.Clean; l.closedCleanly(set.Active, clean) && end > max(clean.EndOffset, start) {
+		if l.files.Changed() {
+			return errStale
+		}
+		// No checksum covers a base offset, and the last batch has no successor that would contradict it.
+		end = max(clean.EndOffset, start)
+		l.recovery.Clean = false
+		l.recovery.Damaged = append(l.recovery.Damaged, endsElsewhere(set.Active, clean))
+		l.publish(func(v *view) { v.PastEnd = true })
+	}
 	l.publishBounds(Offsets{start, end, end}, end)
 	l.nothingLost(end)
 	if want := l.files.State.DurableEnd; max(end, r.Reach) < want && !l.files.LockedElsewhere() && !l.files.Changed() {

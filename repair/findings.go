@@ -163,9 +163,9 @@ func (f *findings) endIsRecorded(i int) bool {
 	return listed && s.Size == f.sizes[i] && s.Next == f.baseAt(i+1)
 }
 
-// lastIsMisplaced reports whether the last of the batches of segment i has exactly as many offsets as
-// lie between the previous batch and the next segment. If such a batch overlaps the next segment, its
-// base offset is wrong, and it must not be kept in place of that segment's records.
+// lastIsMisplaced reports whether the last of the batches of segment i would fit between the previous batch
+// and the next segment. If such a batch overlaps the next segment, readers take its base offset for wrong. So
+// it must not be kept in place of that segment's records.
 func (f *findings) lastIsMisplaced(i int, batches []segment.OffsetRange) bool {
 	n := len(batches)
 	if n == 0 {
@@ -175,7 +175,7 @@ func (f *findings) lastIsMisplaced(i int, batches []segment.OffsetRange) bool {
 	if n > 1 {
 		from = batches[n-2].Next
 	}
-	return batches[n-1].Next-batches[n-1].First == f.baseAt(i+1)-from
+	return batches[n-1].Next-batches[n-1].First <= f.baseAt(i+1)-from
 }
 
 // goodRanges calls visit with the offset range of each good batch of segment i, ignoring any overlap

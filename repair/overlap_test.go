@@ -3,6 +3,7 @@ package repair_test
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"path/filepath"
 	"testing"
 
@@ -44,11 +45,8 @@ func TestAWrongBaseOffsetDoesNotDisplaceTheNextSegment(t *testing.T) {
 				log, err = seglog.Open(v.Dir, seglog.AppOptions())
 				require.NoError(t, err)
 				defer log.Close()
-				var got []int64
-				for rec, err := range log.Records(t.Context(), seglog.FromStart, nil) {
-					require.NoError(t, err)
-					got = append(got, rec.Offset)
-				}
+				got, err := offsetsOf(log.Records(t.Context(), seglog.FromStart, nil))
+				require.NoError(t, err)
 				require.Equal(t, want, got)
 				require.EqualValues(t, 20+later, log.Offsets().End)
 			})
@@ -56,9 +54,13 @@ func TestAWrongBaseOffsetDoesNotDisplaceTheNextSegment(t *testing.T) {
 	}
 }
 
-// After a compaction, the batch need not fill the space before the next segment. The manifest then
-// says where the segment ends.
+// After a compaction, the batch need not fill the space before the next segment.
 func TestAWrongBaseOffsetAfterAGapDoesNotDisplaceTheNextSegment(t *testing.T) {
+	t.Run("with a manifest", func(t *testing.T) { wrongBaseOffsetAfterAGap(t, true) })
+	t.Run("without one", func(t *testing.T) { wrongBaseOffsetAfterAGap(t, false) })
+}
+
+func wrongBaseOffsetAfterAGap(t *testing.T, manifest bool) {
 	v := specimen.Log{T: t, Dir: filepath.Join(t.TempDir(), "keys-0")}
 	opts := seglog.AppOptions()
 	opts.CleanupPolicy = seglog.CleanupCompact
@@ -79,6 +81,9 @@ func TestAWrongBaseOffsetAfterAGapDoesNotDisplaceTheNextSegment(t *testing.T) {
 	require.NoError(t, err)
 	appendKeys("z")
 	require.NoError(t, log.Close())
+	if !manifest {
+		v.ForgetState()
+	}
 	second := specimen.Positions(t, v.Read(specimen.FirstLog))[1]
 	v.Edit(specimen.FirstLog, specimen.Put(second, binary.BigEndian.AppendUint64(nil, 18)...))
 
@@ -86,4 +91,62 @@ func TestAWrongBaseOffsetAfterAGapDoesNotDisplaceTheNextSegment(t *testing.T) {
 	require.Len(t, r.Removed, 1)
 	require.Equal(t, specimen.FirstLog, r.Removed[0].File)
 	require.Equal(t, "offsets 1 to 6", r.Removed[0].Offsets())
+}
+
+// No batch follows the last one of a log, so only the end that a clean close has recorded contradicts its base offset.
+func TestAWrongBaseOffsetOfTheLastBatchIsReportedAndRepaired(t *testing.T) {
+	for _, wrong := range []uint64{11, 20, 4106} {
+		t.Run(fmt.Sprint("base offset ", wrong), func(t *testing.T) {
+			v := specimen.New(t, 2, 10, 1<<20)
+			second := specimen.Positions(t, v.Read(specimen.FirstLog))[1]
+			v.Edit(specimen.FirstLog, specimen.Put(second, binary.BigEndian.AppendUint64(nil, wrong)...))
+			intact := []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}
+
+			log, err := seglog.Open(v.Dir, seglog.Options{ReadOnly: true})
+			require.NoError(t, err)
+			defer log.Close()
+			for range 2 {
+				require.EqualValues(t, 20, log.Offsets().End)
+				got, err := offsetsOf(log.Records(t.Context(), seglog.FromStart, nil))
+				require.ErrorIs(t, err, seglog.ErrCorrupt)
+				require.Equal(t, intact, got)
+				got, err = offsetsOf(log.RecordsBackward(t.Context(), 19, nil))
+				require.ErrorIs(t, err, seglog.ErrCorrupt)
+				require.Empty(t, got)
+				_, err = log.Get(19)
+				require.ErrorIs(t, err, seglog.ErrCorrupt)
+				cursor := log.Cursor(nil)
+				require.False(t, cursor.Seek(t.Context(), 15))
+				require.ErrorIs(t, cursor.Err(), seglog.ErrCorrupt)
+				cursor.Close()
+				require.NoError(t, log.Refresh())
+			}
+			require.Equal(t, "[offsets from 10 on]", fmt.Sprint(v.Verify(seglog.VerifyOptions{}).DamagedOffsets))
+
+			_, recovered := v.Recovered(seglog.RecoverOptions{})
+			require.EqualValues(t, 10, recovered.Records)
+			require.False(t, recovered.Stopped)
+
+			r := v.Repaired()
+			require.Len(t, r.Removed, 1)
+			require.Equal(t, second, r.Removed[0].Position)
+			require.EqualValues(t, 20, r.End)
+
+			require.NoError(t, log.Refresh())
+			got, err := offsetsOf(log.Records(t.Context(), seglog.FromStart, nil))
+			require.NoError(t, err)
+			require.Equal(t, intact, got)
+		})
+	}
+}
+
+// offsetsOf returns the offsets of the records before the first error.
+func offsetsOf(records iter.Seq2[seglog.Record, error]) (offsets []int64, _ error) {
+	for rec, err := range records {
+		if err != nil {
+			return offsets, err
+		}
+		offsets = append(offsets, rec.Offset)
+	}
+	return offsets, nil
 }

@@ -21,7 +21,7 @@ func (s *segmentCheck) batch(b record.Batch, pos int64) error {
 		if err := s.emit(layout.Log, *flaw); err != nil {
 			return err
 		}
-		if flaw.Kind == "bad_codec" || flaw.Kind == "too_large" {
+		if flaw.Kind == "bad_codec" || flaw.Kind == "too_large" || flaw.Kind == "end_offset" {
 			// It is still a batch, so an index entry may point to it.
 			if err := s.offsets.batch(pos, b.BaseOffset(), b); err != nil {
 				return err
@@ -62,6 +62,10 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	case int64(b.Count()) > last-first+1:
 		flaw.Kind, flaw.Detail = "bad_header", fmt.Sprintf("%d records do not fit offsets %d to %d", b.Count(), first, last)
 		return &flaw, nil
+	case s.isMisplacedLast(b, pos):
+		flaw = s.endsElsewhere(pos, last+1, s.v.Clean.EndOffset)
+		flaw.Length = int64(b.Size())
+		return &flaw, nil
 	}
 	s.present = decoded{first: first}
 	if s.v.opts.Quick {
@@ -86,6 +90,25 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 			"a record has timestamp %d, but the batch's max timestamp is %d: look-ups by time may miss it", d.newest, b.MaxTimestamp())
 	}
 	return nil, nil
+}
+
+// isMisplacedLast reports whether b is the last batch of a cleanly closed log, and has a wrong base offset. That is so
+// if it follows a gap and does not end where the log did, although it would fit there.
+func (s *segmentCheck) isMisplacedLast(b record.Batch, pos int64) bool {
+	clean := s.v.Clean
+	if clean == nil || clean.Segment != s.base || clean.Size != s.end || pos+int64(b.Size()) != s.end {
+		return false
+	}
+	first, next := b.BaseOffset(), b.LastOffset()+1
+	return first > s.next && next != clean.EndOffset && next-first <= clean.EndOffset-s.next
+}
+
+// endsElsewhere describes a log that has the size of its clean close, but another end offset. pos is that of its last batch.
+func (s *segmentCheck) endsElsewhere(pos, end, closedAt int64) Problem {
+	return Problem{
+		Severity: Damage, Kind: "end_offset", File: s.name, Position: pos, Offset: end - 1, Entry: -1,
+		Detail: fmt.Sprintf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", end, closedAt),
+	}
 }
 
 // order checks that the batch at pos begins above the previous one, and updates the segment's state.

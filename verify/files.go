@@ -243,11 +243,8 @@ func (v *verification) state(f layout.File, path string) error {
 		return v.missing(state)
 	}
 	if clean := state.Clean; clean != nil && clean.Segment == tail.base && clean.Size == tail.bytes && clean.EndOffset != tail.next {
-		// No other check can detect a wrong base offset in the last batch.
-		return v.found(tail.base, Problem{
-			Severity: Damage, Kind: "end_offset", File: tail.name, Position: tail.lastPos, Offset: tail.next - 1, Entry: -1,
-			Detail: fmt.Sprintf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", tail.next, clean.EndOffset),
-		})
+		// The last batch does not explain the difference, or checkBatch would have reported it.
+		return v.found(tail.base, tail.endsElsewhere(tail.lastPos, tail.next, clean.EndOffset))
 	}
 	return v.missing(state)
 }

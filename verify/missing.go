@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -24,6 +25,8 @@ type history struct {
 	Closed int64
 	// Left is true if seglog wrote the log and did not close it. The log may then end in preallocated space.
 	Left bool
+	// Clean is what seglog has recorded when it closed the log, or nil.
+	Clean *checkpoint.CleanClose
 }
 
 // readHistory takes a state that cannot be read for unknown. The check of its files reports the error.
@@ -33,7 +36,7 @@ func (v *verification) readHistory() history {
 	_ = log.ReadState()
 	h := history{log: log, recorded: log.HasManifest(), CleanedTo: log.CleanedTo(), Left: log.HasOwnState() && log.State.Clean == nil}
 	if !log.Foreign() {
-		h.Closed = log.State.RecoveryPoint
+		h.Closed, h.Clean = log.State.RecoveryPoint, log.State.Clean
 	}
 	return h
 }

@@ -230,11 +230,10 @@ func eachState(t *testing.T, test func(t *testing.T, f flippable)) {
 // After a flip that the checksum detects, every read of the batch returns an error and none of its records.
 // The log is truncated there only after an unclean shutdown, when the batch is not known to be durable.
 //
-// After a flip in a base offset, reads of that batch return an error if it has valid batches on both sides.
-// The last batch of the log may be returned at wrong offsets. Verify reports that as damage, unless the
-// shutdown was unclean and the batch moved by less than its record count. After an unclean shutdown, Open may
-// also blame the following batch. A move within an offset gap is not detected; see
-// TestABaseOffsetChangedWithinAGapIsNotDetected.
+// After a flip in a base offset, reads of that batch return an error. Only after an unclean shutdown, the last
+// batch of the log may be returned at wrong offsets. Verify reports that as damage, unless the batch moved by
+// less than its record count. After an unclean shutdown, Open may also blame the following batch. A move within
+// an offset gap is not detected; see TestABaseOffsetChangedWithinAGapIsNotDetected.
 //
 // A flip in a leader epoch changes no returned record. Verify warns if an epoch is above the next one or
 // below the previous one. It cannot detect a lower epoch in the first batch or a higher one in the last.
@@ -259,13 +258,18 @@ func TestEveryFlippedBitOfALogIsFound(t *testing.T) {
 						break // a batch of two records moved from offset 6 to 7, which is not detectable
 					}
 					requireDamage(t, p)
-					if last := batch == len(starts)-1 && name == "00000000000000000005.log"; !f.killed && !last {
-						b, err := record.Parse(content[starts[batch]:])
-						require.NoError(t, err)
-						require.NotEmpty(t, p.reported, p)
-						require.Empty(t, p.wrong, p)
-						require.Len(t, p.lost, 2*int(b.Count()), "%s: other batches are lost", p)
+					if f.killed {
+						break
 					}
+					b, err := record.Parse(content[starts[batch]:])
+					require.NoError(t, err)
+					require.NotEmpty(t, p.reported, p)
+					require.Empty(t, p.wrong, p)
+					opens := 2
+					if batch == len(starts)-1 && name == "00000000000000000005.log" {
+						opens = 1 // an open for writing fails
+					}
+					require.Len(t, p.lost, opens*int(b.Count()), "%s: other batches are lost", p)
 				case field >= 12 && field < 16:
 					require.Empty(t, p.reported, p)
 					require.Empty(t, p.lost, p)

@@ -90,7 +90,7 @@ func (l *Reader) boundBefore(next *segment.Segment) segment.Bound {
 	if next != nil {
 		return segment.Bound{Upper: next.Base(), Sealed: true}
 	}
-	return segment.Bound{Upper: l.End.Load()}
+	return segment.Bound{Upper: l.End.Load(), Sealed: l.View.Load().PastEnd}
 }
 
 // checkFound double-checks a seek that found no batch containing offset. The seek may have skipped

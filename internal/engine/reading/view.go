@@ -22,6 +22,9 @@ type View struct {
 	Generation int64              // counts truncations
 	Point      manifest.Point     // the last change of the manifest that the segments reflect
 	Undecided  []replay.Undecided // only in a read-only log that has lost segments
+	// PastEnd means that the active segment of a read-only log has offsets past the end that its writer recorded at
+	// its close. Readers then check that segment against the log end, as they check a sealed one against the next.
+	PastEnd bool
 
 	cuts cuts.List // the lowest offset that each generation truncated
 }
