@@ -2,6 +2,8 @@ package erase_test
 
 import (
 	"bytes"
+	"compress/gzip"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -124,6 +126,21 @@ func TestTheResultNamesCopiesBesideThePartition(t *testing.T) {
 	testkit.WriteFile(t, filepath.Join(root, "orders-1.tar.gz"), []byte("an archive"))
 	want := []string{filepath.Join(root, "orders-1 copy"), filepath.Join(root, "orders-1.bak"), filepath.Join(root, "orders-1.tar.gz")}
 	require.ElementsMatch(t, want, erase(t, l, byKey(victim)).Remains.Files)
+}
+
+func TestTheResultNamesAnArchiveInThePartition(t *testing.T) {
+	t.Parallel()
+	l := testkit.OpenLog(t, t.TempDir(), small)
+	fill(t, l, 5, 1, 3)
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, err := w.Write(bytes.Repeat(batchOf(t, record.None, 3, 3), 100))
+	require.NoError(t, errors.Join(err, w.Close()))
+	require.NotContains(t, packed.String(), string(victim))
+	archive := filepath.Join(l.Dir(), "00000000000000000000.log.gz")
+	testkit.WriteFile(t, archive, packed.Bytes())
+	testkit.WriteFile(t, filepath.Join(l.Dir(), "notes.txt"), []byte("the disk was replaced"))
+	require.Equal(t, []string{archive}, erase(t, l, byKey(victim)).Remains.Files)
 }
 
 func TestTheCacheOfAStoreThatIsNoLongerUsedIsRemoved(t *testing.T) {

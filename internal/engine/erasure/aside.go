@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -21,7 +22,7 @@ type Aside struct {
 	// Matching files were set aside, and have a chosen record and no other record that can be read.
 	Matching []string
 	// Doubtful files have no chosen record that can be recognized. But they have damaged bytes, or records of which a
-	// producer may have sent a chosen one again, with another offset.
+	// producer may have sent a chosen one again, with another offset, or they are compressed as a whole.
 	Doubtful []string
 }
 
@@ -39,7 +40,7 @@ func (s *Selection) FindAside(fsys vfs.FS, files []File, log Log) (found Aside, 
 		case f.Foreign && (c.chosen || c.keyBytes):
 			return found, refusal("%s is not a file of the log, and has a chosen key or record; move it away, or remove it", f.Path)
 		case f.Foreign:
-			if c.others && (c.damaged || len(s.offsets) > 0) {
+			if c.archive || (c.others && (c.damaged || len(s.offsets) > 0)) {
 				found.Doubtful = append(found.Doubtful, f.Path)
 			}
 		case c.chosen && c.others:
@@ -67,6 +68,7 @@ type content struct {
 	chosen    bool          // a chosen record, which may be damaged
 	others    bool          // another readable record
 	damaged   bool          // bytes that are not readable records
+	archive   bool          // the file is compressed, so a search would miss a key
 	keyBytes  bool          // among those, the bytes of a chosen key
 	usedAgain bool          // a damaged batch with a chosen offset, at which the log has a different batch
 	matches   map[int]int64 // the number of records of each key; the damaged ones count as one at most
@@ -225,6 +227,7 @@ func (c *content) searchDamage(f vfs.File, from, to int64) error {
 			continue
 		}
 		c.damaged = true
+		c.archive = c.archive || (at == 0 && isArchive(part))
 		for key, afterLength := range search.in(part) {
 			c.keyBytes = true
 			if afterLength {
@@ -233,4 +236,11 @@ func (c *content) searchDamage(f vfs.File, from, to int64) error {
 		}
 	}
 	return nil
+}
+
+// archiveMagics begin the files of gzip, zstd, lz4, xz, bzip2, zip and 7-Zip.
+var archiveMagics = []string{"\x1f\x8b", "\x28\xb5\x2f\xfd", "\x04\x22\x4d\x18", "\xfd7zXZ", "BZh", "PK\x03\x04", "7z\xbc\xaf"}
+
+func isArchive(start []byte) bool {
+	return slices.ContainsFunc(archiveMagics, func(magic string) bool { return bytes.HasPrefix(start, []byte(magic)) })
 }
