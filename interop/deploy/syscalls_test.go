@@ -15,7 +15,7 @@ import (
 var callOf = map[string]string{
 	"CloseOnExec": "fcntl", "FcntlFlock": "fcntl", "FcntlInt": "fcntl", "Fadvise": "fadvise64", "Getdents": "getdents64",
 	"GetsockoptInt": "getsockopt", "GetsockoptString": "getsockopt", "SetsockoptInt": "setsockopt", "SetsockoptString": "setsockopt",
-	"Pread": "pread64", "Seek": "lseek", "SendmsgN": "sendmsg", "SyncFileRange": "sync_file_range",
+	"MmapPtr": "mmap", "MunmapPtr": "munmap", "Pread": "pread64", "Seek": "lseek", "SendmsgN": "sendmsg", "SyncFileRange": "sync_file_range",
 	"Conn": "", "Errno": "", "Major": "", "Minor": "", "Signal": "", "Syscall": "", "Syscall6": "",
 }
 
