@@ -5,7 +5,7 @@ GORELEASER ?= go run github.com/goreleaser/goreleaser/v2@v2.11.2
 BENCH ?= .
 DIST ?= dist
 
-.PHONY: help test lint check bench packages dist tags
+.PHONY: help test lint check bench packages dist release tags
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
@@ -37,6 +37,9 @@ dist: ## build archives of logtool, wheels, npm packages and jars for Linux, mac
 	VERSION=$(VERSION) $(GORELEASER) release --snapshot --clean
 	@$(call compile_java,dist)
 	go run ./packages/pack dist dist/*/logtool* >>dist/checksums.txt
+
+release: ## commit this version as a release, record it with its fixture, and tag it
+	.ci/release
 
 tags: ## create the git tags of the releases in .ci/releases, for both modules
 	.ci/tag
