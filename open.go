@@ -326,16 +326,6 @@ func (o *opening) openClosedTail() error {
 	return err
 }
 
-// endsElsewhere returns the error for a log that has the same size as at its clean close, but a
-// different end offset. The base offset of a batch must have been corrupted, since the checksum does
-// not cover that field.
-func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanClose) error {
-	return &CorruptionError{
-		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
-		Err: fmt.Errorf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", active.NextOffset(), clean.EndOffset),
-	}
-}
-
 // publishRecovered syncs the recovered data, unless that is left to makeTailDurable, and publishes
 // the log's offsets.
 func (l *Log) publishRecovered(remote *tier.List) error {

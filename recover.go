@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 
@@ -131,6 +132,16 @@ func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanClos
 	}
 	size, err := active.Size()
 	return err == nil && size == clean.Size
+}
+
+// endsElsewhere returns the error for a log that has the same size as at its clean close, but a
+// different end offset. The base offset of a batch must have been corrupted, since the checksum does
+// not cover that field.
+func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanClose) error {
+	return &CorruptionError{
+		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
+		Err: fmt.Errorf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", active.NextOffset(), clean.EndOffset),
+	}
 }
 
 // nothingLost clears StateLost for an empty log. An empty log has no start offset to lose, and a
