@@ -252,7 +252,7 @@ func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions,
 	}
 	end := s.visibleEnd(p.log, opts.Isolation)
 	opts.Buffer = copied.b[len(copied.b):]
-	res, blank, err := readRecords(p.log, p.offset, maxBytes, opts)
+	res, blank, err := readOrderingAborted(p.log, p.offset, maxBytes, opts)
 	if err != nil {
 		return err
 	}
