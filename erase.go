@@ -89,7 +89,7 @@ type EraseClients struct {
 // Notes returns a line of text for each kind of problem.
 func (c EraseClients) Notes() (notes []string) {
 	if n := len(c.Stalls); n > 0 {
-		note := fmt.Sprintf("if Kafka serves this log, kafkajs and kafka-go may stop or fail at offset %d; move their groups to offset %d when they get there",
+		note := fmt.Sprintf("if Kafka serves this log, kafkajs and kafka-go may stop or fail at offset %d, or in a gap before it; move their groups to offset %d when they get there",
 			c.Stalls[0].First, c.Stalls[0].Next)
 		if n > 1 {
 			note += fmt.Sprintf(" (the first of %d such places)", n)
@@ -170,6 +170,9 @@ func (r EraseRemains) Notes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("the cache of a consumer that had not read the erased tombstone at offset %d", r.LastTombstone))
 	}
 	notes = append(notes, r.Files...)
+	if len(r.Files) > 0 && len(r.Stores) > 0 {
+		notes = append(notes, "the store's copies of such files, also in its latest point; they expire only after you remove the files")
+	}
 	return append(notes, "backups, and the targets of copies and forwarders", "the disk's free blocks, which are not overwritten")
 }
 

@@ -194,6 +194,41 @@ func TestEraseMatchesAKeyWithASchemaAsCatDoes(t *testing.T) {
 	})
 }
 
+func TestEraseStopsIfALineInQuotesMatchesOnlyTheKeysWithASchema(t *testing.T) {
+	stoppedAndServed(t, func(t *testing.T, start func(string) func() string) {
+		data := t.TempDir()
+		appends(t, schemaLine(1, `"string"`), topicWithKeys(t, data, "_schemas"), "--input", "json")
+		avro, plain := topicWithKeys(t, data, "avro", avroString(1, "anna"), avroString(1, "carl")), topicWithKeys(t, data, "plain", "anna", "bert")
+		start(data)
+		erase := func(line string) result {
+			return runWithInput(t, line+"\r\n", "erase", data, "--topic", "avro", "--topic", "plain", "--keys-from", "-", "--yes")
+		}
+		got := erase(`"anna"`)
+		require.Equal(t, app.StatusUsage, got.status)
+		require.Contains(t, got.stderr, `but not the records with the plain key "anna"`)
+		require.Equal(t, `"anna"|"carl"|anna|bert|`, keysIn(t, avro)+keysIn(t, plain))
+
+		require.Zero(t, erase(`anna`).status)
+		require.Zero(t, erase(`"carl"`).status)
+		require.Equal(t, "bert|", keysIn(t, avro)+keysIn(t, plain))
+	})
+}
+
+// A key of eight bytes may be a number. Only the subject of its topic says that it has a schema, and dead letters have none.
+func TestEraseTakesTheBytesOfAKeyThatItCannotCompare(t *testing.T) {
+	data := t.TempDir()
+	appends(t, schemaLine(1, `"string"`), topicWithKeys(t, data, "_schemas"), "--input", "json")
+	dead := topicWithKeys(t, data, "dead", avroString(1, "ab"))
+	other := topicWithKeys(t, data, "other", avroString(1, "long enough"), avroString(1, "ab"))
+	args := []string{"erase", data, "--topic", "dead", "--topic", "other", "--key", "ab", "--key", "long enough", "--yes"}
+	refused := run(t, args...)
+	require.Equal(t, app.StatusFailed, refused.status)
+	require.Regexp(t, `(?s)may also be a plain number.*--key-hex .* '%k\{hex\}'`, refused.stderr)
+
+	succeeds(t, append(args, "--key-hex", succeeds(t, "cat", dead, "--format", "%k{hex}"))...)
+	require.Empty(t, keysIn(t, dead)+keysIn(t, other))
+}
+
 func TestEraseNamesTheWayToARegistryElsewhere(t *testing.T) {
 	registry := topicWithKeys(t, t.TempDir(), "_schemas")
 	appends(t, schemaLine(1, `"string"`), registry, "--input", "json")

@@ -1,6 +1,7 @@
 package edit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -30,6 +31,7 @@ type keyDecoder struct {
 	target  logdir.Target
 	decoder *decoding.Decoder
 	byText  map[string][]keyForm
+	inHex   map[string]bool // the keys of --key-hex
 	known   map[string]bool // the stored keys of the topic that have matched
 	// hasKeys and hasSchema say what the records so far had.
 	hasKeys, hasSchema bool
@@ -44,9 +46,11 @@ func (o *eraseOptions) decodeKeys(ctx context.Context, s *logdir.Selection) erro
 	if err != nil {
 		return err
 	}
-	byText := map[string][]keyForm{}
+	byText, inHex := map[string][]keyForm{}, map[string]bool{}
 	for _, f := range o.forms {
-		if !f.key.isHex {
+		if f.key.isHex {
+			inHex[string(f.stored)] = true
+		} else {
 			byText[string(f.stored)] = append(byText[string(f.stored)], f)
 		}
 	}
@@ -72,7 +76,7 @@ func (o *eraseOptions) decodeKeys(ctx context.Context, s *logdir.Selection) erro
 		if known[scopeOf(t)] == nil {
 			known[scopeOf(t)] = map[string]bool{}
 		}
-		d := keyDecoder{eraseOptions: o, target: t, decoder: source.Decoder(t.Topic), byText: byText, known: known[scopeOf(t)]}
+		d := keyDecoder{eraseOptions: o, target: t, decoder: source.Decoder(t.Topic), byText: byText, inHex: inHex, known: known[scopeOf(t)]}
 		err := d.search(ctx)
 		o.undecoded.AddIf(!d.hasSchema && o.seemsToHaveSchema(ctx, t), scopeOf(t)) // they may belong to another registry
 		return o.judge(t, err)
@@ -128,7 +132,8 @@ func (d *keyDecoder) searchLog(ctx context.Context, log *seglog.Log, from, to in
 		}
 		if err := d.match(&r); err != nil {
 			return app.Hint(fmt.Errorf("%w: the key at offset %d of %s cannot be compared: %w", seglog.ErrEraseRefused, r.Offset, d.target.Name(), err),
-				"--registry URL; or --registry none, to compare only the stored bytes")
+				"--registry URL; or, if it is a key to erase, add its bytes with --key-hex (cat prints them with --format '%k{hex}'); "+
+					"or --registry none, with which --key matches no key with a schema, in any topic")
 		}
 		if r.Offset%1024 == 0 {
 			progress.Update(int64(float64(size)*float64(r.Offset-from)/float64(to-from)), size)
@@ -197,6 +202,7 @@ func (d *keyDecoder) match(r *record.Record) error {
 		for _, f := range d.formsOf(decoded) {
 			if !matched[f.key] {
 				matched[f.key] = true
+				f.key.isJSONString = f.key.isJSONString || (decoded[0] == '"' && bytes.Equal(f.stored, decoded))
 				f.stored = append([]byte{}, r.Key...)
 				d.decoded[scopeOf(d.target)] = append(d.decoded[scopeOf(d.target)], f)
 			}
@@ -204,6 +210,9 @@ func (d *keyDecoder) match(r *record.Record) error {
 	}
 	if len(matched) > 0 {
 		d.known[string(r.Key)] = true
+		return nil
+	}
+	if d.inHex[string(r.Key)] { // it is erased, whatever it means
 		return nil
 	}
 	return part.Unsearched(func(guess []byte) bool { return len(d.formsOf(guess)) > 0 })

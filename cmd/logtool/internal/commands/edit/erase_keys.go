@@ -28,6 +28,8 @@ type givenKey struct {
 	isHex   bool
 	records [readings]int64 // found so far
 	part    string          // a part of the line that records have as their key
+	// isJSONString is true if the key is in quotes, and matches a string with a schema for that reason.
+	isJSONString bool
 }
 
 // A reading is one way to understand a line of a list. An erasure cannot be undone, so the records decide between
@@ -276,7 +278,11 @@ func (o *eraseOptions) checkReadings() error {
 		case f.reading == cleaned && k.records[cleaned] > 0 && k.records[asGiven] > 0:
 			return app.Hint(app.UsageErrorf("%s is ambiguous, because there are records with the key %s and with the key %s", k.where, k.quoted(), other),
 				"correct the line, or give that key with --key")
-		case f.reading == asPart && k.records[asPart] > 0 && f.part == k.part && k.total() == 0:
+		case f.reading != asPart || k.records[asPart] == 0 || f.part != k.part:
+		case k.isJSONString:
+			return app.Hint(app.UsageErrorf("%s is in quotes, so it matches keys with a schema, but not the records with the plain key %s", k.where, other),
+				"a list without quotes, which matches both; to erase only the keys with a schema, give the line with --key")
+		case k.total() == 0:
 			return app.Hint(app.UsageErrorf("%s is %s, which no record has as its key, but some have %s", k.where, k.quoted(), other),
 				"a list with only a key on each line, without quotes or other columns; if the whole line is the key, give it with --key")
 		}
