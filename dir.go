@@ -40,7 +40,7 @@ import (
 //
 //   - Get a log: [Dir.EnsurePartition], [Dir.Partition], [Dir.CreatePartition], [Dir.Load].
 //   - Change many partitions at once: [Dir.CreatePartitions], [Dir.DeletePartitions].
-//   - List: [Dir.Topics], [Dir.Partitions], [Dir.Leftovers], [Dir.Refresh].
+//   - List: [Dir.Topics], [Dir.Partitions], [Dir.PartitionCounts], [Dir.Leftovers], [Dir.Refresh].
 //   - Read settings: [Dir.TopicOptions], [Dir.TopicProperties], [Dir.TopicSettings].
 //   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
 //     [Dir.UpdateTopicSettings] and [Dir.StoreTopicSettings] permanently.

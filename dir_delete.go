@@ -123,6 +123,9 @@ func (d *Dir) deleteLost(topic string, numbers []int32) error {
 		undo(numbers)
 		return err
 	}
+	d.mu.Lock()
+	d.mu.revision++ // PartitionCounts may have changed
+	d.mu.Unlock()
 	d.report(forgetOffsets, d.deletions.Deleted(topic, numbers))
 	return d.forget(parts)
 }

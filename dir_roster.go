@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -30,6 +31,23 @@ func OfflinePartitions(dir string, fsys FS) (map[string]error, error) {
 // LostPartitions returns the sorted numbers of a topic's partitions that Partitions omits because their directories
 // are absent, although nobody has deleted them. DeletePartitions accepts them.
 func (d *Dir) LostPartitions(topic string) (lost []int32) { return d.roster.Lost(topic) }
+
+// PartitionCounts returns the number of partitions of each topic in [Dir.Topics]: its highest partition number plus one.
+// That includes the topic's [Dir.LostPartitions], so that [PartitionFor] moves no key while a directory is absent.
+func (d *Dir) PartitionCounts() map[string]int32 {
+	counts, ids := map[string]int32{}, map[string][16]byte{}
+	for _, p := range d.all() {
+		counts[p.topic] = p.partition + 1
+		ids[p.topic] = cmp.Or(ids[p.topic], p.readTopicID())
+	}
+	d.roster.EachLost(func(lost roster.Name, topicID [16]byte) {
+		// With another id, the partition belongs to an earlier topic of this name.
+		if id, present := ids[lost.Topic]; present && id == topicID {
+			counts[lost.Topic] = max(counts[lost.Topic], lost.N+1)
+		}
+	})
+	return counts
+}
 
 // loadRoster compares the listed directory with seglog.partitions and with the remote store.
 func (d *Dir) loadRoster() error {

@@ -39,6 +39,15 @@ func (r *Roster) Lost(topic string) (numbers []int32) {
 	return numbers
 }
 
+// EachLost calls visit for each partition that the list has as lost, with the topic id that it had.
+func (r *Roster) EachLost(visit func(name Name, topicID [16]byte)) {
+	for _, name := range r.list.Names(partitionlist.Lost) {
+		if p, isPartition := parse(name); isPartition {
+			visit(p, r.Get(p).TopicID)
+		}
+	}
+}
+
 // LostTopicID returns the id that the lost partitions of a topic had, or zero.
 func (r *Roster) LostTopicID(topic string) (id [16]byte) {
 	for _, n := range r.Lost(topic) {

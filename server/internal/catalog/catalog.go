@@ -20,7 +20,8 @@ type Topic struct {
 	ID         [16]byte
 	Partitions int32
 
-	serial  int64        // of its last partition
+	last    int32        // the highest partition that the Dir has; later ones are lost
+	serial  int64        // of that partition
 	checked atomic.Int64 // 1 + a revision of the Dir that had this topic; 0: none is known
 }
 
@@ -77,13 +78,14 @@ func (c *Catalog) WithID(id [16]byte) *Topic {
 	return c.scan().withID(id)
 }
 
-// current reports whether the Dir has t as it is. It looks once for each revision.
+// current reports whether the Dir has t as it is. It looks once for each revision. It is false for a topic whose last
+// partitions are lost, because only a scan notices their deletion.
 func (c *Catalog) current(t *Topic) bool {
 	revision := c.dir.Revision() + 1
 	if t.checked.Load() == revision {
 		return true
 	}
-	if c.serial(t.Name, t.Partitions-1) != t.serial || c.serial(t.Name, t.Partitions) != 0 {
+	if t.last+1 < t.Partitions || c.serial(t.Name, t.last) != t.serial || c.serial(t.Name, t.Partitions) != 0 {
 		return false
 	}
 	t.checked.Store(revision)
@@ -121,7 +123,16 @@ func (c *Catalog) list() (topics []*Topic) {
 			t = &Topic{Name: p.Topic}
 			topics = append(topics, t)
 		}
-		t.ID, t.Partitions, t.serial = cmp.Or(t.ID, in.TopicID), p.Partition+1, in.Serial
+		t.ID, t.last, t.serial = cmp.Or(t.ID, in.TopicID), p.Partition, in.Serial
+	}
+	// Clients must see a lost partition as offline. Otherwise producers move keys, and consumers do not notice the loss.
+	counts := c.dir.PartitionCounts()
+	for _, t := range topics {
+		t.Partitions = t.last + 1
+		// A partition that was added since the listing is left to the next scan.
+		if count := counts[t.Name]; count > t.Partitions && count <= MaxPartitions && c.isLost(t.Name, count-1) {
+			t.Partitions = count
+		}
 	}
 	return topics
 }
@@ -163,13 +174,13 @@ func (c *Catalog) Log(t *Topic, n int32) (*seglog.Log, error) {
 		return log, nil
 	}
 	if err != nil && c.Unused(t, n) {
-		id := c.dir.Incarnation(t.Name, t.Partitions-1).TopicID
+		id := c.dir.Incarnation(t.Name, t.last).TopicID
 		log, err = c.dir.CreatePartition(t.Name, n, &seglog.CreateOptions{TopicID: id})
 		if errors.Is(err, seglog.ErrPartitionExists) {
 			return c.dir.Partition(t.Name, n)
 		}
 	}
-	if c.serial(t.Name, t.Partitions-1) != t.serial {
+	if c.serial(t.Name, t.last) != t.serial {
 		return nil, seglog.ErrNoPartition // the log may belong to a new topic of this name
 	}
 	return log, err
@@ -177,11 +188,12 @@ func (c *Catalog) Log(t *Topic, n int32) (*seglog.Log, error) {
 
 // Unused reports a partition of an internal topic that its coordinator has not yet made.
 func (c *Catalog) Unused(t *Topic, n int32) bool {
-	if !Internal(t.Name) || c.serial(t.Name, n) != 0 {
-		return false
-	}
-	_, err := c.dir.Partition(t.Name, n)
-	return !errors.Is(err, partitionlist.ErrLost)
+	return Internal(t.Name) && c.serial(t.Name, n) == 0 && !c.isLost(t.Name, n)
+}
+
+func (c *Catalog) isLost(topic string, n int32) bool {
+	_, err := c.dir.Partition(topic, n)
+	return errors.Is(err, partitionlist.ErrLost)
 }
 
 // Internal reports whether only a coordinator may write to the topic.

@@ -48,7 +48,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	if err := c.mark(serverfile.Unfinished{Topic: name}); err != nil {
 		return nil, err
 	}
-	t := &Topic{Name: name, ID: NewID(), Partitions: partitions}
+	t := &Topic{Name: name, ID: NewID(), Partitions: partitions, last: partitions - 1}
 	err := c.store(name, settings)
 	if err == nil {
 		err = c.dir.CreatePartitions(name, numbersBelow(partitions), &seglog.CreateOptions{TopicID: t.ID})
@@ -59,7 +59,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	if err != nil {
 		return nil, errors.Join(err, c.removeUnfinished())
 	}
-	t.serial = c.serial(name, partitions-1)
+	t.serial = c.serial(name, t.last)
 	c.show(t, began)
 	return t, nil
 }
