@@ -235,7 +235,8 @@ func (s *Segment) timeRange(offset int64) (from index.Entry, until int64) {
 		lastBatch = 512     // room for a small batch at the next entry
 		leastRead = 4 << 10 // batches with the same timestamp may fill several tiny intervals
 	)
-	if entry == p.to && p.next-p.to.Position > 2*s.opts.IndexIntervalBytes { // the batch at the next entry is probably large too
+	// An interval exceeds IndexIntervalBytes by less than a batch. So the batch at the next entry probably needs more room.
+	if entry == p.to && p.next-p.to.Position > s.opts.IndexIntervalBytes+lastBatch {
 		p.next = s.spanAround(offset+1, size).next
 	}
 	if until := max(p.next+lastBatch, entry.Position+leastRead); until-entry.Position < scanChunk {
