@@ -29,23 +29,28 @@ func OfflinePartitions(dir string, fsys FS) (map[string]error, error) {
 }
 
 // LostPartitions returns the sorted numbers of a topic's partitions that Partitions omits because their directories
-// are absent, although nobody has deleted them. DeletePartitions accepts them.
+// are absent, although nobody has deleted them. DeletePartitions accepts them. A read-only Dir knows of none.
 func (d *Dir) LostPartitions(topic string) (lost []int32) { return d.roster.Lost(topic) }
 
 // PartitionCounts returns the number of partitions of each topic in [Dir.Topics]: its highest partition number plus one.
-// That includes the topic's [Dir.LostPartitions], so that [PartitionFor] moves no key while a directory is absent.
+// That includes the topic's [Dir.LostPartitions], so that [PartitionFor] moves no key while a directory is absent. It
+// leaves out one that follows a gap in the numbers, such as a copy named "orders-2024" that was moved away.
 func (d *Dir) PartitionCounts() map[string]int32 {
 	counts, ids := map[string]int32{}, map[string][16]byte{}
 	for _, p := range d.all() {
 		counts[p.topic] = p.partition + 1
 		ids[p.topic] = cmp.Or(ids[p.topic], p.readTopicID())
 	}
-	d.roster.EachLost(func(lost roster.Name, topicID [16]byte) {
-		// With another id, the partition belongs to an earlier topic of this name.
-		if id, present := ids[lost.Topic]; present && id == topicID {
-			counts[lost.Topic] = max(counts[lost.Topic], lost.N+1)
+	for _, lost := range d.roster.AllLost() {
+		id, present := ids[lost.Topic]
+		if !present || id != d.roster.Get(lost).TopicID { // it belongs to an earlier topic of this name
+			continue
 		}
-	})
+		// An internal topic gets its partitions when they are first used, so it has gaps.
+		if count := counts[lost.Topic]; lost.N == count || (lost.N > count && brokermeta.IsInternal(lost.Topic)) {
+			counts[lost.Topic] = lost.N + 1
+		}
+	}
 	return counts
 }
 

@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -63,4 +65,27 @@ func TestTheLostPartitionsOfAnEarlierTopicDoNotCount(t *testing.T) {
 	_, c, _ = startWithout(t, "t-*")
 	is(t, 0, ask(c, createRequest("t", 1, 1)).Topics[0].ErrorCode)
 	is(t, []int32{1}, c.leaders())
+}
+
+func TestACopyThatWasMovedAwayAddsNoPartitions(t *testing.T) {
+	b, _ := start(t)
+	data := b.Dir().Path()
+	b.Shutdown()
+	require.NoError(t, os.CopyFS(filepath.Join(data, "t-2024"), os.DirFS(filepath.Join(data, "t-1"))))
+	b.StartAgain()
+	b.Shutdown()
+	moveAll(t, data, t.TempDir(), "t-2024")
+	b.StartAgain()
+	is(t, []int32{2024}, b.Dir().LostPartitions("t"))
+	is(t, []int32{1, 1}, dial(t, b.Addr()).leaders())
+}
+
+func TestAnInternalTopicKeepsItsLostLastPartition(t *testing.T) {
+	b, c := start(t)
+	is(t, 0, c.commit(0))
+	data := b.Dir().Path()
+	b.Shutdown()
+	moveAll(t, data, t.TempDir(), "__consumer_offsets-49")
+	b.StartAgain()
+	require.Len(t, dial(t, b.Addr()).topic("__consumer_offsets").Partitions, 50)
 }

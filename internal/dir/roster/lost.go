@@ -17,15 +17,25 @@ func (r *Roster) IsLost(name Name) bool { return r.Get(name).State == partitionl
 // RecordLost lists partitions as lost.
 func (r *Roster) RecordLost(names []string) error { return r.recordAs(partitionlist.Lost, names) }
 
-// ListedAsLost returns the sorted numbers of a topic's partitions that the list has as lost. That includes those that
-// are being created again.
-func (r *Roster) ListedAsLost(topic string) (numbers []int32) {
+// AllLost returns the partitions that the list has as lost, by rising number. That includes those that are being
+// created again.
+func (r *Roster) AllLost() (lost []Name) {
 	for _, name := range r.list.Names(partitionlist.Lost) {
-		if p, _ := parse(name); p.Topic == topic {
+		if p, isPartition := parse(name); isPartition {
+			lost = append(lost, p)
+		}
+	}
+	slices.SortStableFunc(lost, func(a, b Name) int { return cmp.Compare(a.N, b.N) })
+	return lost
+}
+
+// ListedAsLost returns the numbers of a topic's partitions in AllLost.
+func (r *Roster) ListedAsLost(topic string) (numbers []int32) {
+	for _, p := range r.AllLost() {
+		if p.Topic == topic {
 			numbers = append(numbers, p.N)
 		}
 	}
-	slices.Sort(numbers)
 	return numbers
 }
 
@@ -37,15 +47,6 @@ func (r *Roster) Lost(topic string) (numbers []int32) {
 		}
 	}
 	return numbers
-}
-
-// EachLost calls visit for each partition that the list has as lost, with the topic id that it had.
-func (r *Roster) EachLost(visit func(name Name, topicID [16]byte)) {
-	for _, name := range r.list.Names(partitionlist.Lost) {
-		if p, isPartition := parse(name); isPartition {
-			visit(p, r.Get(p).TopicID)
-		}
-	}
 }
 
 // LostTopicID returns the id that the lost partitions of a topic had, or zero.
