@@ -44,6 +44,9 @@ type BackupResult struct {
 	// Recreated names the logs that were created again since the last backup. Only earlier restore points have the
 	// records of the old log. A restore does not set Recreated.
 	Recreated []string
+	// Damaged names the logs that were backed up for the first time, with damage in their last segment. A restore that
+	// includes one fails. Repair the log, and back up again. A restore does not set Damaged.
+	Damaged []string
 	// CleanupRefused, if not empty, is the store's reason for refusing to delete objects that no point
 	// needs. The backup is complete.
 	CleanupRefused string
@@ -148,6 +151,7 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 	res := backupResult(s, w.Uploaded())
 	res.Incomplete = slices.Sorted(slices.Values(w.Incomplete))
 	res.Recreated = slices.Sorted(slices.Values(w.Recreated))
+	res.Damaged = slices.Sorted(slices.Values(w.Damaged))
 	if source, ok := live.(*shipment.DirSource); ok {
 		absent := maps.Clone(res.Logs)
 		for p := range source.Shipped() {

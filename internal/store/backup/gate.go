@@ -62,6 +62,9 @@ func (s *shipment) gate() error {
 		stored := s.state.Folders[captured.Path]
 		if s.Refused == nil {
 			s.noteExceptions(stored, captured)
+			if err := s.noteDamage(stored, captured, s.items[i]); err != nil {
+				return err
+			}
 		}
 		if captured.Grown || captured.Log == nil || stored == nil || stored.Log == nil || s.state.Claim.Earlier {
 			continue
@@ -74,7 +77,7 @@ func (s *shipment) gate() error {
 		var err error
 		refusal.Offsets, err = s.firstLoss(stored, captured, s.items[i])
 		if err == nil && refusal.Offsets == (manifest.Range{}) {
-			refusal.Damage, err = s.firstDamage(stored, s.items[i])
+			refusal.Damage, err = s.firstDamage(stored.Log.End, captured.Log.End, s.items[i])
 		}
 		if err != nil {
 			return err
@@ -138,14 +141,14 @@ func (s *shipment) firstLoss(stored *Folder, captured *FolderCapture, items []*i
 
 // firstDamage checks the batches that a writer finds at its start and is about to upload, if they replace stored
 // ones or belong to the last segment. A restore would end the log at damage in that segment.
-func (s *shipment) firstDamage(stored *Folder, items []*item) (found *segment.CorruptionError, err error) {
+func (s *shipment) firstDamage(storedEnd, end int64, items []*item) (found *segment.CorruptionError, err error) {
 	for _, it := range items {
 		name, _ := layout.ParseFile(it.Name)
-		if s.local[it.folder.Path] != nil || name.Kind != layout.Log || it.remaining() == 0 || it.Sealed && name.Base >= stored.Log.End {
+		if s.local[it.folder.Path] != nil || name.Kind != layout.Log || it.remaining() == 0 || (it.Sealed && name.Base >= storedEnd) {
 			continue
 		}
 		if err = it.open(); err == nil {
-			err = tier.EachBatch(it.file, name.Base, segment.Unbounded.Upper, it.Size, func(_ record.Batch, _ int64, damage *segment.CorruptionError) error {
+			err = tier.EachBatch(it.file, name.Base, end, it.Size, func(_ record.Batch, _ int64, damage *segment.CorruptionError) error {
 				if damage != nil && found == nil && damage.Position+damage.Length > it.stored.Size {
 					found = damage
 				}

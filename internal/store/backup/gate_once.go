@@ -17,6 +17,8 @@ import (
 type Exceptions struct {
 	// Incomplete logs have lost records. Recreated logs have taken the place of another log of their name.
 	Incomplete, Recreated []string
+	// Damaged logs are new in the store, and have damage in their last segment.
+	Damaged []string
 	// Refusal says why logs were left out, or is nil.
 	Refusal error
 }
@@ -35,6 +37,19 @@ func (s *shipment) noteExceptions(stored *Folder, captured *FolderCapture) {
 	} else {
 		keepFirstSegments(stored, captured)
 	}
+}
+
+// noteDamage checks the last segment of a log that the store has no copy of. The backup takes it all the same, because
+// an operator may want a copy before a repair.
+func (s *shipment) noteDamage(stored *Folder, captured *FolderCapture, items []*item) error {
+	if captured.Log == nil || (stored != nil && stored.Log != nil) {
+		return nil
+	}
+	damage, err := s.firstDamage(0, captured.Log.End, items)
+	if damage != nil {
+		s.Damaged = append(s.Damaged, filepath.Base(s.nameOf(captured.Path)))
+	}
+	return err
 }
 
 // keepFirstSegments makes the point keep the stored segments that the log lacks at its start, as after they were

@@ -108,6 +108,10 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 			o.app.Warnf("created again since the last backup: %s; only earlier points have their old records",
 				app.Visible(strings.Join(res.Recreated, ", ")))
 		}
+		if len(res.Damaged) > 0 {
+			o.app.Warnf("damaged in the last segment: %s; a restore that includes such a partition fails, so repair it and back up again",
+				app.Visible(strings.Join(res.Damaged, ", ")))
+		}
 		return o.print(dir, store, res)
 	case ctx.Err() != nil:
 		o.app.Notef("the backup was interrupted; run the same command again to continue it")
@@ -177,6 +181,9 @@ func (o *backupOptions) print(dir string, store remote.Store, res seglog.BackupR
 		}
 		if len(res.Recreated) > 0 {
 			obj.Value("recreated", res.Recreated)
+		}
+		if len(res.Damaged) > 0 {
+			obj.Value("damaged", res.Damaged)
 		}
 		return out.Emit(obj.Int("partitions", int64(len(res.Logs))).Int("bytes", res.Bytes).Int("copied_bytes", res.Copied))
 	}
