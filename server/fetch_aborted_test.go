@@ -44,7 +44,7 @@ func TestAClientThatDoesNotSortAbortedTransactionsGetsOnlyTheCommittedRecords(t 
 		random := rand.New(rand.NewPCG(seed, 0))
 		b, c := start(t)
 		log := logOf(t, b.Dir())
-		value := []byte([]string{"small", large}[seed%2]) // a large response is sent from the file
+		value := make([]byte, 4096) // the responses from low offsets are large enough for sendfile
 		const producers = 3
 		var sequences [producers]int32
 		var open [producers][]int64
