@@ -35,6 +35,9 @@ type faultHistory struct {
 	trace  []string
 
 	undecided bool // a removal has failed since the open, so the disk may have a later log start
+
+	unrecorded int64 // the offset of the latest removal that a full disk has refused to record, or 0
+	refusal    error // of the last open
 }
 
 // In any history, durable records survive, no unwritten record appears, and no file is leaked. Calls may
@@ -220,7 +223,7 @@ func (h *faultHistory) open() bool {
 	}
 	l, err := seglog.Open("log", h.opts)
 	h.remote.Settle()
-	h.log, h.undecided = l, false
+	h.log, h.undecided, h.refusal = l, false, err
 	if err != nil {
 		h.tracef("open: %v", err)
 		h.requireClosed()
@@ -233,7 +236,9 @@ func (h *faultHistory) open() bool {
 // mustOpen opens the log. If an injected fault prevents that, it clears the faults and retries.
 func (h *faultHistory) mustOpen() {
 	for !h.open() {
-		h.require(h.faulty, "the log does not open")
+		if !h.faulty {
+			h.acceptUnrecordedRemoval()
+		}
 		h.heal()
 	}
 	// After a removal that a full disk did not record, the open fetches only the part that was shipped. The
@@ -242,6 +247,21 @@ func (h *faultHistory) mustOpen() {
 		h.heal()
 		require.NoError(h.t, h.log.DeleteBefore(st.Recovery.Missing[len(st.Recovery.Missing)-1].Next))
 	}
+}
+
+// acceptUnrecordedRemoval repairs a tiered log that does not open after a removal that a full disk did not record. The
+// open has fetched the shipped segments again, so the others are a hole, which it cannot tell from a loss.
+func (h *faultHistory) acceptUnrecordedRemoval() {
+	var hole *seglog.CorruptionError
+	isHole := h.remote != nil && errors.As(h.refusal, &hole) && hole.LastOffset >= 0
+	h.require(isHole && hole.LastOffset < h.unrecorded, "the log does not open")
+	h.unrecorded = 0
+	report, err := seglog.Repair(h.t.Context(), "log", seglog.RepairOptions{FS: h.disk.FS(), Apply: true})
+	require.NoError(h.t, err)
+	h.tracef("repaired %v", report.Gaps)
+	h.require(h.open(), "the repaired log does not open")
+	require.NoError(h.t, h.log.DeleteBefore(hole.LastOffset+1))
+	require.NoError(h.t, h.close())
 }
 
 func (h *faultHistory) requireClosed() {
@@ -316,6 +336,9 @@ func (h *faultHistory) step() {
 func (h *faultHistory) remove(what string, to int64, remove func() error) {
 	done := h.model.Deleting(to)
 	err := remove()
+	if errors.Is(err, seglog.ErrNoSpace) {
+		h.unrecorded = to
+	}
 	// On a failing disk retention may be unable to record its removal, which the store's copy then undoes.
 	unrecorded := what == "retain" && h.faulty && h.remote != nil
 	if err == nil && !unrecorded { // otherwise the next Open may still complete it
