@@ -3,7 +3,9 @@ package testkit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -28,7 +30,10 @@ var tornState = regexp.MustCompile(`write \S*seglog\.state\S* \S+: .* after \d+ 
 var removedTxnIndex = regexp.MustCompile(`sync (dir \S+|\S*\.txnindex): `)
 
 // RequireVerifyAgrees checks that Verify passes the log that a crash has left, unless Open refuses it or reports a
-// loss. It does not change the disk. A tiered log needs the options of its store.
+// loss. Verify reads only local files, so the open that counts is one that does not complete them from a store. An open
+// that does must report the loss too, or mend the damage and keep all intact batches.
+//
+// RequireVerifyAgrees does not change the disk. A tiered log needs the options of its store.
 func RequireVerifyAgrees(t testing.TB, disk *logtest.Disk, path, what string, change ...func(*seglog.Options)) {
 	t.Helper()
 	if tornState.MatchString(what) {
@@ -43,19 +48,41 @@ func RequireVerifyAgrees(t testing.TB, disk *logtest.Disk, path, what string, ch
 	if failed == nil && removedTxnIndex.MatchString(what) && !slices.ContainsFunc(report.Problems, otherDamage) {
 		return
 	}
-	opts := seglog.Options{FS: disk.Kill().FS(), SegmentIndexBytes: 4096}
+	what = fmt.Sprintf("%s: Verify of %s fails with %v %v", what, path, failed, report.Problems)
+	opts := seglog.Options{SegmentIndexBytes: 4096}
 	for _, f := range change {
 		f(&opts)
 	}
+	opened := disk.Kill()
+	end, lost := openAndClose(t, opened, path, opts, what)
+	if lost {
+		return
+	}
+	opts.Remote.NoShipping = true
+	_, lost = openAndClose(t, disk.Kill(), path, opts, what)
+	require.True(t, lost, "%s, but the log opens without a loss", what)
+
+	opts.ReadOnly = true // such a log includes the batches after the damage
+	intactEnd, _ := openAndClose(t, disk.Kill(), path, opts, what)
+	require.GreaterOrEqual(t, end, intactEnd, "%s, and the open drops batches without reporting a loss", what)
+	report, failed = seglog.Verify(context.Background(), path, seglog.VerifyOptions{FS: opened.FS(), Jobs: 1})
+	require.NoError(t, failed, what)
+	require.Zero(t, report.Damage, "%s, and the open neither reports nor mends %v", what, report.Problems)
+}
+
+// openAndClose returns the end of a log, and whether Open reports a loss. A log that Open refuses has a loss, and an
+// end above all offsets.
+func openAndClose(t testing.TB, disk *logtest.Disk, path string, opts seglog.Options, what string) (end int64, lost bool) {
+	t.Helper()
+	opts.FS = disk.FS()
 	l, err := seglog.Open(path, opts)
 	if err != nil {
 		require.ErrorIs(t, err, seglog.ErrCorrupt, what)
-		return
+		return math.MaxInt64, true
 	}
 	defer l.Close()
 	r := Stats(t, l).Recovery
-	lost := r.Rewound || len(r.Missing)+len(r.Damaged) > 0
-	require.True(t, lost, "%s: %s opens without a loss, but Verify fails: %v %v", what, path, failed, report.Problems)
+	return l.Offsets().End, r.Rewound || len(r.Missing)+len(r.Damaged) > 0
 }
 
 // RequireVerifyAgreesInDir is RequireVerifyAgrees for each partition of a log directory, whose own files must pass.
