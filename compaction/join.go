@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/record"
 )
 
@@ -175,7 +176,7 @@ func (j *joiner) build(r *run, codec record.Codec) []byte {
 			return nil
 		}
 		if len(rest) == len(r.bytes) {
-			o := optionsOf(b, &j.producer)
+			o := logfiles.BatchOptions(b, &j.producer)
 			o.Codec = codec
 			if codec == j.Codec {
 				o.Level = j.Level
@@ -185,7 +186,7 @@ func (j *joiner) build(r *run, codec record.Codec) []byte {
 			}
 			j.builder.Reset(o)
 		}
-		if copyRecords(&j.builder, &j.it, b, b.BaseOffset(), b.NextOffset()) != nil {
+		if logfiles.CopyRecords(&j.builder, &j.it, b, b.BaseOffset(), b.NextOffset()) != nil {
 			return nil
 		}
 		rest = rest[b.Size():]

@@ -3,6 +3,7 @@ package compaction
 import (
 	"slices"
 
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -196,7 +197,7 @@ func emptied(b record.Batch) record.BatchHeader {
 // rebuild encodes the kept records of b into a new batch with the same header fields as b, which ends
 // at the offset `last`. If `stamp` is set, the new batch gets a delete horizon.
 func (r *rewriter) rebuild(b record.Batch, stamp bool, last int64, o *outcome) error {
-	opts := optionsOf(b, new(record.Producer))
+	opts := logfiles.BatchOptions(b, new(record.Producer))
 	if stamp {
 		opts.DeleteHorizon, opts.HasDeleteHorizon = r.now+r.retention, true
 	}

@@ -1,6 +1,7 @@
 package refetch
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"math"
@@ -142,11 +143,17 @@ func (l *Log) noteFetched(base int64, r manifest.Range) {
 type run struct {
 	manifest.Range
 	Bytes
+	// kept, if not nil, is what a truncation has left of the next stored batch. It follows those bytes, and Range
+	// includes its offsets.
+	kept []byte
 }
+
+func (r run) size() int64 { return r.To - r.From + int64(len(r.kept)) }
 
 var errStop = errors.New("no more batches are needed")
 
-// runsOf finds the batches of s that lie within r. It returns those that it has found also after an error.
+// runsOf finds the batches of s that lie within r, and what a truncation at the end of r has kept of a batch. It
+// returns those that it has found also after an error.
 func (l *Log) runsOf(s source, base int64, r manifest.Range) (runs []run, err error) {
 	at, err := l.locate(base, run{Range: r})
 	if err != nil {
@@ -157,14 +164,17 @@ func (l *Log) runsOf(s source, base int64, r manifest.Range) (runs []run, err er
 		rest := io.NewSectionReader(l.Store.Open(l.Ctx, layout.LogName(s.First), s.File), start, s.Size-start)
 		file := vfs.ReadOnlyFile(layout.LogName(s.First), rest.Size(), time.Time{}, rest)
 		err = tier.EachBatch(file, s.First, segment.Unbounded.Upper, rest.Size(), func(b record.Batch, position int64, damage *segment.CorruptionError) error {
-			switch n, from := len(runs), start+position; {
-			case n == 0 && start > 0 && (damage != nil || b.BaseOffset() != r.First), damage == nil && b.NextOffset() > r.Next:
+			switch from := start + position; {
+			case len(runs) == 0 && start > 0 && (damage != nil || b.BaseOffset() != r.First):
 				return errStop
-			case damage != nil, b.BaseOffset() < r.First:
-			case n > 0 && runs[n-1].To == from:
-				runs[n-1].Next, runs[n-1].To = b.NextOffset(), from+int64(b.Size())
-			default:
-				runs = append(runs, run{manifest.Range{First: b.BaseOffset(), Next: b.NextOffset()}, Bytes{from, from + int64(b.Size())}})
+			case damage != nil:
+			case b.NextOffset() > r.Next:
+				if kept := l.keptOf(s, b, r); kept != nil {
+					runs = join(runs, run{manifest.Range{First: b.BaseOffset(), Next: r.Next}, Bytes{from, from}, kept})
+				}
+				return errStop
+			case b.BaseOffset() >= r.First:
+				runs = join(runs, run{manifest.Range{First: b.BaseOffset(), Next: b.NextOffset()}, Bytes{from, from + int64(b.Size())}, nil})
 			}
 			return nil
 		})
@@ -176,6 +186,29 @@ func (l *Log) runsOf(s source, base int64, r manifest.Range) (runs []run, err er
 		}
 	}
 	return runs, err
+}
+
+// join appends r, or extends the last run if r follows it in the stored file.
+func join(runs []run, r run) []run {
+	if n := len(runs); n > 0 && runs[n-1].To == r.From {
+		runs[n-1].Next, runs[n-1].To, runs[n-1].kept = r.Next, r.To, r.kept
+		return runs
+	}
+	return append(runs, r)
+}
+
+// keptOf splits the stored batch b as a truncation at the end of r has done. It returns nil if there was no such
+// truncation since s was stored, or if b does not begin in r or cannot be split.
+func (l *Log) keptOf(s source, b record.Batch, r manifest.Range) []byte {
+	truncated := slices.ContainsFunc(l.Files.Manifest().Ranges(manifest.Truncated), func(t manifest.Range) bool { return t.First == r.Next })
+	if !truncated || r.Next != s.valid || b.BaseOffset() < r.First {
+		return nil
+	}
+	kept, err := logfiles.SliceBatch(b, b.BaseOffset(), r.Next)
+	if err != nil {
+		return nil
+	}
+	return kept.Bytes()
 }
 
 // locate returns the bytes of a local segment that a run replaces. From is -1 if a local batch has offsets on
@@ -203,9 +236,9 @@ func (l *Log) locate(base int64, r run) (at Bytes, err error) {
 		return nil
 	})
 	if torn { // keep the damage after the run, which may hide further records
-		at.To = min(at.To, at.From+r.To-r.From)
+		at.To = min(at.To, at.From+r.size())
 	}
-	if straddled && r.To > 0 {
+	if straddled && r.size() > 0 {
 		at.From = -1
 	}
 	if errors.Is(err, errStop) {
@@ -230,8 +263,9 @@ func (l *Log) splice(s source, base int64, r run, why cause) error {
 	if !l.DryRun {
 		err = l.replace(name, info.ModTime().UnixNano(), func(to io.WriterAt) error {
 			defer closeLocal() // some file systems of Windows cannot replace an open file
-			return errors.Join(copyRange(to, 0, local, 0, at.From), copyRange(to, at.From+length, local, at.To, rest),
-				copyRange(to, at.From, l.Store.Open(l.Ctx, name, s.File), r.From, length))
+			return errors.Join(copyRange(to, 0, local, 0, at.From), copyRange(to, at.From+r.size(), local, at.To, rest),
+				copyRange(to, at.From, l.Store.Open(l.Ctx, name, s.File), r.From, length),
+				copyRange(to, at.From+length, bytes.NewReader(r.kept), 0, int64(len(r.kept))))
 		}, func(next vfs.File) error { return l.prepare(s, base, next, at, why) })
 	}
 	if err == nil {
