@@ -10,9 +10,10 @@ import (
 )
 
 func TestFullPositionCacheSwitchesToGroupedEntries(t *testing.T) {
+	needsMappings(t)
 	const batches, batch = 100, 100
 	s := cachedSegment(t, newPlaces(batches*200), batches*batch, batch) // an entry for each record takes about 500 bytes a batch
-	require.NoError(t, s.Seal())                                        // Windows cannot map an active segment
+	require.NoError(t, s.Seal())
 	require.NoError(t, s.Trim())
 	for range 2 {
 		for offset := int64(0); offset < batches*batch; offset += batch {

@@ -69,6 +69,7 @@ func timeAt(t *testing.T, s *Segment, timestamp, start int64) (TimestampOffset, 
 }
 
 func TestCachedTimeLookupFindsFirstMatchingRecord(t *testing.T) {
+	needsMappings(t)
 	s := timedSegment(t, 30, func(offset int64) int64 { return 1000 + offset/3*3 }, -1, 0)
 	found := 0
 	for timestamp := int64(990); timestamp < 1300; timestamp++ {

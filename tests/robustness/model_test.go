@@ -664,6 +664,14 @@ func (m *model) Read(t *rapid.T) {
 	res, err := m.log.Read(from, limit, &seglog.ReadOptions{HardLimit: hard})
 	require.NoError(t, err)
 	i := slices.IndexFunc(m.batches, func(b modelBatch) bool { return b.last >= from })
+	if i < 0 && from < m.end && res.Needed == 0 { // the log ends in a gap, which a reader passes with an empty batch
+		b, err := record.Parse(res.Batches)
+		require.NoError(t, err)
+		require.NoError(t, b.Check())
+		require.Equal(t, []int64{0, m.end, m.end}, []int64{int64(b.Count()), b.NextOffset(), res.NextOffset})
+		require.Len(t, res.Batches, b.Size())
+		return
+	}
 	next, n := from, 0
 	for rest := res.Batches; len(rest) > 0; n++ {
 		b, err := record.Parse(rest)
