@@ -88,7 +88,7 @@ func SnapshotsOf(t TB, dir string) []int64 {
 
 // ReadCommitted returns the offsets that a read_committed Kafka consumer would see. Like the consumer,
 // it reads whole batches and filters them with the list of aborted transactions (Fetcher.java,
-// CompletedFetch.java).
+// CompletedFetch.java). It takes the offsets from the records, because a batch may span offsets that have none.
 func ReadCommitted(t TB, l *seglog.Log, from int64) []int64 {
 	t.Helper()
 	offsets := []int64{}
@@ -100,10 +100,11 @@ func ReadCommitted(t TB, l *seglog.Log, from int64) []int64 {
 		}
 		aborted := slices.SortedFunc(slices.Values(res.Aborted), func(a, b seglog.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 		leaveOut := map[int64]bool{}
+		var position int64
 		for rest := res.Batches; len(rest) > 0; {
 			b, err := record.Parse(rest)
 			require.NoError(t, err)
-			rest = rest[b.Size():]
+			rest, position = rest[b.Size():], b.NextOffset()
 			for len(aborted) > 0 && aborted[0].FirstOffset <= b.LastOffset() {
 				leaveOut[aborted[0].ProducerID] = true
 				aborted = aborted[1:]
@@ -120,8 +121,14 @@ func ReadCommitted(t TB, l *seglog.Log, from int64) []int64 {
 			if b.IsTransactional() && leaveOut[b.ProducerID()] {
 				continue
 			}
-			offsets = append(offsets, Span(max(from, b.BaseOffset()), b.LastOffset())...)
+			for r, err := range b.Records(new(record.Iterator)) {
+				require.NoError(t, err)
+				if r.Offset >= from {
+					offsets = append(offsets, r.Offset)
+				}
+			}
 		}
+		require.Equal(t, position, res.NextOffset, "a consumer continues after the last batch")
 		require.Greater(t, res.NextOffset, next)
 		next = res.NextOffset
 	}
