@@ -127,7 +127,7 @@ type producersModel struct {
 	timestamps        map[int64]int64 // each producer's last timestamp at the last state reload
 	start, end, first int64
 	firsts            []int64 // every base offset that the first segment has had
-	local             int64   // where the local segments began at the last check, if others were offloaded
+	local             int64   // where the local segments began at the last check or stop, if others were offloaded
 	watermark         int64
 	uncertain         bool // it is unknown which completed transactions wait for the high watermark
 	epochs            []pEpoch
@@ -634,6 +634,7 @@ func (m *producersModel) Reopen(t *rapid.T) {
 		testkit.WaitForRecoveryPoint(t, m.log, slices.Max(testkit.Bases(t, m.log)))
 		m.remote.Disconnect()
 		m.remote.Settle()
+		m.noteOffloaded()
 		testkit.CopyDir(t, m.dir, next)
 		if err := m.log.Close(); m.remote == nil || !errors.Is(err, seglog.ErrNotShipped) {
 			require.NoError(t, err)
@@ -642,6 +643,7 @@ func (m *producersModel) Reopen(t *rapid.T) {
 		m.dir = next
 	} else {
 		require.NoError(t, m.log.Close())
+		m.noteOffloaded() // a close may offload segments
 	}
 	lost := m.lose(t)
 	m.open(t)
@@ -788,12 +790,16 @@ func (m *producersModel) stable() (strict, loose int64) {
 	return max(strict, min(m.start, m.watermark)), max(loose, min(m.start, m.watermark))
 }
 
-// Check verifies the invariants after every step.
-func (m *producersModel) Check(t *rapid.T) {
-	m.remote.Settle()
+func (m *producersModel) noteOffloaded() {
 	if m.local = 0; m.log.Tiers().OffloadedSegments > 0 {
 		m.local = m.log.Tiers().LocalStart
 	}
+}
+
+// Check verifies the invariants after every step.
+func (m *producersModel) Check(t *rapid.T) {
+	m.remote.Settle()
+	m.noteOffloaded()
 	at := m.log.Offsets()
 	require.Equal(t, m.start, at.Start)
 	require.Equal(t, m.end, at.End)
