@@ -15,16 +15,26 @@ import (
 
 // fetchEpochs gives an older log, which ends at the offset `end`, the leader epochs of the copy. The fetched batches
 // are not enough: an open after a clean stop does not read them, and clients also know epochs without records.
+// A log whose checkpoint is lost or damaged counts as older, because its local batches lack the offloaded epochs.
 func (l *Log) fetchEpochs(end int64) error {
-	if l.Copy == nil || l.DryRun || end > l.Copy.Log.End || l.validBelow() < math.MaxInt64 {
+	if l.Copy == nil || end > l.Copy.Log.End || l.validBelow() < math.MaxInt64 {
 		return nil
 	}
 	f, theirs, path := l.Files, l.Copy.Log, l.path(layout.LeaderEpochCheckpointName)
 	local, err := leaderepoch.ReadFile(f.FS, path)
-	if (err != nil && !errors.Is(err, fs.ErrNotExist)) || !l.hasOlderEpochs(local) {
+	damaged := errors.Is(err, checkpoint.ErrCorrupt)
+	if (err != nil && !damaged && !errors.Is(err, fs.ErrNotExist)) || (l.DryRun && !damaged) || !l.hasOlderEpochs(local) {
 		return nil // the open handles a file that cannot be read
 	}
 	epochs, err := l.storedEpochs(local)
+	if damaged {
+		if err != nil {
+			return nil // the open then takes the epochs from the batches
+		}
+		if err := l.vacate(layout.LeaderEpochCheckpointName); err != nil || l.DryRun {
+			return err
+		}
+	}
 	switch {
 	case err == nil:
 		err = vfs.WriteFileAtomic(f.FS, path, leaderepoch.Append(nil, epochs.Entries()))
@@ -38,6 +48,22 @@ func (l *Log) fetchEpochs(end int64) error {
 	}
 	if vfs.IsNoSpace(err) && end == theirs.End {
 		return nil
+	}
+	return err
+}
+
+// vacate renames a damaged file that is about to be fetched to a .cut file, and reports both names.
+func (l *Log) vacate(name string) error {
+	l.Names = append(l.Names, name)
+	if l.DryRun {
+		return nil
+	}
+	free, err := l.Files.FreeName(name)
+	if err == nil {
+		err = l.Files.FS.Rename(l.path(name), l.path(free))
+	}
+	if err == nil {
+		l.Saved = append(l.Saved, free)
 	}
 	return err
 }
