@@ -112,8 +112,8 @@ func TestAReaderLosesNoOtherRecordWhenAnErasureEmptiesItsFiles(t *testing.T) {
 		l := testkit.OpenLog(t, t.TempDir(), opts)
 		victims := fillSegments(t, l, valueBytes)
 		linked := filepath.Join(t.TempDir(), "linked")
-		require.NoError(t, os.Link(testkit.SegmentFile(l.Dir(), 50, ".log"), linked))
-		size := testkit.FileSize(t, linked)
+		sixth := testkit.Segments(t, l)[5] // its file may still end in preallocated space
+		require.NoError(t, os.Link(testkit.SegmentFile(l.Dir(), sixth.BaseOffset, ".log"), linked))
 
 		type loop struct {
 			next func() (seglog.Record, error, bool)
@@ -158,7 +158,7 @@ func TestAReaderLosesNoOtherRecordWhenAnErasureEmptiesItsFiles(t *testing.T) {
 		for _, it := range loops {
 			advance(it, 200)
 		}
-		require.Equal(t, size, testkit.FileSize(t, linked), "a file with another name is not emptied")
+		require.Equal(t, sixth.Size, testkit.FileSize(t, linked), "a file with another name is not emptied")
 	}
 }
 
