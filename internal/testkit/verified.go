@@ -31,7 +31,7 @@ var removedTxnIndex = regexp.MustCompile(`sync (dir \S+|\S*\.txnindex): `)
 
 // RequireVerifyAgrees checks that Verify passes the log that a crash has left, unless Open refuses it or reports a
 // loss. Verify reads only local files, so the open that counts is one that does not complete them from a store. An open
-// that does must report the loss too, or mend the damage and keep all intact batches.
+// that does must report the loss too, or repair the damage and keep all intact batches.
 //
 // RequireVerifyAgrees does not change the disk. A tiered log needs the options of its store.
 func RequireVerifyAgrees(t testing.TB, disk *logtest.Disk, path, what string, change ...func(*seglog.Options)) {
@@ -67,7 +67,7 @@ func RequireVerifyAgrees(t testing.TB, disk *logtest.Disk, path, what string, ch
 	require.GreaterOrEqual(t, end, intactEnd, "%s, and the open drops batches without reporting a loss", what)
 	report, failed = seglog.Verify(context.Background(), path, seglog.VerifyOptions{FS: opened.FS(), Jobs: 1})
 	require.NoError(t, failed, what)
-	require.Zero(t, report.Damage, "%s, and the open neither reports nor mends %v", what, report.Problems)
+	require.Zero(t, report.Damage, "%s, and the open neither reports nor repairs %v", what, report.Problems)
 }
 
 // openAndClose returns the end of a log, and whether Open reports a loss. A log that Open refuses has a loss, and an
