@@ -49,6 +49,10 @@ func cachedLookup(t *testing.T, s *Segment, offset int64) (found, unknown bool) 
 	defer s.Release()
 	var it record.Iterator
 	r, _, found, unknown := s.RecordAt(&it, offset, nil)
+	if !found && !unknown && !vfs.KnowsResident {
+		preadAll(s)
+		r, _, found, unknown = s.RecordAt(&it, offset, nil)
+	}
 	if found {
 		require.Equal(t, offset, r.Offset)
 		require.Equal(t, offset, r.Timestamp)
@@ -58,6 +62,18 @@ func cachedLookup(t *testing.T, s *Segment, offset int64) (found, unknown bool) 
 		s.Remember(&c, &it, offset, boundOf(s))
 	}
 	return found, unknown
+}
+
+// preadAll stands for the ordinary read with which Log follows a miss. Without mincore, the cache reads a page through
+// the mapping only after pread has read it. Errors are ignored, because some tests damage the file.
+func preadAll(s *Segment) {
+	var c Scanner
+	c.Reset(s, 0, s.size.Load())
+	for _, err := range c.All() {
+		if err == nil {
+			_, _ = c.Batch()
+		}
+	}
 }
 
 func needsMappings(t *testing.T) {

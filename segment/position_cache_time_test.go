@@ -58,6 +58,10 @@ func timeAt(t *testing.T, s *Segment, timestamp, start int64) (TimestampOffset, 
 	var c Scanner
 	for range maxTimeIntervals + 1 {
 		at, found, unknown := s.TimeAt(&it, timestamp, start)
+		if !found && unknown < 0 && !vfs.KnowsResident {
+			preadAll(s)
+			at, found, unknown = s.TimeAt(&it, timestamp, start)
+		}
 		if unknown < 0 {
 			return at, found
 		}
