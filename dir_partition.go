@@ -69,7 +69,6 @@ type partition struct {
 
 	discarded bool // the partition was deleted while its directory was absent; set when the Dir is opened
 
-	warned    bool      // the default retention warning was given; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
 
 	warnedLimit int64 // see warnOfLargeSegments; guarded by maintenance

@@ -88,7 +88,7 @@ func TestAConsumerSkipsNothingThatAnotherProcessReplaces(t *testing.T) {
 					require.NoError(t, c.Assign(t.Context(), orders))
 				}
 				restart := func() {
-					require.NoError(t, c.Close())
+					finish(t, c)
 					own.reopen()
 					start()
 				}
@@ -129,7 +129,7 @@ func TestAConsumerInAnotherProcessDetectsAnOlderCopy(t *testing.T) {
 		read := func(dir string) []string {
 			c, err := New(testkit.OpenDir(t, dir, seglog.DirOptions{ReadOnly: true}), AppOptions("g", own.store))
 			require.NoError(t, err)
-			defer func() { require.NoError(t, c.Close()) }()
+			defer finish(t, c)
 			require.NoError(t, c.Assign(t.Context(), orders))
 			return values(mustPoll(t, c))
 		}

@@ -45,7 +45,7 @@ func TestARetryWaitsNoLongerThanItsDelayAfterTheClockSteppedBack(t *testing.T) {
 
 func TestAnIDFromTheFutureEndsNoWindow(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
-		opts := DedupOptions{Window: time.Hour}
+		opts := DedupOptions{ID: KeyID, Window: time.Hour}
 		require.NoError(t, h.dedup(opts).Done(keyed("a"), 1))
 		require.NoError(t, h.dir.AlterTopic(seen.Topic, map[string]string{"message.timestamp.after.max.ms": "9223372036854775807"}))
 		_, err := h.log(seen).Append([]seglog.Record{dedupRecord([]byte{idKey, 'b'}, 1, time.Now().Add(year))}, nil)

@@ -87,6 +87,9 @@ func (c *Consumer) newCommit(offsets map[offsetslog.TopicPartition]OffsetAndMeta
 		return nil, ErrClosed
 	}
 	if offsets == nil {
+		if !c.mu.leaving { // a Listener does not know whether the work has failed
+			c.confirmAllLocked()
+		}
 		return c.consumedLocked(func(*partition) bool { return true }), nil
 	}
 	c.mu.calls++
@@ -101,22 +104,20 @@ func (c *Consumer) newCommit(offsets map[offsetslog.TopicPartition]OffsetAndMeta
 		}
 		r.offsets[p] = c.number(p, o.Offset, o.Metadata)
 	}
+	for p, o := range r.offsets {
+		p.confirmToLocked(o)
+	}
 	return r, nil
 }
 
-// consumedLocked is a commit of the positions of the partitions that are wanted.
+// consumedLocked is a commit of what is done in the partitions that are wanted.
 func (c *Consumer) consumedLocked(wanted func(*partition) bool) *commit {
 	c.mu.calls++
 	r := &commit{offsets: map[*partition]numbered{}}
 	for _, p := range c.mu.assigned {
-		if p.position < 0 || !wanted(p) {
-			continue
+		if p.position >= 0 && wanted(p) {
+			r.offsets[p] = c.doneLocked(p)
 		}
-		offset := p.position
-		if p.safe != nil {
-			offset = p.safe.Position()
-		}
-		r.offsets[p] = c.number(p, offset, "")
 	}
 	return r
 }

@@ -36,7 +36,7 @@ func TestAutomaticCommitIsOfWhatThePollBeforeReturned(t *testing.T) {
 		h.write(orders, "last")
 		require.Equal(t, []string{"last"}, <-got)
 		require.NoError(t, c.Close())
-		require.EqualValues(t, 11, h.committed(orders))
+		require.EqualValues(t, 10, h.committed(orders), "nothing has confirmed the last record")
 	})
 }
 
@@ -60,6 +60,7 @@ func TestAutomaticCommitOfAssignCommitsWhatGoes(t *testing.T) {
 	c := h.assigned(h.grouped(earliest), orders, other)
 	defer h.closeConsumer(c)
 	require.Len(t, poll(t, c), 2)
+	require.Empty(t, poll(t, c))
 	require.NoError(t, c.Assign(ctx, other))
 	require.EqualValues(t, 1, h.committed(orders))
 	require.EqualValues(t, -1, h.committed(other))

@@ -52,22 +52,24 @@ type Consumer struct {
 
 	mu struct {
 		sync.Mutex
-		closed     bool // or about to be: listeners may still commit until life ends
-		subscribed bool
-		topics     []string
-		assigned   map[offsetslog.TopicPartition]*partition
-		order      []*partition // those assigned, in the order of the next Poll
-		retired    []*reader    // of revoked partitions; the holder of turn closes them
-		calls      int64        // counts commits, in the order in which they were called for
-		queue      []*commit    // asynchronous commits
-		draining   bool         // somebody sends them
-		autoCommit time.Time    // when the next is due
-		locateAt   time.Time    // when to ask again for committed offsets
-		group      membership
-		reported   map[offsetslog.TopicPartition]int64            // where the last reported truncation has left each partition
-		trackers   map[offsetslog.TopicPartition]*rewound.Tracker // those that it has joined
-		empty      map[offsetslog.TopicPartition]emptyRange       // it outlasts an assignment, as a program's last commit does
-		recheck    map[offsetslog.TopicPartition]*atomic.Bool     // see watchCommitsLocked
+		closed      bool // or about to be: listeners may still commit until life ends
+		subscribed  bool
+		leaving     bool // Close or Unsubscribe is giving up the partitions
+		topics      []string
+		firstCounts map[string]int32 // how many partitions each of the topics had when it was subscribed to
+		assigned    map[offsetslog.TopicPartition]*partition
+		order       []*partition // those assigned, in the order of the next Poll
+		retired     []*reader    // of revoked partitions; the holder of turn closes them
+		calls       int64        // counts commits, in the order in which they were called for
+		queue       []*commit    // asynchronous commits
+		draining    bool         // somebody sends them
+		autoCommit  time.Time    // when the next is due
+		locateAt    time.Time    // when to ask again for committed offsets
+		group       membership
+		reported    map[offsetslog.TopicPartition]int64            // where the last reported truncation has left each partition
+		trackers    map[offsetslog.TopicPartition]*rewound.Tracker // those that it has joined
+		empty       map[offsetslog.TopicPartition]emptyRange       // it outlasts an assignment, as a program's last commit does
+		recheck     map[offsetslog.TopicPartition]*atomic.Bool     // see watchCommitsLocked
 
 		releaseOffsets func() // see holdOffsetsLocked
 	}
@@ -92,6 +94,10 @@ type partition struct {
 	// delivered is the offset after the last delivered record, or the position at which place was set. The offsets
 	// from there to the position have nothing to deliver.
 	delivered int64
+	// unconfirmed is where the records begin that the last Poll has returned and that the caller may not have
+	// finished. It counts only if atWork is set; see confirm.go.
+	unconfirmed place
+	atWork      bool
 	// released is a position that releasePassed need not commit, and releaseAt is when it may try next.
 	released  int64
 	releaseAt time.Time
@@ -166,6 +172,12 @@ func (c *Consumer) Subscribe(topics ...string) error {
 	}
 	c.mu.subscribed = true
 	c.mu.topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	counts, earlier := partitionCounts(c.dir), c.mu.firstCounts
+	maps.Copy(counts, earlier)
+	c.mu.firstCounts = make(map[string]int32, len(topics))
+	for _, topic := range topics {
+		c.mu.firstCounts[topic] = counts[topic]
+	}
 	c.mu.group.rejoin = true
 	c.wakeUp()
 	return nil
@@ -192,7 +204,7 @@ func checkTopics(topics []string) error {
 
 // Assign gives the consumer these partitions, and no others, without the help of a group;
 // nothing keeps another from reading them, too. Those it had before go on where they
-// are, and those that go are committed first, unless Options.ManualCommit is set; a failure
+// are, and those that go are committed first, as by Close; a failure
 // of that is told to Events.CommitFailed. The error is ErrMode, ErrClosed, that of ctx or
 // offsetslog.ErrInvalidTopic, and then nothing has changed. The commits of the group do not
 // expire while the consumer has partitions.
@@ -288,8 +300,8 @@ func (c *Consumer) take(ctx context.Context, turn chan struct{}) error {
 
 func (c *Consumer) give(turn chan struct{}) { <-turn }
 
-// Unsubscribe gives up all partitions, after a commit unless Options.ManualCommit is
-// set, and leaves the group. It waits for a Poll under way to end; see Poll.
+// Unsubscribe gives up all partitions, after a commit like that of Close,
+// and leaves the group. It waits for a Poll under way to end; see Poll.
 func (c *Consumer) Unsubscribe(ctx context.Context) error {
 	if c.within() {
 		return errWithin
@@ -307,14 +319,17 @@ func (c *Consumer) Unsubscribe(ctx context.Context) error {
 	err := c.leave(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.subscribed, c.mu.topics = false, nil
+	c.mu.subscribed, c.mu.topics, c.mu.firstCounts = false, nil, nil
 	return err
 }
 
-// Close commits what was consumed, unless Options.ManualCommit is set, tells the
+// Close commits what is done, unless Options.ManualCommit is set, tells the
 // Listener, and leaves the group, unless it is a static member. A Poll that waits ends
 // with ErrClosed. The error is that of the commit: everything is closed all the same.
 // On a full disk the commit is retried for Options.APITimeout. Close again does nothing.
+//
+// The records of the last Poll do not count as done, because a deferred Close also runs after an error or
+// a panic. If you have finished them, call CommitSync(ctx, nil) first.
 //
 // Called from a Listener or within the loop of Records, it returns ErrConcurrent and closes
 // nothing. From another goroutine it waits for them.

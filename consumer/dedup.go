@@ -12,11 +12,11 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// DedupOptions are the settings of a Dedup. The zero value is useful.
+// DedupOptions are the settings of a Dedup.
 type DedupOptions struct {
 	// ID returns the id of a record, by which it is known again wherever and however often
-	// it is delivered. nil means KeyID. A record for which it returns nil has none, and is
-	// new each time. The slice is not kept.
+	// it is delivered. It is required, and must differ for different events: see HeaderID and KeyID.
+	// A record for which it returns nil has none, and is new each time. The slice is not kept.
 	ID func(*seglog.Record) []byte
 	// MaxIDs is how many ids are remembered: the latest ones. They are in memory, all of
 	// them. 0 means 100,000.
@@ -25,7 +25,8 @@ type DedupOptions struct {
 	Window time.Duration
 }
 
-// KeyID takes the key of a record as its id.
+// KeyID takes the key of a record as its id. Use it only if no two events share a key: of a customer's events
+// under one key, all but the first would be dropped.
 func KeyID(r *seglog.Record) []byte { return r.Key }
 
 // HeaderID takes the value of the last header of a name as the id of a record.
@@ -117,7 +118,7 @@ func OpenDedup(log *seglog.Log, opts DedupOptions) (*Dedup, error) {
 		return nil, &seglog.OptionError{Field: "MaxIDs, Window", Value: fmt.Sprint(opts.MaxIDs, ", ", opts.Window), Want: "0 or above"}
 	}
 	if opts.ID == nil {
-		opts.ID = KeyID
+		return nil, &seglog.OptionError{Field: "ID", Value: "nil", Want: "a function that tells events apart, such as the result of HeaderID"}
 	}
 	if opts.MaxIDs == 0 {
 		opts.MaxIDs = 100_000
@@ -315,7 +316,7 @@ func (d *Dedup) trimLocked() int64 {
 // Process deals with a batch of a consumer: it calls work for the records that are new, if
 // there are any, remembers them, and commits. An error of work ends it before that, and
 // the batch has to be delivered again: Seek to its first record before the next Poll, or give
-// the partition up. Options.ManualCommit has to be set, or the next Poll, Unsubscribe or Close
+// the partition up. Options.ManualCommit has to be set, or a next Poll without that Seek
 // commits a batch whose work has failed.
 func (d *Dedup) Process(ctx context.Context, c *Consumer, b *Batch, work func([]seglog.Record) error) error {
 	fresh := d.Filter(b.Records)

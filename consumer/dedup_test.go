@@ -48,12 +48,12 @@ func keys(records []seglog.Record) []string {
 
 func TestDedupRemembersAcrossARestart(t *testing.T) {
 	h := newHouse(t)
-	d := h.dedup(DedupOptions{})
+	d := h.dedup(DedupOptions{ID: KeyID})
 	require.EqualValues(t, -1, d.Position())
 	require.Equal(t, []string{"a", "b", "", ""}, keys(d.Filter(keyed("a", "b", "a", "", ""))), "once here, too; what has no id is always new")
 	require.NoError(t, d.Done(keyed("a", "b"), 7))
 	h.reopen()
-	d = h.dedup(DedupOptions{})
+	d = h.dedup(DedupOptions{ID: KeyID})
 	require.EqualValues(t, 7, d.Position())
 	require.Equal(t, 2, d.Len())
 	require.Equal(t, []string{"c"}, keys(d.Filter(keyed("a", "c", "b"))))
@@ -76,7 +76,7 @@ func TestDedupTakesIDsFromHeadersOrAFunction(t *testing.T) {
 
 func TestDedupForgetsWhatLeavesTheWindow(t *testing.T) {
 	h := newHouse(t)
-	d := h.dedup(DedupOptions{MaxIDs: 10})
+	d := h.dedup(DedupOptions{ID: KeyID, MaxIDs: 10})
 	for i := range 1000 {
 		require.NoError(t, d.Done(keyed(fmt.Sprint(i)), int64(i+1)))
 		require.LessOrEqual(t, d.Len(), 10)
@@ -86,7 +86,7 @@ func TestDedupForgetsWhatLeavesTheWindow(t *testing.T) {
 	o := h.log(seen).Offsets()
 	require.Less(t, o.End-o.Start, int64(60), "the log is as short as what it remembers")
 	h.reopen()
-	d = h.dedup(DedupOptions{MaxIDs: 10})
+	d = h.dedup(DedupOptions{ID: KeyID, MaxIDs: 10})
 	require.EqualValues(t, 1000, d.Position())
 	require.Equal(t, 10, d.Len())
 	require.Equal(t, []string{"989"}, keys(d.Filter(keyed("989", "990", "999"))))
@@ -94,50 +94,50 @@ func TestDedupForgetsWhatLeavesTheWindow(t *testing.T) {
 
 func TestDedupForgetsWhatIsOld(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
-		d := h.dedup(DedupOptions{Window: time.Hour})
+		d := h.dedup(DedupOptions{ID: KeyID, Window: time.Hour})
 		require.NoError(t, d.Done(keyed("a"), 1))
 		sleep(40 * time.Minute)
 		require.NoError(t, d.Done(keyed("b"), 2))
 		sleep(40 * time.Minute)
 		require.Equal(t, []string{"a"}, keys(d.Filter(keyed("a", "b"))))
 		h.reopen()
-		d = h.dedup(DedupOptions{Window: time.Hour})
+		d = h.dedup(DedupOptions{ID: KeyID, Window: time.Hour})
 		require.Equal(t, []string{"a"}, keys(d.Filter(keyed("a", "b"))))
 	})
 }
 
 func TestDedupWritesManyIDsInSeveralBatches(t *testing.T) {
 	h := newHouse(t)
-	d := h.dedup(DedupOptions{})
+	d := h.dedup(DedupOptions{ID: KeyID})
 	var records []seglog.Record
 	for i := range 40 {
 		records = append(records, seglog.Record{Key: append(bytes.Repeat([]byte{'x'}, 50_000), byte(i))})
 	}
 	require.NoError(t, d.Done(records, 40))
 	require.Empty(t, d.Filter(records))
-	d = h.dedup(DedupOptions{})
+	d = h.dedup(DedupOptions{ID: KeyID})
 	require.Empty(t, d.Filter(records))
 	require.EqualValues(t, 40, d.Position())
 }
 
 func TestDedupFencesTheOneBefore(t *testing.T) {
 	h := newHouse(t)
-	old := h.dedup(DedupOptions{})
+	old := h.dedup(DedupOptions{ID: KeyID})
 	require.NoError(t, old.Done(keyed("a"), 1))
-	d := h.dedup(DedupOptions{})
+	d := h.dedup(DedupOptions{ID: KeyID})
 	end := h.log(seen).Offsets().End
 	require.ErrorIs(t, old.Done(keyed("b"), 2), ErrStale)
 	require.Equal(t, end, h.log(seen).Offsets().End)
 	require.NoError(t, d.Done(keyed("b"), 2))
 	h.reopen()
-	d = h.dedup(DedupOptions{})
+	d = h.dedup(DedupOptions{ID: KeyID})
 	require.EqualValues(t, 2, d.Position())
 }
 
 // An id that comes again when it was about to be forgotten is as old as that.
 func TestDedupRemembersFromTheLastTimeAfterTheWindow(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
-		d := h.dedup(DedupOptions{Window: time.Hour})
+		d := h.dedup(DedupOptions{ID: KeyID, Window: time.Hour})
 		require.NoError(t, d.Done(keyed("a"), 1))
 		sleep(2 * time.Hour)
 		require.NoError(t, d.Done(keyed("a"), 2))
@@ -145,7 +145,7 @@ func TestDedupRemembersFromTheLastTimeAfterTheWindow(t *testing.T) {
 			sleep(20 * time.Minute)
 			require.Empty(t, d.Filter(keyed("a")))
 			h.reopen()
-			d = h.dedup(DedupOptions{Window: time.Hour})
+			d = h.dedup(DedupOptions{ID: KeyID, Window: time.Hour})
 		}
 		sleep(21 * time.Minute)
 		require.Equal(t, []string{"a"}, keys(d.Filter(keyed("a"))))
@@ -159,16 +159,16 @@ func TestDedupSyncsWhatItBeginsWith(t *testing.T) {
 	never := seglog.SyncNever
 	_, err := h.log(seen).Append([]seglog.Record{dedupRecord([]byte{positionKey}, 7, time.Now())}, &seglog.AppendOptions{Sync: &never})
 	require.NoError(t, err)
-	require.EqualValues(t, 7, h.dedup(DedupOptions{}).Position())
+	require.EqualValues(t, 7, h.dedup(DedupOptions{ID: KeyID}).Position())
 	require.Equal(t, h.log(seen).Offsets().End, h.log(seen).Offsets().Durable)
 }
 
 func TestDedupRefusesTheLogOfSomethingElse(t *testing.T) {
 	h := newHouse(t)
 	h.write(seen, "a")
-	_, err := OpenDedup(h.log(seen), DedupOptions{})
+	_, err := OpenDedup(h.log(seen), DedupOptions{ID: KeyID})
 	require.ErrorIs(t, err, ErrNotDedup)
-	_, err = OpenDedup(h.log(seen), DedupOptions{MaxIDs: -1})
+	_, err = OpenDedup(h.log(seen), DedupOptions{ID: KeyID, MaxIDs: -1})
 	require.ErrorIs(t, err, seglog.ErrOption)
 }
 
@@ -179,7 +179,7 @@ func TestDedupModel(t *testing.T) {
 		log, err := dir.CreatePartition("seen", 0, nil)
 		require.NoError(t, err)
 		const window = 8
-		d, err := OpenDedup(log, DedupOptions{MaxIDs: window})
+		d, err := OpenDedup(log, DedupOptions{ID: KeyID, MaxIDs: window})
 		require.NoError(t, err)
 		var order []string
 		position := int64(-1)
@@ -200,7 +200,7 @@ func TestDedupModel(t *testing.T) {
 				order = append(order, keys(fresh)...)
 			},
 			"reopen": func(t *rapid.T) {
-				d, err = OpenDedup(log, DedupOptions{MaxIDs: window})
+				d, err = OpenDedup(log, DedupOptions{ID: KeyID, MaxIDs: window})
 				require.NoError(t, err)
 			},
 			"": func(t *rapid.T) {
@@ -286,12 +286,12 @@ func TestEffectsAtTheEdges(t *testing.T) {
 				tt.prepare(h, w, nil, nil)
 			}
 			c := h.assigned(h.grouped(Options{OffsetReset: Earliest, ManualCommit: true}), orders)
-			tt.first(h, w, c, h.dedup(DedupOptions{}))
+			tt.first(h, w, c, h.dedup(DedupOptions{ID: KeyID}))
 			crash(c)
 			h.reopen()
 			c = h.assigned(h.grouped(Options{OffsetReset: Earliest, ManualCommit: true}), orders)
 			h.write(orders, "z")
-			d := h.dedup(DedupOptions{})
+			d := h.dedup(DedupOptions{ID: KeyID})
 			process(h, w, c, d)
 			h.closeConsumer(c)
 			tt.want["z"] = 1
@@ -309,7 +309,7 @@ func TestLostAcknowledgementRepeatsNothing(t *testing.T) {
 		lost := 0
 		f.fail(commitLost(&lost))
 		c := h.assigned(h.grouped(Options{OffsetReset: Earliest, Coordinator: f, ManualCommit: true}), orders)
-		w, d := world{}, h.dedup(DedupOptions{})
+		w, d := world{}, h.dedup(DedupOptions{ID: KeyID})
 		b := mustPoll(t, c)[0]
 		require.NoError(t, d.Process(ctx, c, &b, w.work), "it is committed again, to the same effect")
 		require.Equal(t, 2, lost)
@@ -328,7 +328,7 @@ func TestRevokeWhileAtWork(t *testing.T) {
 		h.write(orders, "a", "b", "c", "d")
 		w := world{}
 		c1 := h.subscribed(Options{OffsetReset: Earliest, ManualCommit: true, MaxPollRecords: 2}, "orders")
-		d1 := h.dedup(DedupOptions{})
+		d1 := h.dedup(DedupOptions{ID: KeyID})
 		b := mustPoll(t, c1)[0]
 		require.NoError(t, d1.Process(ctx, c1, &b, w.work))
 		b = mustPoll(t, c1)[0]
@@ -336,7 +336,7 @@ func TestRevokeWhileAtWork(t *testing.T) {
 
 		c2 := h.subscribed(Options{OffsetReset: Earliest, ManualCommit: true}, "orders")
 		defer h.closeConsumer(c2)
-		d2 := h.dedup(DedupOptions{})
+		d2 := h.dedup(DedupOptions{ID: KeyID})
 		b2 := mustPoll(t, c2)[0]
 		require.Equal(t, []string{"c", "d"}, keys(b2.Records))
 		require.ErrorIs(t, d1.Done(b.Records, b.Next), ErrStale)
@@ -358,7 +358,7 @@ func TestAbortedTransactionHasNoEffect(t *testing.T) {
 	h.transaction(orders, 2, &commit, "a", "b")
 	h.transaction(orders, 3, &abort, "c")
 	c := h.assigned(h.grouped(Options{OffsetReset: Earliest, Isolation: seglog.ReadCommitted}), orders)
-	w, d := world{}, h.dedup(DedupOptions{})
+	w, d := world{}, h.dedup(DedupOptions{ID: KeyID})
 	b := mustPoll(t, c)[0]
 	require.NoError(t, d.Process(ctx, c, &b, w.work))
 	require.Empty(t, poll(t, c))
@@ -378,7 +378,7 @@ func TestEffectsUnderRandomCrashes(t *testing.T) {
 		sent := 0
 		for sent < 60 {
 			c := h.assigned(h.grouped(Options{OffsetReset: Earliest, ManualCommit: true, MaxPollRecords: 1 + random.IntN(5)}), orders)
-			d := h.dedup(DedupOptions{})
+			d := h.dedup(DedupOptions{ID: KeyID})
 			for crashed := false; !crashed && sent < 60; {
 				for range 1 + random.IntN(4) {
 					id := fmt.Sprint(max(0, sent-random.IntN(3)*random.IntN(6))) // at times an earlier one
@@ -411,7 +411,7 @@ func TestEffectsUnderRandomCrashes(t *testing.T) {
 			h.reopen()
 		}
 		c := h.assigned(h.grouped(Options{OffsetReset: Earliest, ManualCommit: true}), orders)
-		d := h.dedup(DedupOptions{})
+		d := h.dedup(DedupOptions{ID: KeyID})
 		for h.committed(orders) < h.log(orders).Offsets().End {
 			b := mustPoll(t, c)[0]
 			require.NoError(t, d.Process(ctx, c, &b, got.work))

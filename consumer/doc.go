@@ -15,8 +15,8 @@
 // A consumer commits its position: the offset of the next record to read, after any
 // transaction markers. It commits when everything below is done:
 //
-//   - automatically, at the Poll after the one that has returned the records, every
-//     Options.AutoCommitInterval, when partitions are given up, and by Close;
+//   - automatically, every Options.AutoCommitInterval, when partitions are given up, and by Close.
+//     Records count as done only when the caller has asked for the next ones;
 //   - by CommitSync and CommitAsync, when the caller says so;
 //   - with Options.MaxInFlight, up to the first record that Complete was not called for, in
 //     whatever order the others were: see SafePosition.

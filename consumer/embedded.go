@@ -11,12 +11,11 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// AppOptions returns the settings that suit a consumer inside an application. Unlike
-// Kafka's defaults, a new group starts at the earliest record, aborted records are left
-// out, and new partitions and members are noticed within a second.
+// AppOptions returns the settings that suit a consumer inside an application. New partitions and members
+// are noticed within a second.
 func AppOptions(group string, store Coordinator) Options {
 	return Options{
-		Group: group, Coordinator: store, OffsetReset: Earliest, Isolation: seglog.ReadCommitted,
+		Group: group, Coordinator: store, Isolation: seglog.ReadCommitted,
 		TopicRefresh: time.Second, HeartbeatInterval: time.Second / 2,
 	}
 }

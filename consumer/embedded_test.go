@@ -68,6 +68,8 @@ func TestOnlyMembersOfTheDeadProcessAreGone(t *testing.T) {
 
 func TestOffsetsDoNotExpireUnderAnAssignedConsumer(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
+		h.retention = 7 * 24 * time.Hour
+		h.reopen()
 		h.write(orders, "a")
 		c := h.assigned(h.grouped(Options{OffsetReset: Earliest, ManualCommit: true}), orders)
 		firstPoll(t, c)
@@ -122,7 +124,7 @@ func TestAConsumerFollowsTheDirOfAnotherProcess(t *testing.T) {
 			time.AfterFunc(time.Second, func() { h.write(orders, "a") })
 			_, got := firstPoll(t, c)
 			require.EqualValues(t, i, got[0].Records[0].Offset)
-			require.NoError(t, c.Close())
+			finish(t, c)
 			require.NoError(t, source.Close())
 		}
 	})

@@ -65,6 +65,6 @@ func Example_anotherProcess() {
 
 	try(0, c.Subscribe("jobs"))
 	fmt.Printf("%s\n", try(c.Poll(context.Background()))[0].Records[0].Value)
-	try(0, errors.Join(c.Close(), own.Close(), source.Close()))
+	try(0, errors.Join(c.CommitSync(context.Background(), nil), c.Close(), own.Close(), source.Close()))
 	// Output: hello
 }

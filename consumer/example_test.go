@@ -55,7 +55,7 @@ func Example() {
 		panic(err)
 	}
 
-	c, err := consumer.New(dir, consumer.Options{Group: "billing", Coordinator: store, OffsetReset: consumer.Earliest})
+	c, err := consumer.New(dir, consumer.Options{Group: "billing", Coordinator: store})
 	if err != nil {
 		panic(err)
 	}
@@ -71,7 +71,10 @@ func Example() {
 			fmt.Println(b.TopicPartition, r.Offset, string(r.Value))
 		}
 	}
-	if err := c.Close(); err != nil { // commits
+	if err := c.CommitSync(context.Background(), nil); err != nil { // Close does not commit the last Poll
+		panic(err)
+	}
+	if err := c.Close(); err != nil {
 		panic(err)
 	}
 	lags, err := store.Lags(context.Background(), "billing")
@@ -111,7 +114,7 @@ func ExampleBatch_Complete() {
 
 	ctx := context.Background()
 	orders := offsetslog.TopicPartition{Topic: "orders"}
-	c, err := consumer.New(dir, consumer.Options{Group: "billing", Coordinator: store, OffsetReset: consumer.Earliest, MaxInFlight: 100})
+	c, err := consumer.New(dir, consumer.Options{Group: "billing", Coordinator: store, MaxInFlight: 100})
 	if err != nil {
 		panic(err)
 	}

@@ -431,8 +431,12 @@ func (c *Consumer) dropOut(ctx context.Context, m offsetslog.Member) {
 // leave gives up all partitions and the membership. The caller holds turn. The error is
 // that of the commit: if leaving fails, the coordinator removes the member when its session expires.
 func (c *Consumer) leave(ctx context.Context) error {
+	c.mu.Lock()
+	c.mu.leaving = true
+	c.mu.Unlock()
 	err := c.giveUp(ctx)
 	c.mu.Lock()
+	c.mu.leaving = false
 	g := &c.mu.group
 	joining := g.joining
 	if joining != nil {

@@ -30,7 +30,8 @@ type house struct {
 	dir   *seglog.Dir
 	store *offsetslog.Store
 
-	topics map[string]seglog.Options // for the next open
+	topics    map[string]seglog.Options // for the next open
+	retention time.Duration             // of commits, for the next open
 }
 
 func newHouse(t *testing.T) *house {
@@ -56,7 +57,9 @@ func (h *house) open() {
 	var err error
 	h.dir, err = seglog.OpenDir("dir", offsetslog.Configure(seglog.DirOptions{ManualMaintenance: true, FS: h.disk.FS(), Topics: h.topics, Log: seglog.Options{SegmentIndexBytes: 64 << 10}}))
 	require.NoError(h.t, err)
-	h.store, err = offsetslog.Open(h.dir, quiet)
+	opts := quiet
+	opts.Retention = h.retention
+	h.store, err = offsetslog.Open(h.dir, opts)
 	require.NoError(h.t, err)
 }
 
@@ -174,6 +177,13 @@ func (h *house) committed(p tp) int64 {
 func (h *house) closeConsumer(c *Consumer) {
 	h.t.Helper()
 	require.NoError(h.t, c.Close())
+}
+
+// finish confirms the records of the last Poll, and closes the consumer.
+func finish(t testing.TB, c *Consumer) {
+	t.Helper()
+	require.NoError(t, c.CommitSync(ctx, nil))
+	require.NoError(t, c.Close())
 }
 
 // poll is a Poll that does not wait for long.

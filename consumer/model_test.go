@@ -200,7 +200,7 @@ func TestPowerLossBetweenWorkAndCommit(t *testing.T) {
 	h := newHouse(t)
 	h.topic("orders", 1)
 	never := seglog.SyncNever
-	h.dedup(DedupOptions{})
+	h.dedup(DedupOptions{ID: KeyID})
 	c := h.assigned(h.grouped(Options{OffsetReset: Earliest, ManualCommit: true, MaxPollRecords: 2}), orders)
 	var told struct {
 		sync.Mutex
@@ -222,7 +222,7 @@ func TestPowerLossBetweenWorkAndCommit(t *testing.T) {
 		require.GreaterOrEqual(t, at, committed, crash)
 		require.LessOrEqual(t, at, worked, crash)
 		require.LessOrEqual(t, at, after.log(orders).Offsets().End, crash)
-		d := after.dedup(DedupOptions{})
+		d := after.dedup(DedupOptions{ID: KeyID})
 		require.GreaterOrEqual(t, max(0, d.Position()), at, crash)
 		for rec, err := range after.log(orders).Records(ctx, 0, nil) {
 			if rec.Offset >= at {
@@ -232,7 +232,7 @@ func TestPowerLossBetweenWorkAndCommit(t *testing.T) {
 			require.Empty(t, d.Filter([]seglog.Record{rec}), crash)
 		}
 	})
-	d, err := OpenDedup(h.log(seen), DedupOptions{})
+	d, err := OpenDedup(h.log(seen), DedupOptions{ID: KeyID})
 	require.NoError(t, err)
 	for i := range 6 {
 		_, err := h.log(orders).Append([]seglog.Record{{Key: fmt.Append(nil, "a", i)}, {Key: fmt.Append(nil, "b", i)}}, &seglog.AppendOptions{Sync: &never})

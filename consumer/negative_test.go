@@ -24,7 +24,7 @@ func TestANegativeCommitCountsAsNone(t *testing.T) {
 
 		c := h.assigned(h.grouped(Options{OffsetReset: Earliest}), orders)
 		require.Equal(t, []string{"0", "1", "2"}, poll(t, c))
-		h.closeConsumer(c)
+		finish(t, c)
 		require.EqualValues(t, 3, h.committed(orders))
 	}
 }

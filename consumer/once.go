@@ -35,7 +35,7 @@ type Processor struct {
 	Timeout time.Duration
 	// Consumer tunes the reading: MaxPollRecords, for example, bounds a transaction.
 	// ExactlyOnce sets Group, Coordinator, ClientID, Isolation, ManualCommit and MaxInFlight
-	// itself. It turns OffsetReset Latest into Earliest, because Latest can skip records.
+	// itself. It turns OffsetReset Latest into Earliest, because Latest would skip the input of an aborted first run.
 	// Its Events.Overtaken reports input that was deleted before it was processed.
 	Consumer Options
 	// Done, if not nil, is called after each run of Work: with nil if its output was
@@ -295,6 +295,7 @@ func passes(err error) bool {
 func (c *Consumer) positions(of map[offsetslog.TopicPartition]bool) (*offsetslog.Member, []offsetslog.Commit, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.confirmAllLocked() // the work has succeeded
 	var offsets []offsetslog.Commit
 	for p, o := range c.consumedLocked(func(p *partition) bool { return of[p.TopicPartition] }).offsets {
 		if !replaced(o.of, c.dir.Incarnation(p.Topic, p.Partition)) && c.current(o) == o.Commit {

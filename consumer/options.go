@@ -27,23 +27,27 @@ type Coordinator interface {
 	Closed() bool
 }
 
-// OffsetReset says where to begin when nothing is committed, and where to go on when the
-// log does not hold the position. Kafka: auto.offset.reset.
+// OffsetReset says where to begin when nothing is committed, and where to go on when the position is beyond
+// the end of the log. Kafka: auto.offset.reset.
+//
+// If the records at the position were deleted, both Earliest and Latest go on at the first record that is left,
+// and report the skipped offsets; see Events.Overtaken.
 type OffsetReset int8
 
 const (
-	// Latest goes to the end of the log: what was written before is not read.
-	Latest OffsetReset = iota
 	// Earliest goes to the start of the log.
-	Earliest
-	// None makes it an error.
+	Earliest OffsetReset = iota
+	// Latest goes to the end of the log: what was written before is not read. A partition that is created
+	// after Subscribe is read from its start.
+	Latest
+	// None makes each of these cases an error, deleted records included.
 	None
 )
 
 // ParseOffsetReset returns the OffsetReset that Kafka has under a name: "latest",
 // "earliest" or "none", in any case. All else is a *seglog.OptionError.
 func ParseOffsetReset(s string) (OffsetReset, error) {
-	for r := Latest; r <= None; r++ {
+	for r := Earliest; r <= None; r++ {
 		if strings.EqualFold(s, r.String()) {
 			return r, nil
 		}
@@ -80,7 +84,8 @@ type Listener struct {
 	// where it begins; else it is what is committed.
 	Assigned func([]offsetslog.TopicPartition)
 	// Revoked: the partitions go to another when this returns. It is the last chance to
-	// commit what has been done.
+	// commit what has been done. Within Close and Unsubscribe, a commit with nil offsets leaves out
+	// the records of the last Poll, because the work on them may have failed.
 	Revoked func([]offsetslog.TopicPartition)
 	// Lost: the partitions may be another's already. Commits are refused.
 	Lost func([]offsetslog.TopicPartition)
@@ -101,8 +106,7 @@ type Events struct {
 }
 
 // Options are the settings of a Consumer. The zero value is useful for a consumer without
-// a group: every field left at zero means the default of the setting of Kafka's consumer
-// that it is named after.
+// a group, and reads every partition from its first record.
 type Options struct {
 	// Group is group.id, and Coordinator where its offsets are kept; both or none. A
 	// consumer without a group cannot Subscribe, and commits nothing.
@@ -114,14 +118,13 @@ type Options struct {
 	// ClientID is client.id, for operators. "" means "consumer".
 	ClientID string
 
-	// OffsetReset is auto.offset.reset. The zero value is Latest, as in Kafka: a group that
-	// is to read what is there says Earliest.
+	// OffsetReset is auto.offset.reset. The zero value is Earliest.
 	OffsetReset OffsetReset
 	// Isolation is isolation.level.
 	Isolation seglog.Isolation
 
 	// ManualCommit is enable.auto.commit=false. Otherwise everything that Poll has
-	// returned counts as done at the next Poll, and at Close. In a topic that the group holds (see
+	// returned counts as done at the next Poll, and not before. In a topic that the group holds (see
 	// [seglog.Dir.RetentionGroups]), Poll still moves your last commit past markers and aborted records.
 	// If you repeat that commit, it is moved past them too.
 	ManualCommit bool
@@ -179,8 +182,8 @@ func (o Options) complete() (Options, error) {
 		return refuse("Group", o.Group, "a group and a Coordinator, or neither")
 	case o.Group == "" && o.InstanceID != "":
 		return refuse("InstanceID", o.InstanceID, "a group")
-	case o.OffsetReset < Latest || o.OffsetReset > None:
-		return refuse("OffsetReset", o.OffsetReset, "Latest, Earliest or None")
+	case o.OffsetReset < Earliest || o.OffsetReset > None:
+		return refuse("OffsetReset", o.OffsetReset, "Earliest, Latest or None")
 	case o.Isolation != seglog.ReadUncommitted && o.Isolation != seglog.ReadCommitted:
 		return refuse("Isolation", o.Isolation, "ReadUncommitted or ReadCommitted")
 	case o.MaxPollRecords < 0 || o.MaxPartitionBytes < 0 || o.MaxInFlight < 0:

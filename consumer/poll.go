@@ -61,8 +61,8 @@ func (d *delivery) complete(offset int64) error {
 
 // Poll returns the next records of the partitions that the consumer has, up to
 // Options.MaxPollRecords, and waits for some if there are none. Their positions move
-// behind them. Until the next Poll, or Close, the caller is at work on them: only then
-// they count as done for an automatic commit.
+// behind them. They count as done for an automatic commit only at the next Poll. Close does not
+// commit them, so call CommitSync(ctx, nil) when you have finished your last records.
 //
 // Without partitions it waits too: for Subscribe or Assign, or for a topic to be created.
 //
@@ -187,6 +187,7 @@ func (c *Consumer) enter() error {
 	default:
 		return ErrConcurrent
 	}
+	c.confirmAllLocked()
 	return nil
 }
 
@@ -362,6 +363,9 @@ func (c *Consumer) accept(f fetched) (b Batch, ok bool, err error) {
 		return b, false, &PartitionError{p.TopicPartition, f.from.position, err}
 	}
 	f.advanceLocked()
+	if len(f.records) > 0 {
+		p.handOutLocked(f.from)
+	}
 	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation, f.origin}}, true, nil
 }
 

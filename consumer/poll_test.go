@@ -109,7 +109,7 @@ func TestPollWaitsForRecords(t *testing.T) {
 		h.write(orders, "a")
 		other := of("other", 0)
 		h.write(other, "x")
-		c := h.assigned(Options{}, orders, other)
+		c := h.assigned(Options{OffsetReset: Latest}, orders, other)
 		defer h.closeConsumer(c)
 		got := make(chan []string, 1)
 		go func() { got <- values(mustPoll(t, c)) }()
@@ -128,7 +128,7 @@ func TestPollWaitsForRecords(t *testing.T) {
 func TestPollEndsWithClose(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
 		h.write(orders, "a")
-		c := h.assigned(Options{}, orders)
+		c := h.assigned(Options{OffsetReset: Latest}, orders)
 		ended := make(chan error, 1)
 		go func() {
 			_, err := c.Poll(ctx)
@@ -185,7 +185,7 @@ func TestPauseSeekAndResume(t *testing.T) {
 func TestSeekEndsAPollThatWaits(t *testing.T) {
 	turned(t, func(t *testing.T, h *house) {
 		h.write(orders, "a", "b")
-		c := h.assigned(Options{}, orders)
+		c := h.assigned(Options{OffsetReset: Latest}, orders)
 		defer h.closeConsumer(c)
 		got := make(chan []string, 1)
 		go func() { got <- values(mustPoll(t, c)) }()
@@ -261,7 +261,7 @@ func TestPositionOutsideOfTheLogIsReset(t *testing.T) {
 		want  int64
 	}{
 		{"below the start, earliest", Earliest, 1, 5},
-		{"below the start, latest", Latest, 1, 10},
+		{"below the start, latest", Latest, 1, 5},
 		{"above the end, earliest", Earliest, 100, 5},
 		{"above the end, latest", Latest, 100, 10},
 		{"below the start, none", None, 1, -1},
@@ -295,7 +295,7 @@ func TestPositionOutsideOfTheLogIsReset(t *testing.T) {
 			require.Equal(t, []string{fmt.Sprintf("orders-0 %d to %d", tt.at, tt.want)}, told)
 			h.write(orders, "new")
 			c2 := poll(t, c)
-			if tt.reset == Latest {
+			if tt.want == 10 {
 				require.Equal(t, []string{"new"}, c2)
 			}
 		})
@@ -382,7 +382,7 @@ func TestPollNoticesATruncation(t *testing.T) {
 		h.writeN(orders, 0, 10)
 		c := h.assigned(h.grouped(earliest), orders)
 		require.Len(t, poll(t, c), 10)
-		require.NoError(t, c.Close())
+		finish(t, c)
 		require.EqualValues(t, 10, h.committed(orders))
 		require.NoError(t, h.log(orders).TruncateTo(6))
 		require.NoError(t, h.log(orders).SetLeaderEpoch(1))

@@ -17,6 +17,7 @@ import (
 // setLocked sets the place by other means than reading, which ends what is in flight.
 func (p *partition) setLocked(to place) {
 	p.place, p.reset, p.of = to, nil, seglog.Incarnation{}
+	p.confirmLocked()
 	p.epochs = nil
 	p.delivered, p.released = to.position, to.position
 	p.seeks++
@@ -284,15 +285,27 @@ func (c *Consumer) reset(p *partition, seeks int, log *seglog.Log, from int64, c
 	if c.opts.OffsetReset == None {
 		return &PartitionError{p.TopicPartition, from, cause}
 	}
-	to := target(log, c.opts.OffsetReset, c.opts.Isolation)
+	to := log.Offsets().Start
+	overtaken := 0 <= from && from < to
+	if c.opts.OffsetReset == Latest && !overtaken && (from >= 0 || !c.isAdded(p)) {
+		to = end(log, c.opts.Isolation)
+	}
 	if !c.settle(p, seeks, place{to, -1}) {
 		return nil
 	}
-	if 0 <= from && from < log.Offsets().Start {
+	if overtaken {
 		c.reportOvertaken(p.TopicPartition, from, to)
 	}
 	c.reportReset(p.TopicPartition, from, to, &PartitionError{p.TopicPartition, from, cause})
 	return nil
+}
+
+// isAdded reports whether a partition was created after the consumer had subscribed to its topic.
+func (c *Consumer) isAdded(p *partition) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	count, subscribed := c.mu.firstCounts[p.Topic]
+	return subscribed && p.Partition >= count
 }
 
 // rewind goes back to where the log was cut, unless OffsetReset is None; with MaxInFlight to the

@@ -8,7 +8,7 @@
 //	billing, err := node.NewConsumer("billing")
 //	producer, err := node.Transactions().Init(ctx, "teller-1", time.Minute)
 //
-// It uses the application presets instead of Kafka's defaults: records and committed offsets are
+// It uses the presets for applications, such as [seglog.AppDirOptions]. Records and committed offsets are
 // kept for ever, and a new group starts at the first record.
 //
 // To serve the directory to Kafka clients, pass a [seglog.Dir] to
@@ -118,7 +118,7 @@ func isClosed(c *consumer.Consumer) bool {
 	}
 }
 
-// Close closes, in this order, the consumers of NewConsumer, which commit their positions; the
+// Close closes, in this order, the consumers of NewConsumer, which commit what is done; the
 // transaction coordinator, which aborts open transactions; the groups; and the directory. It
 // continues after an error, and returns all errors. You may call it again.
 //

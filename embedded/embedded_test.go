@@ -81,7 +81,10 @@ func TestCloseCommitsConsumersAndAbortsTransactions(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	node := open(t, disk)
 	order(t, node, "tea")
-	require.Equal(t, []string{"tea"}, poll(t, billing(t, node)))
+	c := billing(t, node)
+	require.Equal(t, []string{"tea"}, poll(t, c))
+	order(t, node, "cake")
+	require.Equal(t, []string{"cake"}, poll(t, c)) // this confirms the tea
 	producer, err := node.Transactions().Init(t.Context(), "teller", time.Minute)
 	require.NoError(t, err)
 	tx, err := producer.Begin(t.Context())
@@ -107,7 +110,7 @@ func TestCloseCommitsConsumersAndAbortsTransactions(t *testing.T) {
 
 	node = open(t, disk)
 	order(t, node, "coffee")
-	require.Equal(t, []string{"coffee"}, poll(t, billing(t, node)))
+	require.Equal(t, []string{"cake", "coffee"}, poll(t, billing(t, node)))
 }
 
 func TestCloseInsideAConsumersLoopIsRefused(t *testing.T) {

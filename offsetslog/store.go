@@ -48,14 +48,14 @@ type Options struct {
 	// means 4096, and NoMetadata allows only empty metadata.
 	MaxMetadata int
 	// Retention is offsets.retention.minutes: how long offsets are kept after the group becomes empty.
-	// If the group never had members, the time counts from the commit. A negative value keeps offsets
-	// forever.
-	//
-	// 0 keeps an offset at least as long as the records of its topic are retained. The retention is
-	// then the largest of 7 days, the RetentionTime of DirOptions.Log, and the RetentionTime of the
-	// offset's topic. If DirOptions.Log or the topic keeps records forever, through RetentionTime or
-	// CleanupPolicy, the offset never expires.
+	// If the group never had members, the time counts from the commit. Default: no limit, as with a
+	// negative value.
 	Retention time.Duration
+	// ExpireWithRecords gives Retention the default of "logtool serve", which keeps an offset at least as long as
+	// the records of its topic. That is the largest of 7 days, the RetentionTime of DirOptions.Log, the RetentionTime
+	// of the offset's topic, and the Retention that the directory remembers. If DirOptions.Log or the topic keeps
+	// records forever, through RetentionTime or CleanupPolicy, the offset never expires.
+	ExpireWithRecords bool
 	// RetentionCheckInterval is offsets.retention.check.interval.ms: the time between two background
 	// rounds of Expire. 0 means 10 minutes. A negative value disables the background rounds, so the
 	// caller must call Expire.
@@ -141,6 +141,9 @@ func (o Options) withDefaults() (Options, error) {
 		if *d == 0 {
 			*d = v
 		}
+	}
+	if !o.ExpireWithRecords {
+		def(&o.Retention, -1)
 	}
 	def(&o.RetentionCheckInterval, 10*time.Minute)
 	def(&o.MinSessionTimeout, 6*time.Second)

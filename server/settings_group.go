@@ -51,7 +51,10 @@ func numberIn(settings map[string]string, key string) int64 {
 // shareSettingsIn returns what a group's settings give, with zeros for what they leave to the broker.
 func shareSettingsIn(settings map[string]string) share.Settings {
 	is := func(key, value string) bool { return strings.EqualFold(strings.TrimSpace(settings[key]), value) }
-	lookback, _ := properties.Lookback(cmp.Or(settings[properties.ShareReset], "latest"))
+	lookback, given := properties.Lookback(settings[properties.ShareReset])
+	if given {
+		lookback = cmp.Or(lookback, share.Latest)
+	}
 	return share.Settings{
 		Lookback: lookback, ReadCommitted: is(properties.ShareIsolation, "read_committed"), NoRenew: is(properties.ShareRenew, "false"),
 		LockDuration:  millis(numberIn(settings, properties.ShareLockDuration)),

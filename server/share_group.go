@@ -16,6 +16,7 @@ import (
 func (s *Server) openShares() (err error) {
 	opts := s.opts.Shares
 	opts.Sync, opts.TopicID, opts.GroupSettings, opts.CreateTopic = s.opts.Sync, catalog.NewID(), s.shareSettings, nil
+	opts.Defaults.Lookback = cmp.Or(opts.Defaults.Lookback, share.Latest) // as Kafka's clients expect
 	opts.Logger = cmp.Or(opts.Logger, slog.New(limitedHandler{s.log.Handler(), &s.lines.groups}))
 	if s.opts.CreateDeadLetterTopics {
 		opts.CreateTopic = func(name string, settings map[string]string) error {

@@ -158,7 +158,7 @@ func (p *partition) startAt(ctx context.Context, start int64) error {
 // firstOffset returns the offset at which a group without a start offset begins; see Settings.Lookback.
 func (f *fetch) firstOffset(src source) (int64, error) {
 	start := src.log.HighWatermark()
-	if f.set.Lookback < 0 {
+	if f.set.Lookback <= 0 && f.set.Lookback != Latest {
 		return src.log.Offsets().Start, nil
 	}
 	if f.set.Lookback > 0 {

@@ -56,8 +56,8 @@ type Options struct {
 // Settings are the settings of one share group. Each field's comment names Kafka's setting.
 type Settings struct {
 	// Lookback is share.auto.offset.reset: where the group begins in a partition for which it has no start
-	// offset. 0 means the end of the log, and a negative value means the start of the log. A positive value
-	// means the first record that is no older than Lookback.
+	// offset. A positive value means the first record that is no older than Lookback, Latest means the end of the
+	// log, and any other negative value means its start. Default: the start, but Latest in a server, as in Kafka.
 	Lookback time.Duration
 	// ReadCommitted is share.isolation.level=read_committed.
 	ReadCommitted bool
@@ -83,6 +83,9 @@ type Settings struct {
 	// of the failed record.
 	CopyRecords bool
 }
+
+// Latest is the Settings.Lookback of a group that skips the records that a partition already has.
+const Latest time.Duration = math.MinInt64
 
 const (
 	// mostLocks is the hard limit on the records in a window. It makes sure that a snapshot of the window

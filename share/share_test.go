@@ -85,7 +85,7 @@ func TestMembersGetAllPartitionsAtOnce(t *testing.T) {
 }
 
 func TestWhereAGroupBegins(t *testing.T) {
-	for lookback, first := range map[time.Duration]int64{-1: 0, 90 * time.Minute: 2, time.Minute: 4, 0: 4} {
+	for lookback, first := range map[time.Duration]int64{-1: 0, 90 * time.Minute: 2, time.Minute: 4, 0: 0, Latest: 4} {
 		clocked(t, Settings{Lookback: lookback, SessionTimeout: 24 * time.Hour}, func(t *testing.T, w *world) {
 			for range 2 {
 				w.add(2)
