@@ -36,7 +36,7 @@ func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownPrope
 
 // OptionsFromProperties returns base with the topic settings in props applied. props uses the
 // names and values that docs/reference/settings.md lists. flush.messages and flush.ms never make the sync
-// policy weaker than base.Sync.
+// policy weaker than base.Sync. If neither base nor props sets a retention time, Kafka's 7 days apply.
 //
 // An unknown key gives an *UnknownPropertyError. A value that Kafka rejects or seglog does not
 // support gives an *OptionError whose Field is the key. The returned error joins the errors for all
@@ -45,7 +45,11 @@ func OptionsFromProperties(base Options, props map[string]string) (Options, erro
 	if props[properties.RetentionGroups] != "" {
 		return base, properties.RefuseUnstoredGroups()
 	}
-	return applyProperties(base, props)
+	o, err := applyProperties(base, props)
+	if err == nil && o.RetentionTime == 0 {
+		o.kafkaDefaults = true
+	}
+	return o, err
 }
 
 func applyProperties(base Options, props map[string]string) (Options, error) {
@@ -55,7 +59,7 @@ func applyProperties(base Options, props map[string]string) (Options, error) {
 		return base, err
 	}
 	if _, given := props["retention.ms"]; given {
-		o.retentionUnset = false
+		o.kafkaDefaults = false
 	}
 	return o, nil
 }

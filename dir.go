@@ -428,7 +428,7 @@ func (d *Dir) logs(yield func(*partition, *Log) bool) {
 // no recovery. Calling Close again returns the result of the first call.
 //
 // Unless ManualMaintenance is set, Close first applies the retention limits that you have set
-// explicitly, and opens logs to do so. It never applies the default retention of 7 days. Close also
+// explicitly, and opens logs to do so. Close also
 // spends up to 5 seconds on compaction, of logs that this Dir appended to, that need compaction, and
 // that are at most 256 MiB. After a short run with appends, that includes other logs of up to 16 MiB.
 //

@@ -137,7 +137,7 @@ func (d *Dir) finishMaintenance() {
 	ctx := context.Background()
 	for _, p := range d.all() {
 		o := d.TopicOptions(p.topic)
-		expires := o.RetentionTime >= 0 && o.RetentionTime != KeepForever && !o.retentionUnset
+		expires := o.RetentionTime >= 0 && o.RetentionTime != KeepForever && !o.hasKafkaRetention()
 		limited := o.CleanupPolicy.Deletes() && (expires || o.RetentionBytes >= 0)
 		if limited || p.log.Load() != nil { // open a closed log only if it has a limit to apply
 			_ = d.maintenance.Do("retention", func() error { return d.retain(ctx, p) })
@@ -351,11 +351,8 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 	if l == nil {
 		return nil
 	}
-	// Skip the default retention on Close, so that briefly opening old data does not delete it.
+	// Skip Kafka's default retention on Close, so that briefly opening old data does not delete it.
 	closing := d.running.Err() != nil
-	if !closing {
-		d.warnOfDefaultRetention(p, l)
-	}
 	d.warnOfLargeSegments(p, l.settings())
 	_, err := l.applyLimits(ctx, !closing)
 	if err == nil && closing && d.remote.Shipper != nil && d.remote.CatchesUp() {
@@ -369,18 +366,6 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 		return fmt.Errorf("partition %s: %w", p.topicPartition, err)
 	}
 	return nil
-}
-
-func (d *Dir) warnOfDefaultRetention(p *partition, l *Log) {
-	o := l.settings()
-	if p.warned || !o.retentionUnset || o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() || l.wasOnlyCompacted() || !l.nearsRetentionTime() {
-		return
-	}
-	p.warned = true
-	condition.Notice.Warn(d.logger(), "deleting records older than 7 days, which is the default; set retention.ms to change that", "topic", p.topic, "partition", p.partition)
-	if f := d.opts.Events.DefaultRetention; f != nil {
-		f(p.topic, p.partition)
-	}
 }
 
 // warnOfLargeSegments warns, once for each topic and limit, if a size limit cannot hold because a segment is larger.

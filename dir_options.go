@@ -22,14 +22,12 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// DirOptions are the settings of a Dir. The zero value is ready to use. If a field's comment names a
-// broker setting, zero selects Kafka's default for that setting. Kafka's defaults delete records
-// after 7 days, so applications should start from AppDirOptions.
+// DirOptions are the settings of a Dir. The zero value is ready to use, and deletes no record.
+// [AppDirOptions] has sizes and delays that suit most applications.
 type DirOptions struct {
 	// Log holds the defaults of all topics. To configure one topic, call [Dir.UpdateTopicSettings].
 	//
-	// In a broker's directory the broker's metadata overrides them, and RetentionTime
-	// has no default: see DirEvents.UnknownRetention.
+	// In a broker's directory the broker's metadata overrides them; see also DirEvents.UnknownRetention.
 	//
 	// In every directory, Kafka's settings for its internal topics override Log. So
 	// __consumer_offsets and __transaction_state are compacted, and retention does not apply to them.
@@ -189,10 +187,6 @@ type DirEvents struct {
 	// MaintenanceFailed is called when a maintenance task fails. The task is retried at its next
 	// scheduled time.
 	MaintenanceFailed func(cause error)
-	// DefaultRetention is called if no RetentionTime was set, before the Dir first deletes records of
-	// a partition for being older than 7 days. To keep the records, set retention.ms with
-	// UpdateTopicSettings or AlterTopic before the callback returns. Logger gets a warning too.
-	DefaultRetention func(topic string, partition int32)
 	// UnknownRetention is called once, by OpenDir, for a broker's directory. It lists the topics
 	// whose retention is set neither in DirOptions nor in the broker's metadata. No retention is
 	// applied to these topics.
@@ -319,8 +313,7 @@ func identityFits(i *Identity) error {
 }
 
 // AppDirOptions returns the settings that suit a Dir inside an application: AppOptions for
-// every topic, AutoJournal, and maintenance that starts after a second. Entries of Topics
-// inherit nothing, so start each from AppOptions too.
+// every topic, AutoJournal, and maintenance that starts after a second.
 func AppDirOptions() DirOptions {
 	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, AutoJournal: true, InitialTaskDelay: time.Second}
 }
@@ -328,7 +321,8 @@ func AppDirOptions() DirOptions {
 // DirOptionsFromProperties returns base with broker settings applied: the settings for log
 // directories, and topic defaults such as "log.retention.hours". If a setting is given in several
 // units, the finest unit takes precedence. The errors are the same as for [OptionsFromProperties].
-// Other broker settings, such as listeners, are rejected as unknown keys.
+// Other broker settings, such as listeners, are rejected as unknown keys. If neither base nor props sets a
+// retention time, Kafka's 7 days apply, unless the directory remembers a longer time or is a broker's.
 func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOptions, error) {
 	o := base
 	errs := checkProperties(properties.OfDirs(), props)
@@ -416,12 +410,13 @@ func (d *Dir) recallTopics(given DirOptions) (_ topicfile.Remembered, conflicts 
 	}
 	next := earlier
 	next.Defaults, next.Topics = topicconfig.Updated(earlier.Defaults, defaults), map[string]map[string]string{}
+	d.opts.Log = keep(d.opts.Log, d.omitted(d.opts.Log, earlier.Defaults, defaults), ofDefaults)
+	noteUnlimited(next.Defaults, d.opts.Log)
 	if earlier.IsZero() && len(given.Topics) == 0 && d.isBrokers() { // omitting these deletes nothing there, so they need no file
 		maps.DeleteFunc(next.Defaults, func(key, value string) bool {
 			return key == "retention.ms" || key == "retention.bytes" || key == "cleanup.policy" && value == "delete"
 		})
 	}
-	d.opts.Log = keep(d.opts.Log, d.omitted(d.opts.Log, earlier.Defaults, defaults), ofDefaults)
 	changed := topicconfig.Changed(earlier.Defaults, defaults)
 	// A new limit must not bring compaction to a topic that the program has exempted from it.
 	newDefault := len(changed) > 0 && (!d.opts.Log.CleanupPolicy.Compacts() || topicconfig.Compacts(changed))
@@ -446,8 +441,17 @@ func (d *Dir) recallTopics(given DirOptions) (_ topicfile.Remembered, conflicts 
 		next.Topics[topic] = topicconfig.Updated(before, own)
 		o := d.opts.Topics[topic]
 		d.opts.Topics[topic] = keep(o, d.omitted(o, before, own, "topic", topic), "topic "+topic)
+		noteUnlimited(next.Topics[topic], d.opts.Topics[topic])
 	}
 	return next, conflicts
+}
+
+// noteUnlimited adds to the settings to remember that o has no age limit, whether the program has set that or not. So a
+// later start with Kafka's defaults keeps the records too. With CleanupNone it is the policy that keeps them.
+func noteUnlimited(remembered map[string]string, o Options) {
+	if o.RetentionTime < 0 && o.CleanupPolicy != CleanupNone {
+		remembered["retention.ms"] = "-1"
+	}
 }
 
 // omitted logs and returns the earlier values of the settings with which o would delete more.
@@ -467,7 +471,7 @@ func (d *Dir) warnOfKept(kept map[string]string, attrs ...any) {
 // in. `named` has the settings that were given as properties. It is nil if o was filled in code, where a
 // zero cannot be told from an omission: CleanupDelete then counts as explicit beside a limit.
 func explicitSettings(o Options, named map[string]bool) map[string]string {
-	hasTime := o.RetentionTime != 0 && !(o.retentionUnset && o.RetentionTime == defaultRetentionTime)
+	hasTime := o.RetentionTime != 0 && !o.hasKafkaRetention()
 	set := map[string]bool{
 		"cleanup.policy":          o.CleanupPolicy != CleanupDelete || named == nil && (hasTime || o.RetentionBytes > 0),
 		"retention.ms":            hasTime,

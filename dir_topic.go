@@ -93,7 +93,7 @@ func (d *Dir) set(topic string, o Options) error {
 		return err
 	}
 	settings := properties.Between(&now, &next)
-	if now.retentionUnset && next.retentionUnset { // so that DirEvents.DefaultRetention is still called
+	if now.hasKafkaRetention() && next.hasKafkaRetention() { // it stays a default
 		delete(settings, "retention.ms")
 	}
 	return d.topics.Alter(topic, settings, nil)

@@ -91,8 +91,8 @@
 //
 // # Retention
 //
-// By default a Dir deletes records after 7 days, as Kafka does. [AppDirOptions] keeps
-// them for ever. A Log that you open alone applies no retention by itself.
+// Records are kept until you set a limit, such as Options.RetentionTime. A Dir applies the limits in the
+// background. For a Log that you open alone, call [Log.ApplyRetention].
 //
 // # Concurrency
 //

@@ -46,7 +46,9 @@ func TestDamageInAFileThatChangesIsBelievedInTheEnd(t *testing.T) {
 
 // A field at zero has the default that the table names.
 func TestDefaultsAreThoseOfTheTableOfSettings(t *testing.T) {
-	o, err := DirOptions{}.resolve()
+	o, err := DirOptionsFromProperties(DirOptions{}, nil)
+	require.NoError(t, err)
+	o, err = o.resolve()
 	require.NoError(t, err)
 	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
 		switch {

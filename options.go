@@ -19,8 +19,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Options are the settings of a log. A zero field selects the default. If a field's comment names a
-// Kafka setting, the default is Kafka's. [AppOptions] suits most applications better.
+// Options are the settings of a log. A zero field selects the default, and by default no record is deleted.
+// [AppOptions] has smaller segments, which suit most applications.
 //
 // In a Dir, set them for one topic by name, with [Dir.UpdateTopicSettings]. docs/reference/settings.md has the names.
 type Options struct {
@@ -36,7 +36,8 @@ type Options struct {
 	RetentionBytes int64
 	// RetentionTime is retention.ms. Retention deletes a segment when its newest record is older than
 	// this. A Dir applies retention automatically; for a standalone Log, call ApplyRetention.
-	// Default: 7 days. KeepForever, or any negative value, keeps all records.
+	// Default: no limit, as with KeepForever or any negative value. Only in the results of
+	// [OptionsFromProperties] and [DirOptionsFromProperties] does zero mean Kafka's 7 days.
 	RetentionTime time.Duration
 	// CleanupPolicy is cleanup.policy: delete old segments, compact by key, or both.
 	// Default: CleanupDelete.
@@ -233,7 +234,8 @@ type Options struct {
 	// simulates I/O errors and power loss.
 	FS FS
 
-	retentionUnset bool // RetentionTime was 0; see DirEvents.DefaultRetention
+	// kafkaDefaults says that the options come from Kafka's settings, which omit retention.ms.
+	kafkaDefaults bool
 	// keepsPolicy leaves the recorded policy as it is, for an open that only checks a copy.
 	keepsPolicy bool
 }
@@ -276,9 +278,9 @@ const KeepForever time.Duration = math.MaxInt64
 // noLimit is Kafka's value for a retention time without a limit.
 const noLimit time.Duration = -1
 
-// AppOptions returns the settings that suit a log inside an application. They keep records for ever,
-// whereas the zero Options have Kafka's default retention. Segments are 16 MiB, so that compaction,
-// DeleteBefore and Backup work on small logs.
+// AppOptions returns the settings that suit a log inside an application. Segments are 16 MiB, so that compaction,
+// DeleteBefore and Backup work on small logs, and deleted segments leave the disk at once. RetentionTime is
+// set, so records are kept for ever even if you pass the result to [OptionsFromProperties].
 func AppOptions() Options {
 	return Options{RetentionTime: -1, SegmentBytes: 16 << 20, FileDeleteDelay: -1}
 }
@@ -314,7 +316,7 @@ const (
 	defaultLookupBytes        = 48 << 20
 	maxLookupBytes            = 64 << 30 // the cache's hash table can take up to a sixteenth of this size
 	defaultAheadBytes         = 4 << 20
-	defaultRetentionTime      = 7 * 24 * time.Hour
+	kafkaRetentionTime        = 7 * 24 * time.Hour
 	defaultTimestampAfterMax  = time.Hour
 	defaultProducerExpiration = 24 * time.Hour
 	defaultTransactionTimeout = 15 * time.Minute
@@ -341,8 +343,10 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.MaxMessageBytes, defaultMaxMessageBytes)
 	setDefault(&o.MaxOpenSegments, handles.LogLimit())
 	setDefault(&o.LookupBytes, defaultLookupBytes)
-	o.retentionUnset = o.RetentionTime == 0 || o.retentionUnset && o.RetentionTime == defaultRetentionTime
-	setDefault(&o.RetentionTime, defaultRetentionTime)
+	if o.kafkaDefaults {
+		setDefault(&o.RetentionTime, kafkaRetentionTime)
+	}
+	setDefault(&o.RetentionTime, noLimit)
 	setDefault(&o.RetentionBytes, -1)
 	setDefault(&o.TimestampBeforeMax, noTimeLimit)
 	setDefault(&o.TimestampAfterMax, defaultTimestampAfterMax)
@@ -578,7 +582,7 @@ func (o Options) forTopic(topic string) Options {
 	case topic == brokermeta.OffsetsTopic || topic == brokermeta.TransactionsTopic:
 		o.CleanupPolicy = CleanupCompact
 	default: // Kafka trims the other internal topics by offset, not by time or size
-		o.RetentionTime, o.RetentionBytes, o.retentionUnset = noLimit, -1, false
+		o.RetentionTime, o.RetentionBytes = noLimit, -1
 	}
 	return o
 }

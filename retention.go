@@ -207,8 +207,7 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	return l.applyLimits(ctx, true)
 }
 
-// applyLimits implements ApplyRetention. The default RetentionTime of 7 days applies only if
-// defaultTime is set.
+// applyLimits implements ApplyRetention. Kafka's default retention time applies only if defaultTime is set.
 func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	l.tiers.retained.Store(true)
 	l.readGroupPositions()
@@ -238,7 +237,7 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool) (RetentionRe
 	}
 	o := l.settings()
 	policy := o.retentionPolicy()
-	if o.retentionUnset && (!defaultTime || l.wasOnlyCompacted()) {
+	if o.hasKafkaRetention() && (!defaultTime || l.wasOnlyCompacted()) {
 		policy.Time = noLimit
 	}
 	res, err := l.retain(ctx, policy)
@@ -246,7 +245,12 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool) (RetentionRe
 	return res, err
 }
 
-// wasOnlyCompacted reports whether the recorded policy deletes nothing by age. The default retention time then does
+// hasKafkaRetention reports whether the RetentionTime of resolved options is Kafka's default, which nobody has set.
+func (o *Options) hasKafkaRetention() bool {
+	return o.kafkaDefaults && o.RetentionTime == kafkaRetentionTime
+}
+
+// wasOnlyCompacted reports whether the recorded policy deletes nothing by age. Kafka's default retention time then does
 // not apply, because nobody has chosen it for this log.
 func (l *Log) wasOnlyCompacted() bool {
 	return l.files.LastState().Compaction.Policy == checkpoint.PolicyCompact
@@ -258,18 +262,6 @@ func (o *Options) retentionPolicy() retention.Policy {
 		return retention.Unlimited
 	}
 	return retention.Policy{Bytes: o.RetentionBytes, Time: o.RetentionTime, CapsTime: o.RetentionCapsTime}
-}
-
-// nearsRetentionTime reports whether ApplyRetention is about to remove a segment by its age.
-func (l *Log) nearsRetentionTime() bool {
-	l.maintain.Lock()
-	defer l.maintain.Unlock()
-	facts := l.bothTiers(l.retentionView())
-	// Ignore holds and the high watermark, which may stop protecting a segment at any moment.
-	facts.Holds, facts.Replicated = nil, false
-	soon := time.Now().Add(time.Minute).UnixMilli()
-	plan, _ := facts.Plan(context.Background(), l.settings().retentionPolicy(), soon) // ApplyRetention reports the error
-	return plan.Reason == retention.ByTime
 }
 
 // retentionView is the log as it was between two appends. An append raises the size of the active segment, its largest

@@ -123,13 +123,13 @@ func TestDefaultOffsetRetentionFollowsTopicRetention(t *testing.T) {
 		retention time.Duration
 		left      [3][]string // after 6, 8 and 400 days
 	}{
-		"Kafka's defaults": {seglog.Options{}, 0, [3][]string{all, {"forever", "month", "sized", "table"}, {"forever", "sized", "table"}}},
+		"Kafka's defaults": {keep(7 * day), 0, [3][]string{all, {"forever", "month", "sized", "table"}, {"forever", "sized", "table"}}},
 		"for ever":         {seglog.AppOptions(), 0, [3][]string{all, all, all}},
 		"expiry is set":    {seglog.AppOptions(), 7 * day, [3][]string{all, nil, nil}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := &harness{t: t, path: t.TempDir(), opts: Options{Retention: c.retention, RetentionCheckInterval: -1}}
+				h := &harness{t: t, path: t.TempDir(), opts: Options{Retention: c.retention, ExpireWithRecords: true, RetentionCheckInterval: -1}}
 				h.dirs = seglog.DirOptions{ManualMaintenance: true, Log: c.log, Topics: topics}
 				h.open()
 				for _, topic := range all {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// AppOptions returns the settings that suit a Store inside an application: committed
-// offsets never expire, and the first member of a group does not wait for others.
+// AppOptions returns the settings that suit a Store inside an application: the first member of a group
+// does not wait for others.
 func AppOptions() Options {
 	return Options{Retention: -1, InitialRebalanceDelay: -1}
 }

@@ -60,7 +60,7 @@ func (s *Store) retention(topic string) time.Duration {
 	return followingRecords(topic, s.dir.TopicOptions)
 }
 
-// followingRecords is the retention of a topic's offsets if Options.Retention is 0.
+// followingRecords is the retention of a topic's offsets with Options.ExpireWithRecords.
 func followingRecords(topic string, options func(topic string) seglog.Options) time.Duration {
 	longest := leastRetention
 	for _, name := range [...]string{"", topic} { // no topic is named "", so "" selects the Dir's defaults

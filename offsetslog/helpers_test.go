@@ -17,7 +17,7 @@ import (
 var orders = TopicPartition{"orders", 0}
 
 // quiet disables background expiry and the initial rebalance delay.
-var quiet = Options{RetentionCheckInterval: -1, InitialRebalanceDelay: -1}
+var quiet = Options{Retention: 7 * 24 * time.Hour, RetentionCheckInterval: -1, InitialRebalanceDelay: -1}
 
 // harness is a Dir with a Store in it.
 type harness struct {

@@ -42,7 +42,8 @@ type Listener struct {
 
 // ConfigFromProperties reads a broker's settings under Kafka's keys, which docs/reference/settings.md
 // lists. It refuses wrong values, and settings that ask for a security which the server cannot
-// give. It opens the users file that seglog.users.file names.
+// give. It opens the users file that seglog.users.file names. Omitted settings have Kafka's defaults, so
+// records and commits expire, unlike with zero options.
 func ConfigFromProperties(props map[string]string) (Config, error) {
 	return ConfigWithUsers(props, nil)
 }
@@ -50,6 +51,7 @@ func ConfigFromProperties(props map[string]string) (Config, error) {
 // ConfigWithUsers is ConfigFromProperties with users that apply unless seglog.users.file is set.
 func ConfigWithUsers(props map[string]string, users *access.Store) (Config, error) {
 	c := Config{Server: Options{Security: Security{Users: users}}}
+	c.Server.Groups.ExpireWithRecords = true
 	p := parser{values: map[string]string{}}
 	ofDir := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(props)) {

@@ -27,7 +27,7 @@ func TestConfigFromProperties(t *testing.T) {
 	})
 	require.NoError(t, err)
 	is(t, []server.Listener{{Address: ":9092", ListenerOptions: server.ListenerOptions{Advertise: "kafka:9092"}}, {Address: "[::1]:19092"}}, config.Listeners)
-	require.EqualExportedValues(t, server.Options{Partitions: 6, NoAutoCreate: true, Groups: offsetslog.Options{Retention: 3 * time.Minute}}, config.Server)
+	require.EqualExportedValues(t, server.Options{Partitions: 6, NoAutoCreate: true, Groups: offsetslog.Options{Retention: 3 * time.Minute, ExpireWithRecords: true}}, config.Server)
 	is(t, "data", config.Path)
 	is(t, 2*time.Hour, config.Dir.Log.RetentionTime)
 	is(t, []seglog.UnknownPropertyError{{Key: "num.io.threads"}}, config.Ignored)

@@ -65,7 +65,7 @@ func WithOptions(edit func(*server.Options, *seglog.DirOptions)) Option {
 	return func(c *config) { edit(&c.server, &c.dir) }
 }
 
-// keepRecords turns off the default retention, which would delete the records of a test with old timestamps.
+// keepRecords turns off the retention of options that come from Kafka's settings, which would delete the records of a test with old timestamps.
 func (c *config) keepRecords() {
 	c.dir.Log.RetentionTime = cmp.Or(c.dir.Log.RetentionTime, -1)
 	c.dir.Topics = maps.Clone(c.dir.Topics)
@@ -99,7 +99,7 @@ func New(tb testing.TB, opts ...Option) *Broker {
 	b := &Broker{tb: tb}
 	b.config.server = server.Options{
 		Sync:   seglog.SyncNever,
-		Groups: offsetslog.Options{MinSessionTimeout: time.Millisecond},
+		Groups: offsetslog.Options{MinSessionTimeout: time.Millisecond, ExpireWithRecords: true},
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Faults: b.faults.Next,
 

@@ -20,7 +20,7 @@ func TestCompactionResumesOnceTheDamagedSegmentIsGone(t *testing.T) {
 		"truncation": func(t *testing.T, l *seglog.Log) { require.NoError(t, l.TruncateTo(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := testkit.OpenLog(t, t.TempDir(), seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete, AheadBytes: -1})
+			l := testkit.OpenLog(t, t.TempDir(), seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete, RetentionTime: testkit.Week, AheadBytes: -1})
 			addSegment := func(timestamp int64) {
 				r := seglog.Record{Key: []byte("k"), Value: []byte("value"), Timestamp: timestamp}
 				testkit.AppendEach(t, l, r, r)

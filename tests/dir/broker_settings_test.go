@@ -62,7 +62,7 @@ func TestRetentionInABrokersDirectory(t *testing.T) {
 		"another node's default":    {metadata: changes{brokerdir.SetBroker("2", "log.retention.ms", day)}, unknown: both},
 		"node overrides cluster":    {metadata: changes{brokerdir.SetBroker("1", "log.retention.ms", "-1"), brokerdir.SetBroker("", "log.retention.ms", day)}, unknown: users},
 		"metadata overrides Log":    {metadata: changes{set("cleanup.policy", "compact")}, opts: aDay, emptied: users},
-		"Topics overrides metadata": {metadata: changes{set("cleanup.policy", "compact")}, opts: seglog.DirOptions{Topics: map[string]seglog.Options{"events": {}}}, emptied: events, unknown: users},
+		"Topics overrides metadata": {metadata: changes{set("cleanup.policy", "compact")}, opts: seglog.DirOptions{Topics: map[string]seglog.Options{"events": aDay.Log}}, emptied: events, unknown: users},
 		"tiered storage":            {metadata: changes{set("retention.ms", day), set("remote.storage.enable", "true")}, unknown: both},
 		"an open transaction":       {metadata: changes{brokerdir.Raw(1, 23, 0, 0), set("retention.ms", day)}, unknown: both},
 		"an aborted transaction":    {metadata: changes{brokerdir.Raw(1, 23, 0, 0), set("retention.ms", day), brokerdir.Raw(1, 25, 0, 0)}, unknown: both},
@@ -83,7 +83,7 @@ func TestRetentionInABrokersDirectory(t *testing.T) {
 			var unknown, emptied []string
 			c.opts.ManualMaintenance = true
 			c.opts.Events.UnknownRetention = func(topics []string) { unknown = append(unknown, topics...) }
-			d := testkit.OpenDir(t, path, c.opts)
+			d := testkit.OpenDir(t, path, testkit.KafkaDefaults(c.opts))
 			require.NoError(t, d.Maintain(t.Context()))
 			for _, topic := range topics {
 				if testkit.Partition(t, d, topic, 0).Offsets().Start > 0 {
@@ -99,7 +99,7 @@ func TestRetentionInABrokersDirectory(t *testing.T) {
 func TestDirWithItsOwnIdentityDefaultsToSevenDaysOfRetention(t *testing.T) {
 	path := t.TempDir()
 	for range 2 {
-		d := testkit.OpenDir(t, path, seglog.DirOptions{Identity: &seglog.Identity{ClusterID: "ours", NodeID: 3}})
+		d := testkit.OpenDir(t, path, testkit.KafkaDefaults(seglog.DirOptions{Identity: &seglog.Identity{ClusterID: "ours", NodeID: 3}}))
 		require.Equal(t, 7*24*time.Hour, d.TopicOptions("any").RetentionTime)
 		require.NoError(t, d.Close())
 	}

@@ -31,7 +31,7 @@ func withStore(store *simstore.Store) seglog.DirOptions {
 }
 
 func TestTierSettingsAreValidatedAsInKafka(t *testing.T) {
-	d := testkit.OpenDir(t, t.TempDir(), withStore(simstore.New()))
+	d := testkit.OpenDir(t, t.TempDir(), testkit.KafkaDefaults(withStore(simstore.New())))
 	testkit.Create(t, d, "t", 0)
 	const off = "remote.storage.enable=false "
 	for _, c := range []struct{ settings, refusal string }{

@@ -47,10 +47,11 @@ func TestRecordForTimeSkipsTransactionMarkers(t *testing.T) {
 	require.False(t, found)
 }
 
-func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
+func TestCloseAppliesOnlyTheRetentionThatIsSet(t *testing.T) {
 	path, opts := t.TempDir(), seglog.AppDirOptions()
-	starts := map[string]int64{"default": 1, "rescued": 0, "chosen": 1, "preset": 0, "brief": 1, "small": 1}
-	d := testkit.OpenDir(t, path, seglog.DirOptions{ManualMaintenance: true}) // the directory would remember the preset's retention
+	starts := map[string]int64{"default": 0, "brief": 1, "small": 1}
+	kafka := testkit.KafkaDefaults(seglog.DirOptions{InitialTaskDelay: time.Hour})
+	d := testkit.OpenDir(t, path, kafka)
 	for topic := range starts {
 		testkit.AppendEach(t, testkit.Create(t, d, topic, 0), testkit.One(time.Now().Add(-8*testkit.Day).UnixMilli(), "old"))
 	}
@@ -59,21 +60,10 @@ func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
 	ok(t)(small.Append(filler, nil))
 	require.NoError(t, d.Close())
 
-	d = testkit.OpenDir(t, path, seglog.DirOptions{InitialTaskDelay: time.Hour, Topics: map[string]seglog.Options{"brief": {RetentionTime: time.Hour}, "small": {RetentionBytes: 1}}})
+	kafka.Topics = map[string]seglog.Options{"brief": {RetentionTime: time.Hour}, "small": {RetentionBytes: 1}}
+	d = testkit.OpenDir(t, path, kafka)
 	require.NoError(t, d.Close())
 
-	var warned []string
-	d = testkit.OpenDir(t, path, seglog.DirOptions{
-		Topics: map[string]seglog.Options{"chosen": {RetentionTime: 7 * testkit.Day}, "preset": seglog.AppOptions()},
-		Events: seglog.DirEvents{DefaultRetention: func(topic string, _ int32) {
-			if warned = append(warned, topic); topic == "rescued" {
-				require.NoError(t, d.AlterTopic(topic, map[string]string{"retention.ms": "-1"}))
-			}
-		}},
-	})
-	require.NoError(t, d.Maintain(t.Context()))
-	require.NoError(t, d.Close())
-	require.Equal(t, []string{"default", "rescued"}, warned)
 	d = testkit.OpenDir(t, path, opts)
 	for topic, want := range starts {
 		require.Equal(t, want, testkit.Partition(t, d, topic, 0).Offsets().Start, topic)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/txn"
@@ -26,7 +27,7 @@ var stateTopics = []string{offsetslog.Topic, txn.Topic, "__share_group_state", "
 func afterEightDays(t *testing.T, use func(t *testing.T, path string, topics []string)) (lost []string) {
 	synctest.Test(t, func(t *testing.T) {
 		path, topics := t.TempDir(), append([]string{"plain"}, stateTopics...)
-		dir, err := seglog.OpenDir(path, seglog.DirOptions{ManualMaintenance: true})
+		dir, err := seglog.OpenDir(path, testkit.KafkaDefaults(seglog.DirOptions{ManualMaintenance: true}))
 		require.NoError(t, err)
 		for _, topic := range topics {
 			log, err := dir.CreatePartition(topic, 0, nil)
@@ -54,12 +55,12 @@ func TestRetentionSkipsInternalTopicsHoweverTheyAreOpened(t *testing.T) {
 		"log.retention.hours": "1", "log.retention.bytes": "1", "log.cleanup.policy": "compact,delete",
 	})
 	require.NoError(t, err)
-	small := seglog.Options{SegmentBytes: 1 << 20}
+	small := seglog.Options{RetentionTime: testkit.Week, SegmentBytes: 1 << 20}
 	for name, c := range map[string]struct {
 		opts   seglog.DirOptions
 		change func(d *seglog.Dir, topic string) error
 	}{
-		"zero options":         {},
+		"Kafka's defaults":     {},
 		"broker-wide settings": {opts: brokerWide},
 		"named without a policy": {opts: seglog.DirOptions{Topics: map[string]seglog.Options{
 			stateTopics[0]: small, stateTopics[1]: small, stateTopics[2]: small, stateTopics[3]: small,
@@ -75,7 +76,7 @@ func TestRetentionSkipsInternalTopicsHoweverTheyAreOpened(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, []string{"plain"}, afterEightDays(t, func(t *testing.T, path string, topics []string) {
 				c.opts.ManualMaintenance = true
-				dir, err := seglog.OpenDir(path, c.opts)
+				dir, err := seglog.OpenDir(path, testkit.KafkaDefaults(c.opts))
 				require.NoError(t, err)
 				for _, topic := range topics {
 					if c.change != nil {
@@ -90,7 +91,7 @@ func TestRetentionSkipsInternalTopicsHoweverTheyAreOpened(t *testing.T) {
 	t.Run("one log", func(t *testing.T) {
 		require.Equal(t, []string{"plain"}, afterEightDays(t, func(t *testing.T, path string, topics []string) {
 			for _, topic := range topics {
-				log, err := seglog.Open(filepath.Join(path, topic+"-0"), seglog.Options{})
+				log, err := seglog.Open(filepath.Join(path, topic+"-0"), seglog.Options{RetentionTime: testkit.Week})
 				require.NoError(t, err)
 				require.NoError(t, errorOf(log.ApplyRetention(t.Context())))
 				require.NoError(t, log.Close())

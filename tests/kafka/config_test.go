@@ -74,7 +74,7 @@ func TestTopicPropertiesAreAppliedWithKafkasMeanings(t *testing.T) {
 		t.Run(tt.key+"="+tt.value, func(t *testing.T) {
 			got, err := seglog.OptionsFromProperties(seglog.Options{}, map[string]string{tt.key: tt.value})
 			require.NoError(t, err)
-			require.Equal(t, tt.want, got)
+			require.EqualExportedValues(t, tt.want, got)
 			testkit.OpenLog(t, t.TempDir(), got)
 		})
 	}
@@ -84,13 +84,13 @@ func TestPropertiesLeaveOtherOptionsUnchanged(t *testing.T) {
 	base := seglog.Options{Compression: record.Gzip, CompressionLevel: 3, SegmentBytes: 100, Sync: seglog.SyncNever}
 	got, err := seglog.OptionsFromProperties(base, map[string]string{"compression.type": "lz4", "compression.lz4.level": "12", "compression.gzip.level": "1"})
 	require.NoError(t, err)
-	require.Equal(t, seglog.Options{Compression: record.LZ4, CompressionLevel: 12, SegmentBytes: 100, Sync: seglog.SyncNever}, got)
+	require.EqualExportedValues(t, seglog.Options{Compression: record.LZ4, CompressionLevel: 12, SegmentBytes: 100, Sync: seglog.SyncNever}, got)
 	got, err = seglog.OptionsFromProperties(base, map[string]string{"compression.type": "snappy"})
 	require.NoError(t, err)
 	require.Zero(t, got.CompressionLevel)
 	got, err = seglog.OptionsFromProperties(base, nil)
 	require.NoError(t, err)
-	require.Equal(t, base, got)
+	require.EqualExportedValues(t, base, got)
 }
 
 func TestValuesThatKafkaRefusesAreRefused(t *testing.T) {
@@ -209,7 +209,7 @@ func TestBrokerPropertiesMapToDirOptions(t *testing.T) {
 	// Kafka's default is the largest float64.
 	got, err = seglog.DirOptionsFromProperties(seglog.DirOptions{}, map[string]string{"log.cleaner.io.max.bytes.per.second": "1.7976931348623157E308", "log.cleaner.enable": "true"})
 	require.NoError(t, err)
-	require.Equal(t, seglog.DirOptions{}, got)
+	require.EqualExportedValues(t, seglog.DirOptions{}, got)
 	// The map is too small for even one key.
 	_, err = seglog.OpenDir(t.TempDir(), seglog.DirOptions{Cleaner: seglog.CleanerOptions{MapBytes: 1}})
 	require.ErrorIs(t, err, seglog.ErrOption)

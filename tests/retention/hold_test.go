@@ -36,7 +36,7 @@ func TestRetentionKeepsSegmentsUnderAHold(t *testing.T) {
 		opts seglog.Options
 		last int64 // where the log starts when nothing is held
 	}{
-		{"too old", seglog.Options{}, 100},
+		{"too old", seglog.Options{RetentionTime: testkit.Week}, 100},
 		{"too large", seglog.Options{RetentionTime: -1, RetentionBytes: 1}, 90},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestRetentionKeepsSegmentsUnderAHold(t *testing.T) {
 }
 
 func TestAHoldKeepsNoMoreThanItsLimit(t *testing.T) {
-	l := tenSegments(t, seglog.Options{})
+	l := tenSegments(t, seglog.Options{RetentionTime: testkit.Week})
 	size, err := l.Size()
 	require.NoError(t, err)
 	small, err := l.Hold("small", 5, size*3/10)
@@ -78,7 +78,7 @@ func TestAHoldKeepsNoMoreThanItsLimit(t *testing.T) {
 
 // A retention run that is cancelled before it removes anything must not mark a hold as lost.
 func TestAHoldIsLostOnlyWhenSomethingWasRemoved(t *testing.T) {
-	l := tenSegments(t, seglog.Options{})
+	l := tenSegments(t, seglog.Options{RetentionTime: testkit.Week})
 	h, err := l.Hold("small", 5, 1)
 	require.NoError(t, err)
 	_, err = l.ApplyRetention(&countdown{Context: t.Context(), n: 3})
@@ -103,7 +103,7 @@ func (c *countdown) Err() error {
 }
 
 func TestAHoldDoesNotBlockDeleteBeforeOrTruncateTo(t *testing.T) {
-	l := tenSegments(t, seglog.Options{})
+	l := tenSegments(t, seglog.Options{RetentionTime: testkit.Week})
 	_, err := l.Hold("reader", 35, 0)
 	require.NoError(t, err)
 	require.NoError(t, l.DeleteBefore(60))
@@ -112,7 +112,7 @@ func TestAHoldDoesNotBlockDeleteBeforeOrTruncateTo(t *testing.T) {
 }
 
 func TestAHoldOutsideOfTheLogIsRefused(t *testing.T) {
-	l := tenSegments(t, seglog.Options{})
+	l := tenSegments(t, seglog.Options{RetentionTime: testkit.Week})
 	_, err := l.Hold("reader", 101, 0)
 	require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
 	_, err = l.Hold("reader", 0, -1)

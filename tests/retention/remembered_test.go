@@ -71,7 +71,7 @@ func countAfterMaintenance(t *testing.T, d *seglog.Dir) (n int) {
 }
 
 func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
-	var omits start
+	omits := flags(t)
 	forever, hour, tiny := seglog.Options{RetentionTime: -1}, seglog.Options{RetentionTime: time.Hour}, seglog.Options{RetentionBytes: 1}
 	compact := seglog.Options{CleanupPolicy: seglog.CleanupCompact}
 	altered := start{then: func(d *seglog.Dir) error { return d.AlterTopic("audit", map[string]string{"retention.ms": "-1"}) }}
@@ -84,6 +84,8 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 		left   int
 	}{
 		"never set":                       {[]start{omits, omits}, 0},
+		"zero options":                    {[]start{{}, omits, omits}, 4},
+		"zero options, then a limit":      {[]start{{}, inCode(hour)}, 0},
 		"forever":                         {[]start{flags(t, "log.retention.ms", "-1"), flags(t), flags(t)}, 4},
 		"a month":                         {[]start{inCode(seglog.Options{RetentionTime: month}), omits}, 4},
 		"the default, set explicitly":     {[]start{inCode(forever), flags(t, "log.retention.hours", "168")}, 0},
@@ -91,7 +93,7 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 		"transient settings in between":   {[]start{inCode(forever), tool, omits}, 4},
 		"no policy":                       {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupNone}), omits, omits}, 4},
 		"compacted":                       {[]start{inCode(compact), omits}, 4},
-		"the policy, set explicitly":      {[]start{inCode(compact), flags(t, "log.cleanup.policy", "delete")}, 0},
+		"the policy, set explicitly":      {[]start{flags(t, "log.cleanup.policy", "compact"), flags(t, "log.cleanup.policy", "delete")}, 0},
 		"a limit that did not apply":      {[]start{flags(t, "log.cleanup.policy", "", "log.retention.ms", "5"), flags(t, "log.retention.ms", "5"), flags(t, "log.retention.ms", "5")}, 4},
 		"a new limit":                     {[]start{flags(t, "log.cleanup.policy", ""), flags(t, "log.retention.ms", "5"), flags(t, "log.retention.ms", "5")}, 0},
 		"compaction lag, omitted":         {[]start{inCode(seglog.Options{CleanupPolicy: seglog.CleanupCompact, MinCompactionLag: month}), inCode(compact)}, 4},
@@ -101,9 +103,9 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 		"topic override, default size":    {[]start{forTopic(tiny, forever), inCode(tiny)}, 4},
 		"topic override, default compact": {[]start{forTopic(compact, forever), inCode(compact)}, 4},
 		"topic override, new default":     {[]start{forTopic(seglog.Options{}, forever), inCode(hour), inCode(hour)}, 4},
-		"empty override, new default":     {[]start{forTopic(forever, seglog.Options{}), inCode(hour)}, 0},
+		"empty override, new default":     {[]start{forTopic(forever, seglog.Options{}), inCode(hour)}, 4},
 		"override added later":            {[]start{inCode(forever), forTopic(forever, seglog.Options{SegmentBytes: 1 << 20})}, 4},
-		"override always empty":           {[]start{forTopic(forever, seglog.Options{}), forTopic(forever, seglog.Options{})}, 0},
+		"override always empty":           {[]start{forTopic(forever, seglog.Options{}), forTopic(forever, seglog.Options{})}, 4},
 		"override after stored settings":  {[]start{stores("retention.ms", "-1"), forTopic(seglog.Options{}, seglog.Options{})}, 4},
 		"another stored setting":          {[]start{forTopic(seglog.Options{}, forever), stores("segment.bytes", "1048576"), omits}, 4},
 		"a stored limit":                  {[]start{forTopic(seglog.Options{}, forever), stores("retention.ms", "5")}, 0},
@@ -124,19 +126,19 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 
 func TestServerDefaultsFromAnEarlierReleaseAreKept(t *testing.T) {
 	path := t.TempDir()
-	d := start{}.open(t, path)
+	d := flags(t).open(t, path)
 	appendOld(t, d)
 	require.NoError(t, d.Close())
 	state := `{"version":1,"defaults":{"topics":{"cleanup.policy":"delete","retention.ms":"-1","retention.bytes":"-1"},"offsets_retention_ms":2592000000}}`
 	require.NoError(t, os.WriteFile(filepath.Join(path, "seglog.server"), []byte(state), 0o644))
 
-	d = start{}.open(t, path)
+	d = flags(t).open(t, path)
 	require.Equal(t, 4, countAfterMaintenance(t, d))
 	require.Equal(t, month, offsetsRetention(t, d, 0))
 }
 
 func offsetsRetention(t *testing.T, d *seglog.Dir, given time.Duration) time.Duration {
-	store, err := offsetslog.Open(d, offsetslog.Options{Partitions: 1, Retention: given})
+	store, err := offsetslog.Open(d, offsetslog.Options{Partitions: 1, Retention: given, ExpireWithRecords: true})
 	require.NoError(t, err)
 	defer store.Close()
 	return store.Options().Retention
@@ -147,6 +149,7 @@ func TestARestoredDirectoryKeepsItsTieringAndOffsetsRetention(t *testing.T) {
 	require.NoError(t, err)
 	first := forTopic(seglog.Options{}, seglog.Options{Tiered: true, LocalRetentionBytes: 1, RetentionTime: -1})
 	first.opts.Remote = seglog.RemoteOptions{Store: store}
+	first.opts = testkit.KafkaDefaults(first.opts)
 	d := first.open(t, t.TempDir())
 	appendOld(t, d)
 	offsetsRetention(t, d, 2*month)
@@ -156,7 +159,7 @@ func TestARestoredDirectoryKeepsItsTieringAndOffsetsRetention(t *testing.T) {
 	path := t.TempDir()
 	_, err = seglog.TakeOver(t.Context(), store, path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
-	d = start{opts: seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store}}}.open(t, path)
+	d = start{opts: testkit.KafkaDefaults(seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store}})}.open(t, path)
 	require.NoError(t, d.StoreTopicSettings("audit", map[string]string{"remote.log.delete.on.disable": "true"}))
 	require.NoError(t, testkit.Partition(t, d, "audit", 0).Offload(t.Context()))
 	require.Equal(t, 4, countAfterMaintenance(t, d))

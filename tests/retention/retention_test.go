@@ -153,7 +153,7 @@ func TestRetentionFollowsKafka(t *testing.T) {
 			[]seg{{records: 5}, {records: 5}}, 0, []int64{0, 5}},
 		{"kept for ever", seglog.Options{RetentionTime: -1},
 			[]seg{{records: 5, age: 3000 * testkit.Day}, {records: 5}}, 0, []int64{0, 5}},
-		{"the default is a week", seglog.Options{},
+		{"a week", seglog.Options{RetentionTime: testkit.Week},
 			[]seg{{records: 5, age: 8 * testkit.Day}, {records: 5, age: 6 * testkit.Day}, {records: 5}}, 0, []int64{5, 10}},
 		{"an expired segment after an unexpired one", seglog.Options{RetentionTime: testkit.Day},
 			[]seg{{records: 5}, {records: 5, age: old}, {records: 5}}, 0, []int64{0, 5, 10}},

@@ -159,6 +159,7 @@ func TestOptionsOfTheServices(t *testing.T) {
 	})
 	checkOptions(t, "", func(o consumer.Options) error { return closed(consumer.New(d, o)) })
 	checkOptions(t, "", func(o consumer.DedupOptions) error {
+		o.ID = consumer.KeyID
 		return errorOf(consumer.OpenDedup(testkit.OpenLog(t, t.TempDir(), testkit.Compacted), o))
 	})
 	serve := func(o server.Options) error {

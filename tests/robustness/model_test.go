@@ -77,7 +77,7 @@ func newModel(t *rapid.T, root string, remote *testkit.Remote) *model {
 		Sync:               rapid.SampledFrom([]seglog.SyncPolicy{1, 1, 1, 0}).Draw(t, "sync"),
 		StartOffset:        rapid.SampledFrom([]int64{0, 0, 7, 1 << 40}).Draw(t, "start offset"),
 		RetentionBytes:     rapid.SampledFrom([]int64{-1, 700, 2000}).Draw(t, "retention bytes"),
-		RetentionTime:      rapid.SampledFrom([]time.Duration{-1, 0}).Draw(t, "retention time"),
+		RetentionTime:      rapid.SampledFrom([]time.Duration{-1, testkit.Week}).Draw(t, "retention time"),
 		TimestampAfterMax:  -1,
 		AheadBytes:         rapid.SampledFrom([]int64{-1, 1000, 8192}).Draw(t, "ahead bytes"),
 	}}

@@ -23,8 +23,9 @@
 //	broker.node             The settings for the broker that serves the directory, whatever its id. They
 //	                        override broker.cluster.
 //	remembered              In either version: the settings that a later start may omit.
-//	remembered.defaults     The last explicit defaults of topics. If "remembered" is absent, they are
-//	                        taken from "defaults" in seglog.server.
+//	remembered.defaults     The last explicit defaults of topics, and retention.ms=-1 after a start without
+//	                        an age limit. If "remembered" is absent, they are taken from
+//	                        "defaults" in seglog.server.
 //	remembered.topics       The same for each topic that a program has configured. A setting that is
 //	                        absent had Kafka's default.
 //	remembered.compacted    true for each of those topics that every start has compacted since its

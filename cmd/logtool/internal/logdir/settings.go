@@ -182,8 +182,8 @@ func WriteDirOptions(a *app.App, path string) seglog.DirOptions {
 			opts.MetadataDir = d.MetadataDir()
 		}
 	}
-	opts.Log = forCommand(opts.Log)
-	opts.Log.Tiered = false // the directory turns it on again if the command has the store
+	opts.Log, _ = seglog.OptionsFromProperties(forCommand(opts.Log), nil) // what is not recorded has Kafka's default
+	opts.Log.Tiered = false                                               // the directory turns it on again if the command has the store
 	return opts
 }
 
