@@ -25,6 +25,11 @@ var (
 	// ErrNoRecord: the offset lies inside the log, but no record has it: it
 	// was compacted away, or belongs to a transaction marker. See GapError.
 	ErrNoRecord = fault.ErrNoRecord
+	// ErrAborted: the record at this offset belongs to an aborted transaction. Log.GetUncommitted returns it.
+	ErrAborted = fault.ErrAborted
+	// ErrTransactionOpen: the record at this offset belongs to a transaction that has not ended, so try again
+	// later. Log.GetUncommitted returns it.
+	ErrTransactionOpen = fault.ErrTransactionOpen
 	// ErrCorrupt: stored bytes are damaged. See CorruptionError.
 	ErrCorrupt = segment.ErrCorrupt
 	// ErrTruncated ends an iteration if a truncation removed records that the iteration had already
@@ -388,6 +393,8 @@ var kafkaErrors = []struct {
 	{ErrInvalidTimestamp, kafkaInvalidTimestamp},
 	{ErrOffsetOutOfRange, kafkaOffsetOutOfRange},
 	{ErrNoRecord, kafkaOffsetOutOfRange},
+	{ErrAborted, kafkaOffsetOutOfRange},
+	{ErrTransactionOpen, kafkaOffsetOutOfRange},
 	{ErrNoPartition, kafkaUnknownTopicOrPartition},
 	{ErrPartitionExists, kafkaTopicAlreadyExists},
 	{ErrUnknownProperty, kafkaInvalidConfig},

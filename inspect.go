@@ -318,7 +318,7 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 	}
 	defer l.Close()
 	report.ReadableBelow = l.Offsets().Start
-	for r, err := range l.Records(ctx, report.ReadableBelow, &IterOptions{Control: true}) {
+	for r, err := range l.Records(ctx, report.ReadableBelow, &IterOptions{Isolation: ReadLogEnd, Control: true}) {
 		if err != nil {
 			break
 		}

@@ -22,7 +22,7 @@ type IterOptions struct {
 	// through [Before].
 	To int64
 	// Isolation says how far to read, and whether records of aborted transactions
-	// are left out.
+	// are left out. Default: ReadCommitted.
 	Isolation Isolation
 	// Durable stops at the durable offset, so no crash can lose what you have read. It has no
 	// effect on a read-only log.
@@ -45,8 +45,9 @@ func (o *IterOptions) forReader() reading.IterOptions {
 }
 
 // Records yields records in offset order, starting at the offset `from`, which may be FromStart. It
-// skips gaps and control records. A record is valid until the next step of the iteration; use
-// Record.Clone to keep it. It reaches the high watermark even if that lies within a batch.
+// skips gaps and control records. By default it also skips aborted records, and ends where the oldest open
+// transaction begins; see IterOptions.Isolation. A record is valid until the next step of the iteration;
+// use Record.Clone to keep it. It reaches the high watermark even if that lies within a batch.
 //
 // An error ends the iteration, except damage with SkipDamaged:
 //

@@ -38,9 +38,9 @@ const (
 // OffsetForTime returns the lowest offset whose record has a timestamp >= the given timestamp, in
 // milliseconds since the Unix epoch. If there is no such record, found is false and err is nil.
 // Timestamps need not be in order. Records without a timestamp or from before 1970 are never found
-// (see OffsetAtOrAfter). As on a broker, the result may be the offset of a transaction marker.
-// Log.Records can start at such an offset, but Get returns no record for it. RecordForTime skips
-// markers.
+// (see OffsetAtOrAfter). As on a broker, the result may be the offset of a transaction marker, or of a
+// record that is not committed. Log.Records can start at such an offset, but Get returns no record for it.
+// RecordForTime skips both.
 //
 // With EarliestTimestamp or LatestTimestamp the result is the log start or the log end; found is
 // true, and the returned Timestamp is -1. With MaxTimestamp the result is the record with the largest
@@ -79,8 +79,9 @@ func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err 
 }
 
 // RecordForTime returns the first record whose timestamp is >= the given timestamp. With MaxTimestamp
-// it returns the first record that has the largest timestamp. It skips transaction markers. Like
-// Get, it ignores the high watermark. The caller owns the record.
+// it returns the first record that has the largest timestamp. It considers only the records that Get returns, so it
+// skips markers and the records of open and aborted transactions. For those, use OffsetForTime and
+// GetUncommitted. The caller owns the record.
 func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error) {
 	if timestamp < 0 && timestamp != MaxTimestamp {
 		return rec, false, fmt.Errorf("record for time: %w", &OptionError{
@@ -142,8 +143,8 @@ type KeyOptions struct {
 // what retention or compaction removes meanwhile. The caller owns the records. An error
 // ends the iteration.
 //
-// Like a ReadCommitted iteration, it stops at the last stable offset. So an open transaction hides all later
-// records, of any key, although KeyAt counts them. Records yields them; examples/eventstore shows how.
+// If the key has a record in an open transaction, the range ends before that record, so a later call can go on
+// without missing it. Transactions on other keys hide nothing.
 //
 // With Options.KeyIndex it reads only the batches that have the key. Without the
 // index it reads the whole log.
@@ -152,14 +153,25 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 		opts = &KeyOptions{}
 	}
 	return func(yield func(Record, error) bool) {
-		to, err := l.LastStableOffset()
-		to = min(to, bound.End(opts.To))
-		if to < 0 {
+		stable, err := l.LastStableOffset()
+		watermark := l.HighWatermark()
+		q := keyindex.Query{Key: key, From: opts.From, To: min(watermark, bound.End(opts.To)), NewestFirst: opts.NewestFirst}
+		if q.To < 0 {
 			err = &OptionError{Field: "To", Value: fmt.Sprint(opts.To), Want: "0 or above"}
 		}
+		if err == nil && q.NewestFirst && stable < q.To {
+			unstable := keyindex.Query{Key: key, From: max(q.From, stable), To: q.To}
+			err = l.reader.SearchCommitted(ctx, l.usedKeyIndex(), unstable, stable, watermark, func(r Record, open bool) bool {
+				if open {
+					q.To = r.Offset
+				}
+				return !open
+			})
+		}
 		if err == nil {
-			q := keyindex.Query{Key: key, From: opts.From, To: to, NewestFirst: opts.NewestFirst}
-			err = l.searchKey(ctx, q, ReadCommitted, func(r Record) bool { return yield(r, nil) })
+			err = l.reader.SearchCommitted(ctx, l.usedKeyIndex(), q, stable, watermark, func(r Record, open bool) bool {
+				return !open && yield(r, nil)
+			})
 		}
 		if err != nil {
 			yield(Record{}, fmt.Errorf("records by key: %w", err))
@@ -169,20 +181,20 @@ func (l *Log) RecordsByKey(ctx context.Context, key []byte, opts *KeyOptions) it
 
 // lastOfKey returns the newest record of a key in [from, to).
 func (l *Log) lastOfKey(ctx context.Context, key []byte, from, to int64, isolation Isolation) (last Record, found bool, err error) {
-	err = l.searchKey(ctx, keyindex.Query{Key: key, From: from, To: to, NewestFirst: true}, isolation, func(r Record) bool {
+	q := keyindex.Query{Key: key, From: from, To: to, NewestFirst: true}
+	err = l.reader.SearchKey(ctx, l.usedKeyIndex(), q, isolation == ReadCommitted, func(r Record) bool {
 		last, found = r, true
 		return false
 	})
 	return last, found, err
 }
 
-// searchKey yields the records that match q, until yield returns false.
-func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolation, yield func(Record) bool) error {
-	var index *keyindex.Index
-	if l.followKeys() {
-		index = l.keyIndex()
+// usedKeyIndex returns the key index, or nil if the log's settings ask for none.
+func (l *Log) usedKeyIndex() *keyindex.Index {
+	if !l.followKeys() {
+		return nil
 	}
-	return l.reader.SearchKey(ctx, index, q, isolation == ReadCommitted, yield)
+	return l.keyIndex()
 }
 
 // keys holds the key index of a log, which is created on first use. The index has its own lock, which
@@ -259,8 +271,8 @@ func (x *indexedLog) BatchID(offset int64) (keyindex.BatchID, error) {
 func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.files.CheckPath() == nil }
 
 // LatestByKey returns the last committed record with the given key. That record may be a tombstone,
-// and the caller owns it. Aborted records, and records at or above the last stable offset, are
-// ignored, so an open transaction of any key can hide it; see [Log.RecordsByKey]. With concurrent
+// and the caller owns it. The records of open and aborted transactions, and those at or above the high
+// watermark, are ignored. With concurrent
 // appends, the result was the latest record at some moment during the call.
 //
 // A read-only log refreshes itself if another process has replaced segments. It sees new
@@ -281,12 +293,19 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found b
 		} else if found {
 			from = 0
 		}
-		to := l.lastStable()
-		last, found, err = l.lastOfKey(ctx, key, from, to, ReadCommitted)
+		stable, watermark := l.lastStable(), l.HighWatermark()
+		q := keyindex.Query{Key: key, From: from, To: watermark, NewestFirst: true}
+		last, found = Record{}, false
+		err = l.reader.SearchCommitted(ctx, l.usedKeyIndex(), q, stable, watermark, func(r Record, open bool) bool {
+			if !open {
+				last, found = r, true
+			}
+			return open
+		})
 		if err == nil {
-			from = to
+			from = stable // a transaction above it may still commit
 		}
-		return to, err
+		return stable, err
 	})
 	if err != nil {
 		return Record{}, false, fmt.Errorf("latest by key: %w", err)
@@ -296,7 +315,7 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found b
 
 // stillHas reports whether there is a record at offset.
 func (l *Log) stillHas(offset int64) bool {
-	_, err := l.Get(offset)
+	_, err := l.GetUncommitted(offset)
 	return err == nil
 }
 

@@ -167,14 +167,14 @@ type TimestampOffset = segment.TimestampOffset
 type Isolation int8
 
 const (
+	// ReadCommitted, the default, reads up to the last stable offset, where the oldest open transaction
+	// begins, and leaves out the records of aborted transactions. Non-transactional records after that
+	// offset are held back too. Kafka: isolation.level=read_committed.
+	ReadCommitted Isolation = iota
 	// ReadUncommitted reads up to the high watermark, which is the log end unless Options.Replicated
 	// is set. It includes the records of open and aborted transactions. Kafka:
 	// isolation.level=read_uncommitted.
-	ReadUncommitted Isolation = iota
-	// ReadCommitted reads up to the last stable offset, where the oldest open transaction begins,
-	// and leaves out the records of aborted transactions. Non-transactional records after that
-	// offset are held back too. Kafka: isolation.level=read_committed.
-	ReadCommitted
+	ReadUncommitted
 	// ReadLogEnd reads up to the log end, as a follower does.
 	ReadLogEnd
 )

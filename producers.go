@@ -229,7 +229,11 @@ func (l *Log) forgetProducers(offset int64) error {
 }
 
 // knowProducersLocked loads the producers of a read-only log on first use.
-func (l *Log) knowProducersLocked() error {
+func (l *Log) knowProducersLocked() error { return l.loadProducersLocked(nil, 0) }
+
+// loadProducersLocked is knowProducersLocked. It reads only the batches after the newest state that it has: a snapshot,
+// a resume point, or the image `known` of the state at the offset `at`, which may be nil.
+func (l *Log) loadProducersLocked(known *producerstate.Image, at int64) (err error) {
 	if l.closed() {
 		return l.errClosed()
 	}
@@ -242,7 +246,17 @@ func (l *Log) knowProducersLocked() error {
 	set, end := l.set(), l.writes.End()
 	// noProducers is reliable only below the recovery point.
 	from := l.untrusted(set, end)
-	err := l.reloadProducers(set.Slice(), from, l.noProducers())
+	if (known == nil || at <= from) && from < end && !l.files.Foreign() {
+		if p := l.files.Points.Find(slices.Collect(set.From(from))); p != nil {
+			known, at = p.Producers, p.Offset()
+		}
+	}
+	if known != nil && from < at && at <= end {
+		from, err = at, l.producers.Restore(known, at)
+		l.producers.any = !l.noProducers() || !l.producers.IsEmpty()
+	} else {
+		err = l.reloadProducers(set.Slice(), from, l.noProducers())
+	}
 	if err == nil && from < end {
 		err = l.replay(set.Slice()).Run(from, end, l.producers.Apply)
 	}

@@ -24,16 +24,23 @@ import (
 // This file has reads by offset, the high watermark and the last stable offset that limit them, and the retry of a read
 // during which the log has changed. Package reading does the work.
 
-// Get returns the record at offset. The caller owns the record. Get ignores the high watermark and
-// transactions: it returns any record below the log end.
+// Get returns the record at offset. The caller owns the record. A record of an aborted transaction gives
+// ErrAborted, and one of an open transaction gives ErrTransactionOpen. Other transactions and the high watermark
+// hide nothing.
 //
 // An offset outside the log, or at the log end, gives an *OffsetError. An offset without a record,
 // because it was compacted away or holds a transaction marker, gives a *GapError with the offset of
-// the next record, where Records would continue. Damage gives a *CorruptionError. The batch is
+// the next stored record. Damage gives a *CorruptionError. The batch is
 // checked and, if compressed, decompressed: the cost is at most that of one batch, and one allocation,
 // or two if the record has headers. Repeated gets in a large or compressed batch cost less; see Options.LookupBytes.
 func (l *Log) Get(offset int64) (Record, error) {
-	rec, _, err := l.reader.Get(offset, nil)
+	rec, _, err := l.reader.Get(offset, nil, true)
+	return rec, err
+}
+
+// GetUncommitted is like Get, but also returns the records of open and aborted transactions.
+func (l *Log) GetUncommitted(offset int64) (Record, error) {
+	rec, _, err := l.reader.Get(offset, nil, false)
 	return rec, err
 }
 
@@ -41,16 +48,19 @@ func (l *Log) Get(offset int64) (Record, error) {
 // in buf, or in a new buffer if buf is too small, and returns the buffer that it used. You can pass
 // that buffer to another call once you are done with the record.
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
-	return l.reader.Get(offset, buf)
+	return l.reader.Get(offset, buf, true)
 }
 
 // ReadOptions are choices for Read. nil means none.
 type ReadOptions struct {
 	// Buffer receives the batches if it is large enough.
 	Buffer []byte
-	// Isolation says how far to read. With ReadCommitted the batches of aborted
-	// transactions are returned too, and ReadResult.Aborted says which they are.
+	// Isolation says how far to read, and whether the batches of aborted transactions are left out.
+	// Default: ReadCommitted.
 	Isolation Isolation
+	// KeepAborted makes ReadCommitted return the batches of aborted transactions too, as a broker does. The receiver
+	// must skip them by ReadResult.Aborted.
+	KeepAborted bool
 	// Durable excludes records that are not durable yet.
 	Durable bool
 	// HardLimit enforces maxBytes even if the first batch is larger. The read then returns no
@@ -65,8 +75,9 @@ type ReadOptions struct {
 	// Read starts their download, and returns no batches and ReadResult.Pending. The channels of
 	// [Log.Notify] get a signal when the download ends. A Read after that returns the records or the error.
 	NoWait bool
-	// Verify checks the checksums of local batches too. The result ends before a damaged batch, and a
-	// Read that begins at that batch returns a *CorruptionError.
+	// SkipChecksums returns local batches without verifying them, for a receiver that does so itself.
+	SkipChecksums bool
+	// Deprecated: Verify has no effect, because Read verifies checksums by default.
 	Verify bool
 }
 
@@ -87,7 +98,7 @@ type ReadResult struct {
 	// NextOffset is the offset for the next read.
 	NextOffset int64
 	// Aborted lists, with ReadCommitted, the aborted transactions that have records below
-	// NextOffset, in the order of their markers. Skip a producer's transactional batches from
+	// NextOffset, in the order of their markers. With KeepAborted, skip a producer's transactional batches from
 	// FirstOffset up to its next ABORT marker.
 	Aborted []AbortedTransaction
 	// Needed is the size of the first batch if HardLimit prevented returning it, and otherwise 0.
@@ -107,15 +118,16 @@ type AbortedTransaction struct {
 // Read returns up to maxBytes of whole batches as they are stored. It begins with the batch that
 // contains offset or, if offset is in a gap, with the next batch. If a truncation or an erasure by release 0.9.0
 // has left the log ending in that gap, it returns an empty batch that is not stored. At the log end it returns no
-// batches. An offset outside the log gives an *OffsetError. Without ReadOptions.Verify, Read verifies
-// checksums only in offloaded segments, and the receiver should verify the others.
+// batches. An offset outside the log gives an *OffsetError. Checksums are verified: the result ends before a
+// damaged batch, and a Read that begins at that batch returns a *CorruptionError.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	if opts == nil {
 		opts = &ReadOptions{}
 	}
 	got, err := l.reader.Read(offset, maxBytes, &reading.ReadOptions{
 		Limit:  reading.Limit{Isolation: reading.Isolation(opts.Isolation), Durable: opts.Durable},
-		Buffer: opts.Buffer, SectionBytes: opts.SectionBytes, HardLimit: opts.HardLimit, NoWait: opts.NoWait, Verify: opts.Verify,
+		Buffer: opts.Buffer, SectionBytes: opts.SectionBytes, HardLimit: opts.HardLimit, NoWait: opts.NoWait,
+		KeepAborted: opts.KeepAborted, SkipChecksums: opts.SkipChecksums,
 	})
 	res := ReadResult{
 		Batches: got.Batches, Section: got.Section, NextOffset: got.NextOffset,
@@ -502,7 +514,7 @@ func (l invalidations) HasErased(offset int64) bool {
 	if l.Erasures() == 0 || l.settings().CleanupPolicy.Compacts() || offset < l.files.LastState().FirstDirty {
 		return false
 	}
-	_, err := l.Get(offset)
+	_, err := l.GetUncommitted(offset)
 	return errors.Is(err, ErrNoRecord)
 }
 
@@ -526,6 +538,13 @@ func (r readLog) Damaged(err error) error     { return r.l.notifyDamaged(err) }
 func (r readLog) LoadProducers() error {
 	_, err := r.l.LastStableOffset()
 	return err
+}
+
+func (r readLog) OpenSince(producerID int64) (first int64, open bool) {
+	r.l.append.Lock()
+	defer r.l.append.Unlock()
+	p, known := r.l.producers.Producer(producerID)
+	return p.CurrentTxnFirstOffset, known && p.CurrentTxnFirstOffset >= 0
 }
 
 func (r readLog) Wait(ctx context.Context, offset, generation int64, b reading.Limit) (truncated bool, err error) {

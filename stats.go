@@ -137,7 +137,8 @@ func (l *Log) describe(s *segment.Segment) (SegmentInfo, error) {
 // transactions, that is less than the difference of the offsets. IterOptions.Follow is an error. If the log is truncated
 // during the call, Count starts again.
 //
-// It reads batch headers, and decodes only the batches at the two ends and those of old message formats. It downloads
+// It reads batch headers. It verifies a whole batch if the offsets do not confirm its count, or if it is a marker or may
+// be aborted. It decodes only the batches at the two ends and those of old message formats. It downloads
 // offloaded segments. The log remembers what it has counted, and the records that it has appended since the last gap
 // or transaction, until the next compaction, erasure or truncation. So a repeated count reads little or nothing.
 //

@@ -44,14 +44,14 @@ func compareAnswers(tb testing.TB, log *seglog.Log, want *Capture) {
 	require.Equal(tb, want.Offsets.End, log.Offsets().End, "%s: log end offset", want.Topic)
 
 	var got []Record
-	for r, err := range log.Records(tb.Context(), want.Offsets.Start, nil) {
+	for r, err := range log.Records(tb.Context(), want.Offsets.Start, &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
 		require.NoError(tb, err, "%s", want.Topic)
 		got = append(got, fromSeglog(r.Clone()))
 	}
 	requireRecords(tb, want.Records, got, want.Topic)
 
 	for _, w := range want.Records {
-		r, err := log.Get(w.Offset)
+		r, err := log.GetUncommitted(w.Offset)
 		require.NoError(tb, err, "%s: get %d", want.Topic, w.Offset)
 		requireRecords(tb, []Record{w}, []Record{fromSeglog(r)}, want.Topic)
 	}

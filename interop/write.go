@@ -86,7 +86,7 @@ func captureLog(t *testing.T, log *seglog.Log, topic string) *Capture {
 	t.Helper()
 	out := &Capture{Topic: topic}
 	out.Offsets.Start, out.Offsets.End = log.Offsets().Start, log.Offsets().End
-	for r, err := range log.Records(t.Context(), out.Offsets.Start, nil) {
+	for r, err := range log.Records(t.Context(), out.Offsets.Start, &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
 		require.NoError(t, err)
 		out.Records = append(out.Records, fromSeglog(r.Clone()))
 	}
@@ -123,7 +123,7 @@ func appendMixed(t *testing.T, log *seglog.Log, f *filler, n int) {
 		res, err := log.Append(batch, nil)
 		require.NoError(t, err)
 		for j, r := range batch {
-			got, err := log.Get(res.BaseOffset + int64(j))
+			got, err := log.GetUncommitted(res.BaseOffset + int64(j))
 			require.NoError(t, err)
 			r.Offset = got.Offset
 			r.Timestamp = got.Timestamp // LogAppendTime sets it

@@ -143,7 +143,7 @@ func (s *survivors) last() int64 {
 // find reads a log and tells for each record which batch it is of.
 func (c Claims) find(ctx context.Context, log *seglog.Log) (survivors, error) {
 	s := survivors{Offsets: log.Offsets(), bases: map[*Attempt]int64{}}
-	for r, err := range log.Records(ctx, s.Start, nil) {
+	for r, err := range log.Records(ctx, s.Start, &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
 		if err != nil {
 			return s, err
 		}
@@ -218,7 +218,7 @@ func (s *survivors) lookUp(log *seglog.Log) error {
 			continue
 		}
 		newest = r.Timestamp
-		got, err := log.Get(r.Offset)
+		got, err := log.GetUncommitted(r.Offset)
 		if err != nil {
 			return err
 		}

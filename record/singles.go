@@ -10,15 +10,15 @@ import "github.com/seglog/seglog/internal/base/crc32c"
 const mostSingles = 64
 
 // CheckSingles returns the start of b that consists of valid batches of magic 2 with one uncompressed
-// data record each. Their offsets rise, and lie above `after` and below `limit`. No checksum covers an
-// offset, so each of them is also followed by a batch with a higher offset.
+// data record each, outside of transactions. Their offsets rise, and lie above `after` and below `limit`. No checksum
+// covers an offset, so each of them is also followed by a batch with a higher offset.
 func CheckSingles(b []byte, after, limit int64) []byte {
 	confirmed, end := 0, 0
 	for n := 0; n <= mostSingles && len(b)-end >= HeaderSize; n++ {
 		h := (*[HeaderSize]byte)(b[end:])
 		offset, size := int64(be.Uint64(h[baseOffsetPos:])), int64(be.Uint32(h[lengthPos:]))+LogOverhead
 		if h[magicPos] != magicV2 || be.Uint32(h[countPos:]) != 1 || be.Uint32(h[lastOffsetDeltaPos:]) != 0 ||
-			Attributes(be.Uint16(h[attributesPos:]))&(codecMask|controlBit) != 0 ||
+			Attributes(be.Uint16(h[attributesPos:]))&(codecMask|controlBit|transactionalBit) != 0 ||
 			offset <= after || offset >= limit || size < HeaderSize || size > int64(len(b)-end) {
 			break
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // An ordinary look-up checks the whole batch of its record, and steps over the records before it. The position cache
-// (Places) avoids that for index intervals that were looked up before. It stores the position and a two-byte checksum
+// (Places) avoids that for index intervals that were looked up before. It stores the position and a CRC-32C
 // of each record, and the batch header fields needed to decode the records. A look-up then touches only the record
 // itself. That pays only in large or compressed batches, so a Log offers no others.
 //
@@ -72,7 +72,7 @@ const (
 	maxSpared = 1024
 	// maxIntervalBytes is the maximum size of an interval's table. A larger table, which results from
 	// many small records in one batch, is not cached because it would evict too many other entries.
-	maxIntervalBytes = 64 << 10
+	maxIntervalBytes = 96 << 10
 )
 
 // NewPlaces returns a position cache of the given size in bytes. It returns nil, which caches
@@ -115,7 +115,7 @@ type known struct {
 // offsets are relative to known.first.
 //
 //	batch:   position 4 (top bit: LogAppendTime) | base offset 4 | timestamp 8 | checksum 4
-//	record:  position 2 or, if wide, 4; 0 for an offset gap | checksum 2
+//	record:  position 2 or, if wide, 4; 0 for an offset gap | checksum 4
 const (
 	placeBatch    = 20
 	placeAppended = 1 << 31
@@ -147,7 +147,7 @@ func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 		if table = le.AppendUint16(table, uint16(place)); v.wide {
 			table = le.AppendUint16(table, uint16(place>>16))
 		}
-		table = le.AppendUint16(table, w.checks[i])
+		table = le.AppendUint32(table, w.checks[i])
 	}
 	copy(v.copied(), w.copied)
 	return v
@@ -172,9 +172,9 @@ func (k *known) entries() int { return (int(k.records)-1)>>k.shift + 1 }
 // width is how many bytes the table has for each record.
 func (k *known) width() int {
 	if k.wide {
-		return 6
+		return 8
 	}
-	return 4
+	return 6
 }
 
 // entry returns the table from the entry of record i on.
@@ -193,7 +193,7 @@ func (v *interval) at(i int) uint32 {
 }
 
 // check returns the checksum of record i.
-func (v *interval) check(i int) uint16 { return le.Uint16(v.entry(i)[v.width()-2:]) }
+func (v *interval) check(i int) uint32 { return le.Uint32(v.entry(i)[v.width()-4:]) }
 
 // batchOf returns the position, origin and CRC of the last batch that begins at or before `place`, a
 // position relative to the start of the interval.
@@ -244,7 +244,7 @@ func (p *Places) find(owner uint64, slot int, i int64) *interval {
 		if v == nil {
 			continue
 		}
-		prefetch.Bytes(uintptr(unsafe.Pointer(v))+unsafe.Sizeof(*v)+placeBatch+uintptr(4*i), 1)
+		prefetch.Bytes(uintptr(unsafe.Pointer(v))+unsafe.Sizeof(*v)+placeBatch+uintptr(6*i), 1)
 		if v.owner == owner && int(v.slot) == slot {
 			if !v.used.Load() { // usually set already; avoid dirtying the cache line
 				v.used.Store(true)

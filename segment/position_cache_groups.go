@@ -3,6 +3,7 @@ package segment
 import (
 	"math/bits"
 
+	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/record"
 )
 
@@ -56,7 +57,7 @@ func (w *placeWalk) takeGroups(b record.Batch, it *record.Iterator) bool {
 		if i+1 < len(w.places) {
 			to = w.places[i+1]
 		}
-		w.checks = append(w.checks, checkOf(b.Bytes()[from:to]))
+		w.checks = append(w.checks, crc32c.Sum(b.Bytes()[from:to]))
 	}
 	return it.Err() == nil
 }
@@ -73,7 +74,7 @@ func (v *interval) groupOf(memory []byte, i int) []byte {
 func (v *interval) decodeInGroup(it *record.Iterator, memory []byte, i int, check bool) *record.Record {
 	group, offset := v.groupOf(memory, i), v.first+int64(i)
 	_, origin, crc := v.batchOf(0)
-	if check && (v.shared && be.Uint32(memory[crcPosition:]) != crc || checkOf(group) != v.check(i)) {
+	if check && (v.shared && be.Uint32(memory[crcPosition:]) != crc || crc32c.Sum(group) != v.check(i)) {
 		return nil
 	}
 	if it.ResetWithin(group, origin); !it.SkipTo(offset) || it.Record().Offset != offset {

@@ -101,14 +101,11 @@ func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool)
 	if !it.Next() || it.Record().Offset != v.first+int64(i) {
 		return nil
 	}
-	if check && checkOf(data[:it.Position()-record.HeaderSize]) != v.check(i) {
+	if check && crc32c.Sum(data[:it.Position()-record.HeaderSize]) != v.check(i) {
 		return nil
 	}
 	return it.Record()
 }
-
-// checkOf is a small checksum of the bytes of a record.
-func checkOf(b []byte) uint16 { return uint16(crc32c.Sum(b)) }
 
 // Remember caches the record positions of the index interval that contains offset, and reports whether
 // it did. b is the upper bound of the segment's offsets. The segment must be acquired. When the
@@ -179,7 +176,7 @@ type placeWalk struct {
 	start, end, first int64
 	places            []uint32
 	batches           []walkedBatch
-	checks            []uint16
+	checks            []uint32
 	records           int
 	newest            int64
 	falls             bool // a timestamp decreases, or there is a control batch
@@ -280,14 +277,14 @@ func (w *placeWalk) takeRecords(b record.Batch, it *record.Iterator, batchAt, re
 			w.batches = append(w.batches, walkedBatch{batchAt, b.Origin(), b.CRC()})
 		}
 		i := offset - w.first
-		if offset <= last || offset > b.LastOffset() || i > maxIntervalBytes/2 {
+		if offset <= last || offset > b.LastOffset() || i > maxIntervalBytes/3 {
 			return false
 		}
 		for int64(len(w.places)) < i {
 			w.places, w.checks = append(w.places, 0), append(w.checks, 0)
 		}
 		w.places = append(w.places, recordsAt+uint32(at))
-		w.checks = append(w.checks, checkOf(encoded[at:it.Position()-record.HeaderSize]))
+		w.checks = append(w.checks, crc32c.Sum(encoded[at:it.Position()-record.HeaderSize]))
 		last = offset
 		w.count(it.Record())
 	}

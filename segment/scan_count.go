@@ -52,8 +52,10 @@ func (c fastScanner) Count() (n int64, control bool, _ error) {
 			return 0, false, err
 		}
 		n = int64(int32(be.Uint32(head[countPosition:])))
-		if n == width(h) || (0 <= n && n < width(h) && h.Size >= seekChunk) {
-			return n, record.Attributes(be.Uint16(head[attributesPosition:])).Control(), nil
+		// The offsets confirm the count. Only the checksum confirms whether a batch that may be a marker is one.
+		control := record.Attributes(be.Uint16(head[attributesPosition:])).Control()
+		if n == width(h) && !control && !(h.Transactional && n == 1 && h.Size <= maxMarkerBytes) {
+			return n, false, nil
 		}
 	}
 	b, err := c.Checked()
@@ -68,3 +70,6 @@ func (c fastScanner) Count() (n int64, control bool, _ error) {
 
 // The positions of two fields in a header of magic 2.
 const attributesPosition, countPosition = 21, record.HeaderSize - 4
+
+// maxMarkerBytes is above the size of any batch with a transaction marker.
+const maxMarkerBytes = 256

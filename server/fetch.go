@@ -178,7 +178,10 @@ func (f *fetcher) unwatch() {
 func (c *conn) readAll(parts []fetchPartition, copied *buffer, verify bool) (wait time.Duration) {
 	req := &c.fetcher.req
 	copied.b = copied.b[:0]
-	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), Durable: c.durableReads(), SectionBytes: sectionBytes, NoWait: true, Verify: verify}
+	opts := seglog.ReadOptions{
+		Isolation: isolation(req.IsolationLevel), KeepAborted: true, Durable: c.durableReads(),
+		SectionBytes: sectionBytes, NoWait: true, SkipChecksums: !verify,
+	}
 	limit, total, sections := int(max(0, min(req.MaxBytes, c.fetchLimit()))), 0, 0
 	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
 	var t *catalog.Topic

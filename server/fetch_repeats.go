@@ -28,7 +28,7 @@ func (c *conn) checkRepeatedFetches(parts []fetchPartition) {
 		if *slot == hash && time.Since(r.checked) >= time.Second {
 			r.checked = time.Now()
 			if p.offset >= p.log.Tiers().LocalStart {
-				for range p.log.Batches(c.ctx, p.offset, &seglog.IterOptions{To: p.offset + 1}) {
+				for range p.log.Batches(c.ctx, p.offset, &seglog.IterOptions{To: p.offset + 1, Isolation: seglog.ReadUncommitted}) {
 					break
 				}
 			}

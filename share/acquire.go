@@ -102,7 +102,7 @@ func (a *acquisition) read(records int64) (seglog.ReadResult, error) {
 	size = max(size, 0)
 	a.Buffer = slices.Grow(a.Buffer, size)
 	opts := a.readOptions()
-	opts.Verify = !a.NoChecksums
+	opts.SkipChecksums = a.NoChecksums
 	return a.src.log.Read(a.next, size, &opts)
 }
 

@@ -36,7 +36,7 @@ type Progress struct {
 // from that store.
 func (p Progress) Oldest(ctx context.Context) int64 {
 	if p.Lag > 0 && p.log != nil {
-		for r, err := range p.log.Records(ctx, max(p.Start, p.log.Offsets().Start), &seglog.IterOptions{SkipDamaged: true}) {
+		for r, err := range p.log.Records(ctx, max(p.Start, p.log.Offsets().Start), &seglog.IterOptions{Isolation: seglog.ReadUncommitted, SkipDamaged: true}) {
 			if err == nil {
 				return r.Timestamp
 			}

@@ -7,11 +7,9 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log"
 	"os"
 	"strconv"
@@ -92,30 +90,16 @@ func forget(ctx context.Context, events *seglog.Log, account []byte) (erased int
 
 // load replays an account. Its version is the offset of its last event.
 func load(ctx context.Context, events *seglog.Log, account []byte) (balance, version int64, err error) {
-	// An open transaction of another key hides all later records from RecordsByKey, so load
-	// scans those. They are final, because no transaction writes to an account.
-	stable, err := events.LastStableOffset()
-	if err != nil {
-		return 0, 0, err
-	}
-	indexed := events.RecordsByKey(ctx, account, &seglog.KeyOptions{To: seglog.Before(stable)})
-	recent := events.Records(ctx, stable, nil)
-
 	version = seglog.NoOffset
-	for _, part := range []iter.Seq2[seglog.Record, error]{indexed, recent} {
-		for event, err := range part {
-			if err != nil {
-				return 0, 0, err
-			}
-			if !bytes.Equal(event.Key, account) {
-				continue
-			}
-			amount, err := strconv.ParseInt(string(event.Value), 10, 64)
-			if err != nil {
-				return 0, 0, err
-			}
-			balance, version = balance+amount, event.Offset
+	for event, err := range events.RecordsByKey(ctx, account, nil) {
+		if err != nil {
+			return 0, 0, err
 		}
+		amount, err := strconv.ParseInt(string(event.Value), 10, 64)
+		if err != nil {
+			return 0, 0, err
+		}
+		balance, version = balance+amount, event.Offset
 	}
 	return balance, version, nil
 }

@@ -145,7 +145,7 @@ func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what st
 	at, err := l.Append([]seglog.Record{{Value: []byte("after the crash")}}, nil)
 	require.NoError(t, err, what)
 	require.Greater(t, at.BaseOffset, last, what)
-	r, err := l.Get(at.BaseOffset)
+	r, err := l.GetUncommitted(at.BaseOffset)
 	require.NoError(t, err, what)
 	require.Equal(t, "after the crash", string(r.Value), what)
 	require.NoError(t, l.Close(), what)

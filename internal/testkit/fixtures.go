@@ -83,7 +83,7 @@ func RequireTwenty(t testing.TB, l *seglog.Log, start int64) {
 	t.Helper()
 	require.Equal(t, Span(0, 19), OffsetsOf(ReadAll(t, l, 0)))
 	for o := range int64(20) {
-		r, err := l.Get(o)
+		r, err := l.GetUncommitted(o)
 		require.NoError(t, err)
 		require.Equal(t, start+o, r.Timestamp)
 		require.Equal(t, o, OffsetForTime(t, l, start+o))

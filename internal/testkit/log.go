@@ -76,7 +76,7 @@ func ReadAll(t TB, l *seglog.Log, from int64) []seglog.Record {
 	t.Helper()
 	all := []seglog.Record{}
 	last := int64(-1)
-	for r, err := range l.Records(t.Context(), from, nil) {
+	for r, err := range l.Records(t.Context(), from, &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
 		require.NoError(t, err)
 		require.Greater(t, r.Offset, last)
 		last = r.Offset
@@ -90,7 +90,7 @@ func ReadAll(t TB, l *seglog.Log, from int64) []seglog.Record {
 func OffsetsFrom(t TB, l *seglog.Log, from int64) (found []int64, damage []*seglog.CorruptionError) {
 	t.Helper()
 	found = []int64{}
-	for r, err := range l.Records(t.Context(), from, &seglog.IterOptions{SkipDamaged: true}) {
+	for r, err := range l.Records(t.Context(), from, &seglog.IterOptions{Isolation: seglog.ReadUncommitted, SkipDamaged: true}) {
 		if err != nil {
 			var d *seglog.CorruptionError
 			require.ErrorAs(t, err, &d)

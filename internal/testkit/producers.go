@@ -93,7 +93,7 @@ func ReadCommitted(t TB, l *seglog.Log, from int64) []int64 {
 	t.Helper()
 	offsets := []int64{}
 	for next := from; ; {
-		res, err := l.Read(next, 300, &seglog.ReadOptions{Isolation: seglog.ReadCommitted})
+		res, err := l.Read(next, 300, &seglog.ReadOptions{KeepAborted: true})
 		require.NoError(t, err)
 		if len(res.Batches) == 0 {
 			return offsets

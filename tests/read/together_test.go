@@ -94,7 +94,7 @@ var everyReader = map[string]func(ctx context.Context, l *seglog.Log, at int64) 
 		return err
 	},
 	"read": func(_ context.Context, l *seglog.Log, at int64) error {
-		res, err := l.Read(at, 100_000, &seglog.ReadOptions{Verify: true})
+		res, err := l.Read(at, 100_000, nil)
 		if err != nil {
 			return err
 		}

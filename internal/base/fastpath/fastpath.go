@@ -15,7 +15,7 @@ type Scanner interface {
 	// Count returns the number of records in the current batch, and whether they are control records. The number is -1
 	// for a legacy wrapper.
 	//
-	// It reads only the header of a batch of magic 2 if the batch's offsets confirm the number, or if the batch is large.
+	// It reads only the header of a batch of magic 2 if the batch's offsets confirm the number, and it cannot be a marker.
 	// Otherwise it verifies the checksum.
 	Count() (n int64, control bool, err error)
 	// CountHeld passes the buffered batches that end below the offset `to`, and returns the number of their records. It

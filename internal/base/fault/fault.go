@@ -11,6 +11,8 @@ import (
 var (
 	ErrOffsetOutOfRange = errors.New("offset out of range")
 	ErrNoRecord         = errors.New("no record at this offset")
+	ErrAborted          = errors.New("the record belongs to an aborted transaction")
+	ErrTransactionOpen  = errors.New("the record belongs to a transaction that is still open")
 	ErrTruncated        = errors.New("log was truncated below the read position")
 	ErrOption           = errors.New("invalid option")
 	ErrNotALog          = errors.New("not a log directory")

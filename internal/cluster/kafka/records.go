@@ -23,8 +23,8 @@ const (
 )
 
 // Batches yields the batches from the one that holds the offset from, up to opts.To or the end. Those of
-// aborted and open transactions are included. A batch with a wrong checksum gives an error that matches
-// seglog.ErrCorrupt, and the iteration continues. Any other error ends it.
+// aborted and open transactions are included, whatever opts.Isolation is. A batch with a wrong checksum gives an
+// error that matches seglog.ErrCorrupt, and the iteration continues. Any other error ends it.
 func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOptions) iter.Seq2[record.Batch, error] {
 	end := p.end
 	if opts != nil {

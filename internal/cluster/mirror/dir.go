@@ -176,7 +176,7 @@ func (s *dirSink) initPartition(ctx context.Context, p *partition) error {
 // noteLast reads the last record of the replica into its cursor, and notes a gap after that record.
 func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 	o := r.Offsets()
-	for b, err := range r.Batches(ctx, max(o.Start, o.End-1), nil) {
+	for b, err := range r.Batches(ctx, max(o.Start, o.End-1), &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
 		if err != nil {
 			return err
 		}

@@ -140,7 +140,7 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 	if from >= to {
 		return func(func(record.Batch, error) bool) {}
 	}
-	opts := &seglog.IterOptions{To: seglog.Before(to)}
+	opts := &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadUncommitted}
 	if committed {
 		opts.Isolation = seglog.ReadCommitted
 		return l.Log.Batches(ctx, from, opts)
@@ -158,7 +158,7 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 		}
 		// If the log ends in a gap, Read returns an empty batch, as the server does. A replica needs it to reach the
 		// log end. After an error the replica stays before the gap.
-		res, _ := l.Log.Read(next, record.HeaderSize, &seglog.ReadOptions{HardLimit: true, NoWait: true, Verify: true})
+		res, _ := l.Log.Read(next, record.HeaderSize, &seglog.ReadOptions{Isolation: seglog.ReadUncommitted, HardLimit: true, NoWait: true})
 		if b, err := record.Parse(res.Batches); err == nil && b.Count() == 0 && b.NextOffset() <= to {
 			yield(b, nil)
 		}

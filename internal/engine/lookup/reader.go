@@ -17,6 +17,8 @@ type Reader struct {
 	Scan    segment.Scanner
 	Records record.Iterator
 	Found   record.Record // the result of a look-up by time
+
+	FoundInTransaction bool // Found may belong to a transaction
 }
 
 var readers = sync.Pool{New: func() any { return new(Reader) }}

@@ -1,7 +1,10 @@
 package reading
 
 import (
+	"cmp"
+	"math"
 	"slices"
+	"sort"
 
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/replay"
@@ -60,4 +63,33 @@ func (l *Reader) NotAborted(offset, end int64) (bool, error) {
 	return err == nil && !slices.ContainsFunc(aborted, func(t segment.AbortedTxn) bool {
 		return t.ProducerID == b.ProducerID() && t.FirstOffset <= offset && offset < t.LastOffset && t.LastOffset < end
 	}), err
+}
+
+// spans are the offsets from the first record to the marker of some transactions, in order and without overlaps.
+type spans []segment.OffsetRange
+
+func spansOf(txns []segment.AbortedTxn) spans {
+	all := make(spans, len(txns))
+	for i, t := range txns {
+		all[i] = segment.OffsetRange{First: t.FirstOffset, Next: t.LastOffset + 1}
+	}
+	slices.SortFunc(all, func(a, b segment.OffsetRange) int { return cmp.Compare(a.First, b.First) })
+	merged := all[:0]
+	for _, r := range all {
+		if n := len(merged); n > 0 && r.First <= merged[n-1].Next {
+			merged[n-1].Next = max(merged[n-1].Next, r.Next)
+		} else {
+			merged = append(merged, r)
+		}
+	}
+	return merged
+}
+
+// next returns the lowest offset in s that is at or above offset, or math.MaxInt64.
+func (s spans) next(offset int64) int64 {
+	i := sort.Search(len(s), func(i int) bool { return s[i].Next > offset })
+	if i == len(s) {
+		return math.MaxInt64
+	}
+	return max(offset, s[i].First)
 }

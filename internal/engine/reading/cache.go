@@ -78,7 +78,7 @@ func (l *Reader) fromCache(q *request, s *segment.Segment) (found, cacheable boo
 	cacheable = true
 	if l.cache.used.Load() {
 		q.record, q.buf, found, cacheable = s.Hooks().RecordAt(&q.Records, q.offset, q.buf)
-		found = found && !(q.plain && s.Hooks().CachesTransactions())
+		q.transactional = s.Hooks().CachesTransactions()
 	}
 	if t := q.Scan.Trace; t != nil {
 		t.Segment(s.Name(), s.Base(), record.NoTimestamp)

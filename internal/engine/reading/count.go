@@ -47,7 +47,8 @@ type counter struct {
 
 	reader  *lookup.Reader
 	aborted replay.Aborted
-	long    bool // see longCountBytes
+	spans   spans // of `aborted`
+	long    bool  // see longCountBytes
 }
 
 // attempt counts once. It returns ErrStale if records were removed meanwhile.
@@ -141,8 +142,16 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 	}
 	part = tally{from: from, to: from, segment: s.Base()}
 	upper, collected := min(to, l.boundOf(v.Set, s).Upper), false
+	if c.spans = nil; c.opts.Isolation == Committed && s.Source() == nil {
+		// A damaged header can hide that its batch is transactional. Without transactions there are no lists to load.
+		err := c.collectAborted(v, s, from, to, access)
+		var unlisted *replay.UnlistedError
+		if collected = err == nil; !collected && !errors.As(err, &unlisted) {
+			return part, 0, err
+		}
+	}
 	for stop := scan.Position() + countStepBytes; part.to < to && scan.Position() < stop; {
-		if n := scan.FastPaths().CountHeld(to - 1); n > 0 { // leaves a batch for the rest of the loop
+		if n := scan.FastPaths().CountHeld(min(to-1, c.spans.next(part.to))); n > 0 { // leaves a batch for the rest of the loop
 			part.to, part.records = scan.Before()+1, part.records+n
 		}
 		h, err := scan.Header()
@@ -169,6 +178,11 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 		case mayBeAborted && !collected:
 			collected = true
 			if err := c.collectAborted(v, s, h.BaseOffset, to, access); err != nil {
+				return part, 0, err
+			}
+		}
+		if c.spans.next(h.BaseOffset) <= h.LastOffset { // the result depends on its producer and its flags
+			if _, err := scan.Checked(); err != nil {
 				return part, 0, err
 			}
 		}
@@ -204,7 +218,9 @@ func (c *counter) readsThrough(h record.Summary, to int64) bool {
 func (c *counter) collectAborted(v *View, s *segment.Segment, from, to int64, a tier.Access) error {
 	to = min(to, c.log.boundOf(v.Set, s).Upper)
 	return c.aborted.Collect(from, to, func(dst []segment.AbortedTxn) ([]segment.AbortedTxn, error) {
-		return c.log.abortedFrom(dst, v, s, from, to, a)
+		dst, err := c.log.abortedFrom(dst, v, s, from, to, a)
+		c.spans = spansOf(dst)
+		return dst, err
 	})
 }
 

@@ -21,8 +21,9 @@ type version struct {
 	remote *tier.List
 }
 
-func (l *Reader) version() version {
-	v := l.View.Load()
+func (l *Reader) version() version { return l.versionOf(l.View.Load()) }
+
+func (l *Reader) versionOf(v *View) version {
 	if l.ReadOnly {
 		return version{v.Generation, v.Swaps, v.Set, v.Remote}
 	}

@@ -1,9 +1,11 @@
 package reading
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
@@ -16,10 +18,10 @@ import (
 type request struct {
 	*lookup.Reader
 	offset int64
-	plain  bool // do not find the record of a transaction
 
-	record record.Record // the result
-	buf    []byte        // holds the bytes of the result
+	record        record.Record // the result
+	buf           []byte        // holds the bytes of the result
+	transactional bool          // the result may belong to a transaction
 }
 
 // lookUp is the look-up by offset. It reports whether it has found the record. It leaves all other outcomes to search:
@@ -57,9 +59,10 @@ func (l *Reader) lookUp(q *request, v *View) bool {
 
 	// 4. A copy of that batch is checked against its CRC, and the record is taken from it.
 	batch, err := q.Scan.Checked()
-	if err != nil || (q.plain && batch.IsTransactional()) {
+	if err != nil {
 		return false
 	}
+	q.transactional = batch.IsTransactional()
 	if cacheable && l.admits(batch) && l.remember(q, s, bound) {
 		return true
 	}
@@ -78,12 +81,16 @@ func (l *Reader) take(q *request, batch record.Batch) bool {
 	return found
 }
 
-// Get implements seglog.Log.GetBuffer.
-func (l *Reader) Get(offset int64, buf []byte) (record.Record, []byte, error) {
+// Get implements seglog.Log.GetBuffer, and without `committed` seglog.Log.GetUncommitted.
+func (l *Reader) Get(offset int64, buf []byte, committed bool) (record.Record, []byte, error) {
 	q := request{Reader: lookup.Get(), offset: offset, buf: buf}
 	defer q.Put()
 	for a := l.newAttempt(); ; {
-		err := l.get(&q)
+		v := l.View.Load()
+		err := l.get(&q, v)
+		if err == nil && q.transactional && committed {
+			err = l.outcome(context.Background(), l.versionOf(v), offset, math.MaxInt64)
+		}
 		if err == nil {
 			return q.record, q.buf, nil
 		}
@@ -93,12 +100,12 @@ func (l *Reader) Get(offset int64, buf []byte) (record.Record, []byte, error) {
 	}
 }
 
-// get is one attempt of Get.
-func (l *Reader) get(q *request) error {
+// get is one attempt to find a record, whether or not it is committed.
+func (l *Reader) get(q *request, v *View) error {
 	if err := l.Log.Closed(); err != nil {
 		return err
 	}
-	v, end := l.View.Load(), l.End.Load()
+	end := l.End.Load()
 	if q.offset < v.Start || q.offset >= end {
 		return &fault.OffsetError{Offset: q.offset, Start: min(v.Start, end), End: end}
 	}
@@ -131,6 +138,8 @@ func (l *Reader) search(q *request, end int64) error {
 		}
 		if err == nil && next == q.offset {
 			q.record, q.buf = q.Records.Take(q.buf)
+			h, _ := q.Scan.Header() // of the batch that was just checked
+			q.transactional = h.Transactional
 		}
 		q.Records.Release()
 		s.Release()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
+	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -17,9 +18,10 @@ import (
 // ReadOptions has the fields of seglog.ReadOptions.
 type ReadOptions struct {
 	Limit
-	Buffer                    []byte
-	SectionBytes              int
-	HardLimit, NoWait, Verify bool
+	Buffer                     []byte
+	SectionBytes               int
+	HardLimit, NoWait          bool
+	KeepAborted, SkipChecksums bool
 }
 
 // ReadResult has the fields of seglog.ReadResult.
@@ -33,6 +35,8 @@ type ReadResult struct {
 	Offsets
 	// GapEnd is the result of Reader.gapEnd if the log has no batch from the offset on, and otherwise 0.
 	GapEnd int64
+
+	allAborted bool // batches were read, and all were left out
 }
 
 // Read implements seglog.Log.Read.
@@ -42,6 +46,9 @@ func (l *Reader) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult
 	for {
 		from := l.OrStart(offset)
 		res, err := l.read(r, from, maxBytes, opts)
+		for err == nil && res.allAborted { // no batches would look like the end
+			res, err = l.read(r, res.NextOffset, maxBytes, opts)
+		}
 		if err == nil {
 			return res, nil
 		}
@@ -100,11 +107,11 @@ func (l *Reader) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *Re
 	from := r.Scan.Position()
 	first, _ := r.Scan.Header() // the next step reports the error
 	var e lookup.Extent
-	var remote []byte
-	if s.Source() == nil {
-		e, err = r.Measure(maxBytes, limit, opts.HardLimit, opts.Verify)
+	var checked []byte
+	if s.Source() == nil && (opts.SkipChecksums || opts.SectionBytes > 0) {
+		e, err = r.Measure(maxBytes, limit, opts.HardLimit, !opts.SkipChecksums)
 	} else {
-		e, remote, err = copyChecked(&r.Scan, opts.Buffer[:0], maxBytes, limit, opts.HardLimit)
+		e, checked, err = copyChecked(&r.Scan, opts.Buffer[:0], maxBytes, limit, opts.HardLimit)
 	}
 	res.Needed = e.Needed
 	if err != nil || e.Bytes == 0 {
@@ -126,21 +133,43 @@ func (l *Reader) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *Re
 	if l.Log.Limit(opts.Limit) < res.NextOffset || l.generation() != generation {
 		return res, ErrStale
 	}
-	res.Batches = remote
-	if remote != nil {
-		return res, nil
-	}
+	filter := len(res.Aborted) > 0 && !opts.KeepAborted
 	// The server must see the batches if it may have to drop empty ones, or if none may have a record from offset on.
 	plain := !e.AdjacentEmpty && (e.Filled > 1 || (e.Filled == 1 && first.BaseOffset >= offset))
-	if opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes && plain {
+	if checked == nil && !filter && opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes && plain {
 		res.Section = vfs.OpenSection(s.View().Log, from, e.Bytes)
 		if res.Section.Len() > 0 {
 			return res, nil
 		}
 	}
-	res.Batches = sized(opts.Buffer, e.Bytes)
-	_, err = vfs.ReadFull(s.View().Log, res.Batches, from)
-	return res, s.CutShort(err)
+	if res.Batches = checked; checked == nil {
+		res.Batches = sized(opts.Buffer, e.Bytes)
+		if _, err = vfs.ReadFull(s.View().Log, res.Batches, from); err != nil {
+			return res, s.CutShort(err)
+		}
+	}
+	if filter {
+		res.Batches = withoutAborted(res.Batches, res.Aborted)
+		res.allAborted = len(res.Batches) == 0
+	}
+	return res, nil
+}
+
+// withoutAborted removes the batches that have records of the given transactions, in place.
+func withoutAborted(batches []byte, txns []segment.AbortedTxn) []byte {
+	aborted := replay.AbortedOf(txns)
+	kept := batches[:0]
+	for len(batches) > 0 {
+		b, err := record.Parse(batches)
+		if err != nil { // only with SkipChecksums; the receiver finds the damage
+			return append(kept, batches...)
+		}
+		if !b.IsTransactional() || b.IsControl() || b.Count() == 0 || !aborted.Holds(b) {
+			kept = append(kept, b.Bytes()...)
+		}
+		batches = batches[b.Size():]
+	}
+	return kept
 }
 
 func sized(buf []byte, n int) []byte {
@@ -150,12 +179,16 @@ func sized(buf []byte, n int) []byte {
 	return make([]byte, n)
 }
 
-// copyChecked is the second half of a Read in an offloaded segment. It appends the batches that Measure
-// would choose to buf, and verifies their checksums. It stops at the first batch that is not in the cache
+// copyChecked is the second half of a Read. It appends the batches that Measure would choose to buf, from the bytes
+// whose checksums it has verified. In an offloaded segment it stops at the first batch that is not in the cache
 // yet, unless that is the first batch.
 func copyChecked(c *segment.Scanner, buf []byte, maxBytes int, limit int64, hard bool) (e lookup.Extent, _ []byte, _ error) {
+	remote := c.Segment().Source() != nil
 	for ; ; c.Advance() {
 		h, err := c.Header()
+		if err == nil && !remote {
+			err = c.CheckOverlap()
+		}
 		if err == nil && h.LastOffset >= limit {
 			if e.Bytes == 0 { // its last offset may be damaged
 				_, err = c.Checked()
@@ -177,12 +210,12 @@ func copyChecked(c *segment.Scanner, buf []byte, maxBytes int, limit int64, hard
 		} else if err != nil {
 			return e, buf, err
 		}
-		if e.Bytes == 0 {
-			buf = slices.Grow(buf, int(min(int64(max(maxBytes, 0)), c.End()-c.Position(), maxRemoteRead)))
+		if cap(buf)-len(buf) < b.Size() {
+			buf = slices.Grow(buf, int(min(int64(max(maxBytes-len(buf), 0)), c.End()-c.Position(), maxRemoteRead)))
 		}
 		buf = append(buf, b.Bytes()...)
 		e.Bytes, e.Next, e.Transactional = len(buf), h.LastOffset+1, e.Transactional || h.Transactional
-		if e.Bytes >= maxRemoteRead {
+		if remote && e.Bytes >= maxRemoteRead {
 			return e, buf, nil
 		}
 	}

@@ -16,6 +16,7 @@
 //	count*.go    counts of records
 //	erased.go    what a step does after an erasure
 //	aborted.go   aborted transactions
+//	outcome.go   whether the record of a look-up is committed
 //	remote.go    offloaded segments
 //	trace.go     the steps of a look-up, for logtool
 //	view.go      the segments and offsets that a reader sees
@@ -73,6 +74,7 @@ type Reader struct {
 
 	cache    cacheUse
 	counts   knownCounts
+	aborts   knownAborts
 	pageEnds pageEnds
 
 	checkedForErasure atomic.Bool // within the last StepCheckInterval
@@ -86,6 +88,9 @@ type Log interface {
 	Limit(Limit) int64
 	// LoadProducers makes the last stable offset known, which a read-only log finds only on demand.
 	LoadProducers() error
+	// OpenSince returns the first offset of a producer's open transaction. It waits as SettledEnd does. Call
+	// LoadProducers first.
+	OpenSince(producerID int64) (first int64, open bool)
 	// Wait returns once the limit is above offset, or the log was truncated after the given generation.
 	Wait(ctx context.Context, offset, generation int64, limit Limit) (truncated bool, err error)
 	// SettledEnd waits for an append or a truncation that is in progress, and returns the log end offset.
@@ -110,10 +115,10 @@ const FromStart int64 = -1 << 62
 // Isolation has the values of seglog.Isolation.
 type Isolation int8
 
-// A reader stops at the high watermark, the last stable offset, or the log end.
+// A reader stops at the last stable offset, the high watermark, or the log end.
 const (
-	Uncommitted Isolation = iota
-	Committed
+	Committed Isolation = iota
+	Uncommitted
 	LogEnd
 )
 
@@ -131,7 +136,7 @@ func (l *Reader) prepare(i Isolation) error {
 	case Committed:
 		return l.Log.LoadProducers()
 	}
-	return &fault.OptionError{Field: "Isolation", Value: fmt.Sprintf("Isolation(%d)", i), Want: "ReadUncommitted, ReadCommitted or ReadLogEnd"}
+	return &fault.OptionError{Field: "Isolation", Value: fmt.Sprintf("Isolation(%d)", i), Want: "ReadCommitted, ReadUncommitted or ReadLogEnd"}
 }
 
 // Offsets has the fields of seglog.Offsets.

@@ -85,6 +85,8 @@ func (l *testLog) SettledEnd() int64      { return l.End.Load() }
 func (l *testLog) MaxDecompressed() int64 { return 0 }
 func (l *testLog) Store() *tier.Cache     { return nil }
 
+func (l *testLog) OpenSince(int64) (int64, bool) { return 0, false }
+
 func (l *testLog) Acquire(s *segment.Segment, _ bool) error {
 	if l.onAcquire != nil {
 		l.onAcquire()

@@ -57,6 +57,7 @@ func (l *Reader) lookUpTime(q *timeRequest, v *View) bool {
 	if err != nil || !l.takeByTime(q, batch) || q.Found.Offset < v.Start || q.Found.Offset >= l.End.Load() {
 		return false
 	}
+	q.FoundInTransaction = batch.IsTransactional()
 	if cacheable {
 		q.remember(s, uncached, q.Found.Offset, bound)
 	}
@@ -94,6 +95,7 @@ func (l *Reader) timeFromCache(q *timeRequest, s *segment.Segment, start int64) 
 	q.Found.Offset, q.Found.Timestamp = at.Offset, at.Timestamp
 	if found && q.whole {
 		q.Found, _, found, _ = s.Hooks().RecordAt(&q.Records, at.Offset, nil)
+		q.FoundInTransaction = s.Hooks().CachesTransactions()
 	}
 	return found, uncached >= 0, uncached
 }
@@ -109,30 +111,30 @@ func (l *Reader) OffsetForTime(ctx context.Context, timestamp int64, markers boo
 	return l.searchTime(ctx, q.timeSearch, timestamp)
 }
 
-// RecordForTime implements seglog.Log.RecordForTime, for a valid timestamp.
-func (l *Reader) RecordForTime(timestamp int64) (_ record.Record, found bool, _ error) {
+// storedForTime is like RecordForTime, but also finds records that are not committed. Only one with `transactional` may be such.
+func (l *Reader) storedForTime(timestamp int64) (_ record.Record, found, transactional bool, _ error) {
 	q := timeRequest{timeSearch: timeSearch{Reader: lookup.Get(), log: l, whole: true}, timestamp: timestamp}
 	defer func() {
 		q.Found = record.Record{} // the caller owns it
 		q.Put()
 	}()
 	if l.lookUpTime(&q, l.View.Load()) {
-		return q.Found, true, nil
+		return q.Found, true, q.FoundInTransaction, nil
 	}
 	for tried := int64(-1); ; {
 		generation := l.generation()
 		q.Found.Offset = -1
 		at, found, err := l.searchTime(context.Background(), q.timeSearch, timestamp)
 		if err != nil || !found {
-			return record.Record{}, false, err
+			return record.Record{}, false, false, err
 		}
 		if q.Found.Offset == at.Offset && l.generation() == generation {
-			return q.Found, true, nil
+			return q.Found, true, q.FoundInTransaction, nil
 		}
-		rec, _, err := l.Get(at.Offset, nil) // the position cache has answered, or the log was truncated
+		rec, _, err := l.Get(at.Offset, nil, false) // the position cache has answered, or the log was truncated
 		removed := errors.Is(err, fault.ErrNoRecord) || errors.Is(err, fault.ErrOffsetOutOfRange)
 		if !removed || at.Offset == tried {
-			return rec, err == nil, err
+			return rec, err == nil, true, err
 		}
 		tried = at.Offset
 	}

@@ -113,7 +113,7 @@ func (r timeSearch) firstInBatch(timestamp, start int64) (segment.TimestampOffse
 	for r.Records.Next() {
 		if rec := r.Records.Record(); rec.Timestamp >= timestamp && rec.Offset >= start {
 			if r.whole {
-				r.Found = rec.Clone()
+				r.Found, r.FoundInTransaction = rec.Clone(), b.IsTransactional()
 			}
 			return segment.TimestampOffset{Timestamp: rec.Timestamp, Offset: rec.Offset}, true, nil
 		}

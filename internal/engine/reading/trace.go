@@ -9,12 +9,12 @@ import (
 	"github.com/seglog/seglog/internal/files/trace"
 )
 
-// TraceGet runs the search of Get and returns its steps.
+// TraceGet runs the search of GetUncommitted and returns its steps.
 func (l *Reader) TraceGet(offset int64) ([]trace.Step, error) {
 	return l.traced(func(r *lookup.Reader) error {
 		r.Scan.Trace.Target = offset
 		q := request{Reader: r, offset: offset}
-		err := l.get(&q)
+		err := l.get(&q, l.View.Load())
 		if err == nil {
 			r.Scan.Trace.Found(q.record.Offset, q.record.Timestamp, nil)
 			r.Scan.Trace.Returned(q.record)

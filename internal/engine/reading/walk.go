@@ -340,20 +340,22 @@ func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 	w.sealed, w.boundIn = b.Sealed, set
 }
 
-// mayUseBuffer reports false for readers of committed records, and if the log has changed other than by
-// appends.
+// mayUseBuffer reports false if the log has changed other than by appends.
 func (w *walk) mayUseBuffer(v *View) bool {
-	return w.opts.Isolation != Committed && w.log.Log.Closed() == nil && v.Generation == w.generation && v.Set == w.boundIn &&
-		v.Swaps == w.swaps
+	return w.log.Log.Closed() == nil && v.Generation == w.generation && v.Set == w.boundIn && v.Swaps == w.swaps
 }
 
 // loadHeld is the fast path, for a batch that is already in the buffer.
 func (w *walk) loadHeld() bool {
-	if !w.mayUseBuffer(w.log.stepView()) {
+	v := w.log.stepView()
+	if !w.mayUseBuffer(v) {
 		return false
 	}
 	b, ok := w.scan.Held()
 	if !ok || b.BaseOffset() < w.from || b.LastOffset() >= w.limit() {
+		return false
+	}
+	if w.mayLeaveOut(b) && (len(v.Undecided) > 0 || !w.aborted.Knows(b, w.to) || w.aborted.Holds(b)) {
 		return false
 	}
 	w.batch, w.position, w.until, w.phase = b, w.scan.Position(), w.to, loaded
@@ -435,10 +437,14 @@ func (w *walk) takeBatch() error {
 	}
 }
 
+func (w *walk) mayLeaveOut(b record.Batch) bool {
+	return b.IsTransactional() && w.opts.Isolation == Committed && !b.IsControl()
+}
+
 // leftOut reports whether b must be skipped, because it belongs to an aborted transaction and the
 // walk is ReadCommitted. Only its records below until are wanted. The caller has acquired the scanner's segment.
 func (w *walk) leftOut(b record.Batch, until int64) (bool, error) {
-	if w.opts.Isolation != Committed || !b.IsTransactional() || b.IsControl() {
+	if !w.mayLeaveOut(b) {
 		return false, nil
 	}
 	for _, t := range w.log.View.Load().Undecided {

@@ -23,6 +23,11 @@ func byProducer(a, b segment.AbortedTxn) int {
 	return cmp.Or(cmp.Compare(a.ProducerID, b.ProducerID), cmp.Compare(a.LastOffset, b.LastOffset))
 }
 
+// AbortedOf returns an Aborted whose method Holds knows the given transactions. Its range is empty.
+func AbortedOf(txns []segment.AbortedTxn) Aborted {
+	return Aborted{found: slices.SortedFunc(slices.Values(txns), byProducer)}
+}
+
 // Knows reports whether the collected range has the first offset of b, and all its offsets below until.
 func (a *Aborted) Knows(b record.Batch, until int64) bool {
 	return a.from <= b.BaseOffset() && b.BaseOffset() < a.to && min(b.NextOffset(), until) <= a.to

@@ -120,7 +120,7 @@ func ParseImage(data []byte) (*Image, error) {
 }
 
 // Restore loads the state from an image that was taken at the offset `end`. It removes the snapshots
-// above that offset, and writes the image's unwritten snapshots if disk space allows.
+// above that offset, and writes the image's unwritten snapshots if disk space allows. A read-only Manager changes no file.
 func (m *Manager) Restore(image *Image, end int64) error {
 	m.generation++
 	err := m.removeDurably(func(offset int64) bool { return offset > end })
@@ -130,6 +130,9 @@ func (m *Manager) Restore(image *Image, end int64) error {
 	m.lastSnapshot, _ = m.LatestSnapshot()
 	for _, p := range m.all { // the image does not say when they last wrote
 		p.safeUntil = time.Since(m.began) + m.retryWindow()
+	}
+	if m.opts.ReadOnly {
+		return err
 	}
 	if len(image.unwritten) > 0 {
 		m.captureRecent()

@@ -4,6 +4,7 @@ package app
 const (
 	NullText      = "<null>"
 	AbortedMark   = "[aborted] "
+	OpenMark      = "[open transaction] "
 	HexMark       = "[hex] "
 	EscapedMark   = "[escaped] "
 	UndecodedMark = "[undecoded: "

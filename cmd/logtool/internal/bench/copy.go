@@ -77,7 +77,7 @@ func (c *Copy) addSegment(ctx context.Context, l *seglog.Log, from, to, most int
 			err = errors.Join(err, s.Sync(), s.Retire())
 		}
 	}()
-	for b, err := range l.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to)}) {
+	for b, err := range l.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadUncommitted}) {
 		if err == nil && s == nil {
 			s, err = c.createSegment(b)
 		}

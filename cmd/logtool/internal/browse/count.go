@@ -199,7 +199,7 @@ type batchID struct {
 
 // batchAt returns the zero value if the batch cannot be read.
 func batchAt(ctx context.Context, p *Partition, offset int64) batchID {
-	for b, err := range p.Log.Batches(ctx, offset, nil) {
+	for b, err := range p.Log.Batches(ctx, offset, &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
 		if err == nil {
 			return batchID{b.LastOffset(), b.CRC()}
 		}

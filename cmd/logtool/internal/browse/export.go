@@ -140,7 +140,8 @@ func (e *Export) read(ctx context.Context, s *Search, p *Partition, lines []byte
 			lines = AppendError(lines, p.Name()+": "+found.Damage)
 		} else if found.Timestamp >= since && found.Timestamp <= until {
 			lines = app.AppendLine(lines, "record", func(obj *app.Object) {
-				obj.String("topic", p.Topic).Int("partition", int64(p.Partition)).Record(r.matched).Flag("aborted", found.State == "aborted")
+				obj.String("topic", p.Topic).Int("partition", int64(p.Partition)).Record(r.matched)
+				obj.Flag("aborted", found.State == "aborted").Flag("open_transaction", found.State == "open")
 				decoding.AddParts(obj, r.key, r.value)
 			})
 		}

@@ -30,7 +30,7 @@ func (p *Partition) Record(ctx context.Context, offset int64) (*Stored, error) {
 	}
 	reader := new(Search).reader(ctx, p)
 	defer reader.close()
-	for b, err := range p.watched(p.Reader.Batches(ctx, offset, &seglog.IterOptions{To: offset + 1})) {
+	for b, err := range p.watched(p.Reader.Batches(ctx, offset, &seglog.IterOptions{To: offset + 1, Isolation: seglog.ReadUncommitted})) {
 		if err != nil {
 			return nil, err
 		}
@@ -81,7 +81,7 @@ func (p *Partition) Batches(ctx context.Context, locator *logdir.Locator, from, 
 	if from >= to {
 		return nil, -1
 	}
-	for b, err := range p.watched(p.Log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true})) {
+	for b, err := range p.watched(p.Log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted})) {
 		if err != nil {
 			d := Batch{Position: -1, Damage: err.Error()}
 			if damage := (*seglog.CorruptionError)(nil); errors.As(err, &damage) {

@@ -167,7 +167,7 @@ func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) 
 			}
 		}
 	}
-	for b, err := range r.p.watched(r.p.Reader.Batches(r.ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true})) {
+	for b, err := range r.p.watched(r.p.Reader.Batches(r.ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted})) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			damaged(err.Error())
 			continue

@@ -122,7 +122,7 @@ func (f *framed) sampleFrom(log logdir.Reader, from, to int64) (next int64) {
 	var it record.Iterator
 	defer it.Close()
 	var records, size int
-	for b, err := range log.Batches(f.source.ctx, from, &seglog.IterOptions{To: seglog.Before(to)}) {
+	for b, err := range log.Batches(f.source.ctx, from, &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadUncommitted}) {
 		if err != nil || size > sampleBytes {
 			return from
 		}

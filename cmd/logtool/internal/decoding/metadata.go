@@ -57,7 +57,7 @@ func metadataTopicOf(ctx context.Context, reader logdir.Reader) string {
 	var it record.Iterator
 	defer it.Close()
 	start := log.Offsets().Start
-	for b, err := range log.Batches(ctx, start, &seglog.IterOptions{To: start + 1}) { // the reader reports an error
+	for b, err := range log.Batches(ctx, start, &seglog.IterOptions{To: start + 1, Isolation: seglog.ReadUncommitted}) { // the reader reports an error
 		if err != nil || !b.IsControl() || it.Reset(b) != nil || !it.Next() {
 			break
 		}

@@ -169,7 +169,7 @@ func (r *replayed) read(ctx context.Context, log logdir.Reader, from, to int64) 
 	}
 	var it record.Iterator
 	defer it.Close()
-	for b, err := range log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true}) {
+	for b, err := range log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			r.table.Damage = err
 			continue

@@ -23,7 +23,7 @@ func (m Bookmark) Holds(ctx context.Context, log Reader) (bool, error) {
 	if at := log.Offsets(); m.next <= at.Start || m.next > at.End {
 		return false, nil
 	}
-	for b, err := range log.Batches(ctx, m.next-1, &seglog.IterOptions{To: m.next}) {
+	for b, err := range log.Batches(ctx, m.next-1, &seglog.IterOptions{To: m.next, Isolation: seglog.ReadUncommitted}) {
 		return err == nil && BookmarkOf(b) == m, err
 	}
 	return false, nil

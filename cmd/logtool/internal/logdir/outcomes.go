@@ -18,6 +18,7 @@ type Outcomes struct {
 	markers map[int64][]marker // the markers in [asked, next), by producer
 	count   int                // number of cached markers
 	lost    []int64            // where the known damage and the lost segments begin, sorted
+	stable  int64              // the last stable offset, when `open` was read
 	asked   int64
 	next    int64
 	it      record.Iterator
@@ -55,7 +56,11 @@ func (o *Outcomes) Aborted(ctx context.Context, b record.Batch) (bool, error) {
 				o.noteLoss(m.First)
 			}
 		}
-		o.open = map[int64]int64{}
+		stable, err := o.log.LastStableOffset()
+		if err != nil {
+			return false, err
+		}
+		o.open, o.stable = map[int64]int64{}, stable
 		open, _ := o.log.Transactions() // only an optimization: avoids scanning to the end
 		for _, t := range open {
 			o.open[t.ProducerID] = t.FirstOffset
@@ -95,6 +100,17 @@ func (o *Outcomes) Unknown(b record.Batch) bool {
 	return i < len(o.lost) && o.lost[i] < end
 }
 
+// Open reports whether a batch's transaction has no known end. Call it after Aborted has returned false for that batch.
+func (o *Outcomes) Open(b record.Batch) bool {
+	if !b.IsTransactional() || b.IsControl() {
+		return false
+	}
+	if first, open := o.open[b.ProducerID()]; open && b.BaseOffset() >= first {
+		return true
+	}
+	return b.BaseOffset() >= o.stable && len(o.markers[b.ProducerID()]) == 0 || o.Unknown(b)
+}
+
 func (o *Outcomes) noteLoss(offset int64) {
 	if i, found := slices.BinarySearch(o.lost, offset); !found {
 		o.lost = slices.Insert(o.lost, i, offset)
@@ -103,7 +119,7 @@ func (o *Outcomes) noteLoss(offset int64) {
 
 func (o *Outcomes) readAhead(ctx context.Context, producer int64) error {
 	read := 0
-	for b, err := range o.log.Batches(ctx, o.next, &seglog.IterOptions{SkipDamaged: true}) {
+	for b, err := range o.log.Batches(ctx, o.next, &seglog.IterOptions{SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 		if app.IsDamage(err) {
 			o.noteLoss(o.next)
 			continue // reported when the main scan reaches it

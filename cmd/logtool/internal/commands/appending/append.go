@@ -56,8 +56,8 @@ With --input json, each line is an object as printed by cat -o json or by kcat -
 values, headers and times are preserved, and blank lines are skipped. It needs a "value",
 which is null for a tombstone. A key or value that is an object, a list or a number is stored
 as its JSON text. Without "time", a record gets the current time; "time": null stores none.
-Aborted records and transaction markers are refused. JSON may be in UTF-8, or in UTF-16 with
-a byte order mark. A bad line ends the command; the records before it are appended.
+Markers and records of aborted or open transactions are refused. JSON may be in UTF-8, or in
+UTF-16 with a byte order mark. A bad line ends the command; the records before it are appended.
 
 With --subject, each value is JSON, and is encoded with that subject's newest Avro, Protobuf
 or JSON schema, from --registry or from the topic _schemas. --key-subject does so for keys.
@@ -75,7 +75,7 @@ to the partitions in turn, a batch to each. Every batch waits for acks=all, as w
 		Example: `  printf 'k1\tv1\nk2\tv2\n' | logtool append orders-0 --key-delim '\t'` + "\n" +
 			"  echo hello | logtool append kafka://localhost:9092/greetings --create\n" +
 			"  kcat -C -b localhost:9092 -t orders -e -J | logtool append orders-0 --input json --create\n" +
-			"  logtool cat orders-0 --committed -o json | logtool append copy-0 --input json --codec zstd --create",
+			"  logtool cat orders-0 -o json | logtool append copy-0 --input json --codec zstd --create",
 		GroupID:           app.GroupChange,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,

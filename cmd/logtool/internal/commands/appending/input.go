@@ -21,11 +21,11 @@ import (
 const defaultMaxLine = 128 << 20
 
 var (
-	errBlankLine = errors.New("the line has no record")
-	errJSONList  = errors.New("want {")
-	errNoRecord  = errors.New("not a valid JSON record")
-	errPrinted   = errors.New("this is how cat shows a record, and not its stored bytes")
-	errAborted   = errors.New("the record is from an aborted transaction, and its copy would count as committed")
+	errBlankLine   = errors.New("the line has no record")
+	errJSONList    = errors.New("want {")
+	errNoRecord    = errors.New("not a valid JSON record")
+	errPrinted     = errors.New("this is how cat shows a record, and not its stored bytes")
+	errUncommitted = errors.New("the record is from an aborted or open transaction, and its copy would count as committed")
 )
 
 // rejectedLine returns the error for a line of the input that cannot be appended.
@@ -36,8 +36,8 @@ func rejectedLine(number int, cause error) error {
 		return app.Hint(err, "jq -c '.[]', which prints one object on each line")
 	case errors.Is(cause, errPrinted):
 		return app.Hint(err, "cat -o json with append --input json, which copies records; or --input verbatim, which stores the line as it is")
-	case errors.Is(cause, errAborted):
-		return app.Hint(err, "cat --committed, which leaves such records out")
+	case errors.Is(cause, errUncommitted):
+		return app.Hint(err, "cat without --uncommitted, which leaves such records out")
 	case errors.Is(cause, errNoRecord):
 		return app.Hint(err, "--input lines, which stores each line as a value")
 	}
@@ -112,7 +112,7 @@ func isPrintedRecord(text []byte) bool {
 
 // isMarked reports whether cat prints such a text in place of a stored key or value.
 func isMarked(part []byte) bool {
-	for _, mark := range [...]string{app.AbortedMark, app.HexMark, app.EscapedMark, app.UndecodedMark} {
+	for _, mark := range [...]string{app.AbortedMark, app.OpenMark, app.HexMark, app.EscapedMark, app.UndecodedMark} {
 		if len(part) >= len(mark) && string(part[:len(mark)]) == mark {
 			return true
 		}
@@ -128,6 +128,7 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		Offset           json.RawMessage `json:"offset"` // ignored: the log assigns a new one
 		Time             json.RawMessage `json:"time"`
 		Headers          jsonHeaders     `json:"headers"`
+		Open             bool            `json:"open_transaction"`
 		Aborted, Control bool
 
 		keyAndValue
@@ -161,8 +162,8 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	switch {
 	case err != nil:
 		return record.Record{}, err
-	case in.Aborted:
-		return record.Record{}, errAborted
+	case in.Aborted, in.Open:
+		return record.Record{}, errUncommitted
 	case in.Control:
 		return record.Record{}, errors.New("it is a control record, such as a transaction marker, which cat prints only with --control")
 	case value == nil && !in.Value.given && (p.value == nil || in.decodedValue.JSON == nil):

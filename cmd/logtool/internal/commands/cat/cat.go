@@ -20,6 +20,9 @@ import (
 // only source of changes.
 const followEvery = 250 * time.Millisecond
 
+// patientPasses is after how many polls --follow says that it waits for an open transaction.
+const patientPasses = 20
+
 func newCatCommand(a *app.App) *cobra.Command {
 	opts := catOptions{
 		app:   a,
@@ -29,10 +32,13 @@ func newCatCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cat PATH...",
 		Short: "print, search and follow records",
-		Long: `Print the records of logs, by default each value on a line. Records of aborted
-transactions begin with [aborted]. With several topics, or in a search of several
-partitions, each line also has partition, offset, time and key. Internal topics are
-read only if they are named.
+		Long: `Print the records of logs, by default each value on a line. With several topics, or in
+a search of several partitions, each line also has partition, offset, time and key.
+Internal topics are read only if they are named.
+
+Records of aborted transactions are left out. cat stops before the oldest open transaction,
+and says so on stderr; --last looks past it. --uncommitted prints all records, and marks
+these with [aborted] or [open transaction].
 
 --from @A --to @B selects all records with A <= time < B, even if timestamps are out
 of order. --from @A alone starts at the first record at or after A. If --from N names an
@@ -44,7 +50,7 @@ offset in a gap, as compaction leaves them, cat begins at the next record and sa
   %T  time, RFC 3339   %v  value    %V  its length, -1 for null
   %h  headers          %p  position of its batch in the .log file
   %t  topic            %P  partition
-  %a  "[aborted] " for a record of an aborted transaction
+  %a  "[aborted] " or "[open transaction] ", with --uncommitted
   %%  a percent sign   \n \t \r \0 \\
 
 Braces choose a form: %k{hex}, %v{base64}, %v{text}, %T{unixms}. Without them, bytes
@@ -65,7 +71,7 @@ Records in a damaged batch are skipped and reported on stderr, and the exit
 status is 3.
 
 A PATH may be the URL of a partition in a store. A cluster's store lacks the newest
-transaction markers, so --committed stops at the first transaction that is open in it.
+transaction markers, so cat stops at the first transaction that is open in it.
 
 A PATH may be kafka://HOST:PORT/TOPIC. There, --group starts at a consumer group's offsets,
 or at --from where it has none, and commits what was printed or filtered out. cat reads all
@@ -91,7 +97,9 @@ partitions without joining the group, so the group must have no running consumer
 	flags.BoolVar(&opts.control, "control", false, "include control records, such as transaction markers")
 	app.AddEnumFlag(cmd, flags, opts.key, "key-encoding", "", "encoding of keys in %k")
 	app.AddEnumFlag(cmd, flags, opts.value, "value-encoding", "", "encoding of values in %v")
-	flags.BoolVar(&opts.committed, "committed", false, "skip aborted records, and stop at the first open transaction")
+	flags.BoolVar(&opts.committed, "committed", true, "leave out aborted records, and stop at an open transaction")
+	flags.BoolVar(&opts.uncommitted, "uncommitted", false, "also print the records of aborted and open transactions")
+	cmd.MarkFlagsMutuallyExclusive("committed", "uncommitted")
 	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
 	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
 	flags.StringVar(&opts.groupName, "group", "", "for kafka://: continue at the offsets of this `GROUP`, and commit new ones")
@@ -104,15 +112,16 @@ partitions without joining the group, so the group must have no running consumer
 }
 
 type catOptions struct {
-	app                      *app.App
-	span                     app.Range
-	topics                   []string
-	filter                   recordFilter
-	limit                    int64
-	format, groupName        string
-	follow, control          bool
-	committed, reverse, last bool
-	key, value               *app.EnumFlag
+	app                    *app.App
+	span                   app.Range
+	topics                 []string
+	filter                 recordFilter
+	limit                  int64
+	format, groupName      string
+	follow, control        bool
+	committed, uncommitted bool
+	reverse, last          bool
+	key, value             *app.EnumFlag
 }
 
 // labelledFormat is the default format for records from several partitions. Like grep, it names the
@@ -144,6 +153,7 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 }
 
 func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
+	o.committed = o.committed && !o.uncommitted
 	c := &catter{catOptions: o}
 	defer c.it.Close()
 	c.text, err = parseFormat(o.format, o.key.Value, o.value.Value)
@@ -211,7 +221,7 @@ type catter struct {
 
 func (c *catter) result() error {
 	if c.unmarked > 0 {
-		c.app.Warnf("%s from aborted transactions: %%a marks them, --committed skips them", app.Plural(c.unmarked, "record is", "records are"))
+		c.app.Warnf("%s from aborted or open transactions: %%a in --format marks them", app.Plural(c.unmarked, "record is", "records are"))
 	}
 	switch err := cmp.Or(c.selection.Unread(), c.decodeError()); {
 	case err != nil:

@@ -38,6 +38,7 @@ type source struct {
 	next, to     int64 // the remaining offset range
 	since, until int64 // the requested time range
 	late         bool  // a record at or after until was seen
+	heldPasses   int   // how many passes in a row an open transaction has kept from advancing
 	scanned      int   // bytes read by the last scan
 	consumed     int64 // for --group: all below this offset was printed or filtered out; -1 at first
 	awaited      int64 // the offset N of --from N, until the scan has reached a record; otherwise -1
@@ -46,10 +47,10 @@ type source struct {
 // hit is a record that is to be printed, or one that could not be searched.
 type hit struct {
 	record.Record
-	aborted    bool
-	control    bool
-	key, value decoding.Part
-	unsearched error // why it is unknown whether the record matches
+	aborted, open bool // of its transaction
+	control       bool
+	key, value    decoding.Part
+	unsearched    error // why it is unknown whether the record matches
 }
 
 // partsBytes is about the size of a hit without its record and its JSON.
@@ -79,7 +80,6 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		return nil, err
 	}
 	s.warnOfLostEnds()
-	s.warnOfUnknownOutcomes()
 	if c.follow {
 		s.topicID = t.TopicID(c.app)
 		if log, ok := s.log.(*seglog.Log); ok {
@@ -106,17 +106,6 @@ func (s *source) warnOfLostEnds() {
 		if errors.Is(damage, logfiles.ErrReplaced) {
 			s.app.Warnf("%s: %v", s.Name(), damage)
 		}
-	}
-}
-
-// warnOfUnknownOutcomes warns if a lone segment lacks the marker of a transaction, which may have been aborted.
-func (s *source) warnOfUnknownOutcomes() {
-	log, ok := s.log.(*seglog.Log)
-	if !ok || s.committed || !s.app.IsLoneSegment(log.Dir()) {
-		return
-	}
-	if stable, err := log.LastStableOffset(); err == nil && stable < log.Offsets().End {
-		s.app.Warnf("%s: a transaction from offset %d on does not end in this file, so its records may be aborted", s.Name(), stable)
 	}
 }
 
@@ -181,18 +170,23 @@ func (s *source) bound() (err error) {
 // end returns the offset at which the current pass stops.
 func (s *source) end() (int64, error) {
 	end := min(s.to, s.log.Offsets().End)
-	if !s.committed {
+	if !s.committed || s.last { // the last committed record may follow an open transaction
 		return end, nil
 	}
 	stable, err := s.log.LastStableOffset()
-	if err == nil && stable < end && !s.follow {
+	if s.heldPasses++; stable >= end || stable > s.next {
+		s.heldPasses = 0
+	}
+	if err == nil && stable < end && (!s.follow || s.heldPasses == patientPasses) {
 		why := "see logtool transactions"
 		if p := s.app.InStore(s.Path); p != nil && p.Cluster {
 			why = "its marker may be on the brokers"
 		} else if p != nil {
 			why = "the store does not have its end"
+		} else if log, ok := s.log.(*seglog.Log); ok && s.app.IsLoneSegment(log.Dir()) {
+			why = "it does not end in this file"
 		}
-		s.app.WarnOnce("%s: an open transaction hides the offsets from %d on; %s", s.Name(), stable, why)
+		s.app.WarnOnce("%s: an open transaction hides the offsets from %d on; %s; --uncommitted prints them", s.Name(), stable, why)
 	}
 	return min(end, stable), err
 }
@@ -219,7 +213,7 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 		}
 		passed = next
 	}
-	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true}) {
+	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			s.damaged(err)
 			continue
@@ -282,6 +276,9 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			if s.committed && s.outcomes.Unknown(b) {
 				offsets := seglog.OffsetRange{First: b.BaseOffset(), Next: b.NextOffset()}
 				s.damaged(fmt.Errorf("%v are left out: the marker of their transaction may be lost", offsets))
+				return nil
+			}
+			if h.open = !h.aborted && s.outcomes.Open(b); h.open && s.committed {
 				return nil
 			}
 			asked = true
@@ -347,7 +344,7 @@ func (s *source) backward(ctx context.Context, budget int) (*lookup.Backward[hit
 	hits.Scan = func(from, to int64) (int, error) {
 		err := s.scan(ctx, from, to, func(h *hit) error {
 			size := lookup.MemoryOf(&h.Record) + partsBytes + len(h.key.JSON) + len(h.value.JSON)
-			hits.Keep(hit{h.Clone(), h.aborted, h.control, h.key, h.value, h.unsearched}, h.Offset, size)
+			hits.Keep(hit{h.Clone(), h.aborted, h.open, h.control, h.key, h.value, h.unsearched}, h.Offset, size)
 			return nil
 		})
 		return s.scanned, err
@@ -401,7 +398,8 @@ func (s *source) print(h *hit) (err error) {
 		if !s.selection.Single {
 			obj.String("topic", s.Topic).Int("partition", int64(s.Partition))
 		}
-		err = out.Emit(decoding.AddParts(obj.Record(&h.Record).Flag("aborted", h.aborted).Flag("control", h.control), h.key, h.value))
+		obj.Record(&h.Record).Flag("aborted", h.aborted).Flag("open_transaction", h.open)
+		err = out.Emit(decoding.AddParts(obj.Flag("control", h.control), h.key, h.value))
 	} else {
 		err = s.printText(h)
 	}
@@ -422,14 +420,14 @@ func (s *source) printText(h *hit) (err error) {
 		h.Value = value.Or(h.Value)
 		value.Err = nil
 	}
-	if h.aborted && (out.Raw() || !s.text.aborted) {
+	if (h.aborted || h.open) && (out.Raw() || !s.text.aborted) {
 		s.unmarked++
 	}
 	if out.Raw() {
 		_, err = out.Write(h.Value)
 		return err
 	}
-	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted, key: h.key, value: value}
+	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted, open: h.open, key: h.key, value: value}
 	if log, ok := s.log.(*seglog.Log); ok && s.Topic == "" && s.app.IsLoneSegment(log.Dir()) {
 		at.Topic = s.Path
 	}

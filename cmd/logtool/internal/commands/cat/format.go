@@ -20,15 +20,15 @@ import (
 type recordFormat struct {
 	parts    []formatPart
 	position bool // some part needs the position
-	aborted  bool // some part shows that a record was aborted
+	aborted  bool // some part shows that a record is not committed
 }
 
 // recordPlace holds the facts about a record that are not stored in the record.
 type recordPlace struct {
 	layout.Dir
-	position   int64
-	aborted    bool
-	key, value decoding.Part
+	position      int64
+	aborted, open bool // of its transaction
+	key, value    decoding.Part
 }
 
 type formatPart struct {
@@ -136,6 +136,8 @@ func (f *recordFormat) append(dst []byte, r *record.Record, at recordPlace) []by
 		case 'a':
 			if at.aborted {
 				dst = append(dst, app.AbortedMark...)
+			} else if at.open {
+				dst = append(dst, app.OpenMark...)
 			}
 		case 'T':
 			if p.form == "unixms" {

@@ -23,8 +23,8 @@ func newLookupCommand(a *app.App) *cobra.Command {
 		Short: "show how an offset or a time is found",
 		Long: `Find an offset or a time and show each step of the library's search: the segment, the
 index entries, the batches read, and the check of the batch that has the record. Then print
-the record as it is stored. The text shows only the beginning of a long key or value, and
-JSON has all of it.
+the record as it is stored, and whether its transaction is aborted or still open. The text
+shows only the beginning of a long key or value, and JSON has all of it.
 
 --cache adds the position cache, which starts empty, as in a program that has just opened
 the log. OFFSET is short for --offset OFFSET, and @TIME for --time TIME. -N needs the flag.
@@ -106,6 +106,11 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 	p, err := o.search(log, byTime, timestamp)
 	if p == nil {
 		return err
+	}
+	if err == nil {
+		if err := p.result.findOutcome(o.app.Context(), log); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(p.print(err == nil), err)
 }

@@ -1,12 +1,15 @@
 package dump
 
 import (
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/record"
 )
@@ -16,6 +19,8 @@ import (
 type lookupResult struct {
 	record *record.Record
 	batch  *trace.Batch
+
+	aborted, open bool // of the record's transaction
 }
 
 func resultOf(steps []trace.Step) lookupResult {
@@ -34,10 +39,32 @@ func resultOf(steps []trace.Step) lookupResult {
 	return r
 }
 
+// findOutcome finds out whether the record is committed.
+func (r *lookupResult) findOutcome(ctx context.Context, log *seglog.Log) error {
+	if r.record == nil {
+		return nil
+	}
+	outcomes := logdir.NewOutcomes(log)
+	defer outcomes.Close()
+	for b, err := range log.Batches(ctx, r.record.Offset, &seglog.IterOptions{To: r.record.Offset + 1, Isolation: seglog.ReadLogEnd}) {
+		if err == nil {
+			r.aborted, err = outcomes.Aborted(ctx, b)
+			r.open = !r.aborted && outcomes.Open(b)
+		}
+		return err
+	}
+	return nil
+}
+
 // print returns the first error of out, also that of an earlier line.
 func (r lookupResult) print(out *app.Output) error {
 	if r.batch != nil {
 		out.Linef("%-9sthe CRC of the batch [%d, %d) matches its contents", "check", r.batch.BaseOffset, r.batch.LastOffset+1)
+	}
+	if r.aborted {
+		out.Linef("%-9sthe record belongs to an aborted transaction, so readers leave it out", "aborted")
+	} else if r.open {
+		out.Linef("%-9sthe record belongs to a transaction without a known end, which may be aborted", "open")
 	}
 	if r.record != nil {
 		out.Linef("%-9s%s", "key", partText(r.record.Key))
@@ -56,7 +83,9 @@ func (r lookupResult) add(obj *app.Object) {
 		})))
 	}
 	if r.record != nil {
-		obj.Value("record", json.RawMessage(app.BareObject(func(o *app.Object) { o.Record(r.record) })))
+		obj.Value("record", json.RawMessage(app.BareObject(func(o *app.Object) {
+			o.Record(r.record).Flag("aborted", r.aborted).Flag("open_transaction", r.open)
+		})))
 	}
 }
 

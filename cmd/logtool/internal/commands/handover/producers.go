@@ -42,7 +42,7 @@ func (h *handover) nextProducerID(ctx context.Context, dir *seglog.Dir) (next in
 // eachProducerID reads the whole log, because Kafka may rebuild the state of producers that seglog has
 // let expire. It also reads that state, which outlasts the records.
 func eachProducerID(ctx context.Context, log *seglog.Log, found func(int64)) error {
-	for b, err := range log.Batches(ctx, seglog.FromStart, nil) {
+	for b, err := range log.Batches(ctx, seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		if err != nil {
 			return err
 		}

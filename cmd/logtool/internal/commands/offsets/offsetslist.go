@@ -190,7 +190,7 @@ func (d *Dir) OldestUnread(ctx context.Context, l offsetslog.Lag) int64 {
 			return p.FirstTime(ctx, max(l.Offset, l.Start))
 		}
 	} else if log, err := d.log(l.TopicPartition); err == nil && l.Lag > 0 {
-		for r, err := range log.Records(ctx, max(l.Offset, l.Start), &seglog.IterOptions{SkipDamaged: true}) {
+		for r, err := range log.Records(ctx, max(l.Offset, l.Start), &seglog.IterOptions{SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 			if err == nil {
 				return r.Timestamp
 			}

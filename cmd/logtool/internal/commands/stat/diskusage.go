@@ -284,7 +284,7 @@ func bytesSince(ctx context.Context, a *app.App, log *seglog.Log, s segmentUse, 
 		position, err := p.Position(at.Offset)
 		return max(0, s.Size-max(0, position)), err
 	}
-	for b, err := range log.Batches(ctx, max(s.BaseOffset, log.Offsets().Start), &seglog.IterOptions{To: seglog.Before(s.NextOffset)}) {
+	for b, err := range log.Batches(ctx, max(s.BaseOffset, log.Offsets().Start), &seglog.IterOptions{To: seglog.Before(s.NextOffset), Isolation: seglog.ReadUncommitted}) {
 		if err != nil {
 			return 0, err
 		}

@@ -45,7 +45,7 @@ func (l *listing) records(s seglog.SegmentInfo) (n int64, bound bool, _ error) {
 // offloaded or damaged, the result is an upper bound.
 func (l *listing) readable(s seglog.SegmentInfo, stored int64) (n int64, bound bool) {
 	if !s.Offloaded {
-		n, err := l.log.Count(l.app.Context(), l.start, &seglog.IterOptions{To: seglog.Before(s.NextOffset)})
+		n, err := l.log.Count(l.app.Context(), l.start, &seglog.IterOptions{To: seglog.Before(s.NextOffset), Isolation: seglog.ReadUncommitted})
 		if err == nil {
 			return n, false
 		}
