@@ -55,7 +55,7 @@ func (m *model) produce() {
 		producer, aborted = &seglog.Producer{ID: m.producer, Transactional: true}, m.IntN(2) == 0
 	}
 	m.addAs(producer, n)
-	m.records = append(m.records, slices.Repeat([]modelRecord{{batch: first, hidden: aborted && m.set.ReadCommitted}}, n)...)
+	m.records = append(m.records, slices.Repeat([]modelRecord{{batch: first, hidden: aborted && !m.set.ReadUncommitted}}, n)...)
 	if producer != nil {
 		_, err := m.log("jobs").EndTransaction(*producer, map[bool]seglog.TransactionResult{false: seglog.Commit, true: seglog.Abort}[aborted], nil)
 		require.NoError(m.t, err)
@@ -286,7 +286,7 @@ func TestRecordStatesFollowTheModel(t *testing.T) {
 
 func runModel(t *testing.T, seed int, seen map[string]int) {
 	m := &model{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), seen: seen}
-	m.set = Settings{Lookback: -1, LockDuration: time.Second, DeliveryLimit: 2 + m.IntN(5), MaxLocks: 5 + m.IntN(40), ReadCommitted: m.IntN(2) == 0}
+	m.set = Settings{Lookback: -1, LockDuration: time.Second, DeliveryLimit: 2 + m.IntN(5), MaxLocks: 5 + m.IntN(40), ReadUncommitted: m.IntN(2) != 0}
 	if m.IntN(2) == 0 {
 		m.set.DeadLetterTopic = "dlq.jobs"
 	}

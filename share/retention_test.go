@@ -52,7 +52,7 @@ func TestRecordsThatReachTheDeliveryLimitAreCountedAndLogged(t *testing.T) {
 }
 
 func TestAGroupReleasesAnAbortedTransactionThatFillsTheLog(t *testing.T) {
-	clocked(t, Settings{Lookback: -1, ReadCommitted: true}, func(t *testing.T, w *world) {
+	clocked(t, Settings{Lookback: -1}, func(t *testing.T, w *world) {
 		require.NoError(t, w.dir.StoreTopicSettings("jobs", map[string]string{"seglog.retention.groups": "g"}))
 		require.NoError(t, w.dir.SetTopicOptions("jobs", seglog.Options{MaxBytes: 8000, Sync: seglog.SyncNever}))
 		log, job := w.log("jobs"), []seglog.Record{{Value: []byte("job")}}

@@ -162,7 +162,7 @@ func TestOnlyDurableRecordsAreDelivered(t *testing.T) {
 }
 
 func TestReadCommittedWaitsForOpenTransactions(t *testing.T) {
-	clocked(t, Settings{Lookback: -1, ReadCommitted: true}, func(t *testing.T, w *world) {
+	clocked(t, Settings{Lookback: -1}, func(t *testing.T, w *world) {
 		end := func(id int64, result seglog.TransactionResult) {
 			_, err := w.log("jobs").EndTransaction(seglog.Producer{ID: id, Transactional: true}, result, nil)
 			require.NoError(t, errors.Join(err, w.log("jobs").Sync()))

@@ -9,7 +9,7 @@
 //	_, err = tx.Append(ctx, "credits", 3, credit)
 //	err = tx.Commit(ctx)
 //
-// Readers with seglog.ReadCommitted get both records or neither. To read, write and commit
+// Readers get both records or neither. To read, write and commit
 // offsets in a loop, use consumer.ExactlyOnce.
 //
 // The type of an error says what to do next: see RetryError, AbortError and FatalError.

@@ -283,9 +283,13 @@ func (m *machine) readFrom(dir *seglog.Dir, p partition, from int64) (reads []re
 	if err != nil {
 		return nil, err
 	}
-	for r, err := range log.Records(m.t.Context(), max(from, log.Offsets().Start), &seglog.IterOptions{Isolation: seglog.ReadCommitted, Durable: true}) {
+	for r, err := range log.Records(m.t.Context(), max(from, log.Offsets().Start), &seglog.IterOptions{Durable: true}) {
 		if err != nil {
 			return nil, err
+		}
+		// A look-up decides by itself whether a record is committed.
+		if _, err := log.Get(r.Offset); errors.Is(err, seglog.ErrAborted) {
+			m.t.Errorf("%v: an iteration yields a record that a get refuses: %v", p, err)
 		}
 		reads = append(reads, newRead(p, r.Offset, log.LeaderEpochAt(r.Offset), r.Value))
 	}

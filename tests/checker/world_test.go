@@ -216,7 +216,7 @@ func (w *world) cat(from string, topics ...string) (reads []read) {
 		var r result
 		// A server answers with retriable errors for a moment after its start.
 		eventually(func() bool {
-			r = w.try("", "cat", from+"/"+topic, "--committed", "-o", "json")
+			r = w.try("", "cat", from+"/"+topic, "-o", "json")
 			return r.status != 1 || !strings.HasPrefix(from, "kafka:")
 		})
 		if r.status != 0 && (r.status != 4 || from != w.target.url()) {

@@ -69,7 +69,7 @@ func TestAGetWithoutAMappingReadsItsFileOnce(t *testing.T) {
 	}
 }
 
-func TestReadIssuesOneHeaderReadPerLargeBatch(t *testing.T) {
+func TestReadWithoutChecksumsIssuesOneHeaderReadPerLargeBatch(t *testing.T) {
 	const batches, records = 50, 100
 	disk := faultfs.New(crashfs.New(crashfs.Options{}))
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk, Sync: seglog.SyncNever})
@@ -81,7 +81,7 @@ func TestReadIssuesOneHeaderReadPerLargeBatch(t *testing.T) {
 		sizes = append(sizes, c.Size)
 		return nil
 	})
-	res, err := l.Read(0, 1<<20, nil)
+	res, err := l.Read(0, 1<<20, &seglog.ReadOptions{SkipChecksums: true})
 	require.NoError(t, err)
 	require.EqualValues(t, batches*records, res.NextOffset)
 	// The first call reads two headers, and the last one copies the batches.

@@ -18,7 +18,7 @@ import (
 
 func (l *testLog) requireGet(offset int64) {
 	l.t.Helper()
-	r, _, err := l.Get(offset, nil)
+	r, _, err := l.Get(offset, nil, true)
 	require.NoError(l.t, err)
 	require.Equal(l.t, record.Record{Offset: offset, Timestamp: timeAt(offset), Value: valueAt(offset)}, r)
 }
@@ -74,7 +74,7 @@ func TestAGetOutsideTheLogIsAnOffsetError(t *testing.T) {
 	l.add(5)
 	l.publish(func(v *View) { v.Start = 2 })
 	for _, offset := range []int64{-1, 1, 5, 6} {
-		_, _, err := l.Get(offset, nil)
+		_, _, err := l.Get(offset, nil, true)
 		var outside *fault.OffsetError
 		require.ErrorAs(t, err, &outside)
 		require.Equal(t, fault.OffsetError{Offset: offset, Start: 2, End: 5}, *outside)
@@ -184,7 +184,7 @@ func TestAMappedGetReportsAChangedOrTruncatedFile(t *testing.T) {
 			defer f.Close()
 			require.NoError(t, change(f, l.set().Active.End()))
 
-			_, _, err = l.Get(199, nil)
+			_, _, err = l.Get(199, nil, true)
 			require.ErrorIs(t, err, segment.ErrCorrupt)
 			require.Len(t, l.damaged, 1)
 		})

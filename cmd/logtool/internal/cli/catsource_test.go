@@ -47,8 +47,11 @@ func TestCatKnowsWhatWasAbortedInBothDirections(t *testing.T) {
 		sequences[id]++
 		open[id], want = append(open[id], len(want)), append(want, fmt.Sprintln(at.BaseOffset))
 	}
+	for _, line := range slices.Concat(open[:]...) {
+		want[line] = "[open transaction] " + want[line]
+	}
 	require.NoError(t, log.Close())
-	require.Equal(t, result{stdout: strings.Join(want, "")}, run(t, "cat", dir, "--format", `%a%o\n`))
+	require.Equal(t, result{stdout: strings.Join(want, "")}, run(t, "cat", dir, "--uncommitted", "--format", `%a%o\n`))
 	slices.Reverse(want)
-	require.Equal(t, result{stdout: strings.Join(want, "")}, run(t, "cat", dir, "--format", `%a%o\n`, "--reverse"))
+	require.Equal(t, result{stdout: strings.Join(want, "")}, run(t, "cat", dir, "--uncommitted", "--format", `%a%o\n`, "--reverse"))
 }

@@ -113,7 +113,7 @@ func TestAHangingTransactionIsAbortedOnARunningBroker(t *testing.T) {
 	_, advice, _ := strings.Cut(found.stderr, "try: logtool ")
 	require.Contains(t, run(t, strings.Fields(advice)...).stdout, "aborted the transaction of producer 5055")
 	require.Empty(t, run(t, "transactions", url, "--no-header").stdout)
-	require.Contains(t, run(t, "cat", url+"/orders/0").stdout, "[aborted] 165 ")
+	require.Contains(t, run(t, "cat", url+"/orders/0", "--uncommitted").stdout, "[aborted] 165 ")
 	require.Equal(t, app.StatusNotFound, run(t, strings.Fields(advice)...).status)
 }
 

@@ -126,7 +126,7 @@ func requireSameReads(t *testing.T, model string, log ...string) {
 	at := fmt.Sprint(firstTime + 100_500)
 	with := func(args []string, path ...string) []string { return append(args[:len(args):len(args)], path...) }
 	for _, args := range [][]string{
-		{"cat", "-o", "json"}, {"cat", "--committed"}, {"cat", "--reverse", "--format", `%o %p %a\n`}, {"cat", "--from", "@" + at, "-n", "3"},
+		{"cat", "-o", "json"}, {"cat", "--uncommitted"}, {"cat", "--uncommitted", "--reverse", "--format", `%o %p %a\n`}, {"cat", "--from", "@" + at, "-n", "3"},
 		{"cat", "--key", "4", "--last"}, {"dump", "--records"}, {"dump", "--from", "101", "--to", "310"}, {"verify"},
 	} {
 		require.Equal(t, output(t, with(args, model)...), output(t, with(args, log...)...), "%v", args)

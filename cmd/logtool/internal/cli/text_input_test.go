@@ -51,7 +51,7 @@ func TestAppendSaysWhatIsWrongWithJSON(t *testing.T) {
 		`{"decoded_key":1,"value":"a"}`:             "needs --key-subject",
 		`{"value":"a","Value":null}`:                "given twice",
 		`{"value":"\ud83d\ude00\udcff"}`:            "surrogate",
-		`{"value":"a","aborted":true}`:              "aborted transaction",
+		`{"value":"a","aborted":true}`:              "aborted or open transaction",
 		`{"value":"a","control":true}`:              "control record",
 		`{"value":"a","headers":[{"key":"h","value":"a","value_base64":"Yg=="}]}`: "header 0: it has both",
 	} {

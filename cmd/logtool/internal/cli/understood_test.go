@@ -89,10 +89,10 @@ func TestAppendRefusesWhatCatPrintsOfOtherRecords(t *testing.T) {
 		cat         []string
 		input, says string
 	}{
-		{[]string{txn, "-o", "json"}, "json", "aborted transaction"},
+		{[]string{txn, "-o", "json", "--uncommitted"}, "json", "aborted or open transaction"},
 		{[]string{txn, "-o", "json", "--committed", "--control"}, "json", "control record"},
 		{[]string{txn, "-o", "json", "--committed", "--control", "--reverse"}, "json", "control record"},
-		{[]string{txn}, "lines", "[aborted]"},
+		{[]string{txn, "--uncommitted"}, "lines", "[aborted]"},
 		{[]string{txn, "--committed", "--control"}, "lines", "[escaped]"},
 		{[]string{txn, "-o", "json"}, "lines", "--input json"},
 		{[]string{filepath.Join(data, "a-0"), filepath.Join(data, "b-0")}, "lines", "how cat shows"},
