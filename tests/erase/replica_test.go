@@ -21,7 +21,7 @@ import (
 // replicate copies the stored batches that the replica lacks.
 func replicate(t *testing.T, replica, l *seglog.Log) {
 	t.Helper()
-	for b, err := range l.Batches(t.Context(), replica.Offsets().End, nil) {
+	for b, err := range l.Batches(t.Context(), replica.Offsets().End, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		require.NoError(t, err)
 		_, err = replica.AppendReplicated(b.Bytes(), nil)
 		require.NoError(t, err)

@@ -93,7 +93,7 @@ const century = 100 * 365 * 24 * time.Hour
 func shapeOf(t *testing.T, l *seglog.Log) string {
 	var words []string
 	bases := testkit.Bases(t, l)[1:]
-	for b, err := range l.Batches(t.Context(), seglog.FromStart, nil) {
+	for b, err := range l.Batches(t.Context(), seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		require.NoError(t, err)
 		for ; len(bases) > 0 && bases[0] <= b.BaseOffset(); bases = bases[1:] {
 			words = append(words, "|")
@@ -184,7 +184,7 @@ func TestAReplicaRecognizesARetryOfAnErasedLastBatch(t *testing.T) {
 	erase(t, l, byKey(victim))
 	replica := testkit.OpenLog(t, t.TempDir(), seglog.Options{ManualEpochs: true})
 	for replica.Offsets().End < l.Offsets().End {
-		read, err := l.Read(replica.Offsets().End, 1<<20, nil)
+		read, err := l.Read(replica.Offsets().End, 1<<20, &seglog.ReadOptions{Isolation: seglog.ReadLogEnd})
 		require.NoError(t, err)
 		_, err = replica.AppendReplicated(read.Batches, nil)
 		require.NoError(t, err)

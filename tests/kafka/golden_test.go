@@ -119,7 +119,7 @@ func requireGolden(t *testing.T, g golden, l *seglog.Log) {
 	require.Len(t, got, len(want))
 	for i := range want {
 		testkit.RequireSame(t, want[i], got[i])
-		one, err := l.Get(want[i].Offset)
+		one, err := l.GetUncommitted(want[i].Offset)
 		require.NoError(t, err)
 		testkit.RequireSame(t, want[i], one)
 	}
@@ -191,7 +191,7 @@ func TestAWrapperWithOffsetZeroKeepsTheOffsetsInsideIt(t *testing.T) {
 	l := testkit.OpenLog(t, g.dir(), seglog.Options{ReadOnly: true})
 	want := g.records(t)
 	n := 0
-	for b, err := range l.Batches(t.Context(), 0, nil) {
+	for b, err := range l.Batches(t.Context(), 0, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		require.NoError(t, err)
 		for r, err := range b.Records(nil) {
 			require.NoError(t, err)
@@ -225,7 +225,7 @@ func TestKafkasFilesReadAsKafkaReadsThem(t *testing.T) {
 func TestKafkasMetadataLogReads(t *testing.T) {
 	l := testkit.OpenLog(t, testkit.Kafka("4.3.1", "__cluster_metadata-0"), seglog.Options{ReadOnly: true})
 	n := 0
-	for b, err := range l.Batches(t.Context(), l.Offsets().Start, nil) {
+	for b, err := range l.Batches(t.Context(), l.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		require.NoError(t, err)
 		require.NoError(t, b.Verify(nil))
 		n++
@@ -396,7 +396,7 @@ func TestReplicatingKafkasLogGivesTheSameBytes(t *testing.T) {
 			for _, base := range testkit.Bases(t, from) {
 				want = append(want, testkit.ReadFile(t, testkit.SegmentFile(g.dir(), base, ".log"))...)
 			}
-			for b, err := range from.Batches(t.Context(), from.Offsets().Start, nil) {
+			for b, err := range from.Batches(t.Context(), from.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 				require.NoError(t, err)
 				require.Equal(t, record.MagicV2, b.Magic())
 				_, err := to.AppendReplicated(bytes.Clone(b.Bytes()), nil)

@@ -117,7 +117,7 @@ func (b *busyLog) fetch(ctx context.Context, from, to int64) error {
 	b.Notify(ring)
 	defer b.StopNotify(ring)
 	for from < to {
-		res, err := b.Read(from, 5000, &seglog.ReadOptions{NoWait: true, Isolation: seglog.ReadCommitted})
+		res, err := b.Read(from, 5000, &seglog.ReadOptions{NoWait: true, KeepAborted: true})
 		if err != nil {
 			return err
 		}
@@ -160,6 +160,11 @@ func (b *busyLog) readersOf(ctx context.Context, l *seglog.Log) []func(offset, s
 	return []func(offset, stable int64) error{
 		func(offset, _ int64) error {
 			r, err := l.Get(offset)
+			if isAborted(offset) && errors.Is(err, seglog.ErrAborted) {
+				r, err = l.GetUncommitted(offset)
+			} else if isAborted(offset) && err == nil {
+				return fmt.Errorf("a get returns the aborted record at offset %d", offset)
+			}
 			if err != nil {
 				return err
 			}

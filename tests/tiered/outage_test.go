@@ -76,7 +76,7 @@ func TestACursorContinuesAfterAnOutageOfTheStore(t *testing.T) {
 			w.write(1_000, 20_000)
 			w.offload()
 			want := testkit.ReadAll(t, w.local, seglog.FromStart)
-			c := w.tiered.Cursor(nil)
+			c := w.tiered.Cursor(&seglog.IterOptions{Isolation: seglog.ReadUncommitted})
 			defer c.Close()
 			step := c.Next
 			if backward {
@@ -153,7 +153,7 @@ func TestNoWaitReadIsNotifiedOfRecordsOrAnError(t *testing.T) {
 		w.offload()
 		ready := make(chan struct{}, 1)
 		w.tiered.Notify(ready)
-		opts := &seglog.ReadOptions{NoWait: true, Isolation: seglog.ReadCommitted}
+		opts := &seglog.ReadOptions{NoWait: true, KeepAborted: true}
 		fetch := func(offset int64) (seglog.ReadResult, error) {
 			for {
 				began := time.Now()

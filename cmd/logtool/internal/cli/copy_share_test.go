@@ -78,7 +78,7 @@ func (s side) requireWorkers(start int64) {
 	require.Equal(s.t, start, s.start("workers"))
 	require.Equal(s.t, "40", string(committedIn(s.t, s.log("orders", 0), start)[0].Value))
 	set := s.Server().Shares().Settings("workers")
-	require.True(s.t, set.ReadCommitted)
+	require.True(s.t, !set.ReadUncommitted)
 	require.Equal(s.t, "dlq.orders", set.DeadLetterTopic)
 }
 
@@ -132,6 +132,6 @@ func TestServeForwardsShareGroups(t *testing.T) {
 	dir, to := t.TempDir(), newSide(t)
 	succeeds(t, "copy", withWorkers(t).url, dir)
 	startServing(t, dir, "--forward", to.url)
-	require.Eventually(t, func() bool { return to.Server().Shares().Settings("workers").ReadCommitted }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !to.Server().Shares().Settings("workers").ReadUncommitted }, time.Minute, 10*time.Millisecond)
 	to.requireWorkers(30)
 }
