@@ -77,6 +77,7 @@ func TestABrokerGivesTheOutputOfItsDirectory(t *testing.T) {
 		"cat DIR/orders -o json":                                     0,
 		"cat DIR --control":                                          0,
 		"cat DIR/orders-0 --committed -o json":                       0,
+		"cat DIR/orders-0 --uncommitted -o json":                     0,
 		"cat DIR/orders-0 --from 31 --to 100":                        0,
 		"cat DIR/orders-0 --from -4":                                 0,
 		"cat DIR/ord* --reverse -n 170":                              0,

@@ -83,7 +83,7 @@ func TestLookupFindsWhatTheLibraryFinds(t *testing.T) {
 		for offset := bounds.Start; offset < bounds.End; offset += step {
 			what := fmt.Sprintf("%s offset %d", filepath.Base(dir), offset)
 			l, r := lookUp(t, dir, "--offset", strconv.FormatInt(offset, 10))
-			rec, err := log.Get(offset)
+			rec, err := log.GetUncommitted(offset)
 			var gap *seglog.GapError
 			switch {
 			case err == nil:

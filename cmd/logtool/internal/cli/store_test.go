@@ -235,7 +235,8 @@ func TestCommandsDownloadOnlyWhatTheyNeed(t *testing.T) {
 		objects, made := readsOf(args...)
 		var shown []string
 		for _, step := range objects[0]["steps"].([]any) {
-			if s := step.(map[string]any); s["step"] == "request" {
+			// The outcome of a transaction takes requests for other objects.
+			if s := step.(map[string]any); s["step"] == "request" && strings.HasPrefix(fmt.Sprint(s["object"]), "segments/") {
 				shown = append(shown, fmt.Sprint(s["object"], " ", s["position"], " ", s["bytes"]))
 			}
 		}

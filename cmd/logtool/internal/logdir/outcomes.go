@@ -14,6 +14,7 @@ import (
 // correct without a .txnindex and after a hanging transaction.
 type Outcomes struct {
 	log     Reader
+	once    bool               // only one batch is asked for, so reading further ahead gains nothing
 	open    map[int64]int64    // first offsets of open transactions, by producer; nil until needed
 	markers map[int64][]marker // the markers in [asked, next), by producer
 	count   int                // number of cached markers
@@ -36,6 +37,19 @@ const (
 
 // NewOutcomes returns the Outcomes of a log. The caller closes them.
 func NewOutcomes(log Reader) Outcomes { return Outcomes{log: log} }
+
+// OutcomeAt reports whether the record at offset belongs to an aborted transaction, or to one without a known end.
+func OutcomeAt(ctx context.Context, log Reader, offset int64) (aborted, open bool, _ error) {
+	o := Outcomes{log: log, once: true}
+	defer o.Close()
+	for b, err := range log.Batches(ctx, offset, &seglog.IterOptions{To: offset + 1, Isolation: seglog.ReadUncommitted}) {
+		if err == nil {
+			aborted, err = o.Aborted(ctx, b)
+		}
+		return aborted, err != nil || (!aborted && o.Open(b)), err
+	}
+	return false, false, nil
+}
 
 // Close releases the memory for decoding markers.
 func (o *Outcomes) Close() { o.it.Close() }
@@ -118,8 +132,20 @@ func (o *Outcomes) noteLoss(offset int64) {
 }
 
 func (o *Outcomes) readAhead(ctx context.Context, producer int64) error {
+	end := o.log.Offsets().End
+	for span := int64(4); o.once && span < (end-o.next)/2; span *= 2 { // an iteration downloads ahead, up to its end
+		to := o.next + span
+		if err := o.readUpTo(ctx, producer, to); err != nil || len(o.markers[producer]) > 0 {
+			return err
+		}
+		o.next = max(o.next, to)
+	}
+	return o.readUpTo(ctx, producer, math.MaxInt64)
+}
+
+func (o *Outcomes) readUpTo(ctx context.Context, producer, to int64) error {
 	read := 0
-	for b, err := range o.log.Batches(ctx, o.next, &seglog.IterOptions{SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
+	for b, err := range o.log.Batches(ctx, o.next, &seglog.IterOptions{To: to, SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 		if app.IsDamage(err) {
 			o.noteLoss(o.next)
 			continue // reported when the main scan reaches it
@@ -132,7 +158,7 @@ func (o *Outcomes) readAhead(ctx context.Context, producer int64) error {
 			o.markers[b.ProducerID()] = append(o.markers[b.ProducerID()], marker{b.BaseOffset(), kind == record.Abort})
 			o.count++
 		}
-		if read >= markersAhead && len(o.markers[producer]) > 0 {
+		if (o.once || read >= markersAhead) && len(o.markers[producer]) > 0 {
 			break
 		}
 	}

@@ -37,8 +37,8 @@ a search of several partitions, each line also has partition, offset, time and k
 Internal topics are read only if they are named.
 
 Records of aborted transactions are left out. cat stops before the oldest open transaction,
-and says so on stderr; --last looks past it. --uncommitted prints all records, and marks
-these with [aborted] or [open transaction].
+and says so on stderr; --from -N counts back from there, and --last looks past it.
+--uncommitted prints all records, and marks these with [aborted] or [open transaction].
 
 --from @A --to @B selects all records with A <= time < B, even if timestamps are out
 of order. --from @A alone starts at the first record at or after A. If --from N names an

@@ -135,6 +135,13 @@ func (s *source) bound() (err error) {
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
 		from.N = min(max(from.N, at.Start), at.End)
 	}
+	if from.Base == app.OffsetFromEnd && s.committed && !s.last { // count from where reading stops
+		stable, err := s.log.LastStableOffset()
+		if err != nil {
+			return err
+		}
+		from.N = min(from.N, at.End) + at.End - min(stable, at.End)
+	}
 	s.next, _, err = (&app.Range{From: from}).Resolve(s.log)
 	if err != nil {
 		return err

@@ -107,11 +107,6 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 	if p == nil {
 		return err
 	}
-	if err == nil {
-		if err := p.result.findOutcome(o.app.Context(), log); err != nil {
-			return err
-		}
-	}
 	return cmp.Or(p.print(err == nil), err)
 }
 
@@ -140,11 +135,15 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 		return nil, err
 	}
 	var steps []trace.Step
+	var aborted, open bool
 	search := func() {
 		if byTime {
 			steps, err = findTime(log, timestamp)
 		} else {
 			steps, err = o.findOffset(log)
+		}
+		if r := resultOf(steps).record; r != nil && err == nil {
+			aborted, open, err = logdir.OutcomeAt(o.app.Context(), log, r.Offset)
 		}
 	}
 	stored := o.app.InStore(dir)
@@ -165,6 +164,7 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 	}
 	p := &stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil, lone: o.app.IsLoneSegment(dir)}
 	p.describeAll(steps)
+	p.result.aborted, p.result.open = aborted, open
 	return p, err
 }
 

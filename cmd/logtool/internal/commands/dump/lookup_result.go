@@ -1,15 +1,12 @@
 package dump
 
 import (
-	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"unicode/utf8"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/files/trace"
 	"github.com/seglog/seglog/record"
 )
@@ -39,22 +36,7 @@ func resultOf(steps []trace.Step) lookupResult {
 	return r
 }
 
-// findOutcome finds out whether the record is committed.
-func (r *lookupResult) findOutcome(ctx context.Context, log *seglog.Log) error {
-	if r.record == nil {
-		return nil
-	}
-	outcomes := logdir.NewOutcomes(log)
-	defer outcomes.Close()
-	for b, err := range log.Batches(ctx, r.record.Offset, &seglog.IterOptions{To: r.record.Offset + 1, Isolation: seglog.ReadLogEnd}) {
-		if err == nil {
-			r.aborted, err = outcomes.Aborted(ctx, b)
-			r.open = !r.aborted && outcomes.Open(b)
-		}
-		return err
-	}
-	return nil
-}
+
 
 // print returns the first error of out, also that of an earlier line.
 func (r lookupResult) print(out *app.Output) error {
