@@ -228,15 +228,15 @@ func TestCommandsDownloadOnlyWhatTheyNeed(t *testing.T) {
 		_, made := readsOf(args...)
 		require.Empty(t, made, "%v", args)
 	}
+	// The record is outside of transactions, so no marker is needed.
 	for want, args := range map[int][]string{
-		2: {"lookup", d.url + "/orders-0?path-style=true", "--time", fmt.Sprint(firstTime + 100_000)},
-		1: {"lookup", d.url + "/plain-0", "--offset", "100"},
+		2: {"lookup", d.url + "/orders-0?path-style=true", "--time", fmt.Sprint(firstTime + 102_000)},
+		1: {"lookup", d.url + "/plain-0", "--offset", "102"},
 	} {
 		objects, made := readsOf(args...)
 		var shown []string
 		for _, step := range objects[0]["steps"].([]any) {
-			// The outcome of a transaction takes requests for other objects.
-			if s := step.(map[string]any); s["step"] == "request" && strings.HasPrefix(fmt.Sprint(s["object"]), "segments/") {
+			if s := step.(map[string]any); s["step"] == "request" {
 				shown = append(shown, fmt.Sprint(s["object"], " ", s["position"], " ", s["bytes"]))
 			}
 		}

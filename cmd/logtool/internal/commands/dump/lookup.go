@@ -30,7 +30,7 @@ shows only the beginning of a long key or value, and JSON has all of it.
 the log. OFFSET is short for --offset OFFSET, and @TIME for --time TIME. -N needs the flag.
 
 For an offloaded segment, and for the URL of a partition in a store, it also shows each
-request to the store with its bytes.`,
+request of the search with its bytes.`,
 		Example:           "  logtool lookup orders-0 41500\n  logtool lookup orders-0 --time 2026-09-01T12:00:00Z\n  logtool lookup s3://bucket/prefix/orders-0 --offset 41500",
 		GroupID:           app.GroupInspect,
 		Args:              opts.parseArgs,
@@ -107,7 +107,14 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 	if p == nil {
 		return err
 	}
-	return cmp.Or(p.print(err == nil), err)
+	found := err == nil
+	if r := &p.result; found && r.record != nil {
+		r.aborted, r.open, err = logdir.OutcomeAt(o.app.Context(), log, r.record.Offset)
+		if logdir.ChangedConcurrently(err) {
+			return err
+		}
+	}
+	return cmp.Or(p.print(found), err)
 }
 
 // Step is a step of a look-up, with the name and the text that logtool lookup prints for it.
@@ -135,15 +142,11 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 		return nil, err
 	}
 	var steps []trace.Step
-	var aborted, open bool
 	search := func() {
 		if byTime {
 			steps, err = findTime(log, timestamp)
 		} else {
 			steps, err = o.findOffset(log)
-		}
-		if r := resultOf(steps).record; r != nil && err == nil {
-			aborted, open, err = logdir.OutcomeAt(o.app.Context(), log, r.Offset)
 		}
 	}
 	stored := o.app.InStore(dir)
@@ -164,7 +167,6 @@ func (o *lookupOptions) search(log *seglog.Log, byTime bool, timestamp int64) (*
 	}
 	p := &stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil, lone: o.app.IsLoneSegment(dir)}
 	p.describeAll(steps)
-	p.result.aborted, p.result.open = aborted, open
 	return p, err
 }
 
