@@ -40,7 +40,8 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 // AppendReplicated writes batches and preserves their offsets and leader epochs. It is meant for
 // followers and restores. The offsets must increase, and the first offset must be >= the log end. Only an empty batch
 // may begin below it and end above it, because an erasure joins batches; the log takes its remaining offsets.
-// Either all batches are written or none is.
+// Either all batches are written or none is. Read them with ReadLogEnd, because a replica needs the batches of open and
+// aborted transactions too.
 //
 // Unlike a Kafka follower, AppendReplicated refuses a partial batch at the end of b. It also refuses
 // a batch that decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing

@@ -215,7 +215,7 @@ type Options struct {
 	// holding a descriptor; see MappingLimits.
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up repeated look-ups in compressed batches, and in batches of at
-	// least 4 KiB. The memory is allocated on demand. Default: 48 MiB, enough for the positions of 30 million
+	// least 4 KiB. The memory is allocated on demand. Default: 48 MiB, enough for the positions of 25 million
 	// small records in batches of 100. It also holds decompressed batches that were read twice within a
 	// short time. Memory above the default holds them from their fourth read, whenever that comes. So for fast
 	// random gets in a compressed log, add 1.2 times the uncompressed size of the records that you read.

@@ -77,8 +77,6 @@ type ReadOptions struct {
 	NoWait bool
 	// SkipChecksums returns local batches without verifying them, for a receiver that does so itself.
 	SkipChecksums bool
-	// Deprecated: Verify has no effect, because Read verifies checksums by default.
-	Verify bool
 }
 
 // Section is a byte range of a segment file. Its method WriteTo sends the range to a socket with

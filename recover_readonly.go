@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/manifest"
+	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
 )
@@ -60,13 +61,16 @@ func (l *Log) refresh(keepEnd bool) error {
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
+	cut := min(recorded, l.cutBefore(fresh))
+	if cut < before {
+		fresh.producers.Manager = nil // it may continue from l's producers
+	}
 	if l.producers.Manager != nil && fresh.producers.Manager == nil {
-		// Another goroutine has just loaded l's producers.
+		// The log was truncated, or another goroutine has just loaded l's producers.
 		if err := fresh.knowProducersLocked(); err != nil {
 			return errors.Join(err, fresh.retireAll())
 		}
 	}
-	cut := min(recorded, l.cutBefore(fresh))
 	tellConsumers := func() {
 		if cut < before && l.owner != nil {
 			l.owner.tracker().Note(cut)
@@ -169,7 +173,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 			fresh.samples = revisions.TakeSamples(revised{fresh})
 		}
 		if err == nil && producers {
-			err = fresh.knowProducersLocked()
+			err = l.passProducers(fresh)
 		}
 		if err != nil {
 			err = errors.Join(err, fresh.retireAll())
@@ -180,6 +184,18 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 		return nil, err
 	}
 	return fresh, nil
+}
+
+// passProducers loads the producers of fresh, from those of l and the batches that were appended since.
+func (l *Log) passProducers(fresh *Log) error {
+	l.append.Lock()
+	data, at := l.producers.AppendImage(nil, nil), l.writes.End()
+	l.append.Unlock()
+	image, err := producerstate.ParseImage(data)
+	if err != nil {
+		return err
+	}
+	return fresh.loadProducersLocked(image, at)
 }
 
 // retireAll closes all segments of a log that is being discarded.

@@ -15,7 +15,7 @@ import (
 // are noticed within a second.
 func AppOptions(group string, store Coordinator) Options {
 	return Options{
-		Group: group, Coordinator: store, Isolation: seglog.ReadCommitted,
+		Group: group, Coordinator: store,
 		TopicRefresh: time.Second, HeartbeatInterval: time.Second / 2,
 	}
 }

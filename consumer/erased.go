@@ -38,7 +38,7 @@ func (c *Consumer) isErased(ctx context.Context, tp offsetslog.TopicPartition, o
 	for {
 		log, err := c.awaitLog(ctx, tp)
 		if err == nil {
-			_, err = log.Get(offset)
+			_, err = log.GetUncommitted(offset)
 		}
 		switch {
 		case err == nil:

@@ -45,7 +45,7 @@ type Processor struct {
 
 // ExactlyOnce polls the processor's topics, calls work, and commits its output together with the
 // offsets of its input. Each committed input record takes effect once, through crashes,
-// rebalances and timeouts. Read the output with seglog.ReadCommitted.
+// rebalances and timeouts.
 //
 // If [seglog.Log.Erase] removes a record of the input before the commit, the output is discarded, and work gets the
 // other records again.

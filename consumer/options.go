@@ -120,7 +120,7 @@ type Options struct {
 
 	// OffsetReset is auto.offset.reset. The zero value is Earliest.
 	OffsetReset OffsetReset
-	// Isolation is isolation.level.
+	// Isolation is isolation.level. The zero value is seglog.ReadCommitted.
 	Isolation seglog.Isolation
 
 	// ManualCommit is enable.auto.commit=false. Otherwise everything that Poll has

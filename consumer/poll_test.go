@@ -546,7 +546,7 @@ func TestReadUncommittedReadsAll(t *testing.T) {
 	abort := seglog.Abort
 	h.transaction(orders, 1, &abort, "a")
 	h.transaction(orders, 2, nil, "b")
-	c := h.assigned(earliest, orders)
+	c := h.assigned(Options{OffsetReset: Earliest, Isolation: seglog.ReadUncommitted}, orders)
 	defer h.closeConsumer(c)
 	require.Equal(t, []string{"a", "b"}, poll(t, c))
 }

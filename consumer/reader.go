@@ -215,7 +215,7 @@ func (r *reader) passGap() {
 	if r.position >= r.end() {
 		return
 	}
-	res, err := r.log.Read(r.position, record.HeaderSize, &seglog.ReadOptions{Isolation: r.isolation, HardLimit: true, NoWait: true, Verify: true})
+	res, err := r.log.Read(r.position, record.HeaderSize, &seglog.ReadOptions{Isolation: r.isolation, HardLimit: true, NoWait: true})
 	if _, cut := truncated(r.log, r.place); err != nil || cut {
 		return
 	}

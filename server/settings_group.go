@@ -56,7 +56,7 @@ func shareSettingsIn(settings map[string]string) share.Settings {
 		lookback = cmp.Or(lookback, share.Latest)
 	}
 	return share.Settings{
-		Lookback: lookback, ReadCommitted: is(properties.ShareIsolation, "read_committed"), NoRenew: is(properties.ShareRenew, "false"),
+		Lookback: lookback, ReadUncommitted: !is(properties.ShareIsolation, "read_committed"), NoRenew: is(properties.ShareRenew, "false"),
 		LockDuration:  millis(numberIn(settings, properties.ShareLockDuration)),
 		DeliveryLimit: int(numberIn(settings, properties.ShareDeliveryLimit)), MaxLocks: int(numberIn(settings, properties.ShareMaxLocks)),
 		SessionTimeout: millis(numberIn(settings, properties.ShareSession)), HeartbeatInterval: millis(numberIn(settings, properties.ShareHeartbeat)),

@@ -80,8 +80,8 @@ type part struct {
 // of r.Partitions, and the buffer that holds their batches. If ctx ends, it returns no further records.
 //
 // A partition can be fetched once a Heartbeat has assigned it to a member of the group. Transaction markers
-// are never delivered. With Settings.ReadCommitted, the records of aborted transactions are not delivered
-// either.
+// are never delivered. The records of open and aborted transactions are delivered only with
+// Settings.ReadUncommitted.
 func (c *Coordinator) Fetch(ctx context.Context, r FetchRequest) (results []Fetched, buffer []byte) {
 	f := &fetch{FetchRequest: r, ctx: ctx, c: c, set: c.Settings(r.Group), parts: make([]part, len(r.Partitions)), left: int64(r.MaxRecords)}
 	f.Buffer, results = f.Buffer[:0], make([]Fetched, len(r.Partitions))
@@ -213,7 +213,7 @@ func (f *fetch) hasMinBytes() bool {
 				continue
 			}
 			opts := f.readOptions()
-			opts.HardLimit = true
+			opts.HardLimit, opts.SkipChecksums = true, true // only the size is used
 			res, err := pt.src.log.Read(from, missing, &opts)
 			if missing -= len(res.Batches); err != nil || missing <= 0 || res.Needed > 0 ||
 				len(res.Batches) > 0 && res.NextOffset < f.visibleEnd(pt.src.log) {
@@ -225,9 +225,9 @@ func (f *fetch) hasMinBytes() bool {
 }
 
 func (f *fetch) readOptions() seglog.ReadOptions {
-	opts := seglog.ReadOptions{Durable: f.c.opts.Sync == seglog.SyncAlways, NoWait: true, Buffer: f.Buffer[len(f.Buffer):]}
-	if f.set.ReadCommitted {
-		opts.Isolation = seglog.ReadCommitted
+	opts := seglog.ReadOptions{Durable: f.c.opts.Sync == seglog.SyncAlways, NoWait: true, KeepAborted: true, Buffer: f.Buffer[len(f.Buffer):]}
+	if f.set.ReadUncommitted {
+		opts.Isolation = seglog.ReadUncommitted
 	}
 	return opts
 }
@@ -235,7 +235,7 @@ func (f *fetch) readOptions() seglog.ReadOptions {
 // visibleEnd returns the offset below which records may be delivered.
 func (f *fetch) visibleEnd(log *seglog.Log) int64 {
 	end := log.HighWatermark()
-	if f.set.ReadCommitted {
+	if !f.set.ReadUncommitted {
 		end, _ = log.LastStableOffset() // only a read-only log can fail
 	}
 	if f.c.opts.Sync == seglog.SyncAlways {

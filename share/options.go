@@ -59,8 +59,9 @@ type Settings struct {
 	// offset. A positive value means the first record that is no older than Lookback, Latest means the end of the
 	// log, and any other negative value means its start. Default: the start, but Latest in a server, as in Kafka.
 	Lookback time.Duration
-	// ReadCommitted is share.isolation.level=read_committed.
-	ReadCommitted bool
+	// ReadUncommitted is share.isolation.level=read_uncommitted: the group also gets the records of open and aborted
+	// transactions. A server sets it by default, as Kafka does.
+	ReadUncommitted bool
 	// LockDuration is share.record.lock.duration.ms. Default: 30 seconds.
 	LockDuration time.Duration
 	// DeliveryLimit is share.delivery.count.limit. Default: 5.
@@ -117,7 +118,7 @@ func (s Settings) Over(base Settings) Settings {
 	s.DeliveryLimit = min(cmp.Or(max(s.DeliveryLimit, 0), base.DeliveryLimit), math.MaxInt16-1)
 	s.MaxLocks = min(cmp.Or(max(s.MaxLocks, 0), base.MaxLocks), mostLocks)
 	s.Lookback, s.DeadLetterTopic = cmp.Or(s.Lookback, base.Lookback), cmp.Or(s.DeadLetterTopic, base.DeadLetterTopic)
-	s.ReadCommitted, s.NoRenew, s.CopyRecords = s.ReadCommitted || base.ReadCommitted, s.NoRenew || base.NoRenew, s.CopyRecords || base.CopyRecords
+	s.ReadUncommitted, s.NoRenew, s.CopyRecords = s.ReadUncommitted || base.ReadUncommitted, s.NoRenew || base.NoRenew, s.CopyRecords || base.CopyRecords
 	return s
 }
 

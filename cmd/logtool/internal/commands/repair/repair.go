@@ -251,7 +251,7 @@ func warnOfLostOutcomes(a *app.App, log string, all []seglog.LostOutcome, dryRun
 		verb = "would be"
 	}
 	for _, o := range all {
-		result := verb + " aborted, because its outcome is unknown; logtool cat without --committed still shows the records"
+		result := verb + " aborted, because its outcome is unknown; logtool cat --uncommitted still shows the records"
 		if !o.Aborted {
 			result = verb + " left to the producer's next marker, because other markers take all lost offsets: check its records"
 		}
