@@ -51,8 +51,8 @@ type CompactOptions struct {
 	// MinLag, DeleteRetention and SegmentBytes, unless 0, replace the log's MinCompactionLag,
 	// DeleteRetention and SegmentBytes in this call. A negative MinLag means no lag.
 	//
-	// A negative DeleteRetention removes all tombstones from the compacted part in this call, so a reader
-	// that has not reached them yet misses the deletions. A log that ships to a remote store first waits
+	// A negative DeleteRetention removes the tombstones from the compacted part in a further pass, except those
+	// that a hold or a group has yet to read. A log that ships to a remote store first waits
 	// for a shipment. If that fails, the log is compacted with its tombstones, and Compact returns an error.
 	MinLag, DeleteRetention time.Duration
 	SegmentBytes            int64
@@ -97,7 +97,8 @@ type Dirtiness struct {
 // Compact skips the active segment (see CompactOptions.Active), records at or above the last stable
 // offset, and records younger than Options.MinCompactionLag.
 // Offsets do not change. A tombstone (a record with a nil value) stays
-// for Options.DeleteRetention after compaction first sees it. A later truncation does not bring
+// for Options.DeleteRetention after compaction first sees it, and until each Hold and each of
+// Dir.RetentionGroups has passed it. A later truncation does not bring
 // removed records back.
 //
 // Appends and reads continue during a compaction, and a second Compact call waits. Compact returns
@@ -241,6 +242,8 @@ func (l rewritten) Stable() (int64, error)           { return l.stableAsIs() }
 func (l rewritten) Writable() error                  { return l.mayMaintain() }
 func (l rewritten) Acquire(s *segment.Segment) error { return l.acquireHere(s) }
 func (l rewritten) Fail(cause error) error           { return l.fail(cause) }
+
+func (l rewritten) HeldFrom() int64 { return l.heldFrom() }
 
 func (l rewritten) Look() rewrite.View {
 	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.view.Load().LocalStart(), End: l.writes.End()}

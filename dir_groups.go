@@ -23,7 +23,7 @@ import (
 //
 // Retention and Options.MaxBytes then remove only the records that all of them have committed durably. A group holds
 // everything if it has no commit, or if no coordinator can read its offsets. It also holds the retry topics of its
-// consumer.Queue. DeleteBefore, truncation and compaction ignore the groups.
+// consumer.Queue. Compaction removes no tombstone that it has yet to read. DeleteBefore and truncation ignore the groups.
 func (d *Dir) RetentionGroups(topic string) []string { return d.topics.Groups().Of(topic) }
 
 // GroupHold is what one of [Dir.RetentionGroups] keeps in a partition.

@@ -19,7 +19,6 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -291,7 +290,7 @@ func (e *erasing) attempt(generation int64) error {
 	return e.rewriter.Erase(e.ctx, rewrite.Erasure{
 		Ranges: ranges, Choose: e.selection.Choose, Gaps: e.gapsAbove(e.selection.End - 1), Generation: generation,
 		DryRun: e.options.DryRun, BytesPerSecond: e.options.BytesPerSecond,
-		Begin: e.begin, Replacing: (*checkpoint.State).BeginErasure, Done: e.add, Progress: e.reportProgress,
+		Begin: e.begin, Replacing: e.noteErasure, Done: e.add, Progress: e.reportProgress,
 	})
 }
 

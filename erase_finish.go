@@ -101,17 +101,32 @@ func (e *erasing) tellReaders() error {
 		}
 		e.publish(func(v *view) { v.Swaps++ })
 		return e.files.ChangeState(func(st *checkpoint.State) {
-			st.BeginErasure()
+			e.noteErasure(st, e.writes.End())
 			st.EndErasure()
 		})
 	})
 	if err != nil || e.files.StateNow().Erasures == 0 {
 		return err
 	}
+	e.arrivals.announce() // a reader that keeps records can check its position during the wait below
 	if err := e.copying.Wait(e.ctx); err != nil {
 		return fmt.Errorf("wait for a consumer that is copying records: %w", err)
 	}
 	return waiting.Sleep(e.ctx, erasureWait)
+}
+
+// noteErasure records that no record below the offset `from` is erased. That says nothing about a reader if the log has
+// lost records in another way, because the reader may have a chosen record, or an older one of its key.
+func (e *erasing) noteErasure(st *checkpoint.State, from int64) {
+	chosen := e.selection.Offsets()
+	compacted := st.FirstDirty > 0 || e.settings().CleanupPolicy.Compacts() && st.KnownGaps > 0
+	switch start := e.logStart(); {
+	case compacted, len(e.options.Keys) > 0 && start > 0:
+		from = 0
+	case len(chosen) > 0 && chosen[0].First < start:
+		from = min(from, chosen[0].First)
+	}
+	st.BeginErasure(from)
 }
 
 // pruneIndex removes the hashes of the erased keys from the key index.

@@ -35,6 +35,14 @@ var (
 	// ErrTruncated ends an iteration if a truncation removed records that the iteration had already
 	// read. See TruncationError.
 	ErrTruncated = fault.ErrTruncated
+	// ErrRecreated: the log was deleted and created again since a reader was at its position. The error also
+	// matches ErrOffsetOutOfRange. See Log.CheckPosition, as for the next two.
+	ErrRecreated = fault.ErrRecreated
+	// ErrTombstoneExpired: compaction has removed a tombstone that a reader had not reached, so the reader may keep
+	// a deleted key.
+	ErrTombstoneExpired = fault.ErrTombstoneExpired
+	// ErrErased: Log.Erase may have removed a record that a reader has read.
+	ErrErased = fault.ErrErased
 	// ErrClosed: the log, or a cursor, was closed.
 	ErrClosed = errors.New("log is closed")
 	// ErrOffline: Dir.Repair or Dir.Reindex has closed the partition for a while, so try again. The error

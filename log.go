@@ -32,7 +32,7 @@ import (
 //   - Write: [Log.Append], [Log.AppendContext], [Log.AppendAsync], [Log.AppendBatch],
 //     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.Close].
 //   - Read: [Log.Get], [Log.Records], [Log.RecordsBackward], [Log.Cursor], [Log.Count],
-//     [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify], [Log.Refresh].
+//     [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify], [Log.Refresh], [Log.CheckPosition].
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
 //     [Log.RecordsByKey].
 //   - Make smaller: [Log.DeleteBefore], [Log.ApplyRetention], [Log.Hold], [Log.Compact],

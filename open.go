@@ -275,7 +275,7 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	}
 	err = l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = start, base, base, false
-		st.FirstDirty, st.KnownGaps = 0, 0
+		st.FirstDirty, st.KnownGaps, st.Expired = 0, 0, 0
 		l.epochs.Record(st, base)
 	})
 	if err != nil {
@@ -356,6 +356,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 	return l.files.ChangeState(func(st *checkpoint.State) {
 		st.Producers = (st.Producers && l.files.HasOwnState()) || l.producers.any
 		l.epochs.Record(st, end)
+		st.Expired = min(st.Expired, end)
 		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}

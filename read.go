@@ -268,7 +268,7 @@ func (l *Log) stableAsIs() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// Notify sends to ch whenever the log may have more to read, was truncated or was closed, until
+// Notify sends to ch whenever the log may have more to read, was truncated, has had an erasure or was closed, until
 // StopNotify is called. The send never blocks, so give ch a buffer of size 1. One goroutine can wait
 // for many logs by passing the same channel to each.
 func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
@@ -468,7 +468,7 @@ func (l *Log) noticeErasure() error {
 	if now < time.Duration(w.validUntil.Load()) {
 		return nil
 	}
-	if count, ok := l.files.StoredErasures(); ok && count != w.seen.Load() {
+	if st, ok := l.files.StoredState(); ok && st.Erasures != w.seen.Load() {
 		return errErased
 	}
 	w.validUntil.Store(int64(now + erasureCheckInterval))
@@ -477,15 +477,15 @@ func (l *Log) noticeErasure() error {
 
 // refreshAfterErasure refreshes the log, unless another read has just done so.
 func (l *Log) refreshAfterErasure() error {
-	count, ok := l.files.StoredErasures()
-	if !ok || count == l.erasureWatch.seen.Load() {
+	st, ok := l.files.StoredState()
+	if !ok || st.Erasures == l.erasureWatch.seen.Load() {
 		return nil
 	}
 	if err := l.refreshing(true); err != nil {
 		return err
 	}
 	l.publish(func(v *view) { v.Swaps++ })
-	l.erasureWatch.seen.Store(count)
+	l.erasureWatch.seen.Store(st.Erasures)
 	return nil
 }
 

@@ -359,22 +359,6 @@ func fileWentAway(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// Revision returns a text that identifies a read-only log and its records below a position. A reader stores it with
-// that position, and passes it to ReplacedSince after a restart. It is "" for a log that is open for writing.
-func (l *Log) Revision(position int64) string {
-	if !l.opts.ReadOnly {
-		return ""
-	}
-	return revisions.Of(revised{l}, position)
-}
-
-// ReplacedSince returns the offset from which a read-only log may have other records than it had at a Revision, and
-// whether it was deleted and created again. The offset is the log start if nothing shows where the change begins. It
-// is math.MaxInt64 if nothing was replaced, or if the text is no revision.
-func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
-	return revisions.ReplacedSince(revised{l}, revision)
-}
-
 // TruncationWatch is for a reader that keeps a position between iterations. The zero value sees no truncation.
 type TruncationWatch struct {
 	log        *Log
@@ -433,12 +417,25 @@ func (l revised) Start() int64                   { return l.logStart() }
 func (l revised) End() int64                     { return l.writes.End() }
 
 func (l revised) Stored() (id int64, m *manifest.Manifest) {
+	if !l.opts.ReadOnly {
+		m = l.files.Manifest()
+		return m.ID, m
+	}
 	l.append.Lock()
 	defer l.append.Unlock()
 	return l.storedID, l.files.Manifest()
 }
 
-func (l revised) EndOfEpoch(epoch int32) (end int64, found bool) {
-	shared := l.EndOffsetForEpoch(epoch)
-	return shared.EndOffset, shared.Epoch >= 0
+// LeaderEpochAt does not count as an answer to the program, unlike the method of Log.
+func (l revised) LeaderEpochAt(offset int64) int32 {
+	l.append.Lock()
+	defer l.append.Unlock()
+	epoch, _ := l.epochs.Around(offset)
+	return epoch
+}
+
+func (l revised) EpochAfter(epoch int32) (start int64, found bool) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	return l.epochs.After(epoch)
 }

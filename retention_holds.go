@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
 	"time"
 
@@ -37,7 +38,8 @@ type HoldInfo struct {
 //
 // maxBytes limits the size of the protected range, from the hold's offset to the log end. 0 means no
 // limit. If the range grows larger, retention may remove its segments, and then marks the hold as
-// lost. DeleteBefore, truncation and compaction ignore holds.
+// lost. DeleteBefore and truncation ignore holds. Compaction removes superseded records, but no tombstone that
+// a hold has yet to pass.
 //
 // With Options.MaxBytes, an append to a full log removes the segments that every hold has moved past.
 // Holds are not stored on disk, so after a restart create all holds before you append.
@@ -79,6 +81,23 @@ func (l *Log) Holds() []HoldInfo {
 		infos = append(infos, HoldInfo(info))
 	}
 	return infos
+}
+
+// heldFrom returns the lowest offset that a hold or a group has yet to read, or math.MaxInt64. The caller holds no lock
+// of a log or a coordinator.
+func (l *Log) heldFrom() int64 {
+	from := int64(math.MaxInt64)
+	for _, h := range l.Holds() {
+		if !h.Lost {
+			from = min(from, h.Offset)
+		}
+	}
+	if l.owner == nil {
+		if _, err := l.storedGroups(); err != nil {
+			return 0
+		}
+	}
+	return from
 }
 
 // readGroupPositions brings the result of groupHolds up to date. The caller holds no lock of a log or a coordinator.

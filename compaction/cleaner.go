@@ -72,6 +72,8 @@ type Round struct {
 	// the next round removes it. If DeleteRetention is negative, this round removes all tombstones. With
 	// seglog.KeepForever no delete horizon is set, and none passes.
 	DeleteRetention time.Duration
+	// HeldOffsets keeps the tombstones in the last so many offsets below FirstUncleanable, even if they have expired.
+	HeldOffsets int64
 	// Now is the time against which delete horizons are compared. Default: the current time.
 	Now time.Time
 	// Producers returns the last record of each active producer, by producer id. It is called once for
@@ -97,6 +99,8 @@ type Group struct {
 	// has a single source that needs no change.
 	Bases         []int64
 	Before, After Volume
+	// Expired is the offset after the last tombstone that has expired in this round so far, or 0.
+	Expired int64
 	// Only an erasure sets these fields. Stalls has the offsets without records at which kafkajs or kafka-go may stop
 	// if Kafka serves the new segment. Emptied is true if it has no records, EndsEmpty if its last batch has none, and
 	// CoversGaps if it has empty batches for Packer.Gaps.
@@ -473,7 +477,8 @@ func (c *Cleaner) prepare(r *Round, all []source) error {
 	if w.keepTombstones {
 		w.now = math.MinInt64
 	}
-	w.counts = [fates]int64{}
+	w.counts, w.expired = [fates]int64{}, 0
+	w.heldFrom = r.FirstUncleanable - r.HeldOffsets
 	w.txns = newTransactions(r.Aborted, 0, r.Start)
 	var err error
 	c.legacyHorizon, err = r.legacyHorizon(all)

@@ -16,6 +16,8 @@ type rewriter struct {
 	roundEnd  int64 // the first uncleanable offset of the round
 	now       int64
 	retention int64 // delete.retention.ms
+	heldFrom  int64 // no tombstone from this offset on expires
+	expired   int64 // see Group.Expired
 
 	producers        map[int64]LastRecord
 	dropTombstones   bool // see Round.DeleteRetention
@@ -115,7 +117,10 @@ func (r *rewriter) judgeRecords(b record.Batch, v verdict) (kept int, stamp, sam
 			q := &r.asked[i]
 			fate := v.discard
 			if fate == Kept && !b.IsControl() {
-				fate = keep(q, latest, r.lastOffsetOf(q), tombstones)
+				fate = keep(q, latest, r.lastOffsetOf(q), tombstones || q.offset >= r.heldFrom)
+			}
+			if fate == Expired {
+				r.expired = q.offset + 1
 			}
 			if len(r.fates) == 0 {
 				r.first = q.offset

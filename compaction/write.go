@@ -43,6 +43,7 @@ func (c *Cleaner) cleanGroup(ctx context.Context, r *Round, sources []source, to
 		}
 	}
 	res.count(&c.w)
+	g.Expired = c.w.expired
 	if err == nil && (out.changed || len(sources) > 1) {
 		g.Bases, err = out.finish()
 	} else {

@@ -120,9 +120,9 @@ func TestKVStateSurvivesKills(t *testing.T) {
 	for round := range *kills {
 		value := func(i int) string { return fmt.Sprintf("%d.%02000d", round, i) }
 		acked := p.kill(func(i int) string { return "set k " + value(i) }, func(n int, _ string) bool { return n >= moment(round) })
-		got := strings.Split(p.finish("get k\nget kept\nget gone\nset other 1\n"), "\n")
+		got := strings.Split(p.finish("get k\nget kept\nget gone\nlist k\nset other 1\n"), "\n")
 		require.Contains(t, []string{value(acked - 1), value(acked)}, got[0])
-		require.Equal(t, []string{"for ever", "(none)"}, got[1:3])
+		require.Equal(t, []string{"for ever", "(none)", "k kept"}, got[1:4])
 	}
 	require.Less(t, p.logBytes("kvstate-data/state-0"), int64(80<<10), "overwritten values are gone")
 }

@@ -1,5 +1,5 @@
 // Command kvstate is a key-value store on a compacted log. It reads lines of
-// "set KEY VALUE", "del KEY" and "get KEY". The Dir drops overwritten values by itself.
+// "set KEY VALUE", "del KEY", "get KEY" and "list PREFIX". The Dir drops overwritten values by itself.
 //
 //	printf 'set colour green\nget colour\n' | go run ./examples/kvstate
 package main
@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/table"
 )
 
 func main() {
@@ -29,15 +30,19 @@ func run(ctx context.Context) error {
 	}
 	defer dir.Close()
 	if err := dir.UpdateTopicSettings("state", map[string]string{
-		"cleanup.policy":   "compact",
-		"seglog.key.index": "true", // so the values need not fit in memory
+		"cleanup.policy": "compact",
 	}); err != nil {
 		return err
 	}
-	state, err := dir.EnsurePartition("state", 0)
+	changes, err := dir.EnsurePartition("state", 0)
 	if err != nil {
 		return err
 	}
+	state, err := table.Open(ctx, changes, text, nil)
+	if err != nil {
+		return err
+	}
+	defer state.Close()
 
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
@@ -47,25 +52,38 @@ func run(ctx context.Context) error {
 		}
 		fmt.Println(answer)
 	}
-	return errors.Join(lines.Err(), dir.Close())
+	return errors.Join(lines.Err(), state.Close(), dir.Close())
 }
 
-func execute(ctx context.Context, state *seglog.Log, line string) (string, error) {
+// text stores strings as they are. For a struct, use table.JSON.
+var text = table.Codec[string]{
+	Encode: func(value string) ([]byte, error) { return []byte(value), nil },
+	Decode: func(data []byte) (string, error) { return string(data), nil },
+}
+
+func execute(ctx context.Context, state *table.Table[string], line string) (string, error) {
 	command, rest, _ := strings.Cut(line, " ")
 	key, value, _ := strings.Cut(rest, " ")
 	switch command {
 	case "set":
-		_, err := state.Append([]seglog.Record{{Key: []byte(key), Value: []byte(value)}}, nil)
+		_, err := state.Put(ctx, key, value)
 		return "ok", err
-	case "del": // a nil value is a tombstone
-		_, err := state.Append([]seglog.Record{{Key: []byte(key)}}, nil)
+	case "del":
+		_, err := state.Delete(ctx, key)
 		return "ok", err
 	case "get":
-		rec, found, err := state.LatestByKey(ctx, []byte(key))
-		if !found || rec.Value == nil {
+		value, found, err := state.Get(key)
+		if !found {
 			return "(none)", err
 		}
-		return string(rec.Value), nil
+		return value, nil
+	case "list":
+		entries, err := state.List(key)
+		var keys []string
+		for _, e := range entries {
+			keys = append(keys, e.Key)
+		}
+		return strings.Join(keys, " "), err
 	}
-	return "", fmt.Errorf("%.40q: want set, del or get", line)
+	return "", fmt.Errorf("%.40q: want set, del, get or list", line)
 }

@@ -290,6 +290,7 @@ func (r *recovering) copy() (err error) {
 	}
 	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: r.txns.hasProducers}
 	r.out.State.Truncations, r.out.State.TruncatedTo = r.log.State.Truncations, r.log.State.TruncatedTo
+	r.out.State.Expired = min(r.log.State.Expired, r.report.End)
 	r.out.State.Compaction = r.log.State.Compaction
 	r.out.State.Epochs = r.log.State.Epochs
 	r.out.State.Marks = r.log.State.Marks

@@ -95,6 +95,12 @@ func (e *Epochs) Around(offset int64) (epoch int32, end int64) {
 	return epoch, end
 }
 
+// After returns the start offset of the first epoch above the given one. There is none after an unknown epoch.
+func (e *Epochs) After(epoch int32) (start int64, found bool) {
+	_, start = e.history.EndOffsetFor(epoch, -1)
+	return start, start >= 0
+}
+
 // AnswerEnd returns the largest epoch <= the requested one, and its end offset (KIP-101, KIP-279).
 func (e *Epochs) AnswerEnd(requested int32) (epoch int32, end int64) {
 	h := &e.history

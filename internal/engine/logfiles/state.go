@@ -330,12 +330,12 @@ func (d *Dir) lastSnapshot() (int64, error) {
 	return 0, nil
 }
 
-// StoredErasures reads State.Erasures from the disk, where another process may have changed it. It needs no lock.
-func (d *Dir) StoredErasures() (count int64, ok bool) {
+// StoredState reads the state from the disk, where another process may have changed it. It needs no lock.
+func (d *Dir) StoredState() (_ checkpoint.State, ok bool) {
 	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
 		if st, err := checkpoint.ReadState(d.FS, filepath.Join(d.Path, name)); err == nil {
-			return st.Erasures, true
+			return st, true
 		}
 	}
-	return 0, false
+	return checkpoint.State{}, false
 }

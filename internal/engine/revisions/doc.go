@@ -1,12 +1,13 @@
-// Package revisions tells whether another process has replaced the records of a read-only log, and from which offset.
-// Records are replaced after a truncation, after a loss, and when the log is deleted or an older copy is put back.
+// Package revisions tells whether a reader's position is still valid: whether records were replaced, and from which
+// offset, and whether the reader has missed a deletion. Records are replaced after a truncation, after a loss, and when
+// the log is deleted or an older copy is put back.
 //
 // There are three kinds of evidence. The manifest has an id and a record of each truncation. A leader epoch begins
 // where the log ended after a truncation. And samples, which are checksums of single records, show the changes that
-// nobody has recorded.
+// nobody has recorded. Expired tombstones and erasures are in the log's state.
 //
-//   - Within a process, [Samples.FindCut] compares a log with its reopened files at each refresh.
-//   - Across restarts, a reader stores the text of [Of] with its position, and passes it to [ReplacedSince].
+//   - Within a process, [Samples.FindCut] compares a read-only log with its reopened files at each refresh.
+//   - A reader keeps a [Revision] with its position, and passes it to [Check].
 //
 // Consumers store that text, so later releases must accept it.
 //
@@ -18,13 +19,17 @@
 //  1. the id of the log's manifest, or 0 without one;
 //  2. the manifest's count of truncations;
 //  3. the offset before the committed one, or -1 if no record with that offset can be read;
-//  4. a CRC-32 (IEEE) of the records of that batch, up to that offset; writeSampled has the bytes that it
+//  4. a CRC-32 (IEEE) of the records of that batch, up to that offset; appendSampled has the bytes that it
 //     covers;
 //  5. the leader epoch of the offset before the committed one;
 //  6. the CRC-32 of that record alone, which compaction and packing do not change;
 //  7. the first offset that number 4 covers;
-//  8. how many records number 4 covers. That checksum is compared only if the batch still has them all.
+//  8. how many records number 4 covers. That checksum is compared only if the batch still has them all;
+//  9. the position;
+//  10. an offset up to which the offsets from the position on have no committed record;
+//  11. an offset below which the reader needs no tombstone;
+//  12. the value of "erasures" in seglog.state.
 //
-// The last three numbers are optional, and are absent if number 3 is below 1. A text with fewer than five
+// Releases before 0.10.0 wrote five or eight numbers, and the missing ones count as 0. A text with fewer than five
 // numbers is no revision.
 package revisions

@@ -1,7 +1,6 @@
 package revisions
 
 import (
-	"fmt"
 	"math"
 
 	"github.com/seglog/seglog/internal/engine/segmentset"
@@ -11,7 +10,7 @@ import (
 // Unchanged is the offset that means that no record was replaced.
 const Unchanged = math.MaxInt64
 
-// Log is a read-only log.
+// Log is a log whose records are compared with earlier ones.
 type Log interface {
 	// Stored returns the manifest, and the id in its file. The id is 0 if there is no valid file.
 	Stored() (id int64, m *manifest.Manifest)
@@ -21,53 +20,8 @@ type Log interface {
 	Start() int64
 	End() int64
 	LeaderEpochAt(offset int64) int32
-	// EndOfEpoch returns where the highest leader epoch up to the given one ends.
-	EndOfEpoch(epoch int32) (end int64, found bool)
-}
-
-const revisionFormat, sampleFormat = "%d %d %d %d %d", " %d %d %d"
-
-// Of returns a text that identifies a log and its records below a position.
-func Of(l Log, position int64) string {
-	id, m := l.Stored()
-	last, ok := sampleAt(l, position-1, 0)
-	if !ok {
-		last.offset = -1
-	}
-	text := fmt.Sprintf(revisionFormat, id, m.Truncations, last.offset, last.batch, l.LeaderEpochAt(position-1))
-	if last.offset > 0 { // at the offset 0, the batch checksum covers only that record
-		text += fmt.Sprintf(sampleFormat, last.record, last.first, last.count)
-	}
-	return text
-}
-
-// ReplacedSince returns the offset from which a log may have other records than it had at a revision, and whether it
-// was deleted and created again. The offset is the log start if nothing shows where the change begins. It is Unchanged
-// if nothing was replaced, or if the text is no revision.
-func ReplacedSince(l Log, text string) (offset int64, recreated bool) {
-	var id, truncations int64
-	var last sample
-	var epoch int32
-	fields, _ := fmt.Sscanf(text, revisionFormat+sampleFormat,
-		&id, &truncations, &last.offset, &last.batch, &epoch, &last.record, &last.first, &last.count)
-	if fields < 5 {
-		return Unchanged, false
-	}
-	if last.offset == 0 {
-		last.record, last.count = last.batch, 1
-	}
-	if replaces(l, id) {
-		return l.Start(), true
-	}
-	changed, confirmed := Samples{last}.compare(l)
-	offset = cutAfter(l, truncations, confirmed >= 0 && l.LeaderEpochAt(confirmed) == epoch)
-	if changed < offset { // a loss, an older copy, or a broker's truncation
-		offset = 0
-		if end, found := l.EndOfEpoch(epoch); found && end <= last.offset {
-			offset = end
-		}
-	}
-	return max(offset, l.Start()), false
+	// EpochAfter returns where the first leader epoch above the given one begins.
+	EpochAfter(epoch int32) (start int64, found bool)
 }
 
 // Reopened is a log as its files are now.

@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/base/cuts"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -56,7 +57,10 @@ func (l *log) Truncations() int64                  { return l.manifest.Truncatio
 func (l *log) LocalSegments() *segmentset.Set      { return l.set }
 func (l *log) Start() int64                        { return l.start }
 func (l *log) End() int64                          { return l.start + int64(len(l.values)) }
-func (l *log) EndOfEpoch(int32) (int64, bool)      { return l.nextEpoch, l.nextEpoch > 0 }
+func (l *log) EpochAfter(int32) (int64, bool)      { return l.nextEpoch, l.nextEpoch > 0 }
+func (l *log) Reflected() checkpoint.State         { return checkpoint.State{} }
+func (l *log) Latest() checkpoint.State            { return checkpoint.State{} }
+func (l *log) NextRecord(position int64) int64     { return position }
 
 func (l *log) LeaderEpochAt(offset int64) int32 {
 	if l.nextEpoch > 0 && offset >= l.nextEpoch {
@@ -93,7 +97,8 @@ func TestWhatHasBeenReplaced(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			old, now := open(t, read), open(t, tt.now)
 
-			offset, recreated := revisions.ReplacedSince(now, revisions.Of(old, old.End()))
+			was, _ := revisions.Parse(revisions.Of(old, old.End()).String())
+			offset, recreated := revisions.ReplacedSince(now, was)
 			require.Equal(t, tt.restarted, offset)
 			require.Equal(t, tt.recreated, recreated)
 
@@ -127,11 +132,14 @@ func TestARefreshDuringATruncation(t *testing.T) {
 }
 
 func TestTextsOfOtherVersions(t *testing.T) {
-	fields := strings.Fields(revisions.Of(open(t, files{values: "abcdef", id: 1}), 6))
-	require.Len(t, fields, 8)
+	fields := strings.Fields(revisions.Of(open(t, files{values: "abcdef", id: 1}), 6).String())
+	require.Len(t, fields, 12)
 	replaced := open(t, files{values: "abcdeX", id: 1})
-	for n, want := range map[int]int64{0: unchanged, 4: unchanged, 5: 0, 8: 0} { // 0.7.0 wrote five numbers
-		offset, _ := revisions.ReplacedSince(replaced, strings.Join(fields[:n], " "))
+	for n, want := range map[int]int64{0: unchanged, 4: unchanged, 5: 0, 8: 0, 12: 0} { // 0.7.0 wrote five numbers, and 0.9.0 eight
+		offset := unchanged
+		if was, ok := revisions.Parse(strings.Join(fields[:n], " ")); ok {
+			offset, _ = revisions.ReplacedSince(replaced, was)
+		}
 		require.Equal(t, want, offset, "%d numbers", n)
 	}
 }

@@ -1,10 +1,9 @@
 package revisions
 
 import (
-	"fmt"
 	"hash/crc32"
-	"io"
 	"slices"
+	"strconv"
 
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/record"
@@ -91,7 +90,8 @@ func sampleAt(l Log, offset, from int64) (_ sample, ok bool) {
 	if err != nil {
 		return sample{}, false
 	}
-	s, batch := sample{offset: offset}, crc32.NewIEEE()
+	s := sample{offset: offset}
+	var covered []byte
 	for r, err := range b.Records(nil) {
 		if err != nil || r.Offset > offset {
 			break
@@ -103,21 +103,23 @@ func sampleAt(l Log, offset, from int64) (_ sample, ok bool) {
 			s.first = r.Offset
 		}
 		s.count++
-		writeSampled(batch, r)
+		covered = appendSampled(covered[:0], r)
+		s.batch = crc32.Update(s.batch, crc32.IEEETable, covered)
 		if r.Offset == offset {
-			alone := crc32.NewIEEE()
-			writeSampled(alone, r)
-			s.record, s.batch = alone.Sum32(), batch.Sum32()
+			s.record = crc32.ChecksumIEEE(covered)
 			return s, true
 		}
 	}
 	return sample{}, false
 }
 
-// writeSampled writes the bytes that a checksum covers. Revisions store checksums, so later releases must write the same.
-func writeSampled(sum io.Writer, r *record.Record) {
-	fmt.Fprintf(sum, "%d %d %s%s", r.Timestamp, len(r.Key), r.Key, r.Value)
+// appendSampled appends the bytes that a checksum covers. Revisions store checksums, so later releases must use the same.
+func appendSampled(dst []byte, r *record.Record) []byte {
+	dst = append(strconv.AppendInt(dst, r.Timestamp, 10), ' ')
+	dst = append(strconv.AppendInt(dst, int64(len(r.Key)), 10), ' ')
+	dst = append(append(dst, r.Key...), r.Value...)
 	for _, h := range r.Headers {
-		fmt.Fprintf(sum, " %s=%s", h.Key, h.Value)
+		dst = append(append(append(append(dst, ' '), h.Key...), '='), h.Value...)
 	}
+	return dst
 }

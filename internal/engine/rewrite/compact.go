@@ -43,9 +43,10 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 				return err
 			}
 		}
-		// With a remote store, tombstones must outlive the store's copy of the records that they delete.
-		afterShipment := opts.DeleteRetention < 0 && w.files.Ships && !opts.DryRun
-		c.dropTombstones = opts.DeleteRetention < 0 && !afterShipment
+		// Tombstones must outlive the records that they delete: a reader that begins meanwhile may get those records,
+		// and a remote store has them until the next shipment.
+		dropLater := opts.DeleteRetention < 0 && !opts.DryRun
+		c.dropTombstones = opts.DeleteRetention < 0 && opts.DryRun
 		err := w.onOneView(func() error {
 			c.res = CompactResult{}
 			return c.passes(ctx, math.MaxInt64)
@@ -54,8 +55,8 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 		if err == nil && !opts.DryRun || err != nil && ctx.Err() == nil && !errors.Is(err, ErrAborted) {
 			w.remember(err)
 		}
-		if err == nil && afterShipment {
-			return c.dropShippedTombstones(ctx)
+		if err == nil && dropLater {
+			return c.dropCleanTombstones(ctx)
 		}
 		return err
 	})
@@ -63,9 +64,9 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 	return c.res, err
 }
 
-// dropShippedTombstones waits until the store has the clean part of the log, and then removes the
+// dropCleanTombstones waits until a remote store has the clean part of the log, and then removes the
 // tombstones from that part. See holdsTombstones.
-func (c *compactRun) dropShippedTombstones(ctx context.Context) error {
+func (c *compactRun) dropCleanTombstones(ctx context.Context) error {
 	if c.holdsTombstones() {
 		if err := c.log.AwaitStore(ctx); err != nil {
 			return fmt.Errorf("%w: %w", errTombstonesHeld, err)
@@ -75,7 +76,32 @@ func (c *compactRun) dropShippedTombstones(ctx context.Context) error {
 		return errTombstonesHeld
 	}
 	c.dropTombstones = true
-	return c.passes(ctx, c.res.FirstDirty)
+	first := c.res
+	if first.Passes == 0 {
+		return c.passes(ctx, first.FirstDirty)
+	}
+	c.res.Read, c.res.Kept, c.res.Segments = compaction.Volume{}, compaction.Volume{}, nil
+	err := c.passes(ctx, first.FirstDirty)
+	c.res.follow(first)
+	return err
+}
+
+// follow makes the result of a further cleaning of the same segments describe both as one, as a dry run does.
+func (r *CompactResult) follow(first CompactResult) {
+	change := r.Kept.Plus(compaction.Volume{Records: -r.Read.Records, Batches: -r.Read.Batches, Bytes: -r.Read.Bytes})
+	r.Passes, r.Read, r.Kept = first.Passes, first.Read, first.Kept.Plus(change)
+	later := r.Segments
+	r.Segments = first.Segments
+	for _, g := range later {
+		for i, s := range r.Segments {
+			if s.BaseOffset == g.BaseOffset && s.NextOffset == g.NextOffset {
+				r.Segments[i].Left, r.Segments[i].After, g.Segments = g.Left, g.After, 0
+			}
+		}
+		if g.Segments > 0 { // it has merged what the first cleaning left
+			r.Segments = append(r.Segments, g)
+		}
+	}
 }
 
 var errTombstonesHeld = errors.New("the log is compacted, but keeps its tombstones " +
@@ -204,6 +230,10 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 	r.FirstDirty, r.Now = d.FirstDirty, c.opts.Now
 	o := c.settings()
 	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
+	if held := c.log.HeldFrom(); held < d.FirstUncleanable {
+		r.HeldOffsets = d.FirstUncleanable - held
+		c.noteHeld(d.FirstUncleanable)
+	}
 	if c.dropTombstones {
 		r.DeleteRetention = -1
 	} else if c.holdsTombstones() { // no delete horizon has passed at time 0, and new horizons stay the same
@@ -223,7 +253,11 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 }
 
 func (c *compactRun) replace(ctx context.Context, g compaction.Group) error {
-	if err := c.swap(ctx, c.view.Generation, g, nil); err != nil {
+	var tellReaders func(*checkpoint.State)
+	if g.Expired > c.files.StateNow().Expired {
+		tellReaders = func(st *checkpoint.State) { st.Expired = g.Expired }
+	}
+	if err := c.swap(ctx, c.view.Generation, g, tellReaders); err != nil {
 		return err
 	}
 	c.res.Segments = append(c.res.Segments, CompactedSegments{

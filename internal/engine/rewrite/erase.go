@@ -36,8 +36,8 @@ type Erasure struct {
 	BytesPerSecond int64
 	// Begin is called before the first change, with the first offset that will be rewritten.
 	Begin func(from int64) error
-	// Replacing, if not nil, changes the state before each swap.
-	Replacing func(*checkpoint.State)
+	// Replacing, if not nil, changes the state before each swap. No record below the offset `from` is removed in it.
+	Replacing func(st *checkpoint.State, from int64)
 	// Done is called for each segment that was written or, in a dry run, would be.
 	Done     func(Erased)
 	Progress func(rewriting bool, done, total int64)
@@ -286,7 +286,7 @@ func (e *eraseRun) segments(ctx context.Context, r segment.OffsetRange, seen int
 		})
 	}
 	if err == nil && rewriting {
-		err = e.swapAnd(ctx, e.Generation, g, e.Replacing, e.emptyAndDispose)
+		err = e.swapAnd(ctx, e.Generation, g, e.replacing(found, g), e.emptyAndDispose)
 	}
 	if removed := !e.log.Look().Set.Has(s); err != nil && removed && e.log.Writable() == nil {
 		return found, ErrRemoved // by retention, so go on with the next segment
@@ -294,6 +294,20 @@ func (e *eraseRun) segments(ctx context.Context, r segment.OffsetRange, seen int
 	found.Base, found.Next, found.Before, found.After = s.Base(), g.Next, g.Before, g.After
 	found.Stalls, found.Emptied, found.EndsEmpty, found.CoversGaps = g.Stalls, g.Emptied, g.EndsEmpty, g.CoversGaps
 	return found, err
+}
+
+// replacing returns the change of the state that precedes the swap of g, or nil.
+func (e *eraseRun) replacing(found Erased, g compaction.Group) func(*checkpoint.State) {
+	if e.Replacing == nil {
+		return nil
+	}
+	from := e.log.Look().End
+	if found.Deleted > 0 {
+		from = g.Sources[0].Base()
+	} else if len(found.Offsets) > 0 {
+		from = found.Offsets[0].First
+	}
+	return func(st *checkpoint.State) { e.Replacing(st, from) }
 }
 
 // seal makes adjacent segments flushed, sealed ones, and the sources of the packer.

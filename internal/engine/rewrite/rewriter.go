@@ -41,6 +41,9 @@ type Log interface {
 	Logger() *slog.Logger
 	// Stable returns the last stable offset.
 	Stable() (int64, error)
+	// HeldFrom returns the lowest offset that a hold or a group has yet to read, or math.MaxInt64. The caller does not
+	// hold the lock.
+	HeldFrom() int64
 	// Writable returns an error if the log must not be changed.
 	Writable() error
 	Acquire(*segment.Segment) error

@@ -1,6 +1,7 @@
 package rewrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -17,6 +18,14 @@ type tombstones struct {
 	lookAt  int64 // when to scan the log for its latest delete horizon
 	horizon int64 // the latest delete horizon; 0 for none
 	swept   int64 // the latest horizon whose expiry has been handled by a compaction
+	held    int64 // 0, or an offset below which a hold may have kept expired tombstones
+}
+
+// noteHeld records that holds may keep tombstones below an offset. They get another look when the holds have passed it.
+func (w *Rewriter) noteHeld(below int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.tombstones.held = cmp.Or(w.tombstones.held, below)
 }
 
 // noteCleaned is called after a compaction, which may have set new delete horizons. It schedules a
@@ -27,7 +36,7 @@ func (w *Rewriter) noteCleaned(horizon time.Time, swept int64) {
 	defer w.mu.Unlock()
 	w.idle.since = time.Now()
 	t := &w.tombstones
-	*t = tombstones{lookAt: horizon.UnixMilli(), swept: max(t.swept, swept)}
+	*t = tombstones{lookAt: horizon.UnixMilli(), swept: max(t.swept, swept), held: t.held}
 }
 
 // holdsTombstones reports whether no tombstone or marker may expire. While the store has records that the log
@@ -43,6 +52,12 @@ func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
 	w.mu.Lock()
 	t := w.tombstones
 	w.mu.Unlock()
+	if t.held > 0 && w.log.HeldFrom() >= t.held {
+		t = tombstones{}
+		w.mu.Lock()
+		w.tombstones = t
+		w.mu.Unlock()
+	}
 	if !w.log.Settings().ReadOnly && now.UnixMilli() >= t.lookAt {
 		horizon, err := w.latestHorizon(ctx)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
@@ -50,7 +65,7 @@ func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
 		}
 		w.mu.Lock()
 		if w.tombstones == t {
-			w.tombstones = tombstones{lookAt: math.MaxInt64, horizon: horizon, swept: t.swept}
+			w.tombstones = tombstones{lookAt: math.MaxInt64, horizon: horizon, swept: t.swept, held: t.held}
 		}
 		t = w.tombstones
 		w.mu.Unlock()

@@ -66,6 +66,10 @@
 //	                    that it does not repeat if the key was dropped. A reader that sees it change
 //	                    opens the segments again. An erasure that replaces no segment raises it too, unless
 //	                    the log has never lost a record.
+//	erased-after        since 0.10.0: the value of "erasures" before the last erasure
+//	erased-from         since 0.10.0: that erasure concerns only readers that have passed this offset
+//	expired-offset      since 0.10.0: the offset after the highest tombstone that compaction has removed.
+//	                    It rises before the swap.
 //	manifest            the number of a change that seglog.manifest has on disk; it is missing if the
 //	                    last writer kept no manifest
 //	durable-end-offset  an offset that the log has reached on disk

@@ -35,6 +35,9 @@ const (
 	keyEpochZeroEnd   = "epoch0-end"
 	keyPacked         = "packed-offset"
 	keyErasures       = "erasures"
+	keyErasedAfter    = "erased-after"
+	keyErasedFrom     = "erased-from"
+	keyExpired        = "expired-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
 
@@ -70,6 +73,8 @@ type State struct {
 	DurableEnd int64
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
+	// Expired is the offset after the highest tombstone that compaction has removed. A release before 0.10.0 drops it.
+	Expired int64
 	// KnownGaps is the offset below which there may be gaps between segments that are not data loss. It
 	// matters only if the manifest must be rebuilt.
 	KnownGaps int64
@@ -96,6 +101,8 @@ type State struct {
 	// Erasures changes before and after an erasure replaces segments, and is odd in between. Readers in other
 	// processes watch it. A release before 0.8.0 drops the key.
 	Erasures int64
+	// The last erasure began when Erasures was ErasedAfter. It concerns no reader that is at or below ErasedFrom.
+	ErasedAfter, ErasedFrom int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanClose
 
@@ -107,11 +114,25 @@ type State struct {
 func (s State) Erasing() bool { return s.Erasures%2 == 1 }
 
 // BeginErasure makes Erasing true. The number comes from the clock, so that it does not repeat after the key was
-// dropped or the state was lost.
-func (s *State) BeginErasure() {
+// dropped or the state was lost. A reader may have an erased record only if it has passed the offset `from`.
+func (s *State) BeginErasure(from int64) {
 	if !s.Erasing() {
+		s.ErasedAfter, s.ErasedFrom = s.Erasures, from
 		s.Erasures = max(s.Erasures, time.Now().UnixMilli()) | 1
 	}
+	s.ErasedFrom = min(s.ErasedFrom, from)
+}
+
+// ErasedSince returns the lowest offset that the erasures since an earlier value of Erasures may have removed, or
+// math.MaxInt64.
+func (s State) ErasedSince(erasures int64) int64 {
+	switch {
+	case erasures == s.Erasures:
+		return math.MaxInt64
+	case s.ErasedAfter <= erasures && erasures < s.Erasures:
+		return s.ErasedFrom
+	}
+	return 0
 }
 
 // EndErasure makes Erasing false.
@@ -199,7 +220,7 @@ func knownStateKey(key string) bool {
 	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked,
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
-		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures,
+		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures, keyErasedAfter, keyErasedFrom, keyExpired,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -234,6 +255,9 @@ func stateOf(values map[string]int64) (State, error) {
 		Compaction:     Compaction{values[keyCompact], values[keyCompactLag], values[keyTombstones]},
 		SegmentFiles:   values[keySegmentFiles] != 0,
 		Erasures:       values[keyErasures],
+		ErasedAfter:    values[keyErasedAfter],
+		ErasedFrom:     values[keyErasedFrom],
+		Expired:        values[keyExpired],
 		Sequence:       values[keySequence],
 		Marks: EpochMarks{
 			Foreign:      int32(min(values[keyForeignEpoch], math.MaxInt32)),
@@ -312,6 +336,9 @@ func AppendState(dst []byte, s State) []byte {
 		lines = append(lines, stateLine{keySegmentFiles, "1"})
 	}
 	addUnlessZero(keyErasures, s.Erasures)
+	addUnlessZero(keyErasedAfter, s.ErasedAfter)
+	addUnlessZero(keyErasedFrom, s.ErasedFrom)
+	addUnlessZero(keyExpired, s.Expired)
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
@@ -326,6 +353,10 @@ func AppendState(dst []byte, s State) []byte {
 		s.TruncatedTo = 0
 		return AppendState(dst, s)
 	}
+	if padding < 0 && (s.ErasedAfter != 0 || s.ErasedFrom != 0) { // 0 is the safe value here too
+		s.ErasedAfter, s.ErasedFrom = 0, 0
+		return AppendState(dst, s)
+	}
 	if padding < 0 && s.Clean != nil && s.Clean.LastCRC != 0 {
 		s.Clean = &CleanClose{EndOffset: s.Clean.EndOffset, Segment: s.Clean.Segment, Size: s.Clean.Size}
 		return AppendState(dst, s)
@@ -335,8 +366,8 @@ func AppendState(dst []byte, s State) []byte {
 		s.SegmentFiles = false
 		return AppendState(dst, s)
 	}
-	if padding < 0 && s.Erasures != 0 {
-		s.Erasures = 0
+	if padding < 0 && (s.Erasures != 0 || s.Expired != 0) {
+		s.Erasures, s.Expired = 0, 0
 		return AppendState(dst, s)
 	}
 	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {

@@ -107,7 +107,7 @@ func (c *capture) addStoredState() {
 	} else if st.Producers {
 		c.state.Producers = true
 	}
-	c.state.KnownGaps, c.state.Joined = st.KnownGaps, st.Joined
+	c.state.KnownGaps, c.state.Joined, c.state.Expired = st.KnownGaps, st.Joined, min(st.Expired, c.state.End)
 	if l.Files().Foreign() && readOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.KnownGaps(c.state.End)
 	}
