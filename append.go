@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/linger"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/files/leaderepoch"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -83,7 +84,7 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 	var at AppendResult
 	batch, err := l.encode(b, records, opts.producer())
 	if err == nil {
-		at, err = l.admitAndWrite(ctx, wait, batch, opts)
+		at, err = l.admitAndWrite(ctx, wait, batch, b.MinTimestamp(), opts)
 	}
 	encoders.Put(b)
 	if err != nil {
@@ -121,8 +122,9 @@ var syncNever = SyncNever // the address of a local variable would cause an allo
 func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	o := l.settings()
 	batch, err := parseBatch(b)
+	var oldest int64
 	if err == nil {
-		err = l.validateBatch(o, batch)
+		oldest, err = l.validateBatch(o, batch)
 	}
 	if err == nil && opts != nil && opts.Recompress && o.recompresses(batch) {
 		e := encoders.Get().(*encoder)
@@ -132,7 +134,7 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	var at AppendResult
 	if err == nil {
 		l.append.later.Push()
-		at, err = l.admitAndWrite(context.Background(), false, batch, opts)
+		at, err = l.admitAndWrite(context.Background(), false, batch, oldest, opts)
 	}
 	if err != nil {
 		return at, fmt.Errorf("append batch: %w", err)
@@ -140,8 +142,9 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	return at, nil
 }
 
-// admitAndWrite performs steps 2 to 4 for a valid batch. For the argument `wait`, see retryWrite.
-func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (AppendResult, error) {
+// admitAndWrite performs steps 2 to 4 for a valid batch, whose records had no timestamp below `oldest`. For the
+// argument `wait`, see retryWrite.
+func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, oldest int64, opts *AppendOptions) (AppendResult, error) {
 	t := l.newTicket()
 	err := l.retryWrite(ctx, wait, func() (size int, err error) {
 		var key keyLookup
@@ -154,7 +157,7 @@ func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts
 		if key.watch != nil {
 			l.admission.watches.Remove(key.watch) // no other append can happen before the check
 		}
-		t.AppendResult, err = l.admitAndWriteLocked(b, opts, &key)
+		t.AppendResult, err = l.admitAndWriteLocked(b, oldest, opts, &key)
 		l.append.Unlock()
 		return b.Size(), err
 	})
@@ -214,13 +217,17 @@ func (l *Log) noteFileError(err error) {
 
 // admitAndWriteLocked is the part of an append that holds the lock. key is needed only for a KeyAt
 // condition.
-func (l *Log) admitAndWriteLocked(b record.Batch, opts *AppendOptions, key *keyLookup) (AppendResult, error) {
+func (l *Log) admitAndWriteLocked(b record.Batch, oldest int64, opts *AppendOptions, key *keyLookup) (AppendResult, error) {
 	var w write // filled in place: copying a literal measurably slows small appends
 	if first, err := l.admitLocked(&w, b, opts, key); err != nil || first.Duplicate {
 		return first, err
 	}
 	if err := l.epochs.BeforeAppend(w.first); err != nil {
 		return AppendResult{}, err
+	}
+	w.times.Oldest, w.times.Newest = oldest, w.MaxTimestamp
+	if b.TimestampType() == record.LogAppendTime {
+		w.times.Oldest = w.MaxTimestamp
 	}
 	if err := l.writeLocked(&w); err != nil {
 		return AppendResult{}, l.noteFull(err)
@@ -258,6 +265,8 @@ type write struct {
 	waits     bool                  // the caller may wait for durability
 	plain     int64                 // the number of data records outside transactions
 	hasData   bool                  // not all batches are control batches; only for replicated batches
+	times     manifest.Times        // of the records; its offsets are set when the set is written
+	untimed   bool                  // the timestamps of some records were not decoded
 	producers []producerstate.Batch // the batches that have a producer id
 	epochs    leaderepoch.Starts    // where leader epochs start; only for replicated batches
 }
@@ -358,6 +367,10 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 	}
 	if w.plain == w.LastOffset+1-w.first {
 		l.reader.Appended(w.first, w.LastOffset+1)
+	}
+	if !w.untimed {
+		w.times.First, w.times.Next = before, w.LastOffset+1
+		l.reader.AppendedTimes(w.times, len(w.Bytes))
 	}
 	l.writes.Wrote(active, w.LastOffset+1, len(w.Bytes))
 	if l.shipping.sync {
@@ -501,7 +514,7 @@ func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendO
 	}
 	var at AppendResult
 	if err == nil {
-		at, err = l.admitAndWrite(context.Background(), false, marker, opts)
+		at, err = l.admitAndWrite(context.Background(), false, marker, marker.MaxTimestamp(), opts)
 	}
 	if err != nil {
 		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
@@ -572,5 +585,5 @@ func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (App
 	if err != nil {
 		return AppendResult{}, err
 	}
-	return l.admitAndWriteLocked(marker, opts, nil)
+	return l.admitAndWriteLocked(marker, marker.MaxTimestamp(), opts, nil)
 }

@@ -140,22 +140,22 @@ func parseBatch(b []byte) (record.Batch, error) {
 }
 
 // validateBatch checks a batch that the caller has encoded, as Kafka's LogValidator.java does, and
-// sets its timestamp type and largest timestamp.
-func (l *Log) validateBatch(o *Options, b record.Batch) error {
+// sets its timestamp type and largest timestamp. It returns the smallest timestamp that the records had.
+func (l *Log) validateBatch(o *Options, b record.Batch) (oldest int64, _ error) {
 	if err := o.batchFits(b); err != nil { // before anything is decompressed
-		return err
+		return 0, err
 	}
 	err := validateHeader(b)
 	if err == nil {
-		err = l.validateContents(o, b)
+		oldest, err = l.validateContents(o, b)
 	}
 	if err == nil {
-		return nil
+		return oldest, nil
 	}
 	if errors.Is(err, record.ErrTooLarge) {
 		err = fmt.Errorf("%w: %w", ErrMessageTooLarge, err)
 	}
-	return invalid(err)
+	return 0, invalid(err)
 }
 
 func validateHeader(b record.Batch) error {
@@ -173,32 +173,32 @@ func validateHeader(b record.Batch) error {
 }
 
 // validateContents checks the checksum and the records, and then sets the timestamps in the header.
-func (l *Log) validateContents(o *Options, b record.Batch) error {
+func (l *Log) validateContents(o *Options, b record.Batch) (oldest int64, _ error) {
 	it := l.reader.Iterator(true)
 	defer reading.PutIterator(it)
 	if err := b.Check(); err != nil {
-		return err
+		return 0, err
 	}
-	newest, err := o.validateRecords(b, it)
+	oldest, newest, err := o.validateRecords(b, it)
 	// b.Verify decodes the batch a second time, so it runs only when needed: to get a more precise
 	// error, or to check a base offset that could overflow.
 	if base := b.BaseOffset(); err != nil || base < 0 || base > math.MaxInt64/2 {
 		err = cmp.Or(b.Verify(it), err)
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if o.TimestampType == record.LogAppendTime {
-		return b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
+		return oldest, b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
 	}
-	return b.SetMaxTimestamp(record.CreateTime, newest)
+	return oldest, b.SetMaxTimestamp(record.CreateTime, newest)
 }
 
-// validateRecords checks each record of b, and returns the largest timestamp.
-func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, error) {
-	newest := record.NoTimestamp
+// validateRecords checks each record of b, and returns the smallest and the largest timestamp.
+func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (oldest, newest int64, _ error) {
+	oldest, newest = math.MaxInt64, record.NoTimestamp
 	if err := it.Reset(b); err != nil {
-		return newest, err
+		return oldest, newest, err
 	}
 	var rules rules
 	rules.set(o, time.Now().UnixMilli())
@@ -207,24 +207,24 @@ func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, e
 	}
 	if b.Codec() == record.None || o.MaxDecompressedRecordBytes <= 0 {
 		if all, ok := it.Skim(); ok && rules.allow(all) {
-			return all.Newest, rules.err()
+			return all.Oldest, all.Newest, rules.err()
 		}
 	}
 	for i := 0; it.Next(); i++ {
 		r := it.Record()
 		if r.Offset != b.BaseOffset()+int64(i) {
-			return newest, fmt.Errorf("record %d has offset delta %d", i, r.Offset-b.BaseOffset())
+			return oldest, newest, fmt.Errorf("record %d has offset delta %d", i, r.Offset-b.BaseOffset())
 		}
 		if err := o.recordFits(b.Codec(), r); err != nil {
-			return newest, err
+			return oldest, newest, err
 		}
 		rules.check(i, r)
-		newest = max(newest, r.Timestamp)
+		oldest, newest = min(oldest, r.Timestamp), max(newest, r.Timestamp)
 	}
 	if err := it.Err(); err != nil {
-		return newest, err
+		return oldest, newest, err
 	}
-	return newest, rules.err()
+	return oldest, newest, rules.err()
 }
 
 // batchFits enforces MaxMessageBytes.
@@ -414,7 +414,7 @@ func (l lingering) Settings() (linger.Settings, error) {
 	}, l.writableLocked()
 }
 
-func (l lingering) Write(b record.Batch) (written bool, err error) {
+func (l lingering) Write(b record.Batch, oldest int64) (written bool, err error) {
 	err = l.settings().batchFits(b)
 	if err == nil && b.TimestampType() == record.LogAppendTime {
 		err = b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
@@ -424,7 +424,7 @@ func (l lingering) Write(b record.Batch) (written bool, err error) {
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	_, err = l.admitAndWriteLocked(b, nil, nil)
+	_, err = l.admitAndWriteLocked(b, oldest, nil, nil)
 	return err == nil || errors.Is(err, ErrUnconfirmed), err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -122,7 +123,7 @@ func (l *Log) writeReplicatedLocked(w write, epoch *int32) error {
 // parseReplicated checks a set of batches as Kafka does for a follower
 // (UnifiedLog.analyzeAndValidateRecords): checksums hold and offsets increase.
 func (l *Log) parseReplicated(b []byte) (write, error) {
-	w := write{Set: segment.Set{Bytes: b, MaxTimestamp: record.NoTimestamp, LastOffset: -1}}
+	w := write{Set: segment.Set{Bytes: b, MaxTimestamp: record.NoTimestamp, LastOffset: -1}, times: manifest.NoTimes(0, 0)}
 	if len(b) == 0 {
 		return w, invalid(record.ErrEmpty)
 	}
@@ -137,7 +138,7 @@ func (l *Log) parseReplicated(b []byte) (write, error) {
 			err = fmt.Errorf("magic %d, want %d: %w", batch.Magic(), record.MagicV2, record.ErrUnsupported)
 		}
 		if err == nil {
-			err = readable(batch, it)
+			err = w.readable(batch, it)
 		}
 		if err != nil {
 			return w, fmt.Errorf("batch at byte %d: %w", pos, invalid(err))
@@ -166,4 +167,24 @@ func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 		w.producers = append(w.producers, replay.Describe(b, it))
 	}
 	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
+}
+
+// readable returns an error if readers could not read the records of b. It checks only what it can
+// without decompressing. In an uncompressed batch, the record offsets must increase. It adds the
+// timestamps to w.
+func (w *write) readable(b record.Batch, it *record.Iterator) error {
+	if b.Codec() != record.None {
+		w.untimed = true
+		return it.CheckSize(b)
+	}
+	if err := it.Reset(b); err != nil {
+		return err
+	}
+	for last := b.BaseOffset() - 1; it.Next(); last = it.Record().Offset {
+		if offset := it.Record().Offset; offset <= last || offset > b.LastOffset() {
+			return fmt.Errorf("%w: record of offset %d, want %d to %d", ErrUnexpectedOffset, offset, last+1, b.LastOffset())
+		}
+		w.times.Include(it.Record().Timestamp, it.Record().Timestamp)
+	}
+	return it.Err()
 }

@@ -392,6 +392,7 @@ func (l rewritten) Dispose(paths []string, snapshots []int64) error {
 // Cleaned updates the Dir's cleaner checkpoint. If the update fails, the only cost is that the log
 // may be compacted again.
 func (l rewritten) Cleaned() {
+	l.publish(func(*view) {}) // with the new offset
 	if l.owner != nil {
 		l.owner.compacted()
 	}

@@ -177,20 +177,3 @@ func packFits(pack, replicated bool) error {
 	}
 	return nil
 }
-
-// readable returns an error if readers could not read the records of b. It checks only what it can
-// without decompressing. In an uncompressed batch, the record offsets must increase.
-func readable(b record.Batch, it *record.Iterator) error {
-	if b.Codec() != record.None {
-		return it.CheckSize(b)
-	}
-	if err := it.Reset(b); err != nil {
-		return err
-	}
-	for last := b.BaseOffset() - 1; it.Next(); last = it.Record().Offset {
-		if offset := it.Record().Offset; offset <= last || offset > b.LastOffset() {
-			return fmt.Errorf("%w: record of offset %d, want %d to %d", ErrUnexpectedOffset, offset, last+1, b.LastOffset())
-		}
-	}
-	return it.Err()
-}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"time"
 
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/record"
@@ -21,6 +22,13 @@ type IterOptions struct {
 	// To ends the iteration before that offset. 0 means no such limit, so pass a computed offset
 	// through [Before].
 	To int64
+	// Since and Until, unless zero, leave out the records with a timestamp before Since, and those at or after Until.
+	// The others come in the order of their offsets, even if their timestamps have none. So with Follow the iteration
+	// does not end at Until, because a late record may still come. A record without a timestamp counts as one of 1969.
+	//
+	// The log reads little besides the matching records. It first scans a part whose timestamps it does not know,
+	// such as a segment of an earlier release. Batches skips the same parts, but may yield batches without a match.
+	Since, Until time.Time
 	// Isolation says how far to read, and whether records of aborted transactions
 	// are left out. Default: ReadCommitted.
 	Isolation Isolation
@@ -40,8 +48,29 @@ func (o *IterOptions) forReader() reading.IterOptions {
 	}
 	return reading.IterOptions{
 		Limit: reading.Limit{Isolation: reading.Isolation(o.Isolation), Durable: o.Durable},
-		To:    o.To, Follow: o.Follow, SkipDamaged: o.SkipDamaged, Control: o.Control,
+		To:    o.To, Follow: o.Follow, SkipDamaged: o.SkipDamaged, Control: o.Control, Time: o.timeRange(),
 	}
+}
+
+func (o *IterOptions) timeRange() reading.TimeRange {
+	if o.Since.IsZero() && o.Until.IsZero() {
+		return reading.TimeRange{}
+	}
+	r := reading.TimeRange{Limited: true, Oldest: math.MinInt64, Newest: math.MaxInt64}
+	if !o.Since.IsZero() {
+		r.Oldest = firstTimestampAt(o.Since)
+	}
+	if !o.Until.IsZero() {
+		r.Newest, r.Reversed = firstTimestampAt(o.Until)-1, !o.Since.IsZero() && o.Until.Before(o.Since)
+	}
+	return r
+}
+
+// firstTimestampAt returns the first timestamp that is not before t.
+func firstTimestampAt(t time.Time) int64 {
+	const mostSeconds = math.MaxInt64/1000 - 1
+	seconds := min(max(t.Unix(), -mostSeconds), mostSeconds)
+	return 1000*seconds + (int64(t.Nanosecond())+999_999)/1_000_000
 }
 
 // Records yields records in offset order, starting at the offset `from`, which may be FromStart. It
@@ -114,6 +143,8 @@ func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.S
 //     has moved less far, Prev ends there.
 //   - ErrTruncated: the log was truncated below an offset that the cursor has reached since its last seek. Each step
 //     fails until the next seek.
+//   - ErrTombstoneExpired: compaction has removed a tombstone ahead of the cursor, which may have deleted a record that
+//     the cursor has returned since its last seek. Each step forwards fails until the next seek.
 //   - *CorruptionError: a batch is damaged. With IterOptions.SkipDamaged, the next step continues beyond it.
 //   - ErrRemoteUnavailable, ErrClosed, an *OptionError, or the error of ctx.
 //

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/segment"
@@ -63,7 +64,8 @@ func (l *Log) durableOffset() int64 {
 func (l *Log) publish(change func(*view)) {
 	for {
 		old := l.view.Load()
-		next := *old
+		next, st := *old, l.files.LastState()
+		next.Expired, next.Harmless = st.Expired, revisions.Harmless(st)
 		if change(&next); l.view.CompareAndSwap(old, &next) {
 			return
 		}

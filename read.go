@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/replay"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -520,6 +521,11 @@ func (l invalidations) DelayErasures() (end func()) { return l.copying.Begin() }
 
 // readLog implements reading.Log.
 type readLog struct{ l *Log }
+
+func (r readLog) Manifest() *manifest.Manifest { return r.l.files.Manifest() }
+func (r readLog) OfBroker() bool               { return r.l.files.OfBroker() }
+
+func (r readLog) ListTimes(truncations int64, t manifest.Times) { r.l.files.NoteTimes(truncations, t) }
 
 func (r readLog) Closed() error {
 	if r.l.closed() {

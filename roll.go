@@ -94,6 +94,7 @@ func (l *Log) rollLocked(base int64) error {
 	if err := l.writePendingStateLocked(); err != nil {
 		return err
 	}
+	l.reader.EndBlock()
 	if l.producers.transactional {
 		old.Hooks().KeepAborted()
 	}
@@ -338,6 +339,7 @@ type tasks struct {
 	// The turn lock is held while a task runs. A truncation holds it too, because a truncation would
 	// invalidate the offsets and segments that a running task has read.
 	turn             sync.Mutex
+	timesFrom        int64       // see startListingTimes
 	snapshotsUnnamed atomic.Bool // new snapshots need a directory fsync; changed under turn
 
 	sync.Mutex
@@ -349,6 +351,7 @@ type tasks struct {
 const (
 	taskFlush = iota
 	taskRecoveryPoint
+	taskTimes
 	taskKinds
 )
 
@@ -385,10 +388,12 @@ func (c *tasks) run() {
 // the work.
 func (l *Log) startFlush() {
 	l.schedule(taskFlush, func() {
+		listed := l.files.Manifest().End()
 		base, err := l.flushSealed()
 		if err != nil {
 			return
 		}
+		l.startListingTimes(listed)
 		if l.notified.sealed.Swap(base) != base {
 			// Run the callback in its own goroutine, because it may block or use the log. Close is
 			// waiting for this task, if it has begun, so it also waits for the new goroutine.

@@ -67,6 +67,7 @@ type Builder struct {
 
 	baseTimestamp int64 // the delete horizon if set, otherwise the first record's timestamp
 	maxTimestamp  int64
+	minTimestamp  int64
 
 	packed  []byte // the encoded batch, if a codec is used
 	encoder compressor
@@ -164,7 +165,7 @@ func (b *Builder) appendAt(offset int64, r *Record) error {
 	}
 	base := b.baseTimestamp
 	if b.count == 0 {
-		base = r.Timestamp
+		base, b.minTimestamp = r.Timestamp, r.Timestamp
 		if b.opts.HasDeleteHorizon {
 			base = b.opts.DeleteHorizon
 		}
@@ -179,9 +180,12 @@ func (b *Builder) appendAt(offset int64, r *Record) error {
 	b.count++
 	b.lastOffset = offset
 	b.baseTimestamp = base
-	b.maxTimestamp = max(b.maxTimestamp, r.Timestamp)
+	b.maxTimestamp, b.minTimestamp = max(b.maxTimestamp, r.Timestamp), min(b.minTimestamp, r.Timestamp)
 	return nil
 }
+
+// MinTimestamp returns the smallest timestamp that was appended since the last Reset, if Len is above 0.
+func (b *Builder) MinTimestamp() int64 { return b.minTimestamp }
 
 // MaxBatchBytes is the largest possible batch, minus a margin for the overhead of a codec on
 // incompressible data.

@@ -62,6 +62,7 @@ func (m *machine) resume() {
 		log, err := m.node.Dir().EnsurePartition(p.topic, p.n)
 		m.must(err)
 		m.checkPosition(p, log)
+		m.checkViews(p, log)
 		if p.topic == plain {
 			m.holds[p], err = log.Hold("reader", max(log.Offsets().Start, min(m.history.trimmed[p], log.Offsets().End)), 0)
 			m.must(err)

@@ -59,7 +59,7 @@ func TestWhatCompactionHasRemovedLeavesTheDiskToo(t *testing.T) {
 	testkit.Put(t, l, victim, secret)
 	testkit.Put(t, l, victim, "")
 	testkit.Compact(t, l, &seglog.CompactOptions{Active: true, DeleteRetention: -1})
-	require.NotEmpty(t, testkit.FilesWith(t, vfs.OS, root, secret))
+	require.NotEmpty(t, testkit.FilesWith(t, vfs.OS, root, victim))
 	require.Zero(t, erase(t, l, byKey(victim)).Records)
 	requireGone(t, vfs.OS, root)
 }

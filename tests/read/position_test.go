@@ -204,3 +204,25 @@ func TestATombstoneWaitsForAHold(t *testing.T) {
 	testkit.Compact(t, c.log, later)
 	require.Equal(t, []int64{2}, testkit.OffsetsOf(testkit.ReadAll(t, c.log, 0)))
 }
+
+func TestACursorThatHasMissedATombstoneFails(t *testing.T) {
+	c := &changing{T: t, log: testkit.OpenLog(t, t.TempDir(), testkit.Compacted)}
+	c.put("ann", "bob", "cy")
+	c.remove("ann")
+	c.put("dan")
+	early, ahead, late := c.log.Cursor(nil), c.log.Cursor(nil), c.log.Cursor(nil)
+	require.True(t, early.First(t.Context()))
+	require.True(t, ahead.Seek(t.Context(), 3))
+	c.compact(0)
+	require.True(t, late.First(t.Context()))
+	c.compact(-1)
+
+	require.True(t, ahead.Next(t.Context()))
+	require.True(t, late.Next(t.Context()))
+	for range 2 {
+		require.False(t, early.Next(t.Context()))
+		require.ErrorIs(t, early.Err(), seglog.ErrTombstoneExpired)
+	}
+	require.True(t, early.First(t.Context()))
+	require.True(t, early.Next(t.Context()))
+}

@@ -21,7 +21,7 @@ type Log interface {
 	// Write appends the batch and sets its offsets. It is called with the queue's lock held, so it
 	// must not call the user's code. Finish is called without the lock.
 	// The result `written` is also true after an error that may have left the batch in the log.
-	Write(record.Batch) (written bool, err error)
+	Write(b record.Batch, oldestTimestamp int64) (written bool, err error)
 	// Retry calls write at once, and again whenever it has removed the cause of write's error.
 	Retry(write func() (size int, err error)) error
 	// Finish is called after a write. If the argument `sync` is set, it waits for the fsync if the
@@ -206,7 +206,7 @@ func (q *Queue) attemptLocked(b *Batch) (size int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	written, err := q.Log.Write(batch)
+	written, err := q.Log.Write(batch, q.builder.MinTimestamp())
 	if err == nil {
 		b.BaseOffset = batch.BaseOffset()
 		b.Timestamp = batch.MaxTimestamp()

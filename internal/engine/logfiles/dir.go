@@ -44,6 +44,8 @@ type Dir struct {
 	Compacted bool
 	// HasCopy, if not nil, reports whether the remote store has records of the log, and whether that is known.
 	HasCopy func() (has, known bool)
+	// TimesOf, if not nil, returns the times of a sealed segment's offsets for ListSealed, if they are known.
+	TimesOf func(first, next int64) (manifest.Times, bool)
 
 	// State is what the state files hold. Once the log is open, use StateNow and ChangeState.
 	State      checkpoint.State
@@ -98,6 +100,13 @@ func (d *Dir) HasOwnState() bool { return d.lastWriter != byUnknown }
 
 // Foreign reports whether the last writer of the log may have been a program other than seglog.
 func (d *Dir) Foreign() bool { return d.lastWriter != bySeglog }
+
+// OfBroker reports whether a Kafka broker was the last writer of a log that is open read-only.
+func (d *Dir) OfBroker() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.brokerHadIt && d.lastWriter != bySeglog
+}
 
 // writeMode says when ChangeState may skip writing the state files. It may only do so during open.
 type writeMode uint8

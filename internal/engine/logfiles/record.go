@@ -84,6 +84,7 @@ func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next 
 		if last != nil && last.Base() >= d.Manifest().End() {
 			entry := manifest.Segment{Base: last.Base(), End: end, Next: next, Size: last.End()}
 			edits = append(edits, manifest.List(d.identify(entry)))
+			edits = append(edits, d.timesOf(entry)...)
 		}
 	}
 	for s := range from(d.Manifest().End()) {
@@ -96,6 +97,31 @@ func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next 
 	list(end, next)
 	d.manifest.Note(end < next, edits...)
 	return d.flushManifest()
+}
+
+func (d *Dir) timesOf(s manifest.Segment) []manifest.Edit {
+	if d.TimesOf == nil {
+		return nil
+	}
+	t, known := d.TimesOf(s.Base, s.End)
+	if !known {
+		return nil
+	}
+	t.Next = s.Next
+	return []manifest.Edit{manifest.ListTimes(t)}
+}
+
+// NoteTimes records the times of a segment that is listed or offloaded, unless the log has had more truncations than
+// when they were read. A crash may lose that.
+func (d *Dir) NoteTimes(truncations int64, t manifest.Times) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m := d.Manifest()
+	known := slices.Contains(m.TimesWithin(manifest.Range{First: t.First, Next: t.Next}), t)
+	if !d.unlocked && !known && m.Truncations == truncations && t.Next <= max(m.End(), m.Start) {
+		d.manifest.Note(false, manifest.ListTimes(t))
+		_ = d.flushManifest() // the next write repeats it
+	}
 }
 
 // Relist makes the manifest list the segments of s that end at or below the offset `upper`. The offsets between

@@ -87,6 +87,11 @@ func (c *Cursor) turn(floor int64) {
 
 // readWindow fills c.pieces from the range below c.window.to, and chooses the size of the next range.
 func (c *Cursor) readWindow(floor int64) error {
+	if c.opts.Time.Limited {
+		if c.skipUnmatchedBack(floor); c.window.to <= floor {
+			return nil
+		}
+	}
 	from := max(floor, c.window.to-c.window.stride)
 	next, bytes, err := c.walkRange(from, floor)
 	switch {
@@ -173,7 +178,7 @@ func (c *Cursor) takeLastPiece() error {
 		c.decodeEnd(p)
 		return nil
 	}
-	c.records, c.pieces = p.singles, c.pieces[:last]
+	c.records, c.pieces = c.opts.Time.filter(p.singles), c.pieces[:last]
 	switch {
 	case p.damage == nil:
 		return nil
@@ -207,7 +212,7 @@ func (c *Cursor) decodeEnd(p *piece) {
 		c.pieces = append(c.pieces, piece{from: end.from, damage: end.damage})
 		return
 	}
-	c.records = c.decoded.records
+	c.records = c.opts.Time.filter(c.decoded.records)
 }
 
 // Backward is the iteration of seglog.Log.RecordsBackward.

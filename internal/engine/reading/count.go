@@ -70,7 +70,9 @@ func (c *counter) attempt(from int64) (int64, error) {
 	to := l.endFor(&c.opts, false)
 	first := l.OrStart(from)
 	n, err := int64(0), l.Check(first)
-	if err == nil {
+	if err == nil && c.opts.Time.Limited {
+		n, err = c.sumMatching(first, to)
+	} else if err == nil {
 		n, err = c.sum(first, to)
 	}
 	// Check the limit first and the generation second. See walk.collectAborted for the reason.

@@ -40,8 +40,9 @@ type cursorState struct {
 
 	view *View // in which the position is valid; nil before the first seek
 	position
-	reported *segment.CorruptionError // the damage that was skipped last, if no record has followed it
-	last     direction                // of the last read
+	sought, harmless int64                    // the offset of the last seek, and View.Harmless at that time
+	reported         *segment.CorruptionError // the damage that was skipped last, if no record has followed it
+	last             direction                // of the last read
 
 	ahead   direction // in which the walk has read ahead
 	seek    seekKind  // with which the next walk begins
@@ -137,6 +138,7 @@ func (c *Cursor) SeekBefore(ctx context.Context, offset int64) bool {
 func (c *Cursor) place(offset int64) {
 	c.notePageEnd()
 	c.position = position{offset, offset, offset}
+	c.sought, c.harmless = offset, c.view.Harmless
 	c.records, c.reported, c.ahead = nil, nil, nowhere
 }
 
@@ -157,6 +159,7 @@ func (c *Cursor) notePageEnd() {
 func (c *Cursor) adopt(v *View) {
 	if v != c.view {
 		c.view, c.ahead = v, nowhere
+		c.harmless = min(c.harmless, v.Harmless) // a truncation lowers it
 		c.walk.aborted.Forget()
 	}
 }
@@ -251,10 +254,15 @@ func (c *Cursor) move(d direction) error {
 		}
 		v := c.log.View.Load()
 		overtaken := v.Start != c.view.Start && errors.Is(err, fault.ErrOffsetOutOfRange)
-		if v.Generation == c.view.Generation && !overtaken {
+		settled := v.Generation == c.view.Generation && !overtaken
+		missed := d == forward && before.seen > c.sought && v.Expired > max(before.seen, c.harmless)
+		if settled && !missed {
 			return err
 		}
 		c.position, c.reported, c.records = before, reported, nil
+		if settled {
+			return c.failed(fault.ErrTombstoneExpired)
+		}
 	}
 }
 
@@ -307,7 +315,7 @@ func (c *Cursor) readForward() error {
 			}
 		case p.from < p.to:
 			c.decode(p, c.most)
-			c.records, c.most = c.decoded.records, forwardRun
+			c.records, c.most = c.opts.Time.filter(c.decoded.records), forwardRun
 		case more && c.readSingles():
 		case !more || !w.next():
 			c.high = max(c.high, w.from)
@@ -325,8 +333,8 @@ func (c *Cursor) readForward() error {
 func (c *Cursor) readSingles() bool {
 	c.singles.reset()
 	c.walk.addSingles(&c.singles, &c.iterator)
-	c.records = c.singles.records
-	return len(c.records) > 0
+	c.records = c.opts.Time.filter(c.singles.records)
+	return len(c.singles.records) > 0
 }
 
 // passDamage moves forwards past damage, and reports whether the walk can go on.

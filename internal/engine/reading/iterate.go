@@ -14,6 +14,7 @@ import (
 type IterOptions struct {
 	Limit
 	To                           int64
+	Time                         TimeRange
 	Follow, SkipDamaged, Control bool
 }
 
@@ -74,7 +75,7 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 		}
 		w.scan.PassSingle(r.Offset, size)
 		singles, w.from = singles[size:], r.Offset+1
-		if !yield(*r, nil) {
+		if !w.outside(r.Timestamp) && !yield(*r, nil) {
 			return false
 		}
 	}
@@ -85,6 +86,9 @@ func (w *walk) yieldSingles(it *record.Iterator, yield func(record.Record, error
 // iterations end after one page.
 func (w *walk) heldSingles() []byte {
 	limit := min(w.to, w.limit())
+	if w.opts.Time.Limited {
+		limit = min(limit, w.matchesTo)
+	}
 	if !w.hadSingles && limit-w.from > firstPage {
 		limit = w.from + firstPage
 	}
@@ -129,7 +133,7 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(record.Record, error
 		// Advance before the yield, so that this work hides the CPU stall before r can be copied
 		// again.
 		ok = it.Next()
-		if !yield(r, nil) {
+		if !w.outside(r.Timestamp) && !yield(r, nil) {
 			w.from = next
 			return false
 		}

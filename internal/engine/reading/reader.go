@@ -4,7 +4,7 @@
 //	get.go       a get; start reading at lookUp
 //	cache.go     when a look-up uses the position cache
 //	seek.go      the search for the batch of an offset, across segments and damage
-//	time*.go     look-ups by time; start reading at lookUpTime
+//	time*.go     look-ups by time; start reading at lookUpTime. time_range.go and time_bounds.go have ranges.
 //	key.go       look-ups by key
 //	read.go      raw batches, for fetches
 //	walk.go      the steps from batch to batch, which all iterations share
@@ -54,6 +54,7 @@ import (
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -76,6 +77,7 @@ type Reader struct {
 	counts   knownCounts
 	aborts   knownAborts
 	pageEnds pageEnds
+	times    timeBounds
 
 	checkedForErasure atomic.Bool // within the last StepCheckInterval
 }
@@ -102,6 +104,11 @@ type Log interface {
 	MaxDecompressed() int64
 	// Store returns the cache of offloaded segments, or nil.
 	Store() *tier.Cache
+	// Manifest returns what the log has recorded. ListTimes adds to that, unless the log has had more truncations.
+	Manifest() *manifest.Manifest
+	ListTimes(truncations int64, t manifest.Times)
+	// OfBroker reports whether a Kafka broker was the last to write the log.
+	OfBroker() bool
 	// Retry returns the next attempt if a change of the log explains the error of a read. Otherwise it returns the
 	// error to report. The caller holds no segment.
 	Retry(Attempt, error) (Attempt, error)

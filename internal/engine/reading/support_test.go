@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -84,6 +85,10 @@ func (l *testLog) LoadProducers() error   { return nil }
 func (l *testLog) SettledEnd() int64      { return l.End.Load() }
 func (l *testLog) MaxDecompressed() int64 { return 0 }
 func (l *testLog) Store() *tier.Cache     { return nil }
+
+func (l *testLog) Manifest() *manifest.Manifest    { return new(manifest.Manifest) }
+func (l *testLog) ListTimes(int64, manifest.Times) {}
+func (l *testLog) OfBroker() bool                  { return false }
 
 func (l *testLog) OpenSince(int64) (int64, bool) { return 0, false }
 

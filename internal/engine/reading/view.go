@@ -22,6 +22,8 @@ type View struct {
 	Generation int64              // counts truncations
 	Point      manifest.Point     // the last change of the manifest that the segments reflect
 	Undecided  []replay.Undecided // only in a read-only log that has lost segments
+	// Expired is checkpoint.State.Expired, and Harmless the offset below which a reader that begins now needs no tombstone.
+	Expired, Harmless int64
 	// PastEnd means that the active segment of a read-only log has offsets past the end that its writer recorded at
 	// its close. Readers then check that segment against the log end, as they check a sealed one against the next.
 	PastEnd bool

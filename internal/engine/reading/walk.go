@@ -34,6 +34,7 @@ type progress struct {
 	opts IterOptions
 
 	from, to   int64 // to is exclusive
+	matchesTo  int64 // see skipUnmatched, which is due again at this offset
 	generation int64
 	swaps      int64 // the scanner's segment was in the log at this value of View.Swaps
 	phase      phase
@@ -104,6 +105,9 @@ func (l *Reader) prepareFor(o *IterOptions) error {
 	if bound.End(o.To) < 0 {
 		return &fault.OptionError{Field: "To", Value: fmt.Sprint(o.To), Want: "0 or above"}
 	}
+	if o.Time.Reversed {
+		return &fault.OptionError{Field: "Until", Value: "before Since", Want: "Since or a later time"}
+	}
 	return l.prepare(o.Isolation)
 }
 
@@ -162,6 +166,9 @@ func (w *walk) step() (more bool, err error) {
 	for waited := false; w.from < w.to; {
 		if w.ctx.Err() != nil {
 			return false, waiting.Err(w.ctx)
+		}
+		if w.opts.Time.Limited && w.from >= w.matchesTo && !w.skipUnmatched() {
+			continue
 		}
 		switch err := w.loadOrWait(waited); {
 		case err == nil:
@@ -240,7 +247,7 @@ func (w *walk) await() error {
 func (w *walk) noticeTruncation() error {
 	v := w.log.View.Load()
 	to := v.TruncatedSince(w.generation)
-	w.generation, w.phase = v.Generation, seeking
+	w.generation, w.phase, w.matchesTo = v.Generation, seeking, 0
 	w.aborted.Forget() // its entries may describe truncated records
 	if w.from > to {
 		return &fault.TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.End.Load()}

@@ -26,6 +26,9 @@
 //	                                The segment at NEXT must exist too. From END to NEXT there is a gap.
 //	                                A size of -1 fits any file. Four more numbers describe the content;
 //	                                see below.
+//	segment FIRST NEXT 0 OLD NEW    Since 0.10.0: the smallest and the largest timestamp of the records in
+//	                                a sealed segment, local or offloaded. Earlier releases ignore it.
+//	                                "unlist", and a change of those offsets that is no swap, end it.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
 //	swap BASE END NEXT SIZE ...     A segment that is about to replace others, with the numbers of
 //	                                "segment". If no "swapped" follows, the next open compares the file

@@ -72,6 +72,7 @@ type Manifest struct {
 	Segments []Segment
 	Swap     []Segment // the new segments of a swap that may or may not have happened
 	Changes  []Change
+	Times    []Times // of sealed segments in both tiers, in order; some may have none
 
 	// Cuts has the truncations, numbered by their count. Those up to the count Inexact may have too low an offset.
 	Cuts    cuts.List
@@ -325,7 +326,7 @@ func (m *Manifest) Resume(end int64, crashed bool) Edit {
 // With returns the manifest after the edits. A roll and retention copy nothing.
 func (m Manifest) With(edits ...Edit) *Manifest {
 	if slices.ContainsFunc(edits, func(e Edit) bool {
-		return e.Op != opStart && e.Op != opDeleted && (e.Op != opSegment || e.Args[0] < m.End())
+		return e.Op != opStart && e.Op != opDeleted && !e.listsTimes() && (e.Op != opSegment || e.Args[0] < m.End())
 	}) {
 		m.Segments, m.Swap, m.Changes = slices.Clone(m.Segments), slices.Clone(m.Swap), slices.Clone(m.Changes)
 	}
@@ -340,6 +341,7 @@ func (m Manifest) With(edits ...Edit) *Manifest {
 
 // apply changes m in place. It returns false for an unknown edit.
 func (m *Manifest) apply(e Edit) bool {
+	m.applyToTimes(e)
 	a := e.Args
 	switch e.Op {
 	case opLog:
@@ -441,6 +443,9 @@ func (m *Manifest) edits() []Edit {
 	all = append(all, Delete(m.Deleted))
 	for _, s := range m.Segments {
 		all = append(all, List(s))
+	}
+	for _, t := range m.Times {
+		all = append(all, ListTimes(t))
 	}
 	for _, s := range m.Swap {
 		all = append(all, Swap(s))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/seglog/seglog"
 )
@@ -62,4 +63,24 @@ func try[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
+}
+
+func ExampleIterOptions_since() {
+	ctx, dir := context.Background(), try(os.MkdirTemp("", "events"))
+	defer os.RemoveAll(dir)
+	log := try(seglog.Open(dir, seglog.Options{}))
+	defer log.Close()
+
+	// try panics on an error.
+	at := func(hour int) time.Time { return time.Date(2026, 3, 1, hour, 0, 0, 0, time.UTC) }
+	for _, hour := range []int{1, 5, 2, 9, 3} { // some events are late
+		try(log.Append([]seglog.Record{{Timestamp: at(hour).UnixMilli(), Value: fmt.Append(nil, hour, ":00")}}, nil))
+	}
+	for r, err := range log.Records(ctx, seglog.FromStart, &seglog.IterOptions{Since: at(2), Until: at(5)}) {
+		r = try(r, err)
+		fmt.Printf("offset %d: %s\n", r.Offset, r.Value)
+	}
+	// Output:
+	// offset 2: 2:00
+	// offset 4: 3:00
 }
