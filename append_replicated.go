@@ -39,8 +39,9 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 }
 
 // AppendReplicated writes batches and preserves their offsets and leader epochs. It is meant for
-// followers and restores. The offsets must increase, and the first offset must be >= the log end. Only an empty batch
-// may begin below it and end above it, because an erasure joins batches; the log takes its remaining offsets.
+// followers and restores. The offsets must increase, and the first offset must be >= the log end. The first batch may
+// begin below it and end above it only if the log is empty, because the leader's start may lie inside a batch, or if
+// the batch is empty, because an erasure joins batches. The log then takes its remaining offsets.
 // Either all batches are written or none is. Read them with ReadLogEnd, because a replica needs the batches of open and
 // aborted transactions too.
 //
@@ -63,7 +64,7 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 	if err := errors.Join(opts.check(), opts.unconditional()); err != nil {
 		return AppendResult{}, err
 	}
-	w, err := l.parseReplicated(withoutOverlap(b, l.writes.End()))
+	w, err := l.parseReplicated(withoutOverlap(b, l.Offsets()))
 	if err != nil {
 		return AppendResult{}, err
 	}
@@ -82,10 +83,13 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 	return t.AppendResult, l.finishAppend(&t, opts)
 }
 
-// withoutOverlap makes the first of the batches begin at `end`, if it is an empty one that has offsets on both sides.
-func withoutOverlap(batches []byte, end int64) []byte {
+// withoutOverlap makes the first of the batches begin at the log end, if it has offsets on both sides, and either it
+// or the log is empty.
+func withoutOverlap(batches []byte, at Offsets) []byte {
+	end := at.End
 	first, err := record.Parse(batches)
-	if err != nil || first.Count() != 0 || first.BaseOffset() >= end || first.Check() != nil {
+	if err != nil || first.BaseOffset() >= end || first.LastOffset() < end || first.Magic() != record.MagicV2 ||
+		(first.Count() != 0 && at.Start < end) || first.Check() != nil {
 		return batches
 	}
 	rest, err := compaction.Slice(first, end, first.NextOffset())

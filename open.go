@@ -143,6 +143,7 @@ func (l *Log) open() (opened *Log, err error) {
 	if l.writes.Tail().Segment != nil {
 		l.start(l.makeTailDurable)
 	}
+	l.restoreWatermark()
 	l.followKeys()
 	if l.opts.Pack && l.owner == nil {
 		l.start(l.keepPacked)
@@ -275,7 +276,7 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 	}
 	err = l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = start, base, base, false
-		st.FirstDirty, st.KnownGaps, st.Expired = 0, 0, 0
+		st.FirstDirty, st.KnownGaps, st.Expired, st.HighWatermark = 0, 0, 0, 0
 		l.epochs.Record(st, base)
 	})
 	if err != nil {
@@ -356,7 +357,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 	return l.files.ChangeState(func(st *checkpoint.State) {
 		st.Producers = (st.Producers && l.files.HasOwnState()) || l.producers.any
 		l.epochs.Record(st, end)
-		st.Expired = min(st.Expired, end)
+		st.Expired, st.HighWatermark = min(st.Expired, end), min(st.HighWatermark, end)
 		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}
@@ -525,6 +526,7 @@ func (l *Log) markCleanLocked(active *segment.Segment) error {
 		st.RecoveryPoint, st.DurableEnd = end, end
 		st.Producers = st.Producers || l.producers.any
 		st.Clean = clean
+		l.recordWatermark(st)
 	})
 	if err != nil {
 		return err

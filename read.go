@@ -163,8 +163,7 @@ func (l *Log) coverGap(res *ReadResult, end int64, maxBytes int, opts *ReadOptio
 
 // SetHighWatermark sets the high watermark of a log with Options.Replicated, and wakes readers. It
 // clamps offset to the range from the log start to the log end, and returns the new high watermark.
-// Only a Dir stores high watermarks on disk. A standalone log opens with its high watermark at the
-// log start.
+// The value is stored at Close and every five seconds, so it may be lower after a crash.
 //
 // In a log that has had producers, the first call and each call that lowers the high watermark read the batches above
 // offset. If those include a transaction marker, the call also reads the segment of offset from its start.
@@ -188,6 +187,9 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 		l.publishStableLocked(offset)
 	}
 	l.advanced()
+	if err := l.lowerStoredWatermark(); err != nil {
+		return offset, fmt.Errorf("set high watermark: %w", err)
+	}
 	return offset, nil
 }
 

@@ -220,7 +220,7 @@ func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit)
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
-		st.Expired = min(st.Expired, offset)
+		st.Expired, st.HighWatermark = min(st.Expired, offset), min(st.HighWatermark, offset)
 		// A batch that cannot be split is removed whole, so only the segment's base is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
 	})
@@ -449,7 +449,7 @@ func (l *Log) restartLocked(offset int64) error {
 		err = l.recordTruncation(OffsetRange{}, 0, offset, func(st *checkpoint.State) {
 			st.LogStartOffset = max(st.LogStartOffset, offset)
 			st.RecoveryPoint, st.Producers = offset, false
-			st.FirstDirty, st.KnownGaps, st.Expired = 0, 0, 0
+			st.FirstDirty, st.KnownGaps, st.Expired, st.HighWatermark = 0, 0, 0, 0
 			st.DurableEnd = min(st.DurableEnd, offset)
 		})
 	}

@@ -14,7 +14,7 @@ import (
 
 func TestZeroOptionsDifferFromThePresetOnlyInDelays(t *testing.T) {
 	h := newHouse(t)
-	zero, preset := h.grouped(Options{Isolation: seglog.ReadCommitted}), AppOptions("g", h.store)
+	zero, preset := h.grouped(Options{}), AppOptions("g", h.store)
 	preset.TopicRefresh, preset.HeartbeatInterval = 0, 0
 	require.Equal(t, zero, preset)
 }

@@ -322,7 +322,7 @@ func TestLongRanges(t *testing.T) {
 }
 
 func TestRangesInKafkasLogs(t *testing.T) {
-	segments, err := filepath.Glob(testkit.Kafka("*", "*-0", "*.timeindex"))
+	segments, err := filepath.Glob(testkit.Kafka("*[1y]", "*-0", "*.timeindex")) // not those of the killed broker
 	require.NoError(t, err)
 	logs := 0
 	for i, segment := range segments {

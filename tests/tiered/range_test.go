@@ -23,7 +23,7 @@ func TestARangeDownloadsOnlyTheSegmentsThatMayMatch(t *testing.T) {
 			testkit.Roll(t, w.tiered)
 		}
 	}
-	require.EqualValues(t, 1000, w.offload().LocalStart)
+	require.EqualValues(t, 900, w.offload().LocalStart)
 	w.reopen()
 	before := len(w.client.Requests())
 	var got []int64

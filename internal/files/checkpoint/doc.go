@@ -70,6 +70,8 @@
 //	erased-from         since 0.10.0: that erasure concerns only readers that have passed this offset
 //	expired-offset      since 0.10.0: the offset after the highest tombstone that compaction has removed.
 //	                    It rises before the swap.
+//	high-watermark      since 0.10.0: that of a replicated log without a Dir. It falls before the log
+//	                    uses an offset again, and rises up to five seconds late.
 //	manifest            the number of a change that seglog.manifest has on disk; it is missing if the
 //	                    last writer kept no manifest
 //	durable-end-offset  an offset that the log has reached on disk

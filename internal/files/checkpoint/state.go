@@ -37,6 +37,7 @@ const (
 	keyErasures       = "erasures"
 	keyErasedAfter    = "erased-after"
 	keyErasedFrom     = "erased-from"
+	keyHighWatermark  = "high-watermark"
 	keyExpired        = "expired-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -71,6 +72,8 @@ type State struct {
 	// missing if the log ends below it. DurableEnd <= RecoveryPoint; the two can differ because the
 	// recovery point may be in a gap. 0 means unknown.
 	DurableEnd int64
+	// HighWatermark is an earlier high watermark of a replicated log without a Dir, or 0.
+	HighWatermark int64
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
 	// Expired is the offset after the highest tombstone that compaction has removed. A release before 0.10.0 drops it.
@@ -221,6 +224,7 @@ func knownStateKey(key string) bool {
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
 		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures, keyErasedAfter, keyErasedFrom, keyExpired,
+		keyHighWatermark,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -257,6 +261,7 @@ func stateOf(values map[string]int64) (State, error) {
 		Erasures:       values[keyErasures],
 		ErasedAfter:    values[keyErasedAfter],
 		ErasedFrom:     values[keyErasedFrom],
+		HighWatermark:  values[keyHighWatermark],
 		Expired:        values[keyExpired],
 		Sequence:       values[keySequence],
 		Marks: EpochMarks{
@@ -339,6 +344,7 @@ func AppendState(dst []byte, s State) []byte {
 	addUnlessZero(keyErasedAfter, s.ErasedAfter)
 	addUnlessZero(keyErasedFrom, s.ErasedFrom)
 	addUnlessZero(keyExpired, s.Expired)
+	addUnlessZero(keyHighWatermark, s.HighWatermark)
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
 		lines = append(lines,
@@ -366,8 +372,8 @@ func AppendState(dst []byte, s State) []byte {
 		s.SegmentFiles = false
 		return AppendState(dst, s)
 	}
-	if padding < 0 && (s.Erasures != 0 || s.Expired != 0) {
-		s.Erasures, s.Expired = 0, 0
+	if padding < 0 && (s.Erasures != 0 || s.Expired != 0 || s.HighWatermark != 0) {
+		s.Erasures, s.Expired, s.HighWatermark = 0, 0, 0
 		return AppendState(dst, s)
 	}
 	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {
