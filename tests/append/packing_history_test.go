@@ -145,7 +145,7 @@ func stored(l *seglog.Log, below int64) (all []string) {
 	var it record.Iterator
 	defer it.Close()
 	start := l.Offsets().Start
-	for b, err := range l.Batches(ctx, start, nil) {
+	for b, err := range l.Batches(ctx, start, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		must(0, err)
 		horizon, has := b.DeleteHorizon()
 		if !has {
@@ -185,7 +185,7 @@ func answersOf(l *seglog.Log) answers {
 	at := l.Offsets()
 	note(at.Start, at.End, must(l.LastStableOffset()))
 	for offset := at.Start; offset < at.End; offset++ {
-		r, err := l.Get(offset)
+		r, err := l.GetUncommitted(offset)
 		note(line(r), err, l.LeaderEpochAt(offset))
 		note(l.OffsetForTime(1000 + 3*offset))
 	}

@@ -174,7 +174,7 @@ func (h *history) requireSameWithoutSnapshots() {
 // insideBatch returns the last offset of the last batch that only packing can have made.
 func insideBatch(l *seglog.Log) (offset int64) {
 	packed := must(l.Pack(ctx, &seglog.PackOptions{Active: true})).NextOffset
-	for b, err := range l.Batches(ctx, seglog.FromStart, &seglog.IterOptions{To: packed}) {
+	for b, err := range l.Batches(ctx, seglog.FromStart, &seglog.IterOptions{To: packed, Isolation: seglog.ReadLogEnd}) {
 		if must(b, err).Count() > 3 {
 			offset = b.LastOffset()
 		}

@@ -33,7 +33,7 @@ func sendAs(l *seglog.Log, p seglog.Producer) {
 
 // each applies `fact` to every batch, and returns the results.
 func each[T any](l *seglog.Log, fact func(record.Batch) T) (facts []T) {
-	for b, err := range l.Batches(ctx, seglog.FromStart, nil) {
+	for b, err := range l.Batches(ctx, seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		facts = append(facts, fact(must(b, err)))
 	}
 	return facts

@@ -36,8 +36,6 @@ func resultOf(steps []trace.Step) lookupResult {
 	return r
 }
 
-
-
 // print returns the first error of out, also that of an earlier line.
 func (r lookupResult) print(out *app.Output) error {
 	if r.batch != nil {
