@@ -64,6 +64,18 @@ func requireLookupMatchesScan(t *testing.T, l *seglog.Log, key string) {
 			want = append(want, r.Offset)
 		}
 	}
+	// Beyond the last stable offset, only an open transaction that has written the key ends the result.
+	for r, err := range l.Records(t.Context(), testkit.Stable(t, l), &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
+		require.NoError(t, err)
+		if r.Key == nil || string(r.Key) != key {
+			continue
+		}
+		if _, err := l.Get(r.Offset); errors.Is(err, seglog.ErrTransactionOpen) {
+			break
+		} else if !errors.Is(err, seglog.ErrAborted) {
+			want = append(want, r.Offset)
+		}
+	}
 	require.Equal(t, want, byKey(t, l, key, nil))
 	if n := len(want); n > 2 {
 		require.Equal(t, want[1:n-1], byKey(t, l, key, &seglog.KeyOptions{From: want[1], To: want[n-1]}))
