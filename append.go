@@ -267,6 +267,7 @@ type write struct {
 	hasData   bool                  // not all batches are control batches; only for replicated batches
 	times     manifest.Times        // of the records; its offsets are set when the set is written
 	untimed   bool                  // the timestamps of some records were not decoded
+	hasGaps   bool                  // offsets are skipped between its batches; only for replicated batches
 	producers []producerstate.Batch // the batches that have a producer id
 	epochs    leaderepoch.Starts    // where leader epochs start; only for replicated batches
 }
@@ -326,6 +327,9 @@ func (l *Log) readyLocked(w *write) error {
 		}
 	}
 	if err := l.writePendingStateLocked(); err != nil {
+		return err
+	}
+	if err := l.files.End.BeforeAppend(w.hasGaps || w.first > l.writes.End()); err != nil {
 		return err
 	}
 	if err := l.wakeLocked(); err != nil {

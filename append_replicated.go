@@ -153,6 +153,8 @@ func (l *Log) parseReplicated(b []byte) (write, error) {
 		}
 		if pos == 0 {
 			w.first = batch.BaseOffset()
+		} else if batch.BaseOffset() > w.LastOffset+1 {
+			w.hasGaps = true
 		}
 		w.addBatch(batch, it)
 		pos += batch.Size()

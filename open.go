@@ -132,6 +132,7 @@ func (l *Log) open() (opened *Log, err error) {
 	}
 	l.notified.sealed.Store(l.set().Active.Base())
 	l.rewriter.Opened()
+	l.startNotingEnd()
 	if o.toRecover != nil {
 		l.savePointLocked()
 	}
@@ -359,7 +360,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 		l.epochs.Record(st, end)
 		st.Expired, st.HighWatermark = min(st.Expired, end), min(st.HighWatermark, end)
 		if len(l.writes.Rewrites()) == 0 {
-			st.RecoveryPoint, st.DurableEnd = point, point
+			st.RecoveryPoint, st.DurableEnd = point, max(point, min(st.DurableEnd, end))
 		}
 		if l.files.Foreign() {
 			st.KnownGaps = l.knownGaps(end)
@@ -458,6 +459,7 @@ func (l *Log) closeOnce(unlock func() error) error {
 func (l *Log) closeLocked() error {
 	l.life.stage.Store(stageEnded)
 	l.sync.journal.Close()
+	defer l.files.End.Stop()
 	if l.opts.ReadOnly || l.writes.Failure() != nil { // the next open recovers a failed log
 		return errors.Join(l.failureLocked(), l.retireAll())
 	}
@@ -531,7 +533,11 @@ func (l *Log) markCleanLocked(active *segment.Segment) error {
 	if err != nil {
 		return err
 	}
-	return l.files.SyncState()
+	if err := l.files.SyncState(); err != nil {
+		return err
+	}
+	l.files.DiscardDurableEnd()
+	return nil
 }
 
 // closedWell reports whether the log is closed, has its clean-close state, and has the producer

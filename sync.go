@@ -73,6 +73,7 @@ func (l *Log) commitLocally(offset int64) error {
 		if stream.Safe() >= end {
 			l.writes.SetJournaled(bytes)
 		}
+		l.files.End.Note()
 		l.advanced()
 		return nil
 	}
@@ -247,7 +248,7 @@ func (l *Log) syncTaken(work durability.Sync) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
 	}
-	l.writes.EndSync(work)
+	l.endSync(work)
 	l.advanced()
 	if work.Bytes-l.sync.pointBytes >= min(maxPointInterval, l.settings().SegmentBytes/4) {
 		l.sync.pointBytes = work.Bytes
@@ -272,8 +273,22 @@ func (l *Log) syncLocked() error {
 	if err := l.syncFiles(work); err != nil {
 		return l.failLocked(err)
 	}
-	l.writes.EndSync(work)
+	l.endSync(work)
 	return nil
+}
+
+// endSync records that the fsyncs of the work have succeeded.
+func (l *Log) endSync(work durability.Sync) {
+	l.writes.EndSync(work)
+	l.files.End.Note()
+}
+
+// startNotingEnd is called when the log has been opened or truncated. No append may run concurrently.
+func (l *Log) startNotingEnd() {
+	l.files.End.Start(l.files, l.writes.End(), func() (end, segment int64) {
+		end = l.safeOffset()
+		return end, l.set().Active.Base()
+	})
 }
 
 // syncDue reports whether the append that ends at lastOffset has reached FlushMessages

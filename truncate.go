@@ -140,7 +140,11 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 	l.tasks.turn.Lock()
 	l.sync.Lock()
 	l.append.Lock()
+	generation := l.generation()
 	unlock = func() {
+		if l.writes.Failure() == nil && l.generation() != generation {
+			l.startNotingEnd()
+		}
 		if l.writableLocked() == nil {
 			l.rewriter.Truncated(l.writes.End())
 		}

@@ -127,6 +127,8 @@ func (p *replay) fault(part Part) (bad, err error) {
 	case h.LastOffset < s.nextOffset || h.LastOffset < h.BaseOffset:
 		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, s.nextOffset)), nil
+	case p.recovery != nil && s.isMisplaced(h, s.nextOffset):
+		return s.errMisplaced(part, s.nextOffset), nil
 	case s.Fits(h.LastOffset):
 		first, err := p.walk.firstOffset(s.nextOffset)
 		if err != nil {
@@ -146,6 +148,22 @@ func (p *replay) fault(part Part) (bad, err error) {
 		return damage, err
 	}
 	return nil, s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, ErrOffsetOverflow)
+}
+
+// CheckGapsWith makes Plan and BoundTail ask the function `misplaced` about each batch that follows a gap. If it
+// returns true, the base offset of that batch is damaged. The batch has the offsets [first, next), and the previous
+// one ends at `want`. Call it before the segment is shared.
+func (s segmentHooks) CheckGapsWith(misplaced func(want, first, next int64) bool) {
+	s.misplaced = misplaced
+}
+
+func (s *Segment) isMisplaced(h record.Summary, want int64) bool {
+	return h.BaseOffset > want && s.misplaced != nil && s.misplaced(want, h.BaseOffset, h.LastOffset+1)
+}
+
+func (s *Segment) errMisplaced(part Part, want int64) error {
+	return s.corrupt(part.Position, part.Size, want, want+width(part.Summary)-1,
+		fmt.Errorf("base offset %d, but the log's writer has left no such gap after offset %d", part.Summary.BaseOffset, want-1))
 }
 
 // moved detects a corrupt base offset, which no checksum covers. `first` is the batch's first offset,

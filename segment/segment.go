@@ -127,6 +127,8 @@ type Segment struct {
 	distrusted  bool        // see DistrustAborted
 	keepAborted atomic.Bool // see KeepAborted
 
+	misplaced func(want, first, next int64) bool // see CheckGapsWith
+
 	// syncing is held during an fsync of the log file; see syncLog.
 	syncing struct {
 		sync.Mutex

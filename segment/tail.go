@@ -228,6 +228,8 @@ func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 	case h.LastOffset < t.nextOffset:
 		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, t.nextOffset)), nil
+	case t.out.Reason == nil && (part.Position == 0 || t.nextOffset > s.base) && s.isMisplaced(h, t.nextOffset):
+		return s.errMisplaced(part, t.nextOffset), nil
 	}
 	return s.moved(w, part, h.BaseOffset, t.nextOffset)
 }
@@ -282,17 +284,21 @@ func (s *Segment) newestBelow(from int64, newest *TimestampOffset) error {
 }
 
 // trustedPosition returns the position in the last index entry that points at a valid batch, or 0 if
-// there is no such entry.
+// there is no such entry. If the entry does not confirm the offsets of its batch, it goes back one more, so that the
+// walk compares that batch with the previous one.
 func (s *Segment) trustedPosition() int64 {
 	if s.open.index == nil {
 		return 0
 	}
-	for i := s.open.index.Len() - 1; i >= 0; i-- {
+	for i, second := s.open.index.Len()-1, false; i >= 0; i-- {
 		e := s.open.index.At(i)
 		var c Scanner
 		c.Reset(s, e.Position, s.size.Load())
 		if b, err := c.Checked(); err == nil && b.BaseOffset() <= e.Offset && b.BaseOffset() >= s.base {
-			return e.Position
+			if second || b.LastOffset() == e.Offset {
+				return e.Position
+			}
+			second = true
 		}
 	}
 	return 0

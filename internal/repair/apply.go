@@ -36,13 +36,13 @@ func (r *repairing) apply() error {
 		}
 	}
 	crashed := r.log.crashed()
-	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget()); err != nil {
+	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget(), r.log.RemoveVoidEnd()); err != nil {
 		return err
 	}
 	if err := errors.Join(r.smallFiles(), r.secure()); err != nil {
 		return err
 	}
-	if err := r.dropOrphans(); err != nil {
+	if err := errors.Join(r.log.AbsorbDurableEnd(), r.dropOrphans()); err != nil {
 		return err
 	}
 	for i, out := range r.segments {

@@ -408,6 +408,9 @@ func (r *repairing) end() int64 {
 	if broker := r.log.BrokerState().RecoveryPoint; broker < logfiles.UnknownOffset && !r.log.Untouched() && (r.endMissing || len(last.ranges) > 0) {
 		durable = broker // seglog's own state file may be older
 	}
+	if slices.ContainsFunc(last.ranges, func(d DamagedRange) bool { return d.Kind != "zero_tail" && d.Kind != "torn_tail" }) {
+		durable = max(durable, r.log.WrittenEnd())
+	}
 	if len(last.ranges) > 0 && state.RecoveryPoint < logfiles.UnknownOffset {
 		return max(last.next, state.RecoveryPoint, durable)
 	}

@@ -66,6 +66,10 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 		flaw = s.endsElsewhere(pos, last+1, s.v.Clean.EndOffset)
 		flaw.Length = int64(b.Size())
 		return &flaw, nil
+	case s.last && s.size == nil && pos == s.orderedTo && s.v.log != nil && s.v.log.Misplaced(s.next, first, last+1):
+		flaw.Kind, flaw.Offset = "end_offset", s.next
+		flaw.Detail = fmt.Sprintf("the batch begins at offset %d, but the log's writer has left no such gap after offset %d: its base offset is wrong", first, s.next-1)
+		return &flaw, nil
 	}
 	s.present = decoded{first: first}
 	if s.v.opts.Quick {
@@ -120,6 +124,7 @@ func (s *segmentCheck) order(b record.Batch, pos int64) error {
 	}
 	if first >= s.next {
 		s.ranges.end(first)
+		s.orderedTo = pos + int64(b.Size())
 		s.thinned = s.thinned || first > s.next || b.Count() >= 0 && int64(b.Count()) <= last-first
 		s.before, s.next, s.span = s.next, last+1, last+1-first
 		return s.enter(b, pos, begins)

@@ -61,6 +61,7 @@ type segmentCheck struct {
 	log        vfs.File
 	end        int64 // size of the log file when it was opened
 	before     int64 // value of `next` before the last batch
+	orderedTo  int64 // position after the last batch that was in order
 	span       int64 // number of offsets that the last batch covers
 	newest     int64 // largest timestamp so far
 	torn       bool  // the log ends in bytes that are not a batch

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -188,6 +189,8 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	mode := os.O_RDWR
 	if countOnly {
 		mode = os.O_RDONLY
+	} else if err := checkpoint.RemoveDurableEndIfAhead(fsys, r.Dir); err != nil {
+		return err
 	}
 	f, err := fsys.OpenFile(filepath.Join(r.Dir, layout.LogName(t.segment)), mode, 0)
 	if errors.Is(err, fs.ErrNotExist) {

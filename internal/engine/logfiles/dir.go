@@ -23,7 +23,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Dir is the directory of one log. Once the log is open, only its State and Points may change.
+// Dir is the directory of one log. Once the log is open, only its State, Points and End may change.
 type Dir struct {
 	FS       vfs.FS
 	Path     string
@@ -33,6 +33,7 @@ type Dir struct {
 	SegmentOptions func() segment.Options
 	Findings       Findings
 	Points         resume.Files // guarded by the log's append lock
+	End            EndWriter
 	// Ships says that a remote store may have a copy of the log. Thorough makes Check find every hole,
 	// also in a log that is only read and has no manifest, or that needs recovery. Set both before Survey.
 	Ships, Thorough bool
@@ -67,6 +68,9 @@ type Dir struct {
 	manifestChanged int64
 	// brokerCleaned says that a broker has compacted the log since seglog last wrote it.
 	brokerCleaned bool
+
+	found  foundEnd
+	broker *brokerEnd // caches brokersEnd
 
 	hadLockFile   bool // seglog has opened the directory for writing before
 	plainSegments int  // see WasPlain

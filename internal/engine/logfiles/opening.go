@@ -140,7 +140,7 @@ func (d *Dir) SyncCreation() error {
 }
 
 func (d *Dir) cleanUp(found Segments) error {
-	err := d.RemoveCleanMarker()
+	err := errors.Join(d.RemoveCleanMarker(), d.RemoveVoidEnd())
 	if err == nil && d.HasOwnState() {
 		err = d.ChangeState(func(st *checkpoint.State) { st.Clean = nil })
 	}

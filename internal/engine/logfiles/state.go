@@ -99,6 +99,11 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 		}
 	}
 	d.asRead = [...]int64{m.Number, st.LogStartOffset, st.KnownGaps, st.Truncations, int64(len(m.Swap))}
+	noted, err := d.readDurableEnd()
+	if err != nil {
+		return err
+	}
+	d.broker, checkpointed = nil, max(checkpointed, noted)
 	st.DurableEnd = max(st.DurableEnd, checkpointed)
 	if st.Clean != nil && st.Clean.EndOffset < checkpointed {
 		st.Clean = nil

@@ -73,6 +73,7 @@ func (l *Log) Plan(segments []*segment.Segment) (*Plan, error) {
 	if known && !l.Files.Foreign() {
 		p.Point = l.Files.Points.Find(segments[first:])
 	}
+	segments[len(segments)-1].Hooks().CheckGapsWith(l.Files.Misplaced)
 	l.ForgetEpochs()
 	for i := first; ; i++ {
 		found, err := l.planSegment(p, segments[i])
@@ -127,11 +128,8 @@ func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (
 			return false, l.Overlap(s.Base(), end-1, next)
 		case end == next: // no offsets are missing, so any truncated bytes were never part of the log
 			return false, nil
-		case l.Files.Foreign() || next <= l.Files.GapsBelow:
-			if r.Cut == 0 {
-				return false, nil
-			}
-			return true, l.refuseCut(s, r, later)
+		case r.Cut == 0 && (l.Files.Foreign() || next <= l.Files.GapsBelow):
+			return false, nil
 		}
 	}
 	if err := l.reaches(s, r); err != nil || r.Cut == 0 && len(later) == 0 {
@@ -179,17 +177,31 @@ func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, later []*segment
 	return fmt.Errorf("recovery would truncate valid batches after the damage: %w", r.Reason)
 }
 
-// reaches returns an error if ending the log with s would put the log end below DurableEnd. That
-// means a segment is missing or a file was shortened. A crash cannot cause it, because a truncation
-// lowers DurableEnd before it removes data. Continuing would assign offsets twice. There are two
-// exceptions: missing offsets below the log start offset are not a loss, and a single partial batch
-// at the end has already been reported as a truncation.
+// reaches returns an error if ending the log with s would give up records that were synced. A crash cannot cause
+// that, because a truncation lowers the durable end before it removes data. Continuing would assign offsets twice.
+// Offsets below the log start offset are not a loss.
 func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
-	want := l.Files.State.DurableEnd
-	if end := max(s.NextOffset(), r.Reach); end < want && l.Files.State.LogStartOffset < want {
-		return l.MissingEnd(s.Name(), s.NextOffset(), want)
+	st, damaged := &l.Files.State, r.Cut > 0 && !r.Zeros
+	end, want := max(s.NextOffset(), st.LogStartOffset), st.DurableEnd
+	if damaged && end >= want && end < l.Files.WrittenEnd() {
+		if whole, err := l.tail(s, r, s.NextOffset()).WasWritten(); err != nil {
+			return err
+		} else if whole {
+			want = l.Files.WrittenEnd()
+		}
 	}
-	return nil
+	switch {
+	case end >= want:
+		return nil
+	case damaged:
+		return fmt.Errorf("%w: %w", r.Reason, l.MissingEnd(s.Name(), s.NextOffset(), want))
+	}
+	return l.MissingEnd(s.Name(), s.NextOffset(), want)
+}
+
+// tail describes what recovery would cut from s, whose valid batches end at the offset `end`.
+func (l *Log) tail(s *segment.Segment, r segment.Recovery, end int64) rewound.Tail {
+	return rewound.Tail{FS: l.Files.FS, Path: s.LogPath(), Position: r.Bytes, Size: r.Bytes + r.Cut, End: end, Zeros: r.Zeros}
 }
 
 // End returns the offset at which the plan ends the log. Call Prepare first.
@@ -202,9 +214,5 @@ func (l *Log) LosesRecords(p *Plan, segments []*segment.Segment) (bool, error) {
 	if last.Stranded || i+1 < len(segments) { // more than a tail is cut
 		return true, nil
 	}
-	tail := rewound.Tail{
-		FS: l.Files.FS, Path: segments[i].LogPath(), Position: last.Bytes, Size: last.Bytes + last.Cut,
-		End: p.End(), Zeros: last.Zeros,
-	}
-	return tail.LosesRecords(l.Files.Synced())
+	return l.tail(segments[i], last.Recovery, p.End()).LosesRecords(l.Files.Synced())
 }

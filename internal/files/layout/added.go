@@ -24,6 +24,7 @@ var AddedFiles = []Added{
 	{"seglog.resume.*.deleted", InLog, "log", false, true, "[Resume points](../../../internal/files/resume/doc.go), which shorten recovery."},
 	{"seglog.producers", InLog, "log", true, true, "Each producer's [last batches](../../../internal/files/producerstate/doc.go), to recognize retries."},
 	{"seglog.spare.*.tmp", InLog, "log", false, true, "The files of the next segment."},
+	{DurableEndName, InLog, "log", false, true, "The [durable end](durable-end.md) of a log that is open, or has crashed."},
 	{TailName, InLog, "log", false, false, "The record of an [interrupted truncation](../../../internal/engine/journal/doc.go)."},
 	{"*.keyindex", InLog, "log", false, true, "The [key index](../../../internal/engine/keyindex/doc.go)."},
 	{".lock", InLog, "log", false, true, "A `Log` that is opened alone [locks it](../../../internal/vfs/doc.go)."},

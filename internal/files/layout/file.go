@@ -138,6 +138,7 @@ const (
 	Untouched // an empty file that a broker removes when it loads the log
 	Spare     // a file of a segment without a base offset yet
 	Manifest
+	DurableEnd // how far a log that is open has been synced
 )
 
 var kindNames = map[Kind]string{
@@ -162,6 +163,7 @@ var kindNames = map[Kind]string{
 	Untouched:             "mark that no broker was here",
 	Spare:                 "spare segment",
 	Manifest:              "manifest",
+	DurableEnd:            "durable end",
 }
 
 // String returns the kind in words, for messages.
@@ -271,6 +273,9 @@ type File struct {
 //
 // ParseFile looks only at the name. The caller must check that the file is a regular file.
 func ParseFile(name string) (f File, ok bool) {
+	if name == DurableEndName {
+		return File{Kind: DurableEnd, Name: name}, true
+	}
 	if f, ok = parseSegmentFile(name); ok {
 		return f, true
 	}
@@ -456,3 +461,6 @@ const (
 	TailName     = "09223372036854775807.snapshot" + DeletedSuffix
 	TailTempName = "09223372036854775807.snapshot" + TempSuffix
 )
+
+// DurableEndName has such a name too, because Kafka and earlier releases may shorten the log without updating the file.
+const DurableEndName = "09223372036854775806.snapshot" + DeletedSuffix

@@ -92,7 +92,7 @@ func (l *Log) removeDerived(outdated func(layout.File) bool) error {
 	}
 	fsys := l.Files.FS
 	entries, err := fsys.ReadDir(l.Files.Path)
-	err = errors.Join(err, l.Files.RemoveCleanMarker(), l.Files.Points.Forget())
+	err = errors.Join(err, l.Files.RemoveCleanMarker(), l.Files.Points.Forget(), l.Files.AbsorbDurableEnd())
 	for _, e := range entries {
 		if f, _ := layout.ParseFile(e.Name()); err == nil && (keyindex.IsFile(e.Name()) || f.State == layout.Live && outdated(f)) {
 			if err = fsys.Remove(l.path(e.Name())); errors.Is(err, fs.ErrNotExist) {
