@@ -127,14 +127,19 @@ func (p *replay) fault(part Part) (bad, err error) {
 	case h.LastOffset < s.nextOffset || h.LastOffset < h.BaseOffset:
 		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, s.nextOffset)), nil
-	case p.recovery != nil && s.isMisplaced(h, s.nextOffset):
-		return s.errMisplaced(part, s.nextOffset), nil
 	case s.Fits(h.LastOffset):
 		first, err := p.walk.firstOffset(s.nextOffset)
 		if err != nil {
 			return nil, err
 		}
-		return s.moved(&p.walk, part, first, s.nextOffset)
+		if bad, err := s.moved(&p.walk, part, first, s.nextOffset); bad != nil || err != nil || p.recovery == nil {
+			return bad, err
+		}
+		return s.checkGap(part, s.nextOffset), nil
+	case p.recovery != nil:
+		if bad := s.checkGap(part, s.nextOffset); bad != nil {
+			return bad, nil
+		}
 	}
 	// The batch's last offset is too far above the segment's base offset for a 32-bit index entry. The
 	// batch's base offset may be corrupt, because the CRC does not cover it. The batch counts as damage
@@ -157,13 +162,14 @@ func (s segmentHooks) CheckGapsWith(misplaced func(want, first, next int64) bool
 	s.misplaced = misplaced
 }
 
-func (s *Segment) isMisplaced(h record.Summary, want int64) bool {
-	return h.BaseOffset > want && s.misplaced != nil && s.misplaced(want, h.BaseOffset, h.LastOffset+1)
-}
-
-func (s *Segment) errMisplaced(part Part, want int64) error {
-	return s.corrupt(part.Position, part.Size, want, want+width(part.Summary)-1,
-		fmt.Errorf("base offset %d, but the log's writer has left no such gap after offset %d", part.Summary.BaseOffset, want-1))
+// checkGap returns the damage that the function of CheckGapsWith finds in a whole batch, or nil.
+func (s *Segment) checkGap(part Part, want int64) error {
+	h := part.Summary
+	if h.BaseOffset <= want || s.misplaced == nil || !s.misplaced(want, h.BaseOffset, h.LastOffset+1) {
+		return nil
+	}
+	return s.corrupt(part.Position, part.Size, want, want+width(h)-1,
+		fmt.Errorf("base offset %d, but the log's writer has left no such gap before it", h.BaseOffset))
 }
 
 // moved detects a corrupt base offset, which no checksum covers. `first` is the batch's first offset,

@@ -228,10 +228,12 @@ func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 	case h.LastOffset < t.nextOffset:
 		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, t.nextOffset)), nil
-	case t.out.Reason == nil && (part.Position == 0 || t.nextOffset > s.base) && s.isMisplaced(h, t.nextOffset):
-		return s.errMisplaced(part, t.nextOffset), nil
 	}
-	return s.moved(w, part, h.BaseOffset, t.nextOffset)
+	bad, err = s.moved(w, part, h.BaseOffset, t.nextOffset)
+	if followsBatch := t.out.Reason == nil && (part.Position == 0 || t.nextOffset > s.base); followsBatch && bad == nil && err == nil {
+		bad = s.checkGap(part, t.nextOffset)
+	}
+	return bad, err
 }
 
 // stop updates t after the walk has found bytes that are not a valid batch.

@@ -55,6 +55,10 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	case last < first:
 		flaw.Kind, flaw.Detail = "bad_header", fmt.Sprintf("the last offset %d is below the first", last)
 		return &flaw, nil
+	case s.last && s.size == nil && pos == s.orderedTo && s.v.log != nil && s.v.log.Misplaced(s.next, first, last+1):
+		flaw.Kind, flaw.Offset = "end_offset", s.next
+		flaw.Detail = fmt.Sprintf("the batch begins at offset %d, but the log's writer has left no such gap before it: its base offset is wrong", first)
+		return &flaw, nil
 	case first < s.base || last-s.base > math.MaxInt32:
 		flaw.Kind = "offset_range"
 		flaw.Detail = fmt.Sprintf("offsets %d to %d do not fit a segment that begins at %d", first, last, s.base)
@@ -65,10 +69,6 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	case s.isMisplacedLast(b, pos):
 		flaw = s.endsElsewhere(pos, last+1, s.v.Clean.EndOffset)
 		flaw.Length = int64(b.Size())
-		return &flaw, nil
-	case s.last && s.size == nil && pos == s.orderedTo && s.v.log != nil && s.v.log.Misplaced(s.next, first, last+1):
-		flaw.Kind, flaw.Offset = "end_offset", s.next
-		flaw.Detail = fmt.Sprintf("the batch begins at offset %d, but the log's writer has left no such gap after offset %d: its base offset is wrong", first, s.next-1)
 		return &flaw, nil
 	}
 	s.present = decoded{first: first}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/specimen"
 	"github.com/seglog/seglog/record"
@@ -73,13 +74,14 @@ func TestAnIndexEntryInsideABatchAfterACrashIsAWarningAlsoAfterAGap(t *testing.T
 	require.True(t, slices.ContainsFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "index_position" }))
 }
 
-// No checksum covers a base offset, so only the index shows that the last batch has a wrong one.
+// No checksum covers a base offset, so without the durable end only the index shows that the last batch has a wrong one.
 func TestAnIndexEntryBelowItsBatchStaysDamageAfterACrash(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{IndexIntervalBytes: 1, SegmentIndexBytes: 4096})
 	testkit.Plain(t, l, 1)
 	testkit.Plain(t, l, 1)
 	crashed := t.TempDir()
 	require.NoError(t, os.CopyFS(crashed, os.DirFS(l.Dir())))
+	require.NoError(t, os.Remove(filepath.Join(crashed, layout.DurableEndName)))
 	path := filepath.Join(crashed, specimen.FirstLog)
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)

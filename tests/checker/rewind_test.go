@@ -2,6 +2,7 @@ package checker
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -9,11 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
 )
 
 // This file has the faults of an application that has neither a server nor a store.
@@ -131,9 +134,23 @@ func (m *machine) losses() []step {
 				m.checkPosition(partition{ledger, 0}, log)
 			})
 		}},
+		accident("damage below the durable end, repair", func(segment string) {
+			data, err := vfs.ReadFile(m.disk, segment, 1<<30)
+			m.must(err)
+			_, err = journal.Replay(m.disk, dataDir, false) // a later replay would mend the damage
+			m.must(err)
+			m.must(vfs.WriteFileAtomic(m.disk, segment, data[:m.random.IntN(record.HeaderSize)]))
+			if log, err := seglog.Open(ledgerPath, seglog.Options{FS: m.disk.Kill()}); !errors.Is(err, seglog.ErrCorrupt) {
+				m.found.add(wrongBehavior, "a log that has lost synced records opens: %v", err)
+				m.must(err)
+				m.must(log.Close())
+			}
+			repair()
+		}),
 		{"flipped byte", func() {
 			m.loseTail(func(_ *seglog.Log, at int64) {
 				m.whileKilled(func() {
+					m.must(checkpoint.RemoveDurableEnd(m.disk, ledgerPath)) // as a power loss may
 					flip(ledgerPath + "/" + layout.LogName(at))
 					// The recovery point advances in the background. Recovery does not truncate damage below it.
 					state, err := (&checkpoint.StateFiles{FS: m.disk, Dir: ledgerPath}).Read()

@@ -32,7 +32,7 @@ func keyed(records []seglog.Record) []seglog.Record {
 
 func deletedFiles(t testkit.TB, dir string) (n int) {
 	t.Helper()
-	matches, err := filepath.Glob(filepath.Join(dir, "*", "0*.deleted"))
+	matches, err := filepath.Glob(filepath.Join(dir, "*", "00*.deleted"))
 	require.NoError(t, err)
 	return len(matches)
 }

@@ -372,7 +372,7 @@ func TestADirIsNotMarkedCleanIfABrokerWouldForgetProducers(t *testing.T) {
 	t.Run("a full disk", func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		require.False(t, closed(t, disk, func(*seglog.Log) {
-			disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "*.snapshot*", Nth: 1}, syscall.ENOSPC)
+			disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "00*.snapshot*", Nth: 1}, syscall.ENOSPC)
 		}))
 		o := testkit.Manual
 		o.FS = disk.FS()
@@ -391,7 +391,7 @@ func TestADirIsNotMarkedCleanIfABrokerWouldForgetProducers(t *testing.T) {
 				return err == nil
 			})
 			testkit.Plain(t, l, 1)
-			disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "*.snapshot*", Nth: 1}, syscall.ENOSPC)
+			disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "00*.snapshot*", Nth: 1}, syscall.ENOSPC)
 		}))
 	})
 	t.Run("all records deleted", func(t *testing.T) {

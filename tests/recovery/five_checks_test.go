@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -61,26 +62,35 @@ func afterCloseAndKill(t *testing.T, check func(t *testing.T, dir string)) {
 	})
 }
 
-func TestCheckA_ATruncatedLastBatchIsDropped(t *testing.T) {
+// repairRefused requires that the log does not open, and repairs it.
+func repairRefused(t *testing.T, dir string) *seglog.Log {
+	t.Helper()
+	_, err := seglog.Open(dir, fiveChecks)
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+	_, err = seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
+	require.NoError(t, err)
+	return testkit.OpenLog(t, dir, fiveChecks)
+}
+
+func TestCheckA_ATruncatedLastBatchIsReported(t *testing.T) {
 	afterCloseAndKill(t, func(t *testing.T, dir string) {
 		path := testkit.SegmentFile(dir, 0, ".log")
 		require.NoError(t, os.Truncate(path, testkit.FileSize(t, path)-5))
-		l := testkit.OpenLog(t, dir, fiveChecks)
+		// A coarse clock could date the cut before the last sync, as in a copy of a running log.
+		require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(time.Second)))
+		l := repairRefused(t, dir)
 		requireRecords(t, l, testkit.Span(0, 8)...)
-		require.Len(t, testkit.Stats(t, l).Recovery.Cut, 1)
-		at, err := l.Append([]seglog.Record{nthRecord(9)}, nil)
+		at, err := l.Append([]seglog.Record{nthRecord(10)}, nil)
 		require.NoError(t, err)
-		require.Equal(t, int64(9), at.BaseOffset)
+		require.Equal(t, int64(10), at.BaseOffset)
 		l = testkit.Reopen(t, l, fiveChecks)
-		requireRecords(t, l, testkit.Span(0, 9)...)
+		requireRecords(t, l, append(testkit.Span(0, 8), 10)...)
 		testkit.CloseLog(t, l)
 		testkit.RequireSound(t, dir)
 	})
 }
 
-// After a close or a roll the log knows which data was durable, so it reports the corruption and loses one
-// record. For the active segment of a killed process it does not know, so it truncates at the corruption and
-// saves the rest in a .cut file.
+// The corruption costs one record. After a close, reads report it. After a kill, recovery finds it.
 func TestCheckB_AFlippedByteInTheMiddleIsDetected(t *testing.T) {
 	effort.Slow(t)
 	afterCloseAndKill(t, func(t *testing.T, dir string) {
@@ -89,19 +99,19 @@ func TestCheckB_AFlippedByteInTheMiddleIsDetected(t *testing.T) {
 			b[bad.Position+int64(bad.Size())-4] ^= 1
 			return b
 		})
-		l := testkit.OpenLog(t, dir, fiveChecks)
-		if st := testkit.Stats(t, l); !st.Recovery.Clean {
-			requireRecords(t, l, testkit.Span(0, 4)...)
-			require.Len(t, st.Recovery.Cut, 1)
-			require.Len(t, st.Recovery.SetAside, 1)
-			require.Regexp(t, fmt.Sprintf(`^00000000000000000000\.log\.%d\.[0-9a-f]{16}\.cut$`, bad.Position), st.Recovery.SetAside[0])
+		l, err := seglog.Open(dir, fiveChecks)
+		if filepath.Base(t.Name()) == "killed" {
+			require.ErrorContains(t, err, fmt.Sprint("position ", bad.Position))
+			requireRecords(t, repairRefused(t, dir), testkit.Spans(testkit.Span(0, 4), testkit.Span(6, 9))...)
 			return
 		}
+		require.NoError(t, err)
+		defer l.Close()
 		found, damage := testkit.OffsetsFrom(t, l, 0)
 		require.Equal(t, testkit.Spans(testkit.Span(0, 4), testkit.Span(6, 9)), found)
 		require.Len(t, damage, 1)
 		require.Equal(t, bad.Position, damage[0].Position)
-		_, err := l.Get(5)
+		_, err = l.Get(5)
 		require.ErrorIs(t, err, seglog.ErrCorrupt)
 		for _, o := range found {
 			r, err := l.Get(o)

@@ -74,16 +74,16 @@ func TestATornTailIsCutBeforeTheFirstAppend(t *testing.T) {
 }
 
 // The clean-close state is not trusted if the file size has changed.
-func TestATornTailIsCutEvenAfterACleanClose(t *testing.T) {
+func TestACutTailIsRefusedAfterACleanClose(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.AppendEach(t, l, testkit.Many(3, 100)...)
 	testkit.CloseLog(t, l)
 	path := testkit.SegmentFile(l.Dir(), 0, ".log")
 	require.NoError(t, os.Truncate(path, testkit.FileSize(t, path)-1))
-	l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
-	require.Equal(t, int64(2), l.Offsets().End)
-	require.Len(t, testkit.Stats(t, l).Recovery.Cut, 1)
-	require.Equal(t, testkit.Span(0, 1), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
+	_, err := seglog.Open(l.Dir(), testkit.Quick)
+	var missing *seglog.MissingEndError
+	require.ErrorAs(t, err, &missing)
+	require.Equal(t, seglog.MissingEndError{File: "00000000000000000000.log", End: 2, Want: 3}, *missing)
 }
 
 // A size field that is too large makes a durable batch look like a torn write. The checksum does not cover

@@ -32,6 +32,10 @@ var accidents = map[string]loss{
 		})
 		w.repair()
 	},
+	"emptied segment, repair": func(w *world, at int64) {
+		w.edit(at, func([]byte) []byte { return nil })
+		w.repair()
+	},
 	"lost segment, repair": func(w *world, at int64) {
 		w.must(w.disk.Remove(debitPath + "/" + layout.LogName(at)))
 		w.repair()
@@ -183,6 +187,7 @@ func TestTransactionKeepsItsOutcomeIfItsMarkersSegmentIsEmptied(t *testing.T) {
 			testkit.Roll(w, w.log(debit))
 			w.end(s, result)
 			w.kill()
+			w.loseDurableEnd()
 			w.edit(1, func([]byte) []byte { return nil })
 			w.start()
 			w.transact("aborted", seglog.Commit+seglog.Abort-result)

@@ -250,6 +250,7 @@ func TestARebuiltMarkerDoesNotHideALostEnd(t *testing.T) {
 			w.commit("client", 3)
 			synctest.Wait()
 			w.kill()
+			w.loseDurableEnd()
 			w.edit(1, func([]byte) []byte { return nil })
 			if byCopy {
 				r, err := seglog.Recover(w.Context(), debitPath, "new/debit-0", seglog.RecoverOptions{FS: w.disk})

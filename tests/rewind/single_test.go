@@ -252,6 +252,7 @@ func TestRecoveryDistinguishesATornWriteFromCorruption(t *testing.T) {
 		onASingleLog(t, name, func(s *single) {
 			s.must(s.put(string(bytes.Repeat([]byte("x"), 9000)), nil))
 			s.kill()
+			s.loseDurableEnd()
 			s.edit(0, c.change)
 			s.open()
 			require.Zero(s, s.l.Offsets().End)

@@ -54,19 +54,21 @@ func unanimous(loses bool) map[string]bool {
 
 func TestRecoveryVerifyAndRepairAgreeAtEveryCut(t *testing.T) {
 	const sector = 512
-	for _, stop := range []string{"close", "kill", "close by a broker"} {
+	for _, stop := range []string{"close", "kill", "kill before the sync", "close by a broker"} {
 		t.Run(stop, func(t *testing.T) {
 			w := &world{T: t, disk: crashfs.New(crashfs.Options{})}
 			l := testkit.OpenLog(t, debitPath, w.logOptions())
 			testkit.AppendEach(t, l, seglog.Record{Value: bytes.Repeat([]byte("x"), 360)})
 			start := int(testkit.Stats(t, l).Size)
 			last := seglog.Record{Value: []byte("the last batch"), Headers: []seglog.Header{{Key: "k", Value: []byte("v")}}}
-			_, err := l.Append([]seglog.Record{last, last}, nil)
+			_, err := l.AppendAsync([]seglog.Record{last, last}, nil)
 			w.must(err)
 			end := int(testkit.Stats(t, l).Size)
 			require.True(t, start < sector && sector < end)
-			synced := stop != "kill"
-			if synced {
+			synced := stop != "kill before the sync"
+			if stop == "kill" {
+				w.must(l.Sync())
+			} else if synced {
 				w.must(l.Close())
 			}
 			if stop == "close by a broker" {
@@ -104,6 +106,7 @@ func TestNoHalfTransactionCommitsAfterACutTail(t *testing.T) {
 				w.stop()
 				w.edit(0, func(b []byte) []byte { return b[:len(b)-20] })
 				tool(w)
+				w.repairIfRefused()
 				w.start()
 				w.log(debit)
 				_, err := w.node.Transactions().Hooks().End(w.Context(), s, seglog.Commit)
@@ -125,6 +128,7 @@ func TestACutMarkerKeepsItsOutcome(t *testing.T) {
 					w.stop()
 					w.edit(0, func(b []byte) []byte { return b[:len(b)-5] })
 					tool(w)
+					w.repairIfRefused()
 					w.start()
 					w.transact("aborted", seglog.Abort)
 					w.transact("next", seglog.Commit)
@@ -132,6 +136,18 @@ func TestACutMarkerKeepsItsOutcome(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// repairIfRefused accepts a loss of synced records that no tool has accepted yet.
+func (w *world) repairIfRefused() {
+	opts := w.logOptions()
+	opts.FS = w.disk.Kill()
+	if l, err := seglog.Open(debitPath, opts); err == nil {
+		w.must(l.Close())
+	} else {
+		require.ErrorIs(w, err, seglog.ErrCorrupt)
+		w.repair()
 	}
 }
 

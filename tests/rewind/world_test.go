@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
 	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
@@ -282,8 +283,12 @@ func (w *world) edit(base int64, change func([]byte) []byte) {
 	w.must(vfs.WriteFileAtomic(w.disk, path, change(bytes.Clone(data))))
 }
 
-// flip damages the first batch of a segment.
+// loseDurableEnd removes the note of what was synced, as a power loss may. An open then cuts damage at the end.
+func (w *world) loseDurableEnd() { w.must(checkpoint.RemoveDurableEnd(w.disk, debitPath)) }
+
+// flip damages the first batch of a segment, which is not known to be synced.
 func (w *world) flip(base int64) {
+	w.loseDurableEnd()
 	w.edit(base, func(data []byte) []byte {
 		data[65] ^= 0x10
 		return data

@@ -184,7 +184,7 @@ func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 	st, damaged := &l.Files.State, r.Cut > 0 && !r.Zeros
 	end, want := max(s.NextOffset(), st.LogStartOffset), st.DurableEnd
 	if damaged && end >= want && end < l.Files.WrittenEnd() {
-		if whole, err := l.tail(s, r, s.NextOffset()).WasWritten(); err != nil {
+		if whole, err := l.tail(s, r, s.NextOffset()).WasWritten(!l.Files.Foreign()); err != nil {
 			return err
 		} else if whole {
 			want = l.Files.WrittenEnd()

@@ -52,20 +52,7 @@ func (t Tail) LosesRecords(synced Synced) (bool, error) {
 		return false, nil
 	case end < synced.RecoveryPoint:
 		return true, nil
-	}
-	// After a clean close, the tail counts only if it begins like the next batch.
-	return t.hasWritten(func(base int64) bool { return !synced.Closed || t.End != synced.End || base == t.End })
-}
-
-// WasWritten reports whether the tail begins with a batch whose write had finished. It is false for all that a copy of
-// a running log leaves, which may have read the first bytes of a batch before they were written.
-func (t Tail) WasWritten() (bool, error) {
-	return t.hasWritten(func(base int64) bool { return base != 0 || t.End == 0 })
-}
-
-// hasWritten is wasWritten for a tail whose base offset `counts`, and false for any other.
-func (t Tail) hasWritten(counts func(base int64) bool) (bool, error) {
-	if t.Size-t.Position < record.HeaderSize {
+	case t.Size-t.Position < record.HeaderSize:
 		return false, nil
 	}
 	f, err := t.FS.OpenFile(t.Path, os.O_RDONLY, 0)
@@ -73,11 +60,22 @@ func (t Tail) hasWritten(counts func(base int64) bool) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	var base [lengthAt]byte
-	if _, err := vfs.ReadFull(f, base[:], t.Position); err != nil || !counts(int64(binary.BigEndian.Uint64(base[:]))) {
-		return false, err
+	if synced.Closed && t.End == synced.End { // the tail counts only if it begins like the next batch
+		var base [lengthAt]byte
+		if _, err := vfs.ReadFull(f, base[:], t.Position); err != nil || int64(binary.BigEndian.Uint64(base[:])) != t.End {
+			return false, err
+		}
 	}
 	return wasWritten(f, t.Position, t.Size)
+}
+
+// WasWritten reports whether the tail begins with a batch whose write had finished. If the file was `copied` from a
+// running log, one sector may have been read before the batch was written, and the next one afterwards.
+func (t Tail) WasWritten(copied bool) (bool, error) {
+	if copied && t.Position%sector > sector-lengthEnd {
+		return false, nil
+	}
+	return t.LosesRecords(Synced{})
 }
 
 // wasWritten reports whether the write of the bad batch at pos had finished. An interrupted write leaves a batch

@@ -62,6 +62,7 @@ func TestParseFileKnowsEveryFileOfALogDirectory(t *testing.T) {
 		{".kafka_cleanshutdown", File{Kind: CleanShutdown}},
 		{"seglog.state", File{Kind: SeglogState}},
 		{"seglog.untouched.deleted", File{Kind: Untouched}},
+		{"09223372036854775806.snapshot.deleted", File{Kind: DurableEnd}},
 		{"seglog.state.tmp", File{Kind: SeglogState, State: Temp}},
 		{"seglog.state.copy", File{Kind: SeglogState}},
 		{"seglog.state.copy.tmp", File{Kind: SeglogState, State: Temp}},
@@ -169,7 +170,7 @@ func TestKindsAndStatesSpeak(t *testing.T) {
 		seen[kind.String()] = true
 		require.Equal(t, kind <= Snapshot, kind.Segment(), "%q", kind)
 	}
-	require.Equal(t, "unknown", (Manifest + 1).String())
+	require.Equal(t, "unknown", (DurableEnd + 1).String())
 	for state := Live; state <= Stray; state++ {
 		require.NotEqual(t, "unknown", state.String())
 	}
