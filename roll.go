@@ -457,7 +457,7 @@ func (l *Log) listSealed(base int64) error {
 
 // startMovingPoint schedules a task that advances the recovery point to the durable part of the
 // active segment. Waiting for a roll is not enough: a 1 GiB segment fills slowly, and recovery
-// treats corruption above the point as a torn write.
+// reads and rewrites what lies above the point.
 func (l *Log) startMovingPoint() {
 	l.schedule(taskRecoveryPoint, func() {
 		l.tasks.turn.Lock()

@@ -25,7 +25,7 @@ func TestSeglogPassesTheFiveChecks(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]string{
-		"A": "says 9, 9 right; after one append: says 10, 10 right",
+		"A": "; after its repair: says 10, 9 right",
 		"B": "says 10, 9 right, unreadable: [5] (get offset 5: 00000000000000000000.log: position ",
 		"C": "says 10, 10 right; after one append: says 11, 11 right",
 		"D": "; again: acknowledged; opened again: says 12, 12 right of 12 acknowledged",

@@ -19,6 +19,10 @@ var seglogPeer = peer{
 		}
 		return seglogLog{l}, nil
 	},
+	repair: func(dir string) error {
+		_, err := seglog.Repair(context.Background(), dir, seglog.RepairOptions{Apply: true})
+		return err
+	},
 }
 
 type seglogLog struct{ *seglog.Log }

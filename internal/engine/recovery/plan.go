@@ -194,10 +194,23 @@ func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 	case end >= want:
 		return nil
 	case damaged:
-		return fmt.Errorf("%w: %w", r.Reason, l.MissingEnd(s.Name(), s.NextOffset(), want))
+		return &syncedDamage{r.Reason, l.MissingEnd(s.Name(), s.NextOffset(), want), want}
 	}
 	return l.MissingEnd(s.Name(), s.NextOffset(), want)
 }
+
+// syncedDamage is damage below the durable end. It also matches the error for a missing end, because the same
+// remedies apply.
+type syncedDamage struct {
+	damage, missing error
+	end             int64
+}
+
+func (e *syncedDamage) Error() string {
+	return fmt.Sprintf("%v: the log was on disk up to offset %d, so this is no interrupted write", e.damage, e.end)
+}
+
+func (e *syncedDamage) Unwrap() []error { return []error{e.damage, e.missing} }
 
 // tail describes what recovery would cut from s, whose valid batches end at the offset `end`.
 func (l *Log) tail(s *segment.Segment, r segment.Recovery, end int64) rewound.Tail {

@@ -1,7 +1,7 @@
 // Package checkpoint reads and writes the small text files that Kafka keeps next to its logs
 // (offset checkpoints, partition.metadata, meta.properties and the clean shutdown marker), and
-// three of seglog's own. docs/reference/format/checkpoints.md describes Kafka's files, and the
-// sections below describe seglog's.
+// four of seglog's own. docs/reference/format/checkpoints.md describes Kafka's files, durable-end.md
+// beside it describes [DurableEnd], and the sections below describe the others.
 //
 // Kafka's files and the state are derived or optional. A caller that reads a damaged one gets a
 // *CorruptError, treats the content as unknown, and writes a new file. Writing goes through a

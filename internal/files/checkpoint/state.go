@@ -69,8 +69,8 @@ type State struct {
 	// search the log for producer state.
 	Producers bool
 	// DurableEnd is an offset that the log is known to have reached on disk, so durable records are
-	// missing if the log ends below it. DurableEnd <= RecoveryPoint; the two can differ because the
-	// recovery point may be in a gap. 0 means unknown.
+	// missing if the log ends below it. Unlike the recovery point it is never in a gap. 0 means unknown.
+	// The type DurableEnd has a later value for a log that was not closed.
 	DurableEnd int64
 	// HighWatermark is an earlier high watermark of a replicated log without a Dir, or 0.
 	HighWatermark int64
