@@ -341,6 +341,19 @@ func TestACopyOfARunningLogOpens(t *testing.T) {
 	}
 }
 
+// A copy through a pipe may write both files within one tick of the clock, long after it has read them.
+func TestACopyWithEqualTimesOpens(t *testing.T) {
+	root := t.TempDir()
+	l := testkit.OpenLog(t, filepath.Join(root, "events-0"), seglog.Options{})
+	appendSingles(t, l, 20)
+	dir := filepath.Join(copyRunning(t, root, false, func() { appendSingles(t, l, 20) }), "events-0")
+	later := time.Now().Add(time.Hour)
+	for _, name := range testkit.Names(t, dir) {
+		require.NoError(t, os.Chtimes(filepath.Join(dir, name), later, later))
+	}
+	require.EqualValues(t, 20, testkit.OpenLog(t, dir, seglog.Options{}).Offsets().End)
+}
+
 func TestACopyKeepsItsDurableEnd(t *testing.T) {
 	root := t.TempDir()
 	appendSingles(t, testkit.OpenLog(t, filepath.Join(root, "events-0"), seglog.Options{}), 100)

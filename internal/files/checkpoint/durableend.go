@@ -90,14 +90,14 @@ func ReadDurableEnd(fsys vfs.FS, dir string) (latest *DurableEnd, err error) {
 
 // MayBeAhead reports whether dir is a copy whose segments may have been read before the note was written. That happens
 // if cp, tar or rsync copies a running log. The copy of the active segment is then absent, or older than the note if
-// the times were preserved, or else older than the note's file.
+// the times were preserved, or else no newer than the note's file.
 func (e *DurableEnd) MayBeAhead(fsys vfs.FS, dir string) bool {
 	if e.Directory == vfs.BirthID(fsys, dir) {
 		return false
 	}
 	segment, absent := fsys.Stat(filepath.Join(dir, layout.LogName(e.Segment)))
 	file, gone := fsys.Stat(filepath.Join(dir, layout.DurableEndName))
-	return absent != nil || gone != nil || segment.ModTime().UnixNano() <= e.Time || segment.ModTime().Before(file.ModTime())
+	return absent != nil || gone != nil || segment.ModTime().UnixNano() <= e.Time || !segment.ModTime().After(file.ModTime())
 }
 
 // RemoveDurableEnd durably removes the file.
