@@ -141,7 +141,7 @@ func TestCompactByPathRefusesADamagedLastBatch(t *testing.T) {
 				if writer == "file" {
 					require.NoError(t, createFile(t, dir, 0, records...).Close())
 				} else {
-					l := testkit.OpenLog(t, dir, seglog.Options{AheadBytes: -1})
+					l := testkit.OpenLog(t, dir, seglog.Options{AheadBytes: -1, Sync: seglog.SyncNever})
 					testkit.AppendEach(t, l, records...)
 					if writer == "killed log" {
 						dir = testkit.Crash(t, l)

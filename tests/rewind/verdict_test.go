@@ -61,7 +61,7 @@ func TestRecoveryVerifyAndRepairAgreeAtEveryCut(t *testing.T) {
 			testkit.AppendEach(t, l, seglog.Record{Value: bytes.Repeat([]byte("x"), 360)})
 			start := int(testkit.Stats(t, l).Size)
 			last := seglog.Record{Value: []byte("the last batch"), Headers: []seglog.Header{{Key: "k", Value: []byte("v")}}}
-			_, err := l.AppendAsync([]seglog.Record{last, last}, nil)
+			_, err := l.AppendAsync([]seglog.Record{last, last})
 			w.must(err)
 			end := int(testkit.Stats(t, l).Size)
 			require.True(t, start < sector && sector < end)
