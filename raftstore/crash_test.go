@@ -193,6 +193,10 @@ func TestOnlyTheLastBatchMayHaveLostItsBaseOffset(t *testing.T) {
 		require.NoError(t, err)
 		_, err = f.WriteAt(make([]byte, 8), int64(torn*len(data)/3))
 		require.NoError(t, errors.Join(err, f.Close()))
+		_, err = raftstore.Open("node/raft", on(after))
+		require.ErrorIs(t, err, seglog.ErrCorrupt, "the batch was synced")
+		// A write that a power loss interrupts is past the durable end.
+		require.NoError(t, after.FS().Remove("node/raft/raft-values-0/09223372036854775806.snapshot.deleted"))
 		if torn == 1 {
 			_, err = raftstore.Open("node/raft", on(after))
 			require.ErrorIs(t, err, seglog.ErrCorrupt)

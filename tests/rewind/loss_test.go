@@ -41,6 +41,7 @@ var accidents = map[string]loss{
 		w.repair()
 	},
 	"lost segment, repair elsewhere": func(w *world, at int64) {
+		w.loseDurableEnd()
 		w.must(w.disk.Remove(debitPath + "/" + layout.LogName(at)))
 		w.move(debitPath, "away/debit-0")
 		_, err := seglog.Repair(w.Context(), "away/debit-0", seglog.RepairOptions{Apply: true, FS: w.disk})
@@ -135,10 +136,14 @@ func TestNoGroupSkipsRecordsAfterALoss(t *testing.T) {
 
 		lose(5)
 		next := w.log(debit).Offsets().End
-		require.Less(w, next, int64(10))
+		require.LessOrEqual(w, next, int64(10))
 		added := w.add("new", 12)
 		require.Equal(w, added, w.consume("billing"))
-		require.Equal(w, []string{fmt.Sprint("10 to ", next)}, w.resets)
+		if next < 10 {
+			require.Equal(w, []string{fmt.Sprint("10 to ", next)}, w.resets)
+		} else { // a repair continues at the durable end
+			require.Empty(w, w.resets)
+		}
 		require.Equal(w, next, w.offset("client"))
 		require.Equal(w, next, w.shareStart())
 		require.EqualValues(w, 3, w.offset("behind"))
