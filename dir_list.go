@@ -11,9 +11,8 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/journal"
-	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/checkpoint"
-	"github.com/seglog/seglog/internal/files/partitionlist"
 )
 
 // This file lists, counts and loads the partitions of a Dir.
@@ -105,9 +104,9 @@ func (d *Dir) warnOfMissingPartitions() error {
 		return err
 	}
 	for _, p := range missing {
-		advice := "put it back and restart, or delete the topic"
-		if brokermeta.IsInternal(p.Topic) {
-			advice = "put it back and restart; to give up its groups or transactions, make an empty directory of that name and restart"
+		advice := "put it back and restart, or give up its records with " + scrub.RepairCommand(d.file(topicPartition{p.Topic, p.Partition}.String()))
+		if d.roster.IsCopied() {
+			advice = "put it back and restart, fetch it with logtool repair, or delete the topic"
 		}
 		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
 			"advice", advice, "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
@@ -120,16 +119,15 @@ func (d *Dir) warnOfMissingPartitions() error {
 	return err
 }
 
-// missingPartition lasts until Close, or until it or its topic is deleted. A new partition of the same
-// name does not end it, because any client may create one. If the Dir still expects the partition, the
+// missingPartition lasts until Close, or until the partition is given up or its topic is deleted.
+// If the Dir still expects the partition, the
 // condition ends when that partition opens or is deleted.
 func (d *Dir) missingPartition(p checkpoint.OffsetEntry, what string) condition.Condition {
 	tp, hadOthers := topicPartition{p.Topic, p.Partition}, d.hasTopic(p.Topic)
 	wasLost := d.roster.IsLost(tp.name())
 	lasts := func() bool {
-		listed := d.roster.Get(tp.name())
-		deleted := wasLost && !listed.Exists() && listed.State != partitionlist.Lost
-		return !deleted && (!hadOthers || d.hasTopic(p.Topic))
+		givenUp := wasLost && !d.roster.IsLost(tp.name())
+		return !givenUp && (!hadOthers || d.hasTopic(p.Topic))
 	}
 	if expected, err := d.partition(tp); err == nil { // it is absent, not lost
 		lasts = func() bool { return expected.log.Load() == nil && expected.phase.Load() != phaseAbsent }

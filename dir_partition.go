@@ -67,6 +67,7 @@ type partition struct {
 	positions atomic.Pointer[groupPositions] // see readPositions
 	resets    atomic.Int64                   // counts the moves back of the groups that hold the partition
 
+	unlisted  bool // it comes from lostPartition
 	discarded bool // the partition was deleted while its directory was absent; set when the Dir is opened
 
 	lastFlush time.Time // guarded by maintenance
@@ -328,7 +329,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.files.Ships, l.files.Thorough = p.dir.remote.ships, p.dir.remote.backsUp
 	listed := p.dir.roster.Get(p.name())
 	l.tiers.replaces = listed.Unshipped()
-	l.files.Existed = !p.dir.roster.IsCopied() && listed.Exists()
+	l.files.Existed = !p.dir.roster.IsCopied() && (listed.Exists() || p.wasLost())
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {
@@ -429,8 +430,7 @@ type CreateOptions struct {
 // CreatePartition creates an empty partition and opens it. It returns ErrPartitionExists if the
 // partition already exists. On success the new partition is durable.
 //
-// If the directory of a partition of this name was removed without DeletePartition, groups and transactions are
-// reset as after a loss of all its records.
+// It refuses one of [Dir.LostPartitions], because its offsets would be used again.
 func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
 	parts, err := d.create(topic, []int32{n}, opts)
 	if err != nil {
@@ -459,6 +459,8 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 			return nil, ErrReadOnly
 		case layout.ReservedDir(name):
 			return nil, fmt.Errorf("%w: Kafka reserves the name", ErrPartitionExists)
+		case d.roster.IsLost(topicPartition{topic, n}.name()):
+			return nil, logfiles.AbsenceError(d.file(name))
 		}
 	}
 	if err := d.begin(); err != nil {

@@ -20,6 +20,9 @@ import (
 // workOn calls work with a partition, and with a context that Close ends.
 func (d *Dir) workOn(ctx context.Context, tp topicPartition, work func(context.Context, *partition) error) error {
 	p, err := d.partition(tp)
+	if errors.Is(err, ErrNoPartition) && d.roster.IsLost(tp.name()) {
+		p, err = d.lostPartition(tp), nil
+	}
 	if err != nil {
 		return fmt.Errorf("partition %.300s-%d: %w", tp.topic, tp.partition, err)
 	}
@@ -75,6 +78,14 @@ func (p *partition) whileOffline(ctx context.Context, what changes, work func() 
 	}
 	if p.hasCoordinator() {
 		return fmt.Errorf("%s cannot be taken offline, because a coordinator keeps its content in memory: stop the server, or close the directory, first", p.topicPartition)
+	}
+	if p.unlisted {
+		if what != changesRecords {
+			return work()
+		}
+		if err := p.relist(); err != nil {
+			return err
+		}
 	}
 	// Most of the wait for the store happens here, while the partition is online.
 	began, answers := time.Now(), false

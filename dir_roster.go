@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/dir/roster"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
 )
 
@@ -29,7 +29,8 @@ func OfflinePartitions(dir string, fsys FS) (map[string]error, error) {
 }
 
 // LostPartitions returns the sorted numbers of a topic's partitions that Partitions omits because their directories
-// are absent, although nobody has deleted them. DeletePartitions accepts them. A read-only Dir knows of none.
+// are absent, although nobody has deleted them. They cannot be created again until [Dir.Repair] or
+// [Dir.DeletePartition] gives them up. A read-only Dir knows of none.
 func (d *Dir) LostPartitions(topic string) (lost []int32) { return d.roster.Lost(topic) }
 
 // PartitionCounts returns the number of partitions of each topic in [Dir.Topics]: its highest partition number plus one.
@@ -107,8 +108,37 @@ func (d *Dir) noPartition(tp topicPartition) error {
 	if !d.roster.IsLost(tp.name()) {
 		return ErrNoPartition
 	}
-	return fmt.Errorf("%w: its directory is %w; put it back and restart, or create it again to give up its records",
-		ErrNoPartition, partitionlist.ErrLost)
+	return fmt.Errorf("%w: %w", ErrNoPartition, logfiles.AbsenceError(d.file(tp.String())))
+}
+
+// lostPartition returns one of LostPartitions for a repair. It does not open until relist has added it to the Dir.
+func (d *Dir) lostPartition(tp topicPartition) *partition {
+	p := d.foundPartition(tp)
+	p.unlisted, p.gone = true, true
+	return p
+}
+
+func (p *partition) relist() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	id := p.dir.roster.Get(p.name()).TopicID
+	p.topicID.Store(&id)
+	if err := p.dir.add(p, false); err != nil {
+		return fmt.Errorf("partition %s: %w", p.topicPartition, ErrOffline) // another repair came first
+	}
+	p.gone = false
+	return nil
+}
+
+// HasAllOf reports whether no other log directory or broker can have a partition of the topic.
+func (d dirHooks) HasAllOf(topic string) bool {
+	if !d.roster.IsBrokers() {
+		return true
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	t := d.metadata.Topic(topic)
+	return t != nil && len(d.metadata.Nodes) <= 1 && len(t.Partitions) == d.mu.perTopic[topic]
 }
 
 // recordCreated lists those of the new partitions that have been opened.

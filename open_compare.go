@@ -47,8 +47,11 @@ func (o *opening) plan() (err error) {
 func (o *opening) examine() (err error) {
 	o.clean, o.toRecover, o.endsAt = o.files.State.Clean, nil, o.files.State.LogStartOffset
 	o.remote, err = o.readRemote(o.found)
-	if len(o.found.Bases) == 0 || errors.Is(err, ErrNeedsStore) {
+	if errors.Is(err, ErrNeedsStore) {
 		return err
+	}
+	if len(o.found.Bases) == 0 {
+		return cmp.Or(err, o.refuseEmptied())
 	}
 	err = cmp.Or(err, o.refuseHoles())
 	last := len(o.found.Bases) - 1
@@ -60,7 +63,7 @@ func (o *opening) examine() (err error) {
 		err = o.refuseLostTail()
 	}
 	if base := o.files.Findings.LostSegment; base > 0 && err == nil {
-		err = o.lostFile(layout.LogName(base), OffsetRange{First: base}, errors.New("the segment is lost"))
+		err = o.lostFile(layout.LogName(base), OffsetRange{First: base}, errSegmentLost)
 	}
 	switch p := o.toRecover; {
 	case p != nil && len(p.Segments) > 0:
@@ -79,8 +82,16 @@ func (o *opening) examine() (err error) {
 	return err
 }
 
-// refuseHoles returns an error if offsets are lost between records that exist. First segments may be absent,
-// because people move old segments away by hand.
+// refuseEmptied returns an error if a log without segments may have had records.
+func (o *opening) refuseEmptied() error {
+	if lost, err := o.files.HasLostAll(); !lost {
+		return err
+	}
+	all := OffsetRange{First: o.files.State.LogStartOffset, Next: o.files.State.DurableEnd}
+	return o.lostFile(filepath.Base(o.files.Path), all, errors.New("all its segments are missing, and were not deleted"))
+}
+
+// refuseHoles returns an error if offsets are lost before the last segment.
 func (o *opening) refuseHoles() error {
 	f, st := &o.files.Findings, o.files.State
 	if len(f.Replaced) > 0 {
@@ -88,16 +99,14 @@ func (o *opening) refuseHoles() error {
 	} else if hole := tier.Hole(o.remote, st.LogStartOffset, st.KnownGaps); hole.First < hole.Next {
 		return o.lostFile(layout.TiersName, hole, fmt.Errorf("%v are in neither tier", hole))
 	}
-	for _, r := range f.Missing {
-		switch {
-		case r.Next <= o.found.Bases[0] && !o.lacksLocally(o.remote, logfiles.Segments{Bases: []int64{r.First}}):
-		case f.ManifestLost:
-			return o.lostFile(layout.ManifestName, r, fmt.Errorf("it is lost, so nothing shows that the absent %v were removed on purpose", r))
-		default:
-			return o.lostOffsets(r)
-		}
+	if len(f.Missing) == 0 {
+		return nil
 	}
-	return nil
+	r := f.Missing[0]
+	if f.ManifestLost {
+		return o.lostFile(layout.ManifestName, r, fmt.Errorf("it is lost, so nothing shows that the absent %v were removed on purpose", r))
+	}
+	return o.lostOffsets(r)
 }
 
 // lostOffsets returns the error for a hole. It names only a file that exists, or is known to have existed.

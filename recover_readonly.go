@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -103,6 +104,17 @@ func (l *Log) refresh(keepEnd bool) error {
 		errs = append(errs, s.Retire())
 	}
 	return errors.Join(errs...)
+}
+
+// Losses returns an error for each loss or damage that the open, or the last refresh, has found.
+func (l logHooks) Losses() []error {
+	l.append.Lock()
+	missing, all := l.recovery.Missing, slices.Clone(l.recovery.Damaged)
+	l.append.Unlock()
+	for _, r := range missing {
+		all = append(all, errors.New(logfiles.DescribeMissing(l.opts.FS, l.files.Path, r)))
+	}
+	return all
 }
 
 // missingEnd describes the synced records that a read-only log has found missing at its end, or returns nil.
@@ -237,16 +249,32 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 			segments[i].Hooks().Follows(s)
 		}
 	}
-	l.publishSegments(segments)
+	if err := l.noteLostLast(found); err != nil {
+		return err
+	}
+	l.publishSegments(l.files.ShowLosses(slices.Clip(segments), remote.End()))
 	if err := l.findEnd(remote); err != nil {
 		return err
 	}
 	if err := l.adoptRemote(remote); err != nil {
 		return err
 	}
-	outdated, err := l.files.Outdated(l.set().Active)
+	outdated, err := l.files.Outdated(segments[len(segments)-1])
 	if err == nil && outdated {
 		return errStale
+	}
+	return err
+}
+
+// noteLostLast adds the offsets of lost last segments to the findings, as far as the log has recorded them.
+func (l *Log) noteLostLast(found logfiles.Segments) error {
+	base := l.files.Findings.LostSegment
+	if base == 0 || l.files.LockedElsewhere() { // a truncation removes the segments before it unlists them
+		return nil
+	}
+	end, err := l.files.EndOf(found, len(found.Bases)-1)
+	if lost := (OffsetRange{First: end, Next: l.files.State.DurableEnd}); err == nil && lost.First < lost.Next {
+		l.files.NoteMissing(lost)
 	}
 	return err
 }
@@ -268,15 +296,20 @@ func (l *Log) openEmpty(remote *tier.List) error {
 	}
 	base = max(base, remote.End())
 	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
-	l.publishSegments([]*segment.Segment{s})
+	lost := OffsetRange{First: max(l.files.State.LogStartOffset, remote.End()), Next: base}
+	if lost.First < lost.Next && !l.files.Rewinds().IsEmptying() && !l.files.LockedElsewhere() {
+		l.files.NoteMissing(lost)
+	}
+	l.publishSegments(l.files.ShowLosses([]*segment.Segment{s}, remote.End()))
 	if err := l.epochs.Read(); err != nil {
 		return err
 	}
 	l.writerClosed = l.files.BrokerClosed()
 	// The records between the log start and base are lost.
 	l.recovery.Restarted = base > l.files.State.LogStartOffset
-	l.publishBounds(Offsets{base, base, base}, base)
-	return l.epochs.Settle(startOf(remote, base), base)
+	start := l.set().First().Base()
+	l.publishBounds(Offsets{start, base, base}, base)
+	return l.epochs.Settle(startOf(remote, start), base)
 }
 
 // findEnd finds the end of a read-only log.
@@ -298,6 +331,11 @@ func (l *Log) findEnd(remote *tier.List) error {
 	l.recovery.Cut, l.recovery.Damaged = nil, nil
 	if r.Damage != nil {
 		l.recovery.Damaged = []error{r.Damage}
+	}
+	if base := l.files.Findings.LostSegment; base > 0 && base >= l.files.State.DurableEnd && !l.files.LockedElsewhere() {
+		l.recovery.Damaged = append(l.recovery.Damaged, &CorruptionError{
+			File: layout.LogName(base), BaseOffset: base, FirstOffset: base, LastOffset: -1, Err: errSegmentLost,
+		})
 	}
 	if r.Cut > 0 && !preallocated {
 		l.recovery.Cut = []Cut{{File: set.Active.Name(), Position: r.Bytes, Bytes: r.Cut, Reason: r.Reason}}
@@ -352,6 +390,8 @@ func (l *Log) distrustAborted(set *segmentset.Set) {
 		s.Hooks().DistrustAborted()
 	}
 }
+
+var errSegmentLost = errors.New("the segment is lost")
 
 // fileWentAway reports whether err suggests that another process has removed or truncated a file. A read that
 // begins behind the new end of the file gives io.EOF, and one that crosses it io.ErrUnexpectedEOF.

@@ -187,7 +187,7 @@ func KafkaErrorOf(err error) seglog.KafkaError {
 }
 
 // MisplacedError reports that groups found in a partition of __consumer_offsets do not hash to that
-// partition. This means that the assumed partition count is wrong; set Options.Partitions to the real
+// partition. In a broker's directory, this means that the assumed partition count is wrong; set Options.Partitions to the real
 // count. The partition is neither served nor written, because groups would be looked up in the wrong
 // partition.
 type MisplacedError struct {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/record"
 )
 
@@ -25,6 +25,8 @@ type partition struct {
 	// succeeded.
 	loading sync.Mutex
 	loaded  atomic.Bool
+	// `hasMisplaced` is set while the partition has groups that belong in another one; see gather.
+	hasMisplaced atomic.Bool
 	// `unchecked` is set from loading until the offsets have been compared with their logs.
 	unchecked atomic.Pointer[seenRecords]
 
@@ -114,7 +116,7 @@ func (p *partition) load(ctx context.Context) error {
 		if p.store.opts.Elsewhere {
 			return fmt.Errorf("%s-%d: %w", Topic, p.n, errElsewhere)
 		}
-		if p.store.awaits(p.n) {
+		if errors.Is(err, partitionlist.ErrLost) {
 			return err
 		}
 		p.loaded.Store(true)
@@ -163,7 +165,7 @@ var errElsewhere = errors.New("the partition is not in this directory")
 // checkPlace checks that the loaded groups hash to this partition. If more than a quarter of the groups
 // do not, the assumed partition count must be wrong. (For comparison, assuming twice the real count
 // misplaces half of the groups.) A few misplaced groups are tolerated, so that they do not make the
-// other groups unavailable.
+// other groups unavailable. If the Store has the whole topic, its count is right, and gather moves the groups.
 func (p *partition) checkPlace(s *state) error {
 	e := MisplacedError{Partition: p.n, Partitions: int32(len(p.store.partitions)), Groups: len(s.groups)}
 	for id := range s.groups {
@@ -172,7 +174,7 @@ func (p *partition) checkPlace(s *state) error {
 			e.Group = max(e.Group, id) // pick an example deterministically
 		}
 	}
-	if 4*e.Misplaced > e.Groups {
+	if 4*e.Misplaced > e.Groups && !p.store.whole {
 		return &e
 	}
 	return nil
@@ -280,13 +282,7 @@ func (p *partition) writable() (*seglog.Log, error) {
 	if dir == nil {
 		return nil, errReadOnly
 	}
-	opts := &seglog.CreateOptions{TopicID: p.store.opts.TopicID}
-	if last := p.store.Partitions() - 1; slices.Contains(dir.LostPartitions(Topic), last) && !p.store.awaits(last) && !p.store.opts.Elsewhere {
-		if _, err := dir.CreatePartition(Topic, last, opts); err != nil && !errors.Is(err, seglog.ErrPartitionExists) {
-			return nil, coordinatorError(err)
-		}
-	}
-	log, err := dir.CreatePartition(Topic, p.n, opts)
+	log, err := dir.CreatePartition(Topic, p.n, &seglog.CreateOptions{TopicID: p.store.opts.TopicID})
 	if errors.Is(err, seglog.ErrPartitionExists) {
 		log, err = dir.Partition(Topic, p.n) // an earlier attempt failed after creating it
 	}

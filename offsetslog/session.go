@@ -51,17 +51,23 @@ func (p *partition) beginSession(g *group, m *member) {
 // member then has one session timeout in which to send a heartbeat.
 func (p *partition) beginSessionsLocked() {
 	for _, g := range p.mu.groups {
-		if g.consumer() != nil {
-			p.resumeConsumer(g)
+		if !p.store.whole || p.store.homeOf(g.id) == p { // gather moves the others
+			p.resumeLocked(g)
 		}
-		if g.classic != nil {
-			p.dropInProcess(g)
-			if g.classic.leaderless && g.classic.state == Stable {
-				p.prepareRebalance(g, "the group was loaded without a leader")
-			}
-			for _, m := range g.classic.members {
-				p.beginSession(g, m)
-			}
+	}
+}
+
+func (p *partition) resumeLocked(g *group) {
+	if g.consumer() != nil {
+		p.resumeConsumer(g)
+	}
+	if g.classic != nil {
+		p.dropInProcess(g)
+		if g.classic.leaderless && g.classic.state == Stable {
+			p.prepareRebalance(g, "the group was loaded without a leader")
+		}
+		for _, m := range g.classic.members {
+			p.beginSession(g, m)
 		}
 	}
 }

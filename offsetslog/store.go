@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,10 +23,9 @@ const Topic = "__consumer_offsets"
 // Options are the settings of a Store. The zero value is useful. Most fields correspond to a broker
 // setting, and a field left at zero generally gets Kafka's default for that setting.
 type Options struct {
-	// Partitions is offsets.topic.num.partitions: the partition count of a new topic. 0 means 50 for a
-	// new topic. For an existing topic, 0 means its current count, but Open fails if that count cannot
-	// be inferred because partitions are missing. The count can never change, because it determines the
-	// partition of each group.
+	// Partitions is offsets.topic.num.partitions: the partition count of a new topic. 0 means 50. An existing
+	// topic keeps its count. Only a Kafka broker's directory may lack some partitions: there Open fails if
+	// the count contradicts this value, or if it is 0 and the count cannot be inferred.
 	Partitions int32
 	// Elsewhere means that any partition of the topic that is missing from the Dir exists in another
 	// log directory or on another broker. (By default, a missing partition is assumed not to have been
@@ -199,6 +197,7 @@ type Store struct {
 	dir        *seglog.Dir // the same object as s.logs; nil for a read-only Store
 	opts       Options
 	partitions []*partition
+	whole      bool // no partition of the topic is elsewhere, so the Store finds a group in any of them
 	clock      expiryClock
 	remote     *waiting.Limit // nil unless the Dir has Remote.Sync
 
@@ -206,6 +205,9 @@ type Store struct {
 	rewinding sync.Mutex    // held by followRewinds, before the locks of the partitions
 
 	idle idleGroups
+
+	gathering sync.Mutex // held by gather, before the locks of the partitions
+	gathered  bool       // only for a read-only Store
 
 	closed atomic.Bool
 	// `ending` ensures that the Store is closed only once, and holds the result of Close.
@@ -225,7 +227,8 @@ type storeHooks struct{ *Store }
 
 // Open opens the Store of a Dir, and creates __consumer_offsets if the topic does not exist. It fails
 // if the topic's cleanup policy is anything other than compact, because retention would delete
-// offsets. Partitions are loaded when they are first used (see Load), or at once after an unclean stop.
+// offsets. It loads the partitions (see Load). If the topic has gained partitions, it moves each group to
+// the partition in which it now belongs.
 //
 // Closing the Store does not close the Dir. Close the Store first, and then the Dir.
 func Open(dir *seglog.Dir, opts Options) (*Store, error) {
@@ -257,6 +260,9 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	s.stop = func() { stop(); release(); s.rewinds.Watchers.Delete(s) }
 	s.rewinds.Watchers.Store(s, s.onRewind)
 	s.onRewind()
+	if err := s.gather(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("open offsets: %w", err), s.Close())
+	}
 	s.attachToRetention()
 	s.loadIdleGroups()
 	if !dir.Stats().Clean { // after a clean close, the checkpoints show a loss
@@ -278,7 +284,7 @@ const defaultPartitions = 50
 
 // open determines the partition count. It creates the highest-numbered partition immediately, so that
 // the count can always be inferred from the directory. The other partitions are created on their first
-// write. A lost last partition waits for a write too, so that its directory can be put back.
+// write.
 func (s *Store) open() error {
 	topic := s.dir.TopicOptions(Topic)
 	if topic.ReadOnly {
@@ -295,19 +301,20 @@ func (s *Store) open() error {
 			last = max(last, p.Partition)
 		}
 	}
-	known, lost := len(exists), s.dir.LostPartitions(Topic)
-	for _, n := range lost { // they count even if their groups go on without them, or all groups would change partitions
-		if n < s.opts.Partitions || s.opts.Partitions == 0 {
-			exists[n] = s.awaits(n)
-			known++
-			last = max(last, n)
-		}
+	for _, n := range s.dir.LostPartitions(Topic) { // they fail to load
+		exists[n] = true
+		last = max(last, n)
 	}
-	n, err := s.opts.count(int32(known), last)
+	s.whole = !s.opts.Elsewhere && s.dir.Hooks().HasAllOf(Topic)
+	opts := s.opts
+	if s.whole && last >= 0 {
+		opts.Partitions = last + 1
+	}
+	n, err := opts.count(int32(len(exists)), last)
 	if err != nil {
 		return err
 	}
-	if !exists[n-1] && !s.opts.Elsewhere && !slices.Contains(lost, n-1) {
+	if !exists[n-1] && !s.opts.Elsewhere {
 		if _, err := s.dir.CreatePartition(Topic, n-1, &seglog.CreateOptions{TopicID: s.opts.TopicID}); err != nil {
 			return err
 		}
@@ -317,12 +324,6 @@ func (s *Store) open() error {
 	}
 	s.dir.Hooks().OnRewind(s.rewinds.Changed)
 	return s.rewinds.Load()
-}
-
-// awaits reports whether partition n is lost, and its groups must wait for it. A Kafka client without its offsets
-// would by default skip to the log end.
-func (s *Store) awaits(n int32) bool {
-	return s.dir != nil && s.dir.Options().Served && slices.Contains(s.dir.LostPartitions(Topic), n)
 }
 
 // count infers the topic's partition count from the number of partitions present (`are`) and the
@@ -382,7 +383,7 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
-	s := &Store{logs: logs, opts: opts, stop: func() {}}
+	s := &Store{logs: logs, opts: opts, whole: !opts.Elsewhere, stop: func() {}}
 	s.clock.start()
 	for i := range partitions {
 		s.partitions = append(s.partitions, newPartition(s, i, true))
@@ -423,7 +424,7 @@ func (s *Store) closeOnce() error {
 // Partitions returns the partition count of __consumer_offsets.
 func (s *Store) Partitions() int32 { return int32(len(s.partitions)) }
 
-// Load loads all partitions. Calling Load is optional. Without it, a partition is loaded by the first
+// Load loads all partitions. Calling Load is optional. A partition that Open has not loaded is loaded by the first
 // call that uses it, or by the Dir's background work, and concurrent calls get ErrLoading. Loading reads
 // the whole log, and keeps the log's live records in memory. If a partition fails to load, Load continues
 // with the others and returns all errors joined. It stops early when ctx ends.
@@ -439,6 +440,9 @@ func (s *Store) Load(ctx context.Context) error {
 // each loads every partition of this directory and calls the function `do` with the partition. It
 // continues after a failure, but stops when ctx ends.
 func (s *Store) each(ctx context.Context, do func(*partition) error) error {
+	if err := s.gatherOnce(ctx); err != nil {
+		return err
+	}
 	var errs []error
 	for _, p := range s.partitions {
 		err := p.ready(ctx, true)
@@ -492,6 +496,9 @@ func (s *Store) group(ctx context.Context, op Operation, group string) (*partiti
 		if err := s.opts.Authorize(op, group); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrGroupAuthorization, err)
 		}
+	}
+	if err := s.gatherOnce(ctx); err != nil {
+		return nil, err
 	}
 	p := s.partitions[PartitionFor(group, int32(len(s.partitions)))]
 	if err := p.ready(ctx, false); err != nil {

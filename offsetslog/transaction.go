@@ -125,9 +125,14 @@ func (s storeHooks) EndTransactionIn(ctx context.Context, partition int32, produ
 		return err
 	}
 	if s.remote == nil || s.opts.Sync == seglog.SyncNever {
-		return p.unconfirmed(last, p.awaitApplied(ctx, last), nil)
+		err = p.awaitApplied(ctx, last)
+	} else {
+		err = p.applyDecided(ctx, last)
 	}
-	return p.unconfirmed(last, p.applyDecided(ctx, last), nil)
+	if err == nil && p.hasMisplaced.Load() {
+		return s.gather(ctx)
+	}
+	return p.unconfirmed(last, err, nil)
 }
 
 // applyDecided applies the transaction marker at the offset `last`, once the marker is on the local

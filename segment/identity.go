@@ -28,7 +28,25 @@ type identity struct {
 
 	shortened bool
 	lostFrom  int64 // first lost offset; valid if `shortened` is true
+
+	recorded recorded // also for a segment of a writer
 }
+
+// recorded says that a sealed segment with less than `size` bytes has lost those of the offsets that follow its batches.
+type recorded struct {
+	size    int64
+	offsets OffsetRange
+}
+
+// Expect gives a sealed segment the size and the end offset that its log has recorded. If the file is shorter,
+// readers get a *CorruptionError at its end. Call it before the segment is used.
+func (s segmentHooks) Expect(size, end int64) {
+	s.open.id.recorded = recorded{size, OffsetRange{First: s.base, Next: end}}
+}
+
+// Lacks makes readers get a *CorruptionError at the end of a sealed segment, for offsets before the next segment that
+// are lost. Call it after Listed, and before the segment is used.
+func (s segmentHooks) Lacks(lost OffsetRange) { s.open.id.recorded = recorded{math.MaxInt64, lost} }
 
 // Listed stores info, the state of a read-only segment's log file in a directory listing. Call it
 // before the segment is used. The argument `next` is the base offset of the following segment, or 0 if
@@ -61,7 +79,7 @@ func (s segmentHooks) Equals(earlier *Segment) bool {
 	earlier.open.RLock()
 	defer earlier.open.RUnlock()
 	was := &earlier.open.id
-	return was.opened != nil && was.next > 0 && was.next == s.open.id.next && s.Name() == earlier.Name() &&
+	return was.opened != nil && was.next > 0 && was.next == s.open.id.next && was.recorded == s.open.id.recorded && s.Name() == earlier.Name() &&
 		unchanged(was.opened, s.listed) && !earlier.outdated.Load()
 }
 

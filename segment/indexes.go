@@ -20,7 +20,9 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 		return err
 	}
 	contradicted, pastEnd := s.checkLastTimeEntry()
-	if !toWrite {
+	if toWrite {
+		s.open.id.recorded = recorded{} // a truncation may follow
+	} else {
 		s.open.lostOffset = s.indexedPastEnd(pastEnd)
 	}
 	if contradicted && s.open.lostOffset == 0 {
@@ -127,6 +129,7 @@ func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 var (
 	errCutShort  = errors.New("the file ends here, but its index lists later records")
 	errShortened = errors.New("the batches end here, but the segment has had later records")
+	errMissing   = errors.New("the records are missing, and were not deleted")
 )
 
 // atEnd returns the error for a scan that has reached its end. This is io.EOF, or a *CorruptionError if
@@ -141,6 +144,11 @@ func (c *Scanner) atEnd() error {
 	}
 	if id := &c.seg.open.id; id.shortened && c.bound.Sealed && id.lostFrom < c.bound.Upper {
 		return c.damage(0, id.lostFrom, c.bound.Upper-1, errShortened)
+	}
+	if r := &c.seg.open.id.recorded; c.seg.size.Load() < r.size && c.bound.Sealed && !c.Behind() {
+		if first := max(r.offsets.First, c.last+1); first < r.offsets.Next {
+			return c.damage(0, first, r.offsets.Next-1, errMissing)
+		}
 	}
 	return io.EOF
 }

@@ -17,7 +17,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -172,9 +171,6 @@ func (s *Server) openGroups() (err error) {
 		if t.Partitions == s.topics.OffsetsPartitions() {
 			opts.Partitions = t.Partitions
 		}
-	}
-	if n := s.topics.OffsetsPartitions(); slices.Contains(s.dir.LostPartitions(offsetslog.Topic), n-1) {
-		opts.Partitions = n
 	}
 	s.groups, err = offsetslog.Open(s.dir, opts)
 	if err != nil {

@@ -115,6 +115,10 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 	if t := s.topics.Named(name); t != nil {
 		return t, exists
 	}
+	if lost := s.dir.LostPartitions(name); len(lost) > 0 {
+		_, why := s.dir.Partition(name, lost[0])
+		return nil, refuse(kafkaStorageError, "topic %q is not created again: %v", name, why)
+	}
 	_, err := s.dir.Hooks().CheckTopicSettings(name, settings)
 	if err := cmp.Or(checkTopicName(name), refuseInternal(name), checkPartitionCount(partitions), s.checkCollision(name), err); err != nil {
 		return nil, err

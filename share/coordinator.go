@@ -138,7 +138,7 @@ func (c *Coordinator) load() error {
 		c.opts.Logger.Error("some states of share groups cannot be read", "cause", problem)
 	}
 	for k, s := range all.states {
-		home := state.logs[k.home(state.count)]
+		home := state.logs[state.partitionFor(k)]
 		c.add(&partition{key: k, c: c, home: home, stored: *s, savedStart: s.start, written: home.Offsets().End, doubtful: len(all.problems) > 0})
 	}
 	if len(state.logs) == 0 {

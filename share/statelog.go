@@ -21,6 +21,8 @@ type stateLog struct {
 	// broken maps each unusable partition to its error. Such a partition failed to load, or is on another
 	// broker or disk. The map does not change after loadStateLog.
 	broken map[int32]error
+	// kept has the partitions of the states that were stored under another partition count. It is fixed after loading.
+	kept map[key]int32
 	// clustered means that the directory belongs to one of several brokers or disks.
 	clustered bool
 
@@ -92,7 +94,7 @@ func (l *loaded) apply(rawKey, rawValue []byte, timestamp int64) error {
 // loadStateLog reads all partitions of the state topic. If a partition fails to load, only the states in that
 // partition are unavailable.
 func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
-	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, logs: map[int32]*seglog.Log{}}
+	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, kept: map[key]int32{}, logs: map[int32]*seglog.Log{}}
 	var numbers []int32
 	for _, p := range dir.Partitions() {
 		if p.Topic == Topic && p.Partition < maxPartitions {
@@ -100,11 +102,8 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 		}
 	}
 	if lost := dir.LostPartitions(Topic); len(lost) > 0 {
-		known := append(lost, numbers...)
-		s.count = min(slices.Max(known), maxPartitions-1) + 1
-		if dir.Options().Served { // the lost ones fail to load, and so are not created again
-			numbers = known
-		}
+		numbers = append(lost, numbers...) // the lost ones fail to load
+		s.count = min(slices.Max(numbers), maxPartitions-1) + 1
 	}
 	metadata, _ := brokermeta.Read(dir.TopicOptions(Topic).FS, cmp.Or(dir.Options().MetadataDir, dir.Path())) // a nil result has no topics
 	if topic := metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
@@ -128,6 +127,7 @@ func loadStateLog(dir *seglog.Dir, opts Options) (*stateLog, loaded) {
 	for k := range all.states {
 		if s.broken[k.home(s.count)] != nil {
 			delete(all.states, k)
+			delete(s.kept, k)
 		}
 	}
 	return s, all
@@ -143,7 +143,7 @@ func (s *stateLog) load(n int32, all *loaded) error {
 		return err
 	}
 	for k := range one.states {
-		if other := k.home(s.count); other != n {
+		if other := k.home(s.count); other != n && !s.dir.Hooks().HasAllOf(Topic) {
 			s.broken[other] = fmt.Errorf("a state of group %q is in partition %d but belongs in %d of %d: partitions of the topic are missing", k.group, n, other, s.count)
 			return s.broken[other]
 		}
@@ -152,10 +152,25 @@ func (s *stateLog) load(n int32, all *loaded) error {
 		return err
 	}
 	for k, state := range one.states {
+		isHome := n == k.home(s.count)
+		if other := all.states[k]; other != nil && (other.loadedTime > state.loadedTime || other.loadedTime == state.loadedTime && !isHome) {
+			continue
+		}
 		all.states[k] = state
+		if delete(s.kept, k); !isHome {
+			s.kept[k] = n
+		}
 	}
 	all.problems, s.logs[n] = append(all.problems, one.problems...), log
 	return nil
+}
+
+// partitionFor returns the partition that has the state of a key, or would get it.
+func (s *stateLog) partitionFor(k key) int32 {
+	if n, ok := s.kept[k]; ok {
+		return n
+	}
+	return k.home(s.count)
 }
 
 // check returns an error if a partition of the topic is broken.
@@ -192,7 +207,7 @@ func (s *stateLog) logsFor(keys []key) ([]*seglog.Log, error) {
 	defer s.mu.Unlock()
 	var missing []int32
 	for _, k := range keys {
-		n := k.home(s.count)
+		n := s.partitionFor(k)
 		if err := s.check(n); err != nil {
 			return nil, err
 		}
@@ -207,7 +222,7 @@ func (s *stateLog) logsFor(keys []key) ([]*seglog.Log, error) {
 	}
 	logs := make([]*seglog.Log, len(keys))
 	for i, k := range keys {
-		logs[i] = s.logs[k.home(s.count)]
+		logs[i] = s.logs[s.partitionFor(k)]
 	}
 	return logs, nil
 }

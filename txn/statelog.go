@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -21,6 +22,8 @@ type stateLog struct {
 	count   int32
 	topicID [16]byte
 	broken  map[int32]error // fixed after load
+	// kept has the partitions of the ids that were stored under another partition count. It is fixed after load.
+	kept map[string]int32
 
 	mu   sync.Mutex
 	logs map[int32]*seglog.Log
@@ -38,17 +41,14 @@ func statePartitions(dir *seglog.Dir) (numbers []int32) {
 
 // loadStateLog reads all partitions, and returns the last state of each id.
 func loadStateLog(dir *seglog.Dir, cluster cluster, opts Options) (*stateLog, []Metadata) {
-	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, logs: map[int32]*seglog.Log{}}
+	s := &stateLog{dir: dir, count: opts.Partitions, topicID: opts.TopicID, broken: map[int32]error{}, kept: map[string]int32{}, logs: map[int32]*seglog.Log{}}
 	numbers := statePartitions(dir)
-	known := slices.Sorted(slices.Values(append(dir.LostPartitions(Topic), numbers...)))
-	if dir.Options().Served { // the lost ones fail to load, and so are not created again
-		numbers = known
-	}
-	if len(known) > 0 {
-		s.count = min(known[len(known)-1], maxPartitions) + 1
-	}
 	if len(numbers) > 0 {
 		s.topicID = dir.Incarnation(Topic, numbers[len(numbers)-1]).TopicID
+	}
+	numbers = slices.Sorted(slices.Values(append(dir.LostPartitions(Topic), numbers...))) // the lost ones fail to load
+	if len(numbers) > 0 {
+		s.count = min(numbers[len(numbers)-1], maxPartitions) + 1
 	}
 	if topic := cluster.metadata.Topic(Topic); topic != nil && len(topic.Partitions) > 0 {
 		s.count, s.topicID = int32(len(topic.Partitions)), topic.ID
@@ -56,17 +56,30 @@ func loadStateLog(dir *seglog.Dir, cluster cluster, opts Options) (*stateLog, []
 	for _, n := range cluster.missingState(numbers) {
 		s.broken[n] = fmt.Errorf("%s-%d: %w", Topic, n, errElsewhere)
 	}
-	var all []Metadata
+	newest := map[string]Metadata{}
 	for _, n := range numbers {
 		loaded, err := s.load(n)
 		if err != nil {
 			s.broken[n] = fmt.Errorf("%s-%d %w: %w", Topic, n, errUnusable, err)
 		}
-		for _, m := range loaded {
-			all = append(all, m)
+		for id, m := range loaded {
+			isHome := n == offsetslog.PartitionFor(id, s.count)
+			if other, twice := newest[id]; twice && (other.Updated > m.Updated || other.Updated == m.Updated && !isHome) {
+				continue
+			}
+			newest[id] = m
+			if delete(s.kept, id); !isHome {
+				s.kept[id] = n
+			}
 		}
 	}
-	return s, all
+	for id := range s.kept {
+		if s.broken[offsetslog.PartitionFor(id, s.count)] != nil { // that partition may have a newer state
+			delete(s.kept, id)
+			delete(newest, id)
+		}
+	}
+	return s, slices.Collect(maps.Values(newest))
 }
 
 func (s *stateLog) load(n int32) (map[string]Metadata, error) {
@@ -79,7 +92,7 @@ func (s *stateLog) load(n int32) (map[string]Metadata, error) {
 		return nil, err
 	}
 	for id := range ids {
-		if other := s.partitionFor(id); other != n {
+		if other := offsetslog.PartitionFor(id, s.count); other != n && !s.dir.Hooks().HasAllOf(Topic) {
 			err := fmt.Errorf("the id %q is in partition %d but belongs in %d of %d: partitions of the topic are missing", id, n, other, s.count)
 			s.broken[other] = fmt.Errorf("%s-%d %w: %w", Topic, other, errUnusable, err)
 			return nil, err
@@ -113,8 +126,13 @@ func replay(ctx context.Context, log *seglog.Log, from int64, ids map[string]Met
 	return nil
 }
 
-// partitionFor hashes a transactional id as Kafka hashes a group.
-func (s *stateLog) partitionFor(id string) int32 { return offsetslog.PartitionFor(id, s.count) }
+// partitionFor hashes a transactional id as Kafka hashes a group, unless the id is stored elsewhere.
+func (s *stateLog) partitionFor(id string) int32 {
+	if n, ok := s.kept[id]; ok {
+		return n
+	}
+	return offsetslog.PartitionFor(id, s.count)
+}
 
 // logFor returns the log of an id, and creates it if necessary.
 func (s *stateLog) logFor(id string) (*seglog.Log, error) {

@@ -80,9 +80,6 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		if l.IsUnfinished() {
 			return found, errUnfinished
 		}
-		if _, err := l.FS.Stat(filepath.Join(l.Path, layout.ManifestName)); err == nil {
-			return found, errors.New("all its segments are lost: fetch them with --remote URL, or start the server or append to the log, and then repair it")
-		}
 		entries, err := l.FS.ReadDir(l.Path)
 		if err != nil {
 			return found, err

@@ -45,9 +45,16 @@ func newCopies(ctx context.Context, l *closedLog, opts RepairOptions) *copies {
 	return c
 }
 
-// fetchWhole fetches a log that has lost all its segments, or its directory. It reports true if the repair
-// has nothing more to do, as in a dry run.
+// fetchWhole fetches a log that has lost all its segments, or its directory, and gives up its records if there is no
+// copy. It reports true if the repair has nothing more to do, as in a dry run.
 func (r *repairing) fetchWhole(l *closedLog) (done bool, err error) {
+	if done, err := r.fetchCopy(l); done || err != nil {
+		return done, err
+	}
+	return r.giveUpAll(l)
+}
+
+func (r *repairing) fetchCopy(l *closedLog) (done bool, err error) {
 	if found, _ := l.ListSegments(); r.store == nil || len(found.Bases) > 0 {
 		return false, nil
 	}
@@ -62,7 +69,7 @@ func (r *repairing) fetchWhole(l *closedLog) (done bool, err error) {
 		return false, err
 	}
 	if r.opts.Apply {
-		if err := l.Claim(func() error { return nil }); err != nil {
+		if err := l.ClaimToRepair(); err != nil {
 			return false, err
 		}
 		l.locked = true

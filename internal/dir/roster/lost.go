@@ -17,8 +17,8 @@ func (r *Roster) IsLost(name Name) bool { return r.Get(name).State == partitionl
 // RecordLost lists partitions as lost.
 func (r *Roster) RecordLost(names []string) error { return r.recordAs(partitionlist.Lost, names) }
 
-// AllLost returns the partitions that the list has as lost, by rising number. That includes those that are being
-// created again.
+// AllLost returns the partitions that the list has as lost, by rising number. That includes those that a repair
+// is giving up.
 func (r *Roster) AllLost() (lost []Name) {
 	for _, name := range r.list.Names(partitionlist.Lost) {
 		if p, isPartition := parse(name); isPartition {

@@ -6,7 +6,8 @@
 //
 //   - If so, the partition is *absent*. It stays in the directory's list of partitions and does not open. So nobody
 //     creates an empty one in its place, and shipments leave its copy as it is.
-//   - If not, it is *lost*. The directory no longer has it, and a program may create it again.
+//   - If not, it is *lost*. The directory no longer has it, and refuses to create it until a repair or a deletion
+//     gives it up.
 //
 // A partition also stays offline if its directory is that of another topic, or has come back after its deletion.
 //

@@ -17,6 +17,7 @@ import (
 // Check compares the segments with the manifest, and sets Findings.Missing, Findings.Replaced and
 // Findings.LostSegment. It changes no file. If the log has no valid manifest, Check rebuilds one in memory.
 func (d *Dir) Check(s Segments) (err error) {
+	announced := d.Manifest().Swap
 	if err := d.settleSwaps(s); err != nil {
 		return err
 	}
@@ -54,6 +55,12 @@ func (d *Dir) Check(s Segments) (err error) {
 	}
 	if pinned, ok := d.FS.(*Pinned); ok { // the manifest may be newer than the pinned files
 		f.Replaced = slices.DeleteFunc(f.Replaced, pinned.Left)
+	}
+	if len(announced) > 0 && d.readOnly && !d.Still && d.LockedElsewhere() { // the swap may have happened after settleSwaps
+		for _, s := range announced {
+			f.Missing = manifest.Without(f.Missing, manifest.Range{First: s.Base, Next: s.Next})
+			f.Replaced = slices.DeleteFunc(f.Replaced, func(base int64) bool { return s.Base <= base && base < s.Next })
+		}
 	}
 	return err
 }
@@ -129,8 +136,8 @@ func (d *Dir) IsMissing(offset int64) bool {
 }
 
 // measure appends to `sealed` the further segments of s but the last. It also returns the base offsets of those
-// that are another version than the listed one. Unless `all` is true, it finds the end only of those, and of
-// segments that precede a lost one.
+// that are another version than the listed one. Unless `all` is true, it finds the end only of listed
+// segments, and of those that precede a lost one.
 func (d *Dir) measure(s Segments, sealed []manifest.Segment, all bool) (_ []manifest.Segment, replaced []int64, err error) {
 	m := d.Manifest()
 	listed := m.Segments
@@ -153,9 +160,8 @@ func (d *Dir) measure(s Segments, sealed []manifest.Segment, all bool) (_ []mani
 			}
 		case d.recorded && was.Next > 0:
 			// A writer may be removing the file. A read reports any other error.
-			if measured, differs, err := d.measureOne(s, i, was); err == nil && differs {
-				found = measured
-				other = true
+			if measured, differs, err := d.measureOne(s, i, was); err == nil {
+				found, other = measured, differs
 			}
 		}
 		if other {

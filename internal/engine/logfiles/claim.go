@@ -20,6 +20,16 @@ import (
 // log and may reject it. No lock file is created in a rejected directory, unless a journal replay had
 // to lock the directory first.
 func (d *Dir) Claim(plan func() error) error {
+	if err := d.refuseAbsent(); err != nil {
+		return err
+	}
+	return d.claim(plan)
+}
+
+// ClaimToRepair is like Claim, and also creates the directory of a partition that has lost it.
+func (d *Dir) ClaimToRepair() error { return d.claim(func() error { return nil }) }
+
+func (d *Dir) claim(plan func() error) error {
 	if err := d.lockParent(); err != nil {
 		return err
 	}

@@ -104,6 +104,9 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 			}
 			all[i].Hooks().Listed(log, next)
 		}
+		if listed, ok := d.Manifest().At(base); ok && !d.readOnly { // see ShowLosses for a reader
+			all[i].Hooks().Expect(listed.Size, listed.End)
+		}
 	}
 	return all
 }

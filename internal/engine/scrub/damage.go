@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 )
 
 // place is an offset in a partition.
@@ -28,13 +27,8 @@ type Damage struct {
 
 func (d Damage) place() place { return place{d.Partition, d.Offset} }
 
-// RepairCommand returns the command line that repairs a partition. It quotes the path for a shell if necessary.
-func RepairCommand(path string) string {
-	if plain, _ := regexp.MatchString(`^[\pL\pN_@%+=:,./\\~-]+$`, path); !plain {
-		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return "logtool repair " + path + " --yes"
-}
+// RepairCommand returns the command line that repairs a partition.
+func RepairCommand(path string) string { return logfiles.RepairCommand(path) }
 
 type finding struct {
 	Damage

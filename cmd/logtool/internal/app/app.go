@@ -90,6 +90,7 @@ type App struct {
 	// real path. A path that is no log directory maps to nil.
 	LogDirs      map[string]io.Closer
 	warned       map[string]bool
+	findings     findings
 	loneSegments map[string]vfs.File // see ShowAsLog
 
 	ArgumentWarnings []string // see WarnOfArgument
@@ -124,7 +125,7 @@ func (a *App) useColor() bool {
 }
 
 // Warnf prints a warning on stderr, unless -q is set. A condition that changes the exit status must be
-// returned as an error instead.
+// returned as an error instead, or passed to Incomplete.
 func (a *App) Warnf(format string, args ...any) {
 	if !a.Quiet {
 		a.Notef("warning: "+format, args...)

@@ -44,6 +44,9 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 	if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "pass the directory of one partition, which contains the .log files")
 	}
+	if err == nil {
+		a.NoteLosses(dir, log)
+	}
 	return log, err
 }
 
@@ -152,10 +155,10 @@ func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 		a.Warnf("%s: the log continues at offset %d", dir, s.End)
 	}
 	for _, damage := range r.Damaged {
-		a.Warnf("%s: not repaired: %v", dir, damage)
+		a.Incomplete("%s: not repaired: %v", dir, damage)
 	}
 	for _, m := range r.Missing {
-		a.Warnf("%s: %s", dir, logfiles.DescribeMissing(a.FS, dir, m))
+		a.Incomplete("%s: %s", dir, logfiles.DescribeMissing(a.FS, dir, m))
 	}
 	if r.StateLost {
 		a.Warnf("%s: the state file is lost: records that were deleted from the start of the log may reappear", dir)
@@ -164,7 +167,7 @@ func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 		a.WarnOnce(journalMissing, filepath.Clean(dir))
 	}
 	if r.Restarted {
-		a.Warnf("%s: all segments are missing: the log continues at offset %d", dir, s.End)
+		a.Warnf("%s: the log ended below its start, and continues at offset %d", dir, s.End)
 	}
 	for _, base := range r.Split {
 		a.Warnf("%s: the segment at offset %d was split: it was too large for its indexes", dir, base)

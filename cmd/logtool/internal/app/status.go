@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/files/producerstate"
 	"github.com/seglog/seglog/internal/files/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
@@ -25,7 +26,7 @@ const (
 	StatusOK        = 0
 	StatusFailed    = 1 // I/O error, permission denied, no such directory
 	StatusUsage     = 2 // unknown command or flag, bad value, missing argument
-	StatusDamage    = 3 // damage was found
+	StatusDamage    = 3 // damage was found, or the results are incomplete
 	StatusNotFound  = 4 // no such offset, time, group or partition
 	statusLocked    = 5 // the log is locked by another process
 	statusSignalled = 128
@@ -35,7 +36,7 @@ const (
 const ExitStatuses = `0    done, nothing wrong found
 1    failed: I/O error, permission denied, no such directory
 2    usage: unknown command or flag, bad value, missing argument
-3    damage found
+3    damage found, or a lost partition was left out
 4    not found: no such offset, time, group or partition
 5    the log is locked by another process
 130  interrupted
@@ -65,6 +66,7 @@ func Status(err error) int {
 	case errors.Is(err, seglog.ErrLocked):
 		return statusLocked
 	case errors.Is(err, ErrDamage), errors.Is(err, storefs.ErrDamaged), errors.Is(err, seglog.ErrCorrupt), errors.Is(err, seglog.ErrOverlap),
+		errors.Is(err, partitionlist.ErrLost),
 		errors.Is(err, record.ErrCorrupt), errors.Is(err, record.ErrInvalid),
 		errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producerstate.ErrCorrupt), errors.Is(err, txnindex.ErrCorrupt),
 		errors.As(err, &badIndex):

@@ -85,6 +85,7 @@ func Run(ctx context.Context, env app.Env, args []string) int {
 	if flushed := a.Out.Flush(); err == nil {
 		err = flushed
 	}
+	err = a.Result(err)
 	a.Report(err)
 	return app.Status(err)
 }

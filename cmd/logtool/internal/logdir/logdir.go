@@ -109,7 +109,6 @@ func (d *Dir) Target(p layout.Dir) Target {
 // It disables mmap, because a scan would keep every page resident.
 func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
-		d.warnOfMissing()
 		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.defaults(), Remote: d.App.ReadRemote(d.Path)}
 		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)
 		d.Logs, err = seglog.OpenDir(d.Path, opts)
@@ -128,7 +127,11 @@ func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
 	a.Verbosef("opening %s read-only", t.Path)
 	a.WarnOfJournal(t.Path)
 	a.CheckRemote(t.Path)
-	return t.Home.Logs.Partition(t.Topic, t.Partition)
+	log, err := t.Home.Logs.Partition(t.Topic, t.Partition)
+	if err == nil {
+		a.NoteLosses(t.Path, log)
+	}
+	return log, err
 }
 
 // EachLog calls do for each log that path names. several reports whether the results must name their

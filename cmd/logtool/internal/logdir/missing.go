@@ -23,10 +23,14 @@ import (
 const maxMissing = 100
 
 // Missing returns the partitions that should have a directory, but have none.
-func (d *Dir) Missing() []layout.Dir {
-	missing := d.listedButAbsent()
+func (d *Dir) Missing() []layout.Dir { return d.missingAmong(anyPartition) }
+
+func anyPartition(layout.Dir) bool { return true }
+
+func (d *Dir) missingAmong(wanted func(layout.Dir) bool) []layout.Dir {
+	missing := d.listedButAbsent(wanted)
 	for _, p := range d.inferMissing() {
-		if len(missing) < maxMissing && !slices.Contains(missing, p) {
+		if len(missing) < maxMissing && wanted(p) && !slices.Contains(missing, p) {
 			missing = append(missing, p)
 		}
 	}
@@ -64,25 +68,31 @@ func ExplainAbsent(a *app.App, path string, err error) error {
 	if _, absent := a.FS.Stat(path); !errors.Is(absent, fs.ErrNotExist) {
 		return err
 	}
-	path = filepath.Clean(path)
-	list, _ := partitionlist.Read(a.FS, filepath.Dir(path)) // a list that cannot be read is empty
-	if !isExpected(a, path) && list.Get(filepath.Base(path)).State != partitionlist.Lost {
+	if !isMissing(a, path) {
 		return err
 	}
-	return app.Hint(err, "the partition's directory is missing: put it back, fetch it with repair --remote URL if it was shipped, "+
-		"restore a one-time backup, or delete the topic; see docs/operate/absent-partition.md")
+	return app.Hint(app.Damagef("%w", err), "the partition's directory is missing: put it back, fetch it with repair --remote URL if it was shipped, "+
+		"restore a one-time backup, or give it up with repair --yes; see docs/operate/absent-partition.md")
+}
+
+// isMissing reports whether path is that of a partition in the result of Missing.
+func isMissing(a *app.App, path string) bool {
+	path = filepath.Clean(path)
+	name, err := layout.ParseDir(filepath.Base(path))
+	d := At(a, filepath.Dir(path))
+	return err == nil && d != nil && len(d.missingAmong(func(p layout.Dir) bool { return p == name })) > 0
 }
 
 // listedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it
 // renames the directory.
-func (d *Dir) listedButAbsent() (missing []layout.Dir) {
+func (d *Dir) listedButAbsent(wanted func(layout.Dir) bool) (missing []layout.Dir) {
 	if d.BelongsToBroker() {
 		return nil
 	}
 	list, _ := partitionlist.Read(d.App.FS, d.Path) // a list that cannot be read is empty
 	for _, name := range append(list.Names(), list.Names(partitionlist.Lost)...) {
 		p, err := layout.ParseDir(name)
-		if err != nil || list.Get(name).WasDeleted() || len(missing) == maxMissing {
+		if err != nil || list.Get(name).WasDeleted() || len(missing) == maxMissing || !wanted(p) {
 			continue
 		}
 		path := filepath.Join(d.Path, name)
@@ -152,9 +162,11 @@ func (d *Dir) gaps() (missing []layout.Dir) {
 }
 
 // MissingText names the result of Missing in a sentence, or returns "".
-func (d *Dir) MissingText() string {
+func (d *Dir) MissingText() string { return d.describe(d.Missing()) }
+
+func (d *Dir) describe(missing []layout.Dir) string {
 	var names app.OrderedSet
-	for _, p := range d.Missing() {
+	for _, p := range missing {
 		names.AddIf(true, fmt.Sprintf("%s-%d", p.Topic, p.Partition))
 	}
 	if len(names.List) == 0 {
@@ -163,17 +175,32 @@ func (d *Dir) MissingText() string {
 	return fmt.Sprintf("%s lacks partitions of its topics: %s", d.Path, names.String())
 }
 
-func (d *Dir) warnOfMissing() {
-	if text := d.MissingText(); text != "" {
-		d.App.WarnOnce("%s", text)
+// leaveOut gives the run exit status 3 if any of the wanted partitions is missing.
+func (d *Dir) leaveOut(wanted func(layout.Dir) bool) {
+	if text := d.describe(d.missingAmong(wanted)); text != "" {
+		d.App.Incomplete("%s", text)
 	}
 }
 
-// WarnIfIncomplete warns if the log directory at path lacks partitions, and of each partition that was
-// separated from its journal. It serves commands that do not open their logs through OpenTarget.
+// Cover gives the run exit status 3 if the named directories lack a partition of a wanted topic. Select does that itself.
+func (s *Selection) Cover(wanted func(topic string) bool) {
+	for _, d := range s.Dirs {
+		d.leaveOut(func(p layout.Dir) bool { return wanted(p.Topic) })
+	}
+}
+
+// CoverTopics gives the run exit status 3 if the log directory at path lacks a partition of the given topics, or without
+// topics, of any. It serves commands that do not call Select.
+func CoverTopics(a *app.App, path string, topics ...string) {
+	if d, ok, _ := Find(a, path); ok { // the command reports errors itself
+		d.leaveOut(func(p layout.Dir) bool { return len(topics) == 0 || slices.Contains(topics, p.Topic) })
+	}
+}
+
+// WarnIfIncomplete warns of each partition in the log directory at path that was separated from its journal. It
+// serves commands that do not open their logs through OpenTarget.
 func WarnIfIncomplete(a *app.App, path string) {
 	if d, ok, _ := Find(a, path); ok { // the command reports errors itself
-		d.warnOfMissing()
 		for _, p := range d.Partitions {
 			a.WarnOfMissingJournal(d.PartitionPath(p))
 		}

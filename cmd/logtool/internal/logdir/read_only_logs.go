@@ -2,9 +2,15 @@ package logdir
 
 import (
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -13,6 +19,7 @@ type ReadOnlyLogs struct {
 	app     *app.App
 	targets map[offsetslog.TopicPartition]Target
 	open    map[offsetslog.TopicPartition]openedLog
+	missing func() []layout.Dir // of the targets' log directories
 }
 
 // openedLog caches the result of opening a log, including an error, because thousands of offsets may
@@ -24,14 +31,24 @@ type openedLog struct {
 
 // NewReadOnlyLogs returns the logs of these partitions, and opens none of them yet.
 func NewReadOnlyLogs(a *app.App, targets map[offsetslog.TopicPartition]Target) *ReadOnlyLogs {
-	return &ReadOnlyLogs{app: a, targets: targets, open: map[offsetslog.TopicPartition]openedLog{}}
+	missing := sync.OnceValue(func() (all []layout.Dir) {
+		for _, d := range (&Selection{Logs: slices.Collect(maps.Values(targets))}).Homes() {
+			all = append(all, d.Missing()...)
+		}
+		return all
+	})
+	return &ReadOnlyLogs{app: a, targets: targets, missing: missing, open: map[offsetslog.TopicPartition]openedLog{}}
 }
 
-// Partition implements offsetslog.Logs. It detects a missing partition from the listing, without I/O.
+// Partition implements offsetslog.Logs. It detects a missing partition from the listing.
 func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
 	t, here := l.targets[tp]
 	if !here {
+		if slices.Contains(l.missing(), layout.Dir{Topic: topic, Partition: n}) {
+			l.app.Incomplete("the directory of %s is missing", tp)
+			return nil, fmt.Errorf("%w: its directory is %w", seglog.ErrNoPartition, partitionlist.ErrLost)
+		}
 		return nil, seglog.ErrNoPartition
 	}
 	found, tried := l.open[tp]

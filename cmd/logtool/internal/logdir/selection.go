@@ -66,6 +66,7 @@ type Selection struct {
 
 	wholeBroker bool // a broker was named without a topic
 	takesAbsent bool // see SelectToRepair
+	onlyLists   bool // see List
 }
 
 // AddTopicFlag adds --topic, whose values are the topics argument of Select.
@@ -75,8 +76,19 @@ func AddTopicFlag(cmd *cobra.Command, topics *[]string) {
 
 // Select finds the logs that args name, and filters them by topics unless that is empty. A log
 // directory selects all its partitions except the metadata log. The partitions of brokers are refreshed.
+//
+// If a partition that would be selected is missing, the run ends with exit status 3.
 func Select(a *app.App, args, topics []string) (*Selection, error) {
 	return (&Selection{App: a, Args: args}).find(topics)
+}
+
+// List is like SelectWhole for a command that uses only some topics of a directory, and passes them to Cover.
+func List(a *app.App, path string) (*Selection, error) {
+	s, err := (&Selection{App: a, Args: []string{path}, onlyLists: true}).find(nil)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.wholeLogs()
 }
 
 func (s *Selection) find(topics []string) (*Selection, error) {
@@ -99,6 +111,12 @@ func (s *Selection) find(topics []string) (*Selection, error) {
 	})
 	slices.SortStableFunc(s.Logs, func(a, b Target) int { return compareDirs(a.Dir, b.Dir) })
 	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1 && !s.wholeBroker
+	if !s.onlyLists {
+		s.Cover(func(topic string) bool {
+			matches := func(pattern string) bool { return matchesTopic(pattern, topic, brokermeta.IsInternal(topic)) }
+			return len(topics) == 0 || slices.ContainsFunc(topics, matches)
+		})
+	}
 	if err := s.keep(topics); err != nil {
 		return s, err
 	}
@@ -119,7 +137,7 @@ func (s *Selection) add(path string, several bool) error {
 	}
 	info, err := s.App.FS.Stat(path)
 	release()
-	if err != nil && s.takesAbsent && isExpected(s.App, path) {
+	if err != nil && s.takesAbsent && isMissing(s.App, path) {
 		s.Logs = append(s.Logs, TargetAt(s.App, path))
 		return nil
 	} else if err != nil {
@@ -214,9 +232,6 @@ func SelectToRepair(a *app.App, args, topics []string) (*Selection, error) {
 	s, err := (&Selection{App: a, Args: args, takesAbsent: true}).find(topics)
 	if err != nil {
 		return nil, err
-	}
-	for _, d := range s.Dirs {
-		d.warnOfMissing()
 	}
 	return s, s.wholeLogs()
 }
@@ -319,19 +334,27 @@ func expand(a *app.App, arg string) ([]string, error) {
 	case strings.Contains(arg, ","):
 		return ExpandAll(a, splitList(arg))
 	}
+	d, name := At(a, filepath.Dir(filepath.Clean(arg))), filepath.Base(arg)
+	if d != nil {
+		d.leaveOut(func(p layout.Dir) bool {
+			folder := filepath.Base(d.PartitionPath(p))
+			matches, _ := filepath.Match(name, folder)
+			return p.Topic == name || matches && folder != name // ExplainAbsent reports a single partition
+		})
+	}
 	if matches, _ := filepath.Glob(arg); len(matches) > 0 {
 		return matches, nil
 	}
 	var partitions []string
-	if d := At(a, filepath.Dir(filepath.Clean(arg))); d != nil {
+	if d != nil {
 		for _, p := range slices.Concat(d.metadata, d.Partitions) {
-			if p.Topic == filepath.Base(arg) {
+			if p.Topic == name {
 				partitions = append(partitions, d.PartitionPath(p))
 			}
 		}
-		if partitions != nil {
-			d.warnOfMissing()
-		}
+	}
+	if partitions == nil && d != nil && len(d.missingAmong(func(p layout.Dir) bool { return p.Topic == name })) > 0 {
+		return nil, app.Damagef("no partition of %s is left", arg)
 	}
 	if partitions == nil {
 		return []string{arg}, nil

@@ -98,10 +98,10 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 			o.app.Warnf("the backup is complete, but %s", app.Visible(res.CleanupRefused))
 		}
 		if len(res.Absent) > 0 {
-			o.app.Warnf("not backed up, because absent or offline: %s; the store keeps any earlier copy", app.Visible(strings.Join(res.Absent, ", ")))
+			o.app.Incomplete("not backed up, because absent or offline: %s; the store keeps any earlier copy", app.Visible(strings.Join(res.Absent, ", ")))
 		}
 		if len(res.Incomplete) > 0 {
-			o.app.Warnf("backed up without their lost segments: %s; logtool verify shows which offsets are missing",
+			o.app.Incomplete("backed up without their lost segments: %s; logtool verify shows which offsets are missing",
 				app.Visible(strings.Join(res.Incomplete, ", ")))
 		}
 		if len(res.Recreated) > 0 {
@@ -109,7 +109,7 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 				app.Visible(strings.Join(res.Recreated, ", ")))
 		}
 		if len(res.Damaged) > 0 {
-			o.app.Warnf("damaged in the last segment: %s; a restore that includes such a partition fails, so repair it and back up again",
+			o.app.Incomplete("damaged in the last segment: %s; a restore that includes such a partition fails, so repair it and back up again",
 				app.Visible(strings.Join(res.Damaged, ", ")))
 		}
 		return o.print(dir, store, res)

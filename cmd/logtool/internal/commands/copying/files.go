@@ -69,10 +69,11 @@ func openFiles(a *app.App, path string, topics mirror.Patterns, follow bool) (_ 
 
 func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
 	logdir.Forget(f.app)
-	s, err := logdir.SelectWhole(f.app, []string{f.path}, nil)
+	s, err := logdir.List(f.app, f.path)
 	if err != nil {
 		return nil, err
 	}
+	s.Cover(f.topics.Select)
 	var list mirror.Listing
 	before := f.logs
 	f.logs = map[offsetslog.TopicPartition]*fileLog{}
@@ -178,7 +179,10 @@ func (f *files) Settings(_ context.Context, topic string) (map[string]string, er
 
 func (f *files) Groups(ctx context.Context) (all mirror.Groups, err error) {
 	logdir.Forget(f.app) // a read-only store of offsets shows one moment
-	s, err := logdir.SelectWhole(f.app, []string{f.path}, nil)
+	s, err := logdir.List(f.app, f.path)
+	if err == nil {
+		s.Cover(func(topic string) bool { return topic == offsetslog.Topic || topic == brokermeta.ShareTopic })
+	}
 	if err != nil || len(s.Dirs) == 0 || !slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == offsetslog.Topic }) {
 		return all, err
 	}

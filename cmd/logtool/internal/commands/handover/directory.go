@@ -80,6 +80,7 @@ func (h *handover) preview(ctx context.Context, network *network) (_ *plan, err 
 			"the parent directory; or move a single log into a new directory, as DIR/TOPIC-0")
 	}
 	logdir.WarnIfIncomplete(h.app, h.path)
+	logdir.CoverTopics(h.app, h.path)
 	if held, _ := h.app.FS.LockHeld(h.file(layout.LockFileName)); held && !h.DryRun {
 		return nil, &vfs.LockError{Name: h.file(layout.LockFileName)}
 	} else if held {

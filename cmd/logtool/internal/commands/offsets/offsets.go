@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 )
@@ -129,14 +130,22 @@ func (p *offsetsPlace) Missing() int32 {
 	return p.count - p.present
 }
 
+// mayLackSome reports whether partitions of __consumer_offsets may be in other directories.
+func (p *offsetsPlace) mayLackSome() bool {
+	cluster, _ := p.dirs[0].Cluster()
+	topic := cluster.Topic(offsetslog.Topic)
+	return p.broker && (topic == nil || len(topic.Partitions) != int(p.present) || p.present != p.count)
+}
+
 // place lists a directory and determines the partition count of __consumer_offsets. If a broker's
 // directory has gaps in the partition numbers, it assumes Kafka's default; the store later checks that
 // the groups agree.
 func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
-	s, err := logdir.Select(f.app, []string{path}, nil)
+	s, err := logdir.List(f.app, path)
 	if err != nil {
 		return p, err
 	}
+	s.Cover(func(topic string) bool { return topic == offsetslog.Topic || topic == brokermeta.ShareTopic })
 	if len(s.Dirs) == 0 {
 		if _, err := f.app.FS.ReadDir(path); errors.Is(err, fs.ErrPermission) {
 			return p, err
@@ -214,7 +223,7 @@ func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
 func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *Dir, err error) {
 	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: logdir.NewReadOnlyLogs(f.app, p.targets)}
 	d.store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
-		Partitions: p.count, Elsewhere: p.broker, MembersGone: !logdir.HeldByWriter(f.app.FS, p.dirs[0].Path),
+		Partitions: p.count, Elsewhere: p.mayLackSome(), MembersGone: !logdir.HeldByWriter(f.app.FS, p.dirs[0].Path),
 	})
 	d.coordinator = d.store
 	return d, err
@@ -268,7 +277,7 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 		return nil, err
 	}
 	d.store, err = offsetslog.Open(d.dir, offsetslog.Options{
-		Partitions: p.count, Elsewhere: p.broker, RetentionCheckInterval: -1, Retention: -1, InitialRebalanceDelay: -1,
+		Partitions: p.count, Elsewhere: p.mayLackSome(), RetentionCheckInterval: -1, Retention: -1, InitialRebalanceDelay: -1,
 	})
 	if err != nil {
 		return nil, errors.Join(err, d.dir.Close())
@@ -335,7 +344,7 @@ func (d *Dir) Close(err error) error {
 		d.app.Notef("%v", problem)
 	}
 	if st.Undecodable > 0 {
-		d.app.Warnf("ignored %s that could not be decoded", app.Plural(int64(st.Undecodable), "record", "records"))
+		d.app.Incomplete("ignored %s that could not be decoded", app.Plural(int64(st.Undecodable), "record", "records"))
 	}
 	if st.Damaged > 0 {
 		return app.Hint(app.Damagef("%s of %s cannot be read: the offsets committed there are missing from the results", app.Plural(int64(st.Damaged), "range", "ranges"), offsetslog.Topic),

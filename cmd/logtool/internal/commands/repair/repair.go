@@ -41,6 +41,9 @@ empty batch covers the lost offsets, so that consumers can reach the log end off
 It first fetches what is intact in the store or one-time backup that --remote names. A
 running server uses its own store by default.
 
+To give up a partition whose directory is lost, name that directory. It is created again,
+empty, and its groups and transactions are reset.
+
 If "logtool serve" holds the directory, the server does the work. It takes a damaged
 partition offline meanwhile, also without --yes. All other partitions stay available.`,
 		Example:           "  logtool repair orders-0\n  logtool repair /var/lib/kafka/data --topic orders --yes",
@@ -202,6 +205,11 @@ func losesRecords(r seglog.RepairReport) bool {
 		slices.ContainsFunc(r.Removed, func(d seglog.DamagedRange) bool { return d.Kind != "zero_tail" || r.Damage > 0 })
 }
 
+// beginsAgain reports whether the repair has found no segment at all, and gives the log an empty one.
+func beginsAgain(r seglog.RepairReport) bool {
+	return slices.Contains(r.Rebuilt, layout.LogName(r.End))
+}
+
 // result returns the error that sets the exit status for one log.
 func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	dir := typed.ShellWord(t.Path)
@@ -223,7 +231,7 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 				"coordinator gives it the stored outcome or aborts it: see logtool transactions", t.Name(), producer)
 		}
 	}
-	if r.Records == 0 && losesRecords(r) {
+	if r.Records == 0 && losesRecords(r) && !beginsAgain(r) {
 		return app.Hint(app.Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
 	}
 	if r.Needed() && !o.apply && r.Damage == 0 {

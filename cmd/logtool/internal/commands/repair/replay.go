@@ -61,15 +61,16 @@ func (o *replayOptions) run(dir string) error {
 	}
 	if !journal.HasFile(o.app.FS, dir) {
 		logdir.WarnIfIncomplete(o.app, dir)
+		logdir.CoverTopics(o.app, dir)
 		if !journal.Exists(o.app.FS, dir) {
 			return o.print(false, nil)
 		}
 	} else if missing := home.MissingText(); missing != "" {
 		missing += "; a replay discards what the journal has of them"
 		if !o.Yes && !o.DryRun {
-			return app.Hint(errors.New(missing), "put the partitions back first, or pass --yes, which discards their records in the journal")
+			return app.Hint(app.Damagef("%s", missing), "put the partitions back first, or pass --yes, which discards their records in the journal")
 		}
-		o.app.Warnf("%s", missing)
+		o.app.Incomplete("%s", missing)
 	}
 	lock, err := o.app.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Exclusive)
 	if err != nil {

@@ -98,7 +98,7 @@ func (s *serve) addStartTopic(text string) error {
 func (s *serve) createStartTopics(dir *seglog.Dir, srv *server.Server, config server.Config) error {
 	existing := dir.Topics()
 	for _, t := range s.topics {
-		if slices.Contains(existing, t.name) {
+		if slices.Contains(existing, t.name) || len(dir.LostPartitions(t.name)) > 0 { // health reports a lost one
 			continue
 		}
 		if err := srv.CreateTopic(t.name, cmp.Or(t.partitions, config.Server.Partitions, 1), t.settings); err != nil {

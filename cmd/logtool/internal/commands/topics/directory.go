@@ -71,6 +71,7 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 		home.Close() // Windows cannot change the files while they are open for reading
 	}
 	logdir.WarnIfIncomplete(c.app, c.where)
+	defer logdir.CoverTopics(c.app, c.where, c.name) // afterwards, because a deletion gives the partitions up
 	c.app.Verbosef("opening %s for writing", c.where)
 	dir, err := seglog.OpenDir(c.where, opts)
 	if errors.Is(err, seglog.ErrLocked) {

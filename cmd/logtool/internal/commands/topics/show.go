@@ -76,10 +76,11 @@ func topicOf(t kafka.Topic, settings []kafka.Setting) topic {
 
 // findInDirectory takes no lock, so a broker may be running.
 func findInDirectory(a *app.App, path, name string) (all []topic, err error) {
-	s, err := logdir.Select(a, []string{path}, nil)
+	s, err := logdir.List(a, path)
 	if err != nil {
 		return nil, err
 	}
+	s.Cover(func(topic string) bool { return name == "" || topic == name })
 	if len(s.Dirs) == 0 {
 		if entries, err := a.FS.ReadDir(path); err != nil || len(entries) > 0 {
 			return nil, notALogDirectory(path)

@@ -113,6 +113,7 @@ func transactionalIDs(ctx context.Context, a *app.App, path string, wanted ...st
 		return nil, nil, err
 	}
 	logdir.WarnIfIncomplete(a, d.Path)
+	logdir.CoverTopics(a, d.Path, txn.Topic)
 	ids, err := txn.Read(ctx, d.Logs)
 	return d, ids, err
 }

@@ -1,0 +1,101 @@
+package logfiles
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file keeps lost files from being taken for a new log, or for offsets without records.
+
+// AbsenceError returns the error for a partition whose directory at path is absent, and was not deleted.
+func AbsenceError(path string) error {
+	return fmt.Errorf("its directory is %w; put it back and restart, or give up its records with %s",
+		partitionlist.ErrLost, RepairCommand(path))
+}
+
+// refuseAbsent returns an error if the log's directory must exist, and does not.
+func (d *Dir) refuseAbsent() error {
+	if _, err := d.FS.Stat(d.Path); !errors.Is(err, fs.ErrNotExist) {
+		return nil // the next step reports any other error
+	}
+	expected, err := d.isExpected()
+	if expected {
+		return AbsenceError(d.Path)
+	}
+	return err
+}
+
+// isExpected reports whether the log is a partition that its log directory has had, and has not deleted.
+func (d *Dir) isExpected() (bool, error) {
+	root := filepath.Dir(d.Path)
+	name, err := layout.ParseDir(filepath.Base(d.Path))
+	if d.Existed || d.Host != nil || err != nil || !IsLogDirectory(d.FS, root) {
+		return d.Existed, nil
+	}
+	list, err := partitionlist.Read(d.FS, root)
+	if err != nil {
+		return false, err
+	}
+	switch listed := list.Get(filepath.Base(d.Path)); {
+	case listed.WasDeleted():
+		return false, nil
+	case listed.State == partitionlist.Lost, listed.Exists() && !d.InBrokersDirectory():
+		return true, nil
+	}
+	// A broker, and a release before 0.5.0, record their partitions only in the checkpoints.
+	missing, err := checkpoint.MissingOrEmpty(d.FS, root, nil)
+	return slices.ContainsFunc(missing, func(p checkpoint.OffsetEntry) bool {
+		return p.Topic == name.Topic && p.Partition == name.Partition
+	}), err
+}
+
+// HasLostAll reports whether a log without segments may have had records. The state must have been read, unless the
+// directory is absent.
+func (d *Dir) HasLostAll() (bool, error) {
+	if d.HasOwnState() { // a log has a state only after its first segment, and only a full truncation removes all
+		return !d.Rewinds().IsEmptying() && (d.State.Clean == nil || d.State.DurableEnd > d.State.LogStartOffset), nil
+	}
+	if has, err := d.has(layout.ManifestName); has || err != nil {
+		return has, err
+	}
+	return d.isExpected()
+}
+
+// ShowLosses makes the reads of a read-only log fail where they would pass offsets that Check has found lost. It takes
+// the result of Open, and adds a segment without files in the place of lost first ones, and after lost last ones. The
+// offsets below remoteEnd have a remote copy.
+func (d *Dir) ShowLosses(all []*segment.Segment, remoteEnd int64) []*segment.Segment {
+	absent := func(base int64) *segment.Segment { return segment.OpenAbsent(d.Path, base, d.SegmentOptions()) }
+	for _, lost := range slices.Backward(d.Findings.Missing) {
+		if lost.First = max(lost.First, min(remoteEnd, all[0].Base())); lost.First >= lost.Next {
+			continue
+		}
+		if lost.First < all[0].Base() {
+			all = slices.Insert(all, 0, absent(lost.First))
+		}
+		if lost.Next > all[len(all)-1].Base() {
+			all = append(all, absent(lost.Next))
+		}
+		after := slices.IndexFunc(all, func(s *segment.Segment) bool { return s.Base() > lost.First })
+		all[after-1].Hooks().Lacks(lost)
+	}
+	return all
+}
+
+// RepairCommand returns the command line that repairs a partition. It quotes the path for a shell if necessary.
+func RepairCommand(path string) string {
+	if plain, _ := regexp.MatchString(`^[\pL\pN_@%+=:,./\\~-]+$`, path); !plain {
+		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	}
+	return "logtool repair " + path + " --yes"
+}
