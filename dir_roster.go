@@ -132,7 +132,7 @@ func (p *partition) relist() error {
 
 // HasAllOf reports whether no other log directory or broker can have a partition of the topic.
 func (d dirHooks) HasAllOf(topic string) bool {
-	if !d.roster.IsBrokers() {
+	if !d.roster.IsBrokers() && !(d.opts.ReadOnly && d.isBrokers()) { // a read-only Dir loads no roster
 		return true
 	}
 	d.mu.RLock()

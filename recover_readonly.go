@@ -269,7 +269,7 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 // noteLostLast adds the offsets of lost last segments to the findings, as far as the log has recorded them.
 func (l *Log) noteLostLast(found logfiles.Segments) error {
 	base := l.files.Findings.LostSegment
-	if base == 0 || l.files.LockedElsewhere() { // a truncation removes the segments before it unlists them
+	if base == 0 || l.files.Thorough || l.files.LockedElsewhere() { // a truncation removes the segments before it unlists them
 		return nil
 	}
 	end, err := l.files.EndOf(found, len(found.Bases)-1)
@@ -319,9 +319,12 @@ func (l *Log) findEnd(remote *tier.List) error {
 	if !l.writerClosed {
 		l.distrustAborted(set)
 	}
-	r, err := set.Active.Hooks().BoundTail(l.onDisk(set.Active))
-	if err != nil {
-		return err
+	var r segment.Recovery
+	if !set.Active.Hooks().IsAbsent() {
+		var err error
+		if r, err = set.Active.Hooks().BoundTail(l.onDisk(set.Active)); err != nil {
+			return err
+		}
 	}
 	if l.writerClosed && !l.stillClosed(r.Bytes+r.Cut) {
 		return errStale

@@ -149,7 +149,7 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 		return l.fail(err)
 	}
 	// Retention must work on a disk that refuses even this write. It is repeated once there is space.
-	if err := l.files.RecordStart(start); err != nil && !vfs.IsNoSpace(err) {
+	if err := l.files.RecordRemoval(gone[0].Base(), start); err != nil {
 		return err
 	}
 	for _, s := range gone {
@@ -158,6 +158,7 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 		}
 	}
 	_ = l.files.SaveManifest() // the next change of the state tries again
+	l.files.EndRemoval()
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // groupIn is the name of a group that belongs in a partition of 50.
@@ -19,10 +20,19 @@ func groupIn(partition int32) string {
 	}
 }
 
+// newBrokersHarness returns a harness on a Kafka broker's directory, which may have only a part of a topic.
+func newBrokersHarness(t *testing.T) *harness {
+	h := &harness{t: t, path: "data", opts: quiet, dirs: inMemory()}
+	require.NoError(t, vfs.MakeDirectory(h.dirs.FS, h.path))
+	require.NoError(t, vfs.WriteFileAtomic(h.dirs.FS, "data/meta.properties", []byte("version=1\nnode.id=1\ncluster.id=c2VnbG9nLWludGVyb3AtMQ\n")))
+	h.open()
+	return h
+}
+
 // cluster returns the directory of one broker in a cluster. It has a third of the partitions, and lacks the last
 // one.
 func cluster(t *testing.T) *harness {
-	h := newHarness(t, quiet)
+	h := newBrokersHarness(t)
 	for p := range int32(50) {
 		if p%3 == 0 {
 			h.commit(groupIn(p), orders, int64(p))
@@ -120,7 +130,7 @@ func TestAQuarterOfTheGroupsMayBeMisplaced(t *testing.T) {
 		groups, misplaced int
 		refused           bool
 	}{{1, 0, false}, {1, 1, true}, {3, 1, true}, {4, 1, false}, {5, 2, true}, {8, 2, false}, {8, 3, true}} {
-		h := newHarness(t, quiet)
+		h := newBrokersHarness(t)
 		var records []seglog.Record
 		right, wrong := tt.groups-tt.misplaced, tt.misplaced
 		for i := 0; right+wrong > 0; i++ {

@@ -78,11 +78,12 @@ func (p *partition) moveMisplaced(ctx context.Context) error {
 		return err
 	}
 	// A group with pending offsets also stays, because the marker comes here. EndTransactionIn then moves it again.
+	again := p.hasMisplaced.Load()
 	p.mu.RLock()
 	open := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return p.mu.groups[id] == nil || len(p.mu.groups[id].pending) == 0 })
 	p.mu.RUnlock()
 	for _, id := range ids {
-		if err := s.homeOf(id).adopt(id, p.currentOffsets(id), membership[id]); err != nil {
+		if err := s.homeOf(id).adopt(id, p.currentOffsets(id), membership[id], again); err != nil {
 			return err
 		}
 	}
@@ -116,19 +117,19 @@ func (p *partition) currentOffsets(id string) (current table) {
 }
 
 // lacks reports whether a commit from another partition is newer than the group's own. g may be nil.
-func (g *group) lacks(tp TopicPartition, other entry) bool {
+func (g *group) lacks(tp TopicPartition, other entry, winsTies bool) bool {
 	if g == nil {
 		return true
 	}
 	own, has := g.offsets.get(tp)
-	return !has || own.CommitTimestamp < other.CommitTimestamp
+	return !has || own.CommitTimestamp < other.CommitTimestamp || winsTies && own.CommitTimestamp == other.CommitTimestamp
 }
 
 func (g *group) hasMembership() bool { return g != nil && (g.classic != nil || g.modern != nil) }
 
 // adopt stores the offsets that are newer than the group's own, and the membership if it has none. It returns when they
-// are on disk.
-func (p *partition) adopt(id string, offsets table, membership []seglog.Record) error {
+// are on disk. Set winsTies if the group's own offsets may be earlier copies from the same partition.
+func (p *partition) adopt(id string, offsets table, membership []seglog.Record, winsTies bool) error {
 	resumes := false
 	err := p.update(func(e *encoder) error {
 		g := p.mu.groups[id]
@@ -140,7 +141,7 @@ func (p *partition) adopt(id string, offsets table, membership []seglog.Record) 
 			}
 		}
 		for tp, c := range offsets.all() {
-			if g.lacks(tp, c) {
+			if g.lacks(tp, c, winsTies) {
 				e.offset(id, tp, c.Committed)
 			}
 		}
@@ -203,7 +204,7 @@ func (p *partition) moveInMemory(id string) {
 	}
 	home.mu.offsets -= g.offsets.len()
 	for tp, c := range offsets.all() {
-		if g.lacks(tp, c) {
+		if g.lacks(tp, c, false) {
 			g.offsets.put(tp, c)
 		}
 	}

@@ -244,7 +244,7 @@ func TestLoadSkipsAndCountsCorruptBatches(t *testing.T) {
 }
 
 func TestRequestsDuringLoadReturnErrLoading(t *testing.T) {
-	h := newHarness(t, quiet)
+	h := newBrokersHarness(t)
 	h.commit("g", orders, 1)
 	h.reopen()
 	p := h.partitions[PartitionFor("g", h.Partitions())]
@@ -291,8 +291,8 @@ func TestReadOnlyDirRequiresOpenReadOnly(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-func TestPartitionCountCannotChange(t *testing.T) {
-	h := newHarness(t, quiet)
+func TestABrokersPartitionCountCannotChange(t *testing.T) {
+	h := newBrokersHarness(t)
 	require.EqualValues(t, 50, h.Partitions())
 	h.commit("g", orders, 1)
 	require.NoError(t, h.Store.Close())

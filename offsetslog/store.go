@@ -384,6 +384,12 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	s := &Store{logs: logs, opts: opts, whole: !opts.Elsewhere, stop: func() {}}
+	if dir, ok := logs.(*seglog.Dir); ok {
+		s.whole = s.whole && dir.Hooks().HasAllOf(Topic)
+		if s.whole { // the topic may have grown
+			partitions = max(partitions, min(dir.PartitionCounts()[Topic], maxPartitions))
+		}
+	}
 	s.clock.start()
 	for i := range partitions {
 		s.partitions = append(s.partitions, newPartition(s, i, true))

@@ -195,3 +195,6 @@ func (s *Segment) tailChecksum() (uint32, error) {
 	_, err := vfs.ReadFull(s.open.log, tail, size-int64(len(tail)))
 	return crc32.ChecksumIEEE(tail), err
 }
+
+// IsAbsent reports whether the segment comes from OpenAbsent.
+func (s segmentHooks) IsAbsent() bool { return s.absent }

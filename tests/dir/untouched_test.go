@@ -154,8 +154,12 @@ func TestAKilledPartitionThatHasLostAllSegmentsIsRewound(t *testing.T) {
 	dir := killDir(t, d)
 	require.NoError(t, os.Remove(testkit.SegmentFile(filepath.Join(dir, "orders-0"), 0, ".log")))
 
-	l = testkit.Partition(t, testkit.OpenDir(t, dir, testkit.Manual), "orders", 0)
-	require.True(t, testkit.Stats(t, l).Recovery.Rewound)
+	d = testkit.OpenDir(t, dir, testkit.Manual)
+	_, err = d.Partition("orders", 0)
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+	_, err = d.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
+	require.NoError(t, err)
+	l = testkit.Partition(t, d, "orders", 0)
 	testkit.AppendEach(t, l, testkit.Many(1, 1)...)
 	require.Greater(t, l.LeaderEpoch(), int32(1000))
 }

@@ -209,20 +209,14 @@ func afterABackup(t *testing.T, f func(*world, *simstore.Store)) {
 	}
 }
 
-func TestABackupKeepsArchivedSegmentsAndAddsNewRecords(t *testing.T) {
+func TestABackupKeepsLostFirstSegmentsAndAddsNewRecords(t *testing.T) {
 	afterABackup(t, func(w *world, backups *simstore.Store) {
+		w.session(func() { w.update("d") })
 		for range 2 {
 			w.removeSegment(logsOn(w.disk)[0])
-			w.session(func() { w.update("d") })
 			res, err := w.backUpOnce(backups)
 			require.NoError(w.t, err)
 			require.Equal(w.t, []string{topic + "-0"}, res.Incomplete)
-			w.requireRecords(w.readBackup(backups))
-			w.session(func() {
-				w.update("e")
-				_, err = w.dir.BackupTo(w.t.Context(), backups.Client(), seglog.BackupOptions{})
-				require.NoError(w.t, err)
-			})
 			w.requireRecords(w.readBackup(backups))
 		}
 		w.must(w.repair())
@@ -234,7 +228,10 @@ func TestABackupKeepsArchivedSegmentsAndAddsNewRecords(t *testing.T) {
 
 func TestBackupAcceptsARecreatedPartition(t *testing.T) {
 	for name, remove := range map[string]func(*world){
-		"removed": (*world).removePartition,
+		"removed": func(w *world) {
+			w.removePartition()
+			w.must(w.repair())
+		},
 		"deleted": func(w *world) { w.session(func() { w.must(w.dir.DeletePartition(topic, 0)) }) },
 	} {
 		t.Run(name, func(t *testing.T) {

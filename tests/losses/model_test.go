@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // rule is an invariant that the model checks.
@@ -144,9 +145,10 @@ func (m *model) noteRepair(report seglog.RepairReport, err error) {
 		ranges = append(ranges, seglog.OffsetRange{First: d.FirstOffset, Next: d.LastOffset + 1})
 	}
 	segmentSetAside := slices.ContainsFunc(report.SetAside, func(name string) bool { return strings.Contains(name, ".log") })
+	beginsAgain := report.Applied && slices.Contains(report.Rebuilt, layout.LogName(report.End))
 	for i := range m.entries {
 		r := &m.entries[i]
-		r.accepted = r.accepted || covers(ranges, r.offset) || segmentSetAside && !r.stored
+		r.accepted = r.accepted || beginsAgain && !r.stored || covers(ranges, r.offset) || segmentSetAside && !r.stored
 	}
 	m.undecided = slices.Concat(m.undecided, report.Undecided)
 	m.endAccepted = m.endAccepted || report.Damage > 0 || report.Missing.Next > report.Missing.First

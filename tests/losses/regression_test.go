@@ -108,15 +108,15 @@ func TestStoreRestoresRecordsAfterEachOfTwoLocalRepairs(t *testing.T) {
 	})
 }
 
-func TestALostFirstSegmentIsReportedAndTheLogOpens(t *testing.T) {
+func TestALogWithoutItsFirstSegmentIsOfflineUntilARepair(t *testing.T) {
 	forEach(t, allOwners, noStore, func(w *world) {
 		lost := w.offsetsOf(0)
 		w.lose("first-segment")
-		require.NoError(w.t, w.open())
-		stats, err := w.log.Stats()
-		require.NoError(w.t, err)
-		require.Equal(w.t, lost, stats.Recovery.Missing)
+		require.ErrorContains(w.t, w.open(), lost[0].String())
 		require.True(w.t, w.owner == aLog || w.healthReportsLoss(), "health reports nothing")
+		require.NoError(w.t, w.repair())
+		_ = w.stop()
+		require.NoError(w.t, w.open())
 		require.NoError(w.t, w.probe())
 	})
 }

@@ -369,8 +369,11 @@ func TestOffsetsAreNotReusedWhenAllSegmentsAreLost(t *testing.T) {
 	}
 	check := func(t *testing.T, dir string, least int64) {
 		lose(t, dir)
+		_, err := seglog.Open(dir, testkit.Quick)
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		_, err = seglog.Repair(t.Context(), dir, seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
 		l := testkit.OpenLog(t, dir, testkit.Quick)
-		require.True(t, testkit.Stats(t, l).Recovery.Restarted)
 		at, err := l.Append(testkit.Many(1, 1), nil)
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, at.BaseOffset, least)

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/txn"
 )
@@ -66,7 +65,6 @@ func TestRecreatedPartitionIsRewound(t *testing.T) {
 			w.stop()
 		},
 		"with mkdir": func(w *world) { w.must(vfs.MakeDirectory(w.disk, debitPath)) },
-		"alone":      func(w *world) { w.must(testkit.OpenLog(w, debitPath, w.logOptions()).Close()) },
 	} {
 		for how, end := range map[string]func(*world){"stop": (*world).stop, "kill": (*world).kill} {
 			t.Run(name+","+how, func(t *testing.T) {
@@ -79,6 +77,7 @@ func TestRecreatedPartitionIsRewound(t *testing.T) {
 					end(w)
 					w.move(debitPath, awayPath)
 					between(w)
+					w.repair()
 					w.start()
 					first := w.log(debit).Offsets().End
 					require.Equal(w, w.add("new", 8), w.consume("billing"))
@@ -135,6 +134,7 @@ func TestOriginalDirectoryCanReplaceARecreatedPartition(t *testing.T) {
 		w.transfer(w.session(true), "aborted")
 		w.stop()
 		w.move(debitPath, awayPath)
+		w.repair()
 		w.start()
 		require.Equal(w, w.add("new", 3), w.consume("billing"))
 		w.stop()

@@ -102,6 +102,7 @@ func TestAnEmptiedPartitionIsNotTakenForAnInterruptedChange(t *testing.T) {
 		for range 2 {
 			_, err := seglog.Verify(w.Context(), debitPath, seglog.VerifyOptions{FS: w.disk})
 			require.Error(w, err)
+			w.repair()
 			w.start()
 			w.log(debit)
 			require.Contains(w, w.problems(), "may have lost acknowledged records")

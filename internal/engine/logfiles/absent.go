@@ -11,7 +11,9 @@ import (
 
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -75,6 +77,9 @@ func (d *Dir) HasLostAll() (bool, error) {
 // the result of Open, and adds a segment without files in the place of lost first ones, and after lost last ones. The
 // offsets below remoteEnd have a remote copy.
 func (d *Dir) ShowLosses(all []*segment.Segment, remoteEnd int64) []*segment.Segment {
+	if d.Thorough { // a backup copies the files, and reports Findings.Missing itself
+		return all
+	}
 	absent := func(base int64) *segment.Segment { return segment.OpenAbsent(d.Path, base, d.SegmentOptions()) }
 	for _, lost := range slices.Backward(d.Findings.Missing) {
 		if lost.First = max(lost.First, min(remoteEnd, all[0].Base())); lost.First >= lost.Next {
@@ -98,4 +103,46 @@ func RepairCommand(path string) string {
 		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 	}
 	return "logtool repair " + path + " --yes"
+}
+
+// removingName is a file that explains absent first segments while the manifest cannot; see RecordRemoval.
+const removingName = "seglog.removing"
+
+// RecordRemoval precedes the removal of the segments from `first` up to the offset `start`. If the disk refuses even
+// that write, it marks the log instead.
+func (d *Dir) RecordRemoval(first, start int64) error {
+	if err := d.RecordStart(start); !vfs.IsNoSpace(err) {
+		return err
+	}
+	d.markRemoval(first)
+	return nil
+}
+
+// markRemoval renames the time index of a segment that is about to be removed, because that needs no space.
+func (d *Dir) markRemoval(base int64) {
+	// After an error the removal must go on, or the disk would stay full.
+	if d.FS.Rename(filepath.Join(d.Path, layout.TimeIndexName(base)), filepath.Join(d.Path, removingName)) == nil {
+		_ = d.FS.SyncDir(d.Path)
+	}
+}
+
+// EndRemoval removes the mark of RecordRemoval, if the manifest can be written by now. Otherwise the next open does.
+func (d *Dir) EndRemoval() {
+	if marked, _ := d.has(removingName); marked && d.RecordStart(0) == nil {
+		_ = vfs.RemoveIfExists(d.FS, filepath.Join(d.Path, removingName))
+		_ = d.FS.SyncDir(d.Path)
+	}
+}
+
+// noticeRemoval raises the start to the first segment, if the log has the mark of RecordRemoval.
+func (d *Dir) noticeRemoval(s Segments) error {
+	if len(s.Bases) == 0 || s.Bases[0] <= d.State.LogStartOffset || s.Ends != nil {
+		return nil
+	}
+	marked, err := d.has(removingName)
+	if marked {
+		d.State.LogStartOffset = s.Bases[0]
+		d.manifest.Note(false, manifest.Start(s.Bases[0], d.State.Offloaded))
+	}
+	return err
 }

@@ -24,6 +24,9 @@ func (d *Dir) Check(s Segments) (err error) {
 	if err := d.noticeBroker(s); err != nil {
 		return err
 	}
+	if err := d.noticeRemoval(s); err != nil {
+		return err
+	}
 	f := &d.Findings
 	durable, every := s, d.Thorough || s.Ends != nil
 	if !every && !d.Foreign() { // recovery checks the later segments

@@ -222,6 +222,10 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 	if err != nil {
 		return Segments{}, err
 	}
+	if d.checked && d.listed != nil && slices.ContainsFunc(d.listed.all, func(e fs.DirEntry) bool { return e.Name() == removingName }) {
+		d.EndRemoval()
+		d.listed = nil
+	}
 	dir := v.Segments()
 	for _, f := range orphans(v) {
 		// An orphan may be the only sign of a lost segment.

@@ -33,12 +33,14 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 		return 0, err
 	}
 	// The segments below the start count as synced, so the start moves only within the durable part.
-	if d.recorded && next <= d.State.RecoveryPoint {
-		if err := d.RecordStart(next); err != nil && !vfs.IsNoSpace(err) {
+	n, exists := slices.BinarySearch(found.Bases, next)
+	if d.recorded && n > 0 && next > d.State.RecoveryPoint {
+		d.markRemoval(found.Bases[0])
+	} else if d.recorded && n > 0 {
+		if err := d.RecordRemoval(found.Bases[0], next); err != nil {
 			return 0, err
 		}
 	}
-	n, exists := slices.BinarySearch(found.Bases, next)
 	for i, base := range found.Bases[:n] {
 		if i == n-1 && !exists { // as late as possible, since even an empty file may need space
 			if err := d.createEmptySegment(next); err != nil {
@@ -52,6 +54,7 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 	// Without this record the segments would count as lost.
 	if d.recorded {
 		err = d.RecordStart(next)
+		d.EndRemoval()
 	} else if !d.Foreign() && d.State.LogStartOffset < next {
 		err = d.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = next })
 	}

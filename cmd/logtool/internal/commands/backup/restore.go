@@ -249,7 +249,9 @@ func (o *restoreOptions) print(point seglog.RestorePoint) error {
 	}
 	printGaps(out, point.Gaps)
 	for _, name := range point.LeftOut {
-		o.app.Warnf("%.300q could not be shipped at this point, so it is older, and may lack records of committed transactions", name)
+		if p, _ := layout.ParseDir(name); len(o.Topics) == 0 || slices.Contains(o.Topics, p.Topic) {
+			o.app.Incomplete("%.300q could not be shipped at this point, so it is absent or older, and may lack records of committed transactions", name)
+		}
 	}
 	var err error
 	switch {
