@@ -59,7 +59,8 @@ func TestCoordinatorsWaitForTheirMissingPartitions(t *testing.T) {
 
 		if !putBack {
 			for _, name := range names {
-				require.NoError(t, os.Mkdir(filepath.Join(data, name), 0o755))
+				_, err := seglog.Repair(t.Context(), filepath.Join(data, name), seglog.RepairOptions{Apply: true})
+				require.NoError(t, err)
 			}
 			b.StartAgain()
 			c = dial(t, b.Addr())

@@ -19,6 +19,7 @@ import (
 // then accepts the offsets below that segment as lost. It reports true if the repair has nothing more to do, as in a
 // dry run.
 func (r *repairing) giveUpAll(l *closedLog) (done bool, err error) {
+	l.Existed = l.Host != nil // a Dir repairs only partitions that it has had
 	end, lost, err := r.endOfLost(l)
 	if !lost || err != nil {
 		return false, err
@@ -27,6 +28,7 @@ func (r *repairing) giveUpAll(l *closedLog) (done bool, err error) {
 		r.report.Rebuilt, r.report.Damage, r.report.End, r.report.EndLost = []string{layout.LogName(end)}, 1, end, true
 		return true, nil
 	}
+	l.Existed = true
 	if !l.locked {
 		if err := l.ClaimToRepair(); err != nil {
 			return false, err
@@ -63,7 +65,6 @@ func (r *repairing) endOfLost(l *closedLog) (end int64, lost bool, err error) {
 	if err := l.ReadState(); err != nil {
 		return 0, false, err
 	}
-	l.Existed = l.Host != nil // a Dir repairs only partitions that it has had
 	if lost, err := l.HasLostAll(); !lost || err != nil {
 		return 0, false, err
 	}

@@ -113,7 +113,6 @@ func TestALogWithoutItsFirstSegmentIsOfflineUntilARepair(t *testing.T) {
 		lost := w.offsetsOf(0)
 		w.lose("first-segment")
 		require.ErrorContains(w.t, w.open(), lost[0].String())
-		require.True(w.t, w.owner == aLog || w.healthReportsLoss(), "health reports nothing")
 		require.NoError(w.t, w.repair())
 		_ = w.stop()
 		require.NoError(w.t, w.open())

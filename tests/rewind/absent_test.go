@@ -134,6 +134,8 @@ func TestOriginalDirectoryCanReplaceARecreatedPartition(t *testing.T) {
 		w.transfer(w.session(true), "aborted")
 		w.stop()
 		w.move(debitPath, awayPath)
+		w.start()
+		w.stop()
 		w.repair()
 		w.start()
 		require.Equal(w, w.add("new", 3), w.consume("billing"))

@@ -55,6 +55,9 @@ func (d *Dir) isExpected() (bool, error) {
 		return true, nil
 	}
 	// A broker, and a release before 0.5.0, record their partitions only in the checkpoints.
+	if exists, _ := d.has("."); exists && d.BrokerState().RecoveryPoint < UnknownOffset {
+		return true, nil
+	}
 	missing, err := checkpoint.MissingOrEmpty(d.FS, root, nil)
 	return slices.ContainsFunc(missing, func(p checkpoint.OffsetEntry) bool {
 		return p.Topic == name.Topic && p.Partition == name.Partition

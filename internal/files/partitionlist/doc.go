@@ -22,7 +22,7 @@
 //	           one-time backup drops its copy.
 //	lost       It is absent from a log directory that does not ship. The health report, "logtool verify"
 //	           and a one-time backup name it, and transactions wait for it.
-//	recreated  It was lost, and was created again. The new directory has the empty file
+//	recreated  It was lost, and a repair created it again. The new directory has the empty file
 //	           seglog.recreated. If a directory without that file takes its place, the partition is
 //	           rewound to offset 0; see package rewound.
 //	unlisted   The name is not in the list. This line cancels the lines of that name above it.
@@ -39,7 +39,8 @@
 // id of its topic's listed partitions. If none is listed, it must have the id that more than half of the
 // topic's partitions have.
 //
-// The states "gone" and "lost" last until the name is used again, and do not prevent that.
+// The state "gone" lasts until the name is used again. "lost" lasts until a repair or a deletion gives the
+// partition up.
 //
 // A Kafka broker does not update the list. So in a broker's directory that does not ship, the list has no
 // ids, and a partition is lost only if the checkpoints still have it.
