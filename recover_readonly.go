@@ -106,15 +106,23 @@ func (l *Log) refresh(keepEnd bool) error {
 	return errors.Join(errs...)
 }
 
-// Losses returns an error for each loss or damage that the open, or the last refresh, has found.
-func (l logHooks) Losses() []error {
+// Losses returns an error for each loss or damage that the open, or the last refresh, has found. Unless `all` is true,
+// it omits those that a read of their offsets returns.
+func (l logHooks) Losses(all bool) (losses []error) {
 	l.append.Lock()
-	missing, all := l.recovery.Missing, slices.Clone(l.recovery.Damaged)
+	missing, damaged, set := l.recovery.Missing, l.recovery.Damaged, l.set()
 	l.append.Unlock()
-	for _, r := range missing {
-		all = append(all, errors.New(logfiles.DescribeMissing(l.opts.FS, l.files.Path, r)))
+	for _, err := range damaged {
+		if all || errors.Is(err, logfiles.ErrReplaced) || errors.Is(err, errSegmentLost) {
+			losses = append(losses, err)
+		}
 	}
-	return all
+	for _, r := range missing {
+		if all || r.First < set.First().Base() || r.Next > set.Active.Base() {
+			losses = append(losses, errors.New(logfiles.DescribeMissing(l.opts.FS, l.files.Path, r)))
+		}
+	}
+	return losses
 }
 
 // missingEnd describes the synced records that a read-only log has found missing at its end, or returns nil.

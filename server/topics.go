@@ -117,7 +117,7 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 	}
 	if lost := s.dir.LostPartitions(name); len(lost) > 0 {
 		_, why := s.dir.Partition(name, lost[0])
-		return nil, refuse(kafkaStorageError, "topic %q is not created again: %v", name, why)
+		return nil, refuse(kafkaStorageError, "the topic is not created again: %v", why)
 	}
 	_, err := s.dir.Hooks().CheckTopicSettings(name, settings)
 	if err := cmp.Or(checkTopicName(name), refuseInternal(name), checkPartitionCount(partitions), s.checkCollision(name), err); err != nil {

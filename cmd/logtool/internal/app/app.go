@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,6 +102,7 @@ type App struct {
 // Begin applies the global flags. It is called after parsing and before the command runs.
 func (a *App) Begin(cmd *cobra.Command) {
 	a.Began, a.ctx = true, cmd.Context()
+	a.findings.partial = slices.Contains(partialReaders, cmd.Name())
 	a.Out.format = cmd.Flag("output").Value.String()
 	a.Out.Color = a.useColor()
 	a.Out.header = !a.noHeader

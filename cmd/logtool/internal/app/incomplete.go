@@ -14,11 +14,16 @@ import (
 // maxFindings bounds the findings that a run keeps.
 const maxFindings = 20
 
+// partialReaders are the commands for which findings.partial is true.
+var partialReaders = []string{"append", "cat", "console", "lookup", "recover"}
+
 // findings are the reasons why the results of a run are incomplete.
 type findings struct {
 	mu     sync.Mutex
 	any    bool
 	unseen []string // not printed yet
+	// partial says that the command reads only some offsets of a log, so damage elsewhere does not concern it.
+	partial bool
 }
 
 func (f *findings) add(text string, printed bool) {
@@ -40,17 +45,18 @@ func (a *App) Incomplete(format string, args ...any) {
 // NoteLosses is like Incomplete for what the open of a log has found. It prints nothing if the command reports damage
 // itself.
 func (a *App) NoteLosses(path string, log *seglog.Log) {
-	for _, loss := range log.Hooks().Losses() {
+	for _, loss := range log.Hooks().Losses(!a.findings.partial) {
 		a.findings.add(fmt.Sprintf("%s: %v", path, loss), false)
 	}
 }
 
-// Result returns the error of the run, given that of its command. "Not found" is no answer from incomplete data.
+// Result returns the error of the run, given that of its command. A failure or "not found" may follow from what is
+// missing, so these become status 3 too.
 func (a *App) Result(err error) error {
 	f := &a.findings
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.any || err != nil && Status(err) != StatusNotFound {
+	if !f.any || err != nil && Status(err) != StatusNotFound && Status(err) != StatusFailed {
 		return err
 	}
 	for _, text := range f.unseen {

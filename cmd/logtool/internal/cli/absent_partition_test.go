@@ -43,11 +43,12 @@ func TestATopicWithOnlyMissingPartitionsCanBeDeleted(t *testing.T) {
 	}
 }
 
-func TestAnEmptyDirectoryCanReplaceAMissingPartition(t *testing.T) {
+func TestARepairGivesUpAMissingPartition(t *testing.T) {
 	data, partition, _ := withoutOrders(t)
 	require.Zero(t, startServing(t, data).stop())
 	require.NoError(t, os.Mkdir(partition, 0o755))
-	succeeds(t, "append", partition, "--create")
+	require.Equal(t, 3, run(t, "append", partition, "--create").status)
+	succeeds(t, "repair", partition, "--yes")
 	for range 2 {
 		s := startServing(t, data)
 		succeeds(t, "cat", "kafka://"+s.addr+"/orders")
@@ -59,6 +60,8 @@ func TestAnEmptyDirectoryCanReplaceAMissingPartition(t *testing.T) {
 
 func TestTheOriginalOfARecreatedTopicIsNotRepaired(t *testing.T) {
 	data, partition, away := withoutOrders(t)
+	require.Equal(t, 3, run(t, "topics", "create", data, "orders").status)
+	succeeds(t, "topics", "delete", data, "orders", "--yes")
 	succeeds(t, "topics", "create", data, "orders")
 	s := startServing(t, data)
 	require.Zero(t, runWithInput(t, "1\n2\n3\n", "append", "kafka://"+s.addr+"/orders/0").status)

@@ -52,10 +52,10 @@ func TestACommandThatCoversOnlyAPartExitsWith3(t *testing.T) {
 	commands := []string{
 		"cat DATA", "cat DATA/TOPIC", "cat DATA/TOPIC-*", "cat DATA/TOPIC-1", "cat DATA --topic TOPIC -q",
 		"ls DATA", "ls DATA/TOPIC", "stat DATA", "stat DATA --topic TOPIC", "report DATA --html NEW",
-		"dump DATA/TOPIC", "lookup DATA/TOPIC-1 --offset 2", "producers DATA/TOPIC", "transactions DATA",
+		"dump DATA/TOPIC", "producers DATA/TOPIC", "transactions DATA",
 		"verify DATA", "verify DATA/TOPIC", "repair DATA", "repair DATA --topic TOPIC", "reindex DATA --topic TOPIC",
 		"recover DATA/TOPIC-1 --output-dir NEW", "append DATA/TOPIC-1 --create",
-		"copy DATA NEW", "copy DATA NEW --topic TOPIC", "backup DATA STORE", "handover DATA --dry-run",
+		"copy DATA NEW", "copy DATA NEW --topic TOPIC", "backup DATA STORE", "handover DATA --dry-run --listen localhost:9092",
 		"erase DATA --topic TOPIC --key k --yes", "erase DATA --topic TOPIC --key k", "compact DATA/TOPIC --force --yes", "pack DATA/TOPIC",
 		"trim DATA/TOPIC --before 1 --yes", "offsets list DATA", "offsets reset DATA --group h --topic TOPIC --to-latest --yes",
 	}
@@ -65,7 +65,8 @@ func TestACommandThatCoversOnlyAPartExitsWith3(t *testing.T) {
 				if topic == "sound" && (name == "nothing" || !strings.Contains(command, "TOPIC")) {
 					continue
 				}
-				data := testkit.CopyDir(t, healthy, filepath.Join(t.TempDir(), "data"))
+				data := filepath.Join(t.TempDir(), "data")
+				require.NoError(t, os.CopyFS(data, os.DirFS(healthy)))
 				require.NoError(t, accident(filepath.Join(data, "orders-1")))
 				fresh := filepath.Join(t.TempDir(), "new")
 				words := strings.NewReplacer("DATA", data, "TOPIC", topic, "NEW", fresh, "STORE", "file://"+filepath.ToSlash(fresh))

@@ -96,7 +96,7 @@ func TestBackupThroughAServerNamesAnAbsentPartition(t *testing.T) {
 			s.stop()
 			require.Contains(t, got.stderr, "orders-1")
 			if !ships {
-				require.Zero(t, got.status, "%v", got)
+				require.Equal(t, 3, got.status, "%v", got)
 				require.Contains(t, got.stdout, `"absent":["orders-1"]`)
 			}
 			require.NotEmpty(t, catJSON(t, url+"/orders-1"))

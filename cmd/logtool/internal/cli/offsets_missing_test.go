@@ -17,7 +17,7 @@ func TestOffsetsAreListedWhileTheLastOffsetsPartitionIsMissing(t *testing.T) {
 	b.Shutdown()
 	require.NoError(t, os.RemoveAll(filepath.Join(data, "__consumer_offsets-49")))
 	got := run(t, "offsets", "list", data)
-	require.Zero(t, got.status, got.stderr)
+	require.Equal(t, 3, got.status, got.stderr)
 	require.Contains(t, got.stdout, "billing")
 	require.Contains(t, got.stderr, "lacks partitions of its topics: __consumer_offsets-49")
 }

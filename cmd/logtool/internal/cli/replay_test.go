@@ -189,14 +189,14 @@ func withoutPartition0(t *testing.T) (dir, moved string) {
 func TestCommandsWarnOfAMissingPartition(t *testing.T) {
 	dir, _ := withoutPartition0(t)
 	got := run(t, "verify", dir)
-	require.Zero(t, got.status, "%v", got)
+	require.Equal(t, 3, got.status, "%v", got)
 	require.Contains(t, got.stdout, "records may be missing: there is no directory of orders-0\n")
 	for _, args := range [][]string{
 		{"cat", dir}, {"cat", filepath.Join(dir, "orders")}, {"ls", dir}, {"copy", dir, t.TempDir()}, {"replay", dir, "--dry-run"},
 		{"backup", dir, "file://" + filepath.ToSlash(t.TempDir())},
 	} {
 		got := run(t, args...)
-		require.Zero(t, got.status, "%v", got)
+		require.Equal(t, 3, got.status, "%v", got)
 		require.Equal(t, 1, strings.Count(got.stderr, "lacks partitions of its topics: orders-0"), "%v: %v", args, got)
 	}
 }
@@ -220,7 +220,7 @@ func TestCommandsWarnOfAMissingPartitionBesideAWriter(t *testing.T) {
 func TestReplayKeepsTheJournalForAMissingPartition(t *testing.T) {
 	dir, moved := withoutPartition0(t)
 	got := run(t, "replay", dir)
-	require.Equal(t, 1, got.status, "%v", got)
+	require.Equal(t, 3, got.status, "%v", got)
 	require.Contains(t, got.stderr, "orders-0; a replay discards")
 	require.NoError(t, os.Rename(moved, filepath.Join(dir, "orders-0")))
 	require.Contains(t, run(t, "replay", dir).stdout, "restored 3 appends")
@@ -239,11 +239,10 @@ func TestWritersKeepTheJournalForAMissingLastPartition(t *testing.T) {
 		got := run(t, "verify", dir, "-o", "json")
 		require.Contains(t, got.stdout, `"records_may_be_missing":true`)
 		require.Contains(t, run(t, "verify", dir).stderr, "try: put the partition back")
-		require.Equal(t, 1, run(t, "replay", dir).status)
+		require.Equal(t, 3, run(t, "replay", dir).status)
 		require.Contains(t, run(t, "handover", dir, "--dry-run", "--listen", "localhost:9092").stderr, "the journal is kept for the missing partition orders-0")
 		got = run(t, "topics", "create", dir, topic)
 		require.Zero(t, got.status, "%v", got)
-		require.Contains(t, got.stderr, "lacks partitions of its topics: orders-0")
 	}
 	discarded := t.TempDir()
 	require.NoError(t, os.CopyFS(discarded, os.DirFS(dir)))

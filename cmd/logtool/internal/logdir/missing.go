@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/engine/journal"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -35,6 +36,15 @@ func (d *Dir) missingAmong(wanted func(layout.Dir) bool) []layout.Dir {
 		}
 	}
 	return missing
+}
+
+// RefuseLost returns an error if the directory lists a partition that is absent.
+func (d *Dir) RefuseLost() error {
+	lost := d.listedButAbsent(anyPartition)
+	if len(lost) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", d.PartitionPath(lost[0]), logfiles.AbsenceError(d.PartitionPath(lost[0])))
 }
 
 // Offline returns the partitions that a server would keep offline, by name, with the reasons.

@@ -256,6 +256,8 @@ func SelectToDelete(a *app.App, args, topics []string) (*Selection, error) {
 func OnePath(a *app.App, arg string) (string, error) {
 	s, err := SelectWhole(a, []string{arg}, nil)
 	switch {
+	case app.IsDamage(err):
+		return "", err
 	case err != nil || len(s.Dirs) > 0 || len(s.Logs) == 0:
 		return arg, nil
 	case !s.Single:

@@ -67,15 +67,12 @@ func threeSegments(t *testing.T) string {
 	return path
 }
 
-func TestAMissingSegmentIsReportedUntilItIsRepairedOrExpired(t *testing.T) {
+func TestAMissingSegmentIsReportedUntilItIsRepaired(t *testing.T) {
 	effort.Slow(t)
 	for name, end := range map[string]func(*seglog.Dir) error{
 		"repair": func(d *seglog.Dir) error {
 			_, err := d.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
 			return err
-		},
-		"expiry": func(d *seglog.Dir) error {
-			return testkit.Partition(t, d, "orders", 0).DeleteBefore(4)
 		},
 		"delete": func(d *seglog.Dir) error { return d.DeletePartition("orders", 0) },
 	} {
@@ -84,8 +81,9 @@ func TestAMissingSegmentIsReportedUntilItIsRepairedOrExpired(t *testing.T) {
 			require.NoError(t, os.Remove(testkit.SegmentFile(filepath.Join(path, "orders-0"), 0, ".log")))
 			m := serveDir(t, path, seglog.DirOptions{})
 			defer m.stop()
-			testkit.Partition(t, m.dir, "orders", 0)
-			m.expect(503, `^a segment is missing \(log=.*orders-0, lost=offsets 0.*1\); run: logtool repair .*orders-0'? --yes\n$`)
+			_, err := m.dir.Partition("orders", 0)
+			require.ErrorIs(t, err, seglog.ErrCorrupt)
+			m.expect(503, `offsets 0.*1 are missing.*logtool repair .*orders-0'? --yes`)
 			require.NoError(t, end(m.dir))
 			m.expect(200, "^ok")
 		})

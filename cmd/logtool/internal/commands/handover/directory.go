@@ -80,7 +80,12 @@ func (h *handover) preview(ctx context.Context, network *network) (_ *plan, err 
 			"the parent directory; or move a single log into a new directory, as DIR/TOPIC-0")
 	}
 	logdir.WarnIfIncomplete(h.app, h.path)
-	logdir.CoverTopics(h.app, h.path)
+	if err := home.RefuseLost(); err != nil && !h.DryRun {
+		return nil, err
+	} else if err != nil {
+		h.Refused = true
+		h.app.Incomplete("a real run would be refused: %v", err)
+	}
 	if held, _ := h.app.FS.LockHeld(h.file(layout.LockFileName)); held && !h.DryRun {
 		return nil, &vfs.LockError{Name: h.file(layout.LockFileName)}
 	} else if held {

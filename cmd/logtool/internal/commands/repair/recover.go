@@ -39,8 +39,8 @@ Otherwise the broker does not start.`,
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, and the new log has no damage, 1 could not read or write, 2 usage, 3 the new\n" +
-			"log has damage, or no record was readable, 4 no such offset, or no record to copy."),
+		Annotations: app.ExitStatus("0 done, and nothing was damaged, 1 could not read or write, 2 usage, 3 damage was\n" +
+			"left out, or the new log has damage, 4 no such offset, or no record to copy."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
 	}
 	cmd.Flags().StringVar(&opts.output, "output-dir", "", "the new `DIR`, which must be empty or not exist")
@@ -101,15 +101,17 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	}
 	warnOfLostOutcomes(o.app, o.output, report.LostOutcomes, o.DryRun)
 	if report.EndLost && !slices.ContainsFunc(report.LeftOut, func(d seglog.DamagedRange) bool { return d.LastOffset < 0 }) {
-		o.app.Warnf("the end of the log is lost, with any records from offset %d on", report.End)
+		o.app.Incomplete("the end of the log is lost, with any records from offset %d on", report.End)
 	}
 	for _, r := range report.Replaced {
-		o.app.Warnf("%v may be lost or outdated: their segment is another version than the log has recorded", r)
+		o.app.Incomplete("%v may be lost or outdated: their segment is another version than the log has recorded", r)
 	}
 	if checked.Damage > 0 {
 		return app.Hint(app.Damagef("the new log has %s", app.Plural(int64(checked.Damage), "problem", "problems")), "logtool verify "+o.output)
 	}
 	switch {
+	case report.Records > 0 && slices.ContainsFunc(report.LeftOut, isDamage):
+		return app.Silent(app.ErrDamage)
 	case report.Records > 0:
 		return nil
 	case len(report.LeftOut) > 0:
@@ -117,6 +119,9 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	}
 	return app.NotFoundf("there is no record to copy")
 }
+
+// isDamage is false for what a crash leaves at the end of a log.
+func isDamage(d seglog.DamagedRange) bool { return d.Kind != "zero_tail" && d.Kind != "torn_tail" }
 
 // finish verifies the copy. The copy is meant to replace the source, so when run as root it chowns the
 // copy to the source's owner, unless it has already inherited an owner from its parent directory.

@@ -238,6 +238,10 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 		o.app.Suggest(o.command(dir))
 		return nil
 	}
+	if beginsAgain(r) && !o.apply {
+		return app.Hint(app.Damagef("the partition's directory is missing, or has no segment; nothing was changed"),
+			"put it back, or give up its records with "+o.command(dir))
+	}
 	if r.Needed() && !o.apply {
 		repair := logdir.WithStore(o.app, t.Path, o.command(dir))
 		if losesRecords(r) {
