@@ -48,25 +48,22 @@ func TestOnlyARecreatedPartitionReplacesItsOneTimeBackup(t *testing.T) {
 			if how == "deleted" {
 				require.NoError(t, d.DeletePartition("orders", 0))
 			}
-			if how != "emptied" {
-				_, err := d.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{2}})
-				require.NoError(t, err)
+			var err error
+			if how == "deleted" {
+				_, err = d.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{2}})
+			} else {
+				_, err = d.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
 			}
+			require.NoError(t, err)
 			testkit.AppendEach(t, testkit.Partition(t, d, "orders", 0), testkit.Many(5, 1)...)
 
 			res, err := d.BackupTo(t.Context(), store, seglog.BackupOptions{})
 			require.NoError(t, err)
-			want := 5
-			if how == "emptied" {
-				require.Equal(t, []string{"orders-0"}, res.Incomplete)
-				want += 30
-			} else {
-				require.Equal(t, []string{"orders-0"}, res.Recreated)
-			}
+			require.Equal(t, []string{"orders-0"}, res.Recreated)
 			restored := t.TempDir()
 			_, err = seglog.RestoreFrom(t.Context(), store, restored, seglog.RestoreFromOptions{})
 			require.NoError(t, err)
-			require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, filepath.Join(restored, "orders-0"), testkit.Quick), 0), want)
+			require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, filepath.Join(restored, "orders-0"), testkit.Quick), seglog.FromStart), 5)
 		})
 	}
 }

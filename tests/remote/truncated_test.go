@@ -90,7 +90,7 @@ func TestFetchDoesNotRestoreTruncatedAndReplacedRecords(t *testing.T) {
 		{[]int64{4}, 3, false, "offline"},
 		{[]int64{10}, 3, false, "offline"},
 		{[]int64{10}, 3, true, "offline"},
-		{[]int64{0}, 0, false, "start=3 b03 b04 b05 b06 b07 b08 b09 b10 b11 missing_segment"},
+		{[]int64{0}, 0, false, "repaired: start=3 b03 b04 b05 b06 b07 b08 b09 b10 b11"},
 		{[]int64{fully}, 1, false, "repaired: b00 b01 b02 b06 b07 b08 b09 b10 b11"},
 		{[]int64{7, 10}, 0, false, "a00 a01 a02 a03 a04 a05 a06 b07 b08 b09 b10 b11"},
 		{[]int64{3, 10}, 1, false, "repaired: a00 a01 a02 b06 b07 b08 b09 b10 b11"},

@@ -15,7 +15,7 @@ import (
 const maxFindings = 20
 
 // partialReaders are the commands for which findings.partial is true.
-var partialReaders = []string{"append", "cat", "console", "lookup", "recover"}
+var partialReaders = []string{"append", "cat", "console", "lookup"}
 
 // findings are the reasons why the results of a run are incomplete.
 type findings struct {
@@ -47,6 +47,14 @@ func (a *App) Incomplete(format string, args ...any) {
 func (a *App) NoteLosses(path string, log *seglog.Log) {
 	for _, loss := range log.Hooks().Losses(!a.findings.partial) {
 		a.findings.add(fmt.Sprintf("%s: %v", path, loss), false)
+	}
+}
+
+// LookForLosses calls NoteLosses for a command that uses the files of the log in dir without opening it.
+func (a *App) LookForLosses(dir string) {
+	if log, err := seglog.Open(dir, a.ReadOptions(dir)); err == nil { // the command reports errors itself
+		a.NoteLosses(dir, log)
+		log.Close()
 	}
 }
 

@@ -56,7 +56,7 @@ func TestACommandThatCoversOnlyAPartExitsWith3(t *testing.T) {
 		"verify DATA", "verify DATA/TOPIC", "repair DATA", "repair DATA --topic TOPIC", "reindex DATA --topic TOPIC",
 		"recover DATA/TOPIC-1 --output-dir NEW", "append DATA/TOPIC-1 --create",
 		"copy DATA NEW", "copy DATA NEW --topic TOPIC", "backup DATA STORE", "handover DATA --dry-run --listen localhost:9092",
-		"erase DATA --topic TOPIC --key k --yes", "erase DATA --topic TOPIC --key k", "compact DATA/TOPIC --force --yes", "pack DATA/TOPIC",
+		"erase DATA --topic TOPIC --key k --yes", "erase DATA --topic TOPIC --key k --dry-run", "compact DATA/TOPIC --force TOPIC --yes", "pack DATA/TOPIC",
 		"trim DATA/TOPIC --before 1 --yes", "offsets list DATA", "offsets reset DATA --group h --topic TOPIC --to-latest --yes",
 	}
 	for name, accident := range accidents {

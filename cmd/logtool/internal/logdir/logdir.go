@@ -118,6 +118,15 @@ func (d *Dir) Open() (err error) {
 
 // OpenTarget opens a log for reading. The caller closes it.
 func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
+	log, err := openAside(a, t)
+	if err == nil {
+		a.NoteLosses(t.Path, log)
+	}
+	return log, err
+}
+
+// openAside is OpenTarget for a partition of a log directory whose losses do not concern the command.
+func openAside(a *app.App, t Target) (*seglog.Log, error) {
 	if !t.Implicit || t.Topic == brokermeta.MetadataTopic || stores.IsURL(t.Path) {
 		return a.OpenLog(t.Path)
 	}
@@ -127,11 +136,7 @@ func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
 	a.Verbosef("opening %s read-only", t.Path)
 	a.WarnOfJournal(t.Path)
 	a.CheckRemote(t.Path)
-	log, err := t.Home.Logs.Partition(t.Topic, t.Partition)
-	if err == nil {
-		a.NoteLosses(t.Path, log)
-	}
-	return log, err
+	return t.Home.Logs.Partition(t.Topic, t.Partition)
 }
 
 // EachLog calls do for each log that path names. several reports whether the results must name their

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -203,7 +204,7 @@ func (s *Selection) Cover(wanted func(topic string) bool) {
 // topics, of any. It serves commands that do not call Select.
 func CoverTopics(a *app.App, path string, topics ...string) {
 	if d, ok, _ := Find(a, path); ok { // the command reports errors itself
-		d.leaveOut(func(p layout.Dir) bool { return len(topics) == 0 || slices.Contains(topics, p.Topic) })
+		d.leaveOut(func(p layout.Dir) bool { return cmp.Or(topics...) == "" || slices.Contains(topics, p.Topic) })
 	}
 }
 

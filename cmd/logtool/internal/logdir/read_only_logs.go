@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/offsetslog"
@@ -16,6 +17,9 @@ import (
 
 // ReadOnlyLogs opens the logs of a directory read-only, on demand.
 type ReadOnlyLogs struct {
+	// OnlyInternal says that losses in other than the internal topics do not concern the command.
+	OnlyInternal bool
+
 	app     *app.App
 	targets map[offsetslog.TopicPartition]Target
 	open    map[offsetslog.TopicPartition]openedLog
@@ -44,16 +48,22 @@ func NewReadOnlyLogs(a *app.App, targets map[offsetslog.TopicPartition]Target) *
 func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
 	t, here := l.targets[tp]
+	concerns := !l.OnlyInternal || brokermeta.IsInternal(topic)
 	if !here {
 		if slices.Contains(l.missing(), layout.Dir{Topic: topic, Partition: n}) {
-			l.app.Incomplete("the directory of %s is missing", tp)
+			if concerns {
+				l.app.Incomplete("the directory of %s is missing", tp)
+			}
 			return nil, fmt.Errorf("%w: its directory is %w", seglog.ErrNoPartition, partitionlist.ErrLost)
 		}
 		return nil, seglog.ErrNoPartition
 	}
 	found, tried := l.open[tp]
 	if !tried {
-		found.log, found.err = OpenTarget(l.app, t)
+		found.log, found.err = openAside(l.app, t)
+		if found.err == nil && concerns {
+			l.app.NoteLosses(t.Path, found.log)
+		}
 		l.open[tp] = found
 	}
 	return found.log, found.err

@@ -105,6 +105,9 @@ func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error
 			return err
 		}
 		things = append(things, thing)
+		if thing.isDir {
+			a.LookForLosses(thing.path)
+		}
 	}
 	if o.kafka {
 		return o.asKafka(a, things)

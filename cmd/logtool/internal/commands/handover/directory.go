@@ -86,6 +86,9 @@ func (h *handover) preview(ctx context.Context, network *network) (_ *plan, err 
 		h.Refused = true
 		h.app.Incomplete("a real run would be refused: %v", err)
 	}
+	for _, p := range home.Partitions {
+		h.app.LookForLosses(home.PartitionPath(p))
+	}
 	if held, _ := h.app.FS.LockHeld(h.file(layout.LockFileName)); held && !h.DryRun {
 		return nil, &vfs.LockError{Name: h.file(layout.LockFileName)}
 	} else if held {

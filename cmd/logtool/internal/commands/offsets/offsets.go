@@ -195,7 +195,11 @@ func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
 // OpenReadOnly opens the offsets of the log directories that path names, for commands of other
 // packages. The caller closes them.
 func OpenReadOnly(ctx context.Context, a *app.App, path string) (*Dir, error) {
-	return (&offsetsFlags{app: a}).look(ctx, path)
+	d, err := (&offsetsFlags{app: a}).look(ctx, path)
+	if err == nil && d.logs != nil {
+		d.logs.OnlyInternal = true // the command has selected its own topics
+	}
+	return d, err
 }
 
 // CloseLogs closes the logs that were opened to compute lags.

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -36,6 +37,9 @@ func (f *resetFlags) add(cmd *cobra.Command) {
 func (f *resetFlags) open(ctx context.Context, path string, groups, topics []string) (*Dir, error) {
 	f.execute = (f.execute || f.Yes) && !f.DryRun
 	f.DryRun = !f.execute
+	if len(topics) > 0 && !kafka.IsURL(path) {
+		logdir.CoverTopics(f.app, path, topics...)
+	}
 	return f.offsetsFlags.open(ctx, path, groups, topics)
 }
 

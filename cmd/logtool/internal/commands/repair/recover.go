@@ -70,6 +70,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 		return err
 	}
 	o.app.WarnOfJournal(dir)
+	o.app.LookForLosses(dir)
 	o.app.Verbosef("copying %s to %s", dir, o.output)
 	fsys, release, err := withOffloaded(o.app, dir)
 	if err != nil {

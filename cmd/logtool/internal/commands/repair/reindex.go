@@ -69,6 +69,7 @@ func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error
 	}
 	err = s.Visit(ctx, func(t logdir.Target) error {
 		o.partition = s.Label(t)
+		defer o.app.LookForLosses(t.Path)
 		return o.reindex(ctx, t, one)
 	})
 	return cmp.Or(err, s.Failure("could not be fully reindexed"))

@@ -80,7 +80,6 @@ func findInDirectory(a *app.App, path, name string) (all []topic, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Cover(func(topic string) bool { return name == "" || topic == name })
 	if len(s.Dirs) == 0 {
 		if entries, err := a.FS.ReadDir(path); err != nil || len(entries) > 0 {
 			return nil, notALogDirectory(path)
@@ -159,6 +158,7 @@ func newListCommand(a *app.App) *cobra.Command {
 		Args:        app.OneArg("DIR"),
 		Annotations: app.ExitStatus("0 done, 1 could not read, 2 usage."),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			logdir.CoverTopics(a, args[0])
 			all, err := find(cmd.Context(), a, args[0], "")
 			if err != nil {
 				return err
@@ -196,6 +196,7 @@ partition. A directory does not store its server's defaults, so --all shows Kafk
 			if err != nil {
 				return err
 			}
+			logdir.CoverTopics(a, where, name)
 			found, err := find(cmd.Context(), a, where, name)
 			if err != nil {
 				return err
