@@ -31,7 +31,7 @@ import (
 // Verify writes nothing and takes no lock, so a writer may be running. Each file is checked up to the
 // size that it had when Verify reached it. Verify holds the segments open, so that a concurrent
 // compaction cannot hide a segment. An incomplete last batch is reported as in_progress if a writer
-// holds the lock, and otherwise as a torn_tail, which Open cuts off.
+// holds the lock, and otherwise as a torn_tail, which Open cuts off unless it was synced.
 //
 // A writer may start or stop during the check. If a writer both starts and stops, Verify may not
 // notice it, and may report its changes as faults. In that case run Verify again.
@@ -102,7 +102,7 @@ type VerifyReport = verify.VerifyReport
 //	torn_tail            the log ends in a part of a batch, or of several (Warning if a crash can have left it)
 //	zero_tail            the log ends in zeros (Warning in the last segment of a log that was not closed: preallocated)
 //	in_progress          the last batch is being written, or space preallocated for the next (Note)
-//	end_offset           the log ends at another offset than when it was closed
+//	end_offset           the last batches have other offsets than their writer has recorded
 //	missing_end          the log ends below an offset up to which it was on disk
 //	missing_start        the first local segments are gone, and no removal is recorded
 //	segment_replaced     a sealed segment is another version than the manifest records

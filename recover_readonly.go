@@ -323,6 +323,7 @@ func (l *Log) openEmpty(remote *tier.List) error {
 // findEnd finds the end of a read-only log.
 func (l *Log) findEnd(remote *tier.List) error {
 	set := l.set()
+	set.Active.Hooks().CheckGapsWith(l.files.Misplaced)
 	l.writerClosed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
 	if !l.writerClosed {
 		l.distrustAborted(set)
@@ -341,6 +342,9 @@ func (l *Log) findEnd(remote *tier.List) error {
 	l.recovery.Clean = l.writerClosed && r.Damage == nil && (r.Cut == 0 || preallocated)
 	l.recovery.Cut, l.recovery.Damaged = nil, nil
 	if r.Damage != nil {
+		if l.files.Changed() { // a truncation may have lowered the durable end
+			return errStale
+		}
 		l.recovery.Damaged = []error{r.Damage}
 	}
 	if base := l.files.Findings.LostSegment; base > 0 && base >= l.files.State.DurableEnd && !l.files.LockedElsewhere() {
@@ -365,7 +369,7 @@ func (l *Log) findEnd(remote *tier.List) error {
 	}
 	l.publishBounds(Offsets{start, end, end}, end)
 	l.nothingLost(end)
-	if want := l.files.State.DurableEnd; max(end, r.Reach) < want && !l.files.LockedElsewhere() && !l.files.Changed() {
+	if want := l.files.State.DurableEnd; end < want && !l.files.LockedElsewhere() && !l.files.Changed() {
 		l.files.NoteMissing(OffsetRange{First: end, Next: want})
 	}
 	// Read the epochs last. An epoch is on disk before its records, so the file covers every record
@@ -390,7 +394,7 @@ func (l *Log) onDisk(active *segment.Segment) int64 {
 	case l.closedCleanly(active, l.files.State.Clean):
 		return l.files.State.Clean.EndOffset
 	case l.files.State.RecoveryPoint < logfiles.UnknownOffset:
-		return l.files.State.RecoveryPoint
+		return max(l.files.State.RecoveryPoint, l.files.State.DurableEnd)
 	}
 	return 0
 }

@@ -45,6 +45,7 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	orders := filepath.Join(cut, "orders-0")
 	requireAKillNeedsNoReplay(t, cut)
 	require.NoError(t, os.Truncate(testkit.SegmentFile(orders, 0, ".log"), synced))
+	require.NoError(t, os.Remove(filepath.Join(orders, layout.DurableEndName))) // it was not synced either
 	requireAHoleIsNamed(t, cut)
 	want(0, "run logtool replay first", "verify", cut)
 	for _, args := range [][]string{{"cat", orders}, {"dump", orders}, {"stat", orders}, {"ls", orders}, {"ls", cut}, {"dump", testkit.SegmentFile(orders, 0, ".log")},
@@ -111,6 +112,7 @@ func afterAPowerCut(t *testing.T) string {
 		require.NoError(t, os.CopyFS(filepath.Join(cut, name), os.DirFS(filepath.Join(live, name))))
 	}
 	require.NoError(t, os.Truncate(testkit.SegmentFile(filepath.Join(cut, "orders-0"), 0, ".log"), synced))
+	require.NoError(t, os.Remove(filepath.Join(cut, "orders-0", layout.DurableEndName))) // it was not synced either
 	return cut
 }
 
