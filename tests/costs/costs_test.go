@@ -56,6 +56,7 @@ func TestCostsStayWithinTheirLimitsAndGrowNoFasterThanTheWork(t *testing.T) {
 					assert.LessOrEqual(t, of(ten), 12*(of(one)+1)+of(noise), "%s grows faster than the work", field.Name)
 				}
 				if before, ok := released[w.name]; *against != "" && assert.True(t, ok, "the release has no counts") {
+					before.Mappings += before.Descriptors / 3 // release 0.9.0 maps no durable end
 					assert.LessOrEqual(t, of(ten), of(before)*5/4+of(noise), "%s is a quarter above the release's %d", field.Name, of(before))
 				}
 			}

@@ -22,7 +22,8 @@ import (
 )
 
 // The limits leave room for background tasks, whose share of the work varies. An open segment may have four mappings and
-// three descriptors, and the writer's mapping up to 4 MiB. Their columns are those of counts:
+// three descriptors, and the writer's mapping up to 4 MiB. A log that is often synced also maps its durable end.
+// The columns are those of counts:
 // mappings, resident KiB, heap KiB, descriptors, fsyncs, written KiB, KiB of epochs, KiB of own files, idle CPU ms.
 var workloads = []workload{
 	{"append", appendAndSync, counts{30, 1024, 1024, 32, 2200, 64, 4, 16, 20}},
@@ -31,7 +32,7 @@ var workloads = []workload{
 	{"scans", scans, counts{16, 12_000, 1024, 12, 4, 4, 4, 16, 20}},
 	{"pages", pages, counts{16, 12_000, 1024, 12, 4, 4, 4, 16, 20}},
 	{"served consumer", servedConsumer, counts{8, 5000, 8192, 12, 20, 16, 4, 24, 20}},
-	{"many groups", manyGroups, counts{110, 1024, 4096, 165, 1600, 450, 4, 350, 20}},
+	{"many groups", manyGroups, counts{160, 1024, 4096, 165, 1600, 450, 4, 350, 20}},
 	{"many partitions", manyPartitions, counts{410, 1024, 4096, 620, 3000, 1400, 4, 1400, 20}},
 	{"truncations", truncations, counts{4, 1024, 1024, 6, 2300, 400, 400, 24, 20}},
 	{"transactions", transactions, counts{14, 1024, 1024, 20, 1500, 48, 4, 32, 20}},

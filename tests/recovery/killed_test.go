@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 )
 
@@ -55,6 +56,7 @@ func TestVerifyOnlyWarnsAboutIncompleteWritesAfterAKill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := testkit.Crash(t, l)
+			require.NoError(t, os.Remove(filepath.Join(dir, layout.DurableEndName))) // the flush may have synced the last batch
 			file := filepath.Join(dir, row.file)
 			content, err := os.ReadFile(file)
 			require.NoError(t, err)

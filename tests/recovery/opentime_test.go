@@ -25,7 +25,9 @@ type meter struct {
 }
 
 func (m *meter) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	m.opened.Add(1)
+	if filepath.Base(name) != layout.DurableEndName { // it is written unless a roll's flush has synced the last batch
+		m.opened.Add(1)
+	}
 	f, err := m.FS.OpenFile(name, flag, perm)
 	if err != nil || filepath.Base(name) == layout.ManifestName {
 		return f, err
