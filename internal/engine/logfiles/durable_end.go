@@ -184,7 +184,8 @@ func (w *EndWriter) write() error {
 	if _, err := vfs.WriteFull(f, w.slots[:], 0); err != nil {
 		return err
 	}
-	if w.writes++; w.writes >= mapAfter {
+	w.writes++
+	if w.writes >= mapAfter {
 		w.writes = 0
 		w.mapLocked(f)
 	}
@@ -196,7 +197,8 @@ func (w *EndWriter) mapLocked(f vfs.File) {
 		return
 	}
 	// One page is no burden on the address space, but mappings are limited in number.
-	if w.lease = vfs.Reserve(w, vfs.MapBudget{Count: 1}, (*EndWriter).evict); w.lease == nil {
+	w.lease = vfs.Reserve(w, vfs.MapBudget{Count: 1}, (*EndWriter).evict)
+	if w.lease == nil {
 		return
 	}
 	if m, err := f.Map(checkpoint.DurableFileSize, true); err == nil {
