@@ -19,7 +19,7 @@ var bboltSpec = work.Spec{
 		"per append: Update, and Batch where several append at once, with MaxBatchSize set to their number, so that " +
 		"none waits for the 10 ms of MaxBatchDelay. NoSync and NoGrowSync where nothing waits for the disk",
 	Open: openBbolt, OpenOffsets: openBboltOffsets, OpenPartitions: openBboltPartitions,
-	OpenHistory: openBboltHistory,
+	OpenHistory: openBboltHistory, OpenTimed: openBboltTimed,
 	Lacks: map[string]string{
 		"follow":    "cannot wait for a record",
 		"fill-keys": "not measured: it writes pages of 4 KiB for each record of a key at random",

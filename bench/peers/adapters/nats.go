@@ -19,7 +19,7 @@ var natsSpec = work.Spec{
 		"through its in-process connection: figures include its protocol. sync_interval of 2 minutes, the default, where nothing " +
 		"waits for the disk, and sync: always where it does. An append of 100 is 100 asynchronous publishes, and then their " +
 		"acknowledgements; gets are direct gets; time and key go in front of the value",
-	Open: openNATS,
+	Open: openNATS, OpenTable: openNATSTable,
 	Notes: map[string]string{
 		"time": bisected + " of ours, only of its own times of arrival", "append": "client and server", "get": "client and server",
 		"scan": "an ordered consumer", "follow": "an ordered consumer",
@@ -35,7 +35,9 @@ type natsLog struct {
 	stream jetstream.Stream
 }
 
-func openNATS(dir string, o work.Options) (work.Log, error) {
+func openNATS(dir string, o work.Options) (work.Log, error) { return startNATS(dir, o) }
+
+func startNATS(dir string, o work.Options) (*natsLog, error) {
 	options := &server.Options{
 		ServerName: "bench", JetStream: true, StoreDir: dir, DontListen: true, NoLog: true, NoSigs: true,
 		JetStreamMaxStore: 1 << 40, JetStreamMaxMemory: 1 << 30, SyncAlways: o.Sync,

@@ -21,6 +21,8 @@ var seglogSpec = work.Spec{
 	Open:        func(dir string, o work.Options) (work.Log, error) { return openSeglog(dir, o, seglog.Options{}) },
 	OpenZstd:    openSeglogZstd,
 	OpenHistory: openSeglogHistory,
+	OpenTimed:   openSeglogTimed,
+	OpenTable:   openSeglogTable,
 	OpenKeys:    func(dir string) (work.KeyStore, error) { return openSeglogKeys(dir, seglog.Options{}) },
 	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) {
 		return openSeglogOffsets(dir, seglog.AppDirOptions())

@@ -172,6 +172,9 @@ type Spec struct {
 	OpenKeys    func(dir string) (KeyStore, error)
 	OpenOffsets func(dir string, writers int) (OffsetStore, error)
 	OpenHistory func(dir string) (HistoryStore, error)
+	// OpenTimed and OpenTable are nil for a store that is not measured with ranges by time, or as a table.
+	OpenTimed func(dir string) (TimedStore, error)
+	OpenTable func(dir string) (TableStore, error)
 	// OpenPartitions is nil for a store that is not measured with many logs.
 	OpenPartitions func(dir string, partitions, writers int) (PartitionStore, error)
 	// Only, if not empty, has the prefixes of the workloads that a second setting takes part in.

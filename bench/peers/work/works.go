@@ -53,6 +53,7 @@ func Works() []Work {
 	all.keyed()
 	all.truncations()
 	all.histories()
+	all.views()
 	all.reads()
 	all.compressed()
 	all.lookups()
