@@ -118,7 +118,9 @@ func (l logHooks) Losses(all bool) (losses []error) {
 		}
 	}
 	for _, r := range missing {
-		if all || r.First < set.First().Base() || r.Next > set.Active.Base() {
+		if r.First >= set.Active.Base() {
+			losses = append(losses, &MissingEndError{File: set.Active.Name(), End: r.First, Want: r.Next})
+		} else if all || r.First < set.First().Base() {
 			losses = append(losses, errors.New(logfiles.DescribeMissing(l.opts.FS, l.files.Path, r)))
 		}
 	}

@@ -110,7 +110,8 @@ func TestGivingUpOneOfTwoMissingOffsetsPartitionsFreesItsGroups(t *testing.T) {
 		}
 		b.Shutdown()
 		moveAll(t, data, aside, fmt.Sprintf("%s-[%d%d]", offsetslog.Topic, other, last))
-		require.NoError(t, os.Mkdir(filepath.Join(data, fmt.Sprint(offsetslog.Topic, "-", other)), 0o755))
+		_, err := seglog.Repair(t.Context(), filepath.Join(data, fmt.Sprint(offsetslog.Topic, "-", other)), seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
 
 		dir, err := seglog.OpenDir(data, seglog.DirOptions{Served: served})
 		require.NoError(t, err)

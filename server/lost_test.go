@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/server/servertest"
 )
 
@@ -51,7 +52,7 @@ func TestALostLastPartitionCountsUntilItIsGivenUp(t *testing.T) {
 	b, c, _ := startWithout(t, "t-[12]")
 	require.NoError(t, b.Dir().DeletePartition("t", 2))
 	is(t, []int32{1, -1}, c.leaders())
-	_, err := b.Dir().EnsurePartition("t", 1)
+	_, err := b.Dir().Repair(t.Context(), "t", 1, seglog.RepairOptions{Apply: true})
 	require.NoError(t, err)
 	is(t, []int32{1, 1}, c.leaders())
 }
@@ -63,6 +64,8 @@ func TestTheLostPartitionsOfAnEarlierTopicDoNotCount(t *testing.T) {
 	is(t, []int32{1}, c.leaders())
 
 	_, c, _ = startWithout(t, "t-*")
+	is(t, 56, ask(c, createRequest("t", 1, 1)).Topics[0].ErrorCode)
+	is(t, 0, c.deleteTopic("t"))
 	is(t, 0, ask(c, createRequest("t", 1, 1)).Topics[0].ErrorCode)
 	is(t, []int32{1}, c.leaders())
 }

@@ -59,7 +59,7 @@ func TestOnlyARecreatedPartitionReplacesItsOneTimeBackup(t *testing.T) {
 
 			res, err := d.BackupTo(t.Context(), store, seglog.BackupOptions{})
 			require.NoError(t, err)
-			require.Equal(t, []string{"orders-0"}, res.Recreated)
+			require.Equal(t, how == "deleted", len(res.Recreated) == 1, "a repaired partition continues its offsets")
 			restored := t.TempDir()
 			_, err = seglog.RestoreFrom(t.Context(), store, restored, seglog.RestoreFromOptions{})
 			require.NoError(t, err)

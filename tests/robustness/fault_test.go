@@ -335,9 +335,7 @@ func TestALogOpensOnAFullDisk(t *testing.T) {
 					require.NoError(t, l.Close())
 					report, err := seglog.Verify(t.Context(), "log", seglog.VerifyOptions{FS: after.FS(), Jobs: 1})
 					require.NoError(t, err)
-					for _, p := range report.Problems { // this disk has refused even to overwrite the manifest's zeros
-						require.True(t, p.Severity != seglog.Damage || p.Kind == "missing_start", "%v", p)
-					}
+					require.Zero(t, report.Damage, "%v", report.Problems)
 				}
 			}
 		})

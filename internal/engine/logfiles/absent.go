@@ -32,7 +32,7 @@ func (d *Dir) refuseAbsent() error {
 	}
 	expected, err := d.isExpected()
 	if expected {
-		return AbsenceError(d.Path)
+		return fmt.Errorf("%w: %w", segment.ErrCorrupt, AbsenceError(d.Path))
 	}
 	return err
 }
@@ -121,10 +121,12 @@ func (d *Dir) RecordRemoval(first, start int64) error {
 	return nil
 }
 
-// markRemoval renames the time index of a segment that is about to be removed, because that needs no space.
+// markRemoval creates the mark. If even an empty file needs space, it renames the time index of a segment that is about
+// to be removed.
 func (d *Dir) markRemoval(base int64) {
+	mark := filepath.Join(d.Path, removingName)
 	// After an error the removal must go on, or the disk would stay full.
-	if d.FS.Rename(filepath.Join(d.Path, layout.TimeIndexName(base)), filepath.Join(d.Path, removingName)) == nil {
+	if vfs.MakeEmpty(d.FS, mark) == nil || d.FS.Rename(filepath.Join(d.Path, layout.TimeIndexName(base)), mark) == nil {
 		_ = d.FS.SyncDir(d.Path)
 	}
 }

@@ -15,7 +15,7 @@ import (
 const maxFindings = 20
 
 // partialReaders are the commands for which findings.partial is true.
-var partialReaders = []string{"append", "cat", "console", "lookup"}
+var partialReaders = []string{"append", "cat", "console", "lookup", "recover"}
 
 // findings are the reasons why the results of a run are incomplete.
 type findings struct {
@@ -45,15 +45,19 @@ func (a *App) Incomplete(format string, args ...any) {
 // NoteLosses is like Incomplete for what the open of a log has found. It prints nothing if the command reports damage
 // itself.
 func (a *App) NoteLosses(path string, log *seglog.Log) {
-	for _, loss := range log.Hooks().Losses(!a.findings.partial) {
+	a.noteLosses(path, log, !a.findings.partial)
+}
+
+func (a *App) noteLosses(path string, log *seglog.Log, all bool) {
+	for _, loss := range log.Hooks().Losses(all) {
 		a.findings.add(fmt.Sprintf("%s: %v", path, loss), false)
 	}
 }
 
-// LookForLosses calls NoteLosses for a command that uses the files of the log in dir without opening it.
+// LookForLosses is like NoteLosses for a command that uses all files of the log in dir without opening it.
 func (a *App) LookForLosses(dir string) {
 	if log, err := seglog.Open(dir, a.ReadOptions(dir)); err == nil { // the command reports errors itself
-		a.NoteLosses(dir, log)
+		a.noteLosses(dir, log, true)
 		log.Close()
 	}
 }
@@ -64,7 +68,11 @@ func (a *App) Result(err error) error {
 	f := &a.findings
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.any || err != nil && Status(err) != StatusNotFound && Status(err) != StatusFailed {
+	switch status := Status(err); {
+	case !f.any:
+		return err
+	case err == nil, status == StatusNotFound, status == StatusFailed:
+	case status != StatusDamage || !f.partial: // no read of a partial reader returns its findings
 		return err
 	}
 	for _, text := range f.unseen {

@@ -70,7 +70,9 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 		return err
 	}
 	o.app.WarnOfJournal(dir)
-	o.app.LookForLosses(dir)
+	if from <= 0 && to == (seglog.RecoverOptions{}).To {
+		o.app.LookForLosses(dir)
+	}
 	o.app.Verbosef("copying %s to %s", dir, o.output)
 	fsys, release, err := withOffloaded(o.app, dir)
 	if err != nil {
