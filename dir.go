@@ -384,7 +384,8 @@ func (d *Dir) begin() error {
 	return nil
 }
 
-// EnsurePartition returns the log of a partition, and creates it if there is none.
+// EnsurePartition returns the log of a partition, and creates it if there is none. It refuses one of
+// [Dir.LostPartitions].
 func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
 	l, err := d.Partition(topic, n)
 	if errors.Is(err, ErrNoPartition) {

@@ -163,6 +163,9 @@ const (
 // crash, either the old or the new segment is in place; run Repair again. The log end never falls
 // below the synced offset, so no offset is assigned twice.
 //
+// If all segments are lost, or the directory of a partition, Repair gives up their records: it leaves an empty log
+// at the highest offset that any file still records. A partition of a directory that ships must be fetched instead.
+//
 // Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
 // and unreadable leader epochs, and renames damaged snapshots and state files.
 //
@@ -333,7 +336,7 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 	return report
 }
 
-// Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
+// Repair is like the function [Repair] for a partition of an open Dir, also one that is set aside or lost. It
 // ignores opts.FS, and opts.Remote defaults to the Dir's store. If records are damaged and the store does not answer,
 // it returns ErrRemoteUnavailable. The exception is a partition that is offline because it lacks segments: Repair
 // then accepts the loss until the Dir's own store is back.

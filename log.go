@@ -265,7 +265,6 @@ type dirServices interface {
 	compacted()
 
 	// The following methods tell consumers and coordinators of a truncation or a loss.
-	wasLost() bool
 	tracker() *rewound.Tracker
 	hasCoordinators() bool
 	truncated(end int64) error

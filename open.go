@@ -37,8 +37,8 @@ import (
 // replica. A Dir syncs such records before it returns the log.
 //
 // If it finds synced records damaged or missing, and no remote store has them, Open changes nothing and
-// returns a *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then. Only the first segments
-// may be absent: see Recovery.Missing.
+// returns a *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then. Open also refuses to create a
+// partition that its log directory has lost.
 //
 // If dir is named like a partition of one of Kafka's internal topics, CleanupDelete (the zero value)
 // selects Kafka's policy for that topic. For example, retention deletes nothing from
@@ -179,7 +179,7 @@ type opening struct {
 func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	o.notePolicy()
 	if len(o.found.Bases) == 0 {
-		if err := o.createFirstSegment(o.remote.End(), o.clean == nil); err != nil {
+		if err := o.createFirstSegment(o.remote.End()); err != nil {
 			return err
 		}
 		if err := cmp.Or(o.adoptRemote(o.remote), o.recordOpen()); err != nil {
@@ -233,20 +233,15 @@ func (o *opening) openSegments(entries []fs.DirEntry) error {
 	return errors.Join(o.producers.RemoveStraySnapshots(o.found.Bases), o.epochs.Read())
 }
 
-// createFirstSegment creates the first segment of a log that is new or has lost all its segments. See
+// createFirstSegment creates the first segment of a log that is new, or had no records. See
 // NextBase for the base offset, which is at least remoteEnd.
-func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
+func (l *Log) createFirstSegment(remoteEnd int64) error {
 	base, err := l.files.NextBase()
 	if err != nil {
 		return err
 	}
 	base = max(base, remoteEnd)
 	l.recovery.Restarted = base > 0
-	recreated, err := l.rewindIfEmptied(base, crashed)
-	if err != nil {
-		return err
-	}
-	st, emptied := l.files.State, recreated && base > 0
 	if base == 0 {
 		base = l.opts.StartOffset
 	}
@@ -270,13 +265,8 @@ func (l *Log) createFirstSegment(remoteEnd int64, crashed bool) error {
 		return err
 	}
 	l.files.Findings.StateLost = false // a log without segments had no state to lose
-	start := base
-	if lost := (OffsetRange{First: l.files.State.LogStartOffset, Next: base}); lost.First < lost.Next && (st.DurableEnd > 0 || emptied) && remoteEnd < 0 {
-		l.files.NoteMissing(lost)
-		start = lost.First
-	}
 	err = l.files.ChangeState(func(st *checkpoint.State) {
-		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = start, base, base, false
+		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = base, base, base, false
 		st.FirstDirty, st.KnownGaps, st.Expired, st.HighWatermark = 0, 0, 0, 0
 		l.epochs.Record(st, base)
 	})

@@ -17,7 +17,6 @@ import (
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
-	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/refetch"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -266,30 +265,6 @@ func (o *opening) recordOpen() error {
 	return err
 }
 
-// rewindIfEmptied records a rewind if a log without segments may have had records from the offset `base` on. The
-// result `recreated` says that the log existed before, and has lost its state too.
-func (l *Log) rewindIfEmptied(base int64, crashed bool) (recreated bool, err error) {
-	f := l.files
-	existed := f.Existed || l.owner != nil && l.owner.wasLost()
-	if l.owner == nil && f.Root() != "" && !f.Ships {
-		list, err := partitionlist.Read(f.FS, f.Root())
-		if err != nil {
-			return false, err
-		}
-		listed := list.Get(filepath.Base(f.Path))
-		existed = listed.Exists() || listed.State == partitionlist.Lost
-	}
-	// A log has a state only after its first segment. Only a full truncation removes all segments.
-	recreated = existed && !f.HasOwnState()
-	if !recreated && (!crashed || !f.HasOwnState() || f.Rewinds().IsEmptying()) {
-		return false, nil
-	}
-	l.recovery.Rewound = true
-	if err := f.RecordLoss(base); err != nil || !recreated {
-		return false, err
-	}
-	return true, vfs.MakeEmpty(f.FS, filepath.Join(f.Path, layout.RecreatedName))
-}
 
 // applyRewinds acts on the rewinds in the log's own directory: it passes them to the log directory, and puts the open
 // transactions in doubt. After a rewind or a crash it begins a leader epoch.

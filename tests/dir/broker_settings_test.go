@@ -19,7 +19,9 @@ import (
 func stoppedBroker(t *testing.T, topics ...string) string {
 	path := t.TempDir()
 	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path))
-	testkit.WriteFile(t, filepath.Join(path, "recovery-point-offset-checkpoint"), []byte("0\n0\n"))
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		testkit.WriteFile(t, filepath.Join(path, name), []byte("0\n0\n"))
+	}
 	for _, topic := range topics {
 		dir := filepath.Join(path, topic+"-0")
 		require.NoError(t, os.RemoveAll(dir))

@@ -130,6 +130,7 @@ func TestNewPartitionDoesNotInheritStaleCheckpoints(t *testing.T) {
 		testkit.WriteFile(t, filepath.Join(dir, file+"-offset-checkpoint"), []byte("0\n1\norders 0 500\n"))
 	}
 	d := testkit.OpenDir(t, dir, testkit.Manual)
+	require.NoError(t, d.DeletePartition("orders", 0))
 	l := testkit.Create(t, d, "orders", 0)
 	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
 	require.NoError(t, l.Sync())
@@ -177,9 +178,11 @@ func TestLogWithoutSegmentsContinuesAtItsKnownEndOffset(t *testing.T) {
 	}
 	d := testkit.OpenDir(t, dir, testkit.Manual)
 	for topic, end := range map[string]int64{"none": 60, "deleted": 120} {
-		l := testkit.Partition(t, d, topic, 0)
-		require.Equal(t, end, l.Offsets().End, topic)
-		require.True(t, testkit.Stats(t, l).Recovery.Restarted)
+		_, err := d.Partition(topic, 0)
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		_, err = d.Repair(t.Context(), topic, 0, seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
+		require.Equal(t, end, testkit.Partition(t, d, topic, 0).Offsets().End, topic)
 	}
 }
 

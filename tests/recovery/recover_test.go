@@ -927,7 +927,8 @@ func TestALogWhoseEndIsMissingIsRefused(t *testing.T) {
 			}), "%v", report.Problems)
 
 			ro := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
-			require.Equal(t, testkit.Span(0, end-1), testkit.OffsetsOf(testkit.ReadAll(t, ro, 0)), "the remaining records must be readable")
+			remaining, _ := testkit.OffsetsFrom(t, ro, 0)
+			require.Equal(t, testkit.Span(0, end-1), remaining, "the remaining records must be readable")
 			testkit.CloseLog(t, ro)
 
 			// First remedy: Recover copies the remaining records.

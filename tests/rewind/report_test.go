@@ -202,8 +202,8 @@ func TestAReadOnlyLogRefusesATransactionWhoseMarkerMayBeInALostSegment(t *testin
 			w.must(err)
 			require.Equal(w, []string{"next"}, values)
 			values, err = read(0, seglog.ReadUncommitted)
-			w.must(err)
-			require.Equal(w, []string{"earlier", "first", "next"}, values)
+			require.ErrorIs(w, err, seglog.ErrCorrupt)
+			require.Equal(w, []string{"earlier", "first"}, values)
 		}
 	})
 }

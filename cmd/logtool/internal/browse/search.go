@@ -98,7 +98,12 @@ func (s *Search) reader(ctx context.Context, p *Partition) *partitionReader {
 	}
 	if p.Log != nil {
 		stats, _ := p.Log.Stats() // a read reports the error
-		r.missing = stats.Recovery.Missing
+		for _, m := range stats.Recovery.Missing {
+			segments, _ := p.Log.Segments()
+			if !slices.ContainsFunc(segments, func(s seglog.SegmentInfo) bool { return !s.Offloaded && s.BaseOffset <= m.First }) {
+				r.missing = append(r.missing, m) // a read reports the local losses
+			}
+		}
 	}
 	return r
 }

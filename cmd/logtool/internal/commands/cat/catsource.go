@@ -15,7 +15,6 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
-	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -79,7 +78,6 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		s.close()
 		return nil, err
 	}
-	s.warnOfLostEnds()
 	if c.follow {
 		s.topicID = t.TopicID(c.app)
 		if log, ok := s.log.(*seglog.Log); ok {
@@ -89,25 +87,6 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	return s, nil
 }
 
-// warnOfLostEnds names the lost first and last segments, which no scan passes, and the replaced ones, which
-// no scan notices.
-func (s *source) warnOfLostEnds() {
-	log, ok := s.log.(*seglog.Log)
-	if !ok {
-		return
-	}
-	stats, _ := log.Stats() // the scan returns the error
-	for _, m := range stats.Recovery.Missing {
-		if m.Next <= stats.Start || m.First >= stats.End {
-			s.app.Warnf("%s: %s", s.Name(), logfiles.DescribeMissing(s.app.FS, log.Dir(), m))
-		}
-	}
-	for _, damage := range stats.Recovery.Damaged {
-		if errors.Is(damage, logfiles.ErrReplaced) {
-			s.app.Warnf("%s: %v", s.Name(), damage)
-		}
-	}
-}
 
 // locateOffloaded lets the locator find the positions in offloaded segments, if the format shows positions.
 func (s *source) locateOffloaded() (err error) {
@@ -204,22 +183,6 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 	if from >= to {
 		return nil
 	}
-	var stats seglog.Stats
-	if log, ok := s.log.(*seglog.Log); ok {
-		var err error
-		if stats, err = log.Stats(); err != nil {
-			return err
-		}
-	}
-	passed := from
-	pass := func(next int64) {
-		for _, m := range stats.Recovery.Missing {
-			if m.First >= passed && m.First < next {
-				s.damaged(errors.New(logfiles.DescribeMissing(s.app.FS, s.Path, m)))
-			}
-		}
-		passed = next
-	}
 	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			s.damaged(err)
@@ -227,13 +190,11 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 		} else if err != nil {
 			return err
 		}
-		pass(b.NextOffset())
 		s.scanned += b.Size()
 		if err := s.batch(ctx, b, from, to, take); err != nil {
 			return err
 		}
 	}
-	pass(to)
 	return nil
 }
 
