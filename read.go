@@ -402,7 +402,7 @@ func (l *Log) refreshAfter(a *reading.Attempt, cause error) error {
 	case !gone:
 		_, err = l.refreshIfChanged(concerns)
 	case l.set() == a.Set:
-		err = l.refreshing(true)
+		err = l.Refresh()
 	}
 	if err != nil {
 		return errors.Join(cause, err)
@@ -437,7 +437,7 @@ func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
 	if before := l.lastFileSet.Load(); before != nil && now.same(before) && !now.files.GrewAt(concerns, before.files) {
 		return now, nil
 	}
-	if err := l.refreshing(true); err != nil {
+	if err := l.Refresh(); err != nil {
 		return now, err
 	}
 	now.generation, now.start = l.generation(), l.logStart()
@@ -484,7 +484,7 @@ func (l *Log) refreshAfterErasure() error {
 	if !ok || st.Erasures == l.erasureWatch.seen.Load() {
 		return nil
 	}
-	if err := l.refreshing(true); err != nil {
+	if err := l.Refresh(); err != nil {
 		return err
 	}
 	l.publish(func(v *view) { v.Swaps++ })

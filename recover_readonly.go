@@ -33,32 +33,23 @@ func (l *Log) Refresh() error {
 	if !l.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
 	}
-	return l.refreshing(false)
-}
-
-// refreshing is Refresh. A refresh that a read has begun by itself sets keepEnd: it must not hide that synced records
-// are gone, because that read and later ones would then succeed without them.
-func (l *Log) refreshing(keepEnd bool) error {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	if l.closed() {
 		return fmt.Errorf("refresh: %w", ErrClosed)
 	}
-	if err := l.refresh(keepEnd); err != nil {
+	if err := l.refresh(); err != nil {
 		return fmt.Errorf("refresh %s: %w", l.files.Path, err)
 	}
 	return nil
 }
 
-func (l *Log) refresh(keepEnd bool) error {
+func (l *Log) refresh() error {
 	before := l.writes.End()
 	old := l.set()
 	fresh, recorded, err := l.reopenWithCut()
 	if err != nil {
 		return err
-	}
-	if lost := fresh.missingEnd(); keepEnd && lost != nil && lost.End < min(before, recorded) {
-		return errors.Join(lost, fresh.retireAll())
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -127,15 +118,6 @@ func (l logHooks) Losses(all bool) (losses []error) {
 	return losses
 }
 
-// missingEnd describes the synced records that a read-only log has found missing at its end, or returns nil.
-func (l *Log) missingEnd() *MissingEndError {
-	for _, m := range l.files.Findings.Missing {
-		if m.First == l.writes.End() {
-			return &MissingEndError{File: l.set().Active.Name(), End: m.First, Want: m.Next}
-		}
-	}
-	return nil
-}
 
 // keepUnchanged returns the set `fresh`, but reuses the *Segment from the set `old` for each
 // unchanged segment. So a call that restarts after a refresh need not reopen every file. The result
@@ -262,7 +244,7 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 	if err := l.noteLostLast(found); err != nil {
 		return err
 	}
-	l.publishSegments(l.files.ShowLosses(slices.Clip(segments), remote.End()))
+	l.publishSegments(l.files.ShowLosses(slices.Clip(segments), l.files.Findings.Missing, remote.End()))
 	if err := l.findEnd(remote); err != nil {
 		return err
 	}
@@ -310,7 +292,7 @@ func (l *Log) openEmpty(remote *tier.List) error {
 	if lost.First < lost.Next && !l.files.Rewinds().IsEmptying() && !l.files.LockedElsewhere() {
 		l.files.NoteMissing(lost)
 	}
-	l.publishSegments(l.files.ShowLosses([]*segment.Segment{s}, remote.End()))
+	l.publishSegments(l.files.ShowLosses([]*segment.Segment{s}, l.files.Findings.Missing, remote.End()))
 	if err := l.epochs.Read(); err != nil {
 		return err
 	}
@@ -369,11 +351,14 @@ func (l *Log) findEnd(remote *tier.List) error {
 		l.recovery.Damaged = append(l.recovery.Damaged, endsElsewhere(set.Active, clean))
 		l.publish(func(v *view) { v.PastEnd = true })
 	}
-	l.publishBounds(Offsets{start, end, end}, end)
 	l.nothingLost(end)
 	if want := l.files.State.DurableEnd; end < want && !l.files.LockedElsewhere() && !l.files.Changed() {
-		l.files.NoteMissing(OffsetRange{First: end, Next: want})
+		lost := OffsetRange{First: end, Next: want}
+		l.files.NoteMissing(lost)
+		l.publishSegments(l.files.ShowLosses(set.Slice(), []OffsetRange{lost}, 0))
+		end = max(end, l.set().Active.Base())
 	}
+	l.publishBounds(Offsets{start, end, end}, end)
 	// Read the epochs last. An epoch is on disk before its records, so the file covers every record
 	// found.
 	if err := l.epochs.Read(); err != nil {

@@ -8,13 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/txn"
 )
 
-func TestOnlyACommitReplacesMissingOffsetsAndTheOriginalIsAccepted(t *testing.T) {
+func TestOnlyARepairReplacesMissingOffsetsAndTheOriginalIsAccepted(t *testing.T) {
 	data, aside := t.TempDir(), filepath.Join(t.TempDir(), "aside")
 	offsets := filepath.Join(data, offsetslog.Topic+"-0")
 	var starts byte
@@ -37,12 +38,24 @@ func TestOnlyACommitReplacesMissingOffsetsAndTheOriginalIsAccepted(t *testing.T)
 	}
 	require.Equal(t, 2, run("a", "b"))
 	require.NoError(t, os.Rename(offsets, aside))
-	require.Zero(t, run())
+	node, err := embedded.Open(data)
+	require.NoError(t, err)
+	require.ErrorContains(t, node.Groups().Load(t.Context()), "logtool repair")
+	require.ErrorContains(t, node.Groups().Commit(t.Context(), offsetslog.CommitRequest{Group: "a", Offsets: []offsetslog.Commit{
+		{TopicPartition: offsetslog.TopicPartition{Topic: "t"}, Offset: 1},
+	}}), "logtool repair")
+	require.NoError(t, node.Close())
 	require.NoDirExists(t, offsets)
+	giveUp(t, offsets)
 	require.Equal(t, 1, run("a"))
 	require.NoError(t, os.RemoveAll(offsets))
 	require.NoError(t, os.Rename(aside, offsets))
 	require.Equal(t, 2, run())
+}
+
+func giveUp(t *testing.T, partition string) {
+	_, err := seglog.Repair(t.Context(), partition, seglog.RepairOptions{Apply: true})
+	require.NoError(t, err)
 }
 
 func TestAMissingLastPartitionChangesNoPartitionCount(t *testing.T) {
@@ -61,7 +74,8 @@ func TestAMissingLastPartitionChangesNoPartitionCount(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { require.NoError(t, node.Close()) }()
 		require.EqualValues(t, partitions, node.Groups().Partitions())
-		require.NoError(t, node.Groups().Load(t.Context()))
+		err = node.Groups().Load(t.Context())
+		require.Equal(t, upTo < partitions, err != nil, "%v", err)
 		stored := node.Groups().Stats().Offsets
 		for n := range upTo {
 			require.NoError(t, node.Groups().Commit(t.Context(), offsetslog.CommitRequest{Group: names[n], Offsets: []offsetslog.Commit{
@@ -78,8 +92,11 @@ func TestAMissingLastPartitionChangesNoPartitionCount(t *testing.T) {
 			name := fmt.Sprint(topic, "-", n)
 			require.NoError(t, os.Rename(filepath.Join(data, name), filepath.Join(aside, name)))
 		}
-		require.NoError(t, os.Mkdir(filepath.Join(data, fmt.Sprint(topic, "-", other)), 0o755)) // it is given up
+		giveUp(t, filepath.Join(data, fmt.Sprint(topic, "-", other)))
 	}
 	require.Equal(t, partitions-2, run(0, last))
+	for _, topic := range []string{offsetslog.Topic, txn.Topic} {
+		giveUp(t, filepath.Join(data, fmt.Sprint(topic, "-", last)))
+	}
 	require.Equal(t, partitions-1, run(partitions, partitions))
 }

@@ -77,6 +77,12 @@ func requireLossUntilRepair(t *testing.T, fsys vfs.FS, dir string, end int64) {
 	reader := testkit.OpenLog(t, dir, seglog.Options{FS: fsys, ReadOnly: true})
 	_, complains := served(t, reader)
 	require.True(t, complains)
+	for _, err = range reader.Records(t.Context(), seglog.FromStart, nil) {
+		if err != nil {
+			break
+		}
+	}
+	require.ErrorIs(t, err, seglog.ErrCorrupt, "a replay must not end early in silence")
 	testkit.CloseLog(t, reader)
 
 	_, err = seglog.Repair(t.Context(), dir, seglog.RepairOptions{FS: fsys, Apply: true})

@@ -76,15 +76,15 @@ func (d *Dir) HasLostAll() (bool, error) {
 	return d.isExpected()
 }
 
-// ShowLosses makes the reads of a read-only log fail where they would pass offsets that Check has found lost. It takes
+// ShowLosses makes the reads of a read-only log fail where they would pass the lost offsets in `missing`. It takes
 // the result of Open, and adds a segment without files in the place of lost first ones, and after lost last ones. The
 // offsets below remoteEnd have a remote copy.
-func (d *Dir) ShowLosses(all []*segment.Segment, remoteEnd int64) []*segment.Segment {
+func (d *Dir) ShowLosses(all []*segment.Segment, missing []manifest.Range, remoteEnd int64) []*segment.Segment {
 	if d.Thorough { // a backup copies the files, and reports Findings.Missing itself
 		return all
 	}
 	absent := func(base int64) *segment.Segment { return segment.OpenAbsent(d.Path, base, d.SegmentOptions()) }
-	for _, lost := range slices.Backward(d.Findings.Missing) {
+	for _, lost := range slices.Backward(missing) {
 		if lost.First = max(lost.First, min(remoteEnd, all[0].Base())); lost.First >= lost.Next {
 			continue
 		}
@@ -108,9 +108,6 @@ func RepairCommand(path string) string {
 	return "logtool repair " + path + " --yes"
 }
 
-// removingName is a file that explains absent first segments while the manifest cannot; see RecordRemoval.
-const removingName = "seglog.removing"
-
 // RecordRemoval precedes the removal of the segments from `first` up to the offset `start`. If the disk refuses even
 // that write, it marks the log instead.
 func (d *Dir) RecordRemoval(first, start int64) error {
@@ -124,7 +121,7 @@ func (d *Dir) RecordRemoval(first, start int64) error {
 // markRemoval creates the mark. If even an empty file needs space, it renames the time index of a segment that is about
 // to be removed.
 func (d *Dir) markRemoval(base int64) {
-	mark := filepath.Join(d.Path, removingName)
+	mark := filepath.Join(d.Path, layout.RemovingName)
 	// After an error the removal must go on, or the disk would stay full.
 	if vfs.MakeEmpty(d.FS, mark) == nil || d.FS.Rename(filepath.Join(d.Path, layout.TimeIndexName(base)), mark) == nil {
 		_ = d.FS.SyncDir(d.Path)
@@ -133,8 +130,8 @@ func (d *Dir) markRemoval(base int64) {
 
 // EndRemoval removes the mark of RecordRemoval, if the manifest can be written by now. Otherwise the next open does.
 func (d *Dir) EndRemoval() {
-	if marked, _ := d.has(removingName); marked && d.RecordStart(0) == nil {
-		_ = vfs.RemoveIfExists(d.FS, filepath.Join(d.Path, removingName))
+	if marked, _ := d.has(layout.RemovingName); marked && d.RecordStart(0) == nil {
+		_ = vfs.RemoveIfExists(d.FS, filepath.Join(d.Path, layout.RemovingName))
 		_ = d.FS.SyncDir(d.Path)
 	}
 }
@@ -144,7 +141,7 @@ func (d *Dir) noticeRemoval(s Segments) error {
 	if len(s.Bases) == 0 || s.Bases[0] <= d.State.LogStartOffset || s.Ends != nil {
 		return nil
 	}
-	marked, err := d.has(removingName)
+	marked, err := d.has(layout.RemovingName)
 	if marked {
 		d.State.LogStartOffset = s.Bases[0]
 		d.manifest.Note(false, manifest.Start(s.Bases[0], d.State.Offloaded))

@@ -222,7 +222,7 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 	if err != nil {
 		return Segments{}, err
 	}
-	if d.checked && d.listed != nil && slices.ContainsFunc(d.listed.all, func(e fs.DirEntry) bool { return e.Name() == removingName }) {
+	if d.checked && d.listed != nil && slices.ContainsFunc(d.listed.all, func(e fs.DirEntry) bool { return e.Name() == layout.RemovingName }) {
 		d.EndRemoval()
 		d.listed = nil
 	}

@@ -19,6 +19,7 @@ var AddedFiles = []Added{
 	{"seglog.state", InLog, "log", false, false, "The log's [state](../../../internal/files/checkpoint/doc.go). Its copy replaces it."},
 	{"seglog.state.copy", InLog, "log", false, true, "The same once more."},
 	{"seglog.manifest", InLog, "log", false, false, "The [segments that must exist, and the removals](../../../internal/files/manifest/doc.go)."},
+	{RemovingName, InLog, "log", false, false, "First segments were [removed while the disk refused to record that](../../../internal/files/manifest/doc.go)."},
 	{"seglog.gaps", InLog, "log", false, true, "Written by the releases before 0.5.0, and not read."},
 	{"seglog.untouched.deleted", InLog, "log", false, true, "Empty. No broker has loaded the log since seglog. A journal needs it."},
 	{"seglog.resume.*.deleted", InLog, "log", false, true, "[Resume points](../../../internal/files/resume/doc.go), which shorten recovery."},

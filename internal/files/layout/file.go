@@ -464,3 +464,6 @@ const (
 
 // DurableEndName has such a name too, because Kafka and earlier releases may shorten the log without updating the file.
 const DurableEndName = "09223372036854775806.snapshot" + DeletedSuffix
+
+// RemovingName is a file that explains absent first segments while a full disk keeps the manifest from doing so.
+const RemovingName = "seglog.removing"

@@ -122,6 +122,8 @@ func getAll(inOrder bool) func(context.Context, *bench, *Result) error {
 					var gap *seglog.GapError
 					if errors.As(err, &gap) {
 						next, err = gap.Next, nil
+					} else if errors.Is(err, seglog.ErrAborted) || errors.Is(err, seglog.ErrTransactionOpen) {
+						next, err = offset+1, nil
 					}
 					return 0, 0, err
 				}
