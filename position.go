@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,7 +134,29 @@ func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
 	return max(offset, l.logStart()), recreated
 }
 
-// Reflected, Latest and NextRecord make revised a revisions.Checked.
+// Revised returns a partition for the check of a consumer's position. If log is nil, the result has the log that is open.
+func (d dirHooks) Revised(topic string, n int32, log *Log) (r revisions.Partition) {
+	if p, err := d.partition(topicPartition{topic, n}); err == nil {
+		r = revisions.Partition{Serial: p.serial, TopicID: p.readTopicID(), Rewinds: p.tracker()}
+		log = cmp.Or(log, p.log.Load())
+	}
+	if log != nil {
+		r.Log = revised{log}
+	}
+	return r
+}
+
+// These methods make revised a revisions.Checked.
+
+func (l revised) Expired() int64 { return l.view.Load().Expired }
+
+func (l revised) Harmless() int64 {
+	if l.opts.ReadOnly { // a refresh adopts the state before the segments
+		return l.view.Load().Harmless
+	}
+	return revisions.Harmless(l.files.LastState())
+}
+
 func (l revised) Reflected() checkpoint.State {
 	erasures := invalidations(l).Erasures() // refreshes a read-only log after an erasure
 	st := l.files.LastState()

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -29,9 +29,8 @@ type commit struct {
 // numbered is an offset with the number of the call: of two for the same partition the
 // one with the higher number counts, in whatever order they are sent.
 type numbered struct {
-	call    int64
-	of      seglog.Incarnation
-	checked rewound.Mark
+	call     int64
+	revision revisions.Running
 	offsetslog.Commit
 }
 
@@ -75,6 +74,33 @@ func (c *Consumer) CommitAsync(offsets map[offsetslog.TopicPartition]OffsetAndMe
 	}
 	c.enqueueLocked(r)
 	return nil
+}
+
+// Offsets returns what CommitSync(ctx, nil) would commit, for txn.Tx.SendOffsets. Unlike offsets that you fill in
+// yourself, these let the group's next consumer notice an expired tombstone. ErrStale says that records which the
+// consumer has read were replaced: abort the transaction.
+func (c *Consumer) Offsets() ([]offsetslog.Commit, error) {
+	r, err := c.newCommit(nil)
+	if err != nil {
+		return nil, err
+	}
+	offsets, valid := c.forTransaction(r)
+	if !valid {
+		return nil, ErrStale
+	}
+	return offsets, nil
+}
+
+// forTransaction returns the offsets of a commit, unless one of them is no longer valid.
+func (c *Consumer) forTransaction(r *commit) (offsets []offsetslog.Commit, valid bool) {
+	for _, o := range r.offsets {
+		o.Revision = c.revisionText(o)
+		if c.check(o.TopicPartition, o.Offset, o.revision).Recreated || c.lowered(o) != o.Commit {
+			return nil, false
+		}
+		offsets = append(offsets, o.Commit)
+	}
+	return offsets, true
 }
 
 func (c *Consumer) newCommit(offsets map[offsetslog.TopicPartition]OffsetAndMetadata) (*commit, error) {
@@ -130,12 +156,12 @@ func (c *Consumer) number(p *partition, offset int64, metadata string) numbered 
 	case offset == p.position && p.epoch >= 0:
 		epoch = p.epoch
 	case offset == p.position: // it may have been sought
-		c.reachedLocked(p.TopicPartition, offset, p.checked)
+		c.reachedLocked(p.TopicPartition, offset, p.revision)
 	case offset > p.position, p.safe != nil: // the position lags inside a Records loop, and leads with MaxInFlight
 		epoch = p.epochs.before(offset)
 	}
-	return numbered{c.mu.calls, p.of, p.checked, offsetslog.Commit{
-		TopicPartition: p.TopicPartition, Offset: offset, LeaderEpoch: epoch, Metadata: metadata, TopicID: p.of.TopicID,
+	return numbered{c.mu.calls, p.revision, offsetslog.Commit{
+		TopicPartition: p.TopicPartition, Offset: offset, LeaderEpoch: epoch, Metadata: metadata, TopicID: p.revision.TopicID(),
 	}}
 }
 
@@ -196,11 +222,11 @@ func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 	}
 	defer c.give(c.sending)
 	for {
-		began := rewound.Now()
+		began := revisions.Now()
 		failed, err := c.sendOnce(ctx, r)
 		again := false // the commit may have arrived after the coordinator lowered the offsets
 		for _, o := range r.offsets {
-			again = again || c.rewoundSince(o.TopicPartition, began) < o.Offset
+			again = again || c.check(o.TopicPartition, o.Offset, began).Invalidates(o.Offset)
 		}
 		if err != nil || !again {
 			return failed, err
@@ -209,14 +235,17 @@ func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 }
 
 func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
-	revisions := c.revisions(r) // first, so that the checks below see each change that these include
+	for p, o := range r.offsets { // first, so that the checks below see each change that the texts include
+		o.Revision = c.revisionText(o)
+		r.offsets[p] = o
+	}
 	c.mu.Lock()
 	member, err := c.actingLocked()
 	failed := refused{}
 	var parts []*partition
 	for p, o := range r.offsets {
 		switch {
-		case c.mu.assigned[p.TopicPartition] != p, replaced(o.of, c.dir.Incarnation(p.Topic, p.Partition)):
+		case c.mu.assigned[p.TopicPartition] != p, c.check(p.TopicPartition, o.Offset, o.revision).Recreated:
 			failed[p] = ErrStale
 		case p.sent <= o.call: // else a later commit has been there
 			parts = append(parts, p)
@@ -232,8 +261,7 @@ func (c *Consumer) sendOnce(ctx context.Context, r *commit) (refused, error) {
 	}
 	req := offsetslog.CommitRequest{Group: c.opts.Group, Member: member}
 	for _, p := range parts {
-		offset := c.current(r.offsets[p])
-		offset.Revision = revisions[p]
+		offset := c.lowered(r.offsets[p])
 		if err := c.onDisk(ctx, offset); err != nil {
 			failed[p] = err
 			continue

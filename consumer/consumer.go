@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
@@ -22,7 +23,7 @@ import (
 // are for one goroutine at a time; all other methods may be called from any.
 type Consumer struct {
 	// Lock order: turn, sending, mu, then that of a SafePosition. Under mu, call no method of
-	// a log or of the coordinator, and of the Dir only Partitions, Incarnation and Rewinds.
+	// a log or of the coordinator, and of the Dir only Partitions, Revised and Rewinds.
 
 	dir  *seglog.Dir
 	opts Options
@@ -85,10 +86,10 @@ type partition struct {
 	offsetslog.TopicPartition
 	// place is where the next Poll reads on. Its position is -1 until it is known.
 	place
-	// of is the partition of that name that place belongs to; zero until it is known.
-	of seglog.Incarnation
-	// checked is the moment up to which place takes the partition's rewinds into account.
-	checked rewound.Mark
+	// revision is what the consumer knew of the partition when place was last valid.
+	revision revisions.Running
+	// missed says that Poll has returned seglog.ErrTombstoneExpired for place.
+	missed bool
 	// epochs has the leader epochs of what was read since place was set.
 	epochs epochRuns
 	// delivered is the offset after the last delivered record, or the position at which place was set. The offsets
@@ -262,7 +263,7 @@ func (c *Consumer) addLocked(tp offsetslog.TopicPartition) {
 	if c.mu.assigned[tp] != nil {
 		return
 	}
-	p := &partition{TopicPartition: tp, place: place{-1, -1}}
+	p := &partition{TopicPartition: tp, place: place{-1, -1}, revision: revisions.Now()}
 	if c.opts.MaxInFlight > 0 {
 		p.safe = NewSafePosition(-1, c.opts.MaxInFlight)
 	}
@@ -421,7 +422,7 @@ func (c *Consumer) Member() (m offsetslog.Member, ok bool) {
 	defer c.mu.Unlock()
 	m = c.mu.group.member
 	for tp, p := range c.mu.assigned {
-		if c.rewoundSince(tp, p.checked) < p.position {
+		if c.check(tp, p.position, p.revision).Kept < p.position {
 			m.Generation = -1 // the group refuses offsets in this name
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -26,6 +27,10 @@ var (
 	// ErrNoOffset: nothing is committed for the partition, and OffsetReset is None.
 	// Kafka: NoOffsetForPartitionException.
 	ErrNoOffset = errors.New("no offset is committed")
+	// ErrRecreated: a partition was deleted and created again while the consumer had a position in it. The
+	// consumer goes on at the start of the new partition, and passes this error to Events.Reset. With
+	// OffsetReset None, Poll returns it until you seek. It matches seglog.ErrOffsetOutOfRange.
+	ErrRecreated = seglog.ErrRecreated
 	// ErrNotTracked: Complete without Options.MaxInFlight.
 	ErrNotTracked = errors.New("records are not tracked")
 )

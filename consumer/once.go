@@ -36,7 +36,8 @@ type Processor struct {
 	// Consumer tunes the reading: MaxPollRecords, for example, bounds a transaction.
 	// ExactlyOnce sets Group, Coordinator, ClientID, Isolation, ManualCommit and MaxInFlight
 	// itself. It turns OffsetReset Latest into Earliest, because Latest would skip the input of an aborted first run.
-	// Its Events.Overtaken reports input that was deleted before it was processed.
+	// Its Events.Overtaken reports input that was deleted before it was processed. Its Events.Reset reports a tombstone
+	// that expired before then; no input is processed again because of that.
 	Consumer Options
 	// Done, if not nil, is called after each run of Work: with nil if its output was
 	// committed, or with the error. Use it to keep or drop state that Work built in memory.
@@ -294,18 +295,14 @@ func passes(err error) bool {
 // positions returns the positions of some partitions, and the member that read up to them.
 func (c *Consumer) positions(of map[offsetslog.TopicPartition]bool) (*offsetslog.Member, []offsetslog.Commit, error) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.confirmAllLocked() // the work has succeeded
-	var offsets []offsetslog.Commit
-	for p, o := range c.consumedLocked(func(p *partition) bool { return of[p.TopicPartition] }).offsets {
-		if !replaced(o.of, c.dir.Incarnation(p.Topic, p.Partition)) && c.current(o) == o.Commit {
-			offsets = append(offsets, o.Commit)
-		}
-	}
-	if len(offsets) != len(of) {
+	done := c.consumedLocked(func(p *partition) bool { return of[p.TopicPartition] })
+	member, err := c.actingLocked()
+	c.mu.Unlock()
+	offsets, valid := c.forTransaction(done)
+	if !valid || len(offsets) != len(of) {
 		return nil, nil, ErrStale
 	}
-	member, err := c.actingLocked()
 	return member, offsets, err
 }
 

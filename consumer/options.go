@@ -31,7 +31,8 @@ type Coordinator interface {
 // the end of the log. Kafka: auto.offset.reset.
 //
 // If the records at the position were deleted, both Earliest and Latest go on at the first record that is left,
-// and report the skipped offsets; see Events.Overtaken.
+// and report the skipped offsets; see Events.Overtaken. If a tombstone has expired before the consumer read it, both
+// read the partition again from its start.
 type OffsetReset int8
 
 const (
@@ -40,7 +41,7 @@ const (
 	// Latest goes to the end of the log: what was written before is not read. A partition that is created
 	// after Subscribe is read from its start.
 	Latest
-	// None makes each of these cases an error, deleted records included.
+	// None makes each of these cases an error, deleted records and expired tombstones included.
 	None
 )
 
@@ -96,7 +97,8 @@ type Listener struct {
 type Events struct {
 	// Reset: the position of a partition was set by OffsetReset, or, after a truncation,
 	// to where the log was cut. from is -1 if there was none. Records between the two are
-	// read again, or never.
+	// read again, or never. If cause matches seglog.ErrTombstoneExpired, discard what you have
+	// made of the partition, because it may have a deleted key.
 	Reset func(tp offsetslog.TopicPartition, from, to int64, cause error)
 	// Overtaken: records were deleted before the consumer had read them, so it skips the offsets
 	// [from, to). To prevent that, see [seglog.Dir.RetentionGroups].

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
-	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -73,9 +73,9 @@ func (d *delivery) complete(offset int64) error {
 //
 // An error about one partition is a *PartitionError, and comes again, between the records
 // of others, until its cause has gone, Seek leads past it or the partition is paused:
-// seglog.ErrCorrupt, and with OffsetReset None ErrNoOffset, seglog.ErrOffsetOutOfRange and
-// seglog.ErrTruncated. Other errors are those of the group (offsetslog.Error), ErrClosed,
-// ErrConcurrent, and that of ctx, which loses nothing: call Poll again.
+// seglog.ErrCorrupt, and with OffsetReset None ErrNoOffset, seglog.ErrOffsetOutOfRange,
+// seglog.ErrTruncated and seglog.ErrTombstoneExpired. Other errors are those of the group
+// (offsetslog.Error), ErrClosed, ErrConcurrent, and that of ctx, which loses nothing: call Poll again.
 func (c *Consumer) Poll(ctx context.Context) ([]Batch, error) {
 	if err := c.enter(); err != nil {
 		return nil, err
@@ -198,13 +198,13 @@ func (c *Consumer) exit() {
 
 // fetched are records that were read, and not delivered yet.
 type fetched struct {
-	p       *partition
-	seeks   int
-	checked rewound.Mark
-	from    place
-	to      place
-	records []seglog.Record
-	origin  origin
+	p        *partition
+	seeks    int
+	revision revisions.Running
+	from     place
+	to       place
+	records  []seglog.Record
+	origin   origin
 }
 
 // poll waits until there are records, or an error. The caller holds turn.
@@ -288,7 +288,7 @@ func (c *Consumer) readAll() (all []fetched, err error) {
 func (c *Consumer) readable(p *partition) (f fetched, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f = fetched{p: p, seeks: p.seeks, checked: p.checked, from: p.place}
+	f = fetched{p: p, seeks: p.seeks, revision: p.revision, from: p.place}
 	return f, !p.paused && p.position >= 0 && (p.safe == nil || p.safe.InFlight() < c.opts.MaxInFlight)
 }
 
@@ -306,14 +306,14 @@ func (c *Consumer) read(f *fetched, most int) error {
 		return &PartitionError{p.TopicPartition, f.from.position, err}
 	}
 	r := &p.reader
-	if c.recreated(p) {
-		f.to = f.from
-		return c.restart(f, log)
-	}
 	if r.log != log {
 		r.close()
-		r.log, r.isolation = log, c.opts.Isolation
+		r.log, r.isolation, r.compared = log, c.opts.Isolation, -1
 		r.it.SetOptions(record.DecodeOptions{MaxDecompressed: c.dir.TopicOptions(p.Topic).MaxDecompressedBytes})
+	}
+	was := f.revision
+	if changed, err := c.checkBeforeRead(f, log); changed {
+		return f.drop(err)
 	}
 	r.seek(f.from)
 	if p.safe != nil {
@@ -325,24 +325,55 @@ func (c *Consumer) read(f *fetched, most int) error {
 	if errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated) {
 		c.awaitTruncation(p.TopicPartition)
 	}
-	if found, err := c.followRewinds(f, log); found {
-		f.records = nil
-		f.to = f.from
-		return err
-	}
 	f.to = r.place
-	var cut *seglog.TruncationError
+	check := f.revision.Check
+	if f.to.position-f.from.position > int64(len(f.records)) {
+		check = f.revision.CheckGap
+	}
+	u := check(c.current(p.TopicPartition, log), f.from.position)
+	if u.Expired { // a read-only log may not show that compaction yet
+		c.refreshAt = time.Time{}
+	}
+	if changed, err := c.follow(f, log, u); changed {
+		return f.drop(err)
+	}
+	if len(f.records) > 0 {
+		f.revision = f.revision.WithRecords()
+	}
+	if f.revision != was {
+		c.revise(f, f.revision)
+	}
 	switch {
 	case err == nil, errors.Is(err, seglog.ErrClosed) && c.reopened(p.TopicPartition, log):
 		return nil
-	case errors.As(err, &cut):
-		f.records = nil
-		return c.rewind(p, f.seeks, log, f.from.position, cut.TruncatedTo)
 	case errors.Is(err, seglog.ErrOffsetOutOfRange) && len(f.records) == 0:
-		return c.reset(p, f.seeks, log, f.to.position, err)
+		return c.reset(f, log, f.to.position, err)
 	default:
 		return &PartitionError{p.TopicPartition, f.to.position, err}
 	}
+}
+
+// checkBeforeRead is follow for a position that is about to be read.
+func (c *Consumer) checkBeforeRead(f *fetched, log *seglog.Log) (changed bool, err error) {
+	now, r := c.current(f.p.TopicPartition, log), &f.p.reader
+	f.revision = f.revision.Reading(now, f.from.position)
+	changed, err = c.follow(f, log, f.revision.Check(now, f.from.position))
+	if changed || r.compared == f.seeks {
+		return changed, err
+	}
+	// The place may come from SeekToEpoch, or the log may have changed while it was closed.
+	changed, err = c.follow(f, log, f.revision.Resume(now, revisions.Stored{Position: f.from.position, Epoch: f.from.epoch}))
+	if !changed {
+		r.compared = f.seeks
+	}
+	return changed, err
+}
+
+// drop discards what was read, and returns err.
+func (f *fetched) drop(err error) error {
+	f.p.reader.close()
+	f.records, f.to = nil, f.from
+	return err
 }
 
 // reopened reports whether the partition has got another log, or is about to.
@@ -391,7 +422,7 @@ func (c *Consumer) holds(f fetched) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return f.p.seeks == f.seeks && !c.mu.group.lost && !c.mu.closed &&
-		c.rewoundSince(f.p.TopicPartition, f.checked) >= f.to.position
+		c.check(f.p.TopicPartition, f.to.position, f.revision).Kept >= f.to.position
 }
 
 // move moves a partition behind a record that was delivered, unless it was sought.

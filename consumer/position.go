@@ -4,19 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/condition"
-	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/offsetslog"
 )
 
 // setLocked sets the place by other means than reading, which ends what is in flight.
 func (p *partition) setLocked(to place) {
-	p.place, p.reset, p.of = to, nil, seglog.Incarnation{}
+	p.place, p.reset, p.missed = to, nil, false
 	p.confirmLocked()
 	p.epochs = nil
 	p.delivered, p.released = to.position, to.position
@@ -40,8 +39,12 @@ func (c *Consumer) SeekToEpoch(tp offsetslog.TopicPartition, offset int64, leade
 		return &PartitionError{tp, offset, offsetslog.ErrInvalidRequest}
 	}
 	return c.each([]offsetslog.TopicPartition{tp}, func(p *partition) {
-		p.checked = rewound.Now()
-		c.placeLocked(p, place{offset, leaderEpoch})
+		if now := c.current(tp, nil); p.position < 0 || p.missed {
+			p.revision = revisions.Now().At(now, offset)
+		} else {
+			p.revision = p.revision.Sought(now, p.position, offset)
+		}
+		p.setLocked(place{offset, leaderEpoch})
 	})
 }
 
@@ -140,8 +143,7 @@ func (c *Consumer) Lag(tp offsetslog.TopicPartition) (int64, error) {
 
 // unlocated is a partition without a position, at one moment.
 type unlocated struct {
-	*partition
-	seeks int
+	fetched
 	reset *OffsetReset
 }
 
@@ -156,8 +158,7 @@ func (c *Consumer) locate(ctx context.Context, only ...offsetslog.TopicPartition
 		if p.position >= 0 || len(only) > 0 && tp != only[0] {
 			continue
 		}
-		p.checked = rewound.Now()
-		missing = append(missing, unlocated{p, p.seeks, p.reset})
+		missing = append(missing, unlocated{fetched{p: p, seeks: p.seeks, revision: revisions.Now()}, p.reset})
 		if p.reset == nil && c.opts.Group != "" {
 			ask = append(ask, tp)
 		}
@@ -170,8 +171,8 @@ func (c *Consumer) locate(ctx context.Context, only ...offsetslog.TopicPartition
 	if err != nil {
 		return c.later(err)
 	}
-	for _, p := range missing {
-		if one := c.locateOne(p, committed[p.TopicPartition]); err == nil {
+	for _, u := range missing {
+		if one := c.locateOne(&u.fetched, u.reset, committed[u.p.TopicPartition]); err == nil {
 			err = one
 		}
 	}
@@ -207,57 +208,57 @@ func (c *Consumer) committed(ctx context.Context, ask []offsetslog.TopicPartitio
 	return byPartition, err
 }
 
-// locateOne finds the position of one partition. f is the zero value if nothing was asked.
-func (c *Consumer) locateOne(p unlocated, f offsetslog.Fetched) error {
-	if f.Err != nil {
-		return c.later(f.Err)
+// locateOne finds the position of one partition. stored is the zero value if nothing was asked.
+func (c *Consumer) locateOne(f *fetched, reset *OffsetReset, stored offsetslog.Fetched) error {
+	if stored.Err != nil {
+		return c.later(stored.Err)
 	}
-	log, err := c.dir.Partition(p.Topic, p.Partition)
+	tp := f.p.TopicPartition
+	log, err := c.dir.Partition(tp.Topic, tp.Partition)
 	if c.notYetOpen(err) {
 		return c.later(err)
 	}
 	if err != nil {
-		return &PartitionError{p.TopicPartition, -1, err}
+		return &PartitionError{tp, -1, err}
 	}
+	now := c.current(tp, log)
 	switch {
-	case p.reset != nil:
-		c.settle(p.partition, p.seeks, place{target(log, *p.reset, c.opts.Isolation), -1})
+	case reset != nil:
+		to := target(log, *reset, c.opts.Isolation)
+		c.settle(f, place{to, -1}, f.revision.At(now, to))
 		return nil
-	case f.Topic == "" || f.Offset < 0:
-		return c.reset(p.partition, p.seeks, log, -1, ErrNoOffset)
+	case stored.Topic == "" || stored.Offset < 0:
+		return c.reset(f, log, -1, ErrNoOffset)
 	}
-	changed, recreated := log.ReplacedSince(f.Revision)
-	if recreated || otherTopic(f.TopicID, c.dir.Incarnation(p.Topic, p.Partition).TopicID) {
-		return c.restart(&fetched{p: p.partition, seeks: p.seeks, from: place{f.Offset, f.LeaderEpoch}}, log)
-	}
-	at := place{f.Offset, f.LeaderEpoch}
-	if divergent, cut := truncated(log, at); cut {
-		changed = min(changed, divergent)
-	}
-	if changed < at.position {
-		return c.rewind(p.partition, p.seeks, log, at.position, changed)
-	}
-	if f.RewoundFrom > f.Offset && !c.hasReported(f) {
-		to := max(f.Offset, log.Offsets().Start)
-		err := c.rewind(p.partition, p.seeks, log, f.RewoundFrom, to)
-		if err == nil {
-			c.reportOvertaken(p.TopicPartition, f.Offset, to)
+	f.from = place{stored.Offset, stored.LeaderEpoch}
+	u := f.revision.At(now, stored.Offset).Resume(now, revisions.Stored{
+		Position: stored.Offset, Epoch: stored.LeaderEpoch, TopicID: stored.TopicID, Text: stored.Revision,
+	})
+	switch {
+	case u.Invalidates(stored.Offset):
+		_, err = c.follow(f, log, u)
+	case stored.RewoundFrom > stored.Offset && !c.hasReported(stored):
+		to := max(stored.Offset, log.Offsets().Start)
+		f.from.position = stored.RewoundFrom
+		if err = c.rewind(f, log, u.Now, to); err == nil {
+			c.reportOvertaken(tp, stored.Offset, to)
 		}
-		return err
+	default:
+		c.settle(f, f.from, u.Now)
 	}
-	c.settle(p.partition, p.seeks, at)
-	return nil
+	return err
 }
 
 // settle sets the place of a partition, unless it was sought meanwhile. It reports
 // whether it did.
-func (c *Consumer) settle(p *partition, seeks int, to place) bool {
+func (c *Consumer) settle(f *fetched, to place, revision revisions.Running) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.seeks != seeks {
+	if f.p.seeks != f.seeks {
 		return false
 	}
-	c.placeLocked(p, to)
+	f.p.setLocked(to)
+	f.p.revision = revision
 	return true
 }
 
@@ -268,20 +269,9 @@ func target(log *seglog.Log, r OffsetReset, isolation seglog.Isolation) int64 {
 	return end(log, isolation)
 }
 
-// truncated compares the epoch of the last record read with those of the log, as a
-// consumer of Kafka has the broker do (KIP-320), and returns the end of what they share.
-// A log that merely ends below the place says nothing of where it was cut: it may be
-// another, with other records from its start on. There the place is out of range.
-func truncated(log *seglog.Log, at place) (divergent int64, cut bool) {
-	if at.epoch < 0 {
-		return 0, false
-	}
-	shared := log.EndOffsetForEpoch(at.epoch)
-	return shared.EndOffset, shared.Epoch >= 0 && shared.EndOffset < at.position && shared.EndOffset < log.Offsets().End
-}
-
 // reset sets the place as Options.OffsetReset says, because of cause.
-func (c *Consumer) reset(p *partition, seeks int, log *seglog.Log, from int64, cause error) error {
+func (c *Consumer) reset(f *fetched, log *seglog.Log, from int64, cause error) error {
+	p := f.p
 	if c.opts.OffsetReset == None {
 		return &PartitionError{p.TopicPartition, from, cause}
 	}
@@ -290,7 +280,7 @@ func (c *Consumer) reset(p *partition, seeks int, log *seglog.Log, from int64, c
 	if c.opts.OffsetReset == Latest && !overtaken && (from >= 0 || !c.isAdded(p)) {
 		to = end(log, c.opts.Isolation)
 	}
-	if !c.settle(p, seeks, place{to, -1}) {
+	if !c.settle(f, place{to, -1}, f.revision.At(c.current(p.TopicPartition, log), to)) {
 		return nil
 	}
 	if overtaken {
@@ -306,28 +296,6 @@ func (c *Consumer) isAdded(p *partition) bool {
 	defer c.mu.Unlock()
 	count, subscribed := c.mu.firstCounts[p.Topic]
 	return subscribed && p.Partition >= count
-}
-
-// rewind goes back to where the log was cut, unless OffsetReset is None; with MaxInFlight to the
-// first record that is not finished, since what was in flight is forgotten.
-// (SubscriptionState.maybeCompleteValidation)
-func (c *Consumer) rewind(p *partition, seeks int, log *seglog.Log, from, to int64) error {
-	cause := &PartitionError{p.TopicPartition, from, fmt.Errorf("%w: the log diverges from the consumed records at offset %d", seglog.ErrTruncated, to)}
-	if c.opts.OffsetReset == None {
-		return cause
-	}
-	c.mu.Lock()
-	c.mu.reported[p.TopicPartition] = to
-	c.mu.Unlock()
-	if p.safe != nil {
-		if safe := p.safe.Position(); safe >= 0 { // else nothing was in flight
-			to = min(to, max(safe, log.Offsets().Start))
-		}
-	}
-	if c.settle(p, seeks, place{to, -1}) {
-		c.reportReset(p.TopicPartition, from, to, cause)
-	}
-	return nil
 }
 
 // reportReset reports that the consumer has set its position. The first position, with from = -1, is not logged.

@@ -37,6 +37,7 @@ type Queue struct {
 	// They are held in memory. Default: 256, or twice Workers if that is more.
 	MaxInFlight int
 	// Events are those of the queue's consumer. Overtaken reports jobs that were deleted before they ran.
+	// Reset reports a tombstone that expired before it ran; no job runs again because of that.
 	Events Events
 }
 

@@ -15,6 +15,8 @@ import (
 type reader struct {
 	log       *seglog.Log
 	isolation seglog.Isolation
+	// compared is the partition's count of seeks when its place was last compared with log, or -1.
+	compared int
 
 	// next and stop belong to the iteration under way, if there is one.
 	next func() (record.Batch, error, bool)
@@ -138,9 +140,6 @@ func (r *reader) load() (bool, error) {
 		if r.position == r.end() {
 			return false, nil
 		}
-		if divergent, cut := truncated(r.log, r.place); cut {
-			return false, &seglog.TruncationError{Offset: r.position, TruncatedTo: divergent, End: r.log.Offsets().End}
-		}
 		r.lowerings = r.log.Hooks().Invalidations().Lowerings()
 		r.stable = r.end()
 		if r.isolation != seglog.ReadCommitted || r.stable >= r.log.HighWatermark() {
@@ -216,7 +215,7 @@ func (r *reader) passGap() {
 		return
 	}
 	res, err := r.log.Read(r.position, record.HeaderSize, &seglog.ReadOptions{Isolation: r.isolation, HardLimit: true, NoWait: true})
-	if _, cut := truncated(r.log, r.place); err != nil || cut {
+	if err != nil {
 		return
 	}
 	if b, err := record.Parse(res.Batches); err == nil && b.Count() == 0 {

@@ -66,7 +66,7 @@ type emptyRange struct {
 // emptyRangeLocked returns the partition's range, unless its offsets may have other records by now.
 func (c *Consumer) emptyRangeLocked(tp offsetslog.TopicPartition) (r emptyRange, ok bool) {
 	r, ok = c.mu.empty[tp]
-	return r, ok && c.rewoundSince(tp, r.end.checked) >= r.end.Offset && !replaced(r.end.of, c.dir.Incarnation(tp.Topic, tp.Partition))
+	return r, ok && !c.check(tp, r.end.Offset, r.end.revision).Invalidates(r.end.Offset)
 }
 
 // noteEmpty records the offsets that o passes. It extends the previous range if no record was delivered in between.

@@ -1,20 +1,11 @@
 package consumer
 
 import (
-	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/engine/rewound"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// This file keeps positions and commits valid when a partition of the Dir loses its end.
-
-// rewoundSince returns the lowest offset to which a partition was rewound after the mark, or rewound.Never.
-func (c *Consumer) rewoundSince(tp offsetslog.TopicPartition, m rewound.Mark) int64 {
-	if m == rewound.Now() {
-		return rewound.Never
-	}
-	return c.dir.Hooks().Rewinds(tp.Topic, tp.Partition).Since(m)
-}
+// This file keeps commits valid when a partition of the Dir loses its end.
 
 // noteRead records what the last read has passed, for the commits that will refer to it. The caller holds turn.
 func (c *Consumer) noteRead(f *fetched) {
@@ -31,11 +22,11 @@ func (c *Consumer) noteRead(f *fetched) {
 		p.epochs.add(run)
 	}
 	p.epochs = p.epochs[max(0, len(p.epochs)-maxEpochRuns):]
-	c.reachedLocked(p.TopicPartition, p.reader.position, f.checked)
+	c.reachedLocked(p.TopicPartition, p.reader.position, f.revision)
 }
 
 // reachedLocked tells the partition how far the group has come, so that the coordinator can judge commits.
-func (c *Consumer) reachedLocked(tp offsetslog.TopicPartition, position int64, checked rewound.Mark) {
+func (c *Consumer) reachedLocked(tp offsetslog.TopicPartition, position int64, r revisions.Running) {
 	t := c.dir.Hooks().Rewinds(tp.Topic, tp.Partition)
 	if t == nil || c.life.Err() != nil {
 		return
@@ -45,7 +36,7 @@ func (c *Consumer) reachedLocked(tp offsetslog.TopicPartition, position int64, c
 		t.Join(c.opts.Group)
 		c.mu.trackers[tp] = t
 	}
-	t.Reached(c.opts.Group, position, checked)
+	t.Reached(c.opts.Group, position, r.Mark())
 }
 
 // forgetDeletedLocked drops the trackers of deleted partitions, each of which keeps a closed log in memory.
@@ -70,33 +61,10 @@ func (c *Consumer) awaitTruncation(tp offsetslog.TopicPartition) {
 	truncations.Release()
 }
 
-// followRewinds applies the rewinds since the last read. It reports whether there was one; the caller must then
-// drop what it has read. The caller holds turn.
-func (c *Consumer) followRewinds(f *fetched, log *seglog.Log) (found bool, err error) {
-	p, now := f.p, rewound.Now()
-	end := c.rewoundSince(p.TopicPartition, f.checked)
-	if end == rewound.Never {
-		return false, nil
-	}
-	p.reader.close()
-	if end < f.from.position {
-		to := max(end, log.Offsets().Start)
-		if err := c.rewind(p, f.seeks, log, f.from.position, to); err != nil {
-			return true, err
-		}
-		c.reportOvertaken(p.TopicPartition, f.from.position, to)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p.checked = max(p.checked, now)
-	c.wakeUp()
-	return true, nil
-}
-
-// current returns the commit of o, lowered if the partition was rewound since its position was read.
-func (c *Consumer) current(o numbered) offsetslog.Commit {
+// lowered returns the commit of o, lowered if the partition was rewound since its position was read.
+func (c *Consumer) lowered(o numbered) offsetslog.Commit {
 	commit := o.Commit
-	end := c.rewoundSince(o.TopicPartition, o.checked)
+	end := c.check(o.TopicPartition, o.Offset, o.revision).Kept
 	if c.readOnly { // the coordinator does this only for its own Dir
 		end = min(end, c.dir.Hooks().Rewinds(o.Topic, o.Partition).Limit(c.opts.Group, o.Offset))
 	}
@@ -106,20 +74,6 @@ func (c *Consumer) current(o numbered) offsetslog.Commit {
 		commit.RewoundFrom = o.Offset
 	}
 	return commit
-}
-
-// revisions returns those of a commit's partitions, if another process writes them. That process cannot lower the commit.
-func (c *Consumer) revisions(r *commit) map[*partition]string {
-	if !c.readOnly {
-		return nil
-	}
-	all := map[*partition]string{}
-	for p, o := range r.offsets {
-		if log, err := c.dir.Partition(p.Topic, p.Partition); err == nil { // onDisk reports the error
-			all[p] = log.Revision(o.Offset)
-		}
-	}
-	return all
 }
 
 // hasReported reports whether Events.Reset was called for the rewind that has lowered a committed offset.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"time"
+
+	"github.com/seglog/seglog/internal/engine/revisions"
 )
 
 // Member identifies a member of a group, as returned by JoinGroup.
@@ -30,7 +32,7 @@ type Commit struct {
 	TopicID [16]byte
 	// RewoundFrom becomes Committed.RewoundFrom. An application leaves it at 0.
 	RewoundFrom int64
-	// Revision becomes Committed.Revision. An application leaves it empty.
+	// Revision becomes Committed.Revision. Package consumer sets it.
 	Revision string
 }
 
@@ -201,7 +203,8 @@ func (s *Store) encode(e *encoder, group string, offsets []Commit, now, expire i
 			refused.add(c.TopicPartition, err)
 			continue
 		}
-		if c.Offset > 0 && c.RewoundFrom == 0 && c.Revision == "" && s.tracker(c.TopicPartition).Has(c.Offset) {
+		elsewhere := c.Revision != "" && !revisions.IsShort(c.Revision) // the partition is in another Dir
+		if c.Offset > 0 && c.RewoundFrom == 0 && !elsewhere && s.tracker(c.TopicPartition).Has(c.Offset) {
 			e.seen = append(e.seen, e.len())
 		}
 		e.offset(group, c.TopicPartition, Committed{

@@ -1,6 +1,7 @@
 package offsetslog
 
 import (
+	"slices"
 	"strconv"
 	"sync"
 
@@ -107,7 +108,11 @@ func (e *encoder) build(timestamp int64) []seglog.Record {
 		e.records = append(e.records, r)
 	}
 	for _, i := range e.seen {
-		e.records[i].Headers = seenHeaders
+		if r := &e.records[i]; r.Headers == nil {
+			r.Headers = seenHeaders
+		} else {
+			r.Headers = slices.Concat(seenHeaders, r.Headers) // readers look only at the first header
+		}
 	}
 	return e.records
 }

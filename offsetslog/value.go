@@ -26,7 +26,8 @@ type Committed struct {
 	// RewoundFrom is the offset that the group had reached when the partition lost its end, if Offset was lowered
 	// for that reason. Otherwise it is 0. It is stored in a header of the record, and not in the value.
 	RewoundFrom int64
-	// Revision is the seglog.Log.Revision of a partition that another process writes, or "". It is stored in a header too.
+	// Revision is the text by which package consumer checks the offset at its next start, or "". It is stored in a
+	// header too.
 	Revision string
 }
 

@@ -26,7 +26,7 @@ func topicRows() []*Setting {
 			Store: func(n int64) int64 { return cmp.Or(max(n, -1), 1) },
 			Doc:   "Size of a partition down to which old segments are deleted. -1 means no limit, and 0 keeps only the newest segment."},
 		{Name: RetentionGroups, Type: List, Origin: Seglog, check: groupNames,
-			Doc: "Groups that hold the topic: retention deletes only what all of them have committed. A program sets it with UpdateTopicSettings. Replacing all settings keeps it."},
+			Doc: "Groups that hold the topic: retention deletes only what all of them have committed, and a tombstone expires only after that. A program sets it with UpdateTopicSettings. Replacing all settings keeps it."},
 		{Name: MaxBytes, Type: Long, Default: "-1", check: limitOrNone, Log: "MaxBytes", Store: atLeast(0), Origin: Seglog,
 			Doc: "Size at which a partition deletes what its groups and holds have consumed, and otherwise refuses appends. It also makes 0 the default of file.delete.delay.ms."},
 		{Name: "seglog.retention.caps.time", Type: Boolean, Default: "false", Log: "RetentionCapsTime", Origin: Seglog,

@@ -12,6 +12,10 @@ type Checked interface {
 	// Reflected returns a state whose compactions and erasures the segments reflect. Latest returns the newest one.
 	Reflected() checkpoint.State
 	Latest() checkpoint.State
+	// Expired returns checkpoint.State.Expired, and Harmless the result of the function of that name. Both answer
+	// from memory, and wait for nothing.
+	Expired() int64
+	Harmless() int64
 	// NextRecord returns an offset up to which the offsets from position on have no committed record.
 	NextRecord(position int64) int64
 }
@@ -120,7 +124,7 @@ func Check(l Checked, position int64, was Revision) Changes {
 	}
 	if from > 0 {
 		now.harmless = min(was.harmless, c.Kept)
-		c.Expired = st.Expired > max(min(from, was.position), now.harmless)
+		c.Expired = misses(st.Expired, min(from, was.position), now.harmless)
 		c.Erased = from > st.ErasedSince(was.erasures)
 	}
 	if c.Expired {
@@ -133,6 +137,9 @@ func Check(l Checked, position int64, was Revision) Changes {
 	c.Now = now
 	return c
 }
+
+// misses reports whether a reader at a position may need a tombstone that has expired.
+func misses(expired, position, harmless int64) bool { return expired > max(position, harmless) }
 
 // ReplacedSince returns Changes.Kept and Changes.Recreated for the position of a revision.
 func ReplacedSince(l Log, was Revision) (offset int64, recreated bool) {

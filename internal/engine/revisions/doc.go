@@ -8,6 +8,7 @@
 //
 //   - Within a process, [Samples.FindCut] compares a read-only log with its reopened files at each refresh.
 //   - A reader keeps a [Revision] with its position, and passes it to [Check].
+//   - A consumer keeps a [Running] revision, whose check uses only memory, and stores its text with each commit.
 //
 // Consumers store that text, so later releases must accept it.
 //
@@ -27,9 +28,12 @@
 //  8. how many records number 4 covers. That checksum is compared only if the batch still has them all;
 //  9. the position;
 //  10. an offset up to which the offsets from the position on have no committed record;
-//  11. an offset below which the reader needs no tombstone;
+//  11. an offset below which the reader needs no tombstone, or -1 if a consumer has had no record yet;
 //  12. the value of "erasures" in seglog.state.
 //
 // Releases before 0.10.0 wrote five or eight numbers, and the missing ones count as 0. A text with fewer than five
-// numbers is no revision.
+// numbers is no Revision.
+//
+// A Dir lowers the commits to its own partitions when records are replaced. So such a commit has a short text, of only
+// the numbers 2 and 11. Releases before 0.10.0 wrote none there, and ignore it.
 package revisions
