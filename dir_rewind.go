@@ -1,10 +1,12 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/condition"
+	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -26,6 +28,18 @@ func (d dirHooks) Rewinds(topic string, n int32) *rewound.Tracker {
 		return nil
 	}
 	return p.tracker()
+}
+
+// Revised returns a partition for the check of a consumer's position. If log is nil, the result has the log that is open.
+func (d dirHooks) Revised(topic string, n int32, log *Log) (r revisions.Partition) {
+	if p, err := d.partition(topicPartition{topic, n}); err == nil {
+		r = revisions.Partition{Serial: p.serial, TopicID: p.readTopicID(), Rewinds: p.tracker()}
+		log = cmp.Or(log, p.log.Load())
+	}
+	if log != nil {
+		r.Log = revised{log}
+	}
+	return r
 }
 
 func (d *Dir) ledger() rewound.Ledger {

@@ -1,7 +1,6 @@
 package seglog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,18 +131,6 @@ func (l *Log) ReplacedSince(revision string) (offset int64, recreated bool) {
 	}
 	offset, recreated = revisions.ReplacedSince(revised{l}, was)
 	return max(offset, l.logStart()), recreated
-}
-
-// Revised returns a partition for the check of a consumer's position. If log is nil, the result has the log that is open.
-func (d dirHooks) Revised(topic string, n int32, log *Log) (r revisions.Partition) {
-	if p, err := d.partition(topicPartition{topic, n}); err == nil {
-		r = revisions.Partition{Serial: p.serial, TopicID: p.readTopicID(), Rewinds: p.tracker()}
-		log = cmp.Or(log, p.log.Load())
-	}
-	if log != nil {
-		r.Log = revised{log}
-	}
-	return r
 }
 
 // These methods make revised a revisions.Checked.

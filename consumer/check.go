@@ -5,7 +5,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/condition"
-	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -105,9 +104,7 @@ func (c *Consumer) missTombstone(f *fetched, log *seglog.Log, now revisions.Runn
 		f.p.missed = f.p.seeks == f.seeks
 		return &PartitionError{tp, from, seglog.ErrTombstoneExpired}
 	}
-	condition.Advise(c.logger(), condition.OvertakenGroup, c.opts.Group, tp.Topic, tp.Partition, nil,
-		"a tombstone expired before a group had consumed it", "position", from,
-		"advice", "to keep tombstones for a group, name it in the topic's "+properties.RetentionGroups)
+	condition.MissedTombstone(c.logger(), c.opts.Group, tp.Topic, tp.Partition, from)
 	if !c.ownsCommits {
 		return c.restart(f, log, now, seglog.ErrTombstoneExpired)
 	}

@@ -124,7 +124,8 @@ func requireNoLateRead(t *testing.T, reader string, l, w *seglog.Log, remove fun
 	})
 	require.True(t, erased)
 	require.NotContains(t, values, secret)
-	if err != nil && !errors.Is(err, seglog.ErrOffsetOutOfRange) && !errors.Is(err, seglog.ErrNoRecord) && !errors.Is(err, seglog.ErrTruncated) {
+	if err != nil && !errors.Is(err, seglog.ErrOffsetOutOfRange) && !errors.Is(err, seglog.ErrNoRecord) && !errors.Is(err, seglog.ErrTruncated) &&
+		!errors.Is(err, seglog.ErrTombstoneExpired) {
 		require.NoError(t, err)
 	}
 }

@@ -61,6 +61,12 @@ func Overtaken(log *slog.Logger, group, topic string, partition int32, from, to 
 		"first_offset", from, "last_offset", to-1, "advice", "to keep records for a group, name it in the topic's "+properties.RetentionGroups)
 }
 
+// MissedTombstone reports that compaction has removed a tombstone which a group at a position had yet to read.
+func MissedTombstone(log *slog.Logger, group, topic string, partition int32, position int64) {
+	Advise(log, OvertakenGroup, group, topic, partition, nil, "a tombstone expired before a group had consumed it",
+		"position", position, "advice", "to keep tombstones for a group, name it in the topic's "+properties.RetentionGroups)
+}
+
 // lineBudget limits the lines of one cause.
 type lineBudget struct {
 	since    time.Time       // the start of the current minute

@@ -60,6 +60,8 @@ func (l *log) End() int64                          { return l.start + int64(len(
 func (l *log) EpochAfter(int32) (int64, bool)      { return l.nextEpoch, l.nextEpoch > 0 }
 func (l *log) Reflected() checkpoint.State         { return checkpoint.State{} }
 func (l *log) Latest() checkpoint.State            { return checkpoint.State{} }
+func (l *log) Expired() int64                      { return 0 }
+func (l *log) Harmless() int64                     { return 0 }
 func (l *log) NextRecord(position int64) int64     { return position }
 
 func (l *log) LeaderEpochAt(offset int64) int32 {

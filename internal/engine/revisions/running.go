@@ -44,7 +44,8 @@ func (r Running) At(p Partition, position int64) Running {
 }
 
 func (r Running) begin(l Checked, position int64) Running {
-	switch r.blank = l != nil && position <= l.Start(); {
+	r.blank = l != nil && position <= l.Start()
+	switch {
 	case l == nil:
 		r.harmless = unknown
 	case r.blank:
