@@ -151,7 +151,7 @@ func (c *Consumer) yieldBatch(f fetched, yield func(Record, error) bool) (bool, 
 		if i < len(f.records)-1 {
 			one.to = place{rec.Offset + 1, f.p.reader.epochs.before(rec.Offset + 1)}
 		}
-		if !c.holds(f) || c.erasedSince(f.p.TopicPartition, f.origin) {
+		if !c.holds(&f) || c.erasedSince(f.p.TopicPartition, f.origin) {
 			return true, nil
 		}
 		var d delivery
@@ -167,7 +167,7 @@ func (c *Consumer) yieldBatch(f fetched, yield func(Record, error) bool) (bool, 
 		switch {
 		case !goesOn:
 			return false, nil
-		case !tracked && !c.move(one):
+		case !tracked && !c.move(&one):
 			return true, nil
 		}
 		c.maybeAutoCommit() // a slow loop may spend minutes on one poll
@@ -418,15 +418,15 @@ func (c *Consumer) skip(f fetched) {
 }
 
 // holds reports whether what was read may be delivered still.
-func (c *Consumer) holds(f fetched) bool {
+func (c *Consumer) holds(f *fetched) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return f.p.seeks == f.seeks && !c.mu.group.lost && !c.mu.closed &&
-		c.check(f.p.TopicPartition, f.to.position, f.revision).Kept >= f.to.position
+		(f.revision.Unrewound() || c.check(f.p.TopicPartition, f.to.position, f.revision).Kept >= f.to.position)
 }
 
 // move moves a partition behind a record that was delivered, unless it was sought.
-func (c *Consumer) move(f fetched) bool {
+func (c *Consumer) move(f *fetched) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f.p.seeks != f.seeks {

@@ -688,8 +688,8 @@ func TestPartitionThatGoesTakesWhatWasReadAlong(t *testing.T) {
 	_, ok, err := c.accept(f)
 	require.NoError(t, err)
 	require.False(t, ok)
-	require.False(t, c.move(f))
-	require.False(t, c.holds(f))
+	require.False(t, c.move(&f))
+	require.False(t, c.holds(&f))
 }
 
 // A checksum says nothing about offsets that its writer has got wrong.

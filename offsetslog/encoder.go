@@ -29,7 +29,7 @@ func (e *encoder) free() {
 		return
 	}
 	clear(e.records)
-	e.headers = nil
+	clear(e.headers)
 	e.seen = e.seen[:0]
 	e.buf, e.ends, e.records = e.buf[:0], e.ends[:0], e.records[:0]
 	encoders.Put(e)

@@ -37,6 +37,9 @@ func (r Running) TopicID() [16]byte { return r.topicID }
 // Mark returns the moment up to which the position takes rewinds into account.
 func (r Running) Mark() rewound.Mark { return r.mark }
 
+// Unrewound is a quick test for a caller that asks at each record. If it is true, Check finds Kept to be Unchanged.
+func (r Running) Unrewound() bool { return r.mark == rewound.Now() }
+
 // At returns the revision of a reader that begins at a position, and has missed no tombstone so far.
 func (r Running) At(p Partition, position int64) Running {
 	r.serial, r.topicID = p.Serial, p.TopicID
