@@ -252,6 +252,7 @@ func Recover(ctx context.Context, dir, newDir string, opts RecoverOptions) (Reco
 //   - SkipBadBatches continues after damage, which leaves a gap in the offsets.
 //   - DryRun only reports.
 //   - From and To limit the copy to the batches with an offset in [From, To). Default: all. See [Before].
+//   - Keep selects among those batches. The markers of their transactions are copied with them.
 //   - IndexIntervalBytes, Jobs, Progress and FS are as in RepairOptions.
 type RecoverOptions = repair.RecoverOptions
 

@@ -35,6 +35,9 @@ type RecoverOptions struct {
 	// log start offset means the log start, and a To of 0 means the log end. Pass a computed To
 	// through seglog.Before. An empty range is an error.
 	From, To int64
+	// Keep, if not nil, selects among those batches. It is not asked about transaction markers: the copy
+	// has the marker of each transaction of which it has a batch, if that marker lies below To.
+	Keep func(record.Batch) bool
 	// IndexIntervalBytes is for the new indexes; see Options.IndexIntervalBytes.
 	IndexIntervalBytes int
 	// Jobs is how many segments are checked at the same time; see VerifyOptions.
@@ -77,7 +80,7 @@ type RecoverReport struct {
 // Recover copies the readable batches of a log to a new log. [github.com/seglog/seglog.Recover] has the
 // details.
 func Recover(ctx context.Context, dir, newDir string, opts RecoverOptions) (RecoverReport, error) {
-	r := &recovering{opts: opts}
+	r := &recovering{opts: opts, unmarked: map[int64]bool{}}
 	if err := r.run(ctx, dir, newDir); err != nil {
 		return r.report, fmt.Errorf("recover %s to %s: %w", dir, newDir, err)
 	}
@@ -100,6 +103,9 @@ type recovering struct {
 	end      int64 // offset after the last batch of the copy
 	parted   bool  // something was left out after the last good batch
 	cutShort bool  // the source goes on after RecoverOptions.To
+
+	thinned  bool           // RecoverOptions.Keep has refused a batch
+	unmarked map[int64]bool // the producers whose next marker the copy needs
 }
 
 // errStop ends a copy early. It is not a failure.
@@ -294,7 +300,7 @@ func (r *recovering) copy() (err error) {
 	r.out.State.Compaction = r.log.State.Compaction
 	r.out.State.Epochs = r.log.State.Epochs
 	r.out.State.Marks = r.log.State.Marks
-	if len(r.report.LeftOut) == 0 { // otherwise Verify would take the lost offsets for erased ones
+	if len(r.report.LeftOut) == 0 && !r.thinned { // otherwise Verify would take the lost offsets for erased ones
 		r.out.State.Erasures = r.log.State.Erasures
 		r.out.State.EndErasure()
 	}
@@ -319,7 +325,7 @@ func (r *recovering) recordLoss() error {
 		}
 	}
 	p := &r.report
-	shorter := r.cutShort || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || p.EndLost
+	shorter := r.cutShort || r.thinned || r.scope.end < len(r.dir.Bases) || p.End < r.log.State.DurableEnd || p.EndLost
 	damaged, err := r.hadRecords(p.LeftOut)
 	if err != nil {
 		return err
@@ -345,7 +351,7 @@ func (r *recovering) endLost() bool {
 // come from the source log, from a range that was left out, or from the split of a segment.
 func (r *recovering) knownGaps() int64 {
 	parted := func(base int64) bool { return !slices.Contains(r.dir.Bases, base) }
-	if r.log.Foreign() || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
+	if r.log.Foreign() || r.thinned || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
 		return r.report.End
 	}
 	return min(max(r.log.CleanedTo(), r.log.State.KnownGaps), r.report.End)
@@ -423,11 +429,12 @@ func (r *recovering) gapBefore(base int64) error {
 
 // batch copies a good batch of the source.
 func (r *recovering) batch(b record.Batch, first int64) error {
+	before := r.report.Batches
 	if err := r.write(b, first); err != nil {
 		return err
 	}
 	r.seen++
-	if b.LastOffset() >= r.from {
+	if r.report.Batches > before {
 		r.kept(max(first, r.from), b.LastOffset()+1)
 	}
 	return nil
@@ -440,7 +447,7 @@ func (r *recovering) write(b record.Batch, first int64) error {
 		return errStop
 	}
 	r.txns.batch(b)
-	if b.LastOffset() < r.from {
+	if b.LastOffset() < r.from || !r.selects(b) {
 		r.txns.takeEntries()
 		return nil
 	}
@@ -453,6 +460,24 @@ func (r *recovering) write(b record.Batch, first int64) error {
 	r.report.Bytes += int64(b.Size())
 	r.end = b.LastOffset() + 1
 	return nil
+}
+
+// selects applies RecoverOptions.Keep.
+func (r *recovering) selects(b record.Batch) (keep bool) {
+	switch {
+	case r.opts.Keep == nil:
+		return true
+	case b.IsTransactional() && b.IsControl():
+		keep = r.unmarked[b.ProducerID()]
+		delete(r.unmarked, b.ProducerID())
+	case r.opts.Keep(b):
+		keep = true
+		if b.IsTransactional() {
+			r.unmarked[b.ProducerID()] = true
+		}
+	}
+	r.thinned = r.thinned || !keep
+	return keep
 }
 
 func (r *recovering) kept(first, next int64) {
@@ -534,6 +559,9 @@ func (r *recovering) leaderEpochs() error {
 // snapshots copies the producer snapshots that a broker uses: those at the base offset of a segment,
 // and the one at the log end.
 func (r *recovering) snapshots() error {
+	if r.opts.Keep != nil {
+		return nil // they may show transactions whose markers the copy lacks
+	}
 	fsys := r.log.FS
 	for _, at := range append(slices.Clone(r.writer.bases), r.report.End) {
 		if slices.ContainsFunc(r.lostOutcomes, func(o LostOutcome) bool { return !o.Aborted && o.Offsets.First < at }) {
