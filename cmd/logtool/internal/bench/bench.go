@@ -133,6 +133,8 @@ var workloads = slices.Concat([]workload{
 	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},
 	{Workload{"time-sparse", "by time, with the sparse indexes alone"}, uncached(timeLookup, sparseIndex)},
 	{Workload{"time-no-index", "by time, scanning the segment from its start"}, uncached(timeLookup, noIndex)},
+	{Workload{"time-range", fmt.Sprintf("exactly the records of a range by time, about %d", rangeRecords)}, byRange(timeRange.exactly)},
+	{Workload{"time-between", "the records between two lookups by time, which approximate that range"}, byRange(timeRange.roughly)},
 	{Workload{"scan", "all records in order, verifying checksums"}, scan},
 	{Workload{"open", "open the log read-only, and get one record"}, open},
 }, appends, remotes, []workload{

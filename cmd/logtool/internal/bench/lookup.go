@@ -94,7 +94,7 @@ func get(c choice) func(context.Context, *bench, *Result) error {
 }
 
 // getAll looks up offsets of the whole local log, in order or at random. Unlike the sample, they may need
-// more memory than the caches have. An offset without a record counts as a lookup too.
+// more memory than the caches have. An offset without a committed record counts as a lookup too.
 //
 // It opens the log again, so that the result does not depend on what earlier workloads have cached.
 func getAll(inOrder bool) func(context.Context, *bench, *Result) error {
