@@ -25,12 +25,24 @@ const (
 // Batches yields the batches from the one that holds the offset from, up to opts.To or the end. Those of
 // aborted and open transactions are included, whatever opts.Isolation is. A batch with a wrong checksum gives an
 // error that matches seglog.ErrCorrupt, and the iteration continues. Any other error ends it.
+//
+// With opts.Since it begins where the broker finds that time. As in a log, it may yield batches without a record in
+// the range. A broker cannot tell where a range ends, so opts.Until skips nothing.
 func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOptions) iter.Seq2[record.Batch, error] {
 	end := p.end
 	if opts != nil {
 		end = min(end, bound.End(opts.To))
 	}
-	return p.batches(ctx, from, end, false)
+	if opts == nil || opts.Since.UnixMilli() <= 0 || from >= end {
+		return p.batches(ctx, from, end, false)
+	}
+	return func(yield func(record.Batch, error) bool) {
+		if at, found, err := p.OffsetForTime(ctx, opts.Since.UnixMilli()); err != nil {
+			yield(record.Batch{}, fmt.Errorf("find the start of a range by time: %w", err))
+		} else if found {
+			p.batches(ctx, max(from, at.Offset), end, false)(yield)
+		}
+	}
 }
 
 // CommittedBatches yields the batches in [from, to) without those of aborted transactions. It stops at the

@@ -133,24 +133,29 @@ type offsetSource interface {
 // log end offset and found is false. An absolute offset is returned without a range check.
 func (f OffsetFlag) Resolve(log offsetSource) (offset int64, found bool, err error) {
 	bounds := log.Offsets()
+	if f.Base != OffsetAtTime {
+		return f.within(bounds), true, nil
+	}
+	at, found, err := offsetAt(log, f.N)
+	if err != nil {
+		return 0, false, fmt.Errorf("find %s: %w", f.Text, err)
+	}
+	if !found {
+		return bounds.End, false, nil
+	}
+	return at.Offset, true, nil
+}
+
+// within is Resolve for a flag that is no time.
+func (f OffsetFlag) within(bounds seglog.Offsets) int64 {
 	switch f.Base {
 	case OffsetFromStart:
-		return bounds.Start, true, nil
+		return bounds.Start
 	case OffsetFromEnd:
 		// Clamp to the log start offset; N may exceed the log end offset.
-		return max(bounds.Start, bounds.End-min(f.N, bounds.End)), true, nil
-	case OffsetAtTime:
-		at, found, err := offsetAt(log, f.N)
-		if err != nil {
-			return 0, false, fmt.Errorf("find %s: %w", f.Text, err)
-		}
-		if !found {
-			return bounds.End, false, nil
-		}
-		return at.Offset, true, nil
-	default:
-		return f.N, true, nil
+		return max(bounds.Start, bounds.End-min(f.N, bounds.End))
 	}
+	return f.N
 }
 
 // Range holds the flags --from (inclusive) and --to (exclusive).
@@ -188,17 +193,26 @@ func (r *Range) Absolute(from, to int64) (int64, int64) {
 // Resolve returns [from, to), by default the whole log. An absolute --from outside the log returns a
 // *seglog.OffsetError. --to is clamped to the log end offset.
 func (r *Range) Resolve(log offsetSource) (from, to int64, err error) {
-	bounds := log.Offsets()
-	from, to = bounds.Start, bounds.End
-	if r.From.IsSet() {
-		if from, _, err = r.From.Resolve(log); err != nil {
-			return 0, 0, err
+	plain := *r
+	for _, f := range []*OffsetFlag{&plain.From, &plain.To} {
+		if f.Base == OffsetAtTime {
+			if f.N, _, err = f.Resolve(log); err != nil {
+				return 0, 0, err
+			}
+			f.Base = OffsetAbsolute
 		}
 	}
+	return plain.Within(log.Offsets())
+}
+
+// Within is Resolve for a range without times; see Split.
+func (r *Range) Within(bounds seglog.Offsets) (from, to int64, _ error) {
+	from, to = bounds.Start, bounds.End
+	if r.From.IsSet() {
+		from = r.From.within(bounds)
+	}
 	if r.To.IsSet() {
-		if to, _, err = r.To.Resolve(log); err != nil {
-			return 0, 0, err
-		}
+		to = r.To.within(bounds)
 	}
 	if from < bounds.Start || from > bounds.End {
 		return 0, 0, &seglog.OffsetError{Offset: from, Start: bounds.Start, End: bounds.End}

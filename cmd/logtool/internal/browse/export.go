@@ -3,7 +3,6 @@ package browse
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -19,8 +18,9 @@ const exportBytes = 4 << 20
 type Export struct {
 	app.Range
 
-	left []exportRange // nil before the first step
-	// last is the last batch that was read, and lastIn its partition.
+	left  []exportRange // nil before the first step
+	times app.Times
+	// last is the last batch that was read from a broker, which has no revisions. lastIn is its partition.
 	last      logdir.Bookmark
 	lastIn    int32
 	undecoded bool // a line has said that the search may have missed records
@@ -29,15 +29,16 @@ type Export struct {
 type exportRange struct {
 	partition int32
 	next, to  int64
+	revision  string
 }
 
 // Done reports whether the last step has returned the last line.
 func (e *Export) Done() bool { return len(e.left) == 0 }
 
-// begin fixes the offsets, so that an export ends although records arrive. As in cat, a time in To selects
-// by each record's time, because times may be out of order.
+// begin fixes the offsets, so that an export ends although records arrive.
 func (e *Export) begin(s *Search, partitions []*Partition, open func(*Partition) *Partition) (err error) {
-	if e.From.Base == e.To.Base && (e.To.Base == app.OffsetAbsolute || e.To.Base == app.OffsetAtTime) && e.To.N < e.From.N {
+	e.Range, e.times, err = e.Split()
+	if err != nil || e.From.Base == app.OffsetAbsolute && e.To.Base == app.OffsetAbsolute && e.To.N < e.From.N {
 		return app.UsageErrorf("the range of the export ends before it begins")
 	}
 	for _, p := range partitions {
@@ -52,7 +53,7 @@ func (e *Export) begin(s *Search, partitions []*Partition, open func(*Partition)
 		if err == nil && e.From.IsSet() {
 			from, _, err = e.From.Resolve(p.Reader)
 		}
-		if err == nil && e.To.IsSet() && e.To.Base != app.OffsetAtTime {
+		if err == nil && e.To.IsSet() {
 			var given int64
 			given, _, err = e.To.Resolve(p.Reader)
 			to = min(to, given)
@@ -61,7 +62,7 @@ func (e *Export) begin(s *Search, partitions []*Partition, open func(*Partition)
 			return err
 		}
 		if from = max(from, p.Start); from < to {
-			e.left = append(e.left, exportRange{p.Partition, from, to})
+			e.left = append(e.left, exportRange{p.Partition, from, to, p.Reader.Revision(from)})
 		}
 	}
 	return nil
@@ -122,23 +123,19 @@ func changed(p *Partition) error {
 // read appends lines of the first range that is left.
 func (e *Export) read(ctx context.Context, s *Search, p *Partition, lines []byte) (_ []byte, err error) {
 	at := &e.left[0]
-	if p.Start > at.next || p.End < at.to {
+	check, err := p.Reader.CheckPosition(at.next, at.revision)
+	if err != nil {
+		return lines, err
+	} else if p.End < at.to || breakIn(p, at.next, check) != "" {
 		return lines, changed(p)
-	}
-	since, until := int64(math.MinInt64), int64(math.MaxInt64)
-	if e.To.Base == app.OffsetAtTime {
-		until = e.To.N - 1
-		if e.From.Base == app.OffsetAtTime {
-			since = e.From.N
-		}
 	}
 	r := s.reader(ctx, p)
 	defer r.close()
-	r.noPreviews = true
+	r.times, r.noPreviews = e.times, true
 	at.next, err = r.scan(at.next, at.to, func() bool { return len(lines) >= exportBytes || s.spent() }, func(found Row) bool {
 		if found.Damage != "" {
 			lines = AppendError(lines, p.Name()+": "+found.Damage)
-		} else if found.Timestamp >= since && found.Timestamp <= until {
+		} else {
 			lines = app.AppendLine(lines, "record", func(obj *app.Object) {
 				obj.String("topic", p.Topic).Int("partition", int64(p.Partition)).Record(r.matched)
 				obj.Flag("aborted", found.State == "aborted").Flag("open_transaction", found.State == "open")
@@ -147,7 +144,8 @@ func (e *Export) read(ctx context.Context, s *Search, p *Partition, lines []byte
 		}
 		return true
 	})
-	if r.last != (logdir.Bookmark{}) {
+	at.revision = p.Reader.Revision(at.next)
+	if p.Log == nil && r.last != (logdir.Bookmark{}) {
 		e.last, e.lastIn = r.last, p.Partition
 	}
 	if err == nil && at.next >= at.to {

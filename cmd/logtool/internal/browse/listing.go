@@ -3,6 +3,7 @@ package browse
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 )
 
@@ -49,6 +51,8 @@ type Listing struct {
 	// At is where this page begins, and Began where the first page did; Fill adds to it. A page that follows
 	// new records reads only those from After on.
 	At, Began, After Cursor
+	// Revisions is set for a page that follows. It has those of After, and Fill replaces them with those of Ends.
+	Revisions map[int32]string
 
 	// Fill sets the other fields.
 	Rows   []Row
@@ -76,6 +80,7 @@ func (l *Listing) Forward() bool { return l.Ascending() != l.Turned }
 // Restart discards the positions of earlier pages, which belong to another log. Call it before Fill.
 func (l *Listing) Restart(reason string) {
 	l.At, l.Began, l.After, l.Breaks, l.Turned = Cursor{}, Cursor{}, Cursor{}, []string{reason}, false
+	clear(l.Revisions)
 }
 
 // Covered is a range of offsets.
@@ -100,12 +105,16 @@ func (l *Listing) Fill(ctx context.Context, partitions []*Partition, explain fun
 	for i, p := range partitions {
 		left := len(partitions) - i
 		l.maxBytes, l.deadline = l.bytes+(cmp.Or(l.budget, searchBytes)-l.bytes)/left, time.Now().Add(time.Until(end)/time.Duration(left))
+		revision := l.Revisions[p.Partition]
 		page, err := l.readPartition(ctx, p)
 		if err != nil {
 			l.Failed = true
 			p.Met(-1, err)
 			if after, follows := l.After[p.Partition]; follows { // the next request asks for these records again
 				l.Ends[p.Partition] = after
+				if l.Revisions != nil {
+					l.Revisions[p.Partition] = revision
+				}
 			}
 			l.Rows = append(l.Rows, Row{Partition: p.Partition, Offset: -1, Damage: explain(err)})
 		}
@@ -143,12 +152,17 @@ func (l *Listing) readPartition(ctx context.Context, p *Partition) (page *pageOf
 		end = p.Stable
 	}
 	l.Ends[p.Partition] = end
-	l.noteBreak(p)
+	if err := l.noteBreak(p); err != nil {
+		return nil, err
+	}
+	if l.Revisions != nil {
+		l.Revisions[p.Partition] = p.Reader.Revision(end)
+	}
 	at, continues := l.At[p.Partition]
 	switch {
 	case continues:
 	case l.Ascending():
-		if at, _, err = l.Start.Resolve(p.Reader); err != nil {
+		if at, err = l.start(ctx, p, end); err != nil {
 			return nil, err
 		}
 	default:
@@ -171,14 +185,56 @@ func (l *Listing) readPartition(ctx context.Context, p *Partition) (page *pageOf
 	return page, err
 }
 
-// noteBreak notes if a partition has lost the place at which it is followed.
-func (l *Listing) noteBreak(p *Partition) {
-	switch after, follows := l.After[p.Partition]; {
-	case follows && after > p.End:
-		l.Breaks = append(l.Breaks, fmt.Sprintf("Partition %d was truncated. Its offsets continue at %d, and not at %d.", p.Partition, p.End, after))
-	case follows && after < p.Start:
-		l.Breaks = append(l.Breaks, fmt.Sprintf("Offsets %d to %d of partition %d were deleted before they could be shown.", after, p.Start-1, p.Partition))
+// start returns the offset of l.Start. For a time, that is the first record of the range that begins there. The
+// partition reports any damage before it.
+func (l *Listing) start(ctx context.Context, p *Partition, end int64) (int64, error) {
+	offsets, times, err := app.Range{From: l.Start}.Split()
+	if err != nil || !times.IsSet() {
+		at, _, failed := offsets.From.Resolve(p.Reader)
+		return at, cmp.Or(err, failed)
 	}
+	r := (&Search{Markers: l.Markers}).reader(ctx, p)
+	defer r.close()
+	r.times, r.noPreviews = times, true
+	at := end
+	_, err = r.scan(p.Start, end, func() bool { return false }, func(found Row) bool {
+		if found.Damage == "" {
+			at = found.Offset
+		}
+		return found.Damage != ""
+	})
+	return at, err
+}
+
+// noteBreak notes if a partition has lost the place at which it is followed, and goes back to replaced records.
+func (l *Listing) noteBreak(p *Partition) error {
+	after, follows := l.After[p.Partition]
+	if !follows {
+		return nil
+	}
+	check, err := p.Reader.CheckPosition(after, l.Revisions[p.Partition])
+	if check.Advice == seglog.ReadAgain && after > p.End { // nothing shows where the cut was, and the rows stay on the page
+		check.Unread = p.End
+	}
+	if text := breakIn(p, after, check); text != "" {
+		l.Breaks, l.After[p.Partition] = append(l.Breaks, text), check.Unread
+	}
+	return err
+}
+
+// breakIn says what a reader at a position has missed, or returns "". An erasure hides nothing that should be shown.
+func breakIn(p *Partition, position int64, check seglog.PositionCheck) string {
+	switch {
+	case errors.Is(check.Cause, seglog.ErrRecreated):
+		return fmt.Sprintf("Partition %d was deleted and created again.", p.Partition)
+	case errors.Is(check.Cause, seglog.ErrTruncated):
+		return fmt.Sprintf("Partition %d was truncated. Its offsets continue at %d, and not at %d.", p.Partition, check.Unread, position)
+	case errors.Is(check.Cause, seglog.ErrOffsetOutOfRange):
+		return fmt.Sprintf("Offsets %d to %d of partition %d were deleted before they could be shown.", position, check.Unread-1, p.Partition)
+	case errors.Is(check.Cause, seglog.ErrTombstoneExpired):
+		return fmt.Sprintf("A tombstone of partition %d has expired before it could be shown, so keys below offset %d may have been deleted.", p.Partition, position)
+	}
+	return ""
 }
 
 // nextPage returns the page whose first row comes next, or nil. Damage has no time, and comes at once.

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/match"
@@ -80,7 +81,8 @@ type partitionReader struct {
 	// unsearched is why the last record that did not match could not be searched, or nil.
 	unsearched error
 
-	// An export needs no previews. It needs the last batch, and the record that was last passed to take.
+	// An export needs no previews. It needs its times, the last batch, and the record that was last passed to take.
+	times      app.Times
 	noPreviews bool
 	last       logdir.Bookmark
 	matched    *record.Record
@@ -172,7 +174,7 @@ func (r *partitionReader) scan(from, to int64, stop func() bool, take func(Row) 
 			}
 		}
 	}
-	for b, err := range r.p.watched(r.p.Reader.Batches(r.ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted})) {
+	for b, err := range r.p.watched(r.p.Reader.Batches(r.ctx, from, r.times.Options(to))) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			damaged(err.Error())
 			continue
@@ -210,7 +212,7 @@ func (r *partitionReader) scanBatch(b record.Batch, from, to int64, take func(Ro
 		if err != nil {
 			return -1, fmt.Errorf("offsets %d to %d %w: %w", b.BaseOffset(), b.LastOffset(), errRecords, err)
 		}
-		if rec.Offset < from || rec.Offset >= to {
+		if rec.Offset < from || rec.Offset >= to || !r.times.Has(rec.Timestamp) {
 			continue
 		}
 		found, matches := r.match(rec, b.IsControl())

@@ -17,6 +17,8 @@ type Reader interface {
 	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
 	Batches(ctx context.Context, from int64, opts *seglog.IterOptions) iter.Seq2[record.Batch, error]
 	Transactions() ([]seglog.Transaction, error)
+	CheckPosition(position int64, revision string) (seglog.PositionCheck, error)
+	Revision(position int64) string
 	// Refresh picks up what was written meanwhile. For a broker, call RefreshBrokers first.
 	Refresh() error
 	Close() error
@@ -45,6 +47,21 @@ func (r brokerReader) OffsetForTime(timestamp int64) (seglog.TimestampOffset, bo
 func (r brokerReader) Transactions() ([]seglog.Transaction, error) {
 	return r.Partition.Transactions(r.ctx)
 }
+
+// CheckPosition checks only the bounds, because a broker tells nothing of its compactions and erasures.
+func (r brokerReader) CheckPosition(position int64, _ string) (seglog.PositionCheck, error) {
+	switch at := r.Offsets(); {
+	case position > at.End:
+		cause := &seglog.TruncationError{Offset: position, TruncatedTo: at.End, End: at.End}
+		return seglog.PositionCheck{Advice: seglog.GoBack, Cause: cause, Offset: at.End, Unread: at.End}, nil
+	case position < at.Start:
+		cause := &seglog.OffsetError{Offset: position, Start: at.Start, End: at.End}
+		return seglog.PositionCheck{Advice: seglog.ReadAgain, Cause: cause, Offset: at.Start, Unread: at.Start}, nil
+	}
+	return seglog.PositionCheck{Offset: position, Unread: position}, nil
+}
+
+func (brokerReader) Revision(int64) string { return "" }
 
 func (r brokerReader) Refresh() error { return r.Err }
 func (brokerReader) Close() error     { return nil }

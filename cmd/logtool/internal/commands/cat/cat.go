@@ -40,9 +40,19 @@ Records of aborted transactions are left out. cat stops before the oldest open t
 and says so on stderr; --from -N counts back from there, and --last looks past it.
 --uncommitted prints all records, and marks these with [aborted] or [open transaction].
 
---from @A --to @B selects all records with A <= time < B, even if timestamps are out
-of order. --from @A alone starts at the first record at or after A. If --from N names an
-offset in a gap, as compaction leaves them, cat begins at the next record and says so on stderr.
+--from @A --to @B selects exactly the records with A <= time < B, even if timestamps are
+out of order. Either flag works alone. --follow ends when the clock has passed B. If --from N
+names an offset in a gap, as compaction leaves them, cat begins at the next record and says
+so on stderr.
+
+--latest prints what a compacted topic holds now: the last committed record of each key in
+each partition, in the order of their offsets. It leaves out deleted keys and records without
+a key. --from and the searches choose among these records, and never find an older value.
+It reads the log twice, and keeps only the keys in memory. After damage, it says that
+values may be outdated, and the exit status is 3.
+
+--follow says on stderr if records were deleted, or a tombstone has expired, before it could
+print them; a broker does not tell of the latter. It fails if printed records are truncated.
 
 --format sets the output for each record. No newline is added:
 
@@ -75,10 +85,12 @@ transaction markers, so cat stops at the first transaction that is open in it.
 
 A PATH may be kafka://HOST:PORT/TOPIC. There, --group starts at a consumer group's offsets,
 or at --from where it has none, and commits what was printed or filtered out. cat reads all
-partitions without joining the group, so the group must have no running consumers.`,
+partitions without joining the group, so the group must have no running consumers. For a
+group, --from @A only chooses the start, and older records after it are printed too.`,
 		Example: "  logtool cat orders-0 --from -10\n" +
 			`  logtool cat orders-0 --from @-1h --follow --format '%o %T %k %v\n'` + "\n" +
 			"  logtool cat /var/lib/kafka/data --key user-42 --last\n" +
+			`  logtool cat data --topic prices --latest --format '%k %v\n'` + "\n" +
 			"  logtool cat s3://bucket/prefix/orders-0 --from @2026-09-01 -n 10\n" +
 			"  logtool cat kafka://localhost:9092/orders --group audit --follow\n" +
 			"  logtool cat orders-0 -o json | jq .key",
@@ -102,6 +114,7 @@ partitions without joining the group, so the group must have no running consumer
 	cmd.MarkFlagsMutuallyExclusive("committed", "uncommitted")
 	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
 	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
+	flags.BoolVar(&opts.latest, "latest", false, "only the current record of each key, without deleted keys")
 	flags.StringVar(&opts.groupName, "group", "", "for kafka://: continue at the offsets of this `GROUP`, and commit new ones")
 	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
 	cmd.MarkFlagsMutuallyExclusive("group", "reverse", "last")
@@ -120,7 +133,7 @@ type catOptions struct {
 	format, groupName      string
 	follow, control        bool
 	committed, uncommitted bool
-	reverse, last          bool
+	reverse, last, latest  bool
 	key, value             *app.EnumFlag
 }
 
@@ -140,6 +153,12 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 			return app.UsageErrorf("--%s applies only to text output, not to -o %s", flag, cmd.Flag("output").Value)
 		}
 	}
+	if err := o.checkLatest(); err != nil {
+		return err
+	}
+	if _, _, err := o.span.Split(); err != nil {
+		return err
+	}
 	switch {
 	case cmd.Flags().Changed("group") && o.groupName == "":
 		return app.UsageErrorf("--group is empty")
@@ -150,6 +169,26 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 		return app.UsageErrorf("--from with --group: %v", err)
 	}
 	return o.filter.prepare(o.app)
+}
+
+func (o *catOptions) checkLatest() error {
+	for _, flag := range []struct {
+		set       bool
+		name, why string
+	}{
+		{o.follow, "--follow", "it prints one state of the topic, and ends"},
+		{o.reverse, "--reverse", "it prints in the order of the offsets"},
+		{o.last, "--last", "it already prints one record of each key"},
+		{o.groupName != "", "--group", "it reads the whole topic, and commits nothing"},
+		{!o.committed, "--uncommitted", "only committed records are the value of a key"},
+		{o.control, "--control", "a control record is the value of no key"},
+		{o.span.To.IsSet(), "--to", "compaction removes the earlier states of a topic"},
+	} {
+		if o.latest && flag.set {
+			return app.UsageErrorf("--latest cannot be combined with %s: %s", flag.name, flag.why)
+		}
+	}
+	return nil
 }
 
 func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
@@ -172,6 +211,9 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	}
 	if o.follow && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Broker == nil && stores.IsURL(t.Path) }) {
 		return app.UsageErrorf("--follow does not apply to a store")
+	}
+	if o.latest && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.File != "" }) {
+		return app.UsageErrorf("--latest needs a whole partition, not one file: another segment may have newer values")
 	}
 	if c.text.position && len(logdir.ByBroker(s.Logs)) > 0 {
 		return app.UsageErrorf("%%p in --format needs files, and does not apply to a broker")
@@ -246,6 +288,9 @@ func (c *catter) read(ctx context.Context) error {
 			together = append(together, s)
 		case c.last:
 			err = s.printLast(ctx)
+			s.close()
+		case c.latest:
+			err = s.printLatest(ctx)
 			s.close()
 		default:
 			err = s.forward(ctx)
@@ -337,8 +382,8 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 				return err
 			}
 		}
-		now := c.app.Now().UnixMilli()
-		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to || s.late || s.until <= now })
+		now := c.app.Now()
+		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to || s.times.Ended(now) })
 		if err := cmp.Or(c.app.Out.Flush(), c.group.commit(ctx)); err != nil || len(sources) == 0 {
 			return err
 		}
@@ -358,7 +403,7 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 			return err
 		}
 		for _, s := range sources {
-			if err := s.refresh(); err != nil {
+			if err := s.catchUp(); err != nil {
 				return err
 			}
 		}

@@ -25,22 +25,23 @@ import (
 type source struct {
 	*catter
 	logdir.Target
-	log         logdir.Reader
-	locator     logdir.Locator
-	flat        *storefs.Flat // may be nil
-	outcomes    logdir.Outcomes
-	decoder     *decoding.Decoder
-	topicID     checkpoint.UUID // this and the next two fields are only for --follow
-	revision    string
-	truncations seglog.TruncationWatch
+	log      logdir.Reader
+	locator  logdir.Locator
+	flat     *storefs.Flat // may be nil
+	outcomes logdir.Outcomes
+	decoder  *decoding.Decoder
+	topicID  checkpoint.UUID // this and the next field are only for --follow and --latest
+	revision string
+	// Only --latest sets these two. It selects records, and reads damage twice.
+	only     func(*record.Record) bool
+	reported map[string]bool
 
-	next, to     int64 // the remaining offset range
-	since, until int64 // the requested time range
-	late         bool  // a record at or after until was seen
-	heldPasses   int   // how many passes in a row an open transaction has kept from advancing
-	scanned      int   // bytes read by the last scan
-	consumed     int64 // for --group: all below this offset was printed or filtered out; -1 at first
-	awaited      int64 // the offset N of --from N, until the scan has reached a record; otherwise -1
+	next, to   int64 // the remaining offset range
+	times      app.Times
+	heldPasses int   // how many passes in a row an open transaction has kept from advancing
+	scanned    int   // bytes read by the last scan
+	consumed   int64 // for --group: all below this offset was printed or filtered out; -1 at first
+	awaited    int64 // the offset N of --from N, until the scan has reached a record; otherwise -1
 }
 
 // hit is a record that is to be printed, or one that could not be searched.
@@ -54,6 +55,9 @@ type hit struct {
 
 // partsBytes is about the size of a hit without its record and its JSON.
 const partsBytes = 400
+
+// maxReported is how many reports of damage --latest remembers. It may repeat the others.
+const maxReported = 1000
 
 // errEnough ends a scan at --limit.
 var errEnough = errors.New("enough records")
@@ -73,20 +77,26 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: logdir.NewOutcomes(log), since: math.MinInt64, until: math.MaxInt64, consumed: -1, awaited: -1, decoder: c.decoderOf(t, log)}
+		outcomes: logdir.NewOutcomes(log), consumed: -1, awaited: -1, decoder: c.decoderOf(t, log)}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
 	}
-	if c.follow {
+	if c.follow || c.latest {
 		s.topicID = t.TopicID(c.app)
-		if log, ok := s.log.(*seglog.Log); ok {
-			s.revision, s.truncations = log.Revision(0), log.Hooks().WatchTruncations()
-		}
+		s.beginChecks()
 	}
 	return s, nil
 }
 
+// beginChecks takes the revision of a reader that has read nothing below s.next.
+func (s *source) beginChecks() {
+	if s.next == s.log.Offsets().Start {
+		s.revision = s.log.Revision(seglog.FromStart)
+	} else {
+		s.revision = s.log.Revision(s.next)
+	}
+}
 
 // locateOffloaded lets the locator find the positions in offloaded segments, if the format shows positions.
 func (s *source) locateOffloaded() (err error) {
@@ -107,10 +117,15 @@ func (s *source) close() {
 	s.log.Close()
 }
 
-// bound resolves --from and --to in this log. A time in --to cannot become an offset, because a later
-// record may have an older timestamp.
+// bound resolves --from and --to in this log.
 func (s *source) bound() (err error) {
-	from, to, at := s.group.start(s, s.span.From), s.span.To, s.log.Offsets()
+	span := s.span
+	if s.group == nil { // for a group a time is only a start, because it commits whatever it passes
+		if span, s.times, err = span.Split(); err != nil {
+			return err
+		}
+	}
+	from, to, at := s.group.start(s, span.From), span.To, s.log.Offsets()
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
 		from.N = min(max(from.N, at.Start), at.End)
 	}
@@ -125,16 +140,11 @@ func (s *source) bound() (err error) {
 	if err != nil {
 		return err
 	}
-	if asked := s.span.From; asked.IsSet() && asked.Base == app.OffsetAbsolute && asked.N == s.next && !s.reverse && !s.last {
+	if asked := s.span.From; asked.IsSet() && asked.Base == app.OffsetAbsolute && asked.N == s.next && !s.reverse && !s.last && !s.latest && !s.times.IsSet() {
 		s.awaited = s.next
 	}
 	s.to = math.MaxInt64
-	switch {
-	case to.Base == app.OffsetAtTime && from.Base == app.OffsetAtTime:
-		s.since, s.until = from.N, to.N
-	case to.Base == app.OffsetAtTime:
-		s.until = to.N
-	case to.IsSet():
+	if to.IsSet() {
 		s.to, _, err = to.Resolve(s.log)
 	}
 	if err != nil || s.File == "" {
@@ -179,11 +189,16 @@ func (s *source) end() (int64, error) {
 
 // scan calls take for each matching record in [from, to). A record is valid until take returns.
 func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error) error {
+	return s.batches(ctx, from, to, s.times, func(b record.Batch) error { return s.batch(ctx, b, from, to, take) })
+}
+
+// batches calls take for the batches in [from, to) that may have records of a time range, and reports damage.
+func (s *source) batches(ctx context.Context, from, to int64, times app.Times, take func(record.Batch) error) error {
 	s.scanned = 0
 	if from >= to {
 		return nil
 	}
-	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to), SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
+	for b, err := range s.log.Batches(ctx, from, times.Options(to)) {
 		if errors.Is(err, seglog.ErrCorrupt) {
 			s.damaged(err)
 			continue
@@ -191,7 +206,7 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 			return err
 		}
 		s.scanned += b.Size()
-		if err := s.batch(ctx, b, from, to, take); err != nil {
+		if err := take(b); err != nil {
 			return err
 		}
 	}
@@ -204,8 +219,11 @@ func (s *source) damaged(err error) {
 	if !s.selection.Single {
 		err = fmt.Errorf("%s: %w", s.Name(), err)
 	}
-	if s.damage == nil || s.damage.Error() != err.Error() {
+	if (s.damage == nil || s.damage.Error() != err.Error()) && !s.reported[err.Error()] {
 		s.app.Notef("%v", err)
+	}
+	if s.reported != nil && len(s.reported) < maxReported {
+		s.reported[err.Error()] = true
 	}
 	s.damage = err
 }
@@ -224,11 +242,7 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 		if s.awaited >= 0 && r.Offset < to {
 			s.reach(r.Offset)
 		}
-		if r.Timestamp >= s.until && s.until < math.MaxInt64 {
-			s.late = true
-			continue
-		}
-		if r.Offset < from || r.Offset >= to || r.Timestamp < s.since || !s.filter.wantsHeaders(r) {
+		if r.Offset < from || r.Offset >= to || s.only != nil && !s.only(r) || !s.times.Has(r.Timestamp) || !s.filter.wantsHeaders(r) {
 			continue
 		}
 		h.Record, h.control = *r, b.IsControl()
@@ -236,18 +250,8 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 			continue
 		}
 		if !asked {
-			var err error
-			h.aborted, err = s.outcomes.Aborted(ctx, b)
-			if err != nil || h.aborted && s.committed {
+			if wanted, err := s.outcome(ctx, b, h); !wanted {
 				return err
-			}
-			if s.committed && s.outcomes.Unknown(b) {
-				offsets := seglog.OffsetRange{First: b.BaseOffset(), Next: b.NextOffset()}
-				s.damaged(fmt.Errorf("%v are left out: the marker of their transaction may be lost", offsets))
-				return nil
-			}
-			if h.open = !h.aborted && s.outcomes.Open(b); h.open && s.committed {
-				return nil
 			}
 			asked = true
 		}
@@ -258,9 +262,28 @@ func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take
 		}
 	}
 	if bad = cmp.Or(bad, s.it.Err()); bad != nil {
-		s.damaged(fmt.Errorf("offsets %d to %d: %w", b.BaseOffset(), b.LastOffset(), bad))
+		s.undecodable(b, bad)
 	}
 	return nil
+}
+
+func (s *source) undecodable(b record.Batch, cause error) {
+	s.damaged(fmt.Errorf("offsets %d to %d: %w", b.BaseOffset(), b.LastOffset(), cause))
+}
+
+// outcome notes in h how the transaction of a batch has ended, and reports whether its records are wanted.
+func (s *source) outcome(ctx context.Context, b record.Batch, h *hit) (wanted bool, err error) {
+	h.aborted, err = s.outcomes.Aborted(ctx, b)
+	if err != nil || h.aborted && s.committed {
+		return false, err
+	}
+	if s.committed && s.outcomes.Unknown(b) {
+		offsets := seglog.OffsetRange{First: b.BaseOffset(), Next: b.NextOffset()}
+		s.damaged(fmt.Errorf("%v are left out: the marker of their transaction may be lost", offsets))
+		return false, nil
+	}
+	h.open = !h.aborted && s.outcomes.Open(b)
+	return !h.open || !s.committed, nil
 }
 
 // forward prints the records up to the current end of the log.
@@ -320,36 +343,53 @@ func (s *source) backward(ctx context.Context, budget int) (*lookup.Backward[hit
 	return hits, err
 }
 
-// refresh picks up what another process has written.
-func (s *source) refresh() error {
-	err := s.log.Refresh()
-	if s.isRecreated() {
-		return app.NotFoundf("%s was deleted and created again, so its offsets start from 0", s.Name())
-	} else if err != nil {
-		return err
+// refresh picks up what another process has written. It moves s.next past deleted records. It returns an error if
+// records that were read have been replaced.
+func (s *source) refresh() (seglog.PositionCheck, error) {
+	// The revision must describe what was read, so it is renewed before the log is.
+	if read, err := s.log.CheckPosition(s.next, s.revision); err == nil && read.Advice == seglog.GoOn {
+		s.revision = read.Revision
+	}
+	failed := s.log.Refresh()
+	check, err := s.log.CheckPosition(s.next, s.revision)
+	id := s.TopicID(s.app) // a broker's directory has no other identity
+	var cut *seglog.TruncationError
+	switch {
+	case errors.Is(check.Cause, seglog.ErrRecreated), !s.topicID.IsZero() && !id.IsZero() && id != s.topicID:
+		return check, app.NotFoundf("%s was deleted and created again, so its offsets start from 0", s.Name())
+	case failed != nil || err != nil:
+		return check, cmp.Or(failed, err)
+	case errors.As(check.Cause, &cut):
+		return check, fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", cut.TruncatedTo, s.next, seglog.ErrTruncated)
 	}
 	s.outcomes.Refresh()
-	at := s.log.Offsets()
-	kept := min(at.End, s.truncations.Next())
-	switch {
-	case kept < s.next:
-		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", kept, s.next, seglog.ErrTruncated)
-	case at.Start > s.next:
-		s.app.Warnf("offsets %d to %d were deleted before they could be shown", s.next, at.Start-1)
-		s.next, s.awaited = at.Start, -1
+	s.next, s.revision = check.Unread, check.Revision
+	if check.Advice != seglog.GoOn {
+		s.revision = s.log.Revision(s.next)
 	}
-	return nil
+	return check, nil
 }
 
-// isRecreated reports whether the log was deleted and created again since it was opened.
-func (s *source) isRecreated() (recreated bool) {
-	if now := s.TopicID(s.app); !s.topicID.IsZero() && !now.IsZero() && now != s.topicID {
-		return true
+// catchUp is refresh for --follow. It says what can no longer be shown, even with --quiet. An erasure hides nothing
+// that should be shown.
+func (s *source) catchUp() error {
+	position := s.next
+	check, err := s.refresh()
+	if err != nil {
+		return err
 	}
-	if log, ok := s.log.(*seglog.Log); ok {
-		_, recreated = log.ReplacedSince(s.revision)
+	prefix := "warning: "
+	if !s.selection.Single {
+		prefix += s.Name() + ": "
 	}
-	return recreated
+	if errors.Is(check.Cause, seglog.ErrOffsetOutOfRange) {
+		s.app.Notef("%soffsets %d to %d were deleted before they could be shown", prefix, position, s.next-1)
+		s.awaited = -1
+	}
+	if errors.Is(check.Cause, seglog.ErrTombstoneExpired) {
+		s.app.Notef("%sa tombstone has expired before it could be shown, so keys below offset %d may have been deleted", prefix, position)
+	}
+	return nil
 }
 
 func (s *source) print(h *hit) (err error) {

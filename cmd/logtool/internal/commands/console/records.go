@@ -15,6 +15,32 @@ import (
 // maxMerged is the number of partitions that one list can show together. Its URL has an offset for each.
 const maxMerged = 200
 
+// maxRevisions is the number of partitions whose revisions fit into a URL that proxies accept. With more, a page that
+// follows checks only their bounds.
+const maxRevisions = 50
+
+// parseRevisions parses what revisionsText returns. A text that is no revision only weakens the check.
+func parseRevisions(text string) map[int32]string {
+	revisions := map[int32]string{}
+	for pair := range strings.SplitSeq(text, "_") {
+		number, revision, _ := strings.Cut(pair, " ")
+		if n, err := strconv.ParseInt(number, 10, 32); err == nil {
+			revisions[int32(n)] = revision
+		}
+	}
+	return revisions
+}
+
+func revisionsText(revisions map[int32]string) string {
+	var pairs []string
+	for _, n := range slices.Sorted(maps.Keys(revisions)) {
+		if revisions[n] != "" {
+			pairs = append(pairs, strconv.Itoa(int(n))+" "+revisions[n])
+		}
+	}
+	return strings.Join(pairs, "_")
+}
+
 func (r *request) parseListing(t *browse.Topic) (l *browse.Listing, err error) {
 	q := r.query
 	l = &browse.Listing{Search: browse.Search{Committed: q.Has("committed"), Markers: q.Has("markers"), Decode: r.schemasFor(t.Partitions[0].Target).Decoder(t.Name)}}
@@ -81,17 +107,20 @@ func (r *request) recordsPage() (*response, error) {
 	for _, p := range partitions {
 		r.open(p)
 	}
+	if r.query.Has("follow") && len(partitions) <= maxRevisions {
+		l.Revisions = parseRevisions(r.query.Get("revisions"))
+	}
 	incarnation := t.Incarnation(r.run)
 	if of := r.query.Get("of"); of != "" && incarnation != "" && of != incarnation {
 		l.Restart("The topic was deleted and created again. Its offsets start from 0.")
 	}
 	l.Fill(r.ctx, partitions, r.explain)
 	link := func(pairs ...string) string { // without the position of this page
-		return r.link(append([]string{"at", "", "began", "", "of", "", "turned", "", "found", "", "follow", ""}, pairs...)...)
+		return r.link(append([]string{"at", "", "began", "", "of", "", "turned", "", "found", "", "follow", "", "revisions", ""}, pairs...)...)
 	}
 	flag := map[bool]string{true: "on"}
 	d := data{"List": l, "Newest": link("go", ""), "Following": link("go", "", "follow", "on")}
-	d["Follow"] = link("after", l.Ends.String(), "of", incarnation, "follow", "on")
+	d["Follow"] = link("after", l.Ends.String(), "revisions", revisionsText(l.Revisions), "of", incarnation, "follow", "on")
 	if l.Left > 0 {
 		found := r.query.Has("found") || l.Selects() && slices.ContainsFunc(l.Rows, func(row browse.Row) bool { return row.Damage == "" })
 		d["Next"] = link("at", l.Next.String(), "began", l.Began.String(), "of", incarnation, "turned", flag[l.Turned], "found", flag[found])

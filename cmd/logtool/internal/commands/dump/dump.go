@@ -23,6 +23,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 )
 
 // dumpOptions are the flags of dump.
@@ -46,6 +47,10 @@ func newDumpCommand(a *app.App) *cobra.Command {
 lines of a checkpoint. A directory selects its .log files. With several arguments, -n
 applies to each. An index stores offsets relative to its segment's base offset. Unless
 that is 0, RELATIVE shows them beside the absolute ones.
+
+--from @A --to @B shows the batches that have a record with A <= time < B, even if
+timestamps are out of order. Of such a batch, --records shows only those records, and --hex
+all bytes. Damage is shown too if its segment may have records of the range.
 
 Damage is shown at its position, and the dump continues after it. An incomplete batch at
 the end of the last segment is not damage: a writer is still writing it, or a crash
@@ -113,6 +118,10 @@ func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error
 		return o.asKafka(a, things)
 	}
 	d := &dumper{ctx: ctx, app: a, out: a.Out, opts: o}
+	var err error
+	if d.offsets, d.times, err = o.span.Split(); err != nil {
+		return err
+	}
 	damaged, ranges := "", int64(0)
 	for _, thing := range things {
 		d.left = o.limit
@@ -266,6 +275,9 @@ type dumper struct {
 	app  *app.App
 	out  *app.Output
 	opts *dumpOptions
+	// These are the two parts of opts.span.
+	offsets app.Range
+	times   app.Times
 
 	left     int64 // how many batches or entries may still be shown
 	from, to int64 // offsets to show, [0, MaxInt64) for all
@@ -278,27 +290,61 @@ func (d *dumper) all(thing dumped) error {
 	if !thing.isDir {
 		return thing.read(d.app, func([]string) error { return d.file(thing.path) })
 	}
+	var log *seglog.Log
 	if d.opts.span.IsSet() {
-		log, err := d.app.OpenLog(thing.path)
-		if err != nil {
+		var err error
+		if log, err = d.app.OpenLog(thing.path); err != nil {
 			return err
 		}
-		d.from, d.to, err = d.opts.span.Resolve(log)
-		if closed := log.Close(); err == nil {
-			err = closed
-		}
-		if err != nil {
+		defer log.Close()
+		if d.from, d.to, err = d.offsets.Within(log.Offsets()); err != nil {
 			return err
 		}
 	}
-	return thing.read(d.app, d.logs)
+	return thing.read(d.app, func(files []string) error { return d.logs(files, log) })
 }
 
-// logs dumps the .log files that overlap the requested offsets.
-func (d *dumper) logs(files []string) error {
+// skipToTimes raises d.from to the first batch below `to` that has a record of the time range, or to the damage before
+// it. It reports false if there is neither.
+func (d *dumper) skipToTimes(log *seglog.Log, base, to int64) (bool, error) {
+	var it record.Iterator
+	defer it.Close()
+	d.from = max(d.from, base)
+	if d.from >= to {
+		return false, nil
+	}
+	for b, err := range log.Batches(d.ctx, d.from, d.times.Options(to)) {
+		if app.IsDamage(err) {
+			return true, nil
+		} else if err != nil {
+			return false, err
+		}
+		if d.times.Touches(b, &it) {
+			if b.Magic() == record.MagicV2 { // a legacy wrapper message stores its last offset
+				d.from = max(d.from, b.BaseOffset())
+			}
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// logs dumps the .log files that overlap the requested range. A range by time needs their log.
+func (d *dumper) logs(files []string, log *seglog.Log) error {
 	for i, file := range files {
-		if next := i + 1; next < len(files) && baseOf(files[next]) <= d.from || baseOf(file) >= d.to {
+		end := d.to
+		if i+1 < len(files) {
+			end = baseOf(files[i+1])
+		}
+		if i+1 < len(files) && end <= d.from || baseOf(file) >= d.to {
 			continue
+		}
+		if d.times.IsSet() {
+			if found, err := d.skipToTimes(log, baseOf(file), min(end, d.to)); err != nil {
+				return err
+			} else if !found {
+				continue
+			}
 		}
 		err := d.log(file, baseOf(file), i == len(files)-1)
 		if errors.Is(err, fs.ErrNotExist) {

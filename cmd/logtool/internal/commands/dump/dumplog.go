@@ -143,6 +143,11 @@ func (l *logDump) part(p segment.Part) (bool, error) {
 		if s.BaseOffset >= l.to && s.LastOffset >= l.to { // a legacy wrapper message stores its last offset
 			return false, nil
 		}
+		if l.times.IsSet() {
+			if b, err := l.loaded(p); err != nil || !l.times.Touches(b, &l.it) {
+				return true, err
+			}
+		}
 		return true, l.batch(p)
 	case segment.Damaged:
 		l.damage++
@@ -379,7 +384,7 @@ func (l *logDump) recordsOf(p segment.Part, b record.Batch) error {
 	err := l.it.Reset(b)
 	for err == nil && l.it.Next() {
 		r := l.it.Record()
-		if r.Offset < l.from || r.Offset >= l.to {
+		if r.Offset < l.from || r.Offset >= l.to || !l.times.Has(r.Timestamp) {
 			continue
 		}
 		if err := l.record(p, b, r); err != nil {
@@ -456,49 +461,18 @@ func (d *dumper) resolveInFile(path string, base int64) error {
 		return err
 	}
 	defer f.Close()
-	if d.opts.span.OnlyAbsolute() {
-		d.from, d.to = d.opts.span.Absolute(d.from, d.to)
+	if d.offsets.OnlyAbsolute() {
+		d.from, d.to = d.offsets.Absolute(d.from, d.to)
 		return nil
 	}
-	d.from, d.to, err = d.opts.span.Resolve(&fileBounds{file: f, base: base, size: size})
-	return err
-}
-
-// fileBounds resolves offsets and times in one .log file by scanning its batch headers.
-type fileBounds struct {
-	file       vfs.File
-	base, size int64
-}
-
-func (b *fileBounds) each(visit func(record.Summary) bool) error {
+	bounds := seglog.Offsets{Start: base, End: base}
 	w := segment.Walker{SkipChecksums: true}
-	w.Reset(b.file, b.base, 0, b.size)
-	for w.Next() {
-		if w.Part().Kind == segment.Whole && !visit(w.Part().Summary) {
-			break
+	w.Reset(f, base, 0, size)
+	for w.Next() { // the dump reports a read error
+		if w.Part().Kind == segment.Whole {
+			bounds.End = w.Part().Summary.LastOffset + 1
 		}
 	}
-	return w.Err()
-}
-
-// Offsets stops at a read error. The dump that follows reports it.
-func (b *fileBounds) Offsets() seglog.Offsets {
-	o := seglog.Offsets{Start: b.base, End: b.base}
-	_ = b.each(func(s record.Summary) bool {
-		o.End = s.LastOffset + 1
-		return true
-	})
-	o.Durable = o.End
-	return o
-}
-
-// OffsetForTime returns the base offset of the matching batch, because it reads only headers.
-func (b *fileBounds) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found bool, err error) {
-	err = b.each(func(s record.Summary) bool {
-		if s.MaxTimestamp >= timestamp {
-			at, found = seglog.TimestampOffset{Timestamp: s.MaxTimestamp, Offset: s.BaseOffset}, true
-		}
-		return !found
-	})
-	return at, found, err
+	d.from, d.to, err = d.offsets.Within(bounds)
+	return err
 }

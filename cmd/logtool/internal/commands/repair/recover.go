@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 )
 
 func newRecoverCommand(a *app.App) *cobra.Command {
@@ -31,6 +32,10 @@ on a read-only disk.
 The copy ends at the first bad batch, as a broker's recovery does. --skip-bad-batches
 continues after it and lists what was skipped. Only whole batches are copied: those that
 contain offsets between --from and --to.
+
+--from @A --to @B copies the batches that have a record with A <= time < B, even if
+timestamps are out of order, and the markers of their transactions. Such a batch keeps its
+other records too. Damage that may hide records of the range is reported.
 
 Inside a broker's log directory, the new directory must be named like a partition.
 Otherwise the broker does not start.`,
@@ -65,7 +70,11 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	from, to, err := o.bounds(dir)
+	offsets, times, err := o.span.Split()
+	if err != nil {
+		return err
+	}
+	from, to, err := o.bounds(ctx, dir, offsets, times)
 	if err != nil {
 		return err
 	}
@@ -79,9 +88,15 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 		release()
 		return err
 	}
+	var keep func(record.Batch) bool
+	if times.IsSet() {
+		var it record.Iterator
+		defer it.Close()
+		keep = func(b record.Batch) bool { return times.Touches(b, &it) }
+	}
 	progress := o.app.Progress("copying")
 	report, err := seglog.Recover(ctx, dir, o.output, seglog.RecoverOptions{
-		SkipBadBatches: o.skip, From: from, To: to, DryRun: o.DryRun, Progress: progress.Update, FS: fsys,
+		SkipBadBatches: o.skip, From: from, To: to, Keep: keep, DryRun: o.DryRun, Progress: progress.Update, FS: fsys,
 	})
 	progress.Clear()
 	release()
@@ -152,7 +167,7 @@ func (o *recoverOptions) finish(ctx context.Context, source string) (seglog.Veri
 }
 
 // bounds resolves --from and --to. It opens the log only if one of them is not a plain offset.
-func (o *recoverOptions) bounds(dir string) (from, to int64, err error) {
+func (o *recoverOptions) bounds(ctx context.Context, dir string, offsets app.Range, times app.Times) (from, to int64, err error) {
 	if o.span.OnlyAbsolute() {
 		from, to = o.span.Absolute(0, 0)
 	} else {
@@ -161,14 +176,53 @@ func (o *recoverOptions) bounds(dir string) (from, to int64, err error) {
 			return 0, 0, err
 		}
 		defer log.Close()
-		if from, to, err = o.span.Resolve(log); err != nil {
+		if from, to, err = offsets.Within(log.Offsets()); err != nil {
 			return 0, 0, err
+		}
+		if times.IsSet() {
+			return o.narrow(ctx, log, times, from, to)
 		}
 	}
 	if o.span.To.IsSet() && to <= from {
 		return 0, 0, app.UsageErrorf("the range from offset %d to %d is empty", from, to)
 	}
 	return from, to, nil
+}
+
+// narrow returns the offsets from the first to the last batch with a record of a time range. A transaction's marker
+// may be anywhere after its batches, so with those it keeps the end. It reports the damage that the copy will not meet.
+func (o *recoverOptions) narrow(ctx context.Context, log *seglog.Log, times app.Times, from, to int64) (first, next int64, _ error) {
+	var it record.Iterator
+	defer it.Close()
+	var damage error // the first since the last match
+	report := func() {
+		if damage != nil {
+			o.app.Incomplete("damage outside of the copied offsets may hide records of the range: %v", damage)
+		}
+	}
+	first, transactional := -1, false
+	for b, err := range log.Batches(ctx, from, times.Options(to)) {
+		switch {
+		case errors.Is(err, seglog.ErrCorrupt):
+			damage = cmp.Or(damage, err)
+		case err != nil:
+			return 0, 0, err
+		case !(b.IsControl() && b.IsTransactional()) && times.Touches(b, &it):
+			if first < 0 {
+				report()
+				at, _ := b.FirstOffset(&it) // the copy reports a batch that cannot be decoded
+				first = max(from, at)
+			}
+			next, damage, transactional = min(to, b.NextOffset()), nil, transactional || b.IsTransactional()
+		}
+	}
+	if transactional {
+		return first, to, nil
+	}
+	if report(); first < 0 {
+		return 0, 0, app.NotFoundf("there is no record to copy")
+	}
+	return first, next, nil
 }
 
 func (o *recoverOptions) print(r seglog.RecoverReport, checked seglog.VerifyReport) error {
