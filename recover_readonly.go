@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"slices"
 
 	"github.com/seglog/seglog/internal/engine/journal"
@@ -399,26 +398,6 @@ var errSegmentLost = errors.New("the segment is lost")
 // begins behind the new end of the file gives io.EOF, and one that crosses it io.ErrUnexpectedEOF.
 func fileWentAway(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-}
-
-// TruncationWatch is for a reader that keeps a position between iterations. The zero value sees no truncation.
-type TruncationWatch struct {
-	log        *Log
-	generation int64
-}
-
-// WatchTruncations returns a watch that begins now. It needs no release.
-func (l logHooks) WatchTruncations() TruncationWatch { return TruncationWatch{l.Log, l.generation()} }
-
-// Next returns the lowest offset to which the log was truncated since the previous call, or math.MaxInt64.
-func (w *TruncationWatch) Next() int64 {
-	if w.log == nil {
-		return math.MaxInt64
-	}
-	v := w.log.view.Load()
-	lowest := v.TruncatedSince(w.generation)
-	w.generation = v.Generation
-	return lowest
 }
 
 // cutBefore returns the offset of a truncation since the last refresh that the log end or the leader epochs show. If

@@ -121,7 +121,6 @@ func TestAReaderInAnotherProcessGivesUpTheOldFile(t *testing.T) {
 			}
 			readers = append(readers, r)
 		}
-		watch := readers[0].Hooks().WatchTruncations()
 		revision := readers[0].Revision(89)
 
 		erase(t, l, byKey(victim))
@@ -129,7 +128,10 @@ func TestAReaderInAnotherProcessGivesUpTheOldFile(t *testing.T) {
 			require.False(t, finds(readers[i]), "%v: read %d", codec, i)
 			require.Equal(t, want, stored(t, readers[i]))
 		}
-		require.Greater(t, watch.Next(), int64(90), "an erasure is no truncation")
+		check, err := readers[0].CheckPosition(89, revision)
+		require.NoError(t, err)
+		require.ErrorIs(t, check.Cause, seglog.ErrErased)
+		require.NotErrorIs(t, check.Cause, seglog.ErrTruncated, "an erasure is no truncation")
 		replaced, recreated := readers[0].ReplacedSince(revision)
 		require.Greater(t, replaced, int64(90))
 		require.False(t, recreated)

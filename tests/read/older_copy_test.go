@@ -1,7 +1,6 @@
 package read_test
 
 import (
-	"math"
 	"os"
 	"testing"
 	"time"
@@ -26,13 +25,18 @@ func TestRefreshDetectsAnOlderCopyThatHasGrownInTheSameEpoch(t *testing.T) {
 	write("kept")
 	require.NoError(t, os.CopyFS(older, os.DirFS(dir)))
 	reader := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
-	watch := reader.Hooks().WatchTruncations()
+	revision := reader.Revision(1)
 	write("lost")
 	require.NoError(t, reader.Refresh())
-	require.EqualValues(t, int64(math.MaxInt64), watch.Next())
+	check, err := reader.CheckPosition(2, revision)
+	require.NoError(t, err)
+	require.Equal(t, seglog.GoOn, check.Advice)
 
 	testkit.CopyDir(t, older, dir)
 	write("a", "b")
 	require.NoError(t, reader.Refresh())
-	require.Zero(t, watch.Next())
+	check, err = reader.CheckPosition(2, check.Revision)
+	require.NoError(t, err)
+	require.ErrorIs(t, check.Cause, seglog.ErrTruncated)
+	require.Zero(t, check.Unread)
 }

@@ -53,7 +53,7 @@ func TestCompactionAndPackingReplaceNoRecord(t *testing.T) {
 			appendKeys(t, l, "abc", "def")
 			setModTime(t, l.Dir(), time.Microsecond)
 			reader := testkit.OpenBeside(t, l, seglog.Options{})
-			watch, revision := reader.Hooks().WatchTruncations(), reader.Revision(6)
+			revision := reader.Revision(6)
 			ofVersion7 := strings.Join(strings.Fields(revision)[:5], " ")
 			appendKeys(t, l, "dgh", "ijk")
 			testkit.Roll(t, l)
@@ -67,7 +67,9 @@ func TestCompactionAndPackingReplaceNoRecord(t *testing.T) {
 			require.EqualValues(t, 10, replacedSince(t, l.Dir(), nil, revision))
 			require.EqualValues(t, 10, replacedSince(t, l.Dir(), nil, ofVersion7))
 			require.NoError(t, reader.Refresh())
-			require.GreaterOrEqual(t, watch.Next(), int64(6))
+			check, err := reader.CheckPosition(6, revision)
+			require.NoError(t, err)
+			require.Equal(t, seglog.GoOn, check.Advice)
 		})
 	}
 }
@@ -100,19 +102,20 @@ func TestTruncationsAboveAReaderNeverSendItBack(t *testing.T) {
 	}
 	truncate()
 	reader := testkit.OpenBeside(t, l, seglog.Options{FS: fsys})
-	revisions, watches := map[int64]string{}, map[int64]seglog.TruncationWatch{}
+	revisions := map[int64]string{}
 	for range 400 { // the manifest is replaced meanwhile
 		require.NoError(t, reader.Refresh())
 		end := l.Offsets().End
-		revisions[end], watches[end] = reader.Revision(end), l.Hooks().WatchTruncations()
+		revisions[end] = reader.Revision(end)
 		truncate()
 	}
 	require.NoError(t, reader.Refresh())
 	for position, revision := range revisions {
 		offset, _ := reader.ReplacedSince(revision)
 		require.Equal(t, position+1, offset)
-		watch := watches[position]
-		require.Equal(t, position+1, watch.Next())
+		check, err := l.CheckPosition(position, revision)
+		require.NoError(t, err)
+		require.Equal(t, seglog.GoOn, check.Advice)
 	}
 
 	require.NoError(t, l.TruncateTo(300))
