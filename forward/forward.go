@@ -31,7 +31,8 @@ import (
 
 // The causes in Stats.Stopped. Match them with errors.Is.
 var (
-	// ErrOvertaken means that records were deleted before they were forwarded.
+	// ErrOvertaken means that records were deleted before they were forwarded. If compaction has removed a
+	// tombstone, the error also matches seglog.ErrTombstoneExpired.
 	ErrOvertaken = mirror.ErrOvertaken
 	// ErrRecreated means that a topic was created again in the Dir, or deleted in the cluster.
 	ErrRecreated = mirror.ErrRecreated

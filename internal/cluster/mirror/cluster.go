@@ -131,7 +131,7 @@ func (s *clusterSink) close() error { return s.client.Close() }
 func (s *clusterSink) findState(ctx context.Context) error {
 	t, err := s.client.Topic(ctx, StateTopic)
 	if errors.As(err, new(*kafka.MissingError)) {
-		t, err = s.create(ctx, StateTopic, 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "16777216"})
+		t, err = s.create(ctx, StateTopic, 1, stateSettings())
 	}
 	if err != nil {
 		return err
@@ -297,15 +297,21 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	case end < pos.TargetEnd:
 		err = fmt.Errorf("%w: the target ends at offset %d, but had the copied records up to %d", ErrDiverged, end, pos.TargetEnd)
 	default:
+		unrevised := pos.Revision == ""
 		if err = s.checkOutcome(ctx, d.Partition, pos); err == nil {
-			err = pos.check(ctx, p, &s.c.it)
+			err = s.c.resumeRange(ctx, p, &pos.cursor, pos.unchecked(), true)
+		}
+		if err == nil {
+			err = pos.check(ctx, p, pos.copied(), &s.c.it)
 		}
 		if err == nil {
 			err = pos.checkTail(ctx, p)
 		}
 		if err == nil {
 			pos.SourceID = cmp.Or(p.id, pos.SourceID)
-			s.c.warnIfFromIgnored(p)
+			if unrevised && pos.Revision != "" {
+				s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
+			}
 			s.warnIfDeleted(p, pos, d)
 			s.activate(p, pos, s.unconfirmed[p.TopicPartition])
 			return nil
@@ -316,7 +322,7 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 		return err
 	case errors.Is(err, ErrOvertaken):
 		s.c.warnf("%s: %v; the copy continues after them", p, err)
-		pos.Next, pos.Skipped = from, 0
+		pos.passLoss(p, pos.copied())
 	case err != nil:
 		s.c.warnf("%s: %v; the copy begins again at offset %d", p, err, from)
 		for _, full := range pos.full {
@@ -325,7 +331,10 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 		fallthrough
 	default:
 		o := d.Offsets()
-		pos = &position{Version: stateVersion, cursor: cursor{SourceID: p.id, Next: from, Last: -1}, TargetID: targetID, TargetStart: o.End, TargetEnd: o.End, Foreign: -1}
+		pos = &position{Version: stateVersion, TargetID: targetID, TargetStart: o.End, TargetEnd: o.End, Foreign: -1}
+		if pos.cursor, err = s.c.newCursor(p, from); err != nil {
+			return err
+		}
 		if o.End > o.Start {
 			pos.Foreign = o.Start
 		}
@@ -347,7 +356,7 @@ func (s *clusterSink) activate(p *partition, pos *position, confirmed Totals) {
 
 // firstOffset returns the source offset at which to start copying a partition that has no position yet.
 func (s *clusterSink) firstOffset(ctx context.Context, p *partition, d destination, targetID string) (int64, error) {
-	from, err := s.c.seek(ctx, p, s.c.opts.From)
+	from, err := s.c.firstOffset(ctx, p)
 	if err != nil {
 		return 0, err
 	}

@@ -1,9 +1,12 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
@@ -82,15 +85,25 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 	pos.Origins = slices.Compact(slices.Sorted(slices.Values(append(origins, pos.Origins...))))
 	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], cursor: pos.cursor}
 	s.packer.begin(sh.maxBatch)
-	if err := s.pack(ctx, sh, budget); err != nil {
-		return nil, err
+	if err = s.pack(ctx, sh, budget); err == nil {
+		err = s.packer.flush()
 	}
-	err = s.packer.flush()
 	sh.batches = s.packer.batches
-	if err != nil {
-		return nil, err
+	if p.log.local() == nil {
+		if err == nil {
+			err = pos.checkLast(ctx, p, &s.c.it)
+		}
+		return sh, err
 	}
-	return sh, pos.checkLast(ctx, p, &s.c.it)
+	if err == nil {
+		if err = sh.cursor.checkRevision(p, sh.cursor.copied()); err == nil {
+			return sh, nil
+		} else if isForcible(err) {
+			err = fmt.Errorf("the source keeps changing while it is read: %w", seglog.ErrTruncated)
+		}
+	}
+	// If the change concerns no record that the target has, the next step reads again with a new revision.
+	return nil, cmp.Or(pos.checkRevision(p, pos.copied()), err)
 }
 
 // pack gives records to the packer, and moves the shipment's cursor past them.
@@ -100,7 +113,8 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 	open := cur.stillOpen(p)
 	_, from := s.readAt(p)
 	reached := from
-	for b, err := range p.log.Batches(ctx, from, p.stop, true) {
+	var kept record.Record // the last copied record, if others were skipped after it
+	for b, err := range p.batches(ctx, from, p.stop, cur.Times, true, func() bool { return len(open) > 0 }) {
 		if err == nil && b.IsControl() {
 			open, err = copied.endTransaction(open, b)
 		}
@@ -122,6 +136,13 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			if r.Offset >= p.stop {
 				break
 			}
+			if !cur.Times.has(r.Timestamp) {
+				if last != nil && last != &kept {
+					kept = last.Clone()
+					last = &kept
+				}
+				continue
+			}
 			if err := k.add(r, s.acceptedCodec(b.Codec())); err != nil {
 				return err
 			}
@@ -136,7 +157,7 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			open = append(open, b.ProducerID())
 		}
 		// `last` points into the iterator s.c.it, which overwrites a record only after two more calls of Next.
-		// The loop above has called Next at most once since it set `last`, so `last` is still valid.
+		// The loop above has called Next at most once since it set `last`, or has cloned the record.
 		cur.noteLast(b, last)
 		cur.Open, p.lastBatch = slices.Clone(open), b.Size()
 		if k.pending() >= budget {
@@ -144,7 +165,7 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			return nil
 		}
 	}
-	if reached < p.stop { // the rest is aborted or a gap, unless the source has lowered its read limit
+	if reached < p.stop { // the rest is aborted, a gap or outside the range, unless the source has lowered its read limit
 		if ok, err := p.stillReaches(); err != nil {
 			return err
 		} else if !ok {

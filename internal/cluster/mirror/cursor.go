@@ -16,7 +16,8 @@ import (
 
 // After these errors, a partition cannot continue without missing or repeating records.
 var (
-	// ErrOvertaken means that the source has deleted records before they were copied.
+	// ErrOvertaken means that the source has deleted records before they were copied. If compaction has removed a
+	// tombstone, the error also matches seglog.ErrTombstoneExpired.
 	ErrOvertaken = errors.New("retention has overtaken the copy")
 	// ErrRecreated means that a topic was deleted or re-created, in the source or in the target.
 	ErrRecreated = errors.New("the topic was re-created")
@@ -56,6 +57,11 @@ type cursor struct {
 	// needs this count to read those offsets again; see cursor.unchecked. The count is used only until the
 	// first record is copied. After that it is 0, because the offsets to read again begin at cursor.Last+1.
 	Skipped int64 `json:"skipped,omitempty"`
+	// Revision is the text for seglog.Log.CheckPosition. It is empty if the source is a cluster, and in the positions
+	// of release 0.9.0 and earlier. Only then are Digest and Epoch compared with the source.
+	Revision string `json:"revision,omitempty"`
+	// Times is the range that the copy selects, or nil.
+	Times *timeRange `json:"times,omitempty"`
 
 	// gap is set if the target is a directory whose last offset has no record, as after an erasure.
 	gap *copiedGap
@@ -150,6 +156,7 @@ func (cur *cursor) checkBounds(p *partition) error {
 // checkLast returns an error if the source has replaced the last copied record, or has lost it in a
 // truncation. Removal by retention or compaction is not an error. Call checkLast after reading the next
 // records to copy, so that it also detects a truncation that happened just before that read.
+// It is for a cursor without a revision, and for the last record of a directory, to which others may have written.
 func (cur *cursor) checkLast(ctx context.Context, p *partition, it *record.Iterator) error {
 	if cur.gap != nil {
 		if err := checkEpoch(ctx, p, cur.gap.last, cur.gap.epoch); err != nil {
@@ -228,10 +235,17 @@ func (cur *cursor) checkTail(ctx context.Context, p *partition) error {
 	return nil
 }
 
-// check runs checkBounds and checkLast on a cursor that an earlier session has stored.
-func (cur *cursor) check(ctx context.Context, p *partition, it *record.Iterator) error {
-	if err := cur.checkBounds(p); err != nil {
+// check returns an error if the copy cannot continue at a cursor that an earlier session has stored.
+func (cur *cursor) check(ctx context.Context, p *partition, has copied, it *record.Iterator) error {
+	if p.log.local() == nil {
+		cur.Revision = ""
+	}
+	err := cur.checkBounds(p)
+	if err == nil && cur.Revision == "" {
+		err = cur.checkLast(ctx, p, it)
+	}
+	if err != nil {
 		return err
 	}
-	return cur.checkLast(ctx, p, it)
+	return cur.checkRevision(p, has)
 }

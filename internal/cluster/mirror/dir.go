@@ -29,12 +29,14 @@ func ToDir(open func() (*seglog.Dir, error)) Target { return dirTarget(open) }
 type dirTarget func() (*seglog.Dir, error)
 
 type dirSink struct {
-	c       *Copier
-	dir     *seglog.Dir
-	store   *offsetslog.Store // nil until the first group is moved
-	shared  dirShares         // its Coordinator is nil until the first share group is moved
-	logs    map[offsetslog.TopicPartition]*replica
-	builder record.Builder
+	c         *Copier
+	dir       *seglog.Dir
+	store     *offsetslog.Store // nil until the first group is moved
+	shared    dirShares         // its Coordinator is nil until the first share group is moved
+	logs      map[offsetslog.TopicPartition]*replica
+	positions *dirPositions
+	// builder converts batches, and filtered builds those that are partly in a range.
+	builder, filtered record.Builder
 	// fetchBytes is how many bytes a round requests if the source is a cluster; see nextBudget.
 	fetchBytes int
 }
@@ -45,7 +47,20 @@ type replica struct {
 	cursor
 }
 
-func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
+// copied returns what the replica has.
+func (r *replica) copied() copied {
+	if o := r.Offsets(); o.Start < o.End {
+		return copied{o.End, false}
+	}
+	return copied{r.Next, true}
+}
+
+func (r *replica) inTransaction() bool {
+	stable, err := r.LastStableOffset()
+	return err != nil || stable < r.Offsets().End
+}
+
+func (open dirTarget) open(ctx context.Context, c *Copier) (sink, error) {
 	dir, err := open()
 	if err != nil {
 		return nil, err
@@ -57,7 +72,11 @@ func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
 			return nil, errors.Join(fmt.Errorf("%s: %w", t.Name, err), dir.Close())
 		}
 	}
-	return &dirSink{c: c, dir: dir, logs: map[offsetslog.TopicPartition]*replica{}, fetchBytes: minBudget}, nil
+	positions, err := readDirPositions(ctx, dir)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("the topic %s of the target: %w", StateTopic, err), dir.Close())
+	}
+	return &dirSink{c: c, dir: dir, positions: positions, logs: map[offsetslog.TopicPartition]*replica{}, fetchBytes: minBudget}, nil
 }
 
 func checkSameTopic(dir *seglog.Dir, t Topic) error {
@@ -153,24 +172,40 @@ func (s *dirSink) initPartition(ctx context.Context, p *partition) error {
 	}
 	o := log.Offsets()
 	r := &replica{log, cursor{Next: o.End, Last: -1}}
-	if o.End == 0 || o.End == o.Start && s.c.opts.From != nil {
-		r.Next, err = s.c.seek(ctx, p, s.c.opts.From)
+	if o.End == 0 || o.End == o.Start && (s.c.opts.From != nil || !s.c.opts.Since.IsZero()) {
+		if r.Next, err = s.c.firstOffset(ctx, p); err == nil {
+			r.cursor, err = s.c.newCursor(p, r.Next)
+		}
 	} else {
-		s.c.warnIfFromIgnored(p)
-		err = r.noteLast(ctx, &s.c.it)
-	}
-	if err == nil {
-		err = r.check(ctx, p, &s.c.it)
+		err = s.resume(ctx, p, r)
 	}
 	if errors.Is(err, ErrOvertaken) && s.c.forced(p, err) {
 		s.c.warnf("%s: %v; the copy continues after them", p, err)
-		r.Next, err = p.bounds.Start, nil
+		r.passLoss(p, r.copied())
+		err = nil
 	}
 	if err == nil {
 		s.logs[p.TopicPartition] = r
-		s.c.begin(p, r.Next)
+		s.positions.note(p.TopicPartition, r)
+		_, from := s.readAt(p)
+		s.c.begin(p, from)
 	}
 	return err
+}
+
+// resume completes the cursor of a replica that an earlier session has written, and checks it.
+func (s *dirSink) resume(ctx context.Context, p *partition, r *replica) error {
+	s.positions.restore(p.TopicPartition, r)
+	if err := r.noteLast(ctx, &s.c.it); err != nil {
+		return err
+	}
+	if err := s.c.resumeRange(ctx, p, &r.cursor, r.Offsets().End, false); err != nil {
+		return err
+	}
+	if err := r.check(ctx, p, r.copied(), &s.c.it); err != nil || r.cursor.Revision == "" {
+		return err
+	}
+	return r.checkLast(ctx, p, &s.c.it) // a revision does not show what others have written to the target
 }
 
 // noteLast reads the last record of the replica into its cursor, and notes a gap after that record.
@@ -213,6 +248,9 @@ type dirStep struct {
 }
 
 func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
+	if err := s.positions.save(ctx); err != nil { // a record must not be stored before its range
+		return err
+	}
 	step, began := &dirStep{of: map[*partition]*appended{}}, time.Now()
 	var syncing sync.WaitGroup
 	for s.appendRound(ctx, step, parts) {
@@ -254,7 +292,11 @@ func (s *dirSink) appendRound(ctx context.Context, step *dirStep, parts []*parti
 			step.of[p], step.all = a, append(step.all, a)
 		}
 		size, err := s.replicate(ctx, a, limit)
-		a.err = errors.Join(err, s.logs[p.TopicPartition].noteLast(context.WithoutCancel(ctx), &s.c.it))
+		if r := s.logs[p.TopicPartition]; isForcible(err) {
+			a.err = errors.Join(err, r.noteLast(context.WithoutCancel(ctx), &s.c.it))
+		} else {
+			a.err = errors.Join(err, r.noteLast(context.WithoutCancel(ctx), &s.c.it), r.checkRevision(p, r.copied()))
+		}
 		a.size += int64(size)
 		total, anyFailed, away = total+size, anyFailed || a.err != nil, away || isTransient(a.err)
 	}
@@ -278,13 +320,26 @@ func (s *dirSink) replicate(ctx context.Context, a *appended, budget int) (size 
 	if err := r.checkBounds(p); err != nil {
 		return 0, err
 	}
+	// An append cannot be taken back, so check before the read. The caller checks again after it.
+	if err := r.checkRevision(p, r.copied()); err != nil {
+		return 0, err
+	}
 	_, from := s.readAt(p)
-	for b, err := range p.log.Batches(ctx, from, p.stop, false) {
-		if err == nil && size == 0 {
-			err = r.checkLast(ctx, p, &s.c.it)
+	unchecked := p.log.local() == nil
+	for b, err := range p.batches(ctx, from, p.stop, r.Times, false, r.inTransaction) {
+		if err == nil && unchecked {
+			err, unchecked = r.checkLast(ctx, p, &s.c.it), false
+		}
+		if err != nil {
+			return size, err
+		}
+		sourceSize := b.Size()
+		b, selected, err := s.selected(r, b, from)
+		if err == nil && !selected {
+			continue
 		}
 		if err == nil {
-			p.lastBatch = b.Size()
+			p.lastBatch = sourceSize
 			b, err = s.adapt(r, b, from)
 		}
 		if err == nil {
@@ -324,6 +379,12 @@ func (s *dirSink) sync(all []*appended) []error {
 func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err error) {
 	unsynced := s.sync(all)
 	for i, a := range all {
+		if unsynced[i] == nil {
+			s.positions.note(a.TopicPartition, s.logs[a.TopicPartition])
+		}
+	}
+	err = s.positions.save(ctx)
+	for i, a := range all {
 		if next := s.logs[a.TopicPartition].Next; unsynced[i] == nil && (a.size > 0 || next != a.next) {
 			s.c.advance(a.partition, next, a.records, a.size)
 		}
@@ -334,15 +395,25 @@ func (s *dirSink) syncAndAdvance(ctx context.Context, all []*appended) (err erro
 	return err
 }
 
-// adapt prepares a batch and the replica for the append. It converts a batch that has an old message format. If
-// the replica is empty, adapt moves its log start to the batch's base offset. If the replica already holds
-// records, adapt removes from the batch the records that must not be appended.
-func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (_ record.Batch, err error) {
+// selected returns the part of a batch that is in the replica's range, or false if there is none. It converts a batch
+// that has an old message format. A marker is selected if the replica may need it.
+func (s *dirSink) selected(r *replica, b record.Batch, from int64) (_ record.Batch, found bool, err error) {
 	if b.Magic() < record.MagicV2 {
-		if b, err = s.convert(b); err != nil {
-			return b, err
-		}
+		b, err = s.convert(b)
 	}
+	switch {
+	case err != nil || r.Times == nil:
+		return b, true, err
+	case b.IsControl():
+		return b, r.inTransaction(), nil
+	}
+	return r.Times.filter(b, from, &s.filtered, &s.c.it)
+}
+
+// adapt prepares a batch and the replica for the append. If the replica is empty, adapt moves its log start to the
+// batch's base offset. If the replica already holds records, adapt removes from the batch the records that must not be
+// appended.
+func (s *dirSink) adapt(r *replica, b record.Batch, from int64) (record.Batch, error) {
 	switch o := r.Offsets(); {
 	case o.Start == o.End && o.End != b.BaseOffset():
 		return b, r.TruncateFullyAndStartAt(b.BaseOffset())

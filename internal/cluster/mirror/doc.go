@@ -9,7 +9,7 @@
 // positions, and it stores them atomically with the records:
 //
 //   - A directory gets the batches of the source with their offsets unchanged. The end of each log is
-//     therefore its position.
+//     therefore its position. What a log cannot show is stored after its records; see the last section.
 //   - A cluster assigns its own offsets. It gets the committed records in transactions, and each transaction
 //     also writes the new positions to StateTopic. These positions include the mapping from source offsets
 //     to target offsets, which is needed to translate the offsets of groups.
@@ -32,12 +32,14 @@
 //	mirror.go            Copier: sessions, steps and retries; the sink interface of the targets
 //	rounds.go            the size and the number of a step's rounds
 //	cursor.go            progress in a source partition; the checks that a copy can continue from there
-//	seek.go              Options.From and Options.To
+//	revision.go          those checks for a source that is a local log
+//	range.go             ranges by offset and by time
 //	source.go            the Source and Log interfaces; helpers for sources that are directories
 //	source_cluster.go    a cluster as the source
 //	prefetch.go          reading many partitions of a source cluster in one round trip
 //	failures.go          partitions that have failed, or wait for a leader or a marker
 //	dir.go               a directory as the target
+//	dir_positions.go     the revisions and ranges that a directory stores
 //	cluster.go           a cluster as the target: attaching partitions
 //	cluster_owner.go     fencing earlier runs; the transactional ids of a copy
 //	cluster_markers.go   confirming that a transaction has ended in each partition; writing lost markers
@@ -102,6 +104,12 @@
 //	epoch                 the leader epoch of that record. Without it, only the digest is compared.
 //	open                  the producer ids of copied transactions whose commit markers lie after "last"
 //	skipped               while "last" is -1: how many offsets below "next" had no committed record
+//	revision              since 0.10.0, if the source is a local log: the text for seglog.Log.CheckPosition. It
+//	                      replaces the comparison of "digest" and "epoch". Its position is the offset after
+//	                      "last", or "next" if there is a range.
+//	times                 since 0.10.0, if the copy has a range by time: it selects the timestamps from "since"
+//	                      to just before "until", in Unix milliseconds. The smallest and the largest int64 mean
+//	                      no limit. Below the offset "first", no record was left out because of "until".
 //	origins               the ids of the topics from which other copies had brought these records to the
 //	                      source
 //	target_start          the target's log end when the copy began
@@ -121,4 +129,13 @@
 //
 // A page is full from 256 bytes on. A tombstone deletes it once it lies below the source's log start, or
 // below both the oldest group and the newest 256 pages.
+//
+// # The records of a directory
+//
+// Since 0.10.0, a target directory has _seglog_copy too, if its source is a local log or the copy has a range by time.
+// The records are not transactional. Their keys are :directory/TOPIC/PARTITION, and their values have "version", which
+// is 1, and "next", "revision" and "times" as above. "next" counts only while the target's log ends at "end".
+//
+// A record is stored before the first batch of its partition, and again after each sync of the batches. So a crash can
+// leave a revision that is one step old, which CheckPosition accepts.
 package mirror

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/offsetslog"
@@ -45,10 +46,13 @@ type Options struct {
 	// From is a function that returns the source offset at which to start copying a partition. It applies only
 	// if the target has no position for that partition. The function To returns the source offset at which to
 	// stop.
-	From, To func(Seeker) (int64, error)
+	From, To func(seglog.Offsets) int64
+	// Since and Until, unless zero, select records by their timestamps, as in seglog.IterOptions. A partition that
+	// has a position keeps its earlier Since, unless this one is earlier still.
+	Since, Until time.Time
 	// BytesPerSecond limits the bytes that are written to the target. 0 means no limit.
 	BytesPerSecond int64
-	// Force names the topics that are copied despite ErrOvertaken, ErrRecreated and ErrDiverged.
+	// Force names the topics that are copied despite ErrOvertaken, ErrRecreated, ErrDiverged and ErrLeftOut.
 	Force    Patterns
 	NoGroups bool
 
@@ -445,7 +449,7 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 	for _, p := range parts {
 		p.bounds, err = p.log.Bounds()
 		if err == nil && p.goal < 0 && c.opts.To != nil {
-			p.goal, err = c.seek(ctx, p, c.opts.To)
+			p.goal = p.seek(c.opts.To)
 		}
 		if err == nil {
 			good = append(good, p)
@@ -464,14 +468,6 @@ func (c *Copier) begin(p *partition, next int64) {
 	p.active, p.first, p.next, c.begun[p.TopicPartition] = true, next, next, true
 	if c.opts.Advanced != nil {
 		c.opts.Advanced(p.log, next)
-	}
-}
-
-// warnIfFromIgnored warns that Options.From has no effect. Call it only if the target already has a position
-// for the partition.
-func (c *Copier) warnIfFromIgnored(p *partition) {
-	if c.opts.From != nil && !c.begun[p.TopicPartition] {
-		c.warnf("the topic %s continues where an earlier copy has ended, so --from has no effect on it", p.Topic)
 	}
 }
 

@@ -86,7 +86,11 @@ type Log interface {
 	// Batches yields the batches that overlap [from, to), including control batches. If `committed` is true,
 	// it leaves out the batches of aborted transactions.
 	Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error]
-	OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error)
+	// within returns the log for reading a range. Its method Batches may leave out batches that have no record of the
+	// range, including markers.
+	within(*timeRange) Log
+	// local returns nil for a partition of a cluster.
+	local() *seglog.Log
 	EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error)
 }
 
@@ -122,6 +126,8 @@ type Local struct {
 	// Sync must be set for a log that this process writes. The method Bounds then syncs the log. Without that
 	// sync, the copy could get records that the source would lose in a power failure.
 	Sync bool
+
+	times *timeRange
 }
 
 func (l Local) Bounds() (Bounds, error) {
@@ -140,9 +146,11 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 	if from >= to {
 		return func(func(record.Batch, error) bool) {}
 	}
-	opts := &seglog.IterOptions{To: seglog.Before(to), Isolation: seglog.ReadUncommitted}
+	opts := l.times.iterOptions(to)
 	if committed {
 		opts.Isolation = seglog.ReadCommitted
+	}
+	if committed || l.times != nil {
 		return l.Log.Batches(ctx, from, opts)
 	}
 	return func(yield func(record.Batch, error) bool) {
@@ -165,12 +173,9 @@ func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter
 	}
 }
 
-func (l Local) OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error) {
-	if timestamp < 0 { // no index has timestamps before 1970, so start at the log start
-		return seglog.TimestampOffset{Offset: l.Log.Offsets().Start}, true, nil
-	}
-	return l.Log.OffsetForTimeContext(ctx, timestamp)
-}
+func (l Local) within(t *timeRange) Log { return Local{l.Log, l.Sync, t} }
+
+func (l Local) local() *seglog.Log { return l.Log }
 
 func (l Local) EndOffsetForEpoch(_ context.Context, epoch int32) (seglog.EpochEnd, error) {
 	return l.Log.EndOffsetForEpoch(epoch), nil

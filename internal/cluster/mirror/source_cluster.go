@@ -68,7 +68,7 @@ func (s *clusterSource) Topics(ctx context.Context) (topics []Topic, err error) 
 			if before := s.known[in.Name]; before.ID == in.ID && before.Logs[p.Number] != nil {
 				t.Logs[p.Number] = before.Logs[p.Number]
 			} else if s.URL.Partition < 0 || s.URL.Partition == p.Number {
-				t.Logs[p.Number] = remoteLog{p}
+				t.Logs[p.Number] = remoteLog{Partition: p}
 			}
 		}
 		if len(t.Logs) > 0 {
@@ -137,7 +137,7 @@ func (s *clusterSource) Positions(ctx context.Context) (Log, error) {
 		}
 		s.state = t.Partitions[0]
 	}
-	return remoteLog{s.state}, s.client.Refresh(ctx, []*kafka.Partition{s.state})
+	return remoteLog{Partition: s.state}, s.client.Refresh(ctx, []*kafka.Partition{s.state})
 }
 
 func (s *clusterSource) Close() error {
@@ -149,7 +149,14 @@ func (s *clusterSource) Close() error {
 }
 
 // remoteLog is a partition of a cluster.
-type remoteLog struct{ *kafka.Partition }
+type remoteLog struct {
+	*kafka.Partition
+	times *timeRange
+}
+
+func (l remoteLog) within(t *timeRange) Log { return remoteLog{l.Partition, t} }
+
+func (remoteLog) local() *seglog.Log { return nil }
 
 func (l remoteLog) Bounds() (Bounds, error) {
 	o := l.Offsets()
@@ -161,5 +168,5 @@ func (l remoteLog) Batches(ctx context.Context, from, to int64, committed bool) 
 	if committed {
 		return l.CommittedBatches(ctx, from, to)
 	}
-	return l.Partition.Batches(ctx, from, &seglog.IterOptions{To: seglog.Before(to)})
+	return l.Partition.Batches(ctx, from, l.times.iterOptions(to))
 }

@@ -28,6 +28,11 @@ const (
 	spareVersion = 2
 )
 
+// stateSettings returns the settings with which StateTopic is created.
+func stateSettings() map[string]string {
+	return map[string]string{"cleanup.policy": "compact", "segment.bytes": "16777216"}
+}
+
 // owner is a record of the state topic. It holds the id of the run that owns a copy. The owner is the run that
 // has most recently taken over the copy.
 type owner struct {

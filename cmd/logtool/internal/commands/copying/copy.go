@@ -48,7 +48,8 @@ func newCopyCommand(a *app.App) *cobra.Command {
 		Long: `Copy topics with their settings, their records and the offsets of their groups. FROM and TO
 are each a log directory or kafka://HOST:PORT. FROM can also be the URL of a remote store.
 FROM is only read, so its writer may be running. Run the same command again to continue.
---from applies only to partitions that were not copied before.
+--from sets the start only of partitions that were not copied before. With @TIME, --from and
+--to select exactly the records of that range, even if their times are out of order.
 
 A cluster gets the committed records, with their keys, headers, timestamps and partitions.
 They get new offsets, and those of the groups are translated. The copy writes transactions,
@@ -61,10 +62,10 @@ markers. It is created if it is missing. "logtool serve" can then serve it.
 A share group gets its start offsets and its settings. Records after a start offset that
 it had finished are delivered again. A warning names each group that is not moved.
 
-A partition stops with an error if the source has deleted records that were not copied, if
-its topic was re-created, or if one side has lost the last copied record. With --force it
-continues after the deleted records. In a cluster it otherwise begins again, which can
-repeat records.
+A partition stops with an error if the source has deleted records or tombstones that were not
+copied, if its topic was re-created, or if one side has lost the last copied record. With
+--force it continues after the deleted records. In a cluster it otherwise begins again, which
+can repeat records.
 
 The flags for TLS and SASL apply to the cluster. With two clusters they apply to TO.`,
 		Example: `  logtool copy data kafka://central:9092
@@ -126,17 +127,19 @@ func (c *copyCommand) checkFlags(cmd *cobra.Command) error {
 	if err := c.span.From.Past(c.app.Now()); err != nil {
 		return app.UsageErrorf("--from: %v", err)
 	}
-	c.Force, c.From, c.To = c.force, finder(c.span.From), finder(c.span.To)
-	return nil
+	span, times, err := c.span.Split()
+	selected := times.Options(0)
+	c.Force, c.From, c.To, c.Since, c.Until = c.force, finder(span.From), finder(span.To), selected.Since, selected.Until
+	return err
 }
 
-func finder(flag app.OffsetFlag) func(mirror.Seeker) (int64, error) {
+func finder(flag app.OffsetFlag) func(seglog.Offsets) int64 {
 	if !flag.IsSet() {
 		return nil
 	}
-	return func(log mirror.Seeker) (int64, error) {
-		offset, _, err := flag.Resolve(log)
-		return offset, err
+	return func(bounds seglog.Offsets) int64 {
+		_, offset, _ := (&app.Range{To: flag}).Within(bounds) // only a start can be out of range
+		return offset
 	}
 }
 
@@ -284,6 +287,7 @@ func (c *copyCommand) explain(err error) error {
 		}
 	}
 	add("--force TOPIC continues without the deleted records", mirror.ErrOvertaken)
+	add("copy to a new target; or --force TOPIC continues without those records", mirror.ErrLeftOut)
 	if kafka.IsURL(c.to) {
 		add("another --name, if FROM is another source than before; otherwise --force TOPIC copies it again from its start", mirror.ErrRecreated, mirror.ErrDiverged)
 	} else {
