@@ -266,6 +266,7 @@ type write struct {
 	plain     int64                 // the number of data records outside transactions
 	hasData   bool                  // not all batches are control batches; only for replicated batches
 	times     manifest.Times        // of the records; its offsets are set when the set is written
+	mistimed  bool                  // a batch lacks its largest timestamp; only for replicated batches
 	untimed   bool                  // the timestamps of some records were not decoded
 	hasGaps   bool                  // offsets are skipped between its batches; only for replicated batches
 	producers []producerstate.Batch // the batches that have a producer id

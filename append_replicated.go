@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/engine/replay"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -114,6 +115,11 @@ func (l *Log) writeReplicatedLocked(w write, epoch *int32) error {
 			return err
 		}
 	}
+	if w.mistimed && l.files.LastState().TimedAbove != 0 {
+		if err := l.files.ChangeState(func(st *checkpoint.State) { st.TimedAbove = 0 }); err != nil {
+			return err
+		}
+	}
 	err := l.epochs.Replicate(w.epochs, epoch, func() error { return l.noteFull(l.writeLocked(&w)) })
 	if r := &l.append.replicated; err == nil {
 		if r.Next <= r.First {
@@ -180,7 +186,7 @@ func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 // timestamps to w.
 func (w *write) readable(b record.Batch, it *record.Iterator) error {
 	if b.Codec() != record.None {
-		w.untimed = true
+		w.untimed, w.mistimed = true, w.mistimed || b.Count() > 0 && b.MaxTimestamp() < 0
 		return it.CheckSize(b)
 	}
 	if err := it.Reset(b); err != nil {
@@ -191,6 +197,7 @@ func (w *write) readable(b record.Batch, it *record.Iterator) error {
 			return fmt.Errorf("%w: record of offset %d, want %d to %d", ErrUnexpectedOffset, offset, last+1, b.LastOffset())
 		}
 		w.times.Include(it.Record().Timestamp, it.Record().Timestamp)
+		w.mistimed = w.mistimed || it.Record().Timestamp > b.MaxTimestamp()
 	}
 	return it.Err()
 }

@@ -214,7 +214,6 @@ const (
 	defaultRetentionCheckInterval  = 5 * time.Minute
 	defaultInitialTaskDelay        = 30 * time.Second
 	defaultCheckpointInterval      = time.Minute
-	defaultHighWatermarkCheckpoint = 5 * time.Second
 	defaultProducerExpirationCheck = 10 * time.Minute
 	defaultCleanerBackoff          = 15 * time.Second
 	defaultScrubInterval           = 7 * 24 * time.Hour

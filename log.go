@@ -306,7 +306,7 @@ func newLog(dir string, opts Options) *Log {
 		Log: readLog{l}, View: &l.view, End: l.writes.EndCounter(),
 		Changes: &l.arrivals.Signal, Ring: l.arrivals.Ring, Stop: l.life.stop, ReadOnly: opts.ReadOnly,
 	}
-	l.files.TimesOf, l.tasks.timesFrom = l.appendedTimes, math.MaxInt64
+	l.files.TimesOf, l.tasks.timesFrom = l.reader.TimesOf, math.MaxInt64
 	l.useCache(newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), opts.LookupBytes)
 	return l
 }

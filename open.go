@@ -268,6 +268,7 @@ func (l *Log) createFirstSegment(remoteEnd int64) error {
 	err = l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = base, base, base, false
 		st.FirstDirty, st.KnownGaps, st.Expired, st.HighWatermark = 0, 0, 0, 0
+		st.TimedAbove = base + 1
 		l.epochs.Record(st, base)
 	})
 	if err != nil {
@@ -349,6 +350,7 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 		st.Producers = (st.Producers && l.files.HasOwnState()) || l.producers.any
 		l.epochs.Record(st, end)
 		st.Expired, st.HighWatermark = min(st.Expired, end), min(st.HighWatermark, end)
+		st.TimedAbove = cmp.Or(st.TimedAbove, end+1)
 		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, max(point, min(st.DurableEnd, end))
 		}
@@ -507,6 +509,19 @@ func (l *Log) keepProducersLocked() error {
 		return nil
 	}
 	return err
+}
+
+// restoreWatermark sets the stored high watermark, and keeps storing it.
+func (l *Log) restoreWatermark() {
+	if !l.storesWatermark() {
+		return
+	}
+	if stored := l.files.StateNow().HighWatermark; stored > l.watermark.Load() {
+		if _, err := l.SetHighWatermark(stored); err != nil {
+			l.logger().Warn("cannot restore the high watermark, so it is at the log start", "cause", err)
+		}
+	}
+	l.start(func() { l.every(defaultHighWatermarkCheckpoint, l.checkpointWatermark) })
 }
 
 // markCleanLocked writes the clean-close state, so that the next open need not read the log.

@@ -265,7 +265,6 @@ func (o *opening) recordOpen() error {
 	return err
 }
 
-
 // applyRewinds acts on the rewinds in the log's own directory: it passes them to the log directory, and puts the open
 // transactions in doubt. After a rewind or a crash it begins a leader epoch.
 func (l *Log) applyRewinds(crashed bool) error {

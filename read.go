@@ -525,7 +525,11 @@ func (l invalidations) DelayErasures() (end func()) { return l.copying.Begin() }
 type readLog struct{ l *Log }
 
 func (r readLog) Manifest() *manifest.Manifest { return r.l.files.Manifest() }
-func (r readLog) OfBroker() bool               { return r.l.files.OfBroker() }
+
+// IsTimedFrom relies on a Kafka broker, which sets the largest timestamp of every batch.
+func (r readLog) IsTimedFrom(offset int64) bool {
+	return r.l.files.LastState().IsTimedFrom(offset) || r.l.opts.ReadOnly && r.l.files.OfBroker()
+}
 
 func (r readLog) ListTimes(truncations int64, t manifest.Times) { r.l.files.NoteTimes(truncations, t) }
 

@@ -117,7 +117,6 @@ func (l logHooks) Losses(all bool) (losses []error) {
 	return losses
 }
 
-
 // keepUnchanged returns the set `fresh`, but reuses the *Segment from the set `old` for each
 // unchanged segment. So a call that restarts after a refresh need not reopen every file. The result
 // `unused` lists the segments of both sets that are not in the returned set.

@@ -1,25 +1,16 @@
 package seglog
 
 import (
+	"time"
+
 	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
 // This file stores the high watermark of a replicated log without a Dir. A Dir has Kafka's checkpoint for that.
 
-func (l *Log) storesWatermark() bool { return l.opts.Replicated && l.owner == nil && !l.opts.ReadOnly }
+const defaultHighWatermarkCheckpoint = 5 * time.Second
 
-// restoreWatermark is called when the log is open.
-func (l *Log) restoreWatermark() {
-	if !l.storesWatermark() {
-		return
-	}
-	if stored := l.files.StateNow().HighWatermark; stored > l.logStart() {
-		if _, err := l.SetHighWatermark(stored); err != nil {
-			l.logger().Warn("cannot restore the high watermark, so it is at the log start", "cause", err)
-		}
-	}
-	l.start(func() { l.every(defaultHighWatermarkCheckpoint, l.checkpointWatermark) })
-}
+func (l *Log) storesWatermark() bool { return l.opts.Replicated && l.owner == nil && !l.opts.ReadOnly }
 
 func (l *Log) checkpointWatermark() {
 	l.tasks.turn.Lock() // a truncation lowers the stored value before the one in memory

@@ -19,11 +19,13 @@ type replica struct {
 // follow runs until the leader refuses the follower.
 func follow(ctx context.Context, address string) (err error) {
 	r := replica{has: Request{Position: seglog.FromStart}}
-	if r.log, err = seglog.Open("follower-0", seglog.Options{Replicated: true}); err != nil {
+	r.log, err = seglog.Open("follower-0", seglog.Options{Replicated: true})
+	if err != nil {
 		return err
 	}
 	defer r.log.Close()
-	if r.requests, err = seglog.Open("follower-requests", seglog.Options{SegmentBytes: 1 << 20}); err != nil {
+	r.requests, err = seglog.Open("follower-requests", seglog.Options{SegmentBytes: 1 << 20})
+	if err != nil {
 		return err
 	}
 	defer r.requests.Close()
@@ -100,7 +102,8 @@ func (r *replica) store(has Request) error {
 		return err
 	}
 	at, err := r.requests.Append([]seglog.Record{{Value: value}}, nil)
-	if r.has = has; err == nil && at.BaseOffset%1000 == 999 {
+	r.has = has
+	if err == nil && at.BaseOffset%1000 == 999 {
 		err = r.requests.DeleteBefore(at.BaseOffset)
 	}
 	return err

@@ -10,11 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/record"
-	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 )
 
 // Runs a random history of producers, transactions and leader epochs, and compares the log with a simple
@@ -662,9 +663,14 @@ func (m *producersModel) Reopen(t *rapid.T) {
 	}
 	require.Equal(t, m.start, at.Start)
 	m.end = at.End
-	m.watermark = m.end
-	if m.opts.Replicated {
-		m.watermark = m.log.Tiers().LocalStart // the log start, unless segments are offloaded
+	local := m.log.Tiers().LocalStart // the log start, unless segments are offloaded
+	switch stored := m.log.HighWatermark(); {
+	case !m.opts.Replicated:
+		m.watermark = m.end
+	case (killed || lost == "state") && local <= stored && stored <= m.watermark:
+		m.watermark = stored
+	default:
+		m.watermark = max(local, min(m.watermark, m.end))
 	}
 	if lost == "epochs" && m.hasEpochsOfTheStore() {
 		m.leader = m.log.LeaderEpoch()

@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -21,7 +23,6 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
-	"github.com/stretchr/testify/require"
 )
 
 // A conformance row is a scenario from Kafka's own tests; see tests/kafka/README.md. These rows do
@@ -236,8 +237,8 @@ func TestATransactionBlocksReadersUntilItsMarkerIsReplicated(t *testing.T) {
 	w.End(seglog.Commit)
 	require.Equal(t, int64(0), testkit.Stable(t, l), "the marker is not replicated")
 	l = testkit.Reopen(t, l, o)
-	require.Zero(t, l.HighWatermark())
-	raise(4, 4)
+	require.EqualValues(t, 4, l.HighWatermark())
+	require.Equal(t, int64(0), testkit.Stable(t, l))
 	require.ErrorIs(t, l.TruncateTo(3), seglog.ErrCommitted)
 	raise(5, 5)
 	require.Equal(t, int64(5), testkit.Stable(t, l))

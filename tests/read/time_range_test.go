@@ -272,6 +272,7 @@ func TestARangeOpensOnlyTheSegmentsThatMayMatch(t *testing.T) {
 	}
 
 	require.NoError(t, os.Remove(filepath.Join(dir, "seglog.manifest"))) // the rebuilt one has no times
+	testkit.RemoveState(t, dir)                                          // so it is not known either whether the time indexes can be trusted
 	require.NoError(t, testkit.OpenLog(t, dir, testkit.Quick).Close())
 	require.Len(t, openedForRange(t, dir, testkit.Quick, 350, 351, 777), 10)
 	require.Equal(t, []string{"300", "700"}, openedForRange(t, dir, testkit.Quick, 350, 351, 777))

@@ -26,6 +26,7 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		retriable bool
 	}{
 		"ErrOffsetOutOfRange":     {seglog.ErrOffsetOutOfRange, 1, "OFFSET_OUT_OF_RANGE", false},
+		"ErrRecreated":            {seglog.ErrRecreated, 1, "OFFSET_OUT_OF_RANGE", false},
 		"ErrNoRecord":             {seglog.ErrNoRecord, 1, "OFFSET_OUT_OF_RANGE", false},
 		"ErrCorrupt":              {seglog.ErrCorrupt, 2, "CORRUPT_MESSAGE", true},
 		"ErrMessageTooLarge":      {seglog.ErrMessageTooLarge, 10, "MESSAGE_TOO_LARGE", false},
@@ -56,7 +57,8 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		"ErrUnknownProperty":      {seglog.ErrUnknownProperty, 40, "INVALID_CONFIG", false},
 		"ErrInvalidBatch":         {seglog.ErrInvalidBatch, 87, "INVALID_RECORD", false},
 	}
-	none := []string{"ErrCompactionAborted", "ErrIdentity", "ErrTruncated", "ErrUnexpectedOffset", "ErrCommitted", "ErrMoved", "ErrConflict", "ErrInvalidBackup", "ErrNoPoint", "ErrOffloaded", "ErrEraseRefused", "ErrNotALog", "ErrOption", "ErrUnconfirmed"}
+	none := []string{"ErrCompactionAborted", "ErrIdentity", "ErrTruncated", "ErrUnexpectedOffset", "ErrCommitted", "ErrMoved", "ErrConflict", "ErrInvalidBackup", "ErrNoPoint", "ErrOffloaded", "ErrEraseRefused", "ErrNotALog", "ErrOption", "ErrUnconfirmed",
+		"ErrTombstoneExpired", "ErrErased", "ErrAborted", "ErrTransactionOpen"}
 	for name, row := range rows {
 		got := seglog.KafkaErrorOf(fmt.Errorf("append: %w", row.err))
 		require.Equal(t, seglog.KafkaError{Code: row.code, Name: row.name, Retriable: row.retriable}, got, name)

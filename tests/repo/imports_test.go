@@ -82,7 +82,7 @@ var allowedImports = map[string][]string{
 	"internal/engine/recovery":  {"internal/engine/rewound", "record", "segment", "internal/engine/logfiles", "internal/files/producerstate", "internal/engine/replay", "internal/files/resume", "internal/vfs"},
 	"internal/verify": {"internal/engine/rewound", "internal/store/backup", "internal/files/manifest", "internal/store/tier", "internal/base/waiting", "internal/files/resume", "internal/engine/journal", "internal/files/brokermeta", "internal/base/fault", "internal/engine/keyindex", "record", "segment", "internal/files/checkpoint", "internal/files/indexfile", "internal/files/layout", "internal/files/leaderepoch",
 		"internal/engine/logfiles", "internal/files/producerstate", "internal/files/txnindex", "internal/vfs"},
-	"internal/repair": {"internal/base/bound", "internal/engine/rewound", "internal/files/manifest", "internal/store/backup", "internal/store/refetch", "remote", "internal/store/tier", "internal/base/waiting", "internal/verify", "internal/base/fault", "record", "segment", "index", "timeindex", "internal/files/checkpoint", "internal/files/indexfile", "internal/files/layout",
+	"internal/repair": {"internal/files/partitionlist", "internal/base/bound", "internal/engine/rewound", "internal/files/manifest", "internal/store/backup", "internal/store/refetch", "remote", "internal/store/tier", "internal/base/waiting", "internal/verify", "internal/base/fault", "record", "segment", "index", "timeindex", "internal/files/checkpoint", "internal/files/indexfile", "internal/files/layout",
 		"internal/files/leaderepoch", "internal/engine/logfiles", "internal/files/producerstate", "internal/files/txnindex", "internal/vfs"},
 	"compaction":                  {"internal/base/fault", "internal/engine/logfiles", "internal/base/waiting", "record", "segment", "internal/files/txnindex", "internal/files/layout", "internal/vfs"},
 	"internal/files/topicfile":    {"internal/files/jsonfile", "internal/files/serverfile", "internal/base/crc32c", "internal/files/layout", "internal/files/brokermeta", "internal/vfs"},
@@ -95,10 +95,10 @@ var allowedImports = map[string][]string{
 		"internal/engine/handles", "internal/engine/topicconfig", "internal/files/topicfile", "internal/engine/keyindex", "internal/store/backup", "internal/engine/retention", "internal/engine/lookup", "internal/engine/reading", "internal/engine/replay", "internal/base/waiting",
 		"internal/files/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/files/layout", "internal/files/checkpoint",
 		"internal/files/txnindex", "internal/files/producerstate", "internal/files/leaderepoch", "internal/files/brokermeta", "compaction", "internal/engine/rewrite", "internal/engine/erasure", "internal/engine/epochs", "internal/engine/linger", "internal/engine/durability"},
-	"offsetslog": {"internal/files/partitionlist", "internal/engine/condition", "internal/engine/retention", "internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/engine/rewound", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
+	"offsetslog": {"internal/engine/revisions", "internal/files/partitionlist", "internal/engine/condition", "internal/engine/retention", "internal/files/layout", "internal/base/fields", "offsetslog/internal/rewinds", "internal/engine/rewound", "internal/files/topicfile", "internal/base/waiting", "", "record", "internal/base/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/engine/condition", "internal/files/partitionlist", "internal/base/fields", "internal/engine/rewound", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "offsetslog", "record", "internal/vfs", "internal/base/wire"},
 	"share":      {"internal/engine/retention", "internal/engine/rewound", "internal/base/fields", "internal/engine/condition", "internal/base/waiting", "", "internal/files/brokermeta", "internal/files/checkpoint", "offsetslog", "record", "internal/base/wire"},
-	"consumer":   {"internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
+	"consumer":   {"internal/engine/revisions", "internal/engine/condition", "internal/engine/topicconfig", "internal/engine/rewound", "internal/base/fields", "internal/base/waiting", "", "offsetslog", "record", "txn", "internal/files/layout"},
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
@@ -111,7 +111,7 @@ var allowedImports = map[string][]string{
 	"internal/dir/checkpoints":  {"internal/engine/logfiles", "internal/files/checkpoint", "internal/files/layout", "internal/vfs"},
 	"internal/store/shipment":   {"internal/base/fault", "internal/base/waiting", "internal/engine/condition", "internal/engine/epochs", "internal/engine/logfiles", "internal/engine/reading", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/producerstate", "internal/store/backup", "internal/store/tier", "internal/vfs", "segment"},
 	"table":                     {"", "record"},
-	"internal/engine/revisions": {"internal/files/checkpoint", "internal/engine/segmentset", "internal/files/manifest", "record", "segment"},
+	"internal/engine/revisions": {"internal/engine/rewound", "internal/files/checkpoint", "internal/engine/segmentset", "internal/files/manifest", "record", "segment"},
 
 	"server/access":           {"internal/files/textfile", "internal/vfs"},
 	"server/internal/auth":    {"server/access", "internal/broker/x500"},
@@ -126,7 +126,7 @@ var allowedImports = map[string][]string{
 
 	"internal/cluster/kafka":     {"internal/files/textfile", "internal/base/bound", "internal/base/waiting", "", "share", "internal/base/wire", "offsetslog", "record", "txn", "internal/vfs"},
 	"internal/cluster/dirtopics": {"", "offsetslog", "internal/files/checkpoint"},
-	"internal/cluster/mirror":    {"", "share", "internal/cluster/dirtopics", "internal/files/dynamic", "internal/engine/properties", "internal/vfs", "compaction", "offsetslog", "record", "txn", "internal/files/brokermeta", "internal/files/checkpoint", "internal/cluster/kafka", "internal/files/layout", "internal/base/waiting"},
+	"internal/cluster/mirror":    {"internal/engine/logfiles", "", "share", "internal/cluster/dirtopics", "internal/files/dynamic", "internal/engine/properties", "internal/vfs", "compaction", "offsetslog", "record", "txn", "internal/files/brokermeta", "internal/files/checkpoint", "internal/cluster/kafka", "internal/files/layout", "internal/base/waiting"},
 	"forward":                    {"internal/engine/condition", "", "share", "internal/files/brokermeta", "offsetslog", "internal/cluster/kafka", "internal/cluster/mirror", "internal/base/waiting"},
 
 	"internal/broker/testbroker": {"offsetslog", "server", "internal/files/layout", "internal/vfs"},

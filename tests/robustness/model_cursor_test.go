@@ -305,7 +305,7 @@ func (m *readerModel) Maintain(t *rapid.T) {
 // dropCompacted takes the result of a compaction from the batches. Other tests check which records it keeps.
 func (m *readerModel) dropCompacted(t *rapid.T) {
 	kept := map[int64]bool{}
-	for b, err := range m.log.Batches(t.Context(), seglog.FromStart, nil) {
+	for b, err := range m.log.Batches(t.Context(), seglog.FromStart, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 		require.NoError(t, err)
 		for r, err := range b.Records(nil) {
 			require.NoError(t, err)

@@ -10,14 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
-	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 )
 
 // Runs the same random history on a log and on a plain slice of batches, and compares the results of all
@@ -420,10 +421,11 @@ func (m *model) KilledReopen(t *rapid.T) {
 }
 
 // PowerLoss corrupts the tail as a power cut may corrupt unsynced bytes, and reopens the log. Anything after
-// the recovery point and the log start may be corrupted, because the log cannot know that it was synced.
+// the offsets in the state may be corrupted, because the note of the durable end is lost too.
 func (m *model) PowerLoss(t *rapid.T) {
 	active := m.active(t)
 	m.kill(t)
+	require.NoError(t, checkpoint.RemoveDurableEnd(vfs.OS, m.dir))
 	state, err := (&checkpoint.StateFiles{FS: vfs.OS, Dir: m.dir}).Read()
 	require.NoError(t, err)
 	path := testkit.SegmentFile(m.dir, active, ".log")
@@ -431,7 +433,7 @@ func (m *model) PowerLoss(t *rapid.T) {
 	safe, reached := int64(0), active
 	for _, b := range testkit.BatchesOf(t, m.dir, active) {
 		// Both may lie inside a batch, or in a gap before it.
-		if reached < max(state.RecoveryPoint, state.LogStartOffset) {
+		if reached < max(state.RecoveryPoint, state.DurableEnd, state.LogStartOffset) {
 			safe = b.Position + int64(b.Size())
 		}
 		reached = b.LastOffset() + 1

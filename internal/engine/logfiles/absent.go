@@ -85,7 +85,8 @@ func (d *Dir) ShowLosses(all []*segment.Segment, missing []manifest.Range, remot
 	}
 	absent := func(base int64) *segment.Segment { return segment.OpenAbsent(d.Path, base, d.SegmentOptions()) }
 	for _, lost := range slices.Backward(missing) {
-		if lost.First = max(lost.First, min(remoteEnd, all[0].Base())); lost.First >= lost.Next {
+		lost.First = max(lost.First, min(remoteEnd, all[0].Base()))
+		if lost.First >= lost.Next {
 			continue
 		}
 		if lost.First < all[0].Base() {

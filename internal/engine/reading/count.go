@@ -144,7 +144,8 @@ func (c *counter) headers(from, to int64) (part tally, decodeTo int64, _ error) 
 	}
 	part = tally{from: from, to: from, segment: s.Base()}
 	upper, collected := min(to, l.boundOf(v.Set, s).Upper), false
-	if c.spans = nil; c.opts.Isolation == Committed && s.Source() == nil {
+	c.spans = nil
+	if c.opts.Isolation == Committed && s.Source() == nil {
 		// A damaged header can hide that its batch is transactional. Without transactions there are no lists to load.
 		err := c.collectAborted(v, s, from, to, access)
 		var unlisted *replay.UnlistedError

@@ -142,7 +142,8 @@ func (l *Reader) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *Re
 			return res, nil
 		}
 	}
-	if res.Batches = checked; checked == nil {
+	res.Batches = checked
+	if checked == nil {
 		res.Batches = sized(opts.Buffer, e.Bytes)
 		if _, err = vfs.ReadFull(s.View().Log, res.Batches, from); err != nil {
 			return res, s.CutShort(err)

@@ -107,8 +107,8 @@ type Log interface {
 	// Manifest returns what the log has recorded. ListTimes adds to that, unless the log has had more truncations.
 	Manifest() *manifest.Manifest
 	ListTimes(truncations int64, t manifest.Times)
-	// OfBroker reports whether a Kafka broker was the last to write the log.
-	OfBroker() bool
+	// IsTimedFrom reports whether the time indexes lead to each record from an offset on.
+	IsTimedFrom(offset int64) bool
 	// Retry returns the next attempt if a change of the log explains the error of a read. Otherwise it returns the
 	// error to report. The caller holds no segment.
 	Retry(Attempt, error) (Attempt, error)

@@ -88,7 +88,7 @@ func (l *testLog) Store() *tier.Cache     { return nil }
 
 func (l *testLog) Manifest() *manifest.Manifest    { return new(manifest.Manifest) }
 func (l *testLog) ListTimes(int64, manifest.Times) {}
-func (l *testLog) OfBroker() bool                  { return false }
+func (l *testLog) IsTimedFrom(int64) bool          { return false }
 
 func (l *testLog) OpenSince(int64) (int64, bool) { return 0, false }
 

@@ -144,7 +144,8 @@ func (b *timeBounds) remove(first, next int64) int {
 
 // put adds the result of a scan, in place of what was known of its offsets.
 func (b *timeBounds) put(scanned block) {
-	if b.zones += len(scanned.zones); b.zones > maxZones {
+	b.zones += len(scanned.zones)
+	if b.zones > maxZones {
 		for i := range b.blocks {
 			b.blocks[i].zones = nil
 		}
@@ -154,8 +155,14 @@ func (b *timeBounds) put(scanned block) {
 	b.blocks = slices.Insert(b.blocks, at, scanned)
 }
 
-// KnownTimes returns the times of the offsets [first, next), or else the first of them that no append or scan has covered.
-func (l *Reader) KnownTimes(first, next int64) (_ manifest.Times, unknown int64, ok bool) {
+// TimesOf returns the times of the offsets [first, next), if appends or scans have covered them all.
+func (l *Reader) TimesOf(first, next int64) (manifest.Times, bool) {
+	t, _, ok := l.knownTimes(first, next)
+	return t, ok && t.First < t.Next
+}
+
+// knownTimes returns the times of the offsets [first, next), or else the first of them that no append or scan has covered.
+func (l *Reader) knownTimes(first, next int64) (_ manifest.Times, unknown int64, ok bool) {
 	v := l.lockTimes()
 	defer l.times.mu.Unlock()
 	all, at := manifest.NoTimes(max(first, v.Start), next), max(first, v.Start)

@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
 )
 
 // This file has ranges by time. A walk skips the offsets that time_bounds.go rules out, and its callers drop the other
@@ -65,7 +66,7 @@ func (l *Reader) nextStretch(ctx context.Context, r TimeRange, from, to int64) s
 		if s.from == scanned || s.to >= end && end-s.from < shortTail {
 			return stretch{s.from, min(s.to, to), matchSome}
 		}
-		if from = l.skipByIndex(ctx, v, r, s.from); from == s.from {
+		if from = l.skipByIndex(ctx, v, r, s.from, min(s.to, end)); from == s.from {
 			l.scanTimes(ctx, v, from, min(s.to, end))
 			scanned = from
 		}
@@ -88,23 +89,38 @@ func (v *View) segmentOf(offset int64) manifest.Range {
 	return manifest.Range{First: s.Base(), Next: next.Base()}
 }
 
-// skipByIndex returns the first offset from `from` on that the time index does not rule out. It trusts that index only
-// in the log of a Kafka broker, which nobody else can give bounds. A broker sets the largest timestamp of every batch.
-func (l *Reader) skipByIndex(ctx context.Context, v *View, r TimeRange, from int64) int64 {
-	if r.Oldest <= 0 || !l.ReadOnly || !l.Log.OfBroker() || v.Offloads() || ctx.Err() != nil {
+// skipByIndex returns the first offset from `from` on that the time index of its segment does not rule out. The result
+// is at most `to`, which is not above that segment's end.
+func (l *Reader) skipByIndex(ctx context.Context, v *View, r TimeRange, from, to int64) int64 {
+	if r.Oldest <= 0 || ctx.Err() != nil || !l.Log.IsTimedFrom(from) {
 		return from
 	}
-	search, end := timeSearch{Reader: lookup.Get(), log: l, markers: true}, l.End.Load()
+	search := timeSearch{Reader: lookup.Get(), log: l, markers: true}
 	defer search.Put()
 	search.Records.SetOptions(l.decodeOptions(false))
 	defer search.Records.Release()
-	switch at, found, err := search.first(v.Set, from, r.Oldest); {
-	case err != nil, l.View.Load() != v:
+	at, found, err := search.firstAround(ctx, v, from, r.Oldest)
+	switch {
+	case err != nil, l.generation() != v.Generation:
 		return from
 	case found:
-		return at.Offset
+		return min(max(from, at.Offset), to)
 	}
-	return max(from, end)
+	return to
+}
+
+// firstAround is like first, but searches only the segment with the offset `from`.
+func (r timeSearch) firstAround(ctx context.Context, v *View, from, timestamp int64) (segment.TimestampOffset, bool, error) {
+	if v.IsOffloaded(from) {
+		for s := range v.Offloaded(from) {
+			return r.log.firstInRemote(ctx, r, v, s, timestamp)
+		}
+	}
+	s, _ := v.Set.FloorAndNext(from)
+	if newest, checked := s.Hooks().CheckedNewest(); checked && newest < timestamp {
+		return segment.TimestampOffset{}, false, nil
+	}
+	return r.firstInSegment(s, timestamp, from, r.log.boundOf(v.Set, s))
 }
 
 // scanTimes reads up to one block of the offsets [from, to) of a segment, and keeps the bounds up to the first error.
@@ -169,7 +185,7 @@ func includeTimes(t *manifest.Times, b record.Batch, it *record.Iterator) error 
 // listTimes has the times of a sealed segment of v recorded if they are known. Otherwise it returns the first offset
 // whose time is not.
 func (l *Reader) listTimes(v *View, s manifest.Range) (unknown int64, ok bool) {
-	t, unknown, ok := l.KnownTimes(s.First, s.Next)
+	t, unknown, ok := l.knownTimes(s.First, s.Next)
 	if ok && t.First < t.Next {
 		l.Log.ListTimes(v.Point.Truncations, t)
 	}

@@ -72,6 +72,9 @@
 //	                    It rises before the swap.
 //	high-watermark      since 0.10.0: that of a replicated log without a Dir. It falls before the log
 //	                    uses an offset again, and rises up to five seconds late.
+//	timed-above         since 0.10.0: one more than an offset from which each batch has its largest
+//	                    timestamp in its header. An open for writing sets it if it is absent. It is
+//	                    removed before a batch without that timestamp is copied.
 //	manifest            the number of a change that seglog.manifest has on disk; it is missing if the
 //	                    last writer kept no manifest
 //	durable-end-offset  an offset that the log has reached on disk

@@ -38,6 +38,7 @@ const (
 	keyErasedAfter    = "erased-after"
 	keyErasedFrom     = "erased-from"
 	keyHighWatermark  = "high-watermark"
+	keyTimedAbove     = "timed-above"
 	keyExpired        = "expired-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -74,6 +75,8 @@ type State struct {
 	DurableEnd int64
 	// HighWatermark is an earlier high watermark of a replicated log without a Dir, or 0.
 	HighWatermark int64
+	// TimedAbove is 0, or one more than an offset from which each batch has its largest timestamp in its header.
+	TimedAbove int64
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
 	// Expired is the offset after the highest tombstone that compaction has removed. A release before 0.10.0 drops it.
@@ -112,6 +115,9 @@ type State struct {
 	// Sequence numbers the changes of the state. StateFiles sets it.
 	Sequence int64
 }
+
+// IsTimedFrom reports whether the time indexes lead to each record from an offset on.
+func (s State) IsTimedFrom(offset int64) bool { return s.TimedAbove != 0 && offset >= s.TimedAbove-1 }
 
 // Erasing reports whether an erasure has begun, and has not yet told the readers that it is done.
 func (s State) Erasing() bool { return s.Erasures%2 == 1 }
@@ -224,7 +230,7 @@ func knownStateKey(key string) bool {
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
 		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures, keyErasedAfter, keyErasedFrom, keyExpired,
-		keyHighWatermark,
+		keyHighWatermark, keyTimedAbove,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -262,6 +268,7 @@ func stateOf(values map[string]int64) (State, error) {
 		ErasedAfter:    values[keyErasedAfter],
 		ErasedFrom:     values[keyErasedFrom],
 		HighWatermark:  values[keyHighWatermark],
+		TimedAbove:     values[keyTimedAbove],
 		Expired:        values[keyExpired],
 		Sequence:       values[keySequence],
 		Marks: EpochMarks{
@@ -344,6 +351,7 @@ func AppendState(dst []byte, s State) []byte {
 	addUnlessZero(keyErasedAfter, s.ErasedAfter)
 	addUnlessZero(keyErasedFrom, s.ErasedFrom)
 	addUnlessZero(keyExpired, s.Expired)
+	addUnlessZero(keyTimedAbove, s.TimedAbove)
 	addUnlessZero(keyHighWatermark, s.HighWatermark)
 	addUnlessZero(keyDurableEnd, s.DurableEnd)
 	if s.Clean != nil {
@@ -359,8 +367,8 @@ func AppendState(dst []byte, s State) []byte {
 		s.TruncatedTo = 0
 		return AppendState(dst, s)
 	}
-	if padding < 0 && (s.ErasedAfter != 0 || s.ErasedFrom != 0) { // 0 is the safe value here too
-		s.ErasedAfter, s.ErasedFrom = 0, 0
+	if padding < 0 && (s.ErasedAfter != 0 || s.ErasedFrom != 0 || s.TimedAbove != 0) { // 0 is the safe value here too
+		s.ErasedAfter, s.ErasedFrom, s.TimedAbove = 0, 0, 0
 		return AppendState(dst, s)
 	}
 	if padding < 0 && s.Clean != nil && s.Clean.LastCRC != 0 {

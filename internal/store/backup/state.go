@@ -81,6 +81,7 @@ type Log struct {
 	RecoveryPoint int64                 `json:"recovery_point,omitempty"`
 	FirstDirty    int64                 `json:"first_dirty,omitempty"`
 	Expired       int64                 `json:"expired,omitempty"`
+	TimedAbove    int64                 `json:"timed_above,omitempty"`
 	KnownGaps     int64                 `json:"known_gaps,omitempty"`
 	Joined        int64                 `json:"joined,omitempty"`
 	Packed        int64                 `json:"packed,omitempty"`
@@ -119,6 +120,7 @@ func (l *Log) State() checkpoint.State {
 		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
 		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
 		Compaction: l.Compaction, Epochs: l.Epochs, Marks: l.EpochMarks, Erasures: l.Erasures, Expired: l.Expired,
+		TimedAbove: l.TimedAbove,
 	}
 }
 

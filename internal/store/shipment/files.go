@@ -124,6 +124,7 @@ func (c *capture) tail(path string, last fingerprint) (*capture, backup.FolderCa
 	t := &capture{fingerprint: fingerprint{f, c.activeSize, last.state}}
 	t.state.End, t.state.HighWatermark, t.state.LeaderEpoch = c.state.End, c.state.HighWatermark, c.state.LeaderEpoch
 	t.state.Producers, t.state.KnownGaps = c.state.Producers, c.state.KnownGaps
+	t.state.TimedAbove = c.files.log.Files().LastState().TimedAbove
 	folder := backup.FolderCapture{Path: path, Log: &t.state, Grown: true}
 	for s := range set.From(f.view.Set.Active.Base()) {
 		size := c.activeSize

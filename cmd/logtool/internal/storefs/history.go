@@ -76,7 +76,7 @@ func (v *View) loadLog(point *backup.Point, name string) *Partition {
 	}
 	v.complete(p, point.RemoteList(name), checkpoint.State{
 		Producers: f.Log.Producers, FirstDirty: f.Log.FirstDirty, KnownGaps: f.Log.KnownGaps, Joined: f.Log.Joined, Packed: f.Log.Packed,
-		Erasures: f.Log.Erasures, Expired: f.Log.Expired,
+		Erasures: f.Log.Erasures, Expired: f.Log.Expired, TimedAbove: f.Log.TimedAbove,
 	})
 	return p
 }

@@ -121,7 +121,8 @@ func (s *source) close() {
 func (s *source) bound() (err error) {
 	span := s.span
 	if s.group == nil { // for a group a time is only a start, because it commits whatever it passes
-		if span, s.times, err = span.Split(); err != nil {
+		span, s.times, err = span.Split()
+		if err != nil {
 			return err
 		}
 	}
