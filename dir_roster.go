@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/dir/roster"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
 )
 
@@ -139,6 +140,17 @@ func (d dirHooks) HasAllOf(topic string) bool {
 	defer d.mu.RUnlock()
 	t := d.metadata.Topic(topic)
 	return t != nil && len(d.metadata.Nodes) <= 1 && len(t.Partitions) == d.mu.perTopic[topic]
+}
+
+// RecordLost lists partitions as lost, with their topic ids, unless the Dir has them. A copy does so for those that its
+// source has lost.
+func (d dirHooks) RecordLost(partitions map[layout.Dir][16]byte) error {
+	for p, id := range partitions {
+		if err := d.roster.RecordLostElsewhere(roster.Name{Topic: p.Topic, N: p.Partition}, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // recordCreated lists those of the new partitions that have been opened.

@@ -299,7 +299,7 @@ func (t *Table[V]) readLock(ctx context.Context, done func() bool) error {
 		select {
 		case <-progress:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return ctx.Err()
 		}
 	}
 }

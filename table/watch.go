@@ -33,7 +33,7 @@ func (t *Table[V]) Watch(ctx context.Context, prefix string) iter.Seq2[Entry[V],
 		w := &watcher{prefix: prefix, wake: make(chan struct{}, 1), queued: map[string]*list.Element{}}
 		defer t.watch(w)()
 		for {
-			err := context.Cause(ctx)
+			err := ctx.Err()
 			if err == nil {
 				err = t.readLock(ctx, nil)
 			}

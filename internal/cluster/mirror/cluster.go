@@ -332,7 +332,8 @@ func (s *clusterSink) initPartition(ctx context.Context, p *partition, d destina
 	default:
 		o := d.Offsets()
 		pos = &position{Version: stateVersion, TargetID: targetID, TargetStart: o.End, TargetEnd: o.End, Foreign: -1}
-		if pos.cursor, err = s.c.newCursor(p, from); err != nil {
+		pos.cursor, err = s.c.newCursor(p, from)
+		if err != nil {
 			return err
 		}
 		if o.End > o.Start {

@@ -118,15 +118,15 @@ func (s *dirSink) attach(ctx context.Context, t Topic, parts []*partition) error
 		return err
 	}
 	var missing []int32
-	id := t.ID
+	id, exists, lost := t.ID, false, s.dir.LostPartitions(t.Name)
 	for n := range t.Partitions {
-		if in := s.dir.Incarnation(t.Name, n); in.Serial == 0 {
+		if in := s.dir.Incarnation(t.Name, n); in.Serial != 0 {
+			id, exists = in.TopicID, true
+		} else if t.Logs[n] != nil || !slices.Contains(lost, n) {
 			missing = append(missing, n)
-		} else {
-			id = in.TopicID
 		}
 	}
-	if len(missing) == int(t.Partitions) {
+	if !exists {
 		if err := s.storeSettings(ctx, t.Name); err != nil {
 			return err
 		}
@@ -173,7 +173,8 @@ func (s *dirSink) initPartition(ctx context.Context, p *partition) error {
 	o := log.Offsets()
 	r := &replica{log, cursor{Next: o.End, Last: -1}}
 	if o.End == 0 || o.End == o.Start && (s.c.opts.From != nil || !s.c.opts.Since.IsZero()) {
-		if r.Next, err = s.c.firstOffset(ctx, p); err == nil {
+		r.Next, err = s.c.firstOffset(ctx, p)
+		if err == nil {
 			r.cursor, err = s.c.newCursor(p, r.Next)
 		}
 	} else {

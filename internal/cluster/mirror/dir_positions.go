@@ -66,7 +66,8 @@ func readDirPositions(ctx context.Context, dir *seglog.Dir) (*dirPositions, erro
 // restore completes the cursor of a log. A log that was copied from a cluster, or by release 0.9.0, may have no record.
 func (d *dirPositions) restore(tp offsetslog.TopicPartition, r *replica) {
 	pos := d.stored[positionKey(dirName, tp)]
-	if r.cursor.Revision, r.Times = pos.Revision, pos.Times; pos.End == r.Next && pos.Times != nil {
+	r.cursor.Revision, r.Times = pos.Revision, pos.Times
+	if pos.End == r.Next && pos.Times != nil {
 		r.Next = max(r.Next, pos.Next)
 	}
 }

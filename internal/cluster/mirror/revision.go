@@ -58,7 +58,8 @@ func (cur *cursor) checkRevision(p *partition, has copied) error {
 			return expiredError{}
 		case cut.TruncatedTo < position: // only records outside the range were replaced
 			position, renewed = cut.TruncatedTo, ""
-			if cur.Next = position; cur.Last < 0 {
+			cur.Next = position
+			if cur.Last < 0 {
 				cur.Skipped = position - has.end
 			}
 		case check.Advice != seglog.ReadAgain:
@@ -90,7 +91,8 @@ func (cur *cursor) passLoss(p *partition, has copied) {
 	if cur.Next < p.bounds.Start {
 		cur.Next, cur.Skipped = p.bounds.Start, 0
 	}
-	if cur.Revision = ""; p.log.local() != nil && !has.empty {
+	cur.Revision = ""
+	if p.log.local() != nil && !has.empty {
 		cur.Revision = p.log.local().Revision(has.end)
 	}
 }

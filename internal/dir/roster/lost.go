@@ -17,6 +17,16 @@ func (r *Roster) IsLost(name Name) bool { return r.Get(name).State == partitionl
 // RecordLost lists partitions as lost.
 func (r *Roster) RecordLost(names []string) error { return r.recordAs(partitionlist.Lost, names) }
 
+// RecordLostElsewhere lists a partition as lost, if the list has never had it.
+func (r *Roster) RecordLostElsewhere(name Name, topicID [16]byte) error {
+	if r.dir.Has(name) || r.Get(name) != (partitionlist.Entry{}) && r.Get(name).State != partitionlist.Unlisted {
+		return nil
+	}
+	return r.record([]string{name.String()}, func(string, partitionlist.Entry) partitionlist.Entry {
+		return partitionlist.Entry{State: partitionlist.Lost, TopicID: topicID}
+	})
+}
+
 // AllLost returns the partitions that the list has as lost, by rising number. That includes those that a repair
 // is giving up.
 func (r *Roster) AllLost() (lost []Name) {

@@ -196,7 +196,8 @@ func (r *Range) Resolve(log offsetSource) (from, to int64, err error) {
 	plain := *r
 	for _, f := range []*OffsetFlag{&plain.From, &plain.To} {
 		if f.Base == OffsetAtTime {
-			if f.N, _, err = f.Resolve(log); err != nil {
+			f.N, _, err = f.Resolve(log)
+			if err != nil {
 				return 0, 0, err
 			}
 			f.Base = OffsetAbsolute

@@ -86,6 +86,25 @@ func TestACommandThatCoversOnlyAPartExitsWith3(t *testing.T) {
 	}
 }
 
+func TestACopyLacksThePartitionThatItsSourceHasLost(t *testing.T) {
+	for _, name := range []string{"orders-0", "orders-1"} {
+		data, target, aside := twoTopics(t), filepath.Join(t.TempDir(), "copy"), filepath.Join(t.TempDir(), "aside")
+		require.NoError(t, os.Rename(filepath.Join(data, name), aside))
+		for range 2 {
+			require.Equal(t, 3, run(t, "copy", data, target).status)
+			require.NoDirExists(t, filepath.Join(target, name))
+			require.Equal(t, 3, run(t, "verify", target).status)
+		}
+
+		require.NoError(t, os.Rename(aside, filepath.Join(data, name)))
+		require.Contains(t, run(t, "copy", data, target).stderr, "logtool repair")
+		succeeds(t, "repair", filepath.Join(target, name), "--yes")
+		succeeds(t, "copy", data, target)
+		succeeds(t, "verify", target)
+		require.Equal(t, strings.Repeat("v\n", 6), succeeds(t, "cat", filepath.Join(target, name)))
+	}
+}
+
 func TestAServerDoesNotCreateALostTopicAgain(t *testing.T) {
 	data, partition, _ := withoutOrders(t)
 	s := startServing(t, data, "--topic", "orders")

@@ -200,6 +200,22 @@ func (s *Selection) Cover(wanted func(topic string) bool) {
 	}
 }
 
+// Lost returns the partitions of the wanted topics that the named directories list and lack, with their topic ids.
+func (s *Selection) Lost(wanted func(topic string) bool) map[layout.Dir][16]byte {
+	lost := map[layout.Dir][16]byte{}
+	for _, d := range s.Dirs {
+		absent := d.listedButAbsent(func(p layout.Dir) bool { return wanted(p.Topic) })
+		if len(absent) == 0 {
+			continue
+		}
+		list, _ := partitionlist.Read(d.App.FS, d.Path) // listedButAbsent has read it too
+		for _, p := range absent {
+			lost[p] = list.Get(filepath.Base(d.PartitionPath(p))).TopicID
+		}
+	}
+	return lost
+}
+
 // CoverTopics gives the run exit status 3 if the log directory at path lacks a partition of the given topics, or without
 // topics, of any. It serves commands that do not call Select.
 func CoverTopics(a *app.App, path string, topics ...string) {

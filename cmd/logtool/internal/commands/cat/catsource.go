@@ -171,7 +171,8 @@ func (s *source) end() (int64, error) {
 		return end, nil
 	}
 	stable, err := s.log.LastStableOffset()
-	if s.heldPasses++; stable >= end || stable > s.next {
+	s.heldPasses++
+	if stable >= end || stable > s.next {
 		s.heldPasses = 0
 	}
 	if err == nil && stable < end && (!s.follow || s.heldPasses == patientPasses) {

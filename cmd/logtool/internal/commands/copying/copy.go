@@ -38,6 +38,8 @@ type copyCommand struct {
 	name, sourceConfig string
 	merge              bool
 	status             status
+
+	files *files // nil if the source is a cluster
 }
 
 func newCopyCommand(a *app.App) *cobra.Command {
@@ -218,7 +220,9 @@ func (c *copyCommand) cluster(side, arg string, security func(*app.App) (kafka.S
 
 func (c *copyCommand) source(topics []string) (mirror.Source, error) {
 	if !kafka.IsURL(c.from) {
-		return openFiles(c.app, c.from, topics, c.Follow)
+		var err error
+		c.files, err = openFiles(c.app, c.from, topics, c.Follow)
+		return c.files, err
 	}
 	cluster, err := c.cluster("source", c.from, func(a *app.App) (kafka.Security, error) {
 		switch {
@@ -265,7 +269,14 @@ func (c *copyCommand) target() (mirror.Target, error) {
 				return nil, err
 			}
 		}
-		return seglog.OpenDir(c.to, opts)
+		dir, err := seglog.OpenDir(c.to, opts)
+		if err != nil || c.files == nil {
+			return dir, err
+		}
+		if err := dir.Hooks().RecordLost(c.files.lost); err != nil {
+			return nil, errors.Join(err, dir.Close())
+		}
+		return dir, nil
 	}), nil
 }
 

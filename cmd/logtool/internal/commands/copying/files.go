@@ -31,6 +31,7 @@ type files struct {
 	home   *logdir.Dir   // of the groups, once they are read
 	topics mirror.Patterns
 	logs   map[offsetslog.TopicPartition]*fileLog
+	lost   map[layout.Dir][16]byte // the selected partitions that the source has lost, with their topic ids
 	// statePath is where mirror.StateTopic is, or will be once a copy writes to the source.
 	statePath string
 	state     *fileLog // nil until it was found
@@ -74,6 +75,7 @@ func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
 		return nil, err
 	}
 	s.Cover(f.topics.Select)
+	f.lost = s.Lost(f.topics.Select)
 	var list mirror.Listing
 	before := f.logs
 	f.logs = map[offsetslog.TopicPartition]*fileLog{}

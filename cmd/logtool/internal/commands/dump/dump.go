@@ -119,7 +119,8 @@ func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error
 	}
 	d := &dumper{ctx: ctx, app: a, out: a.Out, opts: o}
 	var err error
-	if d.offsets, d.times, err = o.span.Split(); err != nil {
+	d.offsets, d.times, err = o.span.Split()
+	if err != nil {
 		return err
 	}
 	damaged, ranges := "", int64(0)
@@ -297,7 +298,8 @@ func (d *dumper) all(thing dumped) error {
 			return err
 		}
 		defer log.Close()
-		if d.from, d.to, err = d.offsets.Within(log.Offsets()); err != nil {
+		d.from, d.to, err = d.offsets.Within(log.Offsets())
+		if err != nil {
 			return err
 		}
 	}
