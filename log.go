@@ -344,6 +344,7 @@ func (l *Log) segmentOptions() segment.Options {
 		Places:             l.places,
 		AheadBytes:         settings.aheadBytes(),
 		Open:               l.opened,
+		AbortedSum:         l.files.AbortedSum,
 	}
 }
 

@@ -528,6 +528,7 @@ func (l *Log) restoreWatermark() {
 func (l *Log) markCleanLocked(active *segment.Segment) error {
 	end := l.writes.End()
 	_ = l.files.ListSealed(l.set().From, active.Base(), active.Base()) // the next open lists them too
+	l.files.NoteAbortedSums(active)
 	clean := l.files.CleanClose(active.Base(), end, active.End())
 	err := l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = end, end

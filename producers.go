@@ -428,6 +428,9 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	if err = s.Hooks().ListAborted(txns); err == nil && s == set.Active && !l.opts.ReadOnly {
 		l.savePointLocked() // the previous resume point says that the segment has no transaction index
 	}
+	if err == nil && !l.opts.ReadOnly {
+		l.files.NoteAbortedSums(s)
+	}
 	return err
 }
 

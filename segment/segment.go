@@ -43,6 +43,8 @@ type Options struct {
 	Places *Places
 	// Open, if not nil, is told when the segment opens and closes its files.
 	Open Tracker
+	// AbortedSum, if not nil, returns the checksum that was recorded for the first entries of a transaction index.
+	AbortedSum func(base int64) (entries int64, crc uint32)
 	// Suffix is appended to every file name: ".swap" or ".cleaned" for a segment that will replace
 	// others. It is empty for a live segment.
 	Suffix string
@@ -122,10 +124,11 @@ type Segment struct {
 	listed   fs.FileInfo // the log file's state in a directory listing, or nil; see Listed
 	outdated atomic.Bool // the segment's path was found to refer to a different file
 
-	source      Source      // see OpenSource
-	absent      bool        // see OpenAbsent
-	distrusted  bool        // see DistrustAborted
-	keepAborted atomic.Bool // see KeepAborted
+	source      Source                  // see OpenSource
+	absent      bool                    // see OpenAbsent
+	distrusted  bool                    // see DistrustAborted
+	keepAborted atomic.Bool             // see KeepAborted
+	listSum     atomic.Pointer[listSum] // nil until the list is read or written
 
 	misplaced func(want, first, next int64) bool // see CheckGapsWith
 

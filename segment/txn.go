@@ -59,7 +59,7 @@ func (s *Segment) appendAborted(txns []AbortedTxn) error {
 		return nil
 	}
 	for i, t := range txns {
-		if err := s.open.txn.Append(t); err != nil {
+		if err := s.appendToList(t); err != nil {
 			return errors.Join(err, s.takeBackAborted(txns[:i]))
 		}
 	}
@@ -70,6 +70,7 @@ func (s *Segment) takeBackAborted(txns []AbortedTxn) error {
 	if len(txns) == 0 || !s.open.aborted.usesFile() {
 		return nil
 	}
+	s.forgetListSum()
 	if err := s.open.txn.TruncateTo(txns[0].LastOffset); err != nil {
 		return fmt.Errorf("%w: %w", ErrAppendNotUndone, err)
 	}
@@ -81,6 +82,7 @@ func (s *Segment) truncateAborted(offset int64) error {
 	if !s.open.aborted.usesFile() {
 		return nil
 	}
+	s.forgetListSum()
 	return s.open.txn.TruncateTo(offset)
 }
 
@@ -93,7 +95,7 @@ func (s segmentHooks) NoteAborted(t AbortedTxn) error {
 	if s.open.txn == nil {
 		return ErrNotActive
 	}
-	err := s.open.txn.Append(t)
+	err := s.appendToList(t)
 	if !vfs.IsNoSpace(err) {
 		return err
 	}
@@ -155,6 +157,7 @@ func (s segmentHooks) ListAborted(txns []AbortedTxn) error {
 		data = txnindex.AppendEntry(data, t)
 	}
 	s.open.aborted, s.checkpoint = listLost, nil
+	s.forgetListSum()
 	err := s.open.txn.Close() // not every system lets an open file be replaced
 	if err == nil {
 		err = vfs.WriteFileAtomic(s.likeLog(), s.txnIndexPath(), data)
@@ -244,7 +247,11 @@ func (s *Segment) openTxnIndex(writable bool) error {
 		s.open.aborted = listLost
 	default:
 		s.open.aborted = listOnDisk
-		if err := s.open.txn.Check(); !errors.Is(err, txnindex.ErrCorrupt) {
+		matches, err := false, s.open.txn.Check()
+		if err == nil {
+			matches, err = s.matchesSum()
+		}
+		if matches || err != nil && !errors.Is(err, txnindex.ErrCorrupt) {
 			return err
 		}
 		s.open.aborted = listLost
@@ -256,5 +263,6 @@ func (s *Segment) openTxnIndex(writable bool) error {
 // to read from the start.
 func (s *Segment) beginAborted() error {
 	s.open.aborted = listOnDisk
+	s.forgetListSum()
 	return s.open.txn.Reset()
 }

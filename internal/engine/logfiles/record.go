@@ -84,7 +84,7 @@ func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next 
 		if last != nil && last.Base() >= d.Manifest().End() {
 			entry := manifest.Segment{Base: last.Base(), End: end, Next: next, Size: last.End()}
 			edits = append(edits, manifest.List(d.identify(entry)))
-			edits = append(edits, d.timesOf(entry)...)
+			edits = append(append(edits, d.timesOf(entry)...), d.sumOf(last)...)
 		}
 	}
 	for s := range from(d.Manifest().End()) {
@@ -109,6 +109,30 @@ func (d *Dir) timesOf(s manifest.Segment) []manifest.Edit {
 	}
 	t.Next = s.Next
 	return []manifest.Edit{manifest.ListTimes(t)}
+}
+
+// AbortedSum is for segment.Options.
+func (d *Dir) AbortedSum(base int64) (entries int64, crc uint32) {
+	sum := d.Manifest().AbortedSumOf(base)
+	return sum.Entries, sum.CRC
+}
+
+// NoteAbortedSums records the checksums of transaction indexes that are on disk. A crash may lose that.
+func (d *Dir) NoteAbortedSums(segments ...*segment.Segment) {
+	for _, s := range segments {
+		if edits := d.sumOf(s); edits != nil {
+			d.Note(edits...)
+		}
+	}
+}
+
+func (d *Dir) sumOf(s *segment.Segment) []manifest.Edit {
+	entries, crc, known := s.Hooks().AbortedSum()
+	sum := manifest.AbortedSum{Base: s.Base(), Entries: entries, CRC: crc}
+	if !known || sum == d.Manifest().AbortedSumOf(sum.Base) {
+		return nil
+	}
+	return []manifest.Edit{manifest.ListAbortedSum(sum)}
 }
 
 // NoteTimes records the times of a segment that is listed or offloaded, unless the log has had more truncations than

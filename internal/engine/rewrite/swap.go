@@ -201,6 +201,7 @@ func (w *Rewriter) finishSwap(g compaction.Group, dispose disposal) error {
 		return err
 	}
 	w.files.NoteRenamed(g.Bases)
+	w.files.NoteAbortedSums(fresh...)
 	return dispose(marked, merged(g))
 }
 

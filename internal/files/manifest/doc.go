@@ -29,6 +29,9 @@
 //	segment FIRST NEXT 0 OLD NEW    Since 0.10.0: the smallest and the largest timestamp of the records in
 //	                                a sealed segment, local or offloaded. Earlier releases ignore it.
 //	                                "unlist", and a change of those offsets that is no swap, end it.
+//	segment BASE 0 0 ENTRIES CRC    Since 0.10.0: the CRC-32C of the first entries of a .txnindex. It is
+//	                                written after a roll, a swap and a clean close. Earlier releases
+//	                                ignore it. An index that does not match is rebuilt.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
 //	swap BASE END NEXT SIZE ...     A segment that is about to replace others, with the numbers of
 //	                                "segment". If no "swapped" follows, the next open compares the file

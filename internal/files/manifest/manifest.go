@@ -69,10 +69,11 @@ type Manifest struct {
 	// Deleted is the log start offset that seglog.tiers has, which may lie below Start.
 	Deleted int64
 
-	Segments []Segment
-	Swap     []Segment // the new segments of a swap that may or may not have happened
-	Changes  []Change
-	Times    []Times // of sealed segments in both tiers, in order; some may have none
+	Segments    []Segment
+	Swap        []Segment // the new segments of a swap that may or may not have happened
+	Changes     []Change
+	AbortedSums []AbortedSum // in order; also of the active segment
+	Times       []Times      // of sealed segments in both tiers, in order; some may have none
 
 	// Cuts has the truncations, numbered by their count. Those up to the count Inexact may have too low an offset.
 	Cuts    cuts.List
@@ -342,6 +343,7 @@ func (m Manifest) With(edits ...Edit) *Manifest {
 // apply changes m in place. It returns false for an unknown edit.
 func (m *Manifest) apply(e Edit) bool {
 	m.applyToTimes(e)
+	m.applyToSums(e)
 	a := e.Args
 	switch e.Op {
 	case opLog:
@@ -443,6 +445,9 @@ func (m *Manifest) edits() []Edit {
 	all = append(all, Delete(m.Deleted))
 	for _, s := range m.Segments {
 		all = append(all, List(s))
+	}
+	for _, s := range m.AbortedSums {
+		all = append(all, ListAbortedSum(s))
 	}
 	for _, t := range m.Times {
 		all = append(all, ListTimes(t))
