@@ -130,7 +130,10 @@ func runHistory(t *testing.T, random *rand.Rand) {
 		case "compact":
 			testkit.Compact(t, l, &seglog.CompactOptions{Active: true})
 		case "truncate":
-			require.NoError(t, l.TruncateTo(max(0, l.Offsets().End-random.Int64N(4))))
+			// Not into the compacted part, where a scan would lack the values that the removed records had replaced.
+			dirty, err := l.Dirtiness()
+			require.NoError(t, err)
+			require.NoError(t, l.TruncateTo(max(dirty.FirstDirty, l.Offsets().End-random.Int64N(4))))
 			open, err := l.Transactions()
 			require.NoError(t, err)
 			for _, txn := range open {
