@@ -36,6 +36,7 @@ import (
 type appending struct {
 	appendLock
 	replicated segment.OffsetRange // covers all offsets that AppendReplicated has written since Open
+	begun      bool                // the manifest names this open as a writer
 	jitter     int64               // milliseconds subtracted from segment.ms for the active segment
 	lastStamp  int64               // the last LogAppendTime that was assigned
 	lastClock  atomic.Int64        // see clock
@@ -329,6 +330,10 @@ func (l *Log) readyLocked(w *write) error {
 	}
 	if err := l.writePendingStateLocked(); err != nil {
 		return err
+	}
+	if !l.append.begun {
+		l.append.begun = true
+		l.files.Note(manifest.BeginWriter(l.writes.End()))
 	}
 	if err := l.files.End.BeforeAppend(w.hasGaps || w.first > l.writes.End()); err != nil {
 		return err

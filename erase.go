@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewrite"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -82,6 +83,9 @@ type EraseProgress struct {
 func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error) {
 	e, began := &erasing{Log: l, ctx: ctx, options: *cmp.Or(opts, &EraseOptions{})}, time.Now()
 	err := e.run()
+	if err != nil && len(e.result.Segments) > 0 && !e.options.DryRun && l.files.StateNow().Erasing() {
+		_ = l.files.ChangeState((*checkpoint.State).InterruptErasure) // the caller must erase again anyway
+	}
 	e.result.Elapsed = time.Since(began)
 	e.notify(err)
 	if err != nil {

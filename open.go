@@ -351,6 +351,9 @@ func (l *Log) publishRecovered(remote *tier.List) error {
 		l.epochs.Record(st, end)
 		st.Expired, st.HighWatermark = min(st.Expired, end), min(st.HighWatermark, end)
 		st.TimedAbove = cmp.Or(st.TimedAbove, end+1)
+		if !l.recovery.Clean {
+			st.InterruptErasure()
+		}
 		if len(l.writes.Rewrites()) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, max(point, min(st.DurableEnd, end))
 		}

@@ -160,6 +160,28 @@ func (l revised) Latest() checkpoint.State {
 	return l.files.LastState()
 }
 
+func (l revised) StableAt(end int64) int64 {
+	set := l.set()
+	if !l.files.LastState().Producers && !l.mayHaveProducers() || end <= set.First().Base() {
+		return end
+	}
+	m, err := l.producersAt(set.Slice(), end)
+	if err != nil { // the reader then reads everything again
+		return 0
+	}
+	for t := range m.OpenTransactions() {
+		return max(t.FirstOffset, min(l.logStart(), end))
+	}
+	return end
+}
+
+// mayHaveProducers is false if the log is known to have had no producer.
+func (l *Log) mayHaveProducers() bool {
+	l.append.Lock()
+	defer l.append.Unlock()
+	return l.producers.any || l.producers.Manager == nil
+}
+
 func (l revised) NextRecord(position int64) int64 {
 	if position >= l.writes.End() || position < l.view.Load().LocalStart() {
 		return position

@@ -257,11 +257,12 @@ func (l *Log) loadProducersLocked(known *producerstate.Image, at int64) (err err
 	} else {
 		err = l.reloadProducers(set.Slice(), from, l.noProducers())
 	}
+	var doubted []replay.Undecided
 	if err == nil && from < end {
-		err = l.replay(set.Slice()).Run(from, end, l.producers.Apply)
+		doubted, err = l.replayTailLocked(from, end)
 	}
 	if err == nil {
-		err = l.findUndecidedLocked()
+		err = l.findUndecidedLocked(doubted)
 	}
 	if err != nil {
 		l.producers.Manager = nil
@@ -269,7 +270,43 @@ func (l *Log) loadProducersLocked(known *producerstate.Image, at int64) (err err
 	}
 	l.producers.Advance(end)
 	l.publishStableLocked(end)
+	l.passUndecidedLocked()
 	return nil
+}
+
+// replayTailLocked applies the batches in [from, end). It returns the transactions that seem to be open, but whose
+// marker may be a damaged batch.
+func (l *Log) replayTailLocked(from, end int64) (doubted []replay.Undecided, _ error) {
+	set, m := l.set(), l.producers.Manager
+	run := l.replay(set.Slice())
+	run.OnDamage = func(error) {
+		for t := range m.OpenTransactions() {
+			lost := OffsetRange{First: max(m.End(), t.FirstOffset+1), Next: end}
+			doubted = append(doubted, replay.Undecided{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, Lost: lost, Segment: set.Floor(lost.First).Base()})
+		}
+	}
+	err := run.Run(from, end, m.Apply)
+	return slices.DeleteFunc(doubted, func(t replay.Undecided) bool {
+		p, _ := m.Producer(t.ProducerID)
+		return p.CurrentTxnFirstOffset != t.FirstOffset
+	}), err
+}
+
+// passUndecidedLocked moves the last stable offset past the transactions whose marker may be lost. A reader then
+// reaches them and gets an error, where it would end before them without one.
+func (l *Log) passUndecidedLocked() {
+	undecided := l.view.Load().Undecided
+	if len(undecided) == 0 {
+		return
+	}
+	first := int64(noTransaction)
+	for t := range l.producers.OpenTransactions() {
+		if !slices.ContainsFunc(undecided, func(u replay.Undecided) bool { return u.FirstOffset == t.FirstOffset }) {
+			first = t.FirstOffset
+			break
+		}
+	}
+	l.unstable.Store(first)
 }
 
 // untrusted returns the base offset of the first segment of a read-only log that recovery would
@@ -493,13 +530,12 @@ func (l *Log) limitDoubtLocked(below int64) error {
 }
 
 // findUndecidedLocked publishes the transactions whose marker may be in a lost segment. No transaction index lists
-// them, so they would be read as committed.
-func (l *Log) findUndecidedLocked() error {
-	if l.noProducers() {
+// them, so they would be read as committed. It adds them to `found`.
+func (l *Log) findUndecidedLocked(found []replay.Undecided) error {
+	if l.noProducers() && l.producers.IsEmpty() {
 		return nil
 	}
 	set := l.set()
-	var found []replay.Undecided
 	for _, lost := range l.recovery.Missing {
 		if lost.First <= set.First().Base() || lost.Next > set.Active.Base() { // after a lost end they are open
 			continue

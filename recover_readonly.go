@@ -190,6 +190,9 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 
 // passProducers loads the producers of fresh, from those of l and the batches that were appended since.
 func (l *Log) passProducers(fresh *Log) error {
+	if len(l.view.Load().Undecided) > 0 { // only a replay of the damage finds them again
+		return fresh.knowProducersLocked()
+	}
 	l.append.Lock()
 	data, at := l.producers.AppendImage(nil, nil), l.writes.End()
 	l.append.Unlock()

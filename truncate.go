@@ -222,7 +222,9 @@ func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit)
 	}
 	return l.recordTruncation(rewritten, kept, offset, func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
-		st.FirstDirty = min(st.FirstDirty, offset)
+		if offset < st.FirstDirty { // a removed record may have replaced a tombstone that a reader has yet to get
+			st.FirstDirty, st.Expired = offset, offset
+		}
 		st.KnownGaps = min(st.KnownGaps, offset)
 		st.Expired, st.HighWatermark = min(st.Expired, offset), min(st.HighWatermark, offset)
 		// A batch that cannot be split is removed whole, so only the segment's base is certain.

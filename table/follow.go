@@ -15,7 +15,10 @@ import (
 // step is the number of records that are read between two checks of a complete table's position.
 const step = 4096
 
-var errNoKey = errors.New("it has no key")
+var (
+	errNoKey       = errors.New("it has no key")
+	errUncommitted = errors.New("records that were read are no longer committed")
+)
 
 type change[V any] struct {
 	key     string
@@ -57,6 +60,9 @@ func (t *Table[V]) round(ctx context.Context) (stable int64, err error) {
 	}
 	for {
 		stable, err = t.log.LastStableOffset()
+		if err == nil && t.position > max(stable, t.log.Offsets().Start) {
+			t.discard(errUncommitted)
+		}
 		if err == nil && t.position == seglog.FromStart {
 			err = t.begin()
 		}

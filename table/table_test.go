@@ -137,6 +137,17 @@ func TestOnlyCommittedRecordsCount(t *testing.T) {
 	require.Equal(t, map[string]string{"committed": "2", "behind": "3"}, contents(t, tab))
 }
 
+func TestATableFollowsAHighWatermarkThatFalls(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Replicated: true})
+	tab := open(t, l, nil)
+	testkit.AppendEach(t, l, testkit.KV("a", "1"), testkit.KV("a", "2"))
+	for _, watermark := range []int64{2, 1, 2} {
+		_, err := l.SetHighWatermark(watermark)
+		require.NoError(t, err)
+		require.Equal(t, map[string]string{"a": fmt.Sprint(watermark)}, contents(t, tab))
+	}
+}
+
 func TestARecordThatCannotBeDecoded(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	opts := &table.Options{Snapshot: filepath.Join(t.TempDir(), "snapshot")}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/logtest"
 )
 
 // changing is a log with the keys k0 to k5 at the offsets 0 to 5, and a reader at offset 4.
@@ -159,6 +160,110 @@ func TestAReaderThatBeganAfterACompactionNeedsNoneOfItsTombstones(t *testing.T) 
 	c.remove("ann")
 	c.compact(-1)
 	require.ErrorIs(t, checkPosition(t, c.log, 1, late.Revision).Cause, seglog.ErrTombstoneExpired)
+}
+
+func TestAnOlderCopyIsFoundAfterTheLastRecordOfTheReaderIsGone(t *testing.T) {
+	for name, remove := range map[string]func(*changing){
+		"compaction": func(c *changing) { c.compact(0) },
+		"erasure":    func(c *changing) { c.erase("y") },
+		"retention":  func(c *changing) { testkit.DeleteBefore(c, c.log, 3) },
+	} {
+		c := &changing{T: t, log: testkit.OpenLog(t, filepath.Join(t.TempDir(), "log"), testkit.Compacted)}
+		c.put("a")
+		require.NoError(t, c.log.Close())
+		older := testkit.CopyDir(t, c.log.Dir(), filepath.Join(t.TempDir(), "older"))
+		c.log = testkit.OpenLog(t, c.log.Dir(), testkit.Compacted)
+		c.put("b", "c")
+		revision := c.log.Revision(3)
+		c.replace(func(dir string) { testkit.CopyDir(t, older, dir) })
+		c.put("x", "y", "x", "y")
+		remove(c)
+		require.ErrorIs(t, checkPosition(t, c.log, 3, revision).Cause, seglog.ErrTruncated, name)
+	}
+}
+
+func TestATruncationAboveTheReaderCanChangeWhatItHasRead(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+	testkit.Plain(t, l, 1)
+	producer := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
+	producer.Send(2)
+	producer.End(seglog.Commit)
+	revision := l.Revision(3)
+	require.NoError(t, l.TruncateTo(3))
+	producer.End(seglog.Abort)
+	for _, reader := range []*seglog.Log{l, testkit.OpenBeside(t, l, seglog.Options{})} {
+		check := checkPosition(t, reader, 3, revision)
+		require.Equal(t, []any{seglog.GoBack, int64(1)}, []any{check.Advice, check.Offset})
+		require.NoError(t, checkPosition(t, reader, 4, check.Revision).Cause)
+	}
+
+	c := &changing{T: t, log: testkit.OpenLog(t, t.TempDir(), testkit.Compacted)}
+	c.put("ann", "bob")
+	revision = c.log.Revision(2)
+	c.remove("bob")
+	c.put("cy", "bob")
+	c.compact(0)
+	require.NoError(t, c.log.TruncateTo(4))
+	require.ErrorIs(t, checkPosition(t, c.log, 2, revision).Cause, seglog.ErrTombstoneExpired)
+}
+
+func TestAReaderThatBeganDuringAnErasureLearnsOfItAfterACrash(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
+	testkit.AppendEach(t, l, testkit.KV("ann", "1"), testkit.KV("bob", "2"))
+	testkit.Roll(t, l)
+	require.NoError(t, l.Close())
+	l = testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
+	var kills []*logtest.Disk
+	disk.OnOp(func(logtest.Op) { kills = append(kills, disk.Kill()) })
+	_, err := l.Erase(t.Context(), &seglog.EraseOptions{Keys: [][]byte{[]byte("bob")}})
+	require.NoError(t, err)
+	disk.OnOp(nil)
+
+	var last string // of the last reader that has seen bob
+	for _, killed := range kills {
+		reader := testkit.OpenLog(t, "log", seglog.Options{FS: killed.FS(), ReadOnly: true})
+		if _, err := reader.Get(1); err == nil {
+			last = reader.Revision(2)
+		}
+		require.NoError(t, reader.Close())
+		writer := testkit.OpenLog(t, "log", seglog.Options{FS: killed.FS()})
+		if _, err := writer.Get(1); err != nil {
+			require.ErrorIs(t, checkPosition(t, writer, 2, last).Cause, seglog.ErrErased)
+		}
+		require.NoError(t, writer.Close())
+	}
+}
+
+func TestACommittedReaderDoesNotEndBeforeADamagedMarker(t *testing.T) {
+	for name, damage := range map[string]func([]byte, int64) []byte{
+		"cut":     func(data []byte, marker int64) []byte { return data[:marker] },
+		"flipped": func(data []byte, marker int64) []byte { data[marker+70] ^= 1; return data },
+	} {
+		disk := logtest.NewDisk(logtest.DiskOptions{})
+		l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS(), AheadBytes: -1})
+		producer := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
+		producer.Send(2)
+		producer.End(seglog.Commit)
+		testkit.Plain(t, l, 1)
+		require.NoError(t, l.Sync())
+		killed, file := disk.Kill(), "log/00000000000000000000.log"
+		data, err := killed.ReadFile(file)
+		require.NoError(t, err)
+		require.NoError(t, killed.WriteFile(file, damage(data, testkit.ParseAll(t, data)[1].Position)))
+
+		reader := testkit.OpenLog(t, "log", seglog.Options{FS: killed.FS(), ReadOnly: true})
+		for range 2 {
+			_, err = reader.Count(t.Context(), 0, nil)
+			require.ErrorIs(t, err, seglog.ErrCorrupt, name)
+			err = nil
+			for _, err = range reader.Records(t.Context(), 0, nil) {
+				break
+			}
+			require.ErrorIs(t, err, seglog.ErrCorrupt, name)
+			require.NoError(t, reader.Refresh())
+		}
+	}
 }
 
 func TestADeletedMarkerIsNoMissedRecord(t *testing.T) {

@@ -63,13 +63,15 @@ func TestCompactionAndPackingReplaceNoRecord(t *testing.T) {
 			require.Equal(t, nothingReplaced, replacedSince(t, l.Dir(), nil, revision))
 			require.Equal(t, nothingReplaced, replacedSince(t, l.Dir(), nil, ofVersion7))
 
+			require.NoError(t, reader.Refresh())
+			require.Equal(t, seglog.GoOn, checkPosition(t, reader, 6, revision).Advice)
+
 			require.NoError(t, l.TruncateTo(10))
 			require.EqualValues(t, 10, replacedSince(t, l.Dir(), nil, revision))
 			require.EqualValues(t, 10, replacedSince(t, l.Dir(), nil, ofVersion7))
 			require.NoError(t, reader.Refresh())
-			check, err := reader.CheckPosition(6, revision)
-			require.NoError(t, err)
-			require.Equal(t, seglog.GoOn, check.Advice)
+			// Compaction may have removed a record in favor of one that the truncation has removed.
+			require.Equal(t, name == "packed", checkPosition(t, reader, 6, revision).Advice == seglog.GoOn)
 		})
 	}
 }

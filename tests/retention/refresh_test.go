@@ -172,5 +172,5 @@ func TestTheFormatOfARevision(t *testing.T) {
 	require.NoError(t, err)
 	markAppended(t, l)
 	reader := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
-	require.Regexp(t, `^[1-9]\d* 0 0 2937759542 3 2937759542 0 1 1 1 0 0$`, reader.Revision(1))
+	require.Regexp(t, `^[1-9]\d* 0 0 2937759542 3 2937759542 0 1 1 1 0 0 [1-9]\d*$`, reader.Revision(1))
 }

@@ -1182,7 +1182,7 @@ func describeManifest(t *testing.T, disk *logtest.Disk, path string) string {
 	require.NoError(t, f.Read(0))
 	m := *f.Manifest()
 	require.NotEmpty(t, m.Segments)
-	m.ID, m.Times = 0, nil // a background task adds times
+	m.ID, m.Writers, m.Times = 0, nil, nil // ids are random, and a background task adds times
 	for i := range m.Segments {
 		m.Segments[i].Changed = 0
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -112,20 +113,28 @@ func RepairCommand(path string) string {
 // RecordRemoval precedes the removal of the segments from `first` up to the offset `start`. If the disk refuses even
 // that write, it marks the log instead.
 func (d *Dir) RecordRemoval(first, start int64) error {
+	return d.recordRemoval(start, []string{layout.TimeIndexName(first)})
+}
+
+func (d *Dir) recordRemoval(start int64, spare []string) error {
 	if err := d.RecordStart(start); !vfs.IsNoSpace(err) {
 		return err
 	}
-	d.markRemoval(first)
+	d.markRemoval(spare)
 	return nil
 }
 
-// markRemoval creates the mark. If even an empty file needs space, it renames the time index of a segment that is about
-// to be removed.
-func (d *Dir) markRemoval(base int64) {
+// markRemoval creates the mark. If even an empty file needs space, it renames and empties the first that exists of
+// `spare`, which are files that are about to be removed. After an error the removal must go on, or the disk would stay full.
+func (d *Dir) markRemoval(spare []string) {
 	mark := filepath.Join(d.Path, layout.RemovingName)
-	// After an error the removal must go on, or the disk would stay full.
-	if vfs.MakeEmpty(d.FS, mark) == nil || d.FS.Rename(filepath.Join(d.Path, layout.TimeIndexName(base)), mark) == nil {
-		_ = d.FS.SyncDir(d.Path)
+	renamed := func(name string) bool { return d.FS.Rename(filepath.Join(d.Path, name), mark) == nil }
+	if vfs.MakeEmpty(d.FS, mark) != nil && !slices.ContainsFunc(spare, renamed) {
+		return
+	}
+	_ = d.FS.SyncDir(d.Path)
+	if f, err := d.FS.OpenFile(mark, os.O_WRONLY, 0); err == nil {
+		_ = errors.Join(f.Truncate(0), f.Close())
 	}
 }
 

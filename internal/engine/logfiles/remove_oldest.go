@@ -34,10 +34,14 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 	}
 	// The segments below the start count as synced, so the start moves only within the durable part.
 	n, exists := slices.BinarySearch(found.Bases, next)
-	if d.recorded && n > 0 && next > d.State.RecoveryPoint {
-		d.markRemoval(found.Bases[0])
-	} else if d.recorded && n > 0 {
-		if err := d.RecordRemoval(found.Bases[0], next); err != nil {
+	if d.recorded && n > 0 {
+		spare := []string{layout.TimeIndexName(found.Bases[0])}
+		if len(found.Bases) > 1 { // the last segment stays until it has a successor
+			spare = append(spare, layout.LogName(found.Bases[0]))
+		}
+		if next > d.State.RecoveryPoint {
+			d.markRemoval(spare)
+		} else if err := d.recordRemoval(next, spare); err != nil {
 			return 0, err
 		}
 	}

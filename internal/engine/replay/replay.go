@@ -23,7 +23,7 @@ type Log struct {
 	// the remote tier, or nil if the offloaded segments have no producers.
 	Offloaded func(base int64) ([]byte, error)
 
-	onDamage func(error) // if not nil, gets the damage that Run skips
+	OnDamage func(error) // if not nil, gets the damage that Run skips
 }
 
 // maxMarkerSize is an upper bound for the size of a transaction marker, in bytes.
@@ -81,7 +81,7 @@ func (l Log) loadOffloaded(m *producerstate.Manager, base int64) error {
 // If damage may hide a marker, it returns what it has found, and ErrOutcomeUnknown.
 func (l Log) FindAborted(m *producerstate.Manager, from, to int64) (txns []segment.AbortedTxn, err error) {
 	var unknown error
-	l.onDamage = func(damage error) {
+	l.OnDamage = func(damage error) {
 		for range m.OpenTransactions() {
 			unknown = fmt.Errorf("%w: %w", ErrOutcomeUnknown, damage)
 			break
@@ -130,14 +130,14 @@ func (l Log) runSegment(s *segment.Segment, from, to int64, apply func(producers
 			if b, err = c.Checked(); err == nil {
 				apply(Describe(b, &it))
 			}
-		} else if err == nil && l.onDamage != nil && h.Size <= maxMarkerSize {
+		} else if err == nil && l.OnDamage != nil && h.Size <= maxMarkerSize {
 			_, err = c.Checked() // the damage may be in the producer id
 		}
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
 		}
-		if err != nil && l.onDamage != nil {
-			l.onDamage(err)
+		if err != nil && l.OnDamage != nil {
+			l.OnDamage(err)
 		}
 	}
 	return nil

@@ -18,6 +18,8 @@ type Checked interface {
 	Harmless() int64
 	// NextRecord returns an offset up to which the offsets from position on have no committed record.
 	NextRecord(position int64) int64
+	// StableAt returns the last stable offset that the log would have if it ended at an offset. It may read a segment.
+	StableAt(end int64) int64
 }
 
 // Revision is what a reader knew of a log when it was at a position. The package comment describes its text.
@@ -28,22 +30,23 @@ type Revision struct {
 	position, next  int64
 	harmless        int64 // the reader has no value that a tombstone below this offset deletes
 	erasures        int64
+	writer          int64 // of the offset before the position, or 0
 }
 
 // unknown is the position of a revision from before release 0.10.0.
 const unknown = -1
 
-const revisionFormat = "%d %d %d %d %d %d %d %d %d %d %d %d"
+const revisionFormat = "%d %d %d %d %d %d %d %d %d %d %d %d %d"
 
 func (r Revision) String() string {
 	return fmt.Sprintf(revisionFormat, r.id, r.truncations, r.last.offset, r.last.batch, r.epoch,
-		r.last.record, r.last.first, r.last.count, r.position, r.next, r.harmless, r.erasures)
+		r.last.record, r.last.first, r.last.count, r.position, r.next, r.harmless, r.erasures, r.writer)
 }
 
 // Parse accepts the texts of all releases.
 func Parse(text string) (r Revision, ok bool) {
 	fields, _ := fmt.Sscanf(text, revisionFormat, &r.id, &r.truncations, &r.last.offset, &r.last.batch, &r.epoch,
-		&r.last.record, &r.last.first, &r.last.count, &r.position, &r.next, &r.harmless, &r.erasures)
+		&r.last.record, &r.last.first, &r.last.count, &r.position, &r.next, &r.harmless, &r.erasures, &r.writer)
 	if r.last.offset == 0 && r.last.count == 0 {
 		r.last.record, r.last.count = r.last.batch, 1
 	}
@@ -80,7 +83,8 @@ func (r Revision) at(l Checked, position int64) Revision {
 	if !ok {
 		last.offset = -1
 	}
-	r.last, r.epoch = last, l.LeaderEpochAt(position-1)
+	_, m := l.Stored()
+	r.last, r.epoch, r.writer = last, l.LeaderEpochAt(position-1), m.WriterOf(position-1)
 	r.position, r.next = position, l.NextRecord(position)
 	return r
 }
@@ -114,6 +118,9 @@ func Check(l Checked, position int64, was Revision) Changes {
 	now := Begin(l).at(l, position) // first, so that the next check finds what changes during this one
 	c := Changes{End: l.End()}
 	c.Kept, c.Recreated = was.replaced(l, position, c.End)
+	if c.Kept > 0 && c.Kept <= c.End && now.truncations != was.truncations { // a removed marker opens its transaction again
+		c.Kept = l.StableAt(c.Kept)
+	}
 	st := l.Latest()
 	c.Start = l.Start()
 	from := min(position, c.Kept)
@@ -158,6 +165,11 @@ func (r Revision) replaced(l Log, position, end int64) (kept int64, recreated bo
 	kept = cutAfter(l, r.truncations, confirmed >= 0 && l.LeaderEpochAt(confirmed) == r.epoch)
 	if next, found := l.EpochAfter(r.epoch); found && next < min(r.position, position) { // a loss, a restore, or a broker's truncation
 		kept = min(kept, next)
+	}
+	if _, m := l.Stored(); confirmed < 0 && r.writer != 0 { // the record is gone, so ask who has written it
+		if now := m.WriterOf(r.position - 1); now != 0 && now != r.writer {
+			changed = r.position - 1
+		}
 	}
 	if changed < min(kept, position) || end < min(kept, position) { // an older copy, or another log
 		return 0, false

@@ -29,7 +29,9 @@
 //  9. the position;
 //  10. an offset up to which the offsets from the position on have no committed record;
 //  11. an offset below which the reader needs no tombstone, or -1 if a consumer has had no record yet;
-//  12. the value of "erasures" in seglog.state.
+//  12. the value of "erasures" in seglog.state;
+//  13. the id of the open that has appended the offset before the position, from the manifest, or 0. It is compared
+//     if the record of number 3 is gone.
 //
 // Releases before 0.10.0 wrote five or eight numbers, and the missing ones count as 0. A text with fewer than five
 // numbers is no Revision.

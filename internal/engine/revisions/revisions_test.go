@@ -64,6 +64,8 @@ func (l *log) Expired() int64                      { return 0 }
 func (l *log) Harmless() int64                     { return 0 }
 func (l *log) NextRecord(position int64) int64     { return position }
 
+func (l *log) StableAt(end int64) int64 { return end }
+
 func (l *log) LeaderEpochAt(offset int64) int32 {
 	if l.nextEpoch > 0 && offset >= l.nextEpoch {
 		return 1
@@ -135,7 +137,7 @@ func TestARefreshDuringATruncation(t *testing.T) {
 
 func TestTextsOfOtherVersions(t *testing.T) {
 	fields := strings.Fields(revisions.Of(open(t, files{values: "abcdef", id: 1}), 6).String())
-	require.Len(t, fields, 12)
+	require.Len(t, fields, 13)
 	replaced := open(t, files{values: "abcdeX", id: 1})
 	for n, want := range map[int]int64{0: unchanged, 4: unchanged, 5: 0, 8: 0, 12: 0} { // 0.7.0 wrote five numbers, and 0.9.0 eight
 		offset := unchanged

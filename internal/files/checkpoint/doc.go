@@ -69,7 +69,7 @@
 //	erased-after        since 0.10.0: the value of "erasures" before the last erasure
 //	erased-from         since 0.10.0: that erasure concerns only readers that have passed this offset
 //	expired-offset      since 0.10.0: the offset after the highest tombstone that compaction has removed.
-//	                    It rises before the swap.
+//	                    It rises before the swap, and to the offset of a truncation in the compacted part.
 //	high-watermark      since 0.10.0: that of a replicated log without a Dir. It falls before the log
 //	                    uses an offset again, and rises up to five seconds late.
 //	timed-above         since 0.10.0: one more than an offset from which each batch has its largest

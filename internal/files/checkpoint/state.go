@@ -132,6 +132,13 @@ func (s *State) BeginErasure(from int64) {
 	s.ErasedFrom = min(s.ErasedFrom, from)
 }
 
+// InterruptErasure tells the readers that have begun during an erasure of the segments that it has replaced since.
+func (s *State) InterruptErasure() {
+	if s.Erasing() {
+		s.Erasures += 2
+	}
+}
+
 // ErasedSince returns the lowest offset that the erasures since an earlier value of Erasures may have removed, or
 // math.MaxInt64.
 func (s State) ErasedSince(erasures int64) int64 {

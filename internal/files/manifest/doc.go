@@ -32,6 +32,8 @@
 //	segment BASE 0 0 ENTRIES CRC    Since 0.10.0: the CRC-32C of the first entries of a .txnindex. It is
 //	                                written after a roll, a swap and a clean close. Earlier releases
 //	                                ignore it. An index that does not match is rebuilt.
+//	segment OFFSET -1 0 ID          Since 0.10.0: an open of the log, with a random id, has begun to
+//	                                append at the offset. The last 64 are kept. Earlier releases ignore it.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
 //	swap BASE END NEXT SIZE ...     A segment that is about to replace others, with the numbers of
 //	                                "segment". If no "swapped" follows, the next open compares the file
@@ -99,7 +101,7 @@
 //     already has that offset on disk.
 //   - The background flush after a roll appends "segment", without an fsync. If a crash loses the line, the
 //     next open reads where that segment ends.
-//   - An append to the log writes nothing here. So only the store can show that the last segment has lost
+//   - Only the first append after an open writes here, without an fsync. So only the store can show that the last segment has lost
 //     records since the last recovery point.
 //   - A compaction.Cleaner or Packer appends "swap" to the manifest of a closed log, so a program may swap
 //     the files itself. They refuse sources that have lost records.

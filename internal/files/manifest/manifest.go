@@ -72,6 +72,7 @@ type Manifest struct {
 	Segments    []Segment
 	Swap        []Segment // the new segments of a swap that may or may not have happened
 	Changes     []Change
+	Writers     []Writer     // the latest, in order
 	AbortedSums []AbortedSum // in order; also of the active segment
 	Times       []Times      // of sealed segments in both tiers, in order; some may have none
 
@@ -344,6 +345,7 @@ func (m Manifest) With(edits ...Edit) *Manifest {
 func (m *Manifest) apply(e Edit) bool {
 	m.applyToTimes(e)
 	m.applyToSums(e)
+	m.applyToWriters(e)
 	a := e.Args
 	switch e.Op {
 	case opLog:
@@ -445,6 +447,9 @@ func (m *Manifest) edits() []Edit {
 	all = append(all, Delete(m.Deleted))
 	for _, s := range m.Segments {
 		all = append(all, List(s))
+	}
+	for _, w := range m.Writers {
+		all = append(all, listWriter(w))
 	}
 	for _, s := range m.AbortedSums {
 		all = append(all, ListAbortedSum(s))

@@ -58,7 +58,7 @@ func TestTheTasksOfTheManualAreInTheirScript(t *testing.T) {
 	script, err := os.ReadFile("testdata/script/tasks.txtar")
 	require.NoError(t, err)
 	rows := regexp.MustCompile("(?m)^\\| \\[.*`logtool .*").FindAllString(string(manual), -1)
-	require.Len(t, rows, 12)
+	require.Len(t, rows, 13)
 	for _, row := range rows {
 		commands := regexp.MustCompile("logtool [^`]*").FindAllString(row, -1)
 		require.LessOrEqual(t, len(commands), 2)

@@ -303,15 +303,15 @@ func TestTheObjectsOfAivensPluginAreRead(t *testing.T) {
 	}{{"plain", 14, 7}, {"zstd", 41, 40}} {
 		root := storeAt(t, testdata+"aiven/"+c.store).String()
 		url, all := root+"/txn-0", expected("expect.jsonl", c.end)
-		require.Equal(t, strings.Join(all, ""), output(t, "cat", url, "--format", format))
-		r := run(t, "cat", url, "--committed", "--format", format)
+		require.Equal(t, strings.Join(all, ""), output(t, "cat", url, "--uncommitted", "--format", format))
+		r := run(t, "cat", url, "--format", format)
 		require.Equal(t, strings.Join(expected("expect.committed.jsonl", c.stable), ""), r.stdout)
 		require.Contains(t, r.stderr, fmt.Sprintf("hides the offsets from %d on; its marker may be on the brokers", c.stable))
 		for _, line := range all {
 			fields := strings.Fields(line)
-			require.Equal(t, line, output(t, "cat", url, "--from", fields[0], "-n", "1", "--format", format))
+			require.Equal(t, line, output(t, "cat", url, "--uncommitted", "--from", fields[0], "-n", "1", "--format", format))
 			found := func(path string) string {
-				return output(t, "cat", path, "--from", "@"+fields[1], "-n", "1", "--format", format)
+				return output(t, "cat", path, "--uncommitted", "--from", "@"+fields[1], "-n", "1", "--format", format)
 			}
 			require.Equal(t, found(testdata+"kafka/4.3.1/txn-0"), found(url))
 		}

@@ -1,0 +1,47 @@
+package manifest
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sort"
+)
+
+// This file says which open of the log has appended a record. An older copy that is put back can give the same offset
+// the same leader epoch, but not the same writer. Unlike a record's checksum, that fact outlasts compaction.
+
+// Writer is an open of the log whose first append was at an offset. Its ID is random, and above 0.
+type Writer struct{ Offset, ID int64 }
+
+// maxWriters limits the list. The writers of older offsets are unknown.
+const maxWriters = 64
+
+// beginsWriter takes the place of the end offset in the edit of BeginWriter.
+const beginsWriter = -1
+
+// BeginWriter records a new writer. Earlier releases ignore this edit, like that of ListTimes.
+func BeginWriter(offset int64) Edit {
+	return listWriter(Writer{offset, 1 + rand.Int64N(math.MaxInt32)})
+}
+
+func listWriter(w Writer) Edit { return edit(opSegment, w.Offset, beginsWriter, 0, w.ID) }
+
+// WriterOf returns the ID of the writer of an offset, or 0 if that is unknown.
+func (m *Manifest) WriterOf(offset int64) int64 {
+	if n := m.writersUpTo(offset); n > 0 {
+		return m.Writers[n-1].ID
+	}
+	return 0
+}
+
+func (m *Manifest) writersUpTo(offset int64) int {
+	return sort.Search(len(m.Writers), func(i int) bool { return m.Writers[i].Offset > offset })
+}
+
+// applyToWriters is the part of apply for m.Writers.
+func (m *Manifest) applyToWriters(e Edit) {
+	if a := e.Args; e.listsTimes() && a[1] == beginsWriter {
+		earlier := m.Writers[:m.writersUpTo(a[0]-1)]
+		m.Writers = append(slices.Clip(earlier[max(0, len(earlier)+1-maxWriters):]), Writer{a[0], a[3]})
+	}
+}
