@@ -142,6 +142,22 @@ func (d dirHooks) HasAllOf(topic string) bool {
 	return t != nil && len(d.metadata.Nodes) <= 1 && len(t.Partitions) == d.mu.perTopic[topic]
 }
 
+// Lost returns the lost partitions that a reader of whole topics must not skip: those that PartitionCounts includes, and
+// those of topics that have no other partition.
+func (d dirHooks) Lost() (lost []layout.Dir) {
+	all := slices.DeleteFunc(d.roster.AllLost(), rosterDir{d.Dir}.Has)
+	if len(all) == 0 {
+		return nil
+	}
+	counts := d.PartitionCounts()
+	for _, p := range all {
+		if count, present := counts[p.Topic]; !present || p.N < count {
+			lost = append(lost, layout.Dir{Topic: p.Topic, Partition: p.N})
+		}
+	}
+	return lost
+}
+
 // RecordLost lists partitions as lost, with their topic ids, unless the Dir has them. A copy does so for those that its
 // source has lost.
 func (d dirHooks) RecordLost(partitions map[layout.Dir][16]byte) error {

@@ -353,10 +353,21 @@ func (c *Consumer) assignor(name string) offsetslog.Assignor {
 // 0 on.
 func partitionCounts(dir *seglog.Dir) map[string]int32 {
 	counts := map[string]int32{}
-	for _, p := range dir.Partitions() {
+	for _, p := range partitionsOf(dir) {
 		counts[p.Topic] = max(counts[p.Topic], p.Partition+1)
 	}
 	return counts
+}
+
+// partitionsOf includes the lost partitions, so that reading them fails.
+func partitionsOf(dir *seglog.Dir) (all []offsetslog.TopicPartition) {
+	for _, p := range dir.Partitions() {
+		all = append(all, offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition})
+	}
+	for _, p := range dir.Hooks().Lost() {
+		all = append(all, offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition})
+	}
+	return all
 }
 
 // countsOfGroup are those of the topics that a member is subscribed to, there or not.

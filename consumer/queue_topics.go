@@ -35,11 +35,10 @@ func (q Queue) retryPrefix() string { return topicconfig.RetryPrefix(q.Topic, q.
 // partitions lists those of Topic and of the retry topics. The latter include what a run with
 // more Delays has left.
 func (r *queueRun) partitions() (jobs, retries []offsetslog.TopicPartition) {
-	for _, p := range r.dir.Partitions() {
-		tp := offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-		if n, ok := strings.CutPrefix(p.Topic, r.retryPrefix()); ok && strings.Trim(n, "0123456789") == "" {
+	for _, tp := range partitionsOf(r.dir) {
+		if n, ok := strings.CutPrefix(tp.Topic, r.retryPrefix()); ok && strings.Trim(n, "0123456789") == "" {
 			retries = append(retries, tp)
-		} else if p.Topic == r.Topic {
+		} else if tp.Topic == r.Topic {
 			jobs = append(jobs, tp)
 		}
 	}

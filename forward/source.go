@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/cluster/mirror"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
@@ -106,6 +108,12 @@ func (s *source) listLocked() {
 		}
 		if errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrCorrupt) {
 			s.revision = -1 // a repair may bring the partition back, and does not change the revision
+		}
+	}
+	for _, p := range s.dir.Hooks().Lost() {
+		if tp := (offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}); s.topics.Select(p.Topic) && s.parts[tp] == nil {
+			err := logfiles.AbsenceError(filepath.Join(s.dir.Path(), tp.String()))
+			s.parts[tp] = &held{Log: &mirror.Unreadable{Err: err}, progress: &progress{}}
 		}
 	}
 	releaseAll(before)
