@@ -166,3 +166,11 @@ func TestDamageThatAPageMeetsStaysOnHealthUntilItIsRepaired(t *testing.T) {
 	succeeds(t, "repair", data+"/t-0", "--yes")
 	require.NotContains(t, b.get("/health")+b.get("/topics"), "crc mismatch")
 }
+
+func TestHealthNamesAMissingPartition(t *testing.T) {
+	data := twoTopics(t)
+	b := startConsole(t, "console", data)
+	require.NotContains(t, b.get("/health"), "missing")
+	require.NoError(t, os.RemoveAll(filepath.Join(data, "orders-1")))
+	require.Regexp(t, "orders-1.*the partition is missing", b.get("/health"))
+}

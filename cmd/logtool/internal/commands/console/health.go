@@ -51,6 +51,24 @@ func (r *request) problems() (all []browse.Finding, err error) {
 	return all, nil
 }
 
+// missingPartitions returns the partitions that a directory lacks. A server reports its own among its problems.
+func (r *request) missingPartitions() (all []browse.Finding) {
+	if r.live != nil || kafka.IsURL(r.path) {
+		return nil
+	}
+	if _, err := r.targets(); err != nil {
+		return []browse.Finding{{Severity: "damage", Where: r.path, Text: err.Error()}}
+	}
+	for _, d := range r.dirs {
+		for _, p := range d.Missing() {
+			all = append(all, browse.Finding{
+				Severity: "damage", Where: filepath.Base(d.PartitionPath(p)), Text: "the partition is missing", Fix: "logtool verify " + typed.ShellWord(d.Path),
+			})
+		}
+	}
+	return all
+}
+
 // damageOf returns the known damage of a partition: from the server's scrub, from pages, and from checks.
 func (r *request) damageOf(p *browse.Partition) (all []browse.Finding) {
 	if r.live != nil {
@@ -154,7 +172,7 @@ func (r *request) healthPage() (*response, error) {
 			return nil, err
 		}
 	} else {
-		d["Problems"] = r.withKnownDamage(problems)
+		d["Problems"] = r.withKnownDamage(append(problems, r.missingPartitions()...))
 	}
 	return r.page("health", "Health", d)
 }
