@@ -18,10 +18,14 @@
 //	defaults.offsets_retention_ms  How long committed offsets stay: -1 for ever, and 0 for the default.
 //	defaults.message_max_bytes     An optional string, for "logtool copy".
 //	access                         "users" if the last "logtool serve" had users, and "certificates" if it
-//	                               only required client certificates. A start with less is refused. It is
-//	                               missing otherwise, and releases before 0.10.0 drop it.
+//	                               only required client certificates. It is "unknown" after a repair has
+//	                               accepted the loss of the file, which counts as "users". A start with less
+//	                               is refused. It is missing otherwise, and releases before 0.10.0 drop it.
 //	unfinished                     The "topic" that is being created or, if it has an "id", deleted.
 //	                               After a crash, the next server removes what is left of it.
+//	crc32c                         The CRC-32C of the object without this field, with sorted keys and no
+//	                               spaces, as 8 hex digits. If it is missing or empty, nothing is checked.
+//	                               Releases before 0.10.0 drop it.
 //
 // docs/reference/format/directory-layout.md#a-lost-or-damaged-settings-file says what happens if the file is
 // lost.

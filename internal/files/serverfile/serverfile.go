@@ -30,6 +30,12 @@ type State struct {
 	Access   Access   `json:"access,omitempty"`
 }
 
+type file struct {
+	State
+	// Checksum is absent in a file that an earlier release or a person has written.
+	Checksum string `json:"crc32c,omitempty"`
+}
+
 // Access is how the last "logtool serve" has restricted its clients. It is empty if that server admitted everyone.
 type Access string
 
@@ -38,6 +44,8 @@ const (
 	Users Access = "users"
 	// Certificates means that it had no users, but required client certificates.
 	Certificates Access = "certificates"
+	// Unknown means that a repair has accepted the loss of the file.
+	Unknown Access = "unknown"
 )
 
 // New returns the state of a directory that was never served.
@@ -103,7 +111,7 @@ func (d Defaults) OfTopics() map[string]string {
 	return all
 }
 
-// SyntaxError means that the file is not the JSON of a State.
+// SyntaxError means that the file is not the JSON of a State, or that its checksum is wrong.
 type SyntaxError struct {
 	Path string
 	Err  error
@@ -113,16 +121,20 @@ func (e *SyntaxError) Error() string { return fmt.Sprintf("%s: %v", e.Path, e.Er
 func (e *SyntaxError) Unwrap() error { return e.Err }
 
 // Read reads the file in dir. It does not check the version. After an error the State is zero.
-func Read(fsys vfs.FS, dir string) (s State, err error) {
+func Read(fsys vfs.FS, dir string) (State, error) {
 	path := filepath.Join(dir, layout.ServerStateName)
 	data, err := jsonfile.Read(fsys, path, 1<<16)
 	if err != nil {
 		return State{}, err
 	}
-	if err := json.Unmarshal(data, &s); err != nil {
+	var f file
+	if err := json.Unmarshal(data, &f); err != nil {
 		return State{}, &SyntaxError{path, err}
 	}
-	return s, nil
+	if sum, err := jsonfile.Checksum(data); f.Checksum != "" && (err != nil || sum != f.Checksum) {
+		return State{}, &SyntaxError{path, errors.New(`its checksum is wrong (after an edit, set "crc32c" to "")`)}
+	}
+	return f.State, nil
 }
 
 // ReadDefaults returns zero Defaults for a file that cannot be read, which a server refuses.
@@ -133,7 +145,14 @@ func ReadDefaults(fsys vfs.FS, dir string) Defaults {
 
 // Write replaces the file in dir, atomically and durably.
 func Write(fsys vfs.FS, dir string, s State) error {
-	data, err := json.Marshal(s)
+	f := file{State: s}
+	data, err := json.Marshal(f)
+	if err == nil {
+		f.Checksum, err = jsonfile.Checksum(data)
+	}
+	if err == nil {
+		data, err = json.Marshal(f)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package topicfile
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/seglog/seglog/internal/base/crc32c"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/jsonfile"
 	"github.com/seglog/seglog/internal/vfs"
@@ -61,19 +59,6 @@ type file struct {
 	Checksum string `json:"crc32c,omitempty"`
 }
 
-// checksum returns the CRC-32C of a file's JSON object without the checksum, with sorted keys and no spaces.
-func checksum(text []byte) (string, error) {
-	var object map[string]any
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if err := decoder.Decode(&object); err != nil {
-		return "", err
-	}
-	delete(object, "crc32c")
-	canonical, err := json.Marshal(object)
-	return fmt.Sprintf("%08x", crc32c.Sum(canonical)), err
-}
-
 // Fingerprint returns a hash of the id and the settings of a broker's topic, or "" if t is nil.
 func Fingerprint(t *brokermeta.Topic) string {
 	if t == nil {
@@ -101,7 +86,7 @@ func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (Content, error)
 	if f.Version != topicsOnly && f.Version != withBroker || f.Topics == nil {
 		return Content{}, fmt.Errorf("%s has version %d and %d topics, want version %d or %d with a list of topics", path, f.Version, len(f.Topics), topicsOnly, withBroker)
 	}
-	if sum, err := checksum(b); f.Checksum != "" && (err != nil || sum != f.Checksum) {
+	if sum, err := jsonfile.Checksum(b); f.Checksum != "" && (err != nil || sum != f.Checksum) {
 		return Content{}, fmt.Errorf(`%s is damaged or was edited: its checksum is wrong; check its values, because they determine which topics are retained, and set "crc32c" to ""`, path)
 	}
 	for name, t := range f.Topics {
@@ -129,7 +114,7 @@ func Write(fsys vfs.FS, dir string, c Content) error {
 	}
 	b, err := json.Marshal(f)
 	if err == nil {
-		f.Checksum, err = checksum(b)
+		f.Checksum, err = jsonfile.Checksum(b)
 	}
 	if err == nil {
 		b, err = json.MarshalIndent(f, "", "  ")

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
+	"github.com/seglog/seglog/internal/files/serverfile"
 	"github.com/seglog/seglog/internal/files/topicfile"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/vfs"
@@ -31,7 +32,7 @@ type SettingsFile struct {
 var SettingsFiles = []SettingsFile{
 	{topicfile.Name, "the settings of topics", "every topic keeps all records until you set its retention and cleanup.policy again"},
 	{layout.ServerSettingsName, "the settings of groups and features", "groups and features have their default settings"},
-	{layout.ServerStateName, "the cluster id", "the next server has a new cluster id"},
+	{layout.ServerStateName, "the cluster id", "the next server has a new cluster id, and needs --users or --without-users"},
 	{layout.EpochFloorName, "the lowest unused leader epoch", "clients may not notice an earlier loss of records, so restart them"},
 }
 
@@ -84,7 +85,10 @@ func (f SettingsFile) Accept(fsys vfs.FS, dir string, broker *brokermeta.Metadat
 	if err != nil {
 		return err
 	}
-	if f.Name == topicfile.Name {
+	switch f.Name {
+	case layout.ServerStateName:
+		return serverfile.SetAccess(fsys, dir, serverfile.Unknown)
+	case topicfile.Name:
 		partitions := append(list.Names(), list.Names(partitionlist.Lost)...)
 		return topicfile.Write(fsys, dir, keepingAll(partitions, broker))
 	}

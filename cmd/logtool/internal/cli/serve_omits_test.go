@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -88,4 +90,49 @@ func TestACopyNeedsTheUsersOfItsOriginal(t *testing.T) {
 	require.Zero(t, run(t, "restore", url, restored).status)
 	require.Contains(t, startOnce(t, restored), "was served with --users")
 	require.Empty(t, startOnce(t, append(users, restored)...))
+}
+
+func TestNoAccidentEndsTheAccessControl(t *testing.T) {
+	users := emptyUsers(t)
+	served := func(flags ...string) (data, file string) {
+		data = filepath.Join(t.TempDir(), "data")
+		succeeds(t, "topics", "create", data, "orders")
+		require.Empty(t, startOnce(t, slices.Concat(users, flags, []string{data})...))
+		return data, filepath.Join(data, "seglog.server")
+	}
+	t.Run("repair", func(t *testing.T) {
+		data, file := served()
+		require.NoError(t, os.Remove(file))
+		succeeds(t, "repair", data, "--yes")
+		require.Contains(t, startOnce(t, data), "may have been served with --users")
+		require.Empty(t, startOnce(t, data, "--without-users"))
+		require.Empty(t, startOnce(t, data))
+	})
+	t.Run("fetch", func(t *testing.T) {
+		url := urlOfStore(t, t.TempDir())
+		data, file := served("--remote", url)
+		require.NoError(t, os.Remove(file))
+		require.Contains(t, startOnce(t, data, "--remote", url), "was served with --users")
+		require.Empty(t, startOnce(t, append(users, data, "--remote", url)...))
+	})
+	t.Run("damage", func(t *testing.T) {
+		data, file := served()
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		text[bytes.Index(text, []byte("access"))] ^= 2
+		require.NoError(t, os.WriteFile(file, text, 0o600))
+		got := serveOnce(t, data, "--listen", "127.0.0.1:0", "--disk-reserve", "0")
+		require.Equal(t, 3, got.status)
+		require.Contains(t, got.stderr, "checksum is wrong")
+		require.Equal(t, 3, run(t, "verify", data).status)
+	})
+	t.Run("handover", func(t *testing.T) {
+		data, _ := served()
+		handover := []string{"handover", data, "--listen", "127.0.0.1:9092", "--yes"}
+		got := run(t, handover...)
+		require.Equal(t, 2, got.status)
+		require.Contains(t, got.stderr, "was served with --users")
+		require.Contains(t, succeeds(t, append(handover, users...)...), "SASL_PLAINTEXT")
+		succeeds(t, append(handover, "--without-users")...)
+	})
 }

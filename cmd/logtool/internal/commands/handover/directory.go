@@ -58,6 +58,17 @@ func (h *handover) readServed() (s served, err error) {
 	return s, nil
 }
 
+// checkAccess refuses to give Kafka less access control than the directory's last server had.
+func (h *handover) checkAccess() (err error) {
+	config := h.config
+	config.Path = h.path
+	config.Listeners, err = h.clientListeners()
+	if err != nil {
+		return err
+	}
+	return logdir.CheckAccess(h.served.Access, config, h.withoutUsers)
+}
+
 // dirOptions returns options with which a Dir removes no record. They have the defaults of the last
 // server, so that the server which settles the directory records them again.
 func (h *handover) dirOptions() (seglog.DirOptions, error) {
@@ -100,6 +111,9 @@ func (h *handover) preview(ctx context.Context, network *network) (_ *plan, err 
 	}
 	h.served, err = h.readServed()
 	if err != nil {
+		return nil, err
+	}
+	if err := h.checkAccess(); err != nil {
 		return nil, err
 	}
 	opts, err := h.dirOptions()

@@ -26,6 +26,7 @@ type handover struct {
 	controller, interBroker string
 	configFile, users       string
 	tls                     server.TLSFiles
+	withoutUsers            bool
 
 	path   string            // as the user wrote it
 	home   *logdir.Dir       // as it was before the command
@@ -75,6 +76,7 @@ Until Kafka has started on DIR, you can run the command again, also after a cras
 	flags.StringVar(&h.tls.Cert, "tls-cert", "", "the server's certificate and chain, a PEM `FILE`")
 	flags.StringVar(&h.tls.Key, "tls-key", "", "the server's private key, a PEM `FILE`")
 	flags.StringVar(&h.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in `FILE`")
+	flags.BoolVar(&h.withoutUsers, "without-users", false, "hand over a DIR without the --users or --tls-client-ca it has had")
 	h.AddConfirmFlags(cmd, logdir.YesAsks)
 	h.AddForceFlag(cmd)
 	return []*cobra.Command{cmd}

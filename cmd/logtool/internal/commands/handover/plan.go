@@ -121,7 +121,7 @@ func (h *handover) planIdentity(p *plan) error {
 	}
 	if layout.CheckTopic(p.clusterID) != nil {
 		return h.Refuse(h.app, fmt.Sprintf("the cluster id %q has other characters than letters, digits, dots, dashes and underscores", p.clusterID),
-			"change cluster_id in "+h.file(layout.ServerStateName))
+			"change cluster_id in "+h.file(layout.ServerStateName)+`, and set its "crc32c" to ""`)
 	}
 	return nil
 }
