@@ -237,6 +237,9 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	if _, err := d.dropOffline(); err != nil {
 		return res, err
 	}
+	if err := d.dropEmptied(); err != nil {
+		return res, err
+	}
 	if len(d.all()) == 0 && d.metadata == nil {
 		return res, fmt.Errorf("%w: it holds no partition", ErrNotALog)
 	}

@@ -104,6 +104,21 @@ func (d *Dir) dropOffline() (map[string]error, error) {
 	return offline, d.roster.RecordLost(slices.Collect(maps.Keys(offline)))
 }
 
+// dropEmptied takes the partitions of which nothing can be read out of a read-only Dir, and lists them as lost.
+func (d *Dir) dropEmptied() error {
+	var names []string
+	for _, p := range d.all() {
+		if !logfiles.IsEmptied(d.opts.FS, p.path) {
+			continue
+		}
+		if _, err := p.open(); errors.Is(err, logfiles.ErrEmptied) {
+			names = append(names, p.String())
+			d.drop(p)
+		}
+	}
+	return d.roster.RecordLost(names)
+}
+
 // noPartition returns the error for a partition that the Dir does not have.
 func (d *Dir) noPartition(tp topicPartition) error {
 	if !d.roster.IsLost(tp.name()) {

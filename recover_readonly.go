@@ -281,15 +281,23 @@ func (l *Log) openEmpty(remote *tier.List) error {
 	}
 	if !l.files.HasOwnState() {
 		entries, _ := l.opts.FS.ReadDir(l.files.Path) // they only improve the message
-		return logfiles.NotALog(entries)
+		return logfiles.NoSegments(l.opts.FS, l.files.Path, entries)
 	}
 	base, err := l.files.NextBase()
 	if err != nil {
 		return err
 	}
 	base = max(base, remote.End())
-	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
 	lost := OffsetRange{First: max(l.files.State.LogStartOffset, remote.End()), Next: base}
+	if lost.First >= lost.Next && logfiles.IsEmptied(l.opts.FS, l.files.Path) { // after a crash, the end is unknown
+		if remote.End() <= l.files.State.LogStartOffset {
+			return logfiles.ErrEmptied
+		}
+		l.recovery.Damaged = []error{&CorruptionError{
+			File: layout.LogName(base), BaseOffset: base, FirstOffset: base, LastOffset: -1, Err: errSegmentLost,
+		}}
+	}
+	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
 	if lost.First < lost.Next && !l.files.Rewinds().IsEmptying() && !l.files.LockedElsewhere() {
 		l.files.NoteMissing(lost)
 	}

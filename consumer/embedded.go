@@ -77,5 +77,5 @@ func (c *Consumer) refreshDue() error {
 // notYetOpen reports whether err is about a partition that is offline for a repair, or whose writer, in
 // another process, has made the directory and no segment yet. The consumer looks again later.
 func (c *Consumer) notYetOpen(err error) bool {
-	return errors.Is(err, seglog.ErrOffline) || c.readOnly && errors.Is(err, seglog.ErrNotALog)
+	return errors.Is(err, seglog.ErrOffline) || c.readOnly && errors.Is(err, seglog.ErrNotALog) && !errors.Is(err, seglog.ErrCorrupt)
 }

@@ -84,7 +84,7 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		if err != nil {
 			return found, err
 		}
-		return found, logfiles.NotALog(entries)
+		return found, logfiles.NoSegments(l.FS, l.Path, entries)
 	}
 	if !change {
 		if l.Host == nil && l.LockedElsewhere() {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/manifest"
@@ -75,6 +76,39 @@ func (d *Dir) HasLostAll() (bool, error) {
 		return has, err
 	}
 	return d.isExpected()
+}
+
+// ErrEmptied is the error of a reader for a log that has lost all its segments.
+var ErrEmptied error = emptiedError{}
+
+type emptiedError struct{}
+
+func (emptiedError) Error() string { return "all its segments are missing, and were not deleted" }
+func (emptiedError) Unwrap() []error {
+	return []error{segment.ErrCorrupt, partitionlist.ErrLost, fault.ErrNotALog}
+}
+
+// IsEmptied is HasLostAll for a reader, beside which a writer may be creating or truncating the log. It is false
+// if the directory has a segment, or cannot be read.
+func IsEmptied(fsys vfs.FS, path string) bool {
+	d := New(fsys, path, true)
+	hasNone := func() bool {
+		found, err := d.ListSegments()
+		return err == nil && len(found.Bases) == 0
+	}
+	if !hasNone() || d.ReadState() != nil || d.HasOwnState() && d.LockedElsewhere() {
+		return false
+	}
+	lost, _ := d.HasLostAll()
+	return lost && !d.IsUnfinished() && hasNone()
+}
+
+// NoSegments returns the error of a reader for a directory with these entries, of which none is a segment.
+func NoSegments(fsys vfs.FS, path string, entries []fs.DirEntry) error {
+	if IsEmptied(fsys, path) {
+		return ErrEmptied
+	}
+	return NotALog(entries)
 }
 
 // ShowLosses makes the reads of a read-only log fail where they would pass the lost offsets in `missing`. It takes

@@ -64,7 +64,7 @@ func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
 		return errors.Is(err, fs.ErrNotExist)
 	})
 	if err == nil && len(p.Bases) == 0 {
-		err = NotALog(p.Entries)
+		err = NoSegments(fsys, path, p.Entries)
 	}
 	if err != nil {
 		p.Close()

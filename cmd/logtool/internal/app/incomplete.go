@@ -1,11 +1,13 @@
 package app
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 )
 
 // This file gives exit status 3 to every command that has gone on after damage, or has covered only a part of what it
@@ -59,6 +61,8 @@ func (a *App) LookForLosses(dir string) {
 	if log, err := seglog.Open(dir, a.ReadOptions(dir)); err == nil { // the command reports errors itself
 		a.noteLosses(dir, log, true)
 		log.Close()
+	} else if errors.Is(err, logfiles.ErrEmptied) {
+		a.findings.add(err.Error(), false)
 	}
 }
 

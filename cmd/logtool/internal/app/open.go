@@ -41,7 +41,9 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 	a.WarnOfJournal(dir)
 	a.CheckRemote(dir)
 	log, err := seglog.Open(dir, opts)
-	if errors.Is(err, seglog.ErrNotALog) {
+	if errors.Is(err, logfiles.ErrEmptied) {
+		return nil, Hint(err, "put the files back, or give up its records with "+logfiles.RepairCommand(dir))
+	} else if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "pass the directory of one partition, which contains the .log files")
 	}
 	if err == nil {

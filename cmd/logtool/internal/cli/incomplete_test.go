@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,10 +40,11 @@ func twoTopics(t *testing.T) string {
 func TestACommandThatCoversOnlyAPartExitsWith3(t *testing.T) {
 	healthy := twoTopics(t)
 	accidents := map[string]func(partition string) error{
-		"nothing":        func(string) error { return nil },
-		"lost partition": os.RemoveAll,
-		"lost start":     func(partition string) error { return os.Remove(testkit.SegmentFile(partition, 0, ".log")) },
-		"lost end":       func(partition string) error { return os.Remove(testkit.SegmentFile(partition, 4, ".log")) },
+		"nothing":           func(string) error { return nil },
+		"lost partition":    os.RemoveAll,
+		"emptied partition": func(partition string) error { return errors.Join(os.RemoveAll(partition), os.Mkdir(partition, 0o755)) },
+		"lost start":        func(partition string) error { return os.Remove(testkit.SegmentFile(partition, 0, ".log")) },
+		"lost end":          func(partition string) error { return os.Remove(testkit.SegmentFile(partition, 4, ".log")) },
 		"cut segment": func(partition string) error {
 			name := testkit.SegmentFile(partition, 2, ".log")
 			return os.Truncate(name, testkit.FileSize(t, name)/2)
@@ -83,6 +85,38 @@ func TestACommandThatCoversOnlyAPartExitsWith3(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestAPartitionWithoutSegmentsIsNotEmpty(t *testing.T) {
+	running := twoTopics(t)
+	d := testkit.OpenDir(t, running, seglog.DirOptions{ManualMaintenance: true, TransientSettings: true, Log: seglog.Options{Sync: seglog.SyncNever}})
+	testkit.Put(t, testkit.Create(t, d, "young", 0), "k", "v")
+	for _, lost := range []string{"*.log", "*"} {
+		data := filepath.Join(t.TempDir(), "data")
+		require.NoError(t, os.CopyFS(data, os.DirFS(running))) // as after a crash
+		partition := filepath.Join(data, "young-0")
+		files, err := filepath.Glob(filepath.Join(partition, lost))
+		require.NoError(t, err)
+		for _, name := range files {
+			require.NoError(t, os.Remove(name))
+		}
+		_, err = seglog.Open(partition, seglog.Options{ReadOnly: true})
+		require.ErrorIs(t, err, seglog.ErrCorrupt, lost)
+
+		copied, restored, store := filepath.Join(t.TempDir(), "copy"), filepath.Join(t.TempDir(), "restored"), urlOfStore(t, t.TempDir())
+		for _, args := range [][]string{{"cat", data}, {"cat", partition}, {"stat", data}, {"verify", data}, {"copy", data, copied}, {"backup", data, store}} {
+			got := run(t, args...)
+			require.Equal(t, 3, got.status, "%s, %v: %s", lost, args, got.stderr)
+			require.Contains(t, got.stdout+got.stderr, "young-0")
+		}
+		run(t, "restore", store, restored)
+		for _, dir := range []string{copied, restored} {
+			require.Equal(t, strings.Repeat("v\n", 6), succeeds(t, "cat", filepath.Join(dir, "sound-1")))
+		}
+		require.Equal(t, 3, run(t, "verify", copied).status)
+		succeeds(t, "repair", partition, "--yes")
+		succeeds(t, "cat", data)
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 // maxMissing bounds the result of Missing, since a partition can have any number.
 const maxMissing = 100
 
-// Missing returns the partitions that should have a directory, but have none.
+// Missing returns the partitions that should have a directory, but have none or an emptied one.
 func (d *Dir) Missing() []layout.Dir { return d.missingAmong(anyPartition) }
 
 func anyPartition(layout.Dir) bool { return true }
@@ -107,11 +107,20 @@ func (d *Dir) listedButAbsent(wanted func(layout.Dir) bool) (missing []layout.Di
 			continue
 		}
 		path := filepath.Join(d.Path, name)
-		if _, err := d.App.FS.Stat(path); errors.Is(err, fs.ErrNotExist) && (list.Get(name).State == partitionlist.Lost || isExpected(d.App, path)) {
+		_, err = d.App.FS.Stat(path)
+		absent := errors.Is(err, fs.ErrNotExist) && (list.Get(name).State == partitionlist.Lost || isExpected(d.App, path))
+		if absent || err == nil && isVacated(d.App, path) {
 			missing = append(missing, layout.Dir{Topic: p.Topic, Partition: p.Partition})
 		}
 	}
 	return missing
+}
+
+// isVacated reports whether a partition's directory has lost its segments and its state, as a mount point does without
+// its disk.
+func isVacated(a *app.App, path string) bool {
+	_, err := a.FS.Stat(filepath.Join(path, layout.SeglogStateName))
+	return errors.Is(err, fs.ErrNotExist) && logfiles.IsEmptied(a.FS, path)
 }
 
 // inferMissing uses the journal, the checkpoints and the numbers of the partitions. It returns none while a

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/partitionlist"
@@ -63,6 +64,8 @@ func (l *ReadOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 		found.log, found.err = openAside(l.app, t)
 		if found.err == nil && concerns {
 			l.app.NoteLosses(t.Path, found.log)
+		} else if concerns && errors.Is(found.err, logfiles.ErrEmptied) {
+			l.app.Incomplete("%s: %v", t.Path, logfiles.ErrEmptied)
 		}
 		l.open[tp] = found
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/internal/cluster/mirror"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -98,6 +99,12 @@ func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
 		if l != nil && l.log != nil && l.id == meta.TopicID {
 			delete(before, tp)
 		} else if l = f.open(t.Path, meta.TopicID); l == nil {
+			continue
+		}
+		if u, ok := l.Log.(*mirror.Unreadable); ok && errors.Is(u.Err, logfiles.ErrEmptied) {
+			f.app.Incomplete("%v", u.Err)
+			p := layout.Dir{Topic: t.Topic, Partition: t.Partition}
+			f.lost[p] = cmp.Or(f.lost[p], l.id)
 			continue
 		}
 		f.logs[tp] = l

@@ -205,7 +205,9 @@ func logsOf(a *app.App, dir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(found.Bases) == 0 {
+	if len(found.Bases) == 0 && logfiles.IsEmptied(a.FS, dir) {
+		a.Incomplete("%s: %v", dir, logfiles.ErrEmptied)
+	} else if len(found.Bases) == 0 {
 		return nil, app.Hint(fmt.Errorf("%s: %w", dir, seglog.ErrNotALog), "pass the directory of one partition, which contains the .log files")
 	}
 	var files []string

@@ -294,7 +294,7 @@ func addRange(obj *app.Object, d seglog.DamagedRange) *app.Object {
 
 // notALogHint adds a hint to ErrNotALog.
 func notALogHint(err error) error {
-	if errors.Is(err, seglog.ErrNotALog) {
+	if errors.Is(err, seglog.ErrNotALog) && !app.IsDamage(err) {
 		return app.Hint(err, "pass the directory of one partition, which contains the .log files")
 	}
 	return err

@@ -138,7 +138,7 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	switch {
 	case errors.Is(err, errWriting):
 		return err
-	case errors.Is(err, seglog.ErrNotALog):
+	case errors.Is(err, seglog.ErrNotALog) && !app.IsDamage(err):
 		return app.Hint(err, "pass a partition directory, one of its files, or a log directory")
 	case err != nil && (report.Damage == 0 || errors.Is(err, context.Canceled)):
 		return err
