@@ -440,7 +440,9 @@ func (d *Dir) recallTopics(given DirOptions) (_ topicfile.Remembered, conflicts 
 		next.Topics[topic] = topicconfig.Updated(before, own)
 		o := d.opts.Topics[topic]
 		d.opts.Topics[topic] = keep(o, d.omitted(o, before, own, "topic", topic), "topic "+topic)
-		noteUnlimited(next.Topics[topic], d.opts.Topics[topic])
+		if len(next.Topics[topic]) > 0 || next.Defaults["retention.ms"] != "-1" { // otherwise it follows the defaults
+			noteUnlimited(next.Topics[topic], d.opts.Topics[topic])
+		}
 	}
 	return next, conflicts
 }

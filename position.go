@@ -179,7 +179,7 @@ func (l revised) StableAt(end int64) int64 {
 func (l *Log) mayHaveProducers() bool {
 	l.append.Lock()
 	defer l.append.Unlock()
-	return l.producers.any || l.producers.Manager == nil
+	return l.producers.any || l.producers.Manager == nil || !l.producers.IsEmpty()
 }
 
 func (l revised) NextRecord(position int64) int64 {

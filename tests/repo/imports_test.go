@@ -24,7 +24,7 @@ var allowedImports = map[string][]string{
 
 	"internal/files/manifest":      {"internal/base/cuts", "segment", "internal/base/crc32c", "internal/vfs"},
 	"internal/files/partitionlist": {"internal/base/crc32c", "internal/vfs"},
-	"internal/store/refetch": {"internal/files/leaderepoch", "internal/base/crc32c", "internal/files/brokermeta", "internal/files/partitionlist", "internal/files/topicfile",
+	"internal/store/refetch": {"internal/files/serverfile", "internal/files/leaderepoch", "internal/base/crc32c", "internal/files/brokermeta", "internal/files/partitionlist", "internal/files/topicfile",
 		"internal/files/producerstate", "internal/engine/keyindex", "internal/files/manifest", "record", "segment", "internal/store/backup", "internal/files/checkpoint", "internal/files/layout", "internal/engine/logfiles", "internal/files/partitionlist",
 		"internal/store/tier", "internal/vfs"},
 
@@ -32,7 +32,7 @@ var allowedImports = map[string][]string{
 	"internal/files/layout":        {},
 	"internal/base/spelling":       {},
 	"internal/files/textfile":      {"internal/vfs"},
-	"internal/files/jsonfile":      {"internal/vfs"},
+	"internal/files/jsonfile":      {"internal/base/crc32c", "internal/vfs"},
 	"internal/base/fields":         {},
 	"internal/engine/rewound":      {"internal/base/cuts", "record", "segment", "internal/files/brokermeta", "internal/files/checkpoint", "internal/files/layout", "internal/files/leaderepoch", "internal/files/partitionlist", "internal/vfs"},
 	"internal/base/cuts":           {},
@@ -127,7 +127,7 @@ var allowedImports = map[string][]string{
 	"internal/cluster/kafka":     {"internal/files/textfile", "internal/base/bound", "internal/base/waiting", "", "share", "internal/base/wire", "offsetslog", "record", "txn", "internal/vfs"},
 	"internal/cluster/dirtopics": {"", "offsetslog", "internal/files/checkpoint"},
 	"internal/cluster/mirror":    {"internal/engine/logfiles", "", "share", "internal/cluster/dirtopics", "internal/files/dynamic", "internal/engine/properties", "internal/vfs", "compaction", "offsetslog", "record", "txn", "internal/files/brokermeta", "internal/files/checkpoint", "internal/cluster/kafka", "internal/files/layout", "internal/base/waiting"},
-	"forward":                    {"internal/engine/condition", "", "share", "internal/files/brokermeta", "offsetslog", "internal/cluster/kafka", "internal/cluster/mirror", "internal/base/waiting"},
+	"forward":                    {"internal/engine/logfiles", "internal/engine/condition", "", "share", "internal/files/brokermeta", "offsetslog", "internal/cluster/kafka", "internal/cluster/mirror", "internal/base/waiting"},
 
 	"internal/broker/testbroker": {"offsetslog", "server", "internal/files/layout", "internal/vfs"},
 	"server/servertest":          {"", "offsetslog", "server", "server/access", "internal/broker/testbroker"},

@@ -105,7 +105,7 @@ func TestNoFlippedBitGivesAWrongRecord(t *testing.T) {
 		require.NoError(t, err)
 		var got []string
 		damaged := false
-		for r, err := range l.Records(t.Context(), 0, &seglog.IterOptions{SkipDamaged: true}) {
+		for r, err := range l.Records(t.Context(), 0, &seglog.IterOptions{SkipDamaged: true, Isolation: seglog.ReadUncommitted}) {
 			if damaged = damaged || err != nil; err == nil {
 				got = append(got, describe(r))
 			} else {

@@ -42,11 +42,11 @@ func TestALookUpTakesOneRequestAfterTheIndex(t *testing.T) {
 			if b.IsControl() || w.random.IntN(4) > 0 {
 				continue
 			}
-			r, err := w.local.Get(b.LastOffset())
+			r, err := w.local.GetUncommitted(b.LastOffset())
 			require.NoError(t, err)
 			first, _, err := w.tiered.OffsetForTime(r.Timestamp)
 			require.NoError(t, err)
-			w.requireOneRange(b.LastOffset(), func(l *seglog.Log) (err error) { _, err = l.Get(b.LastOffset()); return err })
+			w.requireOneRange(b.LastOffset(), func(l *seglog.Log) (err error) { _, err = l.GetUncommitted(b.LastOffset()); return err })
 			w.requireOneRange(first.Offset, func(l *seglog.Log) (err error) { _, _, err = l.OffsetForTime(r.Timestamp); return err })
 		}
 	}
@@ -55,7 +55,7 @@ func TestALookUpTakesOneRequestAfterTheIndex(t *testing.T) {
 // requireOneRange checks the requests of a look-up that ends at offset, with an empty cache.
 func (w *twins) requireOneRange(offset int64, lookUp func(*seglog.Log) error) {
 	t := w.t
-	batch, err := w.local.Read(offset, 1, nil)
+	batch, err := w.local.Read(offset, 1, &seglog.ReadOptions{Isolation: seglog.ReadUncommitted})
 	require.NoError(t, err)
 	client, remote := w.store.Client(), w.opts.Remote // the writer's client also counts its background requests
 	remote.Store = client

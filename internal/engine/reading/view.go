@@ -21,7 +21,7 @@ type View struct {
 	Swaps      int64              // counts segment replacements by compaction or packing
 	Generation int64              // counts truncations
 	Point      manifest.Point     // the last change of the manifest that the segments reflect
-	Undecided  []replay.Undecided // only in a read-only log that has lost segments
+	Undecided  []replay.Undecided // only in a read-only log that has lost or damaged batches
 	// Expired is checkpoint.State.Expired, and Harmless the offset below which a reader that begins now needs no tombstone.
 	Expired, Harmless int64
 	// PastEnd means that the active segment of a read-only log has offsets past the end that its writer recorded at

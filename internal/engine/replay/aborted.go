@@ -91,7 +91,7 @@ type UnlistedError struct{ Segment *segment.Segment }
 
 func (e *UnlistedError) Error() string { return e.Segment.Name() + ": " + segment.ErrUnlisted.Error() }
 
-// Undecided is a transaction that was open where lost offsets begin. Only a read-only log opens with such a gap.
+// Undecided is a transaction that was open where lost or damaged offsets begin. Only a read-only log opens with such a gap.
 type Undecided struct {
 	ProducerID  int64
 	FirstOffset int64
