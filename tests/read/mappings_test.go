@@ -278,7 +278,9 @@ func TestLookUpsLeaveTheLastMappingsToTheProgram(t *testing.T) {
 	}
 	inChild(t, func(t *testing.T) {
 		const segments, left = 300, 200
+		budget := vfs.SetMapBudget(vfs.MapBudget{}) // or the writer counts the mappings, and that count is valid for a second
 		l := openSegments(t, t.TempDir(), segments, seglog.Options{})
+		vfs.SetMapBudget(budget)
 		leaveMappings(t, left)
 		getNumbered(t, l, 5000, 0, segments*perSegment)
 		mappings, _ := logMappings(t)

@@ -25,7 +25,8 @@ type meter struct {
 }
 
 func (m *meter) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	if filepath.Base(name) != layout.DurableEndName { // it is written unless a roll's flush has synced the last batch
+	// The durable end is written unless a roll's flush has synced the last batch, and a long manifest may be rewritten.
+	if base := filepath.Base(name); base != layout.DurableEndName && !strings.HasPrefix(base, layout.ManifestName) {
 		m.opened.Add(1)
 	}
 	f, err := m.FS.OpenFile(name, flag, perm)

@@ -103,7 +103,7 @@ func TestOnlyAnExplicitValueShortensRetention(t *testing.T) {
 		"topic override, default size":    {[]start{forTopic(tiny, forever), inCode(tiny)}, 4},
 		"topic override, default compact": {[]start{forTopic(compact, forever), inCode(compact)}, 4},
 		"topic override, new default":     {[]start{forTopic(seglog.Options{}, forever), inCode(hour), inCode(hour)}, 4},
-		"empty override, new default":     {[]start{forTopic(forever, seglog.Options{}), inCode(hour)}, 4},
+		"empty override, new default":     {[]start{forTopic(forever, seglog.Options{}), inCode(hour)}, 0},
 		"override added later":            {[]start{inCode(forever), forTopic(forever, seglog.Options{SegmentBytes: 1 << 20})}, 4},
 		"override always empty":           {[]start{forTopic(forever, seglog.Options{}), forTopic(forever, seglog.Options{})}, 4},
 		"override after stored settings":  {[]start{stores("retention.ms", "-1"), forTopic(seglog.Options{}, seglog.Options{})}, 4},

@@ -243,7 +243,11 @@ func (m *model) AppendStale(t *rapid.T) {
 		t.Skip("nothing to repeat")
 	}
 	base := max(0, m.end-int64(rapid.IntRange(1, 5).Draw(t, "back")))
-	_, err := m.log.AppendReplicated(testkit.PlainBatch(t, base, base+1), nil)
+	last := base + 1
+	if m.log.Offsets().Start == m.end { // an empty log takes the rest of a batch that reaches its end
+		last = base
+	}
+	_, err := m.log.AppendReplicated(testkit.PlainBatch(t, base, last), nil)
 	require.ErrorIs(t, err, seglog.ErrUnexpectedOffset)
 }
 

@@ -70,7 +70,10 @@ func (d *Dir) isExpected() (bool, error) {
 // directory is absent.
 func (d *Dir) HasLostAll() (bool, error) {
 	if d.HasOwnState() { // a log has a state only after its first segment, and only a full truncation removes all
-		return !d.Rewinds().IsEmptying() && (d.State.Clean == nil || d.State.DurableEnd > d.State.LogStartOffset), nil
+		st := d.State
+		// A full disk omits the entry of such a truncation. An append after it would have left a note of the durable end.
+		truncated := st.Truncations > 0 && st.TruncatedTo <= st.LogStartOffset && d.found.note == nil
+		return !d.Rewinds().IsEmptying() && (st.Clean == nil && !truncated || st.DurableEnd > st.LogStartOffset), nil
 	}
 	if has, err := d.has(layout.ManifestName); has || err != nil {
 		return has, err

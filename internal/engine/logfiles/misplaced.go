@@ -15,7 +15,8 @@ func (d *Dir) Misplaced(want, first, next int64) bool {
 		return want+next-first == end || stopped && want < end && end < next
 	}
 	note := d.found.note
-	if note == nil || want < note.Contiguous && (want >= note.End || next <= note.End) {
+	// An earlier segment may have been compacted. After a recovery, the durable end may be the last offset of a batch.
+	if note == nil || want < note.Segment || want < note.Contiguous && (want >= note.End || next-1 <= note.End) {
 		return false
 	}
 	if !d.readOnly {
