@@ -15,8 +15,12 @@ func (d *Dir) Misplaced(want, first, next int64) bool {
 		return want+next-first == end || stopped && want < end && end < next
 	}
 	note := d.found.note
-	// An earlier segment may have been compacted. After a recovery, the durable end may be the last offset of a batch.
-	if note == nil || want < note.Segment || want < note.Contiguous && (want >= note.End || next-1 <= note.End) {
+	if note == nil || want < note.Segment { // an earlier segment may have been compacted
+		return false
+	}
+	// The durable end is the end of a batch, except that it may be the log start, or a batch's last offset after a recovery.
+	crosses := max(want, d.State.LogStartOffset) < note.End && note.End < next-1
+	if want < note.Contiguous && !crosses {
 		return false
 	}
 	if !d.readOnly {
