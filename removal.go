@@ -148,6 +148,9 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
 	}
+	if err := gone[0].Retire(); err != nil { // RecordRemoval may rename its time index
+		return err
+	}
 	// Retention must work on a disk that refuses even this write. It is repeated once there is space.
 	if err := l.files.RecordRemoval(gone[0].Base(), start); err != nil {
 		return err
