@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/scrub"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/manifest"
 	"github.com/seglog/seglog/internal/store/backup"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -253,7 +254,10 @@ func (l *Log) createFirstSegment(remoteEnd int64) error {
 		return err
 	}
 	// Readers in other processes tell a new log from a deleted one by its manifest. That follows the segment, because
-	// a manifest without a segment means a loss.
+	// a manifest without a segment means a loss. So do absent offsets after its start.
+	if base > 0 {
+		l.files.Note(manifest.Start(base, l.files.State.Offloaded))
+	}
 	if err := l.files.SaveManifest(); err != nil {
 		return errors.Join(err, s.Retire())
 	}

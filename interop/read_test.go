@@ -73,7 +73,7 @@ func TestReplayWritesKafkasFiles(t *testing.T) {
 			from, err := seglog.Open(golden, seglog.Options{ReadOnly: true})
 			require.NoError(t, err)
 			defer from.Close()
-			for batch, err := range from.Batches(t.Context(), 0, nil) {
+			for batch, err := range from.Batches(t.Context(), 0, &seglog.IterOptions{Isolation: seglog.ReadLogEnd}) {
 				require.NoError(t, err)
 				_, err = log.AppendReplicated(batch.Bytes(), nil)
 				require.NoError(t, err)
