@@ -50,7 +50,7 @@ func TestARecoveredLogHoldsWhatTheOldOneDid(t *testing.T) {
 		out, r := v.Recovered(seglog.RecoverOptions{IndexIntervalBytes: 1})
 		want, got := specimen.Contents(t, v.Dir, "*"), specimen.Contents(t, out.Dir, "*")
 		require.Contains(t, got, layout.ManifestName)
-		got[layout.ManifestName] = want[layout.ManifestName] // each has its own id
+		got[layout.ManifestName] = want[layout.ManifestName]                 // each has its own id
 		for _, name := range []string{"seglog.state", "seglog.state.copy"} { // copied batches may have wrong largest timestamps
 			want[name], _, _ = strings.Cut(want[name], "padding")
 			got[name], _, _ = strings.Cut(strings.Replace(got[name], "timed-above 61", "timed-above 1", 1), "padding")
