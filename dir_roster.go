@@ -160,7 +160,7 @@ func (d dirHooks) HasAllOf(topic string) bool {
 // Lost returns the lost partitions that a reader of whole topics must not skip: those that PartitionCounts includes, and
 // those of topics that have no other partition.
 func (d dirHooks) Lost() (lost []layout.Dir) {
-	all := slices.DeleteFunc(d.roster.AllLost(), rosterDir{d.Dir}.Has)
+	all := slices.DeleteFunc(d.roster.AllLost(), rosterDir(d).Has)
 	if len(all) == 0 {
 		return nil
 	}
