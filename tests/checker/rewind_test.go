@@ -137,7 +137,7 @@ func (m *machine) losses() []step {
 		accident("damage below the durable end, repair", func(segment string) {
 			data, err := vfs.ReadFile(m.disk, segment, 1<<30)
 			m.must(err)
-			_, err = journal.Replay(m.disk, dataDir, false) // a later replay would mend the damage
+			_, err = journal.Replay(m.disk, dataDir, false) // a later replay would repair the damage
 			m.must(err)
 			m.must(vfs.WriteFileAtomic(m.disk, segment, data[:m.random.IntN(record.HeaderSize)]))
 			if log, err := seglog.Open(ledgerPath, seglog.Options{FS: m.disk.Kill()}); !errors.Is(err, seglog.ErrCorrupt) {

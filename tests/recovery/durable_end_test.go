@@ -136,7 +136,7 @@ func TestDamageBelowTheDurableEndIsAnErrorUntilARepair(t *testing.T) {
 			d := testkit.OpenDir(t, "data", seglog.DirOptions{FS: disk.FS(), Journal: true})
 			appendSingles(t, testkit.Create(t, d, "events", 0), 100)
 			disk = disk.Kill()
-			_, err := journal.Replay(disk.FS(), "data", false) // a later replay would mend the damage
+			_, err := journal.Replay(disk.FS(), "data", false) // a later replay would repair the damage
 			require.NoError(t, err)
 			return disk
 		},
