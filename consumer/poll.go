@@ -61,7 +61,7 @@ func (d *delivery) complete(offset int64) error {
 
 // Poll returns the next records of the partitions that the consumer has, up to
 // Options.MaxPollRecords, and waits for some if there are none. Their positions move
-// behind them. They count as done for an automatic commit only at the next Poll. Close does not
+// past them. They count as done for an automatic commit only at the next Poll. Close does not
 // commit them, so call CommitSync(ctx, nil) when you have finished your last records.
 //
 // Without partitions it waits too: for Subscribe or Assign, or for a topic to be created.

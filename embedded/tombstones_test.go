@@ -71,7 +71,7 @@ func TestATombstoneWaitsForANamedGroupAndAnotherGroupIsTold(t *testing.T) {
 		catchUp("other")
 
 		testkit.AppendEach(t, log, seglog.Record{Key: []byte("bob")})
-		time.Sleep(2 * time.Minute)
+		time.Sleep(2 * time.Minute)       // all sleeps here are on the test's own clock
 		testkit.Put(t, log, "cy", "free") // begins a segment
 		time.Sleep(time.Hour)
 		require.Equal(t, []string{"ann", "bob", "cy"}, stored(), "the value is gone, and its tombstone waits")

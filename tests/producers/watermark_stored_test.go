@@ -26,7 +26,7 @@ func TestASingleLogStoresItsHighWatermark(t *testing.T) {
 		require.Equal(t, []int64{0, 1, 2}, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 
 		set(5)
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the checkpoint interval, on the test's own clock
 		synctest.Wait()
 		require.EqualValues(t, 5, afterKill())
 		set(4)
