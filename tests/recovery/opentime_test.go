@@ -3,6 +3,7 @@ package recovery_test
 import (
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -25,8 +26,9 @@ type meter struct {
 }
 
 func (m *meter) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	// The durable end is written unless a roll's flush has synced the last batch, and a long manifest may be rewritten.
-	if base := filepath.Base(name); base != layout.DurableEndName && !strings.HasPrefix(base, layout.ManifestName) {
+	// What Open writes depends on whether a roll's flush had synced the last batch before the kill, and so does the
+	// existence of the durable end.
+	if flag&os.O_WRONLY == 0 && filepath.Base(name) != layout.DurableEndName {
 		m.opened.Add(1)
 	}
 	f, err := m.FS.OpenFile(name, flag, perm)
