@@ -21,9 +21,23 @@ import (
 //
 //	dir.UpdateTopicSettings("jobs", map[string]string{"seglog.retention.groups": "workers,audit"})
 //
-// Retention and Options.MaxBytes then remove only the records that all of them have committed durably. A group holds
-// everything if it has no commit, or if no coordinator can read its offsets. It also holds the retry topics of its
-// consumer.Queue. Compaction removes no tombstone that it has yet to read. DeleteBefore and truncation ignore the groups.
+// Retention and Options.MaxBytes then remove only the records that all of them have committed. Compaction removes no
+// tombstone that one of them has yet to read. DeleteBefore, truncation and offloading ignore the groups. A hold ends only
+// when you remove the group's name, and each change is logged. "*" is a name, not a pattern.
+//
+//   - A group holds all records of a partition in which it has no commit, or one beyond the end. So start its
+//     consumers at the earliest offset. The same is true of a deleted group.
+//   - It also holds all records if no coordinator can read its offsets. That includes each share group under package
+//     embedded, and a Log that is opened without its Dir.
+//   - A commit is synced before it counts. One in a transaction counts once that is committed.
+//   - If a reset, a truncation or a restore lowers the group's offset, the hold moves back too.
+//   - The group's offsets in the topic do not expire.
+//   - A share group holds the records from its oldest unfinished one on.
+//   - The group of a consumer.Queue also holds its retry topics, but not its dead letters.
+//
+// No reader receives markers and aborted records, so those after the last delivered record stay held until a commit passes
+// them. Package consumer and share groups commit past them. A Kafka client must commit its position, and not the offset
+// after its last record.
 func (d *Dir) RetentionGroups(topic string) []string { return d.topics.Groups().Of(topic) }
 
 // GroupHold is what one of [Dir.RetentionGroups] keeps in a partition.

@@ -33,7 +33,8 @@ type EraseResult struct {
 	End int64
 	// Remains says what may still have the bytes.
 	Remains EraseRemains
-	// Clients says what the consumers of a Kafka broker would meet in the rewritten segments.
+	// Clients says what the consumers of a Kafka broker would meet in the rewritten segments. The JSON of
+	// "logtool erase" has it as kafka_stalls, kafka_emptied and notes.
 	Clients EraseClients
 	Elapsed time.Duration
 }
@@ -41,10 +42,13 @@ type EraseResult struct {
 // EraseClients says where consumers may stop if a Kafka broker serves the log. It does not apply to seglog's server.
 type EraseClients struct {
 	// Stalls has the ranges without records at which kafkajs and kafka-go may stop, or kafka-go may panic or read old
-	// records again. The list has at most 10,000 ranges.
+	// records again. The list has at most 10,000 ranges. It assumes these segments, and the clients' default fetch
+	// size of about 1 MB. With smaller fetches, or on a replica that rolls elsewhere, they can stop at any empty batch.
 	Stalls []OffsetRange
 	// Emptied has the offsets of the segments that stay without records, if the directory is a Kafka broker's.
 	// Kafka's retention deletes such a segment as soon as it is the oldest, which resets the consumers that are still in it.
+	// While it is the first segment, Kafka also finds no record for the timestamp 0. A segment stays only at the log end,
+	// beside a damaged one, or if it and its neighbour span more than 2^31 offsets.
 	Emptied []OffsetRange
 }
 
@@ -93,7 +97,8 @@ type EraseRemains struct {
 	Stores []string
 	// Until is the time by which the store to which the log ships has no object with the records. That needs a writer
 	// that runs then and may delete, and a window that is not raised. Otherwise the first clean-up after the window
-	// removes them. Until is zero if the log was not opened for shipping.
+	// removes them. Until is zero if the log was not opened for shipping. It is later than the end of the window by a
+	// twelfth of the window and two intervals of shipping, because the writer looks for expired points only that often.
 	Until time.Time
 	// RestoredCopy is true if the directory was restored, and has not yet shipped to that store. All points of the
 	// store then have the records, also the latest.
@@ -101,8 +106,8 @@ type EraseRemains struct {
 	// Replicas has the node ids of the other replicas of a Kafka partition.
 	Replicas []int32
 	// Files has the paths that Erase has left alone: files that were set aside and may have a record, other
-	// directories of the partition, copies beside it such as "orders-0.bak", and the targets of segments that were
-	// symbolic links.
+	// directories of the partition, copies beside it such as "orders-0.bak", archives inside it, which Erase does not
+	// unpack, and the targets of segments that were symbolic links.
 	Files []string
 	// Topics has the other topics of the log directory to which a consumer.Queue or a share group may have copied the
 	// records, as retries or dead letters. Erase there too.

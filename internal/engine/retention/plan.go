@@ -1,6 +1,3 @@
-// Package retention decides which of a log's oldest segments may be removed, and when. It only
-// examines descriptions of segments and removes nothing, so Log.ApplyRetention, logtool trim and
-// logtool top can all use it.
 package retention
 
 import (
