@@ -134,7 +134,8 @@ func (l *Log) stampLocked(b record.Batch) error {
 }
 
 // A Condition must hold for an append to happen; see AppendOptions.If. The check and
-// the append are one atomic step. The zero value always holds.
+// the append are one atomic step. The zero value always holds. A conflict appends nothing, uses no sequence
+// number of a Producer, and leaves its transaction open.
 type Condition struct {
 	onEnd, onKey bool
 	key          string
@@ -148,7 +149,7 @@ func EndsAt(offset int64) Condition { return Condition{onEnd: true, offset: offs
 // KeyAt returns a condition that holds if the last record with the given key is at offset. If offset
 // is NoOffset, the condition holds if the log has no record with the key. Tombstones count as
 // records. A transactional record counts for all writers as soon as it is appended, and stops
-// counting if its transaction is aborted.
+// counting if its transaction is aborted. A record that retention has deleted does not count.
 //
 // Set Options.KeyIndex; otherwise each check scans the log backwards to the key's last record.
 func KeyAt(key []byte, offset int64) Condition {

@@ -70,6 +70,9 @@ func backupResult(s *backup.State, copied int64) BackupResult {
 //
 // Appends, reads and maintenance continue during the backup. The log must be open for writing. Offloaded
 // segments are downloaded, so the backup does not depend on the remote store.
+//
+// Backup refuses a target that holds other files, or the backup of another path. Use one target for each generation
+// that you keep, and do not restore from it while Backup writes to it.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
 	return backupInto(ctx, target, l.opts.ReadOnly, backup.Config{FS: l.opts.FS, Source: l.files.Path},
 		shipment.NewLogBackup(shippedLog{l}, l.mayMaintain))

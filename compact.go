@@ -159,10 +159,11 @@ type PackOptions struct {
 	DryRun bool
 	// Active seals the active segment first, so that it is packed too.
 	Active bool
-	// Compression is the codec of the new batches. Default: Options.PackCompression.
+	// Compression is the codec of the new batches. Large batches get it too, if that makes them smaller.
+	// Default: Options.PackCompression.
 	Compression record.Codec
 	// BatchBytes is the size of a new batch before compression. Larger batches compress better, but
-	// make Get slower. Default: 16 KiB. The size is capped by Options.MaxMessageBytes.
+	// make Get slower. Default: 16 KiB. The size is capped by Options.MaxMessageBytes and 16 MiB.
 	BatchBytes int
 	// BytesPerSecond limits the combined rate of reads and writes. Default: no limit.
 	BytesPerSecond int64
@@ -173,9 +174,15 @@ type PackOptions struct {
 
 // Pack merges the small batches of sealed segments into large batches, which use less disk space and
 // are faster to read. Every record keeps its offset, timestamp, key, value, headers and leader epoch.
-// Pack does not change batches that a producer may still retry, and it stops at the segment in which
-// the first open transaction begins. Each call reads the whole log, whereas background packing
-// (Options.Pack) reads each segment only once.
+// Read, Batches and fetches return the new batches, of which the first may begin below your offset.
+// Each call reads the whole log, whereas background packing (Options.Pack) reads each segment only once,
+// and skips a segment if less than a sixteenth of it would change. A standalone log looks for new segments twice a second.
+//
+// Pack does not change the last five batches of a producer, which may still be retried, and it stops at the segment in
+// which the first open transaction begins. It never changes markers, empty batches, formats before magic 2, or the first
+// batch of each segment in a compacted log. It joins no batches that differ in their leader epoch, their transaction,
+// the time at which their tombstones expire, or a LogAppendTime. A batch that joins several producers has no producer
+// id, so restart those producers if you truncate the log into it.
 //
 // Pack and Compact never run at the same time. Like Compact, Pack runs concurrently with appends and
 // reads, and can fail with the same errors. Pack skips a damaged segment, packs the other segments,

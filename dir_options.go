@@ -139,8 +139,8 @@ type DirOptions struct {
 	// (KIP-320), so a log then begins an epoch after a crash or a truncation even if the program has chosen
 	// epochs too. A directory that a server has used before counts as served without this option.
 	//
-	// With Served, the coordinators of groups and transactions also wait for their [Dir.LostPartitions]. Otherwise
-	// they start those partitions empty.
+	// With Served, a default policy that compacts also stays when a start omits it, unless the directory is a Kafka
+	// broker's. In any other program, the zero CleanupPolicy ends the compaction.
 	Served bool
 
 	// Identity, if not nil, must match the directory's meta.properties. If the file is missing,
@@ -173,7 +173,8 @@ type DirOptions struct {
 // close the Dir or run its maintenance, and must not open or delete the partition that the event is
 // about.
 type DirEvents struct {
-	// SetAside is called when a partition cannot be opened.
+	// SetAside is called when a partition cannot be opened. The Dir tries again after five minutes, unless the
+	// partition is damaged.
 	SetAside func(topic string, partition int32, cause error)
 	// Damaged is called when a segment is added to Dir.Damage.
 	Damaged func(SegmentDamage)

@@ -78,7 +78,8 @@ type EraseProgress struct {
 // Appends and reads continue. Erase waits for a running Compact or Pack. It reads each segment that may have a match,
 // and rewrites those that have one or are merged. If that includes the active segment, it rolls first.
 // It needs free space for one segment, and for the indexes of all that it rewrites. If space is short, it empties each
-// replaced file that has no other hard link, because another process may keep that file open.
+// replaced file that has no other hard link, because another process may keep that file open. A read-only log then
+// reads on in the new file. Verify and Recover fail and can be run again, and cp copies a short file.
 // Without a key index, a search for keys reads the whole log, and so does a choice of offsets in a compacted log.
 func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error) {
 	e, began := &erasing{Log: l, ctx: ctx, options: *cmp.Or(opts, &EraseOptions{})}, time.Now()

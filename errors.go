@@ -66,7 +66,9 @@ var (
 	ErrLocked = vfs.ErrLocked
 	// ErrMoved: the directory of an open log was moved, or its lock file was removed. The original
 	// path may now lead to another log; nothing was written at that path. Close the log, and open it
-	// at its new location. If the log's files were deleted, the error also matches ErrFailed.
+	// at its new location. If the log's directory or its active segment was deleted, the error also matches
+	// ErrFailed, and only a backup has the records. The next sync finds that. A Dir also finds it within five
+	// seconds of an unsynced append, and in CheckFiles.
 	ErrMoved = fault.ErrMoved
 	// ErrNotShipped: the remote store does not have the records yet. Under RemoteOptions.Sync they stay in the
 	// local log, and become durable when the store is reachable again. See ErrUnconfirmed.

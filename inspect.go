@@ -29,9 +29,12 @@ import (
 // else. ErrNotALog means that there is nothing to check.
 //
 // Verify writes nothing and takes no lock, so a writer may be running. Each file is checked up to the
-// size that it had when Verify reached it. Verify holds the segments open, so that a concurrent
-// compaction cannot hide a segment. An incomplete last batch is reported as in_progress if a writer
+// size that it had when Verify reached it. An incomplete last batch is reported as in_progress if a writer
 // holds the lock, and otherwise as a torn_tail, which Open cuts off unless it was synced.
+//
+// Verify holds the segments open, so that a concurrent compaction cannot hide a segment. So do Recover, and logtool's
+// dump, ls, stat and lookup. The disk space of removed segments is freed only afterwards. They take at most half of the
+// process's file descriptors, three or four for each segment, and fail if a writer replaces a segment beyond that limit.
 //
 // A writer may start or stop during the check. If a writer both starts and stops, Verify may not
 // notice it, and may report its changes as faults. In that case run Verify again.
@@ -447,7 +450,11 @@ func init() {
 // whose topic is not compacted (ErrOption). The recorded settings of a compacted topic or log replace the defaults.
 // A damaged end is not cut off, but gives a *CorruptionError.
 //
-// A directory that segment.File has written can be continued with a File afterwards.
+// A directory that segment.File has written can be continued with a File afterwards. That removes the manifest, which
+// lists the gaps that compaction has left, so Verify warns of those gaps until you compact again.
+//
+// A log that ships to a remote store drops its tombstones only once that store has the compacted segments. So compact
+// it while it ships, with [Log.Compact] or through the running server.
 func Compact(ctx context.Context, dir string, opts *CompactOptions) (CompactResult, error) {
 	o := *cmp.Or(opts, &CompactOptions{})
 	o.Active = true

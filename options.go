@@ -67,8 +67,9 @@ type Options struct {
 	// KeyIndex keeps an index of keys beside the log, for RecordsByKey, LatestByKey and
 	// KeyAt. A background goroutine builds it. It takes 8 to 10 bytes of disk and up to 2.2 bytes
 	// of memory per record, and up to 4 MiB of memory for the newest records. You may delete
-	// its files at any time; they are rebuilt. The topic setting is seglog.key.index. A change applies
-	// when the log is next opened.
+	// its files at any time; they are rebuilt. The topic setting is seglog.key.index, and a change
+	// of it applies at once. A read-only log uses the writer's files, and keeps the rest in memory. Damage in the
+	// log fails all look-ups by key until you repair it, unless that part was indexed before.
 	KeyIndex bool
 	// Pack runs [Log.Pack] in the background on each sealed segment. In a Dir the cleaner does the
 	// packing. The topic setting is seglog.pack. Default: off.

@@ -272,6 +272,9 @@ func (l *Log) Producers() ([]ProducerInfo, error) {
 
 // Transactions returns the open transactions, oldest first. The oldest transaction blocks
 // ReadCommitted readers.
+//
+// A transaction that is open after recovery, Repair or Recover has given up records is in doubt, because its marker may
+// have been among them. The log refuses that producer's records with ErrInvalidTxnState until you end the transaction.
 func (l *Log) Transactions() ([]Transaction, error) {
 	if err := l.lockProducers(); err != nil {
 		return nil, fmt.Errorf("transactions: %w", err)

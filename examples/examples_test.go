@@ -44,8 +44,8 @@ func TestTheTieredProgramOutlivesItsDirectory(t *testing.T) {
 	require.Equal(t, outputOn(t, "library/remote-store.md", "tiered"), p.finish(""))
 }
 
-func TestTheOffsetsStorePrintsWhatThePageSays(t *testing.T) {
-	require.Equal(t, outputOn(t, "library/offsets-store.md", "offsets"), secondRun(t, "offsets"))
+func TestTheOffsetsStoreContinuesAndCompacts(t *testing.T) {
+	require.Equal(t, "billing continues at 100\ncompaction keeps 1 of 101 commits\n", secondRun(t, "offsets"))
 }
 
 func TestAGroupGoesOnWhereItsLastRunHasStopped(t *testing.T) {

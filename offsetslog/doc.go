@@ -13,7 +13,8 @@
 // # What is stored
 //
 // The topic is compacted and has 50 partitions by default. PartitionFor gives the partition
-// of a group. A commit is one batch with a record for each offset.
+// of a group. A commit is one batch with a record for each offset, so a crash leaves all of them or none.
+// A segment is sealed at 100 MiB, and the Dir then compacts it in the background.
 //
 // A tombstone removes its key. A group with members also has a group metadata record. A Store can read
 // what a broker wrote, and a broker can read what a Store wrote. A Store coordinates classic groups

@@ -24,7 +24,12 @@
 //  4. It writes a marker to each partition.
 //  5. It writes the end (CompleteCommit or CompleteAbort).
 //
-// After a crash, Open finishes every transaction that has a decision.
+// After a crash, Open finishes every transaction that has a decision. In a stopped broker's directory, one with a
+// partition on another broker stays unfinished until its cluster runs again.
+//
+// The coordinator forgets a transactional id that has long been idle, or when there are more than Options.MaxIDs. A
+// Producer does not notice that, because its next Begin registers the id again. A Kafka client gets
+// INVALID_PRODUCER_ID_MAPPING, and must initialize again.
 //
 // # Serving Kafka clients
 //

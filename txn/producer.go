@@ -149,6 +149,10 @@ func (t *Tx) Append(ctx context.Context, topic string, partition int32, records 
 //
 // The condition is checked once, atomically with the append, and not again by Commit. The records
 // count for the conditions of all writers from then on, unless the transaction is aborted.
+//
+// Read a key's version with LatestByKey or RecordsByKey, after the abort, because they do not see the records of your
+// own open transaction. Do not retry with ConflictError.Actual: that record may still be aborted. To write a key twice
+// in one transaction, use the offset that the first append returned.
 func (t *Tx) AppendIf(ctx context.Context, topic string, partition int32, condition seglog.Condition, records ...seglog.Record) (at seglog.AppendResult, err error) {
 	tp := TopicPartition{Topic: topic, Partition: partition}
 	err = t.write(func(p *Producer) (err error) {

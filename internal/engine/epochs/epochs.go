@@ -1,14 +1,3 @@
-// Package epochs has the rules for the leader epochs of an open log: who chooses them, when one begins, and which
-// calls are fenced. Package leaderepoch stores where each epoch begins.
-//
-// An epoch that a log has begun by itself is automatic. The log's program, or a log that it copies, may use the same
-// number for other records.
-//
-//	epochs.go    the answers to a program's questions
-//	open.go      the epochs and their owner at an open
-//	append.go    the checks before a write
-//	owner.go     the change of the owner, which may give up the automatic epochs
-//	truncate.go  truncations and losses
 package epochs
 
 import (
