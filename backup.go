@@ -190,7 +190,19 @@ type BackupOptions struct {
 // upload.
 //
 // If a partition has lost records that the store has, the store keeps its copy of that partition. BackupTo then
-// backs up the others, and returns their result with an error that matches ErrCorrupt.
+// backs up the others, and returns their result with an error that matches ErrCorrupt. It does the same for damage in a
+// last segment, at which a restore would fail. In the following cases it returns no error, and [BackupResult] names
+// the partition, as does the JSON of "logtool backup":
+//
+//   - Absent: it is absent, and was not deleted. The new point has the earlier copy. In a broker's directory, a
+//     partition counts as absent only if the checkpoints have listed it.
+//   - Incomplete: it has lost a segment that the store lacks too, or its first segments. The new point has the stored
+//     first segments and the new records, until a repair accepts the loss. If the store has only a part of those
+//     segments, or the log was compacted since the last backup, that is the error above.
+//   - Recreated: it was created again. Only earlier points have the old partition.
+//   - Damaged: its first backup has damage in the last segment. Only the other topics can be restored.
+//
+// The backup of an open Dir fails instead while that keeps an absent partition offline.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
 	if err := opts.check(store); err != nil {
 		return BackupResult{}, fmt.Errorf("back up: %w", err)

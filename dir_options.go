@@ -34,7 +34,8 @@ type DirOptions struct {
 	Log Options
 	// Topics fixes all options of individual topics, so that neither Log nor stored settings apply to them. You need it
 	// only for the fields that have no setting, such as Events and Replicated. Start each entry from a copy of Log. For an internal
-	// topic, CleanupDelete (the zero value) selects Kafka's policy for that topic.
+	// topic, CleanupDelete (the zero value) selects Kafka's policy for that topic. OpenDir fails if a stored setting of
+	// such a topic would keep more records than these options do.
 	Topics map[string]Options
 	// TransientSettings keeps the directory from remembering these options. It is for a tool that
 	// opens the directory of another program.

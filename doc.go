@@ -25,7 +25,7 @@
 // # Other packages
 //
 //   - [github.com/seglog/seglog/embedded] opens a Dir with its consumer groups and transactions in
-//     one call. Most applications start there.
+//     one call. Start with [Open], and move there when you need those.
 //   - [github.com/seglog/seglog/consumer] reads a Dir in groups, and resumes after a restart.
 //   - [github.com/seglog/seglog/txn] runs transactions across partitions and committed offsets.
 //   - [github.com/seglog/seglog/server] serves a Dir to Kafka clients.

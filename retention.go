@@ -198,8 +198,8 @@ func (l *Log) mayMaintain() error {
 // end never changes.
 //
 // The age of a segment is the age of its newest record or, if the records have no timestamps, the age
-// of its file. A single timestamp in the future keeps its segment and all later segments from
-// expiring: see RetentionResult.HeldBy.
+// of its file. A time before 1970 counts as no timestamp. A single timestamp in the future keeps its segment and
+// all later segments from expiring: see RetentionResult.HeldBy.
 //
 // A Dir calls ApplyRetention every 5 minutes by default, and also applies RetentionBytes after each
 // roll. For a standalone log, call it yourself.

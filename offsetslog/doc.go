@@ -28,7 +28,10 @@
 //   - Concurrent commits share fsyncs.
 //   - If two commits are for the same partition, the commit that is later in the log wins, even
 //     if the earlier commit belongs to a transaction that ends later.
-//   - Deleting a partition from the Dir removes the offsets committed for that partition.
+//   - Deleting a partition from the Dir removes the offsets committed for that partition. A commit that was
+//     made to an earlier topic of the same name is ignored, if the two have different topic ids.
+//   - A Kafka client may commit a negative offset to reset its position. A consumer then applies its OffsetReset,
+//     the lag is unknown, and "logtool offsets export" leaves it out.
 //   - A Store checks requests as Kafka does, and returns Kafka's errors: see Error.
 //
 // You may call all methods from any goroutine.

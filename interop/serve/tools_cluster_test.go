@@ -90,7 +90,7 @@ func (k kafkaTools) refusedTools() {
 
 // requireEveryToolRanOrIsListed compares the programs in Kafka's jar with the manual's table of those that do not work.
 func (k kafkaTools) requireEveryToolRanOrIsListed() {
-	_, table, _ := strings.Cut(readFile(k.t, interop.Path("..", "docs", "reference", "kafka-tools.md")), "\n## Tools that do not apply\n")
+	_, table, _ := strings.Cut(readFile(k.t, interop.Path("..", "docs", "reference", "kafka-differences.md")), "\n## Tools that do not apply\n")
 	table, _, _ = strings.Cut(table, "\n## ")
 	classes := k.mainClasses()
 	require.Contains(k.t, classes, "TopicCommand")

@@ -9,6 +9,9 @@
 //   - If not, it is *lost*. The directory no longer has it, and refuses to create it until a repair or a deletion
 //     gives it up.
 //
+// The same holds for a directory that is there, but has no segment. In the target of "logtool copy", a partition is lost
+// if it is lost in the source. If the source gets it back, it must be given up in the target before the next copy.
+//
 // A partition also stays offline if its directory is that of another topic, or has come back after its deletion.
 //
 //   - load.go compares the directory with the list when the directory is opened.

@@ -12,6 +12,13 @@ import (
 )
 
 // This file has the rule that a start which omits a setting deletes nothing that earlier starts kept.
+//
+// A remembered limit applies if it keeps more than the default. A remembered cleanup.policy applies if the default would
+// delete or compact where it did not, or if a program compacts that topic. remote.storage.enable applies, with the local
+// limits and remote.log.copy.disable, if it was true and there is a store.
+//
+// A single log that was compacted and is opened with another policy logs a warning. If it is moved into a topic that is not
+// compacted, each start warns, and the server's default retention time does not apply to it.
 
 const byTime, bySize = "retention.ms", "retention.bytes"
 

@@ -4,8 +4,7 @@
 // # The file seglog.server
 //
 // The file lies in the log directory, holds the JSON of a [State], and is replaced atomically. Where it
-// exists, a log begins leader epochs by itself, even if a program has chosen some; see
-// docs/library/durability.md#leader-epochs.
+// exists, a log begins leader epochs by itself, even if a program has chosen some; see package epochs.
 //
 //	version                        1
 //	cluster_id                     What clients are told, unless the directory has a meta.properties.

@@ -254,7 +254,7 @@
 //
 // All logs of the directory continue at or above that epoch, new ones too. It is stored in
 // seglog.epoch-floor, which package checkpoint describes. A single log continues 10,000 above its last stored
-// epoch. docs/library/durability.md#leader-epochs says which logs keep their epochs.
+// epoch. Package epochs says which logs keep their epochs.
 //
 // # The file seglog.remote
 //

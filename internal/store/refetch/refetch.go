@@ -1,5 +1,3 @@
-// Package refetch takes back from the remote store what a log has lost. The log's manifest says what that is.
-// Opening a log and repairing it both use the package before they accept a loss.
 package refetch
 
 import (

@@ -1,5 +1,3 @@
-// Package decoding shows keys and values as JSON: those with a schema, and those of internal topics. It
-// finds the schemas, and has the flags for that. cat, append and the console share it.
 package decoding
 
 import (

@@ -1,5 +1,3 @@
-// Package schema converts between JSON and the formats Avro, Protobuf and JSON Schema. A schema comes from
-// a file, from a schema registry, or from the topic in which a registry stores it.
 package schema
 
 import (

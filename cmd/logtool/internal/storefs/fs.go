@@ -4,6 +4,24 @@
 // Mount shows a partition as a restore with KeepRemote would leave it: seglog.tiers lists the tiered
 // segments, and the other segments are files. Flatten turns the entries of any seglog.tiers into files
 // too, for the commands that open segment files by name.
+//
+// ls and stat download no segment; stat --scan and verify download all. In seglog's own store, a segment that is not tiered has
+// no indexes. Its times are unknown, a look-up by offset reads it from its start, and a look-up by time reads all such segments
+// up to the answer.
+//
+// # The store of a Kafka cluster
+//
+// It must have the layout of Aiven's plugin.
+//
+//   - An upload without a manifest is ignored. A segment whose manifest is damaged, or whose objects are missing, is omitted,
+//     and the exit status is 3.
+//   - Overlapping uploads of several leaders show each offset once. Where the records differ, the later leader epoch wins.
+//   - A gap gives a warning, and verify reports it as damage.
+//   - Of a topic that was deleted and created again, the id with the latest upload has the topic's name. Each earlier one is
+//     the topic TOPIC-ID.
+//   - zstd chunks are downloaded whole. A partition with encrypted segments is refused.
+//
+// Overlapping uploads and recreated topics are tested only with objects that the tests write.
 package storefs
 
 import (
