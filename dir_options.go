@@ -53,11 +53,21 @@ type DirOptions struct {
 	// for small syncs. That includes offset commits and transaction markers. At other times there is no
 	// journal and no extra write. AppDirOptions sets it.
 	//
+	// The journal engages when at least three partitions wait at once for syncs of up to 32 KiB, 32 times in one
+	// second. A partition still syncs its own files for its first append after that, and after an open, a roll or a
+	// truncation. It also does when more than 128 KiB wait for one sync and, without Journal, for an append above
+	// 32 KiB. DirEvents.MaintenanceFailed gets the cause if the journal fails.
+	//
 	// It has no effect in a directory that a Kafka broker could start on: one that a broker has used,
 	// or that has a meta.properties. Nor has it on a partition that is a symbolic link.
 	AutoJournal bool
 	// Journal uses the journal from the first sync until Close, under any load and in any directory.
 	// After a crash, a Kafka broker refuses the directory until OpenDir or "logtool replay" has run.
+	//
+	// A replay needs disk space for the records that it puts back, and memory for the journal. A partition that cannot
+	// take its records does not open, and the journal stays for it. A damaged entry leaves a hole, which recovery treats
+	// like any other damage. Until the replay, a reader reads the journal once for each partition that was using it.
+	// A linked partition that you open at the link's target does not find the journal; see Recovery.JournalMissing.
 	Journal bool
 	// JournalBytes is the maximum size of the journal on disk, from 1 KiB to 256 MiB. The partitions
 	// are synced each time half of the journal fills up. Default: 16 MiB.

@@ -101,7 +101,8 @@ type Options struct {
 	// RemoteDeleteOnDisable is remote.log.delete.on.disable: if Tiered is false, the remote segments
 	// are deleted once no hold or group needs them, and the log starts at its first local segment. By
 	// default they stay readable. A log that is opened with this option leaves you time to create holds:
-	// it waits for the first round of retention or for Offload, and a standalone log at most 30 seconds.
+	// it waits for the first round of retention or for Offload, and a standalone log at most 30 seconds. A Dir also
+	// waits for the end of PauseRetention.
 	RemoteDeleteOnDisable bool
 
 	// FlushMessages is flush.messages. It applies to appends that would not otherwise wait for the

@@ -1,6 +1,18 @@
 // Package repair makes a damaged log usable: by repairing it in place, by copying its readable
 // batches, or by rebuilding its indexes. Programs should use it through package seglog, which exports
 // the same API under stable names.
+//
+// # Lost transaction markers
+//
+// Until a repair, a ReadCommitted reader stops with an error, even with SkipDamaged, if a whole segment is lost or the damaged
+// segment has no transaction index.
+//
+// A lost abort marker is rebuilt from the transaction index. A marker of either kind is rebuilt from __transaction_state, if
+// that topic still has the outcome. Otherwise the transaction is aborted. If the marker was lost with the end of the log, the
+// coordinator ends the transaction instead, at its next start.
+//
+// Each rebuilt marker takes one of the lost offsets. If more transactions are open than offsets were lost, the repair ends
+// those whose markers were most likely at these offsets, and warns of the others.
 package repair
 
 import (

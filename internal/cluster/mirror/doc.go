@@ -55,6 +55,23 @@
 //	groups.go            moving the offsets of groups
 //	shares.go            moving share groups
 //
+// # Special cases
+//
+// A copy writes a missing marker by committing an empty transaction, which takes two requests. If it is killed between them,
+// the cluster aborts the committed records, and the partition stops as diverged. It also does after "logtool transactions
+// --abort".
+//
+// Another producer's open transaction does not stop a copy, but a warning at the end says that it holds up consumers. Some
+// clusters, such as Kafka before 3.0, cannot say whose transaction is open. There the partition waits until that transaction
+// ends, and all partitions wait for a blocked transactional id.
+//
+// A broker's search by time misses a batch whose largest timestamp is -1, which Kafka never stores. If the first or the last
+// batch that the search has skipped is such a one, the copy reads them all. Otherwise only a copy from the broker's directory
+// finds it.
+//
+// For a partition without a position, a forwarder reports the records that were deleted since it started, but not those
+// deleted before a restart.
+//
 // # The records of _seglog_copy
 //
 // A target cluster has the compacted topic _seglog_copy, which is [StateTopic]. Only its partition 0 is used.

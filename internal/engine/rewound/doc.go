@@ -3,6 +3,17 @@
 // A [Ledger] stores rewinds until the coordinators have acted on them. No other package changes seglog.rewound or
 // the epoch floor. A [Tracker] tells the consumers in this process.
 //
+// # When a partition is rewound
+//
+//   - A repair gives records up, or the partition is replaced with a copy from "logtool recover" that lacks records.
+//   - Recovery removes an unsynced batch that had been completely written, which "logtool verify" reports as damage.
+//   - The log is opened, repaired or reindexed without its journal.
+//   - A lost end is fetched from a store that may lack the newest records.
+//   - The partition is created again after its directory went missing.
+//   - A program truncates the log. Then only the Kafka consumers that subscribe to the topic must join their groups again.
+//     Producers must start again only if a transaction loses a record or a marker, and only those that write to this
+//     partition. A txn.Producer gets an AbortError. A removed marker is written again with the same outcome.
+//
 // # The file seglog.rewound
 //
 // The file lies in the log directory while coordinators have yet to act on a truncation, or on a possible

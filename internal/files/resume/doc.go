@@ -22,6 +22,16 @@
 // Only Linux identifies its page cache: for ext4, xfs and tmpfs, and since Linux 6.8 for btrfs, f2fs, ZFS and
 // overlayfs. On the last four, a new container counts as a new mount. Elsewhere there are only synced points.
 //
+// # When recovery reads more
+//
+// Recovery reads further back if batches, or the space that AheadBytes preallocates, have tens of megabytes. It also does if
+// one log has more than about 10,000 producers, because points are then saved less often. If a Dir was using its journal, it
+// also reads the journal and the parts of the logs that the journal covers: up to twice JournalBytes for all logs together.
+//
+// After a kill, recovery writes at least the last 8 MiB of unsynced records again, and syncs older ones as they are. Suppose
+// that the disk had failed to write one of the older ones, and the process was killed before it got the error. A read then
+// reports that record as damaged later.
+//
 // # The file format
 //
 // The fields follow each other without gaps, and numbers are big-endian.

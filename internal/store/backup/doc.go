@@ -241,6 +241,10 @@
 // The others use that listing and the writer's own requests, and read the last byte of up to 2,000 needed
 // objects, in turn. So what another process leaves behind stays until the next start.
 //
+// After a run of less than a minute, Close does the clean-up and the offloading that are overdue, and the next run does the
+// rest. Only a segment that uploads in half of Remote.Timeout can be offloaded this way. A writer with standbys skips this
+// work, because they are waiting to take over.
+//
 // In the store, only heartbeats record which entry is the newest. If somebody removes the last entries, a
 // reader sees an earlier point.
 //
