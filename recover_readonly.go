@@ -262,7 +262,7 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 // noteLostLast adds the offsets of lost last segments to the findings, as far as the log has recorded them.
 func (l *Log) noteLostLast(found logfiles.Segments) error {
 	base := l.files.Findings.LostSegment
-	if base == 0 || l.files.Thorough || l.files.LockedElsewhere() { // a truncation removes the segments before it unlists them
+	if base == 0 || l.files.Thorough || l.files.WriterMayHaveCut() {
 		return nil
 	}
 	end, err := l.files.EndOf(found, len(found.Bases)-1)
@@ -298,7 +298,7 @@ func (l *Log) openEmpty(remote *tier.List) error {
 		}}
 	}
 	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
-	if lost.First < lost.Next && !l.files.Rewinds().IsEmptying() && !l.files.LockedElsewhere() {
+	if lost.First < lost.Next && !l.files.Rewinds().IsEmptying() && (!l.files.LockedElsewhere() || logfiles.IsEmptied(l.opts.FS, l.files.Path)) {
 		l.files.NoteMissing(lost)
 	}
 	l.publishSegments(l.files.ShowLosses([]*segment.Segment{s}, l.files.Findings.Missing, remote.End()))
@@ -340,7 +340,7 @@ func (l *Log) findEnd(remote *tier.List) error {
 		}
 		l.recovery.Damaged = []error{r.Damage}
 	}
-	if base := l.files.Findings.LostSegment; base > 0 && base >= l.files.State.DurableEnd && !l.files.LockedElsewhere() {
+	if base := l.files.Findings.LostSegment; base > 0 && base >= l.files.State.DurableEnd && !l.files.WriterMayHaveCut() {
 		l.recovery.Damaged = append(l.recovery.Damaged, &CorruptionError{
 			File: layout.LogName(base), BaseOffset: base, FirstOffset: base, LastOffset: -1, Err: errSegmentLost,
 		})
@@ -361,7 +361,7 @@ func (l *Log) findEnd(remote *tier.List) error {
 		l.publish(func(v *view) { v.PastEnd = true })
 	}
 	l.nothingLost(end)
-	if want := l.files.State.DurableEnd; end < want && !l.files.LockedElsewhere() && !l.files.Changed() {
+	if want := l.files.State.DurableEnd; end < want && !l.files.WriterMayHaveCut() && !l.files.Changed() {
 		lost := OffsetRange{First: end, Next: want}
 		l.files.NoteMissing(lost)
 		l.publishSegments(l.files.ShowLosses(set.Slice(), []OffsetRange{lost}, 0))

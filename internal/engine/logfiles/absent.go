@@ -99,11 +99,11 @@ func IsEmptied(fsys vfs.FS, path string) bool {
 		found, err := d.ListSegments()
 		return err == nil && len(found.Bases) == 0
 	}
-	if !hasNone() || d.ReadState() != nil || d.HasOwnState() && d.LockedElsewhere() {
+	if !hasNone() || d.ReadState() != nil {
 		return false
 	}
 	lost, _ := d.HasLostAll()
-	return lost && !d.IsUnfinished() && hasNone()
+	return lost && !d.IsUnfinished() && hasNone() && !(d.HasOwnState() && d.WriterMayHaveCut())
 }
 
 // NoSegments returns the error of a reader for a directory with these entries, of which none is a segment.

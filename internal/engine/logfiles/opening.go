@@ -82,6 +82,19 @@ func (d *Dir) Changed() bool {
 	return true
 }
 
+// WriterMayHaveCut reports whether a running writer may have removed records that the state, as a reader has read it,
+// requires. Call it after the records were found absent. A seglog log records a removal before it changes a file, so
+// its unchanged state rules that out. A broker and a standby keep no such record.
+func (d *Dir) WriterMayHaveCut() bool {
+	if !d.LockedElsewhere() {
+		return false
+	}
+	later := New(d.FS, d.Path, true)
+	later.Host = d.Host
+	return !d.recorded || d.Rewinds().IsEmptying() || later.ReadState() != nil || later.asRead != d.asRead ||
+		later.State.TruncatedTo != d.State.TruncatedTo || later.State.DurableEnd < d.State.DurableEnd
+}
+
 // checkExists verifies that the directory exists. A reader calls it instead of Claim.
 func (d *Dir) checkExists() error {
 	fi, err := d.FS.Stat(d.Path)
