@@ -84,7 +84,7 @@ type BehindError struct {
 func (e *BehindError) Unwrap() error { return ErrInvalid }
 
 func (e *BehindError) Error() string {
-	keep := "serve it with an empty store, the first time not as a standby"
+	keep := "serve it with an empty store, the first time with --new-remote and not as a standby"
 	if e.IsCopy {
 		keep = "stop its server and run logtool promote " + e.Dir
 	}

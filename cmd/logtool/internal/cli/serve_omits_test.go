@@ -40,10 +40,24 @@ func TestServeRefusesToEndTheBackupUnasked(t *testing.T) {
 	require.Empty(t, startOnce(t, restored), "a single backup is not continuous")
 
 	next := urlOfStore(t, t.TempDir())
-	for _, url := range []string{url, next} {
-		require.Zero(t, startServing(t, data, "--remote", url).stop())
-		require.Contains(t, startOnce(t, data), "has shipped to "+url)
-	}
+	require.Zero(t, startServing(t, data, "--remote", url).stop())
+	refused := startServing(t, data, "--remote", next)
+	require.Equal(t, app.StatusUsage, refused.stop())
+	require.Contains(t, refused.text(), "start once with --new-remote")
+	require.Contains(t, startOnce(t, data), "has shipped to "+url, "the refusal changes nothing")
+	require.Contains(t, startOnce(t, data, "--new-remote"), "needs --remote")
+	require.Zero(t, startServing(t, data, "--remote", next, "--new-remote").stop())
+	require.Empty(t, startOnce(t, data, "--remote", next))
+	require.Contains(t, startOnce(t, data), "has shipped to "+next)
+}
+
+func TestServeAcceptsItsStoreUnderAnotherName(t *testing.T) {
+	data, parent := t.TempDir(), t.TempDir()
+	before, after := filepath.Join(parent, "before"), filepath.Join(parent, "after")
+	require.NoError(t, os.Mkdir(before, 0o700))
+	require.Zero(t, startServing(t, data, "--remote", urlOfStore(t, before)).stop())
+	require.NoError(t, os.Rename(before, after))
+	require.Zero(t, startServing(t, data, "--remote", urlOfStore(t, after)).stop())
 }
 
 func emptyUsers(t *testing.T) []string {

@@ -94,6 +94,7 @@ them there, and DIR then cannot be served without --remote.
 
 A DIR that has had --remote, --users or --tls-client-ca is refused without it. To end the
 backup or the access control, start once with --without-remote or --without-users.
+To move the backup to an empty store, start once with --new-remote.
 
 With --standby, several servers share one store. One serves. The others keep their DIR current
 with the clients' ports closed, and one of them takes over when the writer has stopped, its disk
@@ -224,6 +225,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 		sockets = nil
 	}
 	if err := s.checkOmitted(config); err != nil {
+		return err
+	}
+	if err := s.checkOtherStore(ctx, config); err != nil {
 		return err
 	}
 	if err := s.checkStoredAccess(ctx, config); err != nil {
