@@ -550,6 +550,9 @@ func (l *Log) markCleanLocked(active *segment.Segment) error {
 		return err
 	}
 	l.files.DiscardDurableEnd()
+	if l.owner == nil {
+		_ = l.files.RaiseRecoveryLine(end) // the log is complete without it
+	}
 	return nil
 }
 

@@ -15,6 +15,22 @@ import (
 // the records they delete. Entries that are already lower are kept, and missing entries are not
 // added; both cases only cost a broker extra time.
 func (d *Dir) LowerLines(offset int64, names ...string) error {
+	return d.changeLines(func(old int64) int64 { return min(old, offset) }, names...)
+}
+
+// RaiseRecoveryLine raises this log's entry in the recovery point checkpoint of its log directory. A standalone log
+// calls it after a clean close, as a Dir does, so that an older copy of the partition is not taken for it. A broker's
+// checkpoint stays as it is.
+func (d *Dir) RaiseRecoveryLine(end int64) error {
+	return d.changeLines(func(old int64) int64 {
+		if old >= end || d.InBrokersDirectory() {
+			return old
+		}
+		return end
+	}, layout.RecoveryPointName)
+}
+
+func (d *Dir) changeLines(change func(int64) int64, names ...string) error {
 	root := filepath.Dir(d.Path)
 	dir, err := layout.ParseDir(filepath.Base(d.Path))
 	if err != nil || !IsLogDirectory(d.FS, root) {
@@ -22,9 +38,9 @@ func (d *Dir) LowerLines(offset int64, names ...string) error {
 	}
 	for _, name := range names {
 		path := filepath.Join(root, name)
-		_, above, err := d.linesAbove(path, dir, offset)
-		if err == nil && above {
-			err = d.lowerLine(path, dir, offset)
+		_, changed, err := d.changedLines(path, dir, change)
+		if err == nil && changed {
+			err = d.rewriteLine(path, dir, change)
 		}
 		if err != nil {
 			return err
@@ -33,30 +49,30 @@ func (d *Dir) LowerLines(offset int64, names ...string) error {
 	return nil
 }
 
-// linesAbove reads a checkpoint, lowers the partition's entries to offset in memory, and reports
-// whether any was higher. It uses the valid lines of a damaged file.
-func (d *Dir) linesAbove(path string, dir layout.Dir, offset int64) (lines []checkpoint.OffsetEntry, above bool, err error) {
+// changedLines reads a checkpoint, changes the partition's entries in memory, and reports
+// whether any is different. It uses the valid lines of a damaged file.
+func (d *Dir) changedLines(path string, dir layout.Dir, change func(int64) int64) (lines []checkpoint.OffsetEntry, changed bool, err error) {
 	lines, _, err = checkpoint.ReadOffsets(d.FS, path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, checkpoint.ErrCorrupt) {
 		err = nil
 	}
 	for i := range lines {
-		if e := &lines[i]; e.Topic == dir.Topic && e.Partition == dir.Partition && e.Offset > offset {
-			e.Offset, above = offset, true
+		if e := &lines[i]; e.Topic == dir.Topic && e.Partition == dir.Partition && change(e.Offset) != e.Offset {
+			e.Offset, changed = change(e.Offset), true
 		}
 	}
-	return lines, above, err
+	return lines, changed, err
 }
 
-// lowerLine rewrites a checkpoint under the checkpoint lock. The log directory's lock excludes a
+// rewriteLine rewrites a checkpoint under the checkpoint lock. The log directory's lock excludes a
 // broker and a Dir, but not other standalone logs, because they share that lock.
-func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
+func (d *Dir) rewriteLine(path string, dir layout.Dir, change func(int64) int64) error {
 	lock, err := checkpoint.Lock(d.FS, filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	lines, above, err := d.linesAbove(path, dir, offset)
-	if err == nil && above {
+	lines, changed, err := d.changedLines(path, dir, change)
+	if err == nil && changed {
 		err = checkpoint.WriteOffsets(d.FS, path, lines)
 	}
 	return errors.Join(err, lock.Close())
