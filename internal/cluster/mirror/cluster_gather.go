@@ -84,11 +84,11 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 	}
 	pos.Origins = slices.Compact(slices.Sorted(slices.Values(append(origins, pos.Origins...))))
 	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], cursor: pos.cursor}
-	s.packer.begin(sh.maxBatch)
+	s.packer.begin(sh.maxBatch, p.ratio)
 	if err = s.pack(ctx, sh, budget); err == nil {
 		err = s.packer.flush()
 	}
-	sh.batches = s.packer.batches
+	sh.batches, p.ratio = s.packer.batches, s.packer.ratio
 	if p.log.local() == nil {
 		if err == nil {
 			err = pos.checkLast(ctx, p, &s.c.it)

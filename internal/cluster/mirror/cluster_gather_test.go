@@ -47,7 +47,7 @@ func TestACopyDoesNotPassRecordsAboveALoweredWatermark(t *testing.T) {
 		require.NoError(t, err)
 		sh := &shipment{source: p, cursor: cursor{Last: -1}}
 		s := &clusterSink{clusterTarget: &clusterTarget{}, c: &Copier{}, positions: map[offsetslog.TopicPartition]*position{{}: {cursor: sh.cursor}}}
-		s.packer.begin(usualBatch)
+		s.packer.begin(usualBatch, 1)
 		require.NoError(t, s.pack(t.Context(), sh, usualBatch))
 		require.Equal(t, c.during, sh.cursor.Next)
 	}

@@ -267,7 +267,7 @@ func (s *clusterSink) sendState(ctx context.Context, parts []*partition) error {
 		s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
 	}
 	s.packer.reset()
-	s.packer.begin(s.state.maxBatch)
+	s.packer.begin(s.state.maxBatch, 1)
 	for i := range s.unsaved {
 		if err := s.packer.add(&s.unsaved[i], record.None); err != nil {
 			return fmt.Errorf("%s: %w", s.state.URL(), err)

@@ -126,6 +126,8 @@ type partition struct {
 	// lastBatch is the size in bytes of the source batch that contains the last copied record. It is 0 if
 	// unknown.
 	lastBatch int
+	// ratio is packer.ratio after the last batch for a cluster. It is 0 if unknown.
+	ratio float64
 	// prefetched means that the records below the offset `stop` are already in memory.
 	prefetched bool
 }
