@@ -92,8 +92,22 @@ type checker struct {
 	line  int
 }
 
+// printablePrefix returns the ASCII at the start of b, up to a control character.
+func printablePrefix(b []byte) []byte {
+	for i, c := range b {
+		if c < ' ' || c >= utf8.RuneSelf {
+			return b[:i]
+		}
+	}
+	return b
+}
+
 func (c *checker) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
 	for read < len(src) {
+		if n := copy(dst[written:], printablePrefix(src[read:])); n > 0 {
+			written, read, c.last = written+n, read+n, rune(src[read+n-1])
+			continue
+		}
 		r, size := utf8.DecodeRune(src[read:])
 		switch {
 		case r == utf8.RuneError && !atEOF && !utf8.FullRune(src[read:]):

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -52,6 +51,7 @@ type lineParser struct {
 	warn     func(format string, args ...any)
 	// warned limits the warning about Windows text to the first such line.
 	warned bool
+	object jsonRecord // reused for each line
 	encoders
 }
 
@@ -120,26 +120,53 @@ func isMarked(part []byte) bool {
 	return string(part) == app.NullText
 }
 
+// jsonRecord is a line of cat -o json.
+type jsonRecord struct {
+	Type             *string         `json:"type"`
+	Offset           json.RawMessage `json:"offset"` // ignored: the log assigns a new one
+	Time             json.RawMessage `json:"time"`
+	Headers          jsonHeaders     `json:"headers"`
+	Open             bool            `json:"open_transaction"`
+	Aborted, Control bool
+
+	keyAndValue
+	decodedKey
+	decodedValue
+
+	// Ignored fields that cat adds to a record.
+	Topic, Partition json.RawMessage
+
+	Error *string // in the console's export, in place of records that could not be read
+}
+
+func (in *jsonRecord) setMember(name, value []byte) (known bool, err error) {
+	switch string(name) {
+	case `"type"`:
+		if string(value) != `"record"` {
+			return false, nil
+		}
+		in.Type = new(string)
+		*in.Type = "record"
+	case `"offset"`:
+		in.Offset = value
+	case `"time"`:
+		in.Time = value
+	case `"topic"`, `"partition"`:
+	case `"decoded"`:
+		in.decodedValue.JSON = value
+	case `"decoded_key"`:
+		in.decodedKey.JSON = value
+	case `"headers"`:
+		return true, in.Headers.UnmarshalJSON(value)
+	default:
+		return in.keyAndValue.setMember(name, value)
+	}
+	return true, nil
+}
+
 // json parses an object as Object.Record writes it. It rejects unknown keys, because a misspelled
 // one would silently drop a part of the record.
 func (p *lineParser) json(text []byte) (record.Record, error) {
-	var in struct {
-		Type             *string         `json:"type"`
-		Offset           json.RawMessage `json:"offset"` // ignored: the log assigns a new one
-		Time             json.RawMessage `json:"time"`
-		Headers          jsonHeaders     `json:"headers"`
-		Open             bool            `json:"open_transaction"`
-		Aborted, Control bool
-
-		keyAndValue
-		decodedKey
-		decodedValue
-
-		// Ignored fields that cat adds to a record.
-		Topic, Partition json.RawMessage
-
-		Error *string // in the console's export, in place of records that could not be read
-	}
 	if len(bytes.TrimSpace(text)) == 0 {
 		return record.Record{}, errBlankLine
 	}
@@ -149,7 +176,9 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	if !utf8.Valid(text) {
 		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
 	}
-	if err := unmarshalObject(text, &in); err != nil {
+	in := &p.object
+	*in = jsonRecord{}
+	if err := unmarshalObject(text, in); err != nil {
 		return record.Record{}, fmt.Errorf("%w: %w", errNoRecord, err)
 	}
 	if in.Error != nil {
@@ -188,6 +217,16 @@ type keyAndValue struct {
 	KeyBase64   []byte    `json:"key_base64"`
 	Value       jsonField `json:"value"`
 	ValueBase64 []byte    `json:"value_base64"`
+}
+
+func (in *keyAndValue) setMember(name, value []byte) (known bool, err error) {
+	switch string(name) {
+	case `"key"`:
+		return true, in.Key.UnmarshalJSON(value)
+	case `"value"`:
+		return true, in.Value.UnmarshalJSON(value)
+	}
+	return false, nil
 }
 
 func (in *keyAndValue) bytes() (key, value []byte, err error) {
@@ -237,14 +276,12 @@ const maxHeaders = 1 << 20
 type jsonHeaders []record.Header
 
 func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	in.DisallowUnknownFields()
-	if first, _ := in.Token(); first != nil && first != json.Delim('[') {
+	if text[0] != '[' && string(text) != "null" {
 		return errors.New("headers: want a list")
 	}
-	for in.More() {
+	for list := itemsOf(text); list.more(); {
 		var h keyAndValue
-		if err := in.Decode(&h); err != nil {
+		if err := decodeMembers(list.next(), &h); err != nil {
 			return err
 		}
 		key, value, err := h.bytes()
@@ -261,75 +298,6 @@ func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// unmarshalObject is like json.Unmarshal, but requires a single object without unknown keys.
-func unmarshalObject(text []byte, into any) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	if first, err := in.Token(); first == json.Delim('[') {
-		return errJSONList
-	} else if err != nil || first != json.Delim('{') {
-		if err == nil || errors.Is(err, io.EOF) {
-			err = errors.New("want {")
-		}
-		return err
-	}
-	in = json.NewDecoder(bytes.NewReader(text))
-	in.DisallowUnknownFields()
-	err := in.Decode(into)
-	var kind *json.UnmarshalTypeError
-	switch {
-	case errors.As(err, &kind):
-		return fmt.Errorf("%s: a %s is not allowed here", kind.Field, kind.Value)
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("unexpected end of the line")
-	case err != nil:
-		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
-	}
-	if rest := bytes.TrimSpace(text[in.InputOffset():]); len(rest) > 0 {
-		return fmt.Errorf("want one object on each line, but %q follows it", rest[:min(len(rest), 20)])
-	}
-	return nil
-}
-
-// jsonText is the text of a JSON string, or any other JSON value as it was written. It is nil for null.
-type jsonText []byte
-
-func (t *jsonText) UnmarshalJSON(raw []byte) error {
-	var text string
-	switch {
-	case string(raw) == "null":
-		*t = nil
-	case raw[0] != '"':
-		*t = bytes.Clone(raw)
-	case !utf8.Valid(raw):
-		decoded, err := unquoteBinary(raw)
-		*t = decoded
-		return err
-	default:
-		if err := json.Unmarshal(raw, &text); err != nil {
-			return err
-		}
-		if strings.Contains(text, "\ufffd") && hasLoneSurrogate(raw) {
-			return errors.New("a string has half of a surrogate pair, which is no character; put bytes in key_base64 and value_base64")
-		}
-		*t = append(jsonText{}, text...)
-	}
-	return nil
-}
-
-// escape matches an escape sequence of JSON. Its group is a surrogate that is not part of a pair.
-var escape = regexp.MustCompile(`(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)`)
-
-// hasLoneSurrogate reports whether package json would replace a part of a string by U+FFFD.
-func hasLoneSurrogate(quoted []byte) bool {
-	for {
-		at := escape.FindSubmatchIndex(quoted)
-		if at == nil || at[2] >= 0 {
-			return at != nil
-		}
-		quoted = quoted[at[1]:]
-	}
-}
-
 // jsonBytes is the inverse of Object.Bytes.
 func jsonBytes(text jsonText, encoded []byte) []byte {
 	if text != nil {
@@ -343,13 +311,14 @@ func jsonTime(raw json.RawMessage) (int64, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return record.NoTimestamp, nil
 	}
-	if ms, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
-		return ms, nil
-	}
-	var text string
-	if err := json.Unmarshal(raw, &text); err == nil {
-		for _, zone := range []string{"Z07:00", "Z0700", "Z07"} {
-			if t, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+	var text jsonText
+	if raw[0] != '"' {
+		if ms, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
+			return ms, nil
+		}
+	} else if text.UnmarshalJSON(raw) == nil {
+		for _, layout := range [...]string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07"} {
+			if t, err := time.Parse(layout, strings.Replace(string(text), " ", "T", 1)); err == nil {
 				return t.UnixMilli(), nil
 			}
 		}

@@ -6,32 +6,59 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"unicode/utf8"
 
 	"github.com/seglog/seglog/record"
 )
 
 // isKcat reports whether a line is an object of kcat -J, which calls the value "payload".
 func isKcat(text []byte) bool {
-	var in struct{ Payload json.RawMessage }
-	return bytes.Contains(text, []byte(`"payload"`)) && json.Unmarshal(text, &in) == nil && in.Payload != nil
+	if !bytes.Contains(text, []byte(`"payload"`)) || !json.Valid(text) {
+		return false
+	}
+	text = bytes.TrimSpace(text)
+	for members := itemsOf(text); text[0] == '{' && members.more(); members.next() {
+		if name, _ := unquote(members.next()); bytes.EqualFold(name, []byte("payload")) {
+			return true
+		}
+	}
+	return false
+}
+
+// kcatRecord is a line of kcat -J.
+type kcatRecord struct {
+	Time         json.RawMessage `json:"ts"`
+	Key          jsonText        `json:"key"`
+	Payload      jsonText        `json:"payload"`
+	Headers      kcatHeaders     `json:"headers"`
+	KeyError     *string         `json:"key_error"`
+	PayloadError *string         `json:"payload_error"`
+
+	// Ignored fields, which say where the record came from.
+	Topic, Partition, Offset, Broker, Tstype json.RawMessage
+	KeySchemaID                              json.RawMessage `json:"key_schema_id"`
+	ValueSchemaID                            json.RawMessage `json:"value_schema_id"`
+}
+
+func (in *kcatRecord) setMember(name, value []byte) (known bool, err error) {
+	switch string(name) {
+	case `"ts"`:
+		in.Time = value
+	case `"key"`:
+		err = in.Key.UnmarshalJSON(value)
+	case `"payload"`:
+		err = in.Payload.UnmarshalJSON(value)
+	case `"headers"`:
+		err = in.Headers.UnmarshalJSON(value)
+	case `"topic"`, `"partition"`, `"offset"`, `"broker"`, `"tstype"`:
+	default:
+		return false, nil
+	}
+	return true, err
 }
 
 // kcat parses a line of kcat -J. kcat copies binary data into its strings, so the line need not be UTF-8.
 func (p *lineParser) kcat(text []byte) (record.Record, error) {
-	var in struct {
-		Time         json.RawMessage `json:"ts"`
-		Key          jsonText        `json:"key"`
-		Payload      jsonText        `json:"payload"`
-		Headers      kcatHeaders     `json:"headers"`
-		KeyError     *string         `json:"key_error"`
-		PayloadError *string         `json:"payload_error"`
-
-		// Ignored fields, which say where the record came from.
-		Topic, Partition, Offset, Broker, Tstype json.RawMessage
-		KeySchemaID                              json.RawMessage `json:"key_schema_id"`
-		ValueSchemaID                            json.RawMessage `json:"value_schema_id"`
-	}
+	var in kcatRecord
 	if err := unmarshalObject(text, &in); err != nil {
 		return record.Record{}, fmt.Errorf("it has a payload, but is not a record of kcat -J: %w", err)
 	}
@@ -50,23 +77,18 @@ func (p *lineParser) kcat(text []byte) (record.Record, error) {
 type kcatHeaders []record.Header
 
 func (all *kcatHeaders) UnmarshalJSON(text []byte) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	first, _ := in.Token()
-	if first != nil && first != json.Delim('[') && first != json.Delim('{') {
+	if text[0] != '[' && text[0] != '{' && string(text) != "null" {
 		return errors.New("headers: want a list of names and values")
 	}
-	for in.More() {
+	for list := itemsOf(text); list.more(); {
 		var name, value jsonText
-		if first == json.Delim('{') {
-			key, _ := in.Token() // the text is valid JSON, so this is a string
-			name = fmt.Append(jsonText{}, key)
-		} else if err := in.Decode(&name); err != nil {
+		if err := name.UnmarshalJSON(list.next()); err != nil {
 			return err
 		}
 		switch {
 		case name == nil:
 			return fmt.Errorf("header %d has no name", len(*all))
-		case in.Decode(&value) != nil:
+		case !list.more() || value.UnmarshalJSON(list.next()) != nil:
 			return fmt.Errorf("header %d has no value", len(*all))
 		case len(*all) == maxHeaders:
 			return fmt.Errorf("more than %d headers", maxHeaders)
@@ -74,28 +96,4 @@ func (all *kcatHeaders) UnmarshalJSON(text []byte) error {
 		*all = append(*all, record.Header{Key: string(name), Value: value})
 	}
 	return nil
-}
-
-// unquoteBinary decodes a JSON string, and keeps the bytes that are not UTF-8. Package json would replace them.
-func unquoteBinary(quoted []byte) ([]byte, error) {
-	var decoded []byte
-	for rest := quoted[1 : len(quoted)-1]; len(rest) > 0; {
-		// An escape sequence is ASCII, so it lies within one run of ASCII bytes.
-		ascii := 0
-		for ascii < len(rest) && rest[ascii] < utf8.RuneSelf {
-			ascii++
-		}
-		if ascii == 0 {
-			decoded = append(decoded, rest[0])
-			rest = rest[1:]
-			continue
-		}
-		var text string
-		if err := json.Unmarshal(fmt.Appendf(nil, `"%s"`, rest[:ascii]), &text); err != nil {
-			return nil, err
-		}
-		decoded = append(decoded, text...)
-		rest = rest[ascii:]
-	}
-	return decoded, nil
 }
