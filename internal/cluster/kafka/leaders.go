@@ -47,6 +47,8 @@ const (
 type series struct {
 	// urgent applies leaderPatience even if all partitions lack a leader.
 	urgent bool
+	// patient waits for each partition as long as for a single one, in place of leaderPatience.
+	patient bool
 	// steps returns the number of steps of a partition, which is at least 1.
 	steps func(*Partition) int
 	// size, if not nil, returns the bytes that a partition adds to the request of a step.
@@ -92,7 +94,7 @@ func (c *Client) askInOrder(ctx context.Context, parts []*Partition, s series) (
 			return err == nil || !passing(err) && !isTimeout(err) && !errors.Is(err, context.Canceled) || relocated && p.leaderless && p.Leader < 0 || c.givesUpOn(p.Leader)
 		})
 		noLeaders := !slices.ContainsFunc(pending, func(p *Partition) bool { return p.Leader >= 0 })
-		if len(pending) == 0 || (run.finished > 0 || s.urgent && noLeaders) && c.throttle.Since(began) > leaderPatience {
+		if len(pending) == 0 || !s.patient && (run.finished > 0 || s.urgent && noLeaders) && c.throttle.Since(began) > leaderPatience {
 			for _, p := range pending {
 				if !isAnswer(run.failed[p]) { // its broker is away, and the metadata does not know that yet
 					run.failed[p] = again{run.failed[p]}

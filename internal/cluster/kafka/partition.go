@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,8 +28,9 @@ type Partition struct {
 
 	topicID            [16]byte
 	start, stable, end int64
-	sequence           int32 // of the next record to append
-	leaderless         bool  // the last request has found no leader, so the next one does not wait for it
+	sequence           int32     // of the next record to append
+	appended           time.Time // when the leader last acknowledged all batches of Client.Append
+	leaderless         bool      // the last request has found no leader, so the next one does not wait for it
 }
 
 func (p *Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Number) }

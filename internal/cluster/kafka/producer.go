@@ -179,7 +179,9 @@ func (p *Producer) Send(ctx context.Context, batches map[*Partition][]record.Bat
 		if len(parts) == 0 {
 			return bases, nil
 		}
-		failed, err := p.c.askInOrder(ctx, parts, p.produceSeries(batches, bases, first))
+		s := p.c.produceSeries(&p.name, batches, first, func(part *Partition, i int, base int64) { bases[part][i] = base })
+		s.urgent = true
+		failed, err := p.c.askInOrder(ctx, parts, s)
 		if err != nil {
 			return nil, err
 		}
@@ -193,13 +195,13 @@ func (p *Producer) Send(ctx context.Context, batches map[*Partition][]record.Bat
 }
 
 // produceSeries returns the series that sends up to maxInFlight batches of each partition, from the index `first`.
-func (p *Producer) produceSeries(batches map[*Partition][]record.Batch, bases map[*Partition][]int64, first int) series {
+// It calls `stored` for each batch that a leader acknowledges, even if an earlier one has failed.
+func (c *Client) produceSeries(transactionalID *string, batches map[*Partition][]record.Batch, first int, stored func(part *Partition, i int, base int64)) series {
 	return series{
-		urgent: true,
-		steps:  func(part *Partition) int { return min(len(batches[part])-first, maxInFlight) },
-		size:   func(step int, part *Partition) int { return batches[part][first+step].Size() },
+		steps: func(part *Partition) int { return min(len(batches[part])-first, maxInFlight) },
+		size:  func(step int, part *Partition) int { return batches[part][first+step].Size() },
 		build: func(step int, asked answers) kmsg.Request {
-			req := &kmsg.ProduceRequest{TransactionID: &p.name, Acks: -1, TimeoutMillis: p.c.timeoutMillis()}
+			req := &kmsg.ProduceRequest{TransactionID: transactionalID, Acks: -1, TimeoutMillis: c.timeoutMillis()}
 			for topic, parts := range asked {
 				t := kmsg.ProduceRequestTopic{Topic: topic}
 				for n, part := range parts {
@@ -213,7 +215,9 @@ func (p *Producer) produceSeries(batches map[*Partition][]record.Batch, bases ma
 			for _, t := range resp.(*kmsg.ProduceResponse).Topics {
 				for i, out := range t.Partitions {
 					if part := asked.take(t.Topic, out.Partition); part != nil {
-						bases[part][first+step] = out.BaseOffset
+						if out.ErrorCode == 0 {
+							stored(part, first+step, out.BaseOffset)
+						}
 						done(part, produceError(&t.Partitions[i]))
 					}
 				}

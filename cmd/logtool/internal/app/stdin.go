@@ -20,13 +20,12 @@ var ErrLongLine = errors.New("the line is too long")
 type lineReader struct {
 	r   *bufio.Reader
 	max int64
+	// ahead is how many bytes of further lines next may add. It is at most max, so none of them is too long.
+	ahead int
 }
 
-func newLineReader(r io.Reader, maxLine int64) lineReader {
-	return lineReader{bufio.NewReaderSize(r, LineBuffer), maxLine}
-}
-
-// next returns a newly allocated line without its newline. The last line may lack a newline.
+// next returns a newly allocated line without its newline. The last line may lack a newline. It adds
+// the whole lines that have already arrived, within l.ahead bytes.
 func (l lineReader) next() ([]byte, error) {
 	var pieces [][]byte
 	for size := int64(0); ; {
@@ -39,7 +38,13 @@ func (l lineReader) next() ([]byte, error) {
 		case errors.Is(err, bufio.ErrBufferFull):
 			pieces = append(pieces, bytes.Clone(piece))
 		case err == nil, errors.Is(err, io.EOF) && size > 0:
-			return bytes.Join(append(pieces, piece), nil), nil
+			more, _ := l.r.Peek(min(l.r.Buffered(), l.ahead)) // these calls read nothing, so piece stays valid
+			pieces = append(pieces, piece)
+			if end := bytes.LastIndexByte(more, '\n'); end >= 0 {
+				pieces = append(pieces, []byte("\n"), more[:end])
+				_, _ = l.r.Discard(end + 1)
+			}
+			return bytes.Join(pieces, nil), nil
 		default:
 			return nil, err
 		}
@@ -58,17 +63,26 @@ type InputLine struct {
 // ReadLines reads lines in a goroutine, so that the receiver can be interrupted while it waits. A read
 // that is blocked at that moment stays blocked until the process exits.
 func ReadLines(ctx context.Context, r io.Reader, maxLine int64) <-chan InputLine {
-	lines := make(chan InputLine, 256)
+	return lineReader{bufio.NewReaderSize(r, LineBuffer), maxLine, 0}.start(ctx, 256)
+}
+
+// ReadBlocks is ReadLines for much input. Each Text has one or more lines, with a newline between them. A line
+// never waits for later ones.
+func ReadBlocks(ctx context.Context, r io.Reader, maxLine int64) <-chan InputLine {
+	return lineReader{bufio.NewReaderSize(r, LineBuffer), maxLine, int(min(maxLine, LineBuffer))}.start(ctx, 16)
+}
+
+func (l lineReader) start(ctx context.Context, queue int) <-chan InputLine {
+	lines := make(chan InputLine, queue)
 	go func() {
 		defer close(lines)
-		in := newLineReader(r, maxLine)
 		for {
-			text, err := in.next()
+			text, err := l.next()
 			if errors.Is(err, io.EOF) {
 				return
 			}
 			line := InputLine{Text: text, Err: err}
-			if len(text) > LineBuffer {
+			if len(text) > LineBuffer+l.ahead {
 				line.Taken = make(chan struct{})
 			}
 			select {

@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,16 +20,6 @@ import (
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/textfile"
 	"github.com/seglog/seglog/record"
-)
-
-const (
-	// appendMaxBytes closes a batch regardless of its record count. It is just below Kafka's default
-	// max.message.bytes.
-	appendMaxBytes = 1 << 20
-	// appendLinger is how long a batch waits for more input, like a producer's linger.ms.
-	appendLinger = 200 * time.Millisecond
-	// appendMaxWaiting bounds the memory of the unfinished batches for many partitions.
-	appendMaxWaiting = 16 << 20
 )
 
 func newAppendCommand(a *app.App) *cobra.Command {
@@ -71,7 +59,8 @@ warning. If valid batches follow the damage, append refuses: see repair, or --se
 
 DIR may be kafka://HOST:PORT/TOPIC, or one partition: kafka://HOST:PORT/TOPIC/0. A record
 with a key goes to the partition that Kafka's Java producer would choose. Other records go
-to the partitions in turn, a batch to each. Every batch waits for acks=all, as with --sync.`,
+to the partitions in turn, a batch to each. Up to five batches of each partition are in
+flight, and a record counts as appended when the broker has acknowledged it with acks=all.`,
 		Example: `  printf 'k1\tv1\nk2\tv2\n' | logtool append orders-0 --key-delim '\t'` + "\n" +
 			"  echo hello | logtool append kafka://localhost:9092/greetings --create\n" +
 			"  kcat -C -b localhost:9092 -t orders -e -J | logtool append orders-0 --input json --create\n" +
@@ -127,12 +116,12 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	in := &lineParser{delim: delim, verbatim: o.input.Value == "verbatim", now: o.app.Now, warn: o.app.Warnf}
-	in.encoders, err = o.subjects.encoders(cmd, o.app, dir)
+	a := &appender{max: o.batch, maxBytes: appendMaxBytes, codec: codec, clock: o.app.Now}
+	in := &lineParser{delim: delim, verbatim: o.input.Value == "verbatim", now: a.now, warn: o.app.Warnf}
+	in.encoders, err = o.subjects.encoders(cmd, o.app, dir, a.wait)
 	if err != nil {
 		return err
 	}
-	a := &appender{max: o.batch, maxBytes: appendMaxBytes, codec: codec}
 	if kafka.IsURL(dir) {
 		sending, cancel := kafka.Lingering(cmd.Context())
 		defer cancel()
@@ -147,7 +136,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	var lines, withKey int
 	parse := func(text []byte) (record.Record, error) {
 		lines++
-		if bytes.Contains(text, []byte(delim)) {
+		if withKey == 0 && bytes.Contains(text, []byte(delim)) {
 			withKey++
 		}
 		return in.line(text)
@@ -159,12 +148,14 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if o.input.Value == "json" || in.hasJSON() { // the parser checks the JSON; kcat's strings and a part without a schema are bytes
 		stdin = textfile.NewReader(bufio.NewReaderSize(stdin, app.LineBuffer), textfile.Keep)
 	}
-	err = a.all(cmd.Context(), app.ReadLines(cmd.Context(), stdin, o.maxLine), parse)
+	err = a.all(cmd.Context(), app.ReadBlocks(cmd.Context(), stdin, o.maxLine), parse)
 	if lines > 0 && withKey == 0 {
 		o.app.Warnf("no line has the --key-delim %q, so no record has a key", delim)
 	}
 	for _, l := range a.lanes {
-		err = errors.Join(err, l.log.Close())
+		if l.log != nil {
+			err = errors.Join(err, l.log.Close())
+		}
 	}
 	used := slices.DeleteFunc(slices.Clone(a.lanes), func(l *lane) bool { return l.records == 0 })
 	if len(used) == 0 {
@@ -240,165 +231,6 @@ func (o *appendOptions) print(a *lane, named bool) error {
 		return out.Linef("appended no records")
 	}
 	return out.Linef("appended %s at offsets [%d, %d)", what, a.first, a.next)
-}
-
-// appender groups records into batches and appends them.
-type appender struct {
-	lanes    []*lane // one for a log, or one for each partition of a topic
-	turn     int     // the lane for records without a key
-	max      int     // records in a batch
-	maxBytes int     // their approximate size
-	overhead int     // added to the size of each record
-	codec    record.Codec
-
-	added, addedBytes int   // since all lanes were flushed
-	failed            error // of an append; nothing is appended after it
-}
-
-// fitBatches keeps each batch within a topic's limit, with its header, the deltas of its records and a
-// codec's framing.
-func (a *appender) fitBatches(limit int) {
-	a.maxBytes = min(appendMaxBytes, limit/16*15-128)
-	a.overhead = 16
-}
-
-// lane is the batch that is being built for one log.
-type lane struct {
-	log       batchSink
-	partition *kafka.Partition // set for a broker
-	builder   *record.Builder  // may be nil
-	pending   int              // records in the builder
-	size      int              // their approximate size in bytes
-
-	records     int64 // appended
-	first, next int64 // their offsets
-}
-
-// all appends the lines until the input ends. A bad line stops it, after the earlier records are
-// appended.
-func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse func([]byte) (record.Record, error)) error {
-	timer := time.NewTimer(appendLinger)
-	defer timer.Stop()
-	for number := 1; ; {
-		select {
-		case line, more := <-lines:
-			switch {
-			case !more:
-				return a.flush()
-			case errors.Is(line.Err, app.ErrLongLine):
-				return errors.Join(a.flush(), app.Hint(app.UsageErrorf("line %d: %v", number, line.Err), "a larger --max-line, if this is one record"))
-			case errors.As(line.Err, new(*textfile.Error)):
-				return errors.Join(a.flush(), app.UsageErrorf("%v", line.Err))
-			case line.Err != nil:
-				return errors.Join(a.flush(), fmt.Errorf("read stdin: %w", line.Err))
-			}
-			if line.Taken != nil {
-				close(line.Taken)
-			}
-			r, err := parse(line.Text)
-			if err == nil {
-				err = a.add(r)
-			}
-			if a.failed != nil {
-				return a.failed
-			}
-			if errors.Is(err, errBlankLine) {
-				number++
-				continue
-			}
-			if err != nil {
-				return errors.Join(a.flush(), rejectedLine(number, err))
-			}
-			number++
-			timer.Reset(appendLinger)
-		case <-timer.C:
-			if err := a.flush(); err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return errors.Join(a.flush(), app.Interrupted(ctx))
-		}
-	}
-}
-
-// add adds a record to its lane, and appends the batches that are full. An error that is not a.failed is
-// about the record.
-func (a *appender) add(r record.Record) error {
-	size := record.RecordSize(r, 0, 0) + a.overhead
-	l := a.laneFor(r)
-	// Flush first, so that a large record does not push the pending batch over the limit.
-	for l.pending > 0 && l.size+size > a.maxBytes {
-		if a.flushLane(l); a.failed != nil {
-			return a.failed
-		}
-		l = a.laneFor(r)
-	}
-	if l.builder == nil {
-		l.builder = record.NewBuilder(record.BuilderOptions{Codec: a.codec})
-	}
-	if err := l.builder.Append(r); err != nil {
-		return err
-	}
-	l.pending, l.size = l.pending+1, l.size+size
-	if l.pending >= a.max || l.size >= a.maxBytes {
-		a.flushLane(l)
-	}
-	// A steady input must not hold back the records of a partition that gets few.
-	a.added, a.addedBytes = a.added+1, a.addedBytes+size
-	if len(a.lanes) > 1 && (a.added/len(a.lanes) >= a.max || a.addedBytes >= appendMaxWaiting) {
-		return a.flush()
-	}
-	return a.failed
-}
-
-func (a *appender) laneFor(r record.Record) *lane {
-	if r.Key == nil || len(a.lanes) == 1 {
-		return a.lanes[a.turn]
-	}
-	return a.lanes[seglog.PartitionFor(r.Key, int32(len(a.lanes)))]
-}
-
-// flush appends the pending records of all lanes.
-func (a *appender) flush() error {
-	for _, l := range a.lanes {
-		a.flushLane(l)
-	}
-	a.added, a.addedBytes = 0, 0
-	return a.failed
-}
-
-// flushLane appends the pending records of a lane, or sets a.failed.
-func (a *appender) flushLane(l *lane) {
-	if l.pending == 0 || a.failed != nil {
-		return
-	}
-	// Build the batch here, because Append would replace a timestamp of 0 with the current time.
-	b, err := l.builder.Build()
-	var at seglog.AppendResult
-	if err == nil {
-		at, err = l.log.AppendBatch(b, &seglog.AppendOptions{Recompress: true})
-	}
-	if errors.As(err, new(*seglog.RecordsError)) {
-		err = fmt.Errorf("refused: %v", err) // not wrapped, because the exit status would call the log damaged
-	}
-	a.failed = err
-	if err != nil {
-		return
-	}
-	if l.records == 0 {
-		l.first = at.BaseOffset
-	}
-	l.records += int64(l.pending)
-	l.next = at.LastOffset + 1
-	l.pending, l.size = 0, 0
-	if len(a.lanes) == 1 {
-		l.builder.Reset(record.BuilderOptions{Codec: a.codec})
-	} else {
-		l.builder = nil // the buffers of thousands of partitions would add up
-	}
-	if l == a.lanes[a.turn] {
-		a.turn = (a.turn + 1) % len(a.lanes)
-	}
 }
 
 // check refuses an append that would harm the enclosing log directory.

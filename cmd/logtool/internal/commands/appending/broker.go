@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
@@ -50,8 +49,9 @@ func (o *appendOptions) connect(sending context.Context, a *appender, url string
 			return err
 		}
 	}
+	a.sender = newSender(sending, c)
 	for _, p := range parts {
-		l := &lane{log: brokerSink{sending, p}, partition: p}
+		l := &lane{partition: p}
 		if o.DryRun {
 			l.log, err = &dryRunSink{end: p.Offsets().End}, errors.Join(err, p.Err)
 		}
@@ -72,15 +72,3 @@ func maxMessageBytes(ctx context.Context, c *kafka.Client, topic string) int {
 	}
 	return appendMaxBytes
 }
-
-// brokerSink appends to a partition of a broker.
-type brokerSink struct {
-	ctx       context.Context
-	partition *kafka.Partition
-}
-
-func (s brokerSink) AppendBatch(batch []byte, _ *seglog.AppendOptions) (seglog.AppendResult, error) {
-	return s.partition.Append(s.ctx, batch)
-}
-
-func (brokerSink) Close() error { return nil }

@@ -32,8 +32,9 @@ func (s *subjects) addFlags(cmd *cobra.Command) {
 	s.registry.Add(cmd.Flags(), "")
 }
 
-// encoders finds the schemas for the log or the topic at dir, which need not exist yet.
-func (s *subjects) encoders(cmd *cobra.Command, a *app.App, dir string) (e encoders, err error) {
+// encoders finds the schemas for the log or the topic at dir, which need not exist yet. `wait` returns when
+// nothing else uses the connection to a broker.
+func (s *subjects) encoders(cmd *cobra.Command, a *app.App, dir string, wait func()) (e encoders, err error) {
 	if err := app.RefuseEmpty("a subject", "subject", "key-subject")(cmd, nil); err != nil {
 		return e, err
 	}
@@ -44,7 +45,7 @@ func (s *subjects) encoders(cmd *cobra.Command, a *app.App, dir string) (e encod
 	case s.key+s.value == "" && s.registry.Named():
 		return e, app.UsageErrorf("--registry needs --subject or --key-subject")
 	}
-	place, topic, err := placeOf(a, dir)
+	place, topic, err := placeOf(a, dir, wait)
 	if err != nil {
 		return e, err
 	}
@@ -63,7 +64,7 @@ func (s *subjects) encoders(cmd *cobra.Command, a *app.App, dir string) (e encod
 }
 
 // placeOf returns where the schemas of a log are, and its topic.
-func placeOf(a *app.App, dir string) (place decoding.Place, topic string, err error) {
+func placeOf(a *app.App, dir string, wait func()) (place decoding.Place, topic string, err error) {
 	if !kafka.IsURL(dir) {
 		return decoding.Beside(a, logdir.Target{Path: dir}, nil), topicOf(filepath.Base(dir)), nil
 	}
@@ -72,6 +73,7 @@ func placeOf(a *app.App, dir string) (place decoding.Place, topic string, err er
 		return place, "", app.UsageErrorf("%w", err)
 	}
 	place.Open = func(ctx context.Context) (logdir.Reader, func(), error) {
+		wait()
 		c, _, err := logdir.Connect(a, dir)
 		if err != nil {
 			return nil, nil, err

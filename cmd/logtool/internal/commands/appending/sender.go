@@ -1,0 +1,114 @@
+package appending
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/record"
+)
+
+const (
+	// A round has at most the sender's budget of bytes, or one batch. The budget follows the speed of the connection,
+	// so that a round takes about usualRound. A longer one could outlast --timeout, or the wait after an interrupt.
+	minBudget, maxBudget = 64 << 10, 8 << 20
+	usualRound           = 500 * time.Millisecond
+	// maxQueued is how many batches of a partition may wait. It is enough to fill the next round, even if the keys
+	// are spread unevenly.
+	maxQueued = 10
+)
+
+// sender sends batches to a broker in rounds. One round is in flight while the batches of the next are built. A
+// round begins as soon as the last has ended, with the batches that are there, and none begins after a failure.
+type sender struct {
+	ctx    context.Context
+	client *kafka.Client
+	budget int
+
+	queue      []queuedBatch
+	queueBytes int
+	// result gets the outcome of the round in flight, which must be passed to finish. It is nil if there is none.
+	result chan round
+}
+
+type queuedBatch struct {
+	record.Batch
+	lane *lane
+}
+
+// round is the outcome of one call of Client.Append.
+type round struct {
+	sent  []queuedBatch
+	full  bool // the budget has limited it
+	took  time.Duration
+	bases map[*kafka.Partition][]int64
+	err   error
+}
+
+func newSender(ctx context.Context, c *kafka.Client) sender {
+	return sender{ctx: ctx, client: c, budget: minBudget}
+}
+
+// send queues a copy of a batch, and waits while the queue is full. An error may be that of an earlier batch.
+func (s *sender) send(l *lane, batch []byte) error {
+	b, err := record.Parse(bytes.Clone(batch))
+	if err != nil {
+		return err
+	}
+	s.queue, s.queueBytes, l.queued = append(s.queue, queuedBatch{b, l}), s.queueBytes+b.Size(), l.queued+1
+	if s.result == nil {
+		s.start()
+	}
+	for err == nil && (len(s.result) > 0 || l.queued >= maxQueued || s.queueBytes > s.budget) {
+		err = s.finish(<-s.result)
+	}
+	return err
+}
+
+// start begins a round with the oldest batches that may be in flight together.
+func (s *sender) start() {
+	var r round
+	batches, size := map[*kafka.Partition][]record.Batch{}, 0
+	now := time.Now()
+	s.queue = slices.DeleteFunc(s.queue, func(b queuedBatch) bool {
+		p := b.lane.partition
+		r.full = r.full || size > 0 && size+b.Size() > s.budget
+		if r.full || len(batches[p]) >= p.MaxInFlight(now) {
+			return false
+		}
+		batches[p], r.sent, size = append(batches[p], b.Batch), append(r.sent, b), size+b.Size()
+		b.lane.queued--
+		return true
+	})
+	s.queueBytes -= size
+	r.full = r.full || size > s.budget/2
+	result := make(chan round, 1)
+	s.result = result
+	go func() {
+		r.bases, r.err = s.client.Append(s.ctx, batches)
+		r.took = time.Since(now)
+		result <- r
+	}()
+}
+
+// finish counts the batches that a round has stored, and starts the next round unless it has failed.
+func (s *sender) finish(r round) error {
+	s.result = nil
+	for _, b := range r.sent {
+		if bases := r.bases[b.lane.partition]; len(bases) > 0 {
+			b.lane.appended(bases[0], int(b.Count()))
+			r.bases[b.lane.partition] = bases[1:]
+		}
+	}
+	if r.took > usualRound {
+		s.budget = max(s.budget/2, minBudget)
+	} else if r.full && r.took < usualRound/2 {
+		s.budget = min(s.budget*2, maxBudget)
+	}
+	if r.err == nil && len(s.queue) > 0 {
+		s.start()
+	}
+	return r.err
+}
