@@ -39,7 +39,7 @@ func (t *avroType) encode(in Input) (b []byte, warning string, err error) {
 		tree = map[string]any{in.Name: tree}
 	}
 	e := avroEncoder{steps: 1<<20 + 16*min(len(in.JSON), 1<<26)}
-	b, err = e.value(nil, t, tree, 0)
+	b, err = e.value(make([]byte, 0, len(in.JSON)), t, tree, 0)
 	if err == nil {
 		return b, "", nil
 	}
@@ -71,7 +71,7 @@ func (e *avroEncoder) value(dst []byte, t *avroType, v any, depth int) (_ []byte
 	case t.kind == avroMap && isObject:
 		dst = appendCount(dst, len(object))
 		for _, key := range slices.Sorted(maps.Keys(object)) {
-			if dst, err = e.value(appendSized(dst, []byte(key)), t.items, object[key], depth+1); err != nil {
+			if dst, err = e.value(appendSized(dst, key), t.items, object[key], depth+1); err != nil {
 				return nil, inField(key, err)
 			}
 		}
@@ -95,7 +95,9 @@ func appendCount(dst []byte, n int) []byte {
 	return binary.AppendVarint(dst, int64(n))
 }
 
-func appendSized(dst, b []byte) []byte { return append(binary.AppendVarint(dst, int64(len(b))), b...) }
+func appendSized[S string | []byte](dst []byte, s S) []byte {
+	return append(binary.AppendVarint(dst, int64(len(s))), s...)
+}
 
 func (t *avroType) misfit(v any) error {
 	want := t.name
@@ -147,7 +149,7 @@ func (t *avroType) appendScalar(dst []byte, v any) (_ []byte, ok bool) {
 		i := slices.Index(t.symbols, text)
 		return binary.AppendVarint(dst, int64(i)), isText && i >= 0
 	case avroString:
-		return appendSized(dst, []byte(text)), isText
+		return appendSized(dst, text), isText
 	case avroBytes, avroFixed:
 		var b []byte
 		for _, r := range text {
@@ -184,14 +186,16 @@ var decimalText = regexp.MustCompile(`^(-?\d+)(?:\.(\d+))?$`)
 
 func (t *avroType) appendDecimal(dst []byte, v any) ([]byte, error) {
 	text := fmt.Sprint(v)
-	misfit := fmt.Errorf("want a decimal of at most %d digits, %d of them after the point, got %.60q", t.precision, t.scale, text)
+	misfit := func() error {
+		return fmt.Errorf("want a decimal of at most %d digits, %d of them after the point, got %.60q", t.precision, t.scale, text)
+	}
 	m := decimalText.FindStringSubmatch(text)
 	if m == nil || len(text) > maxAvroDigits {
-		return nil, misfit
+		return nil, misfit()
 	}
 	fraction := strings.TrimRight(m[2], "0")
 	if len(fraction) > t.scale {
-		return nil, misfit
+		return nil, misfit()
 	}
 	n, _ := new(big.Int).SetString(m[1]+fraction+strings.Repeat("0", t.scale-len(fraction)), 10)
 	size := n.BitLen()/8 + 1 // in two's complement
@@ -200,7 +204,7 @@ func (t *avroType) appendDecimal(dst []byte, v any) ([]byte, error) {
 	}
 	switch {
 	case len(strings.TrimPrefix(n.String(), "-")) > t.precision, t.kind == avroFixed && (size > t.size || t.size > maxAvroDigits):
-		return nil, misfit
+		return nil, misfit()
 	case t.kind == avroFixed:
 		size = t.size
 	default:
@@ -211,10 +215,14 @@ func (t *avroType) appendDecimal(dst []byte, v any) ([]byte, error) {
 }
 
 func (e *avroEncoder) record(dst []byte, t *avroType, object map[string]any, depth int) (_ []byte, err error) {
-	for _, name := range slices.Sorted(maps.Keys(object)) {
+	var unknown []string
+	for name := range object {
 		if _, known := slices.BinarySearchFunc(t.byName, name, func(i int, name string) int { return strings.Compare(t.fields[i].name, name) }); !known {
-			return nil, fmt.Errorf("%.100s has no field %.100q", t.name, name)
+			unknown = append(unknown, name)
 		}
+	}
+	if unknown != nil {
+		return nil, fmt.Errorf("%.100s has no field %.100q", t.name, slices.Min(unknown))
 	}
 	inDefault := e.inDefault
 	for _, f := range t.fields {
@@ -260,6 +268,9 @@ func (t *avroType) valueIn(object map[string]any) (v any, named bool) {
 func (e *avroEncoder) union(dst []byte, t *avroType, v any, depth int) ([]byte, error) {
 	var failures []error
 	try := func(i int, v any) (out []byte) {
+		if t.branches[i].kind == avroNull && v != nil { // most unions begin with null, and an error is costly
+			return nil
+		}
 		out, err := e.value(binary.AppendVarint(dst, int64(i)), t.branches[i], v, depth+1)
 		if err != nil && t.branches[i].kind != avroNull {
 			failures = append(failures, err)

@@ -34,12 +34,13 @@ func (p *protoSchema) decode(message protoreflect.MessageDescriptor, payload []b
 	if err := w.message(m, 0); err != nil {
 		return v, err
 	}
-	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)
+	// Unmarshal has checked the required fields.
+	text, err := protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)
 	if err != nil {
 		return v, err
 	}
-	var compact bytes.Buffer // protojson varies its spaces on purpose
-	if err := json.Compact(&compact, text); err != nil {
+	compact := bytes.NewBuffer(make([]byte, 0, len(text))) // protojson varies its spaces on purpose
+	if err := json.Compact(compact, text); err != nil {
 		return v, err
 	}
 	v = Value{JSON: compact.Bytes(), Name: string(message.FullName())}
@@ -59,7 +60,8 @@ func (p *protoSchema) encode(message protoreflect.MessageDescriptor, text []byte
 	if err := w.message(m, 0); err != nil {
 		return nil, err
 	}
-	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
+	// Unmarshal has checked the required fields.
+	return proto.MarshalOptions{AllowPartial: true, Deterministic: true}.MarshalAppend(make([]byte, 0, len(text)), m)
 }
 
 // protoTypes resolves extensions and the contents of an Any.
