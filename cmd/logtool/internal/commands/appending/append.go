@@ -1,7 +1,6 @@
 package appending
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"errors"
@@ -18,7 +17,6 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
-	"github.com/seglog/seglog/internal/files/textfile"
 	"github.com/seglog/seglog/record"
 )
 
@@ -146,7 +144,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	}
 	stdin := o.app.Stdin
 	if o.input.Value == "json" || in.hasJSON() { // the parser checks the JSON; kcat's strings and a part without a schema are bytes
-		stdin = textfile.NewReader(bufio.NewReaderSize(stdin, app.LineBuffer), textfile.Keep)
+		stdin = newTextReader(stdin)
 	}
 	err = a.all(cmd.Context(), app.ReadBlocks(cmd.Context(), stdin, o.maxLine), parse)
 	if lines > 0 && withKey == 0 {

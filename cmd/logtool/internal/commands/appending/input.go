@@ -1,11 +1,13 @@
 package appending
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -41,6 +43,27 @@ func rejectedLine(number int, cause error) error {
 		return app.Hint(err, "--input lines, which stores each line as a value")
 	}
 	return err
+}
+
+// textReader is a reader of package textfile that returns all the text that has arrived, and not 4 KiB at a time.
+type textReader struct {
+	raw  *bufio.Reader
+	text io.Reader
+}
+
+func newTextReader(r io.Reader) textReader {
+	raw := bufio.NewReaderSize(r, app.LineBuffer)
+	return textReader{raw, textfile.NewReader(raw, textfile.Keep)}
+}
+
+func (r textReader) Read(p []byte) (n int, err error) {
+	const wholeCharacter = 16 // so many bytes have one, so that a read does not wait for more
+	for {
+		more, err := r.text.Read(p[n:])
+		if n += more; err != nil || n == len(p) || r.raw.Buffered() < wholeCharacter {
+			return n, err
+		}
+	}
 }
 
 // lineParser converts input lines to records.
