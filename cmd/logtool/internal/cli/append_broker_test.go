@@ -86,7 +86,22 @@ func TestAppendStoresEachRecordOnceWhicheverRequestIsRepeated(t *testing.T) {
 	}
 }
 
-// A partition with records accepts any first sequence number of a new producer.
+// A partition with records accepts any first sequence number of a new producer. The batches of partition 0 queue up
+// while that of partition 1 is in flight.
+func TestAppendSendsTheFirstBatchOfAPartitionAlone(t *testing.T) {
+	s := newSide(t, servertest.WithTopic("orders", 2, "max.message.bytes=1000"))
+	s.add(0, 1)
+	var keys [2]string
+	for _, key := range strings.Fields("a b c d e f g h") {
+		keys[seglog.PartitionFor([]byte(key), 2)] = key + ":"
+	}
+	input := strings.Repeat(keys[1]+"v\n", 10) + keys[0] + strings.Repeat("x", 2000) + "\n" + strings.Repeat(keys[0]+"v\n", 40)
+	got := appendInTens(t, input, s.url)
+	require.Contains(t, got.stderr, "MESSAGE_TOO_LARGE")
+	require.Equal(t, "appended 10 records to orders-1 at offsets [0, 10)\n", got.stdout)
+	require.Len(t, s.records(), 1)
+}
+
 func TestAppendStoresNothingAfterARefusedBatch(t *testing.T) {
 	for _, before := range []int{0, 10, 30, 70, 150} {
 		s := newSide(t, servertest.WithTopic("orders", 1, "cleanup.policy=compact"))
