@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"runtime"
 	"slices"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/term"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/cluster/kafka"
@@ -47,7 +47,7 @@ func System() Env {
 		Stdin:          os.Stdin,
 		Stdout:         os.Stdout,
 		Stderr:         os.Stderr,
-		StdinTerminal:  isTerminal(os.Stdin) && !isNull(os.Stdin),
+		StdinTerminal:  isTerminal(os.Stdin),
 		StdoutTerminal: isTerminal(os.Stdout),
 		StderrTerminal: isTerminal(os.Stderr),
 		Getenv:         os.Getenv,
@@ -57,22 +57,7 @@ func System() Env {
 	}
 }
 
-// isTerminal treats any character device as a terminal. That includes /dev/null, which is harmless for
-// output.
-func isTerminal(f *os.File) bool {
-	info, err := f.Stat()
-	return err == nil && info.Mode()&fs.ModeCharDevice != 0
-}
-
-// isNull reports whether f is the null device.
-func isNull(f *os.File) bool {
-	null, err := os.Stat(os.DevNull)
-	if err != nil {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && os.SameFile(null, info)
-}
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
 // App is the state of one run: the environment, the global flags and the output. A command receives it
 // at construction, but may use it only in RunE, after the flags are parsed.

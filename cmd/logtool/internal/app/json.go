@@ -2,11 +2,11 @@ package app
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
-	"fmt"
 	"io"
+	"slices"
 	"strconv"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -47,11 +47,11 @@ func (o *Object) end() []byte {
 }
 
 func (o *Object) key(name string) {
-	if last := o.b[len(o.b)-1]; last != '{' && last != '[' {
-		o.b = append(o.b, ',')
+	b := o.b
+	if last := b[len(b)-1]; last != '{' && last != '[' {
+		b = append(b, ',')
 	}
-	o.b = appendJSONString(o.b, name)
-	o.b = append(o.b, ':')
+	o.b = append(appendJSONText(append(b, '"'), name), '"', ':')
 }
 
 // Int adds a number.
@@ -115,9 +115,7 @@ func (o *Object) Time(name string, ms int64) *Object {
 	case !plainTime(ms):
 		o.b = strconv.AppendInt(o.b, ms, 10)
 	default:
-		o.b = append(o.b, '"')
-		o.b = time.UnixMilli(ms).UTC().AppendFormat(o.b, timeMillis)
-		o.b = append(o.b, '"')
+		o.b = append(AppendTime(append(o.b, '"'), ms), '"')
 	}
 	return o
 }
@@ -210,6 +208,14 @@ func (o *Object) Record(r *record.Record) *Object {
 
 const hexDigits = "0123456789abcdef"
 
+// unescaped has the bytes that stand for themselves in a JSON string.
+var unescaped = func() (is [256]bool) {
+	for c := ' '; c < 0x7f; c++ {
+		is[c] = c != '"' && c != '\\'
+	}
+	return is
+}()
+
 // appendJSONString appends s as a JSON string. What is not UTF-8 becomes U+FFFD.
 func appendJSONString[S string | []byte](dst []byte, s S) []byte {
 	return append(appendJSONText(append(dst, '"'), s), '"')
@@ -218,29 +224,34 @@ func appendJSONString[S string | []byte](dst []byte, s S) []byte {
 // appendJSONText is appendJSONString without the quotes.
 func appendJSONText[S string | []byte](dst []byte, s S) []byte {
 	for i := 0; i < len(s); {
+		if len(s)-i >= 16 && notPlain(word(s[i:])) == 0 {
+			var n int
+			dst, n = appendPlainWords(dst, s[i:])
+			i += n
+		}
 		plain := i
-		for i < len(s) && s[i] >= ' ' && s[i] < 0x7f && s[i] != '"' && s[i] != '\\' {
-			i++
+		for i < len(s) {
+			if unescaped[s[i]] {
+				i++
+				continue
+			}
+			r, size := utf8.DecodeRune([]byte(s[i:min(i+utf8.UTFMax, len(s))]))
+			if size == 1 || isForTerminal(r) {
+				break
+			}
+			i += size
 		}
 		dst = append(dst, s[plain:i]...)
 		if i == len(s) {
 			break
 		}
-		c := s[i]
-		if c >= utf8.RuneSelf {
-			r, size := utf8.DecodeRuneInString(string(s[i:min(i+utf8.UTFMax, len(s))]))
-			if r < 0xa0 || r>>8 == 0x20 && unicode.Is(unicode.Bidi_Control, r) { // a terminal would interpret these
-				dst = fmt.Appendf(dst, `\u%04x`, r)
-			} else {
-				dst = utf8.AppendRune(dst, r)
-			}
-			i += size
-			continue
-		}
-		i++
-		switch c {
+		r, size := utf8.DecodeRune([]byte(s[i:min(i+utf8.UTFMax, len(s))]))
+		i += size
+		switch r {
+		case utf8.RuneError:
+			dst = utf8.AppendRune(dst, r)
 		case '"', '\\':
-			dst = append(dst, '\\', c)
+			dst = append(dst, '\\', byte(r))
 		case '\n':
 			dst = append(dst, '\\', 'n')
 		case '\r':
@@ -248,10 +259,49 @@ func appendJSONText[S string | []byte](dst []byte, s S) []byte {
 		case '\t':
 			dst = append(dst, '\\', 't')
 		default:
-			dst = append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
+			dst = append(dst, '\\', 'u', hexDigits[r>>12], hexDigits[r>>8&15], hexDigits[r>>4&15], hexDigits[r&15])
 		}
 	}
 	return dst
+}
+
+// isForTerminal reports whether a terminal would interpret a character beyond ASCII.
+func isForTerminal(r rune) bool {
+	return r < 0xa0 || r>>8 == 0x20 && unicode.Is(unicode.Bidi_Control, r)
+}
+
+// appendPlainWords is appendJSONText for as long as s has eight more bytes of printable ASCII. It returns how many bytes
+// it has taken. It has no branch for each quote, because a processor cannot predict them in values that are JSON.
+func appendPlainWords[S string | []byte](dst []byte, s S) ([]byte, int) {
+	i, end := 0, len(dst)
+	dst = slices.Grow(dst, 2*len(s))[:end+2*len(s)]
+	for ; i+8 <= len(s); i += 8 {
+		in := s[i : i+8]
+		w := word(in)
+		if notPlain(w) != 0 {
+			break
+		}
+		// Each byte moves right by the number of escapes up to it, and leaves backslashes in the gaps.
+		escaped := (equalTo(w, '"') | equalTo(w, '\\')) >> 7
+		to := escaped*lowBits + 0x0706050403020100
+		out := (*[16]byte)(dst[end : end+16])
+		end += int(to>>56) + 1
+		if escaped == 0 {
+			binary.LittleEndian.PutUint64(out[:], w)
+			continue
+		}
+		binary.LittleEndian.PutUint64(out[:], '\\'*lowBits)
+		binary.LittleEndian.PutUint64(out[8:], '\\'*lowBits)
+		out[to&15] = in[0]
+		out[to>>8&15] = in[1]
+		out[to>>16&15] = in[2]
+		out[to>>24&15] = in[3]
+		out[to>>32&15] = in[4]
+		out[to>>40&15] = in[5]
+		out[to>>48&15] = in[6]
+		out[to>>56&15] = in[7]
+	}
+	return dst[:end], i
 }
 
 // OptionalInt adds n, or null if n is negative.

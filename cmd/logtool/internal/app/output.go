@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
@@ -20,8 +20,9 @@ type Output struct {
 	bytes  bool
 	// lineFlush flushes after every line. It is set when stdout is a terminal.
 	lineFlush bool
-	flushed   time.Time // when LineDone last flushed
-	object    Object
+	// flushed is set for lineWait after LineDone has flushed. A timer costs less than the clock for each line.
+	flushed atomic.Bool
+	object  Object
 }
 
 // JSON reports whether -o json was given.
@@ -69,8 +70,9 @@ func (o *Output) LineDone() error {
 	if o.lineFlush {
 		return o.w.Flush()
 	}
-	if now := time.Now(); now.Sub(o.flushed) > lineWait {
-		o.flushed = now
+	if !o.flushed.Load() {
+		o.flushed.Store(true)
+		time.AfterFunc(lineWait, func() { o.flushed.Store(false) })
 		return o.w.Flush()
 	}
 	_, err := o.w.Write(nil)
@@ -149,6 +151,12 @@ type Table struct {
 	rows    [][]cell
 	stream  bool
 	plain   bool // without a header
+
+	// These describe the row that is being written.
+	line    []byte
+	cells   int
+	width   int // of its last cell
+	pending int // spaces that are written only if text follows
 }
 
 // cell is the text of a table cell and its style.
@@ -198,14 +206,14 @@ func (t *Table) Row(cells ...any) error {
 		}
 		row[i].text = Visible(row[i].text)
 	}
+	if t.stream {
+		return t.writeRow(row)
+	}
 	for i, c := range row {
 		// Nothing follows the last cell, so text there may be of any length.
 		if i < len(row)-1 || i < len(t.columns) && t.columns[i].Right {
 			t.columns[i].Width = max(t.columns[i].Width, utf8.RuneCountInString(c.text))
 		}
-	}
-	if t.stream {
-		return t.writeRow(row)
 	}
 	t.rows = append(t.rows, row)
 	return nil
@@ -235,28 +243,62 @@ func (t *Table) writeHeader() {
 	t.writeRow(names)
 }
 
-// writeRow pads between columns and writes no trailing spaces.
 func (t *Table) writeRow(row []cell) error {
-	pending := 0
-	for i, c := range row {
-		column := Column{}
-		if i < len(t.columns) {
-			column = t.columns[i]
-		}
-		gap := column.Width - utf8.RuneCountInString(c.text)
-		before, after := 0, max(gap, 0)
-		if column.Right {
-			before, after = after, 0
-		}
-		if c.text != "" {
-			t.out.w.WriteString(strings.Repeat(" ", pending+before))
-			t.out.w.WriteString(string(t.out.Paint(c.style, c.text)))
-			pending = 0
-		} else {
-			pending += before
-		}
-		pending += after + 2
+	for _, c := range row {
+		t.Cell(c.style, []byte(c.text))
 	}
+	return t.EndRow()
+}
+
+// Cell adds a cell to the next row of a streamed table. Unlike Row, it allocates nothing. The text is escaped with Visible.
+func (t *Table) Cell(style Style, text []byte) *Table {
+	width := len(text)
+	if PlainLen(text) < len(text) {
+		text = []byte(Visible(string(text)))
+		width = utf8.RuneCount(text)
+	}
+	if t.cells > 0 {
+		t.pending += t.padding(t.cells-1, t.width, false) + len("  ")
+	}
+	t.pending += t.padding(t.cells, width, true)
+	t.cells++
+	t.width = width
+	if len(text) == 0 {
+		return t
+	}
+	line := t.line
+	for range t.pending {
+		line = append(line, ' ')
+	}
+	if t.out.Color {
+		text = []byte(t.out.Paint(style, string(text)))
+	}
+	t.line, t.pending = append(line, text...), 0
+	return t
+}
+
+// Int is Cell for a number.
+func (t *Table) Int(n int64) *Table {
+	var digits [20]byte
+	return t.Cell("", strconv.AppendInt(digits[:0], n, 10))
+}
+
+// padding returns the number of spaces before a cell, or after it. In a streamed table the cell widens its column.
+func (t *Table) padding(column, width int, before bool) int {
+	if column >= len(t.columns) || t.columns[column].Right != before {
+		return 0
+	}
+	c := &t.columns[column]
+	if t.stream {
+		c.Width = max(c.Width, width)
+	}
+	return max(c.Width-width, 0)
+}
+
+// EndRow writes the row that Cell has begun.
+func (t *Table) EndRow() error {
+	t.out.w.Write(t.line)
+	t.line, t.cells, t.pending = t.line[:0], 0, 0
 	return t.out.endLine()
 }
 

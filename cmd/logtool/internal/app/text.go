@@ -12,11 +12,6 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-const (
-	timeMillis  = "2006-01-02T15:04:05.000Z07:00"
-	timeSeconds = "2006-01-02T15:04:05Z07:00"
-)
-
 // plainTime reports whether milliseconds since 1970 can be written as RFC 3339,
 // which has four digits for the year.
 func plainTime(ms int64) bool {
@@ -25,20 +20,44 @@ func plainTime(ms int64) bool {
 }
 
 // TimeText formats a timestamp as RFC 3339 with milliseconds, or "-" if there is none.
-func TimeText(ms int64) string { return formatTime(ms, timeMillis) }
+func TimeText(ms int64) string { return string(AppendTime(make([]byte, 0, 32), ms)) }
+
+// AppendTime appends TimeText(ms) to dst.
+func AppendTime(dst []byte, ms int64) []byte { return appendTime(dst, ms, true) }
 
 // TimeTextSeconds is like TimeText, without milliseconds.
-func TimeTextSeconds(ms int64) string { return formatTime(ms, timeSeconds) }
+func TimeTextSeconds(ms int64) string { return string(appendTime(nil, ms, false)) }
 
-func formatTime(ms int64, layout string) string {
+func appendTime(dst []byte, ms int64, millis bool) []byte {
 	switch {
 	case ms == record.NoTimestamp:
-		return "-"
+		return append(dst, '-')
 	case !plainTime(ms):
-		return strconv.FormatInt(ms, 10)
-	default:
-		return time.UnixMilli(ms).UTC().Format(layout)
+		return strconv.AppendInt(dst, ms, 10)
 	}
+	// Time.AppendFormat takes several times as long, and a command may print millions of times.
+	t := time.UnixMilli(ms).UTC()
+	year, month, day := t.Date()
+	hour, minute, second := t.Clock()
+	two := func(n int) {
+		dst = append(dst, byte('0'+uint(n)/10), byte('0'+uint(n)%10))
+	}
+	field := func(separator byte, n int) {
+		dst = append(dst, separator)
+		two(n)
+	}
+	two(year / 100)
+	two(year % 100)
+	field('-', int(month))
+	field('-', day)
+	field('T', hour)
+	field(':', minute)
+	field(':', second)
+	if n := t.Nanosecond() / 1e6; millis {
+		field('.', n/10)
+		dst = append(dst, byte('0'+n%10))
+	}
+	return append(dst, 'Z')
 }
 
 // SizeText formats a size in B, KiB or MiB.
@@ -82,18 +101,22 @@ func Plural(n int64, one, many string) string {
 
 // Quoted formats stored bytes as a quoted Go string, or as null if b is nil. It truncates after max
 // bytes unless max is 0.
-func Quoted(b []byte, max int) string {
+func Quoted(b []byte, max int) string { return string(AppendQuoted(nil, b, max)) }
+
+// AppendQuoted appends Quoted(b, max) to dst.
+func AppendQuoted(dst, b []byte, max int) []byte {
 	if b == nil {
-		return "null"
+		return append(dst, "null"...)
 	}
 	if max > 0 && len(b) > max {
 		cut := max
 		for cut > max-utf8.UTFMax && !utf8.RuneStart(b[cut]) {
 			cut--
 		}
-		return fmt.Sprintf("%s... (%s)", strconv.Quote(string(b[:cut])), SizeText(int64(len(b))))
+		dst = append(strconv.AppendQuote(dst, string(b[:cut])), "... ("...)
+		return append(append(dst, SizeText(int64(len(b)))...), ')')
 	}
-	return strconv.Quote(string(b))
+	return strconv.AppendQuote(dst, string(b))
 }
 
 // Visible escapes control characters and other unprintable characters as in a Go string, so that file
@@ -105,7 +128,7 @@ func VisibleLines(s string) string { return escape(s, "\n\t") }
 
 func escape(s, except string) string {
 	shown := func(r rune) bool { return unicode.IsPrint(r) || strings.ContainsRune(except, r) }
-	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !shown(r) }) {
+	if rest := s[PlainLen(s):]; utf8.ValidString(rest) && !strings.ContainsFunc(rest, func(r rune) bool { return !shown(r) }) {
 		return s
 	}
 	var b strings.Builder
