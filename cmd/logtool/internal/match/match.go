@@ -21,13 +21,13 @@ import (
 // minBinary is the least number of bytes that a search in hex must have. Fewer would match by chance.
 const minBinary = 4
 
-// Pattern finds all that its regular expression finds, and more.
+// Pattern finds all that its regular expression finds, and more. One goroutine at a time may use it.
 type Pattern struct {
-	exact *regexp.Regexp
+	exact *expression
 	// words are in every match of exact and loose. Looking for them is much faster than either.
 	words [][]byte
 	// loose takes any white space around JSON's punctuation. It is nil if the expression has none.
-	loose *regexp.Regexp
+	loose *expression
 	// gaps has the white space that the user has typed, by the name of the group in loose.
 	gaps    map[string]string
 	binary  []byte // set if the expression is hex
@@ -39,7 +39,7 @@ func New(re *regexp.Regexp) *Pattern {
 	if re == nil {
 		return nil
 	}
-	p := &Pattern{exact: re, gaps: map[string]string{}}
+	p := &Pattern{exact: newExpression(re), gaps: map[string]string{}}
 	tree, err := syntax.Parse(re.String(), syntax.Perl)
 	if err != nil {
 		return p
@@ -49,8 +49,11 @@ func New(re *regexp.Regexp) *Pattern {
 	}
 	p.addWords(tree)
 	p.loosen(tree)
-	if len(p.gaps) > 0 {
-		p.loose, _ = regexp.Compile(tree.String()) // nil if it has grown too large
+	if len(p.gaps) == 0 {
+		return p
+	}
+	if loose, err := regexp.Compile(tree.String()); err == nil { // it may have grown too large
+		p.loose = newExpression(loose)
 	}
 	return p
 }
@@ -113,12 +116,15 @@ func (p *Pattern) loosen(re *syntax.Regexp) {
 
 // Find returns the first match as a range in text, which is b or another spelling of it. The range is nil
 // if there is no match.
-func (p *Pattern) Find(b []byte) (text []byte, at []int) {
-	if at = p.find(b); at != nil {
+func (p *Pattern) Find(b []byte) (text []byte, at []int) { return p.search(b, (*expression).find) }
+
+// search tries each spelling of b. It returns the result of locate if the exact expression matches.
+func (p *Pattern) search(b []byte, locate func(*expression, []byte) []int) (text []byte, at []int) {
+	if at = p.find(b, locate); at != nil {
 		return b, at
 	}
 	if plain := unescaped(b); plain != nil {
-		if at = p.find(plain); at != nil {
+		if at = p.find(plain, locate); at != nil {
 			return plain, at
 		}
 	}
@@ -127,10 +133,10 @@ func (p *Pattern) Find(b []byte) (text []byte, at []int) {
 			return b, []int{i, i + len(p.binary)}
 		}
 	}
-	if p.escapes && utf8.Valid(b) {
-		if visible := app.Visible(string(b)); len(visible) != len(b) {
-			if at = p.exact.FindStringIndex(visible); at != nil {
-				return []byte(visible), at
+	if p.escapes && app.PlainLen(b) < len(b) && utf8.Valid(b) {
+		if visible := []byte(app.Visible(string(b))); len(visible) != len(b) {
+			if at = locate(p.exact, visible); at != nil {
+				return visible, at
 			}
 		}
 	}
@@ -142,17 +148,25 @@ func (p *Pattern) Matches(b []byte) bool {
 	if p == nil || b == nil {
 		return p == nil
 	}
-	_, at := p.Find(b)
+	_, at := p.search(b, anywhere)
 	return at != nil
 }
 
-func (p *Pattern) find(b []byte) []int {
+// anywhere returns an empty range if there is a match, which costs less than its place.
+func anywhere(e *expression, b []byte) []int {
+	if e.matches(b) {
+		return []int{}
+	}
+	return nil
+}
+
+func (p *Pattern) find(b []byte, locate func(*expression, []byte) []int) []int {
 	for _, word := range p.words {
 		if !bytes.Contains(b, word) {
 			return nil
 		}
 	}
-	if at := p.exact.FindIndex(b); at != nil || p.loose == nil || !beginsWith(b, "{[") {
+	if at := locate(p.exact, b); at != nil || p.loose == nil || !beginsWith(b, "{[") || p.loose.run(b) == failed {
 		return at
 	}
 	for _, groups := range p.loose.FindAllSubmatchIndex(b, maxCandidates) {
