@@ -120,7 +120,7 @@ func isShallowJSON(b []byte) bool {
 }
 
 // Of returns c as the content of a key or a value, of which it shows part.Or(stored).
-func (c Content) Of(stored []byte, part decoding.Part) Content {
+func (c Content) Of(stored []byte, part *decoding.Part) Content {
 	c.Size = len(stored)
 	c.Decoded = part.JSON != nil
 	c.Caveat = app.Visible(part.Caveat())
@@ -139,7 +139,7 @@ func (s *Stored) Decoded(d *decoding.Decoder) (key, value Content) {
 	return wholePart(s.Key, d.Key(&s.Record)), wholePart(s.Value, d.Value(&s.Record))
 }
 
-func wholePart(stored []byte, part decoding.Part) Content {
+func wholePart(stored []byte, part *decoding.Part) Content {
 	c := Whole(part.Or(stored), ShownBytes).Of(stored, part)
 	if part.Schema == nil {
 		return c

@@ -86,7 +86,7 @@ type partitionReader struct {
 	noPreviews bool
 	last       logdir.Bookmark
 	matched    *record.Record
-	key, value decoding.Part
+	key, value *decoding.Part
 }
 
 func (s *Search) reader(ctx context.Context, p *Partition) *partitionReader {
@@ -256,7 +256,7 @@ func (r *partitionReader) match(rec *record.Record, control bool) (found Row, ma
 	if control {
 		decoder = nil
 	}
-	var key, value decoding.Part
+	key, value := decoding.Stored, decoding.Stored
 	if r.searches("key") || r.Key != "" {
 		key = decoder.Key(rec)
 	}
@@ -314,7 +314,7 @@ func (s *Search) findHeader(headers []record.Header) *Header {
 func (s *Search) searches(part string) bool { return s.Pattern != nil && cmp.Or(s.In, part) == part }
 
 // findPart returns an empty range if only another meaning of a part in doubt matches.
-func (s *Search) findPart(name string, stored []byte, part decoding.Part) (text []byte, at []int) {
+func (s *Search) findPart(name string, stored []byte, part *decoding.Part) (text []byte, at []int) {
 	text, at = s.find(name, part.Or(stored))
 	if at == nil && slices.ContainsFunc(part.Others, s.pattern.Matches) {
 		at = []int{0, 0}

@@ -27,6 +27,9 @@ type Part struct {
 	guess  []byte // the JSON that they would have
 }
 
+// Stored is the zero Part. A Decoder returns it for all bytes that need no decoding, so nobody may change its results.
+var Stored = &Part{}
+
 // Unsearched returns why a part that a search has not found might match all the same, or nil.
 func (p *Part) Unsearched(matches func(text []byte) bool) error {
 	if p.guess != nil && matches(p.guess) {
@@ -36,7 +39,7 @@ func (p *Part) Unsearched(matches func(text []byte) bool) error {
 }
 
 // Caveat returns why the JSON may be wrong or incomplete, or "".
-func (p Part) Caveat() string {
+func (p *Part) Caveat() string {
 	if p.Doubt != "" && p.Loss != "" {
 		return p.Doubt + "; " + p.Loss
 	}
@@ -52,7 +55,7 @@ func (p Part) Or(stored []byte) []byte {
 }
 
 // AddParts adds the decoded key and value to the object of a record.
-func AddParts(obj *app.Object, key, value Part) *app.Object {
+func AddParts(obj *app.Object, key, value *Part) *app.Object {
 	key.add(obj, "decoded_key", "key_")
 	value.add(obj, "decoded", "")
 	return obj
@@ -68,6 +71,9 @@ func (p *Part) Equals(stored []byte, text string) bool {
 }
 
 func (p *Part) add(obj *app.Object, name, prefix string) {
+	if p == Stored {
+		return
+	}
 	text := func(name, text string) {
 		if text != "" {
 			obj.Text(prefix+name, text)
@@ -144,10 +150,10 @@ func (d *Decoder) Framed(side Side, b []byte) Part {
 }
 
 // Key decodes the key of a record.
-func (d *Decoder) Key(r *record.Record) Part {
+func (d *Decoder) Key(r *record.Record) *Part {
 	switch {
 	case d == nil || r.Key == nil:
-		return Part{}
+		return Stored
 	case d.internal != nil:
 		return d.internal.decode(r.Key, nil)
 	}
@@ -158,10 +164,10 @@ func (d *Decoder) Key(r *record.Record) Part {
 var ErrMisfit = errors.New("does not match the schema")
 
 // Value decodes the value of a record.
-func (d *Decoder) Value(r *record.Record) Part {
+func (d *Decoder) Value(r *record.Record) *Part {
 	switch {
 	case d == nil || r.Value == nil:
-		return Part{}
+		return Stored
 	case d.internal != nil:
 		return d.internal.decode(r.Key, r.Value)
 	case d.file == nil && d.metadata != "":
@@ -171,7 +177,7 @@ func (d *Decoder) Value(r *record.Record) Part {
 	}
 	v, err := d.file(Value.Framed(r))
 	if err != nil {
-		return Part{Err: fmt.Errorf("%w: %w", ErrMisfit, err)}
+		return &Part{Err: fmt.Errorf("%w: %w", ErrMisfit, err)}
 	}
-	return Part{Value: v}
+	return &Part{Value: v}
 }

@@ -75,28 +75,31 @@ type lookup struct {
 	err    error
 }
 
-func (f *framed) decode(r *record.Record) Part {
-	b := f.side.Framed(r)
+func (f *framed) decode(r *record.Record) *Part {
 	header := f.side.HeaderOf(r)
+	if _, _, valid := schema.CutHeader(*f.side.Of(r)); header == nil && !valid {
+		return Stored
+	}
+	b := f.side.Framed(r)
 	if _, _, valid := schema.CutHeader(header); header != nil && !valid {
 		if !f.source.hasRegistry() {
-			return Part{}
+			return Stored
 		}
-		return Part{Err: fmt.Errorf("the header %s holds no schema id", f.side.Header())}
+		return &Part{Err: fmt.Errorf("the header %s holds no schema id", f.side.Header())}
 	}
 	p := f.read(b)
 	switch {
 	case p.JSON == nil && p.Err == nil:
-		return Part{}
+		return Stored
 	case header == nil && !f.likely(b, p):
 		if f.refutes(b) {
-			return Part{}
+			return Stored
 		}
-		return Part{guess: p.JSON}
+		return &Part{guess: p.JSON}
 	case errors.Is(p.Err, errDenied): // the cluster may have no registry
-		return Part{denied: p.Err}
+		return &Part{denied: p.Err}
 	}
-	return p
+	return &p
 }
 
 // read decodes whatever looks like a header.

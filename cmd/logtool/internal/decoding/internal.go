@@ -14,7 +14,8 @@ type internalFormat func(obj *app.Object, key, value []byte) error
 
 var internalFormats = map[string]internalFormat{offsetslog.Topic: offsetsFormat, txn.Topic: transactionFormat, share.Topic: shareFormat}
 
-func (format internalFormat) decode(key, value []byte) (p Part) {
+func (format internalFormat) decode(key, value []byte) *Part {
+	p := &Part{}
 	text := app.BareObject(func(obj *app.Object) { p.Err = format(obj, key, value) })
 	if p.Err == nil && string(text) != "{}" {
 		p.JSON = text

@@ -16,9 +16,10 @@ import (
 
 // This file decodes __cluster_metadata, its snapshots, and __remote_log_metadata.
 
-func decodeMetadata(topic string, value []byte) (p Part) {
+func decodeMetadata(topic string, value []byte) *Part {
 	r, err := metarecord.Decode(topic, value)
-	p.JSON, p.Err = r.JSON, err
+	p := &Part{Err: err}
+	p.JSON = r.JSON
 	if len(r.UnknownTags) > 0 {
 		p.Loss = fmt.Sprintf("the JSON lacks unknown tagged fields, such as tag %d", r.UnknownTags[0])
 	}
@@ -26,7 +27,8 @@ func decodeMetadata(topic string, value []byte) (p Part) {
 }
 
 // Control decodes the value of a control record of KRaft, such as the header of a snapshot.
-func (d *Decoder) Control(r *record.Record) (p Part) {
+func (d *Decoder) Control(r *record.Record) *Part {
+	p := &Part{}
 	if d == nil || d.metadata != brokermeta.MetadataTopic {
 		return p
 	}

@@ -339,23 +339,24 @@ func (s *source) printLast(ctx context.Context) error {
 // newestFirst prints each log backwards, and merges them by time.
 func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 	type head struct {
-		*hit
+		hit
 		of    *source
 		older *lookup.Backward[hit]
 	}
-	var heads []head // sorted by ascending time
-	advance := func(s *source, hits *lookup.Backward[hit]) error {
-		h, ok, err := hits.Next()
+	var heads []*head // sorted by ascending time
+	advance := func(h *head) (err error) {
+		var ok bool
+		h.hit, ok, err = h.older.Next()
 		if ok {
-			i, _ := slices.BinarySearchFunc(heads, h.Timestamp, func(other head, t int64) int { return cmp.Compare(other.Timestamp, t) })
-			heads = slices.Insert(heads, i, head{&h, s, hits})
+			i, _ := slices.BinarySearchFunc(heads, h.Timestamp, func(other *head, t int64) int { return cmp.Compare(other.Timestamp, t) })
+			heads = slices.Insert(heads, i, h)
 		}
 		return err
 	}
 	for _, s := range sources {
 		hits, err := s.backward(ctx, reverseBytes/len(sources))
 		if err == nil {
-			err = advance(s, hits)
+			err = advance(&head{of: s, older: hits})
 		}
 		if err := c.selection.HandleError(ctx, s.Target, err); err != nil {
 			return err
@@ -363,11 +364,11 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 	}
 	for len(heads) > 0 {
 		h := heads[len(heads)-1]
-		if err := h.of.print(h.hit); err != nil {
+		if err := h.of.print(&h.hit); err != nil {
 			return err
 		}
 		heads = heads[:len(heads)-1]
-		if err := c.selection.HandleError(ctx, h.of.Target, advance(h.of, h.older)); err != nil {
+		if err := c.selection.HandleError(ctx, h.of.Target, advance(h)); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -57,7 +56,7 @@ func (c *catter) decoderOf(t logdir.Target, log logdir.Reader) *decoding.Decoder
 
 // matchKey decodes the key, and reports whether it matches or could not be searched.
 func (s *source) matchKey(h *hit, control bool) bool {
-	h.key = decoding.Part{}
+	h.key = decoding.Stored
 	h.unsearched = nil
 	if s.decodesKeys && !control {
 		h.key = s.decoder.Key(&h.Record)
@@ -71,7 +70,7 @@ func (s *source) matchKey(h *hit, control bool) bool {
 
 // matchValue is matchKey for the value. Call it second.
 func (s *source) matchValue(h *hit, control bool) bool {
-	h.value = decoding.Part{}
+	h.value = decoding.Stored
 	if s.decodesValues && control {
 		h.value = s.decoder.Control(&h.Record)
 	} else if s.decodesValues {
@@ -117,6 +116,9 @@ func (c *causes) isNew(cause string) bool {
 // warnOfPart reports a printed part that is in doubt or undecoded. The latter is an error if the user has said where
 // the schema is.
 func (s *source) warnOfPart(h *hit, side decoding.Side, p *decoding.Part) {
+	if p == decoding.Stored {
+		return
+	}
 	if caveat := p.Caveat(); caveat != "" && s.doubts.isNew(caveat) {
 		s.app.Warnf("the %s at offset %d of %s, and any other like it: %s", side, h.Offset, s.Name(), caveat)
 	}
@@ -148,7 +150,7 @@ func (d *decoders) decodeError() error {
 
 // appendPart appends a key or a value. Only the form "auto" shows its JSON, or why it has none, and marks
 // bytes that it has to print in another form.
-func appendPart(dst, stored []byte, part decoding.Part, form string) []byte {
+func appendPart(dst, stored []byte, part *decoding.Part, form string) []byte {
 	if form != "auto" {
 		return appendBytes(dst, stored, form)
 	}
@@ -156,14 +158,17 @@ func appendPart(dst, stored []byte, part decoding.Part, form string) []byte {
 		dst = append(appendText(append(dst, app.UndecodedMark...), []byte(part.Err.Error())), "] "...)
 		return appendBytes(dst, part.Or(stored), form)
 	}
+	shown := part.Or(stored)
 	if bytes.IndexByte(part.JSON, 0x7f) >= 0 { // appendText would write \x7f, which is not JSON
-		part.JSON = bytes.ReplaceAll(part.JSON, []byte{0x7f}, []byte(`\u007f`))
+		shown = bytes.ReplaceAll(part.JSON, []byte{0x7f}, []byte(`\u007f`))
 	}
-	switch shown := part.Or(stored); {
-	case !utf8.Valid(shown):
+	switch rest := shown[safeLen(shown):]; {
+	case len(rest) == 0 && shown != nil:
+		return append(dst, shown...)
+	case !utf8.Valid(rest):
 		dst = append(dst, app.HexMark...)
-	case part.JSON == nil && bytes.ContainsFunc(shown, unicode.IsControl), bytes.ContainsAny(part.JSON, "\t\r\n"): // JSON has the other escapes too
+	case part.JSON == nil && len(rest) > 0, bytes.ContainsAny(part.JSON, "\t\r\n"): // JSON has the other escapes too
 		dst = append(dst, app.EscapedMark...)
 	}
-	return appendBytes(dst, part.Or(stored), form)
+	return appendBytes(dst, shown, form)
 }

@@ -103,7 +103,7 @@ func (f *recordFilter) wantsKey(h *hit) bool {
 	if len(f.keys) > 0 && !slices.ContainsFunc(f.keys, h.hasKey) {
 		return false
 	}
-	return f.key.Matches(h.Key) || anyJSON(&h.key, f.key.Matches)
+	return f.key.Matches(h.Key) || anyJSON(h.key, f.key.Matches)
 }
 
 // unsearchedKey returns why a key might match although wantsKey refuses it, or nil.
@@ -113,14 +113,15 @@ func (f *recordFilter) unsearchedKey(h *hit) error {
 	}
 	return h.key.Unsearched(func(text []byte) bool {
 		decoded := *h
-		decoded.key.JSON = text
+		key := *h.key
+		key.JSON, decoded.key = text, &key
 		return f.wantsKey(&decoded)
 	})
 }
 
 // wantsValue also matches the stored bytes, unless they fit a schema that the user has given.
 func (f *recordFilter) wantsValue(h *hit) bool {
-	return anyJSON(&h.value, f.value.Matches) || (h.value.JSON == nil || f.schemaFile == "") && f.value.Matches(h.Value)
+	return anyJSON(h.value, f.value.Matches) || (h.value.JSON == nil || f.schemaFile == "") && f.value.Matches(h.Value)
 }
 
 // anyJSON tests the JSON of a part, and its other meanings if it is in doubt.

@@ -30,6 +30,7 @@ type source struct {
 	flat     *storefs.Flat // may be nil
 	outcomes logdir.Outcomes
 	decoder  *decoding.Decoder
+	place    recordPlace
 	topicID  checkpoint.UUID // this and the next field are only for --follow and --latest
 	revision string
 	// Only --latest sets these two. It selects records, and reads damage twice.
@@ -49,11 +50,11 @@ type hit struct {
 	record.Record
 	aborted, open bool // of its transaction
 	control       bool
-	key, value    decoding.Part
+	key, value    *decoding.Part
 	unsearched    error // why it is unknown whether the record matches
 }
 
-// partsBytes is about the size of a hit without its record and its JSON.
+// partsBytes is about the size of a hit with decoded parts, without its record and their JSON.
 const partsBytes = 400
 
 // maxReported is how many reports of damage --latest remembers. It may repeat the others.
@@ -81,6 +82,10 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
+	}
+	s.place = recordPlace{Dir: t.Dir}
+	if log, ok := log.(*seglog.Log); ok && t.Topic == "" && c.app.IsLoneSegment(log.Dir()) {
+		s.place.Topic = t.Path
 	}
 	if c.follow || c.latest {
 		s.topicID = t.TopicID(c.app)
@@ -331,13 +336,23 @@ func (s *source) noteGap(next int64, consequence string) {
 }
 
 // backward returns a reader of the matching records, newest first, that holds about budget bytes of them.
+// A record is valid until the next one is asked for.
 func (s *source) backward(ctx context.Context, budget int) (*lookup.Backward[hit], error) {
 	end, err := s.end()
 	hits := &lookup.Backward[hit]{From: s.next, To: end, Budget: budget}
+	var block []byte // for the keys and values of a step; when it is full, they go on in a larger one
 	hits.Scan = func(from, to int64) (int, error) {
+		free := block
 		err := s.scan(ctx, from, to, func(h *hit) error {
-			size := lookup.MemoryOf(&h.Record) + partsBytes + len(h.key.JSON) + len(h.value.JSON)
-			hits.Keep(hit{h.Clone(), h.aborted, h.open, h.control, h.key, h.value, h.unsearched}, h.Offset, size)
+			size := lookup.MemoryOf(&h.Record)
+			if size > len(free) {
+				block = make([]byte, max(size, min(4*len(block), budget)))
+				free = block
+			}
+			kept := *h
+			kept.Record, _ = h.CloneInto(free)
+			free = free[size:]
+			hits.Keep(kept, h.Offset, size+partsBytes+len(h.key.JSON)+len(h.value.JSON))
 			return nil
 		})
 		return s.scanned, err
@@ -401,8 +416,8 @@ func (s *source) print(h *hit) (err error) {
 	if h.unsearched != nil {
 		return s.skipUnsearched(h)
 	}
-	s.warnOfPart(h, decoding.Key, &h.key)
-	s.warnOfPart(h, decoding.Value, &h.value)
+	s.warnOfPart(h, decoding.Key, h.key)
+	s.warnOfPart(h, decoding.Value, h.value)
 	if out := s.app.Out; out.JSON() {
 		obj := out.Object("record")
 		if !s.selection.Single {
@@ -428,7 +443,7 @@ func (s *source) printText(h *hit) (err error) {
 	value := h.value
 	if s.filter.schemaFile != "" { // in every form, also raw
 		h.Value = value.Or(h.Value)
-		value.Err = nil
+		value = &decoding.Part{Value: value.Value}
 	}
 	if (h.aborted || h.open) && (out.Raw() || !s.text.aborted) {
 		s.unmarked++
@@ -437,10 +452,8 @@ func (s *source) printText(h *hit) (err error) {
 		_, err = out.Write(h.Value)
 		return err
 	}
-	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted, open: h.open, key: h.key, value: value}
-	if log, ok := s.log.(*seglog.Log); ok && s.Topic == "" && s.app.IsLoneSegment(log.Dir()) {
-		at.Topic = s.Path
-	}
+	at := &s.place
+	at.aborted, at.open, at.key, at.value = h.aborted, h.open, h.key, value
 	if s.text.position {
 		at.position, err = s.locator.Position(h.Offset)
 		if err != nil {

@@ -28,7 +28,7 @@ type recordPlace struct {
 	layout.Dir
 	position      int64
 	aborted, open bool // of its transaction
-	key, value    decoding.Part
+	key, value    *decoding.Part
 }
 
 type formatPart struct {
@@ -120,9 +120,9 @@ func orNothing(forms []string) string {
 }
 
 // append appends the formatted record to dst.
-func (f *recordFormat) append(dst []byte, r *record.Record, at recordPlace) []byte {
-	for _, p := range f.parts {
-		switch p.verb {
+func (f *recordFormat) append(dst []byte, r *record.Record, at *recordPlace) []byte {
+	for i := range f.parts {
+		switch p := &f.parts[i]; p.verb {
 		case 0:
 			dst = append(dst, p.literal...)
 		case 'o':
@@ -143,7 +143,7 @@ func (f *recordFormat) append(dst []byte, r *record.Record, at recordPlace) []by
 			if p.form == "unixms" {
 				dst = strconv.AppendInt(dst, r.Timestamp, 10)
 			} else {
-				dst = append(dst, app.TimeText(r.Timestamp)...)
+				dst = app.AppendTime(dst, r.Timestamp)
 			}
 		case 'k':
 			dst = appendPart(dst, r.Key, at.key, p.form)
@@ -196,20 +196,38 @@ func appendBytes(dst, b []byte, form string) []byte {
 // and is safe on a terminal. -o raw bypasses this.
 func appendText(dst, b []byte) []byte {
 	dst = slices.Grow(dst, len(b)) // most bytes need no escaping
-	for i := 0; i < len(b); {
-		r, size := utf8.DecodeRune(b[i:])
-		switch {
-		case r == utf8.RuneError && size == 1:
-			dst = hex.AppendEncode(append(dst, '\\', 'x'), b[i:i+1])
-		case unicode.IsControl(r):
-			quoted := strconv.QuoteRune(r)
-			dst = append(dst, quoted[1:len(quoted)-1]...)
-		default:
-			dst = append(dst, b[i:i+size]...)
+	for {
+		n := safeLen(b)
+		dst, b = append(dst, b[:n]...), b[n:]
+		if len(b) == 0 {
+			return dst
 		}
-		i += size
+		r, size := utf8.DecodeRune(b)
+		if r == utf8.RuneError {
+			dst = hex.AppendEncode(append(dst, '\\', 'x'), b[:1])
+		} else {
+			var buf [16]byte
+			quoted := strconv.AppendQuoteRune(buf[:0], r)
+			dst = append(dst, quoted[1:len(quoted)-1]...)
+		}
+		b = b[size:]
 	}
-	return dst
+}
+
+// safeLen returns the number of bytes before the first control character or invalid UTF-8.
+func safeLen(b []byte) int {
+	n := app.PlainLen(b)
+	for n < len(b) {
+		r, size := utf8.DecodeRune(b[n:])
+		if r == utf8.RuneError && size == 1 || unicode.IsControl(r) {
+			break
+		}
+		n += size
+		if size == 1 {
+			n += app.PlainLen(b[n:])
+		}
+	}
+	return n
 }
 
 func (f *recordFormat) escape(s string) (rest string, err error) {

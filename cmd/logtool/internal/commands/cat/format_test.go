@@ -5,8 +5,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/decoding"
 	"github.com/seglog/seglog/record"
 )
+
+var at = &recordPlace{position: 99, key: decoding.Stored, value: decoding.Stored}
 
 func TestFormatsPrintWhatTheySay(t *testing.T) {
 	full := record.Record{
@@ -31,8 +34,8 @@ func TestFormatsPrintWhatTheySay(t *testing.T) {
 	} {
 		f, err := parseFormat(tt.format, "auto", "auto")
 		require.NoError(t, err, tt.format)
-		require.Equal(t, tt.full, string(f.append(nil, &full, recordPlace{position: 99})), tt.format)
-		require.Equal(t, tt.empty, string(f.append(nil, &empty, recordPlace{position: 99})), tt.format)
+		require.Equal(t, tt.full, string(f.append(nil, &full, at)), tt.format)
+		require.Equal(t, tt.empty, string(f.append(nil, &empty, at)), tt.format)
 	}
 	for _, bad := range []string{`%`, `%z`, `%o{hex}`, `%k{`, `%k{utf8}`, `%T{hex}`, `\`, `\q`} {
 		_, err := parseFormat(bad, "auto", "auto")
@@ -41,11 +44,11 @@ func TestFormatsPrintWhatTheySay(t *testing.T) {
 }
 
 func TestPrintingARecordDoesNotAllocate(t *testing.T) {
-	f, err := parseFormat(`%o %T{unixms} %k %v %V\n`, "auto", "auto")
+	f, err := parseFormat(`%o %T %T{unixms} %k %v %V\n`, "auto", "auto")
 	require.NoError(t, err)
 	r := record.Record{Key: []byte("key"), Value: []byte("value")}
 	var line []byte
-	require.Zero(t, testing.AllocsPerRun(100, func() { line = f.append(line[:0], &r, recordPlace{}) }))
+	require.Zero(t, testing.AllocsPerRun(100, func() { line = f.append(line[:0], &r, at) }))
 }
 
 // FuzzFormat: any format is refused or prints any record without a panic.
@@ -58,6 +61,6 @@ func FuzzFormat(f *testing.F) {
 			return
 		}
 		r := record.Record{Key: key, Value: value, Headers: []record.Header{{Key: string(key), Value: value}}}
-		parsed.append(nil, &r, recordPlace{})
+		parsed.append(nil, &r, at)
 	})
 }
