@@ -1,6 +1,7 @@
 package kafkadump
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -121,23 +122,33 @@ func (r *recordPrinter) batch(b batch) error {
 	return r.records(b, h)
 }
 
-// header prints the line of a batch. Its two halves are printed one after the
-// other, and the second may fail.
+// header prints the line of a batch. After an error, it prints what the tool has printed until then.
 func (r *recordPrinter) header(b batch) (header, error) {
-	out := r.d.out
+	h, err := r.appendHeader(b)
+	return h, cmp.Or(err, r.flush())
+}
+
+func (r *recordPrinter) appendHeader(b batch) (header, error) {
+	r.line = r.line[:0]
 	if b.legacy() {
-		fmt.Fprintf(out, "offset: %d", b.offset)
+		r.number("offset: ", b.offset)
 	}
 	h, err := r.s.header(b)
 	if err != nil {
 		return h, err
 	}
 	if !b.legacy() {
-		fmt.Fprintf(out, "baseOffset: %d lastOffset: %d count: %d baseSequence: %d lastSequence: %d"+
-			" producerId: %d producerEpoch: %d partitionLeaderEpoch: %d isTransactional: %t isControl: %t deleteHorizonMs: %s",
-			b.offset, b.lastOffset(h), h.count, h.baseSequence, h.lastSequence(),
-			h.producerID, h.producerEpoch, h.leaderEpoch, h.flags().Transactional(), h.flags().Control(),
-			optional(h.baseTimestamp, h.flags().DeleteHorizon()))
+		r.number("baseOffset: ", b.offset)
+		r.number(" lastOffset: ", b.lastOffset(h))
+		r.number(" count: ", int64(h.count))
+		r.number(" baseSequence: ", int64(h.baseSequence))
+		r.number(" lastSequence: ", int64(h.lastSequence()))
+		r.number(" producerId: ", h.producerID)
+		r.number(" producerEpoch: ", int64(h.producerEpoch))
+		r.number(" partitionLeaderEpoch: ", int64(h.leaderEpoch))
+		r.text(" isTransactional: ", strconv.FormatBool(h.flags().Transactional()))
+		r.text(" isControl: ", strconv.FormatBool(h.flags().Control()))
+		r.text(" deleteHorizonMs: ", optional(h.baseTimestamp, h.flags().DeleteHorizon()))
 	}
 	codec, err := h.codec()
 	if err != nil {
@@ -148,10 +159,23 @@ func (r *recordPrinter) header(b batch) (header, error) {
 		return h, err
 	}
 	r.d.damaged = r.d.damaged || !valid
-	_, err = fmt.Fprintf(out, " position: %d %s: %d size: %d magic: %d compresscodec: %s crc: %d isvalid: %t\n",
-		b.pos, h.timestampType, h.maxTimestamp, b.size, b.magic, codec, h.crc, valid)
-	return h, err
+	r.number(" position: ", b.pos)
+	r.text(" ", h.timestampType.String())
+	r.number(": ", h.maxTimestamp)
+	r.number(" size: ", b.size)
+	r.number(" magic: ", int64(b.magic))
+	r.text(" compresscodec: ", codec)
+	r.number(" crc: ", int64(h.crc))
+	r.text(" isvalid: ", strconv.FormatBool(valid))
+	r.line = append(r.line, '\n')
+	return h, nil
 }
+
+func (r *recordPrinter) number(label string, n int64) {
+	r.line = strconv.AppendInt(append(r.line, label...), n, 10)
+}
+
+func (r *recordPrinter) text(label, text string) { r.line = append(append(r.line, label...), text...) }
 
 // records prints the iterator's records. A compressed batch is decoded completely before its first
 // record is printed.

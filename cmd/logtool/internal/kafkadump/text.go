@@ -5,16 +5,10 @@ import "unicode/utf8"
 // appendJavaString appends b as Java decodes and prints it. Invalid UTF-8 becomes U+FFFD, once per
 // group of bytes that java.lang.String.decodeUTF8 consumes together.
 func appendJavaString(dst, b []byte) []byte {
+	if utf8.Valid(b) {
+		return append(dst, b...)
+	}
 	for len(b) > 0 {
-		if b[0] < utf8.RuneSelf {
-			n := 1
-			for n < len(b) && b[n] < utf8.RuneSelf {
-				n++
-			}
-			dst = append(dst, b[:n]...)
-			b = b[n:]
-			continue
-		}
 		r, n := utf8.DecodeRune(b)
 		if r == utf8.RuneError && n == 1 {
 			n = malformed(b)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -30,7 +29,7 @@ type logDump struct {
 	walker segment.Walker
 	it     record.Iterator
 	table  *app.Table
-	text   []byte // of --hex
+	text   []byte // of a cell, a record or --hex
 }
 
 // log dumps the .log file at path. Memory use is bounded by its largest batch.
@@ -257,33 +256,46 @@ func (l *logDump) loaded(p segment.Part) (record.Batch, error) {
 
 // row shows the header of a batch as a line of the table.
 func (l *logDump) row(p segment.Part, b record.Batch) error {
-	crc := any("ok")
-	switch {
-	case p.Kind == segment.Damaged:
-		crc = app.Styled(app.Bad, "BAD")
-	case l.opts.noVerify:
-		crc = "-"
-	}
-	codec, count := "?", int64(-1)
-	note := []string{}
-	if b.Bytes() != nil {
-		codec, count = codecText(b), int64(b.Count())
-		note = notes(b)
-	}
-	if p.Summary.LastOffset-l.base > 1<<31-1 {
-		note = append(note, "offset beyond the 31 bits of a segment")
-	}
-	if p.Kind == segment.Damaged {
-		note = append(note, p.Err.Error())
-	}
 	first := p.Summary.BaseOffset
 	if p.Summary.Magic < record.MagicV2 && b.Bytes() != nil {
 		if at, err := b.FirstOffset(&l.it); err == nil {
 			first = at
 		}
 	}
-	return l.table.Row(p.Position, fmt.Sprintf("[%d, %d)", first, p.Summary.LastOffset+1),
-		numberText(count, count >= 0), p.Size, codec, crc, app.TimeText(p.Summary.MaxTimestamp), strings.Join(note, ", "))
+	text := strconv.AppendInt(append(l.text[:0], '['), first, 10)
+	text = strconv.AppendInt(append(text, ", "...), p.Summary.LastOffset+1, 10)
+	row := l.table.Int(p.Position).Cell("", append(text, ')'))
+	if b.Bytes() != nil && b.Count() >= 0 {
+		row.Int(int64(b.Count()))
+	} else {
+		row.Cell("", []byte("-"))
+	}
+	codec := "?"
+	if b.Bytes() != nil {
+		codec = codecText(b)
+	}
+	row.Int(p.Size).Cell("", []byte(codec))
+	switch {
+	case p.Kind == segment.Damaged:
+		row.Cell(app.Bad, []byte("BAD"))
+	case l.opts.noVerify:
+		row.Cell("", []byte("-"))
+	default:
+		row.Cell("", []byte("ok"))
+	}
+	text = app.AppendTime(text[:0], p.Summary.MaxTimestamp)
+	row.Cell("", text)
+	l.text = text[:0]
+	if b.Bytes() != nil {
+		l.text = appendNotes(l.text, b)
+	}
+	if p.Summary.LastOffset-l.base > 1<<31-1 {
+		l.text = appendNote(l.text, "offset beyond the 31 bits of a segment")
+	}
+	if p.Kind == segment.Damaged {
+		l.text = appendNote(l.text, p.Err.Error())
+	}
+	return row.Cell("", l.text).EndRow()
 }
 
 // codecText returns the name of a batch's codec, which may be invalid.
@@ -294,30 +306,40 @@ func codecText(b record.Batch) string {
 	return fmt.Sprintf("unknown codec %d", b.Codec())
 }
 
-// notes lists the unusual properties of a batch.
-func notes(b record.Batch) (words []string) {
+// appendNote adds an item to a list.
+func appendNote(list []byte, note string) []byte {
+	if len(list) > 0 {
+		list = append(list, ", "...)
+	}
+	return append(list, note...)
+}
+
+// appendNotes lists the unusual properties of a batch.
+func appendNotes(list []byte, b record.Batch) []byte {
 	if b.Magic() < record.MagicV2 {
-		words = append(words, fmt.Sprintf("magic %d", b.Magic()))
+		list = strconv.AppendInt(appendNote(list, "magic "), int64(b.Magic()), 10)
 	}
 	if b.TimestampType() == record.LogAppendTime {
-		words = append(words, "append time")
+		list = appendNote(list, "append time")
 	}
 	if b.IsControl() {
-		words = append(words, "control")
+		list = appendNote(list, "control")
 	}
 	if b.IsTransactional() {
-		words = append(words, "transactional")
+		list = appendNote(list, "transactional")
 	}
 	if b.HasProducerID() {
-		words = append(words, fmt.Sprintf("producer %d epoch %d sequence %d", b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()))
+		list = strconv.AppendInt(appendNote(list, "producer "), b.ProducerID(), 10)
+		list = strconv.AppendInt(append(list, " epoch "...), int64(b.ProducerEpoch()), 10)
+		list = strconv.AppendInt(append(list, " sequence "...), int64(b.BaseSequence()), 10)
 	}
 	if at, some := b.DeleteHorizon(); some {
-		words = append(words, "delete horizon "+app.TimeText(at))
+		list = app.AppendTime(appendNote(list, "delete horizon "), at)
 	}
 	if epoch := b.LeaderEpoch(); epoch > 0 {
-		words = append(words, fmt.Sprintf("leader epoch %d", epoch))
+		list = strconv.AppendInt(appendNote(list, "leader epoch "), int64(epoch), 10)
 	}
-	return words
+	return list
 }
 
 // emitBatch shows the header of a batch as a JSON object.
@@ -403,8 +425,10 @@ func (l *logDump) recordsOf(p segment.Part, b record.Batch) error {
 	if l.out.JSON() {
 		return l.out.Emit(l.out.Object("bad_records").Text("file", l.path).Int("position", p.Position).Text("error", err.Error()))
 	}
-	return l.out.Linef("%12s%s", "", l.out.Paint(app.Bad, err.Error()))
+	return l.out.Linef("%s%s", recordIndent, l.out.Paint(app.Bad, err.Error()))
 }
+
+const recordIndent = "            "
 
 // record shows one record.
 func (l *logDump) record(p segment.Part, b record.Batch, r *record.Record) error {
@@ -415,16 +439,19 @@ func (l *logDump) record(p segment.Part, b record.Batch, r *record.Record) error
 		}
 		return l.out.Emit(obj)
 	}
-	text := fmt.Appendf(l.text[:0], "%12s%d  key %s  value %s", "", r.Offset, app.Quoted(r.Key, 64), valueSize(l.out, r.Value))
+	text := strconv.AppendInt(append(l.text[:0], recordIndent...), r.Offset, 10)
 	if b.IsControl() {
-		text = fmt.Appendf(l.text[:0], "%12s%d  control %s", "", r.Offset, controlText(r))
+		text = append(append(text, "  control "...), controlText(r)...)
+	} else {
+		text = app.AppendQuoted(append(text, "  key "...), r.Key, 64)
+		text = append(append(text, "  value "...), valueSize(l.out, r.Value)...)
 	}
-	text = fmt.Appendf(text, "  headers %d", len(r.Headers))
+	text = strconv.AppendInt(append(text, "  headers "...), int64(len(r.Headers)), 10)
 	for i := range r.Headers {
-		h := &r.Headers[i]
-		text = fmt.Appendf(text, " %s=%s", strconv.Quote(h.Key), app.Quoted(h.Value, 64))
+		text = strconv.AppendQuote(append(text, ' '), r.Headers[i].Key)
+		text = app.AppendQuoted(append(text, '='), r.Headers[i].Value, 64)
 	}
-	l.text = fmt.Appendf(text, "  %s\n", app.TimeText(r.Timestamp))
+	l.text = append(app.AppendTime(append(text, "  "...), r.Timestamp), '\n')
 	if _, err := l.out.Write(l.text); err != nil {
 		return err
 	}
