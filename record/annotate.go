@@ -1,8 +1,8 @@
 package record
 
 import (
-	"encoding/hex"
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -52,20 +52,29 @@ type annotator struct {
 
 // field writes the next n bytes, eight per line, and puts their meaning on the first line.
 func (a *annotator) field(n int, meaning string, args ...any) {
-	comment := "  # " + fmt.Sprintf(meaning, args...)
-	for end := a.pos + n; a.pos < end; comment = "" {
+	for start, end := a.pos, a.pos+n; a.pos < end; {
 		piece := a.b[a.pos:min(a.pos+8, end)]
-		a.dst = fmt.Appendf(a.dst, "%02d-%02d:", a.pos, a.pos+len(piece))
+		dst := append(appendPosition(a.dst, a.pos), '-')
+		dst = append(appendPosition(dst, a.pos+len(piece)), ':')
 		for _, c := range piece {
-			a.dst = append(a.dst, ' ')
-			a.dst = hex.AppendEncode(a.dst, []byte{c})
+			const digits = "0123456789abcdef"
+			dst = append(dst, ' ', digits[c>>4], digits[c&15])
 		}
-		if comment != "" {
-			a.dst = append(a.dst, strings.Repeat("   ", 8-len(piece))...)
+		if a.pos == start {
+			const padding = "                       # "
+			dst = fmt.Appendf(append(dst, padding[3*(len(piece)-1):]...), meaning, args...)
 		}
-		a.dst = append(append(a.dst, comment...), '\n')
+		a.dst = append(dst, '\n')
 		a.pos += len(piece)
 	}
+}
+
+// appendPosition appends at least two digits.
+func appendPosition(dst []byte, pos int) []byte {
+	if pos < 10 {
+		dst = append(dst, '0')
+	}
+	return strconv.AppendInt(dst, int64(pos), 10)
 }
 
 func (a *annotator) header(b Batch) {
