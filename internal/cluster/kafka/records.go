@@ -3,11 +3,9 @@ package kafka
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"iter"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
@@ -165,41 +163,6 @@ func produceError(out *kmsg.ProduceResponseTopicPartition) error {
 		return refused(out.ErrorCode, out.ErrorRecords[0].ErrorMessage)
 	}
 	return refused(out.ErrorCode, out.ErrorMessage)
-}
-
-// Append sends a batch of magic 2, and waits until all in-sync replicas have it. It writes an idempotent
-// producer's id into the batch, so that a retry stores nothing twice. After an error, append no more.
-func (p *Partition) Append(ctx context.Context, batch []byte) (seglog.AppendResult, error) {
-	c := p.Client
-	b, err := record.Parse(batch)
-	if err == nil && c.producer == nil {
-		err = c.initProducer(ctx)
-	}
-	if err != nil {
-		return seglog.AppendResult{}, fmt.Errorf("append to %s: %w", p, err)
-	}
-	c.producer.sign(b, p.sequence)
-	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: c.timeoutMillis(), Topics: []kmsg.ProduceRequestTopic{{
-		Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Number, Records: batch}},
-	}}}
-	var base int64
-	err = askLeader(ctx, p, req, func(resp *kmsg.ProduceResponse) error {
-		return only(resp.Topics, func(t *kmsg.ProduceResponseTopic) error {
-			return only(t.Partitions, func(out *kmsg.ProduceResponseTopicPartition) error {
-				base = out.BaseOffset
-				return produceError(out)
-			})
-		})
-	})
-	var code *kerr.Error
-	switch {
-	case err == nil:
-		p.sequence = record.IncrementSequence(p.sequence, b.Count())
-		return seglog.AppendResult{BaseOffset: base, LastOffset: base + int64(b.LastOffsetDelta())}, nil
-	case errors.As(err, new(*MissingError)), errors.As(err, &code) && !passing(err):
-		return seglog.AppendResult{}, fmt.Errorf("append to %s: %w", p, err)
-	}
-	return seglog.AppendResult{}, fmt.Errorf("append to %s: %w; the last batch may or may not be stored", p, err)
 }
 
 func (c *Client) initProducer(ctx context.Context) error {

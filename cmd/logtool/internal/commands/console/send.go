@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/views"
 	"github.com/seglog/seglog/cmd/logtool/internal/website"
+	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/record"
 )
 
@@ -132,17 +133,23 @@ func (r *request) produce(from, topic string, form browse.Form) (url string, err
 	if err := builder.Append(rec); err != nil {
 		return "", err
 	}
-	batch, err := builder.Build()
+	encoded, err := builder.Build()
 	if err != nil {
 		return "", err
 	}
-	at, err := t.Partitions[n].Append(r.ctx, batch)
+	batch, err := record.Parse(encoded)
 	if err != nil {
 		return "", err
 	}
-	r.logChange("send a record", "topic", topic, "partition", n, "offset", at.BaseOffset)
+	p := t.Partitions[n]
+	bases, err := p.Client.Append(r.ctx, map[*kafka.Partition][]record.Batch{p: {batch}})
+	if err != nil {
+		return "", err
+	}
+	offset := bases[p][0]
+	r.logChange("send a record", "topic", topic, "partition", n, "offset", offset)
 	if !r.may(read, onTopic, topic) {
 		return fmt.Sprintf("/topics/%s/send?done=sent", topic), nil
 	}
-	return views.RecordURL(topic, int32(n), at.BaseOffset) + "?done=sent", nil
+	return views.RecordURL(topic, int32(n), offset) + "?done=sent", nil
 }
