@@ -10,17 +10,27 @@ import (
 )
 
 var (
-	kcatProduce = side{"`kcat -P`", func(t *trial) {
-		b := t.emptyBroker("--topic", "t:12")
-		// A run with kcat's own batches is the peer also where logtool is asked for batches of 1.
-		t.leaves(t.n, b.url("t"), t.feed(t.lines(), b.kcat("-P", "-t", "t", "-K", "\t", "-z", t.codec.String())))
-	}}
 	kcatConsume = side{"`kcat -C`", func(t *trial) {
 		t.prints(t.n, t.served().kcat("-C", "-t", "t", "-c", strconv.Itoa(t.n)))
 	}}
 	kcatList    = side{"`kcat -L`", func(t *trial) { t.says(`topic "t"`, t.served().kcat("-L")) }}
 	copyPlainly = side{"`copy` without a codec", func(t *trial) { t.copyToBroker(t.plain()) }}
 )
+
+// kcatProduce has kcat's own batches, whatever the input's are. So has appendToBroker.
+func kcatProduce(partitions int) side {
+	return side{"`kcat -P`", func(t *trial) {
+		b := t.emptyBroker("--topic", "t:"+strconv.Itoa(partitions))
+		t.leaves(t.n, b.url("t"), t.feed(t.lines(), b.kcat("-P", "-t", "t", "-K", "\t", "-z", t.codec.String())))
+	}}
+}
+
+func appendToBroker(partitions int) func(*trial) {
+	return func(t *trial) {
+		b := t.emptyBroker("--topic", "t:"+strconv.Itoa(partitions))
+		t.leaves(t.n, b.url("t"), t.feed(t.lines(), logtool("append", b.url("t"), "--key-delim", `\t`, "--codec", t.codec.String())))
+	}
+}
 
 func (t *trial) copyToBroker(dir string) {
 	b := t.emptyBroker()
@@ -30,12 +40,11 @@ func (t *trial) copyToBroker(dir string) {
 func brokerRows() []row {
 	copyToBroker := func(t *trial) { t.copyToBroker(t.data()) }
 	return []row{
-		{"kafka://: `append`, 12 partitions", func(t *trial) {
-			b := t.emptyBroker("--topic", "t:12")
-			t.leaves(t.n, b.url("t"), t.feed(t.lines(), logtool("append", b.url("t"), "--key-delim", `\t`, "--codec", t.codec.String())))
-		}, kcatProduce, 1},
+		{"kafka://: `append`, 12 partitions", appendToBroker(12), kcatProduce(12), 1},
+		{"kafka://: `append`, 1 partition", appendToBroker(1), kcatProduce(1), 0},
 		{"kafka://: `cat`", func(t *trial) { t.prints(t.n, logtool("cat", t.served().url("t"))) }, kcatConsume, 1},
-		{"kafka://: `copy` to it", copyToBroker, kcatProduce, 0},
+		{"kafka://: `cat -r`", func(t *trial) { t.prints(t.n, logtool("cat", t.served().url("t"), "-r")) }, kcatConsume, 0},
+		{"kafka://: `copy` to it", copyToBroker, kcatProduce(1), 0},
 		{"kafka://: `copy` to it, cost of the codec", copyToBroker, copyPlainly, 0},
 		{"kafka://: `copy` from it", func(t *trial) {
 			t.leaves(t.n, t.path("to/t-0"), logtool("copy", t.served().url(""), t.path("to"), "--no-groups"))
