@@ -94,7 +94,7 @@ func (s *shop) continueQueue() {
 
 // returnQueue serves the directory of the stopped Kafka.
 func (s *shop) returnQueue() {
-	server := interop.StartServer(s.t, s.server.LogDir)
+	server := interop.StartServer(s.t, s.server.LogDir, "--without-users")
 	c := at(s.t, server.Addr)
 	require.Equal(s.t, "read_committed", c.settingOf(kmsg.ConfigResourceTypeGroupConfig, "natives", "share.isolation.level"))
 	for group, value := range map[string]string{"workers": "1", "natives": "3"} {
