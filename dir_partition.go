@@ -323,7 +323,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	}
 	l := newLog(p.path, opts)
 	l.owner, l.files.Host = p, p
-	l.useCache(p.dir.places, p.dir.opts.LookupBytes)
+	l.places = p.dir.places
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	p.dir.remote.attach(l)
 	l.files.Ships, l.files.Thorough = p.dir.remote.ships, p.dir.remote.backsUp

@@ -307,17 +307,8 @@ func newLog(dir string, opts Options) *Log {
 		Changes: &l.arrivals.Signal, Ring: l.arrivals.Ring, Stop: l.life.stop, ReadOnly: opts.ReadOnly,
 	}
 	l.files.TimesOf, l.tasks.timesFrom = l.reader.TimesOf, math.MaxInt64
-	l.useCache(newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), opts.LookupBytes)
+	l.places = newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)
 	return l
-}
-
-// useCache gives the log a position cache of the given size, or none if places is nil.
-func (l *Log) useCache(places *segment.Places, bytes int64) {
-	l.places = places
-	if places == nil {
-		bytes = 0
-	}
-	l.reader.UseCache(bytes)
 }
 
 // abortCompaction stops a running compaction, and does not wait for it. The compaction cannot change

@@ -34,6 +34,7 @@ package segment
 
 // A look-up passes through these files:
 //
+//	lookup.go           the steps that File and Log share
 //	scan_skip*.go       the scan from an index entry to a batch, by offset or by time
 //	scan.go, order.go   reading a batch, and checking its CRC and its offsets
 //	copy.go, memory.go  reading through the mapping, where the page cache has the bytes

@@ -23,6 +23,9 @@ import (
 // locks its .log file, so another writer of the segment, seglog.Open and seglog.Compact get seglog.ErrLocked.
 // After Close, its methods return fs.ErrClosed.
 //
+// Like a Log, a File appends and looks up through mmap, and all Files share a position cache of up to 48 MiB. Until Close,
+// the .log file may end with up to 4 MiB of preallocated zeros.
+//
 // The zero File is not usable: get one from CreateFile, ResumeFile or OpenFile.
 type File struct {
 	seg   *Segment
@@ -35,6 +38,12 @@ type File struct {
 	failed  error     // the error that ended all writing
 	lock    io.Closer // nil if the File is read-only or closed
 }
+
+// fileAheadBytes is the most that a File preallocates, as for a Log by default.
+const fileAheadBytes = 4 << 20
+
+// filePlaces is the position cache of all Files.
+var filePlaces = NewPlaces(defaultCacheBytes)
 
 // FileOptions are choices for writing a File. nil means none.
 type FileOptions struct {
@@ -102,7 +111,7 @@ func ResumeFile(path string, opts *FileOptions) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("resume %s: %w", path, err)
 	}
-	plan, err := s.Hooks().Plan(recovery)
+	plan, err := s.planResume(recovery)
 	if err == nil {
 		_, err = s.Hooks().Apply(plan, recovery)
 	}
@@ -138,7 +147,7 @@ func openPath(path string, o Options) (*Segment, error) {
 }
 
 func (o *FileOptions) forWriting() (Options, error) {
-	opts := Options{FS: o.FS, IndexIntervalBytes: o.IndexIntervalBytes}.withDefaults()
+	opts := Options{FS: o.FS, IndexIntervalBytes: o.IndexIntervalBytes, AheadBytes: fileAheadBytes, Places: filePlaces}.withDefaults()
 	if !o.Compression.Valid() {
 		return opts, &fault.OptionError{Field: "Compression", Value: o.Compression.String(), Want: "none to zstd"}
 	}
@@ -175,7 +184,7 @@ func (f *File) Base() int64 { return f.seg.Base() }
 // NextOffset returns the offset after the last record, or Base if the segment is empty.
 func (f *File) NextOffset() int64 { return f.next.Load() }
 
-// Size returns the size of the .log file in bytes.
+// Size returns the size of the .log file in bytes, without preallocated space.
 func (f *File) Size() int64 { return f.seg.End() }
 
 // Append writes records as one batch, all of them or none, and returns the offset of the first. They get
@@ -183,6 +192,7 @@ func (f *File) Size() int64 { return f.seg.End() }
 // can be read at once, and are durable after Sync or Close.
 //
 // ErrFull means that the .log file (2 GiB) or an index (10 MiB) has reached its limit: create the next segment.
+// If another program changes the size of the file, an Append fails, or else the next Sync or Close.
 func (f *File) Append(records ...record.Record) (offset int64, err error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -220,18 +230,19 @@ func (f *File) checkAppend(records int) error {
 	case f.seg.IndexesFull(), !f.seg.Fits(f.NextOffset() + int64(records) - 1):
 		return ErrFull
 	}
-	info, err := f.seg.open.log.Stat()
-	if err == nil && info.Size() != f.Size() {
-		return fmt.Errorf("another writer has changed the file from %d to %d bytes", f.Size(), info.Size())
-	}
-	return err
+	return nil
 }
 
 func (f *File) encode(offset int64, records []record.Record) ([]byte, error) {
 	f.builder.Reset(record.BuilderOptions{BaseOffset: offset, Codec: f.codec})
-	now := time.Now().UnixMilli()
+	var now int64
 	for _, r := range records {
-		r.Timestamp = cmp.Or(r.Timestamp, now)
+		if r.Timestamp == 0 {
+			if now == 0 { // reading the clock takes a third of a small append
+				now = time.Now().UnixMilli()
+			}
+			r.Timestamp = now
+		}
 		if err := f.builder.Append(r); err != nil {
 			return nil, err
 		}
@@ -249,8 +260,20 @@ func (f *File) Sync() error {
 	if err := f.checkWritable(); err != nil {
 		return fmt.Errorf("sync segment %d: %w", f.Base(), err)
 	}
-	f.failed = f.seg.Sync()
+	f.failed = f.sync()
 	return f.failed
+}
+
+// sync also checks the size of the file, which appends through the mapping do not see.
+func (f *File) sync() error {
+	s := f.seg
+	if err := s.Sync(); err != nil || f.failed != nil {
+		return err
+	}
+	if err := s.open.writer.checkUnchanged(s.open.log, s.End()); err != nil {
+		return fmt.Errorf("sync segment %d: %w", f.Base(), s.logFault(err))
+	}
+	return nil
 }
 
 // Close closes the files. If the File is writable, Close first makes its records and indexes durable.
@@ -260,7 +283,7 @@ func (f *File) Close() error {
 	defer f.writing.Unlock()
 	var err error
 	if f.seg.is(active) {
-		err = errors.Join(f.seg.Sync(), f.seg.Seal(), f.seg.Trim())
+		err = errors.Join(f.sync(), f.seg.Seal(), f.seg.Trim())
 	}
 	err = errors.Join(err, f.seg.Retire())
 	if f.lock != nil {

@@ -18,7 +18,7 @@ const openAttempts = 4
 // scan the log.
 func OpenFile(path string) (*File, error) {
 	for attempt := 1; ; attempt++ {
-		s, err := openPath(path, Options{ReadOnly: true})
+		s, err := openPath(path, Options{ReadOnly: true, Places: filePlaces})
 		if err != nil {
 			return nil, err
 		}
@@ -63,6 +63,13 @@ func (s *Segment) openWhole() (*File, error) {
 		return nil, err
 	}
 	defer s.Release()
+	position, err := s.interruptedWrite()
+	if err != nil {
+		return nil, err
+	}
+	if position >= 0 {
+		s.size.Store(position)
+	}
 	last, err := s.LastOffset(new(Scanner))
 	f := newFile(s, last+1, record.None)
 	// The segment has no writer, so the time index is evidence too, and zeros at the end hide no entry.
@@ -81,11 +88,11 @@ func (s *Segment) openBesideWriter() (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A write in progress is shorter than its batch, or has preallocated space after it.
+	// A write in progress lacks its length or its last bytes. Any other batch is damaged, which reads must report.
 	var c Scanner
 	c.Reset(s, tail.Bytes, tail.Bytes+tail.Cut)
-	if h, err := c.header(); err == nil && int64(h.Size) == tail.Cut {
-		s.size.Store(tail.Bytes + tail.Cut)
+	if h, err := c.header(); err == nil && (int64(h.Size) == tail.Cut || !unused(s.open.log, tail.Bytes+int64(h.Size)-lengthEnd)) {
+		s.size.Store(tail.Bytes + int64(h.Size))
 		return newFile(s, h.LastOffset+1, record.None), nil
 	}
 	return newFile(s, s.nextOffset, record.None), nil

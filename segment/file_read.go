@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"iter"
-	"sync"
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
@@ -29,6 +28,13 @@ func (f *File) Records(from int64) iter.Seq2[record.Record, error] {
 
 // Get returns the record at offset, or ErrNotFound. The caller owns the record.
 func (f *File) Get(offset int64) (record.Record, error) {
+	var q request
+	if f.lookUp(func(c *cursor) bool {
+		s := f.seg.Hooks()
+		return s.FromCache(&q, &c.records, offset) || f.seekOffset(&c.scan, offset) == nil && s.Take(&q, &c.scan, &c.records, offset)
+	}) {
+		return q.Record, nil
+	}
 	seek := func(c *Scanner) error { return f.seekOffset(c, offset) }
 	r, err := f.first(seek, func(r *record.Record) bool { return r.Offset >= offset })
 	if err == nil && r.Offset != offset {
@@ -43,6 +49,12 @@ func (f *File) Get(offset int64) (record.Record, error) {
 // GetByTime returns the first record whose timestamp is at or after the given one, in milliseconds since
 // 1970, or ErrNotFound. Timestamps need not be in order. The caller owns the record.
 func (f *File) GetByTime(timestamp int64) (record.Record, error) {
+	var q request
+	if timestamp >= 0 && f.lookUp(func(c *cursor) bool {
+		return f.seg.Hooks().LookUpTime(&q, &c.scan, &c.records, timestamp, f.Base(), f.bound)
+	}) {
+		return q.Record, nil
+	}
 	seek := func(c *Scanner) error { return f.seg.SeekTime(c, timestamp, f.Base(), f.bound) }
 	r, err := f.first(seek, func(r *record.Record) bool {
 		return r.Timestamp >= timestamp && r.Timestamp != record.NoTimestamp
@@ -51,6 +63,17 @@ func (f *File) GetByTime(timestamp int64) (record.Record, error) {
 		return record.Record{}, fmt.Errorf("get time %d: %w", timestamp, err)
 	}
 	return r, nil
+}
+
+// lookUp runs the steps of a look-up, and reports whether they have found the record. If not, `first` finds out why.
+func (f *File) lookUp(steps func(*cursor) bool) bool {
+	if f.seg.Acquire() != nil {
+		return false
+	}
+	defer f.seg.Release()
+	c := newCursor(0)
+	defer cursors.Put(c)
+	return steps(c)
 }
 
 // Location shows how an offset is found in a segment.
@@ -112,19 +135,11 @@ func (f *File) first(seek func(*Scanner) error, matches func(*record.Record) boo
 	return match, err
 }
 
-// fileCursor holds the reusable buffers of one read.
-type fileCursor struct {
-	scan    Scanner
-	records record.Iterator
-}
-
-var fileCursors = sync.Pool{New: func() any { return new(fileCursor) }}
-
 // each visits the records from the batch that seek finds, until visit returns false. The segment is not
 // acquired during a visit, so visit may use or close the File.
 func (f *File) each(seek func(*Scanner) error, visit func(*record.Record) bool) error {
-	c := fileCursors.Get().(*fileCursor)
-	defer fileCursors.Put(c)
+	c := newCursor(0)
+	defer cursors.Put(c)
 	defer c.records.Release()
 	err := f.acquired(func() error { return seek(&c.scan) })
 	for more := true; more && err == nil; c.scan.Advance() {
@@ -143,7 +158,7 @@ func (f *File) each(seek func(*Scanner) error, visit func(*record.Record) bool) 
 	return err
 }
 
-func (c *fileCursor) visitBatch(b record.Batch, visit func(*record.Record) bool) (more bool, err error) {
+func (c *cursor) visitBatch(b record.Batch, visit func(*record.Record) bool) (more bool, err error) {
 	damaged := func(cause error) error { return c.scan.damage(int64(b.Size()), b.BaseOffset(), b.LastOffset(), cause) }
 	if err := c.records.Reset(b); err != nil {
 		return false, damaged(err)

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"encoding/binary"
+	"hash/maphash"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -15,7 +16,7 @@ import (
 // An ordinary look-up checks the whole batch of its record, and steps over the records before it. The position cache
 // (Places) avoids that for index intervals that were looked up before. It stores the position and a CRC-32C
 // of each record, and the batch header fields needed to decode the records. A look-up then touches only the record
-// itself. That pays only in large or compressed batches, so a Log offers no others.
+// itself. That pays only in large or compressed batches, so look-ups offer no others.
 //
 // Entries are dropped whenever they might become stale. An interval is cached only after its checksums,
 // its batch order and all its records are validated. It stays cached only until the segment is closed
@@ -29,6 +30,7 @@ import (
 // entries that were not used recently.
 type Places struct {
 	budget int64
+	seed   maphash.Seed // see admits
 	ids    atomic.Uint64
 	table  atomic.Pointer[placeTable] // made on first use
 
@@ -81,7 +83,7 @@ func NewPlaces(bytes int64) *Places {
 	if bytes <= 0 || strconv.IntSize < 64 || !vfs.MapsFiles { // address space is scarce with 32 bits
 		return nil
 	}
-	return &Places{budget: bytes}
+	return &Places{budget: bytes, seed: maphash.MakeSeed()}
 }
 
 // interval is the cache entry for the records between two index entries. Once published it is

@@ -41,18 +41,15 @@ func (s segmentHooks) RecordAt(it *record.Iterator, offset int64, buf []byte) (r
 	return rec, buf, found, false
 }
 
-// CachesTransactions reports whether a record that RecordAt or RememberRecord has returned may be transactional.
-func (s segmentHooks) CachesTransactions() bool { return s.memory.transactional.Load() }
-
 // placeOf returns the table index of offset, and whether that offset has a record.
 func (v *interval) placeOf(offset int64) (int, bool) {
 	i := offset - v.first
 	return int(i), i >= 0 && i < int64(v.records) && v.at(int(i)) != 0
 }
 
-// RememberRecord is like Remember followed by RecordAt, but it takes the record from the bytes that it
+// rememberRecord is like Remember followed by RecordAt, but it takes the record from the bytes that it
 // has just read instead of from the mapping. This saves a page fault.
-func (s segmentHooks) RememberRecord(c *Scanner, it *record.Iterator, offset int64, b Bound, buf []byte) (rec record.Record, _ []byte, found bool) {
+func (s *Segment) rememberRecord(c *Scanner, it *record.Iterator, offset int64, b Bound, buf []byte) (rec record.Record, _ []byte, found bool) {
 	v := s.remember(c, it, offset, b)
 	if v == nil {
 		return rec, buf, false

@@ -3,6 +3,7 @@ package segment
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"runtime/debug"
 	"sync/atomic"
@@ -216,11 +217,23 @@ func unused(f vfs.File, pos int64) bool {
 	return err == nil && b == [lengthEnd]byte{}
 }
 
-// checkLength fails if the file is shorter than pos, the end of the log.
+// checkLength fails if the file is shorter than pos, the end of the log, or has grown past the preallocated space.
 func (w *logWriter) checkLength(f vfs.File, pos int64) error {
 	fi, err := f.Stat()
 	if err == nil && fi.Size() < pos {
 		err = w.fail(f, fi.Size(), "the file was truncated")
+	}
+	if err == nil && w.length > 0 && fi.Size() > max(pos, w.length) {
+		err = w.fail(f, pos, writtenByAnother)
+	}
+	return err
+}
+
+// checkUnchanged fails if the size of the file is not what the writer has made it. pos is the end of the log.
+func (w *logWriter) checkUnchanged(f vfs.File, pos int64) error {
+	size, err := f.Size()
+	if want := max(pos, w.length); err == nil && (size > want || size < want && w.mapping != nil) {
+		err = w.fail(f, pos, fmt.Sprintf("another writer has changed the file from %d to %d bytes", want, size))
 	}
 	return err
 }

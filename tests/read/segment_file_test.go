@@ -166,7 +166,7 @@ func TestMisuseOfAFileIsAnError(t *testing.T) {
 
 	require.NoError(t, os.Truncate(f.Path(), f.Size()+1))
 	_, err = f.Append(want...)
-	require.ErrorContains(t, err, "another writer")
+	require.ErrorContains(t, err, "another process has written")
 
 	for _, err = range f.Records(0) {
 		require.NoError(t, f.Close())

@@ -1,5 +1,6 @@
 // Package fastpath declares the methods of record.Iterator and segment.Scanner that only the engine uses. The method
-// FastPaths of each type returns them. The interfaces are internal, so they may change in any release.
+// FastPaths of each type returns them. The interfaces are internal, so they may change in any release. So may
+// Request, which the hooks of segment.Segment take.
 package fastpath
 
 // Iterator has the fast path of record.Iterator. R is record.Record, which this package cannot import.
@@ -41,4 +42,15 @@ type Scanner interface {
 	// ReadAheadBelow starts to read bytes below the current position into the page cache, for a reader that has gone back
 	// by `passed` bytes. The segment must not be acquired.
 	ReadAheadBelow(passed int64)
+}
+
+// Request is a look-up in one segment, and its result. R is record.Record.
+type Request[R any] struct {
+	MaxDecompressed int64 // see record.DecodeOptions
+	OffsetOnly      bool  // a look-up by time needs only the offset and the timestamp of Record
+
+	Record        R
+	Buffer        []byte // holds the bytes of Record, and is replaced if it is too small
+	Transactional bool   // Record may belong to a transaction
+	Cacheable     bool   // the position cache has missed, and might take the batch of Record
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/seglog/seglog/internal/base/fastpath"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/store/tier"
@@ -18,10 +19,7 @@ import (
 type request struct {
 	*lookup.Reader
 	offset int64
-
-	record        record.Record // the result
-	buf           []byte        // holds the bytes of the result
-	transactional bool          // the result may belong to a transaction
+	fastpath.Request[record.Record]
 }
 
 // lookUp is the look-up by offset. It reports whether it has found the record. It leaves all other outcomes to search:
@@ -37,7 +35,11 @@ func (l *Reader) lookUp(q *request, v *View) bool {
 	if files.Index == nil {
 		return false
 	}
-	found, cacheable := l.fromCache(q, s) // only for large or compressed batches that were read before
+	found := s.Hooks().FromCache(&q.Request, &q.Records, q.offset) // only for large or compressed batches that were read before
+	if t := q.Scan.Trace; t != nil {
+		t.Segment(s.Name(), s.Base(), record.NoTimestamp)
+		s.Hooks().TraceCache(t, found, q.Cacheable)
+	}
 	if found {
 		return true
 	}
@@ -58,44 +60,26 @@ func (l *Reader) lookUp(q *request, v *View) bool {
 	}
 
 	// 4. A copy of that batch is checked against its CRC, and the record is taken from it.
-	batch, err := q.Scan.Checked()
-	if err != nil {
-		return false
-	}
-	q.transactional = batch.IsTransactional()
-	if cacheable && l.admits(batch) && l.remember(q, s, bound) {
-		return true
-	}
-	return l.take(q, batch)
-}
-
-// take copies the requested record out of a batch, and reports whether the batch has it.
-func (l *Reader) take(q *request, batch record.Batch) bool {
-	q.Records.SetOptions(l.decodeOptions(true)) // keeps the budget for decompression until the record is copied
-	rec, _ := q.RecordIn(batch, q.offset)
-	found := rec != nil && rec.Offset == q.offset
-	if found {
-		q.record, q.buf = q.Records.Take(q.buf)
-	}
-	q.Records.Release()
-	return found
+	q.MaxDecompressed = l.Log.MaxDecompressed()
+	return s.Hooks().Take(&q.Request, &q.Scan, &q.Records, q.offset)
 }
 
 // Get implements seglog.Log.GetBuffer, and without `committed` seglog.Log.GetUncommitted.
 func (l *Reader) Get(offset int64, buf []byte, committed bool) (record.Record, []byte, error) {
-	q := request{Reader: lookup.Get(), offset: offset, buf: buf}
+	q := request{Reader: lookup.Get(), offset: offset}
+	q.Buffer = buf
 	defer q.Put()
 	for a := l.newAttempt(); ; {
 		v := l.View.Load()
 		err := l.get(&q, v)
-		if err == nil && q.transactional && committed {
+		if err == nil && q.Transactional && committed {
 			err = l.outcome(context.Background(), l.versionOf(v), offset, math.MaxInt64)
 		}
 		if err == nil {
-			return q.record, q.buf, nil
+			return q.Record, q.Buffer, nil
 		}
 		if a, err = l.Log.Retry(a, err); err != nil {
-			return record.Record{}, q.buf, fmt.Errorf("get offset %d: %w", offset, l.Log.Damaged(err))
+			return record.Record{}, q.Buffer, fmt.Errorf("get offset %d: %w", offset, l.Log.Damaged(err))
 		}
 	}
 }
@@ -137,9 +121,9 @@ func (l *Reader) search(q *request, end int64) error {
 			next = rec.Offset
 		}
 		if err == nil && next == q.offset {
-			q.record, q.buf = q.Records.Take(q.buf)
+			q.Record, q.Buffer = q.Records.Take(q.Buffer)
 			h, _ := q.Scan.Header() // of the batch that was just checked
-			q.transactional = h.Transactional
+			q.Transactional = h.Transactional
 		}
 		q.Records.Release()
 		s.Release()

@@ -29,9 +29,7 @@ func newCachingLog(t *testing.T, fsys vfs.FS, cacheBytes int64) *testLog {
 	if places == nil {
 		t.Skip("this system does not map log files")
 	}
-	l := newTestLog(t, segment.Options{FS: fsys, Places: places})
-	l.UseCache(cacheBytes)
-	return l
+	return newTestLog(t, segment.Options{FS: fsys, Places: places})
 }
 
 // countReads counts the calls of pread from now on.
@@ -47,7 +45,6 @@ func countReads(disk *faultfs.FS) *int {
 func TestLookUpAloneFindsEveryRecord(t *testing.T) {
 	for _, cacheBytes := range []int64{-1, 1, 20_000, 1 << 20} {
 		l := newTestLog(t, segment.Options{Places: segment.NewPlaces(cacheBytes)})
-		l.UseCache(cacheBytes)
 		random := rand.New(rand.NewPCG(1, 1))
 		for i := range 200 {
 			l.codec = []record.Codec{record.None, record.None, record.LZ4}[random.IntN(3)]
@@ -138,33 +135,6 @@ func TestOnlyLargeOrCompressedBatchesAreCachedAndNeverAtTheirFirstRead(t *testin
 			l.requireGet(506)
 		})
 	}
-}
-
-// Two batches that shared a slot would reset each other's count in every pass.
-func TestPassesOverALogOfferEachLargeBatchToTheCache(t *testing.T) {
-	builder := record.NewBuilder(record.BuilderOptions{})
-	for range 100 {
-		require.NoError(t, builder.Append(record.Record{Value: make([]byte, 50)}))
-	}
-	bytes, err := builder.Build()
-	require.NoError(t, err)
-	b, err := record.Parse(bytes)
-	require.NoError(t, err)
-
-	const batches = 300_000
-	l := newCachingLog(t, nil, 1<<20)
-	var offered []int
-	for range 4 {
-		n := 0
-		for i := range int64(batches) {
-			b.SetBaseOffset(100 * i)
-			if l.admits(b) {
-				n++
-			}
-		}
-		offered = append(offered, n)
-	}
-	require.Equal(t, []int{0, 0, 0, batches}, offered)
 }
 
 // TestGetReturnsAnErrorWhenAMappedFileIsTruncated in tests/read covers the loss of whole pages, which raises SIGBUS.

@@ -97,10 +97,10 @@ func (s searchedLog) Record(offset int64, committed bool) (record.Record, bool) 
 	defer q.Put()
 	v := s.log.View.Load()
 	found := s.log.lookUp(&q, v)
-	if found && q.transactional && committed && offset < s.stable {
+	if found && q.Transactional && committed && offset < s.stable {
 		found = s.log.outcome(context.Background(), s.log.versionOf(v), offset, math.MaxInt64) == nil
 	}
-	return q.record, found
+	return q.Record, found
 }
 
 func (s searchedLog) Err() error {

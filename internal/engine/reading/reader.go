@@ -2,7 +2,6 @@
 // log, and changes nothing. Package seglog has the public methods and their contracts.
 //
 //	get.go       a get; start reading at lookUp
-//	cache.go     when a look-up uses the position cache
 //	seek.go      the search for the batch of an offset, across segments and damage
 //	time*.go     look-ups by time; start reading at lookUpTime. time_range.go and time_bounds.go have ranges.
 //	key.go       look-ups by key
@@ -73,7 +72,6 @@ type Reader struct {
 	Stop     <-chan struct{} // closed when the log begins to close
 	ReadOnly bool            // another process may change the files
 
-	cache    cacheUse
 	counts   knownCounts
 	aborts   knownAborts
 	pageEnds pageEnds

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/seglog/seglog/internal/base/fastpath"
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/segmentset"
@@ -30,74 +31,12 @@ func (l *Reader) lookUpTime(q *timeRequest, v *View) bool {
 		return false
 	}
 	defer s.Release()
-	files, bound := s.View(), l.boundBefore(next)
-	if files.Index == nil || files.Time == nil {
-		return false
-	}
-	found, cacheable, uncached := l.timeFromCache(q, s, v.Start) // only for large or compressed batches that were read before
-	if found {
-		return q.Found.Offset < l.End.Load()
-	}
 
-	// 2. A binary search of the mapped time index gives the last entry that is older. So are all records up to its offset.
-	older := files.Time.Lookup(q.timestamp - 1)
-
-	// 3. A binary search of the mapped offset index gives a position at or before the batch of that offset.
-	entry := files.Index.Lookup(older.Offset)
-
-	// 4. A short scan steps over the batch headers in the mapped log, to the first batch that has a newer record.
-	q.Scan.Reset(s, entry.Position, files.Size)
-	q.Scan.Bound(bound)
-	if !q.Scan.SkipToTime(older, q.timestamp) {
-		return false
-	}
-
-	// 5. A copy of that batch is checked against its CRC, and the record is taken from it.
-	batch, err := q.Scan.Checked()
-	if err != nil || !l.takeByTime(q, batch) || q.Found.Offset < v.Start || q.Found.Offset >= l.End.Load() {
-		return false
-	}
-	q.FoundInTransaction = batch.IsTransactional()
-	if cacheable {
-		q.remember(s, uncached, q.Found.Offset, bound)
-	}
-	return true
-}
-
-// takeByTime copies the first record that is new enough out of a batch, and reports whether the batch has one.
-func (l *Reader) takeByTime(q *timeRequest, batch record.Batch) bool {
-	it := &q.Records
-	it.SetOptions(l.decodeOptions(true)) // keeps the budget for decompression until the record is copied
-	defer it.Release()
-	if batch.IsControl() || it.Reset(batch) != nil {
-		return false
-	}
-	for it.Next() {
-		rec := it.Record()
-		if rec.Timestamp < q.timestamp {
-			continue
-		}
-		q.Found.Offset, q.Found.Timestamp = rec.Offset, rec.Timestamp
-		if q.whole {
-			q.Found, _ = it.Take(nil)
-		}
-		return lookup.InOrder(batch, q.Found.Offset, batch.BaseOffset()) == nil
-	}
-	return false
-}
-
-// timeFromCache is fromCache for a look-up by time. After a miss, uncached is the argument for timeSearch.remember.
-func (l *Reader) timeFromCache(q *timeRequest, s *segment.Segment, start int64) (found, cacheable bool, uncached int64) {
-	if !l.cache.used.Load() {
-		return false, true, -1
-	}
-	at, found, uncached := s.Hooks().TimeAt(&q.Records, q.timestamp, start)
-	q.Found.Offset, q.Found.Timestamp = at.Offset, at.Timestamp
-	if found && q.whole {
-		q.Found, _, found, _ = s.Hooks().RecordAt(&q.Records, at.Offset, nil)
-		q.FoundInTransaction = s.Hooks().CachesTransactions()
-	}
-	return found, uncached >= 0, uncached
+	// 2. The segment searches its two indexes, and scans a few batches.
+	in := fastpath.Request[record.Record]{MaxDecompressed: l.Log.MaxDecompressed(), OffsetOnly: !q.whole}
+	found := s.Hooks().LookUpTime(&in, &q.Scan, &q.Records, q.timestamp, v.Start, l.boundBefore(next))
+	q.Found, q.FoundInTransaction = in.Record, in.Transactional
+	return found && q.Found.Offset < l.End.Load()
 }
 
 // OffsetForTime finds the first record at or after a timestamp >= 0, or the first one with the largest timestamp.

@@ -51,14 +51,14 @@ func (r timeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	}
 	at, found := none, false
 	unknown := int64(-1) // an offset in the interval that the cache lacks
-	cached := r.log.cache.used.Load()
+	cached := s.Hooks().Offered()
 	if cached {
 		at, found, unknown = s.Hooks().TimeAt(&r.Records, timestamp, start)
 	}
 	cacheable := !cached || unknown >= 0
 	if t := r.Scan.Trace; t != nil {
 		t.Segment(s.Name(), s.Base(), largest.Timestamp)
-		r.log.traceCache(t, found, cacheable)
+		s.Hooks().TraceCache(t, found, cacheable)
 	}
 	if found {
 		return at, true, nil
@@ -76,10 +76,8 @@ func (r timeSearch) remember(s *segment.Segment, offset, found int64, b segment.
 	if offset < 0 {
 		offset = found
 	}
-	if batch, err := r.Scan.Checked(); err == nil && r.log.admits(batch) {
-		filler := r.log.cacheFiller()
-		s.Hooks().Remember(&filler.Scan, &filler.Records, offset, b)
-		filler.Put()
+	if batch, err := r.Scan.Checked(); err == nil {
+		s.Hooks().Offer(batch, offset, b, r.log.Log.MaxDecompressed())
 	}
 }
 

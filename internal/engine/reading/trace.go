@@ -16,8 +16,8 @@ func (l *Reader) TraceGet(offset int64) ([]trace.Step, error) {
 		q := request{Reader: r, offset: offset}
 		err := l.get(&q, l.View.Load())
 		if err == nil {
-			r.Scan.Trace.Found(q.record.Offset, q.record.Timestamp, nil)
-			r.Scan.Trace.Returned(q.record)
+			r.Scan.Trace.Found(q.Record.Offset, q.Record.Timestamp, nil)
+			r.Scan.Trace.Returned(q.Record)
 		}
 		return err
 	})
