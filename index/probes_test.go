@@ -20,5 +20,5 @@ func TestProbesAreThoseOfABinarySearch(t *testing.T) {
 	for _, p := range mapped.Probes(x, 505) {
 		slots = append(slots, p.Slot)
 	}
-	require.Equal(t, []int{50, 75, 62, 56, 53, 51}, slots)
+	require.Equal(t, []int{50, 75, 63, 56, 53, 52, 51}, slots)
 }

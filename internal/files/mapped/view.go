@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"runtime/debug"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 
@@ -36,7 +37,7 @@ type View struct {
 	bytes []byte
 	size  int
 
-	probes *[]Probe // nil, except in Probes
+	probes *probed // nil, except in Probes
 }
 
 // Read calls f with a view of the current entries. If a truncation runs concurrently, f may have seen
@@ -91,52 +92,90 @@ func load(b []byte, f Field) int64 {
 func (v *View) Floor(f Field, target int64) int {
 	low, high := -1, v.Len // field(low) <= target < field(high)
 	if warm := v.Len - 1 - warmBytes/v.size; warm > 0 {
-		v.note(warm, f)
+		v.probes.note(warm * v.size)
 		if v.Int(warm, f) <= target {
 			low = warm
 		} else {
 			high = warm
 		}
 	}
-	keys, size, probes := v.bytes[min(f.At, len(v.bytes)):], v.size, v.probes // local copies stay in registers
-	for high-low > 1 {
-		middle := int(uint(low+high) / 2)
-		if probes != nil {
-			v.addProbe(middle, f)
-		}
-		if load(keys[middle*size:], f) <= target {
-			low = middle
-		} else {
-			high = middle
-		}
+	if high-low == 1 {
+		return low
 	}
-	return low
+	return v.bisect(f, target, low, high-low)
 }
 
-// Probe is an entry that a search has read.
+// bisect is the binary search of Floor. The answer is one of the n slots from low on.
+//
+// No branch depends on a key, because the processor would guess half of them wrong. For the same reason the number of
+// steps depends only on n: each one keeps the larger half, rounded up. Each also loads both keys that the next step may
+// compare, so that it waits for memory during this one.
+func (v *View) bisect(f Field, target int64, low, n int) int {
+	size, wide, probes := v.size, f.Size != wordSize, v.probes
+	keys := unsafe.Pointer(unsafe.SliceData(v.bytes[f.At : (low+n)*size])) // the only check of the bounds
+	at := low * size
+	for step := n >> 1 * size; n > 1; {
+		n -= n >> 1
+		next := n >> 1 * size
+		if n > nearSlots {
+			wordAt(keys, at+next)
+			wordAt(keys, at+step+next)
+		}
+		key := int64(int32(bigEndian(wordAt(keys, at+step))))
+		if wide {
+			key = key<<32 | int64(bigEndian(wordAt(keys, at+step+wordSize)))
+		}
+		probes.note(at + step)
+		right := 0
+		if key <= target {
+			right = 1
+		}
+		at += step & -right // the compiler would make a branch of `if`, because an address depends on the result
+		step = next
+	}
+	return at / size
+}
+
+// nearSlots is about how many slots share a cache line.
+const nearSlots = 8
+
+func wordAt(keys unsafe.Pointer, at int) uint32 {
+	return atomic.LoadUint32((*uint32)(unsafe.Add(keys, at)))
+}
+
+// Probe is an entry that a search has compared.
 type Probe struct {
 	Slot int
 	Key  int64
 }
 
-// Probes searches an index for a key, as Floor does, and returns the entries that the search has read.
+// Probes searches an index for a key, as Floor does, and returns the entries that the search has compared, each once.
 func Probes(x Indexed, target int64) (probes []Probe) {
 	t := x.entries()
 	_ = t.Read(func(v View) { // a faulted table has no entries to compare
-		probes, v.probes = nil, &probes
+		probes, v.probes = nil, new(probed)
 		v.Floor(t.layout.Key, target)
+		for _, at := range v.probes.at[:v.probes.n] {
+			if p := (Probe{at / v.size, v.Int(at/v.size, t.layout.Key)}); !slices.Contains(probes, p) {
+				probes = append(probes, p)
+			}
+		}
 	})
 	return probes
 }
 
-func (v *View) note(slot int, f Field) {
-	if v.probes != nil {
-		v.addProbe(slot, f)
-	}
+// probed has the positions of the entries that a search has compared. A table has fewer than 1<<30 entries.
+type probed struct {
+	at [32]int
+	n  uint
 }
 
-func (v *View) addProbe(slot int, f Field) {
-	*v.probes = append(*v.probes, Probe{slot, v.Int(slot, f)})
+// note calls nothing, so that the variables of the search stay in registers. p may be nil.
+func (p *probed) note(at int) {
+	if p != nil {
+		p.at[p.n%32] = at
+		p.n++
+	}
 }
 
 // Below returns the number of leading entries whose field f is < target.
