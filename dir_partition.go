@@ -333,7 +333,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {
-		l.sync.journal = j.Stream(p.path, func() error { return l.syncTo(l.writes.End()) })
+		l.sync.journal = j.Stream(p.path, func() error { return l.syncTo(l.writes.End()) }, l.checkExists)
 	}
 	l, err = l.open()
 	if err != nil {

@@ -69,7 +69,7 @@ func (l *Log) commitLocally(offset int64) error {
 	if stream.BeginWait(safe, bytes-l.writes.SafeBytes()) {
 		defer stream.EndWait()
 	}
-	if stream.Commit(l.writes.SyncedCounter(), offset, l.checkExists) {
+	if stream.Commit(l.writes.SyncedCounter(), offset) {
 		if stream.Safe() >= end {
 			l.writes.SetJournaled(bytes)
 		}

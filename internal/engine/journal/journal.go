@@ -40,6 +40,9 @@ type Journal struct {
 	waiting atomic.Int64 // on demand: the number of logs that wait for a sync now
 	wanted  atomic.Bool  // this period has had enough demand, so further waits are not counted
 
+	checking  atomic.Bool // set while a goroutine owns unchecked
+	unchecked []*Stream
+
 	emptying sync.Mutex // held while the phase is retiring; acquired before Stream.files
 
 	mu         sync.Mutex // never held during I/O
@@ -128,6 +131,9 @@ func (j *Journal) writeAndUnlock() {
 	half, end := j.half, j.position
 	at, ok := j.placeLocked(*g)
 	b, switched := g.bytes, j.half != half
+	if ok && len(g.streams) > 1 {
+		j.checkMeanwhileLocked(g)
+	}
 	j.mu.Unlock()
 
 	// The unused rest of a half is shorter than this group, and would keep its old entries for any time.
@@ -156,6 +162,25 @@ func (j *Journal) writeAndUnlock() {
 		close(done)
 	}
 	j.turn.Signal() // the scheduler runs the goroutine first that was woken last
+}
+
+// checkMeanwhileLocked starts to check that the segments of a group exist. That takes a system call for each log, and the
+// processors have time for those while the group is synced. Commit checks a log that has not passed by then.
+func (j *Journal) checkMeanwhileLocked(g *group) {
+	if j.checking.Swap(true) {
+		return
+	}
+	j.unchecked = append(j.unchecked[:0], g.streams...)
+	number := g.number
+	j.background.Go(func() {
+		for _, s := range j.unchecked {
+			if s.exists() == nil {
+				s.checked.Store(number)
+			}
+		}
+		clear(j.unchecked)
+		j.checking.Store(false)
+	})
 }
 
 // store writes and fsyncs b, and reports whether that succeeded. ENOSPC on the write may be

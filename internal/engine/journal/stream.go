@@ -26,10 +26,11 @@ type Stream struct {
 	journal *Journal
 	dir     string
 	syncLog func() error
+	exists func() error
 
 	safe    atomic.Int64
 	waiters atomic.Int64        // the callers between BeginWait and EndWait
-	checked atomic.Int64        // the segment existed after the group with this number was written
+	checked atomic.Int64        // the segment existed after the group with this number had all its entries
 	current atomic.Pointer[tag] // the tag of the segment whose writes are being copied
 
 	files  sync.Mutex // guards tags and closed; acquired before Journal.mu
@@ -48,12 +49,13 @@ type Stream struct {
 }
 
 // Stream returns a new Stream for the log in dir, or nil if j is nil. The function syncLog must fsync
-// all of that log's own files.
-func (j *Journal) Stream(dir string, syncLog func() error) *Stream {
+// all of that log's own files. The function `exists` must return an error if the log's segment was deleted,
+// because a replay would then ignore the entries.
+func (j *Journal) Stream(dir string, syncLog, exists func() error) *Stream {
 	if j == nil {
 		return nil
 	}
-	return &Stream{journal: j, dir: dir, syncLog: syncLog, to: noRun, demand: streamDemand{countedAt: -1}}
+	return &Stream{journal: j, dir: dir, syncLog: syncLog, exists: exists, to: noRun, demand: streamDemand{countedAt: -1}}
 }
 
 // Write describes bytes that a log has written to a segment.
@@ -111,10 +113,7 @@ func (s *Stream) Interrupt() {
 // Commit returns true once the journal's fsync has made all records below offset durable. If it
 // returns false, the log must fsync its own files. The argument `synced` is the offset up to which
 // those files are already durable. s must not be nil.
-//
-// The function `exists` must return an error if the log's segment was deleted, because a replay would
-// then ignore the entries.
-func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error) bool {
+func (s *Stream) Commit(synced *atomic.Int64, offset int64) bool {
 	j := s.journal
 	j.mu.Lock()
 	s.unawaited = 0
@@ -131,7 +130,7 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 	}
 	if helps && s.checked.Load() < number { // one check serves all callers of the written groups
 		written := j.written.Load()
-		if exists() != nil {
+		if s.exists() != nil {
 			return false
 		}
 		s.checked.Store(written)
