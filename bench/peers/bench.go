@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/bench/peers/adapters"
+	"github.com/seglog/seglog/bench/peers/kafka"
 	"github.com/seglog/seglog/bench/peers/report"
 	"github.com/seglog/seglog/bench/peers/work"
 )
@@ -59,7 +60,7 @@ func parse(args []string) (flags, error) {
 	set.IntVar(&f.reps, "reps", 5, "repetitions; they are the outer loop, and the order of stores is another for each workload")
 	set.DurationVar(&f.box, "box", 500*time.Millisecond, "how long a rate is measured")
 	set.Float64Var(&f.scale, "scale", 1, "part of the full number of records in logs that are read; 1 is 2,000,000")
-	set.Int64Var(&f.maxBytes, "max-bytes", 1<<30, "keys and values that an append workload ends at before its time")
+	set.Int64Var(&f.maxBytes, "max-bytes", kafka.WarmBytes, "keys and values that an append workload ends at before its time; with more, it times how fast a virtual machine gets new pages")
 	set.Int64Var(&f.warm, "warm", 1<<30, "bytes of memory that are touched before each process, so that none has to wait for a host to give pages")
 	set.DurationVar(&f.limit, "limit", 20*time.Minute, "a process that takes longer has failed")
 	set.StringVar(&f.stores, "stores", "", "stores, separated by commas without spaces; all if empty")

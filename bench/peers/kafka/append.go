@@ -11,9 +11,12 @@ import (
 	"time"
 )
 
-// warmBytes of keys and values are in a log that only warms up. Kafka syncs a segment of
+// WarmBytes of keys and values are in a log that only warms up. Kafka syncs a segment of
 // 1 GiB when it is full, in the background: none gets there.
-const warmBytes = 256 << 20
+//
+// The pages of that log are all that the timed one finds in use shortly before. A virtual machine may
+// have returned the other free pages to its host, and gets them back at a fraction of any store's rate.
+const WarmBytes = 256 << 20
 
 // Append does "append" or "latency", and looks then whether the log, opened again, has
 // what was appended. Its warm-up is on other logs, which are gone before the time begins,
@@ -44,7 +47,7 @@ func (d *Driver) warmUp(r Request) error {
 		return nil
 	}
 	until := time.Now().Add(time.Duration(4 * r.Warmup * 1e9))
-	r.Dir, r.MaxBytes, r.Warmup = filepath.Join(filepath.Dir(r.Dir), "warm-0"), warmBytes, 0
+	r.Dir, r.MaxBytes, r.Warmup = filepath.Join(filepath.Dir(r.Dir), "warm-0"), WarmBytes, 0
 	for left := time.Until(until); left > 0; left = time.Until(until) {
 		r.Seconds = left.Seconds()
 		_, err := d.Do(r)
