@@ -88,7 +88,7 @@ func CreateFile(dir string, base int64, opts *FileOptions) (*File, error) {
 
 // ResumeFile opens the .log file at path for appending. It checks every batch and rebuilds the indexes. An
 // incomplete last batch, as a crash leaves it, is removed. Other damage gives a *CorruptionError, and
-// nothing is changed.
+// nothing is changed. After a crash, resume the last segment before you create the next.
 func ResumeFile(path string, opts *FileOptions) (*File, error) {
 	opts = cmp.Or(opts, &FileOptions{})
 	o, err := opts.forWriting()
@@ -238,7 +238,7 @@ func (f *File) encode(offset int64, records []record.Record) ([]byte, error) {
 	var now int64
 	for _, r := range records {
 		if r.Timestamp == 0 {
-			if now == 0 { // reading the clock takes a third of a small append
+			if now == 0 { // the clock is read only if a record needs it
 				now = time.Now().UnixMilli()
 			}
 			r.Timestamp = now
