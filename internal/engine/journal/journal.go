@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -49,6 +48,7 @@ type Journal struct {
 	phase      phase
 	demand     demand
 	expiry     expiry
+	gathering  gathering
 	followers  map[*Stream]struct{} // the streams that may have tags
 	open, last group                // the group that takes entries, and the one before it
 	turn       sync.Cond            // the writer of the open group waits here until the last group is written
@@ -116,9 +116,7 @@ func (j *Journal) awaitAndUnlock(number int64) {
 			j.turn.Wait()
 		}
 		if woken := j.last.sleepers; woken > 0 && g.sleepers < enoughCallers {
-			j.mu.Unlock()
-			waiting.YieldTo(woken, &j.entries)
-			j.mu.Lock()
+			j.gatherLocked(woken)
 		}
 		j.writeAndUnlock()
 	}
@@ -138,9 +136,12 @@ func (j *Journal) writeAndUnlock() {
 
 	// The unused rest of a half is shorter than this group, and would keep its old entries for any time.
 	cleared := switched && j.file.zero(end, (half+1)*j.halfSize()) == nil
+	began := time.Now()
 	ok = ok && j.store(b, at)
+	took := time.Since(began)
 
 	j.mu.Lock()
+	j.gathering.expected, j.gathering.lastSync = j.entries.Load()+int64(g.sleepers)+1, took
 	if cleared && ok {
 		j.expiry.switches++
 	} else if switched {

@@ -26,7 +26,7 @@ type Stream struct {
 	journal *Journal
 	dir     string
 	syncLog func() error
-	exists func() error
+	exists  func() error
 
 	safe    atomic.Int64
 	waiters atomic.Int64        // the callers between BeginWait and EndWait
