@@ -511,6 +511,8 @@ func (l invalidations) Erasures() int64 {
 	return l.erasureWatch.seen.Load()
 }
 
+func (l invalidations) Closed() bool { return l.closed() }
+
 func (l invalidations) HasErased(offset int64) bool {
 	if l.Erasures() == 0 || l.settings().CleanupPolicy.Compacts() || offset < l.files.LastState().FirstDirty {
 		return false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -411,22 +412,25 @@ func (f refused) stoodFor(r, all *commit) bool {
 
 // maybeAutoCommit commits what was consumed, if it is time.
 func (c *Consumer) maybeAutoCommit() {
-	if c.opts.ManualCommit {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
-	if now.Before(c.mu.autoCommit) || len(c.mu.assigned) == 0 {
-		return
+	if now := time.Since(c.began); c.autoCommitDueLocked(now) {
+		c.autoCommitLocked(now)
 	}
-	c.mu.autoCommit = now.Add(c.opts.AutoCommitInterval)
+}
+
+func (c *Consumer) autoCommitDueLocked(now time.Duration) bool {
+	return now >= c.mu.autoCommit && !c.opts.ManualCommit && len(c.mu.assigned) > 0
+}
+
+func (c *Consumer) autoCommitLocked(now time.Duration) {
+	c.mu.autoCommit = now + min(c.opts.AutoCommitInterval, math.MaxInt64-now)
 	r := c.consumedLocked(func(*partition) bool { return true })
 	r.periodic = true
 	r.done = func(err error) {
 		if retriable(err) {
 			c.mu.Lock()
-			c.mu.autoCommit = time.Now().Add(c.opts.RetryBackoff)
+			c.mu.autoCommit = time.Since(c.began) + c.opts.RetryBackoff
 			c.mu.Unlock()
 			c.wakeUp()
 		}

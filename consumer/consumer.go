@@ -59,13 +59,13 @@ type Consumer struct {
 		topics      []string
 		firstCounts map[string]int32 // how many partitions each of the topics had when it was subscribed to
 		assigned    map[offsetslog.TopicPartition]*partition
-		order       []*partition // those assigned, in the order of the next Poll
-		retired     []*reader    // of revoked partitions; the holder of turn closes them
-		calls       int64        // counts commits, in the order in which they were called for
-		queue       []*commit    // asynchronous commits
-		draining    bool         // somebody sends them
-		autoCommit  time.Time    // when the next is due
-		locateAt    time.Time    // when to ask again for committed offsets
+		order       []*partition  // those assigned, in the order of the next Poll
+		retired     []*reader     // of revoked partitions; the holder of turn closes them
+		calls       int64         // counts commits, in the order in which they were called for
+		queue       []*commit     // asynchronous commits
+		draining    bool          // somebody sends them
+		autoCommit  time.Duration // when the next is due, since began
+		locateAt    time.Time     // when to ask again for committed offsets
 		group       membership
 		reported    map[offsetslog.TopicPartition]int64            // where the last reported truncation has left each partition
 		trackers    map[offsetslog.TopicPartition]*rewound.Tracker // those that it has joined
@@ -132,7 +132,7 @@ func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
 	}
 	c.readOnly = dir != nil && dir.TopicOptions("").ReadOnly
 	c.life, c.end = context.WithCancel(context.Background())
-	c.mu.autoCommit = c.began.Add(opts.AutoCommitInterval)
+	c.mu.autoCommit = opts.AutoCommitInterval
 	c.mu.assigned = map[offsetslog.TopicPartition]*partition{}
 	c.mu.reported = map[offsetslog.TopicPartition]int64{}
 	c.mu.trackers = map[offsetslog.TopicPartition]*rewound.Tracker{}

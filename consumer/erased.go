@@ -22,8 +22,11 @@ type origin struct {
 
 // erasedSince reports whether the partition has had an erasure since the read. It may have another Log by now.
 func (c *Consumer) erasedSince(tp offsetslog.TopicPartition, o origin) bool {
-	if o.log.Hooks().Invalidations().Erasures() != o.erasures {
+	switch changes := o.log.Hooks().Invalidations(); {
+	case changes.Erasures() != o.erasures:
 		return true
+	case !changes.Closed():
+		return false
 	}
 	log, err := c.dir.Partition(tp.Topic, tp.Partition)
 	return err == nil && log != o.log && log.Hooks().Invalidations().Erasures() != o.erasures

@@ -117,6 +117,7 @@ type loop struct {
 	out       Output
 	read      map[offsetslog.TopicPartition]bool // in the last poll
 	input     []Batch                            // of the last poll
+	buffer    recordBuffer                       // has the records of input
 }
 
 // retry repeats a call for as long as its error asks for that.
@@ -214,7 +215,7 @@ func (l *loop) abort(ctx context.Context) error {
 func (l *loop) poll(ctx context.Context) ([]Record, error) {
 	limited, cancel := context.WithTimeout(ctx, l.c.opts.HeartbeatInterval)
 	defer cancel()
-	batches, err := l.c.Poll(limited)
+	batches, err := l.c.pollInto(limited, &l.buffer)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = waiting.Err(ctx)
 	}
@@ -227,8 +228,10 @@ func (l *loop) poll(ctx context.Context) ([]Record, error) {
 	}
 	in := make([]Record, 0, n)
 	for _, b := range batches {
-		for _, r := range b.Records {
-			in = append(in, Record{TopicPartition: b.TopicPartition, Record: r})
+		for i := range b.Records {
+			in = in[:len(in)+1]
+			r := &in[len(in)-1]
+			r.TopicPartition, r.Record = b.TopicPartition, b.Records[i]
 		}
 	}
 	return in, err

@@ -22,7 +22,7 @@ type Output struct {
 
 	mu         sync.Mutex
 	partitions []offsetslog.TopicPartition
-	records    map[offsetslog.TopicPartition][]seglog.Record
+	records    map[offsetslog.TopicPartition]*[]seglog.Record
 	room       []byte
 }
 
@@ -32,16 +32,20 @@ func (o *Output) Append(topic string, partition int32, records ...seglog.Record)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.records == nil {
-		o.records = map[offsetslog.TopicPartition][]seglog.Record{}
+		o.records = map[offsetslog.TopicPartition]*[]seglog.Record{}
 	}
 	tp := offsetslog.TopicPartition{Topic: topic, Partition: partition}
+	list := o.records[tp]
+	if list == nil {
+		list = new([]seglog.Record)
+		o.records[tp] = list
+	}
+	if len(*list) == 0 && len(records) > 0 {
+		o.partitions = append(o.partitions, tp)
+	}
 	for i := range records {
-		if len(o.records[tp]) == 0 {
-			o.partitions = append(o.partitions, tp)
-		}
-		var r seglog.Record
-		r, o.room = keep(&records[i], o.room, math.MaxInt)
-		o.records[tp] = append(o.records[tp], r)
+		*list = append(*list, seglog.Record{})
+		o.room = keep(&(*list)[len(*list)-1], &records[i], o.room, math.MaxInt)
 	}
 }
 
@@ -50,12 +54,22 @@ func (o *Output) Append(topic string, partition int32, records ...seglog.Record)
 func (o *Output) Records(topic string, partition int32) []seglog.Record {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.records[offsetslog.TopicPartition{Topic: topic, Partition: partition}]
+	if list := o.records[offsetslog.TopicPartition{Topic: topic, Partition: partition}]; list != nil && len(*list) > 0 {
+		return *list
+	}
+	return nil
 }
 
+// reset keeps the lists that the last run has used, because the next run is probably like it.
 func (o *Output) reset() {
 	o.partitions, o.room = o.partitions[:0], o.room[:0]
-	clear(o.records)
+	for tp, list := range o.records {
+		if len(*list) <= cap(*list)/4 {
+			delete(o.records, tp)
+		}
+		clear(*list)
+		*list = (*list)[:0]
+	}
 }
 
 func (o *Output) writeTo(ctx context.Context, tx *txn.Tx) error {
@@ -77,7 +91,7 @@ func (o *Output) batches(tp offsetslog.TopicPartition) iter.Seq[[]seglog.Record]
 	return func(yield func([]seglog.Record) bool) {
 		topic := o.dir.TopicOptions(tp.Topic)
 		limit := min(int64(topic.MaxMessageBytes), topic.SegmentBytes)
-		for rest := o.records[tp]; len(rest) > 0; {
+		for rest := *o.records[tp]; len(rest) > 0; {
 			n := fitting(rest, limit)
 			if !yield(rest[:n]) {
 				return
@@ -112,7 +126,8 @@ func (o *Output) size(tp offsetslog.TopicPartition) (bytes int64, _ error) {
 func fitting(records []seglog.Record, limit int64) int {
 	const perBatch, perRecord, perHeader = 128, 36, 10 // framing at its largest
 	limit -= perBatch + limit/5                        // a codec may expand its input
-	for i, r := range records {
+	for i := range records {
+		r := &records[i]
 		limit -= int64(perRecord + len(r.Key) + len(r.Value))
 		for _, h := range r.Headers {
 			limit -= int64(perHeader + len(h.Key) + len(h.Value))

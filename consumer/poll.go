@@ -49,14 +49,11 @@ func (d *delivery) complete(offset int64) error {
 	if d.safe == nil {
 		return ErrNotTracked
 	}
-	before := d.safe.Position()
-	if err := d.safe.Complete(d.generation, offset); err != nil {
-		return err
-	}
-	if d.safe.Position() != before {
+	moved, err := d.safe.complete(d.generation, offset)
+	if moved {
 		d.c.wakeUp() // the in-flight limit may admit more records
 	}
-	return nil
+	return err
 }
 
 // Poll returns the next records of the partitions that the consumer has, up to
@@ -76,12 +73,47 @@ func (d *delivery) complete(offset int64) error {
 // seglog.ErrCorrupt, and with OffsetReset None ErrNoOffset, seglog.ErrOffsetOutOfRange,
 // seglog.ErrTruncated and seglog.ErrTombstoneExpired. Other errors are those of the group
 // (offsetslog.Error), ErrClosed, ErrConcurrent, and that of ctx, which loses nothing: call Poll again.
-func (c *Consumer) Poll(ctx context.Context) ([]Batch, error) {
+func (c *Consumer) Poll(ctx context.Context) ([]Batch, error) { return c.pollInto(ctx, nil) }
+
+// recordBuffer is memory for the Batch.Records of a caller that has finished with those slices by its next poll. The keys
+// and values get new memory in any case. With nil, each poll allocates its slices.
+type recordBuffer struct {
+	records []seglog.Record
+	used    int // by the last poll; it may have needed more than there was
+}
+
+// reset makes room for a poll like the last one.
+func (b *recordBuffer) reset() {
+	if b == nil {
+		return
+	}
+	if b.used > len(b.records) {
+		b.records = make([]seglog.Record, b.used)
+	}
+	clear(b.records[:b.used])
+	b.used = 0
+}
+
+// rest returns an empty slice whose capacity is the unused part.
+func (b *recordBuffer) rest() []seglog.Record {
+	if b == nil || b.used >= len(b.records) {
+		return nil
+	}
+	return b.records[b.used:b.used]
+}
+
+func (b *recordBuffer) use(records int) {
+	if b != nil {
+		b.used += records
+	}
+}
+
+func (c *Consumer) pollInto(ctx context.Context, buf *recordBuffer) ([]Batch, error) {
 	if err := c.enter(); err != nil {
 		return nil, err
 	}
 	defer c.exit()
-	fetched, err := c.poll(ctx)
+	fetched, err := c.poll(ctx, buf)
 	if err != nil {
 		return nil, err
 	}
@@ -125,11 +157,12 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 		}
 		defer c.exit()
 		defer c.callOut()()
+		var buf recordBuffer
 		for {
-			fetched, err := c.poll(ctx)
+			fetched, err := c.poll(ctx, &buf)
 			for i := 0; i < len(fetched) && err == nil; i++ {
 				var ok bool
-				if ok, err = c.yieldBatch(fetched[i], yield); !ok && err == nil {
+				if ok, err = c.yieldBatch(&fetched[i], yield); !ok && err == nil {
 					return
 				}
 			}
@@ -143,36 +176,53 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 
 // yieldBatch passes on the records of a batch, for as long as the partition is there and
 // at its place. It reports whether the loop goes on.
-func (c *Consumer) yieldBatch(f fetched, yield func(Record, error) bool) (bool, error) {
-	tracked := f.p.safe != nil
-	for i, rec := range f.records {
-		one := f
-		one.records = f.records[i : i+1]
-		if i < len(f.records)-1 {
-			one.to = place{rec.Offset + 1, f.p.reader.epochs.before(rec.Offset + 1)}
-		}
-		if !c.holds(&f) || c.erasedSince(f.p.TopicPartition, f.origin) {
-			return true, nil
-		}
-		var d delivery
-		if tracked { // it is in flight from now on, whatever the loop does
+func (c *Consumer) yieldBatch(f *fetched, yield func(Record, error) bool) (bool, error) {
+	r := Record{TopicPartition: f.p.TopicPartition}
+	for i, holds := 0, c.holds(f); holds && !c.erasedSince(f.p.TopicPartition, f.origin); i++ {
+		if f.p.safe != nil { // it is in flight from now on, whatever the loop does
+			one := *f
+			one.records, one.to = f.records[i:i+1], f.after(i)
 			b, ok, err := c.accept(one)
 			if !ok {
 				return true, err
 			}
-			d = b.delivery
+			r.delivery = b.delivery
 		}
-		goesOn := yield(Record{f.p.TopicPartition, rec, d}, nil)
-		c.touch()
-		switch {
-		case !goesOn:
+		r.Record = f.records[i]
+		goesOn := yield(r, nil)
+		now := c.touch()
+		if !goesOn {
 			return false, nil
-		case !tracked && !c.move(&one):
-			return true, nil
 		}
-		c.maybeAutoCommit() // a slow loop may spend minutes on one poll
+		holds = c.step(f, i, now)
 	}
 	return true, nil
+}
+
+// step notes that the loop of Records has finished the record with the index i. It reports whether there is a next one
+// that may be delivered.
+func (c *Consumer) step(f *fetched, i int, now time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f.p.seeks != f.seeks {
+		return false
+	}
+	if f.p.safe == nil {
+		f.p.place, f.p.delivered = f.after(i), f.records[i].Offset+1
+	}
+	if c.autoCommitDueLocked(now) { // a slow loop may spend minutes on one poll
+		c.autoCommitLocked(now)
+	}
+	return i+1 < len(f.records) && c.holdsLocked(f)
+}
+
+// after returns the place that follows the record with the index i. The caller holds turn.
+func (f *fetched) after(i int) place {
+	if i == len(f.records)-1 {
+		return f.to
+	}
+	next := f.records[i].Offset + 1
+	return place{next, f.p.reader.epochs.before(next)}
 }
 
 // enter begins a Poll, of which there is one at a time.
@@ -208,7 +258,7 @@ type fetched struct {
 }
 
 // poll waits until there are records, or an error. The caller holds turn.
-func (c *Consumer) poll(ctx context.Context) ([]fetched, error) {
+func (c *Consumer) poll(ctx context.Context, buf *recordBuffer) ([]fetched, error) {
 	c.lastPoll.Store(polling)
 	defer c.touch()
 	for {
@@ -225,7 +275,7 @@ func (c *Consumer) poll(ctx context.Context) ([]fetched, error) {
 		c.maybeAutoCommit()
 		c.releasePassed(ctx)
 		err := c.locateDue(ctx)
-		read, failed := c.readAll()
+		read, failed := c.readAll(buf)
 		if err == nil {
 			err = failed
 		}
@@ -252,11 +302,16 @@ func (c *Consumer) mayPoll(ctx context.Context) error {
 	return waiting.Err(ctx)
 }
 
-// touch notes that the caller is alive.
-func (c *Consumer) touch() { c.lastPoll.Store(int64(time.Since(c.began))) }
+// touch notes that the caller is alive, and returns the time since c.began.
+func (c *Consumer) touch() time.Duration {
+	now := time.Since(c.began)
+	c.lastPoll.Store(int64(now))
+	return now
+}
 
 // readAll reads from the partitions in turn.
-func (c *Consumer) readAll() (all []fetched, err error) {
+func (c *Consumer) readAll(buf *recordBuffer) (all []fetched, err error) {
+	buf.reset()
 	c.mu.Lock()
 	order := slices.Clone(c.mu.order)
 	if len(order) > 1 {
@@ -269,7 +324,9 @@ func (c *Consumer) readAll() (all []fetched, err error) {
 		if !ok || most == 0 {
 			continue
 		}
+		f.records = buf.rest()
 		one := c.read(&f, most)
+		buf.use(len(f.records))
 		if err == nil {
 			err = one
 		}
@@ -292,7 +349,7 @@ func (c *Consumer) readable(p *partition) (f fetched, ok bool) {
 	return f, !p.paused && p.position >= 0 && (p.safe == nil || p.safe.InFlight() < c.opts.MaxInFlight)
 }
 
-// read reads up to most records.
+// read appends up to most records to f.records, which is empty.
 func (c *Consumer) read(f *fetched, most int) error {
 	p := f.p
 	log, err := c.dir.Partition(p.Topic, p.Partition)
@@ -319,7 +376,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 	if p.safe != nil {
 		most = min(most, c.opts.MaxInFlight-p.safe.InFlight())
 	}
-	f.records, err = r.read(most, c.opts.MaxPartitionBytes)
+	f.records, err = r.read(f.records, most, c.opts.MaxPartitionBytes)
 	f.origin = origin{log, r.erasures}
 	c.noteRead(f)
 	if errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated) {
@@ -393,8 +450,9 @@ func (c *Consumer) accept(f fetched) (b Batch, ok bool, err error) {
 	if err := f.registerLocked(); err != nil {
 		return b, false, &PartitionError{p.TopicPartition, f.from.position, err}
 	}
-	f.advanceLocked()
-	if len(f.records) > 0 {
+	p.place = f.to
+	if n := len(f.records); n > 0 {
+		p.delivered = f.records[n-1].Offset + 1
 		p.handOutLocked(f.from)
 	}
 	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation, f.origin}}, true, nil
@@ -421,26 +479,12 @@ func (c *Consumer) skip(f fetched) {
 func (c *Consumer) holds(f *fetched) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.holdsLocked(f)
+}
+
+func (c *Consumer) holdsLocked(f *fetched) bool {
 	return f.p.seeks == f.seeks && !c.mu.group.lost && !c.mu.closed &&
 		(f.revision.Unrewound() || c.check(f.p.TopicPartition, f.to.position, f.revision).Kept >= f.to.position)
-}
-
-// move moves a partition behind a record that was delivered, unless it was sought.
-func (c *Consumer) move(f *fetched) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if f.p.seeks != f.seeks {
-		return false
-	}
-	f.advanceLocked()
-	return true
-}
-
-func (f *fetched) advanceLocked() {
-	f.p.place = f.to
-	if n := len(f.records); n > 0 {
-		f.p.delivered = f.records[n-1].Offset + 1
-	}
 }
 
 // await waits until something may have changed: there are records, somebody has called a
@@ -496,7 +540,7 @@ func (c *Consumer) dueLocked() time.Duration {
 		}
 	}
 	if !c.opts.ManualCommit && len(c.mu.assigned) > 0 {
-		sooner(c.mu.autoCommit)
+		sooner(c.began.Add(c.mu.autoCommit))
 	}
 	if c.readOnly {
 		sooner(c.refreshAt)

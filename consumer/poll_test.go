@@ -688,7 +688,7 @@ func TestPartitionThatGoesTakesWhatWasReadAlong(t *testing.T) {
 	_, ok, err := c.accept(f)
 	require.NoError(t, err)
 	require.False(t, ok)
-	require.False(t, c.move(&f))
+	require.False(t, c.step(&f, 0, 0))
 	require.False(t, c.holds(&f))
 }
 

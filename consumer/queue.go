@@ -64,7 +64,7 @@ func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dea
 // Run returns an error if it cannot read a job or store an outcome; the next Run goes on
 // there. A second Run of the same queue at the same time returns ErrConcurrent.
 func (q Queue) Run(ctx context.Context, dir *seglog.Dir, store Coordinator, work func(context.Context, Job) error) error {
-	r := &queueRun{Queue: q, dir: dir, work: work, ready: make(chan task), finished: make(chan struct{}, 1)}
+	r := &queueRun{Queue: q, dir: dir, work: work, finished: make(chan struct{}, 1)}
 	if err := r.run(ctx, store); err != nil {
 		return fmt.Errorf("queue %.249s: %w", q.Topic, err)
 	}
@@ -105,14 +105,13 @@ func (r *queueRun) complete() error {
 // runningQueues has a key for each Run under way. Two would both do every job.
 var runningQueues sync.Map
 
-// queueRun is one call of Run. One goroutine polls, one per partition waits until its next
-// job is due, the workers take what is due, and one goroutine commits.
+// queueRun is one call of Run. One goroutine polls, the workers take the jobs that are due, and one goroutine commits.
 type queueRun struct {
 	Queue
 	dir      *seglog.Dir
 	work     func(context.Context, Job) error
 	consumer *Consumer
-	ready    chan task
+	waiting  *lanes
 	finished chan struct{} // there is something to commit
 	resizing sync.Mutex    // held while the options of a topic are changed
 	running  sync.WaitGroup
@@ -152,6 +151,7 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 		return err
 	}
 	ctx, stop := context.WithCancelCause(outer)
+	r.waiting = newLanes(ctx, r.MaxInFlight)
 	for range r.Workers {
 		r.running.Go(func() { stop(r.serve(ctx)) })
 	}
@@ -165,64 +165,32 @@ func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
 }
 
 func (r *queueRun) poll(ctx context.Context) error {
-	lanes := map[offsetslog.TopicPartition]chan task{}
+	var tasks []task
+	var buf recordBuffer
 	for {
-		batches, err := r.consumer.Poll(ctx)
+		batches, err := r.consumer.pollInto(ctx, &buf)
 		if err != nil {
 			return err
 		}
 		for _, b := range batches {
-			lane := lanes[b.TopicPartition]
-			if lane == nil {
-				lane = make(chan task, r.MaxInFlight)
-				lanes[b.TopicPartition] = lane
-				r.running.Go(func() { r.release(ctx, lane) })
-			}
 			records := b.Records
 			b.Records = nil // so that a waiting job keeps no others in memory
-			for _, rec := range records {
-				select {
-				case lane <- r.taskOf(&b, rec):
-				case <-ctx.Done():
-				}
+			tasks = slices.Grow(tasks[:0], len(records))[:len(records)]
+			for i := range records {
+				r.fill(&tasks[i], &b, &records[i])
 			}
-		}
-	}
-}
-
-// release passes on the jobs of a partition when they are due. They all have the same
-// delay, so the first is due first.
-func (r *queueRun) release(ctx context.Context, lane <-chan task) {
-	for {
-		select {
-		case t := <-lane:
-			if wait := time.Until(t.due); wait > 0 && r.consumer.wait(ctx, wait) != nil {
-				return
-			}
-			select {
-			case r.ready <- t:
-			case <-ctx.Done():
-			}
-		case <-ctx.Done():
-			return
+			r.waiting.add(b.TopicPartition, tasks)
+			clear(tasks)
 		}
 	}
 }
 
 func (r *queueRun) serve(ctx context.Context) error {
-	for {
-		var t task
-		select {
-		case t = <-r.ready:
-		case <-ctx.Done():
-		}
-		if ctx.Err() != nil {
-			return nil
-		}
+	for t := new(task); r.waiting.take(t) && ctx.Err() == nil; *t = (task{}) {
 		if erased, err := r.isErased(ctx, t); err != nil {
 			return err
 		} else if !erased {
-			if failure := r.attempt(ctx, t.Job); failure != nil {
+			if failure := r.attempt(ctx, &t.Job); failure != nil {
 				if ctx.Err() != nil {
 					return nil
 				}
@@ -239,10 +207,11 @@ func (r *queueRun) serve(ctx context.Context) error {
 		default:
 		}
 	}
+	return nil
 }
 
 // isErased reports whether the task's record was erased, or the original record of a retry.
-func (r *queueRun) isErased(ctx context.Context, t task) (bool, error) {
+func (r *queueRun) isErased(ctx context.Context, t *task) (bool, error) {
 	erased, deleted, err := r.consumer.isErased(ctx, t.from.TopicPartition, t.from.origin, t.offset)
 	if deleted {
 		r.consumer.reportOvertaken(t.from.TopicPartition, t.offset, t.offset+1)
@@ -257,14 +226,13 @@ func (r *queueRun) isErased(ctx context.Context, t task) (bool, error) {
 	return original.Hooks().Invalidations().HasErased(t.Offset), nil
 }
 
-func (r *queueRun) attempt(ctx context.Context, job Job) (err error) {
+func (r *queueRun) attempt(ctx context.Context, job *Job) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
-	job.Record = job.Clone() // a retry gets the record as it was
-	return r.work(ctx, job)
+	return r.work(ctx, Job{job.TopicPartition, job.Clone(), job.Attempt}) // a retry gets the record as it was
 }
 
 // keepUp commits as fast as the disk allows, so that a crash repeats little.

@@ -158,7 +158,7 @@ func deleteUnheld(log *seglog.Log, offset int64) error {
 
 // putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before
 // the failed attempt is committed. It stores nothing for a job that was erased while it ran.
-func (r *queueRun) putBack(ctx context.Context, t task, failure error) error {
+func (r *queueRun) putBack(ctx context.Context, t *task, failure error) error {
 	endDelay := r.consumer.delayErasuresOf(t.from.TopicPartition, t.TopicPartition)
 	defer endDelay()
 	if erased, err := r.isErased(ctx, t); erased || err != nil {
@@ -197,10 +197,12 @@ func (r *queueRun) putBack(ctx context.Context, t task, failure error) error {
 	return err
 }
 
-// taskOf undoes putBack. A dead letter that is appended to Topic again starts afresh.
-func (r *queueRun) taskOf(b *Batch, rec seglog.Record) task {
-	t := task{Job: Job{b.TopicPartition, rec, 1}, from: b, offset: rec.Offset}
-	t.Topic, t.Headers = r.Topic, nil
+// fill makes the zero task t that of a record, which undoes putBack. A dead letter that is appended to Topic again starts afresh.
+func (r *queueRun) fill(t *task, b *Batch, rec *seglog.Record) {
+	t.from, t.offset = b, rec.Offset
+	t.Topic, t.Partition, t.Attempt = r.Topic, b.Partition, 1
+	t.Record = *rec
+	t.Headers = nil
 	for _, h := range rec.Headers {
 		if !strings.HasPrefix(h.Key, headerPrefix) {
 			t.Headers = append(t.Headers, h)
@@ -225,5 +227,4 @@ func (r *queueRun) taskOf(b *Batch, rec seglog.Record) task {
 			t.due = now.Add(min(due.Sub(now), due.Sub(time.UnixMilli(rec.Timestamp))))
 		}
 	}
-	return t
 }

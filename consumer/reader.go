@@ -64,13 +64,13 @@ func (r *reader) close() {
 	r.next, r.stop, r.have, r.ready, r.watermark = nil, nil, false, false, 0
 }
 
-// read returns up to most records, and no further one once they take so many bytes. It
+// read appends up to most records to an empty slice, and no further one once they take so many bytes. It
 // moves behind what delivers nothing, such as transaction markers, batches of aborted
 // transactions and those that compaction has emptied: as far as the next record to be
 // read, or the end.
 //
 // The records belong to the caller. With an error come those before it.
-func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
+func (r *reader) read(records []seglog.Record, most, bytes int) ([]seglog.Record, error) {
 	var room []byte
 	r.epochs = r.epochs[:0]
 	if r.log.Hooks().Invalidations().Lowerings() != r.lowerings { // the current batch may be above the read limit now
@@ -93,10 +93,10 @@ func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 		if len(records) == cap(records) {
 			records = slices.Grow(records, min(most-len(records), max(1, len(records), r.lately)))
 		}
-		var c seglog.Record
-		c, room = keep(rec, room, most-len(records))
-		records = append(records, c)
-		bytes -= len(c.Key) + len(c.Value)
+		n := len(records)
+		records = records[:n+1]
+		room = keep(&records[n], rec, room, most-n)
+		bytes -= len(rec.Key) + len(rec.Value)
 		r.place = place{rec.Offset + 1, r.batch.LeaderEpoch()}
 		r.epochs.add(epochRun{rec.Offset, r.place})
 		r.ready = false
@@ -235,9 +235,9 @@ func end(log *seglog.Log, isolation seglog.Isolation) int64 {
 	return log.HighWatermark()
 }
 
-// keep copies a record into room. If that is full, the new room takes so many records like it,
+// keep makes c a copy of rec, with its bytes in room. If that is full, the new room takes so many records like it,
 // or about 16 KiB.
-func keep(rec *seglog.Record, room []byte, records int) (c seglog.Record, rest []byte) {
+func keep(c, rec *seglog.Record, room []byte, records int) (rest []byte) {
 	size := len(rec.Key) + len(rec.Value)
 	for i := range rec.Headers {
 		size += len(rec.Headers[i].Value)
@@ -245,6 +245,6 @@ func keep(rec *seglog.Record, room []byte, records int) (c seglog.Record, rest [
 	if size > cap(room)-len(room) || room == nil {
 		room = make([]byte, 0, size*min(records, 1+(16<<10)/max(size, 1)))
 	}
-	c, used := rec.CloneInto(room[len(room):len(room):cap(room)])
-	return c, room[:len(room)+len(used)]
+	*c, _ = rec.CloneInto(room[len(room):])
+	return room[:len(room)+size]
 }

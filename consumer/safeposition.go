@@ -192,24 +192,30 @@ func (s *SafePosition) register(g Generation, offsets []int64, next int64) (<-ch
 //
 // It takes constant time if the offsets have no gaps, and logarithmic time at worst.
 func (s *SafePosition) Complete(g Generation, offset int64) error {
+	_, err := s.complete(g, offset)
+	return err
+}
+
+// complete also reports whether the position has moved.
+func (s *SafePosition) complete(g Generation, offset int64) (moved bool, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g != s.mu.generation {
-		return ErrStale
+		return false, ErrStale
 	}
 	if offset >= s.mu.start && offset < s.positionLocked() {
-		return nil
+		return false, nil
 	}
 	offsets := s.mu.offsets[s.mu.head:]
 	i, found := find(len(offsets), func(i int) int64 { return offsets[i] }, offset)
 	if !found {
-		return &UnknownOffsetError{offset}
+		return false, &UnknownOffsetError{offset}
 	}
 	s.mu.done[s.mu.head+i] = true
 	if i == 0 {
 		s.advanceLocked()
 	}
-	return nil
+	return i == 0, nil
 }
 
 // find searches n rising offsets. It guesses the place from the values, because each step of

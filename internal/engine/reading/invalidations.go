@@ -10,6 +10,8 @@ type Invalidations interface {
 	// before a read. As long as it stays the same, no finished erasure has removed a record of that read. It is 0 if the
 	// log has never had an erasure.
 	Erasures() int64
+	// Closed reports whether Close has begun. Only then can the partition get another Log, which counts the later erasures.
+	Closed() bool
 	// HasErased reports whether offset, which once had a record, is a gap that only an erasure explains.
 	HasErased(offset int64) bool
 	// DelayErasures keeps erasures from returning until `end` is called. A caller that copies records to another log calls
