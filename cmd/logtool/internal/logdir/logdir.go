@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/seglog/seglog"
@@ -42,6 +43,7 @@ type Dir struct {
 	Overflows   func() []health.IndexOverflow        // found once
 	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
 	used        func() topicfile.Used                // read once
+	settingsErr func() error                         // read once
 	groups      func() *topicconfig.Groups
 
 	offline map[string]error // see Offline
@@ -61,6 +63,7 @@ func Find(a *app.App, path string) (*Dir, bool, error) {
 	d.Cluster = sync.OnceValues(d.readCluster)
 	d.Overflows = sync.OnceValue(d.findOverflows)
 	d.used = sync.OnceValue(d.readUsed)
+	d.settingsErr = sync.OnceValue(d.checkSettings)
 	d.groups = sync.OnceValue(d.readGroups)
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && !e.IsDir() {
@@ -93,6 +96,13 @@ func (d *Dir) add(e fs.DirEntry) {
 	default:
 		d.Others = append(d.Others, otherDir{e.Name(), name.State.String()})
 	}
+}
+
+// PartitionsOf returns the part of Partitions that belongs to a topic.
+func (d *Dir) PartitionsOf(topic string) []layout.Dir {
+	first := sort.Search(len(d.Partitions), func(i int) bool { return d.Partitions[i].Topic >= topic })
+	rest := d.Partitions[first:]
+	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].Topic > topic })]
 }
 
 // PartitionPath returns the path of a partition's directory.

@@ -202,6 +202,10 @@ func (g *Guard) CheckSettings(t Target) error {
 	if t.Home == nil {
 		return nil
 	}
-	_, err := topicfile.Read(t.Home.App.FS, t.Home.Path, nil)
-	return cmp.Or(err, refetch.CheckSettings(t.Home.App.FS, t.Home.Path))
+	return t.Home.settingsErr()
+}
+
+func (d *Dir) checkSettings() error {
+	_, err := topicfile.Read(d.App.FS, d.Path, nil)
+	return cmp.Or(err, refetch.CheckSettings(d.App.FS, d.Path))
 }
