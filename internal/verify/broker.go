@@ -32,8 +32,8 @@ func (v *verification) brokersEnd() error {
 	if v.endMissing || tail.err != nil || tail.unreadable > 0 && tail.reach == 0 || max(tail.next, v.broker.start) >= want {
 		return nil
 	}
-	return v.found(tail.base, Problem{
+	return v.foundMissing(tail.base, Problem{
 		Severity: Damage, Kind: "missing_end", File: tail.name, Position: -1, Offset: tail.next, Entry: -1,
 		Detail: fmt.Sprintf("offsets %d to %d are missing at the end: the broker's checkpoint says that the log was on disk up to %d", tail.next, want-1, want),
-	})
+	}, want-1)
 }

@@ -8,10 +8,11 @@ import (
 )
 
 // DamagedOffsets are the offsets between the valid batches before and after damaged bytes of a .log file.
-// Any records that those bytes held had offsets in this range.
+// Any records that those bytes held had offsets in this range. They can also be the offsets of a missing
+// segment, or those that are missing at the end.
 type DamagedOffsets struct {
 	File     string // name, without its directory
-	Position int64  // where the damaged bytes begin
+	Position int64  // where the damaged bytes begin, or -1 if the bytes are missing
 	// First and Last are inclusive. Last is -1 if it is unknown, as at the end of the log.
 	First, Last int64
 }
@@ -59,6 +60,16 @@ func (r *damagedRanges) end(next int64) {
 func (r *damagedRanges) keepConfirmed(again damagedRanges) {
 	r.list = slices.DeleteFunc(r.list, func(d DamagedOffsets) bool { return !slices.Contains(again.list, d) })
 	r.open = len(r.list) > 0 && r.list[len(r.list)-1].Last < 0
+}
+
+// foundMissing is found for a problem that says that the offsets from p.Offset to last are missing.
+func (v *verification) foundMissing(base int64, p Problem, last int64) error {
+	before := v.report.Damage
+	err := v.found(base, p)
+	if v.report.Damage > before && len(v.report.DamagedOffsets) < maxProblems {
+		v.report.DamagedOffsets = append(v.report.DamagedOffsets, DamagedOffsets{File: p.File, Position: -1, First: p.Offset, Last: last})
+	}
+	return err
 }
 
 // addDamagedOffsets adds the ranges of a checked segment to the report. following are the later segments.

@@ -259,10 +259,10 @@ func (v *verification) missing(state checkpoint.State) error {
 		return nil
 	}
 	v.endMissing = true
-	return v.found(tail.base, Problem{
+	return v.foundMissing(tail.base, Problem{
 		Severity: Damage, Kind: "missing_end", File: tail.name, Position: -1, Offset: tail.next, Entry: -1,
 		Detail: fmt.Sprintf("the log ends at offset %d, but was on disk up to %d: a later segment or the end of this one is missing", tail.next, want),
-	})
+	}, want-1)
 }
 
 func (v *verification) offsetCheckpoint(f layout.File, path string) error {

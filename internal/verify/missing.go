@@ -95,7 +95,7 @@ func (v *verification) replaced(bases []int64) error {
 }
 
 func (v *verification) missingStart(file string, r segment.OffsetRange, why string) error {
-	return v.found(-1, Problem{Severity: Damage, Kind: "missing_start", File: file, Position: -1, Offset: r.First, Entry: -1, Detail: r.String() + " " + why})
+	return v.foundMissing(-1, Problem{Severity: Damage, Kind: "missing_start", File: file, Position: -1, Offset: r.First, Entry: -1, Detail: r.String() + " " + why}, r.Next-1)
 }
 
 // lostSegment reports a lost last segment, unless the offsets that it had were reported.
@@ -104,10 +104,10 @@ func (v *verification) lostSegment() error {
 	if base == 0 || v.endMissing || v.writer() {
 		return nil
 	}
-	return v.found(-1, Problem{
+	return v.foundMissing(-1, Problem{
 		Severity: Damage, Kind: "missing_end", File: layout.LogName(base), Position: -1, Offset: base, Entry: -1,
 		Detail: fmt.Sprintf("the segment is lost, with any records from offset %d on", base),
-	})
+	}, -1)
 }
 
 // gap reports offsets that are missing between two segments, unless something explains them.
@@ -133,7 +133,7 @@ func (v *verification) gap(before, job *segmentCheck) error {
 		return nil
 	}
 	p.Detail = fmt.Sprintf("%v are missing before the next segment: %s", hole, why)
-	return v.found(before.base, p)
+	return v.foundMissing(before.base, p, hole.Next-1)
 }
 
 func (v *verification) isLost(before *segmentCheck, hole segment.OffsetRange) bool {

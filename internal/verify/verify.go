@@ -59,7 +59,7 @@ type VerifyReport struct {
 	Damage, Warnings, Notes int
 	// Problems holds the first 1000 problems. VerifyOptions.OnProblem receives every problem.
 	Problems []Problem
-	// DamagedOffsets holds the first 1000 ranges of offsets whose batches are damaged.
+	// DamagedOffsets holds the first 1000 ranges of offsets whose batches are damaged or missing.
 	DamagedOffsets []DamagedOffsets
 	// Stopped is true if FailFast or an error ended the check early.
 	Stopped bool

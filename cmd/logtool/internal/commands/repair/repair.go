@@ -24,7 +24,7 @@ import (
 )
 
 func newRepairCommand(a *app.App) *cobra.Command {
-	opts := repairOptions{app: a}
+	opts := repairOptions{app: a, losses: losses{app: a}}
 	cmd := &cobra.Command{
 		Use:   "repair PATH...",
 		Short: "remove damage from a log in place",
@@ -34,7 +34,9 @@ To leave the log untouched, use recover, which copies the valid batches elsewher
 
 Valid batches are not changed. Removed bytes are saved in the log's directory, in .cut
 files named after the segment, the position and a hash. Indexes that disagree with the
-log are rebuilt. The command is safe to interrupt and to run again.
+log are rebuilt. The command is safe to interrupt and to run again. For each range of lost
+offsets it gives the times of the records around it, and the groups whose committed offsets
+are not past it.
 
 A batch whose only fault is its length field is kept. If the end of the log is lost, an
 empty batch covers the lost offsets, so that consumers can reach the log end offset.
@@ -67,6 +69,7 @@ type repairOptions struct {
 	topics []string
 	logdir.Guard
 
+	losses    losses
 	partition string          // label of the current log, if there are several
 	planned   []logdir.Target // the logs that a dry run would repair
 }
@@ -102,7 +105,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 		if r.Needed() {
 			o.planned = append(o.planned, t)
 		}
-		if err := o.print(r); err != nil {
+		if err := o.print(r, o.losses.describe(ctx, t, lostBy(r))); err != nil {
 			return err
 		}
 		return o.result(t, r)
@@ -272,10 +275,10 @@ func warnOfLostOutcomes(a *app.App, log string, all []seglog.LostOutcome, dryRun
 	}
 }
 
-func (o *repairOptions) print(r seglog.RepairReport) error {
+func (o *repairOptions) print(r seglog.RepairReport, lost []loss) error {
 	out := o.app.Out
 	if out.JSON() {
-		return o.emit(r)
+		return o.emit(r, lost)
 	}
 	o.app.LogHeading(o.partition)
 	for _, name := range r.Downloaded {
@@ -309,6 +312,11 @@ func (o *repairOptions) print(r seglog.RepairReport) error {
 	for _, m := range r.Gaps {
 		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("%v were lost with their segment; the gap %s", m, o.word("is accepted", "would be accepted")))); err != nil {
 			return err
+		}
+	}
+	for _, l := range lost {
+		for _, line := range l.lines() {
+			out.Linef("%s", line)
 		}
 	}
 	for _, offset := range r.Aborts {
@@ -373,7 +381,7 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 		o.word("", " (dry run)"))
 }
 
-func (o *repairOptions) emit(r seglog.RepairReport) error {
+func (o *repairOptions) emit(r seglog.RepairReport, lost []loss) error {
 	out := o.app.Out
 	for _, d := range r.Removed {
 		obj := addRange(o.app.LogObject("removed", o.partition), d)
@@ -404,6 +412,11 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 	}
 	if r.UnshippedLost {
 		out.Emit(o.app.LogObject("unshipped_lost", o.partition).Int("end_offset", r.End))
+	}
+	for _, l := range lost {
+		if err := l.emit(o.app, o.partition); err != nil {
+			return err
+		}
 	}
 	for _, m := range r.Mended {
 		out.Emit(o.app.LogObject("mended", o.partition).Text("file", m.File).Int("position", m.Position).Int("size", m.Size))

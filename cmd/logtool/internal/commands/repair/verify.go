@@ -24,7 +24,7 @@ import (
 )
 
 func newVerifyCommand(a *app.App) *cobra.Command {
-	opts := verifyOptions{app: a}
+	opts := verifyOptions{app: a, losses: losses{app: a}}
 	cmd := &cobra.Command{
 		Use:   "verify PATH...|URL",
 		Short: "check every checksum and index entry",
@@ -41,9 +41,10 @@ partition means that records may be missing, and the summary says so. In JSON, a
 is "records_missing", and a possible one is "records_may_be_missing".
 A partition that "logtool serve" keeps offline is damage.
 After a bad batch the check continues at the next valid one. The offsets between the valid
-batches are named on stderr. A dry run of repair shows which of them it would give up, and also
-the offsets of a batch whose base offset is wrong. A writer may be running: an incomplete batch
-at the end of the log is then not reported as damage.
+batches are named on stderr, with the times of the records around them, and the groups whose
+committed offsets are not past them. In JSON that is "lost_offsets". A dry run of repair shows
+which of them it would give up, and also the offsets of a batch whose base offset is wrong.
+A writer may be running: an incomplete batch at the end of the log is then not reported as damage.
 
 With the URL of a store (see "logtool backup") it checks that the history has no hole, and
 downloads every object to compare its checksums. It also lists gaps: records that retention
@@ -80,6 +81,7 @@ type verifyOptions struct {
 	// checked, if not nil, is called by checkAll after the findings of each log.
 	checked func(logdir.Target, seglog.VerifyReport)
 
+	losses     losses
 	topics     []string
 	padded     int64 // number of index files that end in padding
 	lastPadded health.Finding
@@ -133,7 +135,7 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	}
 	path := cmp.Or(s.Logs[0].File, s.Logs[0].Path)
 	report, err := o.check(ctx, s.Logs[0], func(p seglog.Problem) error { return o.problem(health.Finding{Problem: p}, false) })
-	o.noteOffsets("", report)
+	o.noteOffsets(ctx, s.Logs[0], "", report)
 	o.printPadding()
 	switch {
 	case errors.Is(err, errWriting):
@@ -249,14 +251,31 @@ func (o *verifyOptions) line(f health.Finding) error {
 	return o.app.Out.Linef("%-27s %s", filepath.Join(f.Dir, f.Partition, f.File)+":", o.app.Out.Paint(style, text))
 }
 
-// noteOffsets names the offsets of the damaged batches of a log. dir precedes the names of its files. It writes
-// to stderr, because the results have exactly one line for each finding.
-func (o *verifyOptions) noteOffsets(dir string, r seglog.VerifyReport) {
-	if o.app.Quiet {
+// noteOffsets names the damaged and missing offsets of a log, and says what is known of them. dir precedes the names of
+// its files. It writes text to stderr, because the results have exactly one line for each finding.
+func (o *verifyOptions) noteOffsets(ctx context.Context, t logdir.Target, dir string, r seglog.VerifyReport) {
+	if o.app.Quiet && !o.app.Out.JSON() {
 		return
 	}
+	var spans []span
 	for _, d := range r.DamagedOffsets {
-		o.app.Notef("%s: the damage affects %s", filepath.Join(dir, d.File), d)
+		spans = append(spans, span{d.First, d.Last})
+		if d.Position >= 0 && !o.app.Quiet { // the finding of missing bytes has their offsets
+			o.app.Notef("%s: the damage affects %s", filepath.Join(dir, d.File), d)
+		}
+	}
+	partition, prefix := "", ""
+	if dir != "" {
+		partition, prefix = t.Name(), dir+": "
+	}
+	for _, l := range o.losses.describe(ctx, t, spans) {
+		if o.app.Out.JSON() {
+			_ = l.emit(o.app, partition) // the summary meets the same error
+			continue
+		}
+		for _, line := range l.lines() {
+			o.app.Notef("%s%s", prefix, line)
+		}
 	}
 }
 

@@ -175,9 +175,9 @@ func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
 	withDir := len(s.Homes()) > 1
 	o.checked = func(t logdir.Target, one seglog.VerifyReport) {
 		if withDir {
-			o.noteOffsets(o.app.Shown(t.Path), one)
+			o.noteOffsets(ctx, t, o.app.Shown(t.Path), one)
 		} else {
-			o.noteOffsets(filepath.Base(t.Path), one)
+			o.noteOffsets(ctx, t, filepath.Base(t.Path), one)
 		}
 	}
 	r, err := o.checkAll(ctx, s, func(f health.Finding) error { return o.problem(f, withDir) })
