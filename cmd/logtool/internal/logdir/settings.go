@@ -66,6 +66,8 @@ type TopicSettings struct {
 	PolicyKnown, TimeKnown bool
 	// ByProgram says that only the options of an embedding program show that the topic is not compacted.
 	ByProgram bool
+	// Recorded says that Options are those with which a server or a program last used the topic.
+	Recorded bool
 }
 
 // Settings returns the topic's settings as the log directory or a single log records them, with
@@ -99,7 +101,7 @@ func (t Target) Settings() TopicSettings {
 	hasOwn := len(own) > 0
 	declared := inCluster || hasOwn || s.CleanupPolicy.Compacts() || t.Internal() || d.isServers()
 	s.PolicyKnown = declared || recorded
-	s.ByProgram = recorded && !declared
+	s.ByProgram, s.Recorded = recorded && !declared, recorded
 	s.TimeKnown = recorded || t.stores("retention.ms") || s.RetentionTime != kafkaRetention ||
 		inCluster && d.App.Broker.Properties != nil
 	if !s.PolicyKnown && !d.BelongsToBroker() { // the directory may be just the parent of single logs

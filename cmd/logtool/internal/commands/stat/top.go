@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/engine/keyindex"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 )
@@ -153,21 +154,34 @@ func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 	if offloaded > 0 {
 		out.Linef("%s more is only in the remote store", out.Size(offloaded))
 	}
-	freeable := int64(0)
+	o.printFreeable(use)
+	o.printAssumed(shown)
+}
+
+// printFreeable follows the rules of trim --free.
+func (o *topOptions) printFreeable(use *diskUse) {
+	var all, ifNamed int64
 	for _, u := range use.topics {
-		if u.settings.PolicyKnown && !u.settings.ByProgram && u.settings.CleanupPolicy == seglog.CleanupDelete && !brokermeta.IsInternal(u.name) {
-			for _, l := range u.logs {
-				for _, s := range l.segments {
-					if s.Remote { // trim --free skips tiered logs
-						break
-					}
-					freeable += s.Size
+		if !u.settings.PolicyKnown || u.settings.CleanupPolicy != seglog.CleanupDelete || brokermeta.IsInternal(u.name) {
+			continue
+		}
+		for _, l := range u.logs {
+			for _, s := range l.segments {
+				if s.Remote { // trim --free skips tiered logs
+					break
+				}
+				all += s.Size
+				if u.settings.ByProgram && l.Implicit && len(o.topics) == 0 {
+					ifNamed += s.Size
 				}
 			}
 		}
 	}
-	out.Linef("trim --free can free at most %s, the total of the topics with cleanup.policy=delete", out.Size(freeable))
-	o.printAssumed(shown)
+	out := o.app.Out
+	out.Linef("trim --free can free at most %s, the total of the topics with cleanup.policy=delete", out.Size(all))
+	if ifNamed > 0 {
+		out.Linef("%s of that is in the topics of an embedding program, which trim takes only if --topic selects them", out.Size(ifNamed))
+	}
 }
 
 func (o *topOptions) printAssumed(shown []*topicUse) {
@@ -252,7 +266,7 @@ func leftoverBytes(d *logdir.Dir) (n int64) {
 		entries, _ := d.App.FS.ReadDir(dir) // it may have been deleted since it was listed
 		for _, e := range entries {
 			f, ours := layout.ParseFile(e.Name())
-			if !all && (ours && f.State == layout.Live || !ours && strings.HasPrefix(e.Name(), "seglog.")) {
+			if !all && (ours && f.State == layout.Live || !ours && strings.HasPrefix(e.Name(), "seglog.") || keyindex.IsFile(e.Name())) {
 				continue
 			}
 			if info, err := e.Info(); err == nil && info.Mode().IsRegular() {

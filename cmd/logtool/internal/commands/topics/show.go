@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 )
@@ -24,6 +25,7 @@ type topic struct {
 	partitions, replicas int
 	settings             []kafka.Setting    // nil if the user may not see them
 	placement            []*kafka.Partition // only of a broker
+	recorded             bool               // the inherited settings are those that the directory's server or program has last used
 }
 
 // find returns the topics at a URL or a path: the named one, or all if name is empty.
@@ -99,6 +101,10 @@ func findInDirectory(a *app.App, path, name string) (all []topic, err error) {
 			t.partitions = max(t.partitions, len(cluster.Topic(topicName).Partitions))
 		}
 		settings, own := dir.TopicProperties(topicName), dir.TopicSettings(topicName)
+		if used := last.Settings(); used.Recorded { // a program can have options for a single topic
+			t.recorded = true
+			maps.Copy(settings, properties.FormatTopic(&used.Options))
+		}
 		for _, key := range slices.Sorted(maps.Keys(settings)) {
 			value, isOwn := own[key]
 			t.settings = append(t.settings, kafka.Setting{Name: key, Value: cmp.Or(value, settings[key]), Own: isOwn})
@@ -187,7 +193,9 @@ func newDescribeCommand(a *app.App) *cobra.Command {
 		Use:   "describe DIR TOPIC",
 		Short: "show a topic's id, settings and replicas",
 		Long: `Show a topic's id and settings. For a broker, also show the leader and the replicas of each
-partition. A directory does not store its server's defaults, so --all shows Kafka's.`,
+partition. A directory of logtool serve or of a program records the settings that were last
+used, so its retention is shown even if the topic inherits that. For a Kafka broker's directory,
+--all shows Kafka's defaults.`,
 		Example:     "  logtool topics describe kafka://localhost:9092/orders --all\n  logtool topics describe data orders",
 		Args:        dirAndTopic,
 		Annotations: app.ExitStatus(readStatus),
@@ -208,11 +216,25 @@ partition. A directory does not store its server's defaults, so --all shows Kafk
 	return cmd
 }
 
+// retention returns the settings that decide what is deleted, own or inherited, if the directory records them.
+func (t *topic) retention() map[string]string {
+	values := map[string]string{}
+	for _, s := range t.settings {
+		if t.recorded && slices.Contains([]string{"cleanup.policy", "retention.ms", "retention.bytes"}, s.Name) {
+			values[s.Name] = s.Value
+		}
+	}
+	return values
+}
+
 func (t *topic) describe(out *app.Output, inherited bool) error {
 	if out.JSON() {
 		obj := t.object(out, "topic")
 		if inherited {
 			obj.Value("inherited", t.values(false))
+		}
+		if retention := t.retention(); len(retention) > 0 {
+			obj.Value("retention", retention)
 		}
 		return out.Emit(obj.Array("placement", func() {
 			for _, p := range t.placement {
@@ -231,10 +253,11 @@ func (t *topic) describe(out *app.Output, inherited bool) error {
 	}
 	table.Row("partitions", t.partitions)
 	table.Row("replicas", t.replicas)
+	retention := t.retention()
 	for _, s := range t.settings {
 		if s.Own {
 			table.Row(s.Name, s.Value)
-		} else if inherited {
+		} else if inherited || retention[s.Name] != "" {
 			table.Row(s.Name, app.Styled(app.Dim, strings.TrimSpace(s.Value+" (inherited)")))
 		}
 	}
