@@ -21,10 +21,11 @@ const (
 	HeldSpace      Cause = "held_space"
 	ChangedPolicy  Cause = "changed_policy"
 	UnknownGroup   Cause = "unknown_group"
+	FutureTime     Cause = "future_time"
 )
 
 // Advisories lists the causes that fail no probe.
-var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy, UnknownGroup}
+var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy, UnknownGroup, FutureTime}
 
 // IsAdvisory reports whether c is in Advisories.
 func (c Cause) IsAdvisory() bool { return slices.Contains(Advisories, c) }
@@ -53,6 +54,13 @@ func advisory(cause Cause, subject string, lasts func() bool) Condition {
 // AdviseOfPolicy is like Advise, for the effects of a change of the cleanup policy on the log at path.
 func AdviseOfPolicy(log *slog.Logger, path, message string, args ...any) {
 	advisory(ChangedPolicy, path+" "+message, nil).Raise(log, message, args...)
+}
+
+// BlockedCompaction reports that the log at path is not compacted from the offset `from` on, because a record with a
+// timestamp in the future is younger than the minimum compaction lag until that time.
+func BlockedCompaction(log *slog.Logger, path string, lasts func() bool, from, offset int64, until time.Time) {
+	advisory(FutureTime, path, lasts).Raise(log, "a timestamp in the future blocks compaction", "from", from, "offset", offset, "until", until.UTC(),
+		"advice", "logtool compact --active --min-lag 0 compacts past it once")
 }
 
 // Overtaken reports that a group will never get the offsets [from, to).

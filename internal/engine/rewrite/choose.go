@@ -151,7 +151,7 @@ func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) 
 }
 
 // Dirtiness reports what there is to compact at a given time. If the argument `reset` is set, it also
-// corrects an out-of-range first dirty offset on disk.
+// corrects an out-of-range first dirty offset on disk, and reports a timestamp that blocks compaction.
 func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
 	var choice compaction.Choice
 	err := w.log.Retrying(func() (err error) {
@@ -163,6 +163,9 @@ func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Di
 	}
 	if reset && choice.Reset {
 		w.log.Cleaned()
+	}
+	if reset {
+		w.reportStall(choice, now)
 	}
 	due := choice.Due(w.log.Settings().Policy) || w.expiredHorizon(ctx, now) > 0 || w.hasOldTombstone(ctx, choice, now)
 	w.mu.Lock()

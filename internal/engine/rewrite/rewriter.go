@@ -115,6 +115,7 @@ type Rewriter struct {
 	succeeded   int64                   // number of successful compactions
 	tombstones  tombstones
 	idle        idleState
+	stall       stall
 }
 
 // New returns the Rewriter of a log.
