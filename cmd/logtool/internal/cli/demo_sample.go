@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -32,7 +33,8 @@ var (
 // changeSample opens the log directory, applies the changes, and closes it cleanly.
 func changeSample(ctx context.Context, path string, changes ...func(context.Context, *seglog.Dir) error) (err error) {
 	opts := seglog.DirOptions{Log: seglog.AppOptions(), ManualMaintenance: true}
-	opts.Log.Sync = seglog.SyncNever // Close syncs
+	opts.Log.Sync = seglog.SyncNever            // Close syncs
+	opts.Log.RetentionTime = 7 * 24 * time.Hour // a server's default; it would warn that it keeps a longer one
 	dir, err := seglog.OpenDir(path, opts)
 	if err != nil {
 		return err
@@ -46,12 +48,12 @@ func changeSample(ctx context.Context, path string, changes ...func(context.Cont
 	return nil
 }
 
-// createTopic creates a topic with one partition. Its settings are stored, so that they hold for a server too.
+// createTopic creates a topic with one partition as a server does: with an id, and with stored settings.
 func createTopic(dir *seglog.Dir, topic string, settings map[string]string) (*seglog.Log, error) {
 	if err := dir.StoreTopicSettings(topic, settings); err != nil {
 		return nil, err
 	}
-	return dir.EnsurePartition(topic, 0)
+	return dir.CreatePartition(topic, 0, &seglog.CreateOptions{TopicID: checkpoint.TopicIDFor(topic)})
 }
 
 func writeOrders(ctx context.Context, dir *seglog.Dir) error {

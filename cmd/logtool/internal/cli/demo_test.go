@@ -38,6 +38,7 @@ func TestAServerServesTheSampleAndItsNamesAreSuggested(t *testing.T) {
 		require.Contains(t, r.stderr, tt.want)
 	}
 	require.Zero(t, server.stop(), server.text())
+	require.NotRegexp(t, `(?i)warn`, server.text())
 }
 
 func TestTheOrdersOfTheSampleOutliveADefaultRetention(t *testing.T) {
