@@ -18,8 +18,9 @@ type reader struct {
 	// compared is the partition's count of seeks when its place was last compared with log, or -1.
 	compared int
 
-	// next and stop belong to the iteration under way, if there is one.
-	next func() (record.Batch, error, bool)
+	// next and stop belong to the iteration under way, if there is one. next runs it until `out` is full, or until it
+	// fails. It reports false at the end of the iteration.
+	next func() (error, bool)
 	stop func()
 	// stable is the offset of an open transaction that the iteration will reach, or 0.
 	stable int64
@@ -30,15 +31,20 @@ type reader struct {
 	// watermark is the offset at which the iteration ends if that lies within a batch, or 0. See beginDivided.
 	watermark int64
 
-	it    record.Iterator
-	batch record.Batch // it goes through its records, if have
-	have  bool
-	ready bool // the present record of it has not been returned yet
+	it  record.Iterator
+	out collected // by the read under way
 	place
 
 	epochs epochRuns // of the last read
 
 	lately int // how many records the last read has returned: the next is like it
+}
+
+// collected are the records of one read.
+type collected struct {
+	records     []seglog.Record
+	room        []byte // see keep
+	most, bytes int    // the limit of records, and the bytes that are left
 }
 
 // place is a position, and the leader epoch of what was read before it; -1 if it is not
@@ -61,7 +67,7 @@ func (r *reader) close() {
 		r.stop()
 	}
 	r.it.Release()
-	r.next, r.stop, r.have, r.ready, r.watermark = nil, nil, false, false, 0
+	r.next, r.stop, r.watermark = nil, nil, 0
 }
 
 // read appends up to most records to an empty slice, and no further one once they take so many bytes. It
@@ -71,7 +77,6 @@ func (r *reader) close() {
 //
 // The records belong to the caller. With an error come those before it.
 func (r *reader) read(records []seglog.Record, most, bytes int) ([]seglog.Record, error) {
-	var room []byte
 	r.epochs = r.epochs[:0]
 	if r.log.Hooks().Invalidations().Lowerings() != r.lowerings { // the current batch may be above the read limit now
 		r.close()
@@ -80,94 +85,104 @@ func (r *reader) read(records []seglog.Record, most, bytes int) ([]seglog.Record
 		r.close()
 		r.erasures = now
 	}
-	defer func() { r.lately = len(records) }()
-	for {
-		switch ok, err := r.advance(); {
-		case err != nil:
-			r.close() // the next read begins again
-			return records, err
-		case !ok, len(records) >= most, bytes <= 0:
-			return records, nil
-		}
-		rec := r.it.Record()
-		if len(records) == cap(records) {
-			records = slices.Grow(records, min(most-len(records), max(1, len(records), r.lately)))
-		}
-		n := len(records)
-		records = records[:n+1]
-		room = keep(&records[n], rec, room, most-n)
-		bytes -= len(rec.Key) + len(rec.Value)
-		r.place = place{rec.Offset + 1, r.batch.LeaderEpoch()}
-		r.epochs.add(epochRun{rec.Offset, r.place})
-		r.ready = false
-	}
+	r.out = collected{records: records, most: most, bytes: bytes}
+	err := r.collect()
+	records, r.out = r.out.records, collected{}
+	r.lately = len(records)
+	return records, err
 }
 
-// advance makes the next record ready. It reports false at the end of the log.
-func (r *reader) advance() (bool, error) {
-	for !r.ready {
-		if !r.have {
-			if ok, err := r.load(); !ok || err != nil {
-				return false, err
-			}
-			r.ready = r.it.SkipTo(r.position)
-		} else {
-			r.ready = r.it.Next()
-		}
-		if err := r.it.Err(); err != nil {
-			return false, err
-		}
-		if r.ready && r.watermark > 0 && r.it.Record().Offset >= r.watermark {
-			r.ready = false
-		}
-		if !r.ready {
-			r.pass(r.batch)
-			r.have = false
-			continue
-		}
-		// A checksum says nothing about the offsets in it.
-		at := r.it.Record().Offset
-		if at < r.position || at >= r.batch.NextOffset() && r.batch.Magic() == record.MagicV2 {
-			return false, fmt.Errorf("record at offset %d, want %d to %d: %w", at, r.position, r.batch.LastOffset(), record.ErrInvalid)
-		}
-	}
-	return true, nil
-}
-
-// load moves to the next batch with records. It reports false at the end of the log.
-func (r *reader) load() (bool, error) {
+// collect fills r.out, as far as the log has records.
+func (r *reader) collect() error {
 	if r.next == nil {
 		if r.position == r.end() {
-			return false, nil
+			return nil
 		}
 		r.lowerings = r.log.Hooks().Invalidations().Lowerings()
 		r.stable = r.end()
 		if r.isolation != seglog.ReadCommitted || r.stable >= r.log.HighWatermark() {
 			r.stable = 0
 		}
-		r.next, r.stop = iter.Pull2(r.log.Batches(context.Background(), r.position, &seglog.IterOptions{Isolation: r.isolation}))
+		r.iterate(&seglog.IterOptions{Isolation: r.isolation})
 	}
 	for {
-		b, err, ok := r.next()
+		err, paused := r.next()
+		if paused && err == nil {
+			return nil
+		}
 		divided := r.watermark > 0
-		switch {
-		case err != nil:
-			return false, err
-		case !ok, divided && r.isolation == seglog.ReadCommitted && b.IsTransactional():
-			r.close()
-			r.passToStable()
-			r.passGap()
-			if divided || !r.beginDivided() {
+		r.close() // the next read begins again
+		if err != nil {
+			return err
+		}
+		r.passToStable()
+		r.passGap()
+		if divided || !r.beginDivided() {
+			return nil
+		}
+	}
+}
+
+// iterate begins an iteration at the position. The records are copied inside it, because a switch to and from its
+// coroutine costs as much as a small batch.
+func (r *reader) iterate(opts *seglog.IterOptions) {
+	batches := r.log.Batches(context.Background(), r.position, opts)
+	r.next, r.stop = iter.Pull(func(pause func(error) bool) {
+		for b, err := range batches {
+			goesOn := err == nil && !(r.watermark > 0 && r.isolation == seglog.ReadCommitted && b.IsTransactional())
+			if goesOn {
+				goesOn, err = r.copyRecords(b, pause)
+			}
+			if err != nil {
+				pause(err)
+			}
+			if !goesOn {
+				return
+			}
+		}
+	})
+}
+
+// copyRecords copies the records of a batch from the position on. It pauses before a record for which the read has no
+// room. It reports false after an error, and if the iteration was stopped meanwhile.
+func (r *reader) copyRecords(b record.Batch, pause func(error) bool) (bool, error) {
+	if b.IsControl() {
+		r.pass(b)
+		return true, nil
+	}
+	if err := r.it.Reset(b); err != nil {
+		return false, err
+	}
+	out, next, epoch := &r.out, b.NextOffset(), b.LeaderEpoch()
+	for ok := r.it.SkipTo(r.position); ok; ok = r.it.Next() {
+		rec := r.it.Record()
+		if r.watermark > 0 && rec.Offset >= r.watermark {
+			break
+		}
+		// A checksum says nothing about the offsets in it.
+		if rec.Offset < r.position || rec.Offset >= next && b.Magic() == record.MagicV2 {
+			return false, fmt.Errorf("record at offset %d, want %d to %d: %w", rec.Offset, r.position, b.LastOffset(), record.ErrInvalid)
+		}
+		for len(out.records) >= out.most || out.bytes <= 0 {
+			if !pause(nil) {
 				return false, nil
 			}
-			continue
-		case b.IsControl():
-			r.pass(b)
-			continue
 		}
-		r.batch, r.have = b, true
-		return true, r.it.Reset(b)
+		n := len(out.records)
+		if n == cap(out.records) {
+			out.records = slices.Grow(out.records, min(out.most-n, max(1, n, r.lately)))
+		}
+		out.records = out.records[:n+1]
+		out.room = keep(&out.records[n], rec, out.room, out.most-n)
+		out.bytes -= len(rec.Key) + len(rec.Value)
+		r.place = place{rec.Offset + 1, epoch}
+		r.epochs.add(epochRun{rec.Offset, r.place})
 	}
+	if err := r.it.Err(); err != nil {
+		return false, err
+	}
+	r.pass(b)
+	return true, nil
 }
 
 // beginDivided begins an iteration for a batch that the high watermark divides, which the usual one holds back. It
@@ -179,7 +194,7 @@ func (r *reader) beginDivided() bool {
 		return false
 	}
 	r.watermark = end
-	r.next, r.stop = iter.Pull2(r.log.Batches(context.Background(), r.position, &seglog.IterOptions{Isolation: seglog.ReadLogEnd, To: end}))
+	r.iterate(&seglog.IterOptions{Isolation: seglog.ReadLogEnd, To: end})
 	return true
 }
 
