@@ -47,6 +47,8 @@ type EraseProgress struct {
 	Rewriting bool
 	// Done is the number of bytes read so far in the current phase, and Total is the number to read.
 	Done, Total int64
+	// Index is that of the partition in a call of Dir.Erase.
+	Index int
 }
 
 // Erase removes the chosen records that the log has when the call begins, including those that AppendLater has
@@ -82,17 +84,14 @@ type EraseProgress struct {
 // reads on in the new file. Verify and Recover fail and can be run again, and cp copies a short file.
 // Without a key index, a search for keys reads the whole log, and so does a choice of offsets in a compacted log.
 func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error) {
-	e, began := &erasing{Log: l, ctx: ctx, options: *cmp.Or(opts, &EraseOptions{})}, time.Now()
-	err := e.run()
-	if err != nil && len(e.result.Segments) > 0 && !e.options.DryRun && l.files.StateNow().Erasing() {
-		_ = l.files.ChangeState((*checkpoint.State).InterruptErasure) // the caller must erase again anyway
-	}
-	e.result.Elapsed = time.Since(began)
-	e.notify(err)
+	call, err := newEraseCall(ctx, opts)
 	if err != nil {
-		return e.result, fmt.Errorf("erase %s: %w", l.files.Path, l.notifyDamaged(err))
+		return EraseResult{}, fmt.Errorf("erase %s: %w", l.files.Path, err)
 	}
-	return e.result, nil
+	var outcome ErasedPartition
+	call.erase(l, 0, &outcome)
+	outcome.KeyRecords = call.complete()
+	return outcome.EraseResult, outcome.Err
 }
 
 // CoverGaps prepares a log for Kafka, whose replicas copy only batches, and so would use the offsets of a gap at the
@@ -132,11 +131,52 @@ func (l *Log) gapsAbove(offset int64) compaction.Gaps {
 	}}
 }
 
-// erasing is one call of Erase.
+// eraseCall is one call of Log.Erase or Dir.Erase. It has what the logs share.
+type eraseCall struct {
+	ctx        context.Context
+	options    EraseOptions
+	choice     *erasure.Choice
+	listings   erasure.Listings
+	copyTopics *erasure.CopyTopics // nil until it is needed
+
+	waiting     []*erasing // the logs that only wait for their readers and for the store
+	readersKnow time.Time  // when the readers of all those logs have noticed the erasure
+}
+
+func newEraseCall(ctx context.Context, opts *EraseOptions) (c *eraseCall, err error) {
+	c = &eraseCall{ctx: ctx, options: *cmp.Or(opts, &EraseOptions{}), listings: erasure.Listings{}}
+	c.choice, err = erasure.NewChoice(c.options.Keys, c.options.Offsets)
+	return c, cmp.Or(err, inRange("BytesPerSecond", c.options.BytesPerSecond, 0, math.MaxInt64))
+}
+
+// erase does the work in the log with an index. The outcome is final once `complete` has returned.
+func (c *eraseCall) erase(l *Log, index int, outcome *ErasedPartition) {
+	e := &erasing{Log: l, eraseCall: c, number: index, began: time.Now(), outcome: outcome, result: &outcome.EraseResult}
+	if err := e.run(); err != nil || c.options.DryRun {
+		e.end(err)
+	} else {
+		c.waiting = append(c.waiting, e)
+	}
+}
+
+// end sets the outcome.
+func (e *erasing) end(err error) {
+	if err != nil && len(e.result.Segments) > 0 && !e.options.DryRun && e.files.StateNow().Erasing() {
+		_ = e.files.ChangeState((*checkpoint.State).InterruptErasure) // the caller must erase again anyway
+	}
+	e.result.Elapsed = time.Since(e.began)
+	e.notify(err)
+	if err != nil {
+		e.outcome.Err = fmt.Errorf("erase %s: %w", e.files.Path, e.notifyDamaged(err))
+	}
+}
+
+// erasing is the part of an eraseCall in one log.
 type erasing struct {
 	*Log
-	ctx       context.Context
-	options   EraseOptions
+	*eraseCall
+	number    int // for EraseProgress.Index
+	began     time.Time
 	selection *erasure.Selection
 	topic     string // "" unless the log is named like a partition
 	partition int32
@@ -146,14 +186,12 @@ type erasing struct {
 	index     *keyindex.Index  // nil if the log has none
 	links     map[int64]string // the targets of the segments that are symbolic links; a swap removes only the link
 	searched  []OffsetRange    // where chosen records may be
-	result    EraseResult
+	outcome   *ErasedPartition
+	result    *EraseResult // that of outcome
 }
 
-func (e *erasing) run() (err error) {
-	e.selection, err = erasure.Select(e.options.Keys, e.options.Offsets)
-	if err != nil {
-		return err
-	}
+func (e *erasing) run() error {
+	e.selection = e.choice.Select()
 	defer e.selection.Close()
 	defer e.noteFound()
 	e.identify()
@@ -190,9 +228,6 @@ func (e *erasing) identify() {
 
 // noteFound adds the counts of the search to the result.
 func (e *erasing) noteFound() {
-	for _, key := range e.options.Keys {
-		e.result.KeyRecords = append(e.result.KeyRecords, e.selection.Found(key))
-	}
 	e.result.Remains.Tombstones = e.selection.Tombstones
 	e.result.Remains.LastTombstone = e.selection.LastTombstone
 }
@@ -202,10 +237,10 @@ func (e *erasing) located() string { return filepath.Clean(logfiles.Located(e.op
 
 // check makes the checks that need no record.
 func (e *erasing) check() error {
-	err := inRange("BytesPerSecond", e.options.BytesPerSecond, 0, math.MaxInt64)
+	var err error
 	if e.closed() {
 		err = e.errClosed()
-	} else if err == nil && !e.options.DryRun {
+	} else if !e.options.DryRun {
 		err = e.mayMaintain()
 	}
 	switch {
@@ -261,7 +296,7 @@ func (e *erasing) eraseSegments() error {
 		}
 		generation, end = v.Generation, min(end, v.TruncatedSince(generation))
 		if e.options.DryRun {
-			e.result = EraseResult{End: e.result.End, Remains: e.result.Remains}
+			*e.result = EraseResult{End: e.result.End, Remains: e.result.Remains}
 		}
 	}
 }
@@ -299,10 +334,10 @@ func (e *erasing) attempt(generation int64) error {
 	})
 }
 
-// isCompacted also considers what a log without a Dir has recorded, because a tool may not know its settings.
+// isCompacted also considers what a log without a writable Dir has recorded, because a tool may not know its settings.
 func (e *erasing) isCompacted() bool {
 	st := e.files.StateNow()
-	return e.settings().CleanupPolicy.Compacts() || (e.owner == nil && (st.Compaction.Policy != 0 || st.FirstDirty > 0))
+	return e.settings().CleanupPolicy.Compacts() || ((e.owner == nil || e.opts.ReadOnly) && (st.Compaction.Policy != 0 || st.FirstDirty > 0))
 }
 
 func (e *erasing) refuseOffloaded(ranges []OffsetRange) error {
@@ -347,7 +382,7 @@ func (l *Log) untierFrom(offset int64) error {
 }
 
 func (e *erasing) add(s rewrite.Erased) {
-	r := &e.result
+	r := e.result
 	r.Records += s.Records
 	r.Deleted += s.Deleted
 	r.Segments = append(r.Segments, ErasedSegment{s.Base, s.Next, s.Records + s.Deleted, s.Before, s.After})
@@ -368,7 +403,7 @@ func (e *erasing) add(s rewrite.Erased) {
 
 func (e *erasing) reportProgress(rewriting bool, done, total int64) {
 	if e.options.Progress != nil {
-		e.options.Progress(EraseProgress{rewriting, done, total})
+		e.options.Progress(EraseProgress{rewriting, done, total, e.number})
 	}
 }
 
@@ -398,12 +433,12 @@ func (e *erasing) notify(err error) {
 // listFiles sets e.places, e.index and e.links. It also finds a key index that this open has not asked for.
 func (e *erasing) listFiles() (err error) {
 	deleted := erasure.ExamineDeleted
-	if e.owner != nil { // see removeDeleted
-		deleted = erasure.RemoveDeleted
-	} else if e.opts.ReadOnly { // the writer may be a Dir
+	if e.opts.ReadOnly { // the writer may be a Dir
 		deleted = erasure.NameDeleted
+	} else if e.owner != nil { // see removeDeleted
+		deleted = erasure.RemoveDeleted
 	}
-	e.places, err = erasure.FindPlaces(e.opts.FS, e.located(), deleted)
+	e.places, err = e.listings.FindPlaces(e.opts.FS, e.located(), deleted)
 	if err != nil {
 		return err
 	}
@@ -431,7 +466,7 @@ func (e *erasing) Where(keys [][]byte) (ranges []OffsetRange, err error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	if e.index == nil {
+	if e.index == nil || e.scanIsCheaper(len(keys)) {
 		return []OffsetRange{{First: 0, Next: e.selection.End}}, nil
 	}
 	found := map[OffsetRange]bool{}
@@ -458,6 +493,13 @@ func (e *erasing) Where(keys [][]byte) (ranges []OffsetRange, err error) {
 		ranges = append(ranges, r)
 	}
 	return erasure.Merge(ranges), nil
+}
+
+// scanIsCheaper reports whether reading the whole log costs less than looking up so many keys.
+func (e *erasing) scanIsCheaper(keys int) bool {
+	const bytesPerLookup = 64 // far less than a scan reads in the time of one look-up
+	size, err := e.size()
+	return err == nil && e.view.Load().LocalStart() <= e.logStart() && size/bytesPerLookup < int64(keys)
 }
 
 // segmentAround returns the offsets of the segment that has an offset, up to the end of the selection.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/erasure"
@@ -24,7 +25,7 @@ import (
 // finish runs even if no record has matched. An earlier call may have been interrupted, or compaction or retention
 // may have removed the records first.
 func (e *erasing) finish() error {
-	for _, step := range []func() error{e.removeAside, e.emptyCaches, e.removeDeleted, e.tellReaders, e.pruneIndex, e.awaitStore} {
+	for _, step := range []func() error{e.removeAside, e.emptyCaches, e.removeDeleted, e.tellReaders, e.pruneIndex} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -108,11 +109,12 @@ func (e *erasing) tellReaders() error {
 	if err != nil || e.files.StateNow().Erasures == 0 {
 		return err
 	}
-	e.arrivals.announce() // a reader that keeps records can check its position during the wait below
+	e.arrivals.announce() // a reader that keeps records can check its position during the wait in complete
 	if err := e.copying.Wait(e.ctx); err != nil {
 		return fmt.Errorf("wait for a consumer that is copying records: %w", err)
 	}
-	return waiting.Sleep(e.ctx, erasureWait)
+	e.readersKnow = time.Now().Add(erasureWait)
+	return nil
 }
 
 // noteErasure records that no record below the offset `from` is erased. That says nothing about a reader if the log has
@@ -143,33 +145,74 @@ func (e *erasing) pruneIndex() error {
 	return nil
 }
 
-// awaitStore waits for a shipment of the log as it is now, and makes the objects with erased records obsolete. It gives
-// up only if the store fails, because the uploads may take long.
-func (e *erasing) awaitStore() error {
-	to := e.shipping.to
-	for to != nil {
-		ctx, cancel := context.WithTimeout(e.ctx, e.shipping.timeout)
-		err := to.Wait(ctx)
-		slow := err != nil && ctx.Err() != nil && to.Status().Err == nil
-		cancel()
-		if refused := e.shipping.refused.Load(); err == nil && refused != nil {
+// ErasedPartition is what Log.Erase would return for one partition of a call of Dir.Erase.
+type ErasedPartition struct {
+	EraseResult
+	Err error
+}
+
+// complete waits for the readers and the store, and ends the logs that have got so far. It returns the number of records
+// of each key.
+func (c *eraseCall) complete() (keyRecords []int64) {
+	var err error
+	if wait := time.Until(c.readersKnow); wait > 0 {
+		err = waiting.Sleep(c.ctx, wait)
+	}
+	if err == nil && len(c.waiting) > 0 && c.waiting[0].shipping.to != nil {
+		err = c.awaitStore(&c.waiting[0].shipping) // all logs of a Dir ship together
+	}
+	for _, e := range c.waiting {
+		e.end(err)
+	}
+	for _, key := range c.options.Keys {
+		keyRecords = append(keyRecords, c.choice.Found(key))
+	}
+	return keyRecords
+}
+
+// awaitStore waits for a shipment of the logs as they are now, and makes the objects with erased records obsolete. It
+// ends the logs that the shipment has left out.
+func (c *eraseCall) awaitStore(s *shipping) error {
+	if err := c.awaitShipment(s); err != nil {
+		return storeIsBehind(err)
+	}
+	c.waiting = slices.DeleteFunc(c.waiting, func(e *erasing) bool {
+		err := e.shipmentRefusal()
+		if refused := e.shipping.refused.Load(); refused != nil {
 			err = *refused
-		} else if err == nil {
-			err = e.shipmentRefusal()
 		}
-		if err == nil {
-			err = to.Purge(e.ctx)
-			slow = false
+		if err != nil {
+			e.end(storeIsBehind(err))
 		}
-		if err == nil {
-			e.result.Remains.Until = to.Expiry()
-			return nil
-		}
-		if !slow || e.ctx.Err() != nil {
-			return fmt.Errorf("%w: the records are erased on this disk, but the store may still have them; erase them again: %w", errStoreBehind{}, err)
-		}
+		return err != nil
+	})
+	if len(c.waiting) == 0 {
+		return nil
+	}
+	if err := s.to.Purge(c.ctx); err != nil {
+		return storeIsBehind(err)
+	}
+	for _, e := range c.waiting {
+		e.result.Remains.Until = s.to.Expiry()
 	}
 	return nil
+}
+
+// awaitShipment gives up only if the store fails, because the uploads may take long.
+func (c *eraseCall) awaitShipment(s *shipping) error {
+	for {
+		ctx, cancel := context.WithTimeout(c.ctx, s.timeout)
+		err := s.to.Wait(ctx)
+		slow := err != nil && ctx.Err() != nil && s.to.Status().Err == nil
+		cancel()
+		if !slow || c.ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func storeIsBehind(cause error) error {
+	return fmt.Errorf("%w: the records are erased on this disk, but the store may still have them; erase them again: %w", errStoreBehind{}, cause)
 }
 
 // errStoreBehind is ErrNotShipped with a text that fits an erasure.
@@ -193,16 +236,22 @@ func (e *erasing) describeRemains() {
 		return
 	}
 	r.Replicas = e.metadata.OtherReplicas(e.topic, e.partition)
-	stored, _ := topicfile.Read(fsys, parent, e.metadata) // without it, only the names of the topics count
-	topics := e.places.Topics
+	if e.copyTopics == nil {
+		e.copyTopics = e.findCopyTopics(parent)
+	}
+	r.Topics = append(r.Topics, e.copyTopics.Of(e.topic)...)
+}
+
+func (e *erasing) findCopyTopics(dir string) *erasure.CopyTopics {
+	stored, _ := topicfile.Read(e.opts.FS, dir, e.metadata) // without it, only the names of the topics count
+	topics := slices.Clip(e.places.Topics)
 	if e.metadata != nil {
 		topics = slices.AppendSeq(topics, maps.Keys(e.metadata.Topics))
 	}
-	topics = erasure.CopyTopics(e.topic, topics, func(topic string) map[string]string {
+	return erasure.NewCopyTopics(topics, func(topic string) map[string]string {
 		if own, found := stored.Topics[topic]; found || e.metadata.Topic(topic) == nil {
 			return own.Settings
 		}
 		return e.metadata.Topic(topic).Settings
 	})
-	r.Topics = append(r.Topics, topics...)
 }

@@ -36,7 +36,7 @@ var commandImports = map[string][]string{
 	"commands/copying": {"commands/offsets"},                                    // copy reads the groups of a directory
 	"commands/erase":   {"commands/offsets"},                                    // it warns of unread tombstones
 	"commands/trim":    {"commands/offsets"},                                    // it warns of unread records
-	"commands/repair":  {"commands/backup"},                                     // verify takes a URL
+	"commands/repair":  {"commands/backup", "commands/offsets"},                 // verify takes a URL, and names the groups that a loss affects
 	"commands/stat":    {"commands/offsets", "commands/repair", "commands/txn"}, // report includes their results
 }
 

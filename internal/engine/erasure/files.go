@@ -26,7 +26,7 @@ type Places struct {
 	// Dirs has the paths of the partition's other directories, of those that cannot be listed, and of what is named like a
 	// copy of the partition.
 	Dirs []string
-	// Topics has the topics of the log directory, in no order. It is empty if the log is not a partition.
+	// Topics has the topics of the log directory, in no order. It is shared, and empty if the log is not a partition.
 	Topics []string
 }
 
@@ -40,8 +40,41 @@ const (
 	ExamineDeleted
 )
 
+// Listings has the log directories that one erasure has listed, by their paths. Make it empty.
+type Listings map[string]*listing
+
+// listing has the entries of a log directory, arranged so that a log need not look at those of the other partitions.
+type listing struct {
+	byPartition map[layout.Dir][]fs.DirEntry // by topic and number alone
+	others      []fs.DirEntry
+	topics      []string
+	err         error
+}
+
+func (all Listings) of(fsys vfs.FS, dir string) *listing {
+	if all[dir] != nil {
+		return all[dir]
+	}
+	entries, err := fsys.ReadDir(dir)
+	l := &listing{byPartition: map[layout.Dir][]fs.DirEntry{}, err: err}
+	for _, e := range entries {
+		name, notADir := layout.ParseDir(e.Name())
+		if notADir != nil {
+			l.others = append(l.others, e)
+			continue
+		}
+		key := layout.Dir{Topic: name.Topic, Partition: name.Partition}
+		l.byPartition[key] = append(l.byPartition[key], e)
+		if name.State == layout.Live {
+			l.topics = append(l.topics, name.Topic)
+		}
+	}
+	all[dir] = l
+	return l
+}
+
 // FindPlaces lists the places for the log in dir.
-func FindPlaces(fsys vfs.FS, dir string, deleted Deleted) (p Places, err error) {
+func (all Listings) FindPlaces(fsys vfs.FS, dir string, deleted Deleted) (p Places, err error) {
 	dir = filepath.Clean(dir)
 	if err := p.addDir(fsys, dir, false); err != nil {
 		return p, err
@@ -51,10 +84,13 @@ func FindPlaces(fsys vfs.FS, dir string, deleted Deleted) (p Places, err error) 
 	if err != nil {
 		return p, nil
 	}
-	entries, err := fsys.ReadDir(parent)
-	if errors.Is(err, fs.ErrPermission) { // so no standby has written there
+	listed := all.of(fsys, parent)
+	if errors.Is(listed.err, fs.ErrPermission) { // so no standby has written there
 		return p, nil
 	}
+	p.Topics, err = listed.topics, listed.err
+	entries := slices.Concat(listed.others, listed.byPartition[layout.Dir{Topic: partition.Topic, Partition: partition.Partition}])
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	for _, e := range entries {
 		path := filepath.Join(parent, e.Name())
 		if base, ok := layout.UnshippedOf(e.Name(), name); ok && !e.IsDir() {
@@ -64,10 +100,6 @@ func FindPlaces(fsys vfs.FS, dir string, deleted Deleted) (p Places, err error) 
 		case notADir != nil && isNamedLikeACopy(e.Name(), name):
 			p.Dirs = append(p.Dirs, path)
 		case notADir != nil, e.Name() == name:
-		case other.Topic != partition.Topic || other.Partition != partition.Partition:
-			if other.State == layout.Live {
-				p.Topics = append(p.Topics, other.Topic)
-			}
 		case other.State == layout.Deleted && deleted == RemoveDeleted:
 		case other.State == layout.Deleted && deleted == NameDeleted, !vfs.IsDir(fsys, parent, e):
 			p.Dirs = append(p.Dirs, path)

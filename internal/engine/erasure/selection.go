@@ -26,8 +26,18 @@ func refusal(format string, args ...any) error {
 // Range is the offsets [First, Next).
 type Range = segment.OffsetRange
 
-// Selection chooses the records that have one of some keys or offsets. It is not safe for concurrent use.
+// Choice has the keys and offsets of an erasure, for any number of logs. It is not safe for concurrent use.
+type Choice struct {
+	keys    map[string]int // the index in `found`
+	found   []int64        // the number of records of each key
+	search  *keySearch     // nil until it is needed
+	offsets []Range        // sorted and disjoint
+}
+
+// Selection chooses the records of one log that have one of a Choice's keys or offsets.
 type Selection struct {
+	*Choice
+
 	// Start is the log start offset, and End is the offset from which no record is chosen.
 	Start, End int64
 	// Open has the first offset of each open transaction, by producer id.
@@ -36,34 +46,33 @@ type Selection struct {
 	// Tombstones counts the tombstones from Start on that Choose has found, and LastTombstone is the offset of the last.
 	Tombstones, LastTombstone int64
 
-	keys    map[string]int // the index in `found`
-	found   []int64        // the number of records of each key
-	counted int64          // Choose has counted the records below this offset
-	search  *keySearch     // nil until it is needed
-	offsets []Range        // sorted and disjoint
+	counted int64 // Choose has counted the records below this offset
 	it      record.Iterator
 	chosen  []int64
 }
 
-// Select returns a Selection, which the caller must close.
-func Select(keys [][]byte, offsets []Range) (*Selection, error) {
+// NewChoice checks the keys and offsets.
+func NewChoice(keys [][]byte, offsets []Range) (*Choice, error) {
 	if len(keys)+len(offsets) == 0 {
 		return nil, &fault.OptionError{Field: "Keys and Offsets", Value: "empty", Want: "a key or a range of offsets"}
 	}
-	s := &Selection{keys: make(map[string]int, len(keys)), found: make([]int64, len(keys)), offsets: Merge(slices.Clone(offsets))}
+	c := &Choice{keys: make(map[string]int, len(keys)), found: make([]int64, len(keys)), offsets: Merge(slices.Clone(offsets))}
 	for i, key := range keys {
 		if key == nil {
 			return nil, &fault.OptionError{Field: fmt.Sprintf("Keys[%d]", i), Value: "nil", Want: "a key; choose a record without a key by its offset"}
 		}
-		s.keys[string(key)] = i
+		c.keys[string(key)] = i
 	}
 	for i, r := range offsets {
 		if r.First < 0 || r.Next <= r.First {
 			return nil, &fault.OptionError{Field: fmt.Sprintf("Offsets[%d]", i), Value: fmt.Sprintf("[%d, %d)", r.First, r.Next), Want: "0 <= First < Next"}
 		}
 	}
-	return s, nil
+	return c, nil
 }
+
+// Select returns a Selection, which the caller must close.
+func (c *Choice) Select() *Selection { return &Selection{Choice: c} }
 
 // Close frees the buffers for decompression.
 func (s *Selection) Close() { s.it.Close() }
@@ -101,8 +110,8 @@ func (s *Selection) hasKey(key []byte) bool {
 	return chosen
 }
 
-// Found returns the number of records that Choose and FindAside have found with one of the chosen keys.
-func (s *Selection) Found(key []byte) int64 { return s.found[s.keys[string(key)]] }
+// Found returns the number of records that Choose and FindAside have found with one of the chosen keys, in all logs.
+func (c *Choice) Found(key []byte) int64 { return c.found[c.keys[string(key)]] }
 
 // count counts a chosen record once, although each pass over the log chooses it again.
 func (s *Selection) count(r *record.Record) {

@@ -33,13 +33,34 @@ func isTrue(setting string) bool { return strings.EqualFold(strings.TrimSpace(se
 // queueSuffix is what a consumer.Queue appends to its topic's name for a topic of retries or dead letters.
 var queueSuffix = regexp.MustCompile(`^\..+\.(retry\.[0-9]+|dead)$`)
 
-// CopyTopics returns the sorted topics among `all` that may have retries or dead letters of the topic `source`. Any
-// share group may have used any dead-letter topic, and may have done so before its setting was removed.
-func CopyTopics(source string, all []string, settings func(topic string) map[string]string) []string {
-	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(all))), func(topic string) bool {
-		suffix, derived := strings.CutPrefix(topic, source)
-		ofQueue := derived && queueSuffix.MatchString(suffix)
-		ofShareGroup := strings.HasPrefix(topic, "dlq.") || isTrue(settings(topic)["errors.deadletterqueue.group.enable"])
-		return topic == source || !(ofQueue || ofShareGroup)
-	})
+// CopyTopics finds the topics of a log directory that may have retries or dead letters of another.
+type CopyTopics struct {
+	all []string // sorted
+	// ofShareGroups may have records of any topic. Any share group may have used any dead-letter topic, and may have
+	// done so before its setting was removed.
+	ofShareGroups []string
+}
+
+// NewCopyTopics takes all topics, in any order and with repetitions.
+func NewCopyTopics(all []string, settings func(topic string) map[string]string) *CopyTopics {
+	c := &CopyTopics{all: slices.Compact(slices.Sorted(slices.Values(all)))}
+	for _, topic := range c.all {
+		if strings.HasPrefix(topic, "dlq.") || isTrue(settings(topic)["errors.deadletterqueue.group.enable"]) {
+			c.ofShareGroups = append(c.ofShareGroups, topic)
+		}
+	}
+	return c
+}
+
+// Of returns the sorted topics that may have copies of the records of the topic `source`.
+func (c *CopyTopics) Of(source string) []string {
+	found := slices.DeleteFunc(slices.Clone(c.ofShareGroups), func(topic string) bool { return topic == source })
+	prefix := source + "."
+	for i, _ := slices.BinarySearch(c.all, prefix); i < len(c.all) && strings.HasPrefix(c.all[i], prefix); i++ {
+		if queueSuffix.MatchString(c.all[i][len(source):]) {
+			found = append(found, c.all[i])
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
 }

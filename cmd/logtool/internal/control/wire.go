@@ -53,7 +53,7 @@ type request struct {
 	Trim    *Trim
 	Compact *seglog.CompactOptions
 	Pack    *seglog.PackOptions
-	Erase   *seglog.EraseOptions
+	Erase   *eraseRequest
 	Backup  *backupRequest
 
 	// Changed names a file at the top of the directory that the caller has changed. The server only waits for its store.
@@ -74,7 +74,7 @@ type result struct {
 	Trim    Trimmed
 	Compact seglog.CompactResult
 	Pack    Packed
-	Erase   Erased
+	Erase   Erasure
 	Backup  seglog.BackupResult
 	Err     *wireError
 }
@@ -93,7 +93,7 @@ type wireError struct {
 	BackupDamage bool
 }
 
-func init() { gob.RegisterName("error", &wireError{}) } // for ReindexedSegment.Damage
+func init() { gob.RegisterName("error", &wireError{}) } // for ReindexedSegment.Damage and Erased.Err
 
 func toWire(err error, also ...error) *wireError {
 	if err == nil {

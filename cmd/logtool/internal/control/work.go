@@ -155,7 +155,7 @@ func (c *call) do(ctx context.Context, r *request) (res result, err error) {
 			res.Reindex.Segments[i].Damage = toWire(s.Damage).orNil()
 		}
 	case r.Erase != nil:
-		res.Erase, err = c.erase(ctx, r)
+		res.Erase, err = c.erase(ctx, r.Erase)
 	case r.Backup != nil:
 		opts := seglog.BackupOptions{Window: r.Backup.Window, Timeout: r.Backup.Timeout, Progress: c.setProgress}
 		res.Backup, err = c.dir.BackupTo(ctx, callersStore{c, r.Store}, opts)

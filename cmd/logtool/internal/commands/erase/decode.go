@@ -86,7 +86,7 @@ func (o *eraseOptions) decodeKeys(ctx context.Context, s *logdir.Selection) erro
 
 // seemsToHaveSchema looks at the first local record. It ignores errors, because the erasure reports them.
 func (o *eraseOptions) seemsToHaveSchema(ctx context.Context, t logdir.Target) bool {
-	log, err := o.app.OpenLog(t.Path)
+	log, err := o.openToRead(t)
 	if err != nil {
 		return false
 	}
@@ -99,7 +99,7 @@ func (o *eraseOptions) seemsToHaveSchema(ctx context.Context, t logdir.Target) b
 }
 
 func (d *keyDecoder) search(ctx context.Context) error {
-	log, err := d.app.OpenLog(d.target.Path)
+	log, err := d.openToRead(d.target)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (d *keyDecoder) searchLog(ctx context.Context, log *seglog.Log, from, to in
 
 // searchFiles searches the records that the log does not return: those below its start, and those in other files.
 func (d *keyDecoder) searchFiles(start int64) error {
-	places, err := erasure.FindPlaces(d.app.FS, d.target.Path, erasure.NameDeleted)
+	places, err := d.listings.FindPlaces(d.app.FS, d.target.Path, erasure.NameDeleted)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ import (
 // Only keys.go prints keys. No key reaches the log of a server.
 
 func newEraseCommand(a *app.App) *cobra.Command {
-	opts := eraseOptions{app: a}
+	opts := eraseOptions{app: a, listings: erasure.Listings{}}
 	cmd := &cobra.Command{
 		Use:   "erase PATH...",
 		Short: "remove the records of a key, or single records",
@@ -99,8 +99,9 @@ type eraseOptions struct {
 	undecoded app.OrderedSet       // the topics that seem to need a registry
 	leftOut   app.OrderedSet       // the internal topics that a glob has matched
 
-	choice seglog.EraseOptions // without the keys
-	opened map[*logdir.Dir]*seglog.Dir
+	choice   seglog.EraseOptions // without the keys
+	opened   map[*logdir.Dir]*seglog.Dir
+	listings erasure.Listings // for decodeKeys
 }
 
 // erased is what one log has lost, or would lose.
@@ -108,6 +109,7 @@ type erased struct {
 	logdir.Target
 	control.Erased
 	torn bool // a crash has left bytes after the last record
+	done bool // Erased is the outcome of the current pass
 }
 
 func (e erased) matches() bool { return len(e.Segments)+len(e.Files) > 0 }
@@ -211,11 +213,10 @@ func (o *eraseOptions) checkKafkaTiers(t logdir.Target) error {
 		return nil
 	}
 	cluster, unknown := t.Home.Cluster()
-	isOfTiers := func(p layout.Dir) bool { return p.Topic == brokermeta.RemoteLogTopic }
 	switch {
 	case erasure.HasKafkaTiers(cluster, t.Topic):
 		return o.Refuse(o.app, t.Topic+" "+erasure.KafkaTiers, erasure.KafkaTiersAdvice)
-	case unknown != nil && slices.ContainsFunc(t.Home.Partitions, isOfTiers):
+	case unknown != nil && len(t.Home.PartitionsOf(brokermeta.RemoteLogTopic)) > 0:
 		return o.Refuse(o.app, "the broker has remote storage, and only the cluster's metadata says whether "+t.Topic+" uses it", "--metadata-dir DIR")
 	}
 	return nil
@@ -239,14 +240,11 @@ func (o *eraseOptions) judge(t logdir.Target, err error) error {
 
 // planAll makes a dry run in every log, and fails if one of them fails.
 func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []erased, err error) {
-	o.resetCounts()
-	err = s.Visit(ctx, func(t logdir.Target) error {
-		res, err := o.plan(ctx, t)
-		if err == nil {
-			plans = append(plans, res)
-		}
-		return o.judge(t, err)
-	})
+	for _, t := range s.Logs {
+		plans = append(plans, erased{Target: t})
+	}
+	err = o.eraseEach(ctx, s, plans, true, func(e *erased) error { return o.judge(e.Target, e.Err) })
+	plans = slices.DeleteFunc(plans, func(e erased) bool { return e.Err != nil })
 	if err = cmp.Or(err, s.Failure("failed the checks, so nothing was erased"), o.checkReadings()); err != nil {
 		return nil, err
 	}
@@ -259,57 +257,6 @@ func (o *eraseOptions) planAll(ctx context.Context, s *logdir.Selection) (plans 
 		return o.planAll(ctx, s)
 	}
 	return plans, nil
-}
-
-func (o *eraseOptions) plan(ctx context.Context, t logdir.Target) (res erased, err error) {
-	progress := o.app.Progress("searching " + t.Path)
-	defer progress.Clear()
-	if server, err := o.ServerOf(t); err != nil {
-		return res, err
-	} else if server != nil {
-		return o.counting(t, true, func(choice seglog.EraseOptions) (control.Erased, error) {
-			return server.Erase(ctx, t.Dir, choice, progress.Update)
-		})
-	}
-	opts := t.WriteOptions() // the checks depend on the cleanup policy
-	opts.ReadOnly = true
-	log, err := logdir.OpenExisting(o.app, t.Path, opts)
-	if err != nil {
-		return res, err
-	}
-	res, err = o.counting(t, true, func(choice seglog.EraseOptions) (control.Erased, error) {
-		return control.Erase(ctx, log, choice, progress.Update)
-	})
-	if err == nil {
-		var stats seglog.Stats
-		stats, err = log.Stats()
-		res.torn = len(stats.Recovery.Cut) > 0
-	}
-	return res, errors.Join(err, log.Close())
-}
-
-func (o *eraseOptions) resetCounts() {
-	for _, k := range o.given {
-		clear(k.records[:])
-	}
-}
-
-// counting calls erase with the options for a log, and adds what it has found to the counts of the keys.
-func (o *eraseOptions) counting(t logdir.Target, dryRun bool, erase func(seglog.EraseOptions) (control.Erased, error)) (erased, error) {
-	forms, choice := slices.Concat(o.forms, o.decoded[scopeOf(t)]), o.choice
-	choice.DryRun = dryRun
-	for _, f := range forms {
-		choice.Keys = append(choice.Keys, f.stored)
-	}
-	res, err := erase(choice)
-	for i, n := range res.KeyRecords {
-		forms[i].key.records[forms[i].reading] += n
-		if n > 0 {
-			forms[i].key.part = cmp.Or(forms[i].key.part, forms[i].part)
-		}
-	}
-	res.KeyRecords = nil // it would take much memory for many keys in many logs
-	return erased{Target: t, Erased: res}, err
 }
 
 // findUnread warns of the groups that have not read a tombstone that is to be erased. It sees only the offsets that
@@ -379,56 +326,22 @@ func (o *eraseOptions) ask(ctx context.Context, plans []erased) error {
 }
 
 // eraseAll goes on after a failure in one log, and prints what was erased in any case.
-func (o *eraseOptions) eraseAll(ctx context.Context, s *logdir.Selection, plans []erased) (err error) {
-	o.opened = map[*logdir.Dir]*seglog.Dir{}
-	o.resetCounts()
-	sourcesFirst(plans)
-	var done []erased
-	for _, plan := range plans {
-		res, failure := o.erase(ctx, s, plan)
-		if failure == nil || res.matches() {
-			done = append(done, res)
+func (o *eraseOptions) eraseAll(ctx context.Context, s *logdir.Selection, logs []erased) error {
+	sourcesFirst(logs)
+	for i := range logs {
+		logs[i].done = false
+	}
+	err := o.eraseEach(ctx, s, logs, false, func(e *erased) error {
+		if errors.Is(e.Err, seglog.ErrNoSpace) {
+			return app.Hint(e.Err, "the same command again, once the disk has room for one segment and the indexes")
+		} else if e.Err != nil && e.matches() {
+			return app.Hint(e.Err, "the same command again, which completes the erasure")
 		}
-		if errors.Is(failure, seglog.ErrNoSpace) {
-			failure = app.Hint(failure, "the same command again, once the disk has room for one segment and the indexes")
-		} else if failure != nil && res.matches() {
-			failure = app.Hint(failure, "the same command again, which completes the erasure")
-		}
-		if err = s.HandleError(ctx, plan.Target, failure); err != nil {
-			break
-		}
-	}
-	for _, d := range o.opened {
-		err = errors.Join(err, d.Close())
-	}
-	if err = cmp.Or(err, s.Failure("may still have the records")); err != nil {
-		return errors.Join(err, o.printLogs(s, done, false))
-	}
-	return o.printAll(s, done, false)
-}
-
-// erase erases the records of one log, through the server if one holds it.
-func (o *eraseOptions) erase(ctx context.Context, s *logdir.Selection, plan erased) (erased, error) {
-	res := erased{Target: plan.Target}
-	progress := o.app.Progress("erasing from " + plan.Path)
-	defer progress.Clear()
-	server, err := plan.Server()
-	switch {
-	case err != nil:
-		return res, err
-	case server != nil:
-		return o.counting(plan.Target, false, func(choice seglog.EraseOptions) (control.Erased, error) {
-			return server.Erase(ctx, plan.Dir, choice, progress.Update)
-		})
-	case !plan.matches() && !o.mayHaveCopies(plan): // an open for writing would change files
-		return plan, nil
-	}
-	log, release, err := o.open(s, plan.Target)
-	if err != nil {
-		return res, err
-	}
-	res, err = o.counting(plan.Target, false, func(choice seglog.EraseOptions) (control.Erased, error) {
-		return control.Erase(ctx, log, choice, progress.Update)
+		return e.Err
 	})
-	return res, errors.Join(err, release())
+	logs = slices.DeleteFunc(logs, func(e erased) bool { return !e.done || e.Err != nil && !e.matches() })
+	if err = cmp.Or(err, s.Failure("may still have the records")); err != nil {
+		return errors.Join(err, o.printLogs(s, logs, false))
+	}
+	return o.printAll(s, logs, false)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/store/backup"
 )
 
-// This file opens a log that no server holds, for an erasure.
+// This file opens the logs that no server holds, for an erasure.
 
 // writerOf returns the directory that would ship the log: its log directory, or else its own.
 func writerOf(t logdir.Target) string {
@@ -88,40 +88,37 @@ func (o *eraseOptions) shipping(dir string) (seglog.RemoteOptions, bool) {
 	return seglog.RemoteOptions{Store: o.app.Remote, Sync: async == nil, Timeout: o.app.StoreTimeout}, true
 }
 
-// open opens a partition through its log directory, which replays the journal and keeps the checkpoints right.
-func (o *eraseOptions) open(s *logdir.Selection, t logdir.Target) (log *seglog.Log, release func() error, err error) {
-	if t.Home == nil || !t.Home.Marked { // OpenDir would turn a parent of single logs into a log directory
-		log, err = o.openAlone(t)
-		return log, log.Close, err
+// openDir opens a log directory. For writing, that replays the journal and keeps the checkpoints right.
+func (o *eraseOptions) openDir(s *logdir.Selection, home *logdir.Dir, readOnly bool) (*seglog.Dir, error) {
+	if o.opened[home] != nil {
+		return o.opened[home], nil
 	}
-	if o.opened[t.Home] == nil {
-		opts := logdir.WriteDirOptions(o.app, t.Home.Path)
-		if remote, ships := o.shipping(t.Home.Path); ships {
-			opts.Remote = remote
-		}
-		opts.Topics = map[string]seglog.Options{}
-		for topic, logs := range s.ByTopic {
-			own := logs[0].WriteOptions()
-			own.Tiered = own.Tiered && opts.Remote.Store != nil
-			opts.Topics[topic] = own
-		}
-		o.app.Verbosef("opening %s for writing", t.Home.Path)
-		d, err := seglog.OpenDir(t.Home.Path, opts)
-		if err != nil {
-			return nil, nil, err
-		}
-		o.opened[t.Home] = d
+	opts, mode := logdir.WriteDirOptions(o.app, home.Path), "for writing"
+	if readOnly {
+		opts.ReadOnly, opts.LookupBytes, opts.Remote, mode = true, -1, o.app.ReadRemote(home.Path), "read-only"
+	} else if remote, ships := o.shipping(home.Path); ships {
+		opts.Remote = remote
 	}
-	log, err = o.opened[t.Home].Partition(t.Topic, t.Partition)
-	if err != nil {
-		return nil, nil, err
+	opts.Topics = map[string]seglog.Options{}
+	for topic, logs := range s.ByTopic {
+		own := logs[0].WriteOptions() // the checks depend on the cleanup policy
+		own.Tiered = own.Tiered && opts.Remote.Store != nil
+		opts.Topics[topic] = own
 	}
-	release = func() error { return errors.Join(log.Close(), logdir.RemoveMarked(o.app, t.Path)) }
-	return log, release, o.app.ReportRecovery(t.Path, log)
+	o.app.Verbosef("opening %s %s", home.Path, mode)
+	d, err := seglog.OpenDir(home.Path, opts)
+	if err == nil {
+		o.opened[home] = d
+	}
+	return d, err
 }
 
-func (o *eraseOptions) openAlone(t logdir.Target) (*seglog.Log, error) {
-	opts := t.WriteOptions()
+func (o *eraseOptions) openAlone(t logdir.Target, readOnly bool) (*seglog.Log, error) {
+	opts := t.WriteOptions() // the checks depend on the cleanup policy
+	if readOnly {
+		opts.ReadOnly = true
+		return logdir.OpenExisting(o.app, t.Path, opts)
+	}
 	remote, ships := o.shipping(t.Path)
 	if !ships {
 		return o.app.OpenToWrite(t.Path, opts)
@@ -135,4 +132,28 @@ func (o *eraseOptions) openAlone(t logdir.Target) (*seglog.Log, error) {
 		return nil, errors.Join(err, log.Close())
 	}
 	return log, nil
+}
+
+// openToRead opens a log for a search of the tool's own. Alone, each would read the checkpoints of all partitions.
+func (o *eraseOptions) openToRead(t logdir.Target) (*seglog.Log, error) {
+	t.Implicit = inDir(t)
+	return logdir.OpenTarget(o.app, t)
+}
+
+// release reports what the open of a log has found, and closes it. openAlone has made those reports already.
+func (o *eraseOptions) release(e *erased, log *seglog.Log, readOnly bool) error {
+	switch {
+	case readOnly:
+		if inDir(e.Target) {
+			o.app.WarnOfJournal(e.Path)
+			o.app.CheckRemote(e.Path)
+			o.app.NoteLosses(e.Path, log)
+		}
+		stats, err := log.Stats()
+		e.torn = len(stats.Recovery.Cut) > 0
+		return errors.Join(err, log.Close())
+	case inDir(e.Target):
+		return errors.Join(o.app.ReportRecovery(e.Path, log), log.Close(), logdir.RemoveMarked(o.app, e.Path))
+	}
+	return log.Close()
 }

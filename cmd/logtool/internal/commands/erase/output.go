@@ -94,7 +94,9 @@ func orEmpty[T any](list []T) []T { return append([]T{}, list...) }
 func (o *eraseOptions) printAll(s *logdir.Selection, logs []erased, dryRun bool) error {
 	err := o.printLogs(s, logs, dryRun)
 	var records, partitions int64
+	searched := map[string]bool{}
 	for _, e := range logs {
+		searched[e.Topic] = true
 		records += e.Records + e.Deleted
 		if e.matches() {
 			partitions++
@@ -106,9 +108,7 @@ func (o *eraseOptions) printAll(s *logdir.Selection, logs []erased, dryRun bool)
 		r.Files = app.Unique(append(r.Files, o.strayDirs(s)...))
 	}
 	if len(o.offsets) == 0 { // an offset says nothing about the records of another topic
-		r.Topics = slices.DeleteFunc(r.Topics, func(topic string) bool {
-			return slices.ContainsFunc(logs, func(e erased) bool { return e.Topic == topic })
-		})
+		r.Topics = slices.DeleteFunc(r.Topics, func(topic string) bool { return searched[topic] })
 	}
 	if !o.Refused { // the refused logs are not counted
 		err = errors.Join(err, o.reportKeys(dryRun))
@@ -158,7 +158,7 @@ func remainsOf(s *logdir.Selection, logs []erased) (r remains) {
 			r.tombstones = append(r.tombstones,
 				fmt.Sprintf("the cache of a consumer that had not read the erased tombstone at offset %d of %s", e.Remains.LastTombstone, e.Name()))
 		}
-		r.Replicas = slices.Concat(r.Replicas, e.Remains.Replicas, e.OtherReplicas())
+		r.Replicas = append(append(r.Replicas, e.Remains.Replicas...), e.OtherReplicas()...)
 		if e.Remains.Until.After(r.Until) {
 			r.Until = e.Remains.Until
 		}
@@ -183,7 +183,7 @@ func (o *eraseOptions) strayDirs(s *logdir.Selection) (paths []string) {
 		for _, other := range home.Others {
 			d, _ := layout.ParseDir(other.Name)
 			selects := func(pattern string) bool { ok, _ := filepath.Match(pattern, d.Topic); return ok }
-			searched := slices.Contains(home.Partitions, layout.Dir{Topic: d.Topic, Partition: d.Partition})
+			searched := slices.Contains(home.PartitionsOf(d.Topic), layout.Dir{Topic: d.Topic, Partition: d.Partition})
 			if (d.State == layout.Stray || d.State == layout.Future) && !searched && slices.ContainsFunc(o.topics, selects) {
 				paths = append(paths, filepath.Join(home.Path, other.Name))
 			}
@@ -197,8 +197,8 @@ func unselected(s *logdir.Selection) (names []string) {
 	for topic, logs := range s.ByTopic {
 		others := map[int32]bool{}
 		for _, home := range (&logdir.Selection{Logs: logs}).Homes() {
-			for _, p := range home.Partitions {
-				others[p.Partition] = others[p.Partition] || p.Topic == topic
+			for _, p := range home.PartitionsOf(topic) {
+				others[p.Partition] = true
 			}
 			if cluster, _ := home.Cluster(); cluster.Topic(topic) != nil {
 				for n := range cluster.Topic(topic).Partitions {
