@@ -79,7 +79,8 @@ func (c *Consumer) CommitAsync(offsets map[offsetslog.TopicPartition]OffsetAndMe
 
 // Offsets returns what CommitSync(ctx, nil) would commit, for txn.Tx.SendOffsets. Unlike offsets that you fill in
 // yourself, these let the group's next consumer notice an expired tombstone. ErrStale says that records which the
-// consumer has read were replaced: abort the transaction.
+// consumer has read were replaced: abort the transaction. An offset that an operator or a Kafka client has committed
+// counts as having missed no tombstone before the consumer starts.
 func (c *Consumer) Offsets() ([]offsetslog.Commit, error) {
 	r, err := c.newCommit(nil)
 	if err != nil {

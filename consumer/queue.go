@@ -24,6 +24,12 @@ import (
 // Once [seglog.Log.Erase] has removed a job's record, no attempt begins, and a running attempt leaves no retry and no
 // dead letter. The retries and dead letters that exist stay on disk until you erase them too. If Topic is compacted,
 // or has deleted the original record, a waiting retry is stopped only by an erasure in its retry topic.
+// Erase waits for a retry or a dead letter that is being written. A job in memory whose record was deleted before an
+// erasure in its partition is dropped too, and Events.Overtaken reports it.
+//
+// The retention of the Dir applies to jobs and dead letters, and to retries only until Run is called. From then on Run
+// removes a segment of retries when all of them have finished, and starts new segments often enough that finished
+// retries do not stay longer than that retention.
 type Queue struct {
 	// Topic holds the jobs. Create it before Run, and append a record to add a job.
 	Topic string
