@@ -250,12 +250,15 @@ func (v *verification) state(f layout.File, path string) error {
 }
 
 // missing reports a log that ends before the durable end offset in the state file. It does not report
-// a single torn batch, which was already reported. It also skips a log that has a writer, because the
-// writer may be truncating the log.
+// a single torn batch, which was already reported. Beside a writer, only what was durable before the check counts.
 func (v *verification) missing(state checkpoint.State) error {
 	tail := v.tail
 	want := v.readHistory().log.State.DurableEnd
-	if max(tail.next, tail.reach) >= want || state.LogStartOffset >= want || v.writer() {
+	reaches := func() bool { return max(tail.next, tail.reach, state.LogStartOffset) >= want }
+	if !reaches() && v.writer() {
+		want = v.log.State.DurableEnd
+	}
+	if reaches() || v.writerMayHaveCut() {
 		return nil
 	}
 	v.endMissing = true

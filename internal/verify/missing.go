@@ -101,7 +101,7 @@ func (v *verification) missingStart(file string, r segment.OffsetRange, why stri
 // lostSegment reports a lost last segment, unless the offsets that it had were reported.
 func (v *verification) lostSegment() error {
 	base := v.log.Findings.LostSegment
-	if base == 0 || v.endMissing || v.writer() {
+	if base == 0 || v.endMissing || v.writerMayHaveCut() {
 		return nil
 	}
 	return v.foundMissing(-1, Problem{

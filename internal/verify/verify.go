@@ -351,4 +351,7 @@ func (v *verification) writer() bool {
 	return v.writerSeen.Load()
 }
 
+// writerMayHaveCut reports whether a writer may have removed records during the check.
+func (v *verification) writerMayHaveCut() bool { return v.writer() && v.log.MayHaveBeenCut() }
+
 func (v *verification) files() *logfiles.Dir { return logfiles.New(v.opts.FS, v.dir, true) }

@@ -47,6 +47,30 @@ func readOnce(t *testing.T, dir string) error {
 	return errors.Join(l.Hooks().Losses(false)...)
 }
 
+// verifyOnce returns the first damage that Verify finds as an ErrCorrupt.
+func verifyOnce(t *testing.T, dir string, fsys seglog.FS) error {
+	report, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{FS: fsys, Jobs: 1})
+	for _, p := range report.Problems {
+		if p.Severity == seglog.Damage {
+			return fmt.Errorf("%w: %+v", seglog.ErrCorrupt, p)
+		}
+	}
+	return err
+}
+
+// openOnce returns the losses that a read-only open finds as an ErrCorrupt.
+func openOnce(t *testing.T, dir string, fsys seglog.FS) error {
+	l, err := seglog.Open(dir, seglog.Options{ReadOnly: true, FS: fsys})
+	if err != nil {
+		return err
+	}
+	defer func() { require.NoError(t, l.Close()) }()
+	if losses := l.Hooks().Losses(true); len(losses) > 0 {
+		return errors.Join(append(losses, seglog.ErrCorrupt)...)
+	}
+	return nil
+}
+
 func TestAReaderReportsALossBesideARunningWriter(t *testing.T) {
 	remove := func(bases ...int64) func(string) {
 		return func(dir string) {
@@ -78,8 +102,10 @@ func TestAReaderReportsALossBesideARunningWriter(t *testing.T) {
 				}
 				defer writer.Close()
 				require.NoError(t, readOnce(t, dir))
+				require.NoError(t, verifyOnce(t, dir, nil))
 				lose(dir)
 				require.ErrorIs(t, readOnce(t, dir), seglog.ErrCorrupt)
+				require.ErrorIs(t, verifyOnce(t, dir, nil), seglog.ErrCorrupt)
 			})
 		}
 	}
@@ -103,22 +129,26 @@ func TestAReaderTakesNoRemovalByTheWriterForALoss(t *testing.T) {
 		"truncate and append": refill(to(15)), "restart and append": refill(restart(0)),
 		"delete all": func(l *seglog.Log) error { return l.DeleteBefore(30) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			tries := 0
-			for pause, paused := 1, true; paused && pause < 90; pause += effort.Size(9, 1) {
-				for finish, reached := 1, true; reached; finish += effort.Size(5, 1) {
-					var err error
-					paused, reached, err = interleave(t, change, pause, finish)
-					require.NotErrorIs(t, err, seglog.ErrCorrupt, "the writer's call %d, and the reader's call %d", pause, finish)
-					tries++
+		for how, read := range map[string]reading{"open": openOnce, "verify": verifyOnce} {
+			t.Run(name+", "+how, func(t *testing.T) {
+				tries := 0
+				for pause, paused := 1, true; paused && pause < 90; pause += effort.Size(9, 1) {
+					for finish, reached := 1, true; reached; finish += effort.Size(7, 1) {
+						var err error
+						paused, reached, err = interleave(t, change, read, pause, finish)
+						require.NotErrorIs(t, err, seglog.ErrCorrupt, "the writer's call %d, and the reader's call %d", pause, finish)
+						tries++
+					}
 				}
-			}
-			require.Greater(t, tries, 20)
-		})
+				require.Greater(t, tries, 20)
+			})
+		}
 	}
 }
 
-func interleave(t *testing.T, change func(*seglog.Log) error, pause, finish int) (paused, reached bool, err error) {
+type reading func(t *testing.T, dir string, fsys seglog.FS) error
+
+func interleave(t *testing.T, change func(*seglog.Log) error, read reading, pause, finish int) (paused, reached bool, err error) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	writes, reads := faultfs.New(disk.FS()), faultfs.New(disk.FS())
 	writer, err := seglog.Open("log", seglog.Options{FS: writes, SegmentIndexBytes: 1 << 10, SegmentBytes: 1 << 16})
@@ -158,15 +188,8 @@ func interleave(t *testing.T, change func(*seglog.Log) error, pause, finish int)
 		}
 		return nil
 	})
-	l, err := seglog.Open("log", seglog.Options{ReadOnly: true, FS: reads})
+	err = read(t, "log", reads)
 	reached = readerCalls.Load() >= int64(finish)
-	if err == nil {
-		err = errors.Join(l.Hooks().Losses(true)...)
-		if err != nil {
-			err = errors.Join(seglog.ErrCorrupt, err)
-		}
-		require.NoError(t, l.Close())
-	}
 	finishWriter()
 	require.NoError(t, changeErr)
 	require.NoError(t, writer.Close())

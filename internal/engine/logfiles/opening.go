@@ -82,13 +82,13 @@ func (d *Dir) Changed() bool {
 	return true
 }
 
-// WriterMayHaveCut reports whether a running writer may have removed records that the state, as a reader has read it,
-// requires. Call it after the records were found absent. A seglog log records a removal before it changes a file, so
-// its unchanged state rules that out. A broker and a standby keep no such record.
-func (d *Dir) WriterMayHaveCut() bool {
-	if !d.LockedElsewhere() {
-		return false
-	}
+// WriterMayHaveCut is MayHaveBeenCut, if the log has a running writer.
+func (d *Dir) WriterMayHaveCut() bool { return d.LockedElsewhere() && d.MayHaveBeenCut() }
+
+// MayHaveBeenCut reports whether a writer may have removed records that the state, as a reader has read it, requires.
+// Call it after the records were found absent. A seglog log records a removal before it changes a file, so its
+// unchanged state rules that out. A broker and a standby keep no such record.
+func (d *Dir) MayHaveBeenCut() bool {
 	later := New(d.FS, d.Path, true)
 	later.Host = d.Host
 	return !d.recorded || d.Rewinds().IsEmptying() || later.ReadState() != nil || later.asRead != d.asRead ||
