@@ -12,10 +12,17 @@ import (
 )
 
 func TestAnOlderCopyIsRefusedAfterASingleLogHasAppended(t *testing.T) {
+	t.Run("a partition of the directory", func(t *testing.T) { putBackOlderCopy(t, false) })
+	t.Run("one that the single log creates", func(t *testing.T) { putBackOlderCopy(t, true) })
+}
+
+func putBackOlderCopy(t *testing.T, created bool) {
 	root := t.TempDir()
 	path := filepath.Join(root, "t-0")
 	d := testkit.OpenDir(t, root, seglog.DirOptions{})
-	testkit.Create(t, d, "t", 0)
+	if !created {
+		testkit.Create(t, d, "t", 0)
+	}
 	require.NoError(t, d.Close())
 	change := func(do func(*seglog.Log)) {
 		l := testkit.OpenLog(t, path, seglog.Options{})
@@ -30,9 +37,11 @@ func TestAnOlderCopyIsRefusedAfterASingleLogHasAppended(t *testing.T) {
 	older := testkit.CopyDir(t, path, filepath.Join(t.TempDir(), "t-0"))
 	change(appendTen)
 	require.NoError(t, os.RemoveAll(path))
+	_, err := seglog.Open(path, seglog.Options{})
+	require.ErrorIs(t, err, seglog.ErrCorrupt, "the partition is lost")
 	testkit.CopyDir(t, older, path)
 
-	_, err := seglog.Open(path, seglog.Options{})
+	_, err = seglog.Open(path, seglog.Options{})
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
 	report, err := seglog.Verify(t.Context(), path, seglog.VerifyOptions{})
 	require.NoError(t, err)

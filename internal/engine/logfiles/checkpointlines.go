@@ -18,17 +18,20 @@ func (d *Dir) LowerLines(offset int64, names ...string) error {
 	return d.changeLines(func(old int64) int64 { return min(old, offset) }, names...)
 }
 
-// RaiseRecoveryLine raises this log's entry in the recovery point checkpoint of its log directory. A standalone log
+// RaiseRecoveryLine raises or adds this log's entry in the recovery point checkpoint of its log directory. A standalone log
 // calls it after a clean close, as a Dir does, so that an older copy of the partition is not taken for it. A broker's
 // checkpoint stays as it is.
 func (d *Dir) RaiseRecoveryLine(end int64) error {
 	return d.changeLines(func(old int64) int64 {
-		if old >= end || d.InBrokersDirectory() {
+		if max(old, 0) >= end || d.InBrokersDirectory() {
 			return old
 		}
 		return end
 	}, layout.RecoveryPointName)
 }
+
+// noLine is the offset of a partition that has no entry in a checkpoint.
+const noLine = -1
 
 func (d *Dir) changeLines(change func(int64) int64, names ...string) error {
 	root := filepath.Dir(d.Path)
@@ -56,9 +59,17 @@ func (d *Dir) changedLines(path string, dir layout.Dir, change func(int64) int64
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, checkpoint.ErrCorrupt) {
 		err = nil
 	}
+	found := false
 	for i := range lines {
-		if e := &lines[i]; e.Topic == dir.Topic && e.Partition == dir.Partition && change(e.Offset) != e.Offset {
-			e.Offset, changed = change(e.Offset), true
+		if e := &lines[i]; e.Topic == dir.Topic && e.Partition == dir.Partition {
+			old := e.Offset
+			e.Offset = change(old)
+			found, changed = true, changed || e.Offset != old
+		}
+	}
+	if !found {
+		if offset := change(noLine); offset != noLine {
+			lines, changed = append(lines, checkpoint.OffsetEntry{Topic: dir.Topic, Partition: dir.Partition, Offset: offset}), true
 		}
 	}
 	return lines, changed, err
