@@ -89,6 +89,9 @@ func (d *Dir) WriterMayHaveCut() bool { return d.LockedElsewhere() && d.MayHaveB
 // Call it after the records were found absent. A seglog log records a removal before it changes a file, so its
 // unchanged state rules that out. A broker and a standby keep no such record.
 func (d *Dir) MayHaveBeenCut() bool {
+	if p, ok := d.FS.(*Pinned); ok { // the state may be newer than the pinned files
+		return p.before == nil || p.before.State.DurableEnd != d.State.DurableEnd || p.before.MayHaveBeenCut()
+	}
 	later := New(d.FS, d.Path, true)
 	later.Host = d.Host
 	return !d.recorded || d.Rewinds().IsEmptying() || later.ReadState() != nil || later.asRead != d.asRead ||

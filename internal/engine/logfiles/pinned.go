@@ -23,6 +23,7 @@ type Pinned struct {
 	InJournal int64
 
 	dir      *Dir
+	before   *Dir // has the state from before the listing, if a writer was running
 	dirInfo  fs.FileInfo
 	resolved string
 	pins     map[int64]*pin
@@ -54,6 +55,9 @@ func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
 	}
 	if abs, err := vfs.Abs(fsys, path); err == nil {
 		p.resolved = Located(fsys, abs)
+	}
+	if before := New(fsys, path, true); before.LockedElsewhere() && before.ReadState() == nil {
+		p.before = before
 	}
 	p.dir.Retry(func() bool {
 		p.Found, err = p.dir.Find(p.Bases, true)

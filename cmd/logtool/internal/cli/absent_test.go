@@ -109,7 +109,7 @@ func TestARepairWithTheWrongStoreKeepsTheCopyInTheRightOne(t *testing.T) {
 			succeeds(t, "topics", "create", data, "t")
 			require.Zero(t, startServing(t, data, "--remote", wrong).stop())
 		}
-		s := startServing(t, data, "--remote", right)
+		s := startServing(t, data, "--remote", right, "--new-remote")
 		require.Zero(t, s.produce("one"))
 		require.Zero(t, s.produce("two"))
 		require.Zero(t, s.stop())

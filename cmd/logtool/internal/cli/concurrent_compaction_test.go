@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
@@ -80,5 +82,20 @@ func TestCommandsMissNothingBesideACompaction(t *testing.T) {
 				testkit.CloseLog(t, c.Log)
 			}
 		})
+	}
+}
+
+func TestCommandsReportALostSegmentBesideAWriter(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "orders-0")
+	l, err := seglog.Open(dir, seglog.Options{})
+	require.NoError(t, err)
+	defer l.Close() // fails, because its segment is gone
+	testkit.Plain(t, l, 10)
+	testkit.Roll(t, l)
+	testkit.Plain(t, l, 10)
+	testkit.WaitForRecoveryPoint(t, l, 10)
+	require.NoError(t, os.Remove(testkit.SegmentFile(dir, 10, ".log")))
+	for _, command := range []string{"cat", "ls", "stat", "dump", "verify"} {
+		require.Equal(t, app.StatusDamage, run(t, command, dir).status, command)
 	}
 }
