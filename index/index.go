@@ -199,7 +199,7 @@ func (x *Index) floor(v mapped.View, offset int64) Entry {
 // does not allocate and takes no lock.
 func (x *Index) SlotAbove(offset int64) (slot int, first int64) {
 	err := x.table().Read(func(v mapped.View) {
-		slot, first = v.Below(offsetField, offset-x.Base()), x.Base()
+		slot, first = v.Below(offsetField, max(offset, x.Base())-x.Base()), x.Base()
 		if slot > 0 {
 			first += v.Int(slot-1, offsetField) + 1
 		}

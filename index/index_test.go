@@ -582,3 +582,10 @@ func BenchmarkLookup(b *testing.B) {
 		})
 	}
 }
+
+func TestSlotAboveTheLowestOffsetIsTheFirst(t *testing.T) {
+	x, _ := newIndex(t, 1000, index.Options{})
+	appendAll(t, x, index.Entry{Offset: 1010, Position: 100})
+	slot, _ := x.SlotAbove(math.MinInt64)
+	require.Zero(t, slot)
+}
