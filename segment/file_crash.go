@@ -17,6 +17,15 @@ func (s *Segment) leftOpen() bool {
 	return offsets != nil && times != nil && (offsets.Padding() > 0 || times.Padding() > 0 || offsets.Len()+times.Len() == 0)
 }
 
+// LeftOpen reports whether the indexes of a read-only segment show that its writer has not closed it.
+func (s segmentHooks) LeftOpen() bool {
+	if s.Acquire() != nil {
+		return false
+	}
+	defer s.Release()
+	return s.leftOpen()
+}
+
 // interruptedWrite returns the position of the write that a crash has interrupted, or -1. The segment must be read-only
 // and acquired.
 func (s *Segment) interruptedWrite() (int64, error) {

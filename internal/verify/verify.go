@@ -15,7 +15,9 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/plaindir"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
 )
 
 // VerifyOptions are choices for Verify. The zero value checks everything.
@@ -349,6 +351,16 @@ func (v *verification) writer() bool {
 		v.writerSeen.Store(true)
 	}
 	return v.writerSeen.Load()
+}
+
+// leftByFile reports whether a segment.File is writing the segment, or has not closed it. A File keeps no state.
+func (v *verification) leftByFile(base int64) bool {
+	if v.log != nil && v.log.HasOwnState() || plaindir.Check(v.opts.FS, v.dir) != nil || v.files().InBrokersDirectory() {
+		return false
+	}
+	s := segment.Open(v.dir, base, segment.Options{FS: v.opts.FS, ReadOnly: true})
+	defer s.Retire()
+	return s.Hooks().LeftOpen()
 }
 
 // writerMayHaveCut reports whether a writer may have removed records during the check.
