@@ -90,7 +90,7 @@ func (d *Dir) WriterMayHaveCut() bool { return d.LockedElsewhere() && d.MayHaveB
 // unchanged state rules that out. A broker and a standby keep no such record.
 func (d *Dir) MayHaveBeenCut() bool {
 	if p, ok := d.FS.(*Pinned); ok { // the state may be newer than the pinned files
-		return p.before == nil || p.before.State.DurableEnd != d.State.DurableEnd || p.before.MayHaveBeenCut()
+		return p.before == nil || p.before.asRead != d.asRead || p.before.State.DurableEnd != d.State.DurableEnd || p.before.MayHaveBeenCut()
 	}
 	later := New(d.FS, d.Path, true)
 	later.Host = d.Host
