@@ -40,7 +40,7 @@ func TestTopKnowsTheDirectoryOfAProgram(t *testing.T) {
 	size := fmt.Sprint(testkit.FileSize(t, testkit.SegmentFile(filepath.Join(data, "events-0"), 0, ".log")))
 
 	out := succeeds(t, "top", data, "--bytes")
-	require.Regexp(t, `(?m)^trim --free can free at most `+size+`\b.*\n`+size+`\b.* only if --topic selects them$`, out)
+	require.Regexp(t, `(?m)^trim --free can free at most `+size+`\b.*\ntrim takes `+size+`\b.* only if --topic selects it,`, out)
 	require.NotContains(t, out, "leftovers")
 	require.NotContains(t, succeeds(t, "top", data, "--topic", "events"), "only if")
 	require.Contains(t, succeeds(t, "trim", data, "--topic", "events", "--free", size, "--dry-run"), "would")

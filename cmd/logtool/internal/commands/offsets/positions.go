@@ -32,6 +32,10 @@ func (d *Dir) Positions(ctx context.Context) (map[offsetslog.TopicPartition][]Po
 			}
 		}
 	}
+	if st := d.store.Stats(); unreadable == nil && st.Damaged+st.Undecodable > 0 {
+		unreadable = errors.New(offsetslog.Topic + " is damaged")
+	}
+	unreadable = cmp.Or(unreadable, d.unreadShares)
 	if unreadable == nil && d.Missing() > 0 {
 		unreadable = errors.New(d.omitted())
 	}

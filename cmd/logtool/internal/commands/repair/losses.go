@@ -154,13 +154,16 @@ func (l loss) lines() (lines []string) {
 		if i == maxGroupsShown {
 			return append(lines, fmt.Sprintf("%v: -o json lists %s", l.span, app.Plural(int64(len(l.unread)-i), "more group", "more groups")))
 		}
-		which := "them"
+		verb, which := "had not", "them"
+		if p.Offset > l.first && l.last < 0 { // the log may have ended there
+			verb = "may not have"
+		}
 		if p.Offset > l.first {
 			which = span{p.Offset, l.last}.String()
 		} else if l.first == l.last {
 			which = "it"
 		}
-		lines = append(lines, fmt.Sprintf("%v: group %q had not consumed %s; it was at offset %d", l.span, p.Group, which, p.Offset))
+		lines = append(lines, fmt.Sprintf("%v: group %q %s consumed %s; it was at offset %d", l.span, p.Group, verb, which, p.Offset))
 	}
 	return lines
 }

@@ -180,7 +180,7 @@ func (o *topOptions) printFreeable(use *diskUse) {
 	out := o.app.Out
 	out.Linef("trim --free can free at most %s, the total of the topics with cleanup.policy=delete", out.Size(all))
 	if ifNamed > 0 {
-		out.Linef("%s of that is in the topics of an embedding program, which trim takes only if --topic selects them", out.Size(ifNamed))
+		out.Linef("trim takes %s of that only if --topic selects it, because an embedding program has set no retention there", out.Size(ifNamed))
 	}
 }
 
