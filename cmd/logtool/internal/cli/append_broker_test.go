@@ -200,7 +200,7 @@ func TestAppendOutlastsARestartAndReportsARefusalWithoutMoreInput(t *testing.T) 
 type trickle struct{ ctx context.Context }
 
 func (r trickle) Read(p []byte) (int, error) {
-	time.Sleep(10 * time.Millisecond)
+	time.Sleep(10 * time.Millisecond) // the pace of the input is what is tested
 	if r.ctx.Err() != nil {
 		return 0, io.EOF
 	}
