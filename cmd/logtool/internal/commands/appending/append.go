@@ -132,15 +132,15 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 		return err
 	}
 	var lines, withKey int
-	parse := func(text []byte) (record.Record, error) {
+	parse := lineByLine(func(text []byte) (record.Record, error) {
 		lines++
 		if withKey == 0 && bytes.Contains(text, []byte(delim)) {
 			withKey++
 		}
 		return in.line(text)
-	}
+	})
 	if o.input.Value == "json" {
-		parse = in.json
+		parse = in.jsonLines
 	}
 	stdin := o.app.Stdin
 	if o.input.Value == "json" || in.hasJSON() { // the parser checks the JSON; kcat's strings and a part without a schema are bytes

@@ -1,7 +1,6 @@
 package appending
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -86,7 +85,7 @@ func (l *lane) appended(base int64, records int) {
 
 // all appends the lines until the input ends. A bad line stops it, after the earlier records are
 // appended.
-func (a *appender) all(ctx context.Context, blocks <-chan app.InputLine, parse func([]byte) (record.Record, error)) error {
+func (a *appender) all(ctx context.Context, blocks <-chan app.InputLine, parse blockParser) error {
 	cause := a.read(ctx, blocks, parse)
 	if a.wait(); a.failed != nil { // this has happened before the cause
 		return a.failed
@@ -97,7 +96,7 @@ func (a *appender) all(ctx context.Context, blocks <-chan app.InputLine, parse f
 }
 
 // read adds records until the input ends or a.failed is set, or returns why it has stopped before.
-func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse func([]byte) (record.Record, error)) error {
+func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse blockParser) error {
 	timer := time.NewTimer(appendLinger)
 	defer timer.Stop()
 	for a.failed == nil {
@@ -126,7 +125,7 @@ func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse 
 }
 
 // addLines returns an error for bad input.
-func (a *appender) addLines(block app.InputLine, parse func([]byte) (record.Record, error)) error {
+func (a *appender) addLines(block app.InputLine, parse blockParser) error {
 	switch {
 	case block.Err == nil:
 	case errors.Is(block.Err, app.ErrLongLine):
@@ -140,10 +139,9 @@ func (a *appender) addLines(block app.InputLine, parse func([]byte) (record.Reco
 		close(block.Taken)
 	}
 	a.time = time.Time{}
-	for line := range bytes.SplitSeq(block.Text, []byte("\n")) {
-		r, err := parse(line)
+	for r, err := range parse(block.Text) {
 		if err == nil {
-			err = a.add(&r)
+			err = a.add(r)
 		}
 		if a.failed != nil {
 			break

@@ -74,7 +74,8 @@ type lineParser struct {
 	warn     func(format string, args ...any)
 	// warned limits the warning about Windows text to the first such line.
 	warned bool
-	object jsonRecord // reused for each line
+	// decoded has the lines of the current block of JSON.
+	decoded []jsonLine
 	encoders
 }
 
@@ -187,51 +188,52 @@ func (in *jsonRecord) setMember(name, value []byte) (known bool, err error) {
 	return true, nil
 }
 
-// json parses an object as Object.Record writes it. It rejects unknown keys, because a misspelled
+// decode parses an object as Object.Record writes it. It rejects unknown keys, because a misspelled
 // one would silently drop a part of the record.
-func (p *lineParser) json(text []byte) (record.Record, error) {
+func (l *jsonLine) decode(in *jsonRecord) error {
+	text := l.text
 	if len(bytes.TrimSpace(text)) == 0 {
-		return record.Record{}, errBlankLine
+		return errBlankLine
 	}
 	if isKcat(text) {
-		return p.kcat(text)
+		return l.decodeKcat()
 	}
 	if !utf8.Valid(text) {
-		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
+		return errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
 	}
-	in := &p.object
 	*in = jsonRecord{}
 	if err := unmarshalObject(text, in); err != nil {
-		return record.Record{}, fmt.Errorf("%w: %w", errNoRecord, err)
+		return fmt.Errorf("%w: %w", errNoRecord, err)
 	}
 	if in.Error != nil {
-		return record.Record{}, fmt.Errorf("it reports an error in place of records: %.300s", *in.Error)
+		return fmt.Errorf("it reports an error in place of records: %.300s", *in.Error)
 	}
 	if in.Type != nil && *in.Type != "record" {
-		return record.Record{}, fmt.Errorf("type %.60q, want record", *in.Type)
+		return fmt.Errorf("type %.60q, want record", *in.Type)
 	}
 	key, value, err := in.bytes()
 	switch {
 	case err != nil:
-		return record.Record{}, err
+		return err
 	case in.Aborted, in.Open:
-		return record.Record{}, errUncommitted
+		return errUncommitted
 	case in.Control:
-		return record.Record{}, errors.New("it is a control record, such as a transaction marker, which cat prints only with --control")
-	case value == nil && !in.Value.given && (p.value == nil || in.decodedValue.JSON == nil):
-		return record.Record{}, errors.New(`it has no "value"; a tombstone has "value":null`)
-	case key == nil && !in.Key.given && p.key == nil && in.decodedKey.JSON != nil:
-		return record.Record{}, errors.New(`it has "decoded_key" but no "key", which needs --key-subject`)
+		return errors.New("it is a control record, such as a transaction marker, which cat prints only with --control")
+	case value == nil && !in.Value.given && (!l.encodesValue || in.decodedValue.JSON == nil):
+		return errors.New(`it has no "value"; a tombstone has "value":null`)
+	case key == nil && !in.Key.given && !l.encodesKey && in.decodedKey.JSON != nil:
+		return errors.New(`it has "decoded_key" but no "key", which needs --key-subject`)
 	}
 	if in.Type == nil || in.Offset == nil { // a record that cat has printed keeps whatever timestamp it has
 		err = checkUnit(in.Time)
 	}
-	timestamp, invalid := p.timestamp(in.Time)
+	timestamp, invalid := jsonTime(in.Time)
 	if err = cmp.Or(err, invalid); err != nil {
-		return record.Record{}, err
+		return err
 	}
-	r := record.Record{Timestamp: timestamp, Key: key, Value: value, Headers: in.Headers}
-	return p.encodeDecoded(r, in.decodedKey, in.decodedValue)
+	l.record, l.timed = record.Record{Timestamp: timestamp, Key: key, Value: value, Headers: in.Headers}, in.Time != nil
+	l.key, l.value = in.decodedKey, in.decodedValue
+	return nil
 }
 
 // keyAndValue has the bytes of a record or a header.
@@ -274,14 +276,6 @@ func (f *jsonField) UnmarshalJSON(raw []byte) error {
 	}
 	f.given = true
 	return f.text.UnmarshalJSON(raw)
-}
-
-// timestamp parses the time of a JSON record.
-func (p *lineParser) timestamp(raw json.RawMessage) (int64, error) {
-	if raw == nil { // a search by time would skip a record without one
-		return p.now().UnixMilli(), nil
-	}
-	return jsonTime(raw)
 }
 
 // checkUnit refuses a number that is a time in another unit than milliseconds.

@@ -2,6 +2,7 @@ package appending
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -72,4 +73,28 @@ func BenchmarkJSONLine(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+// json parses a block of one line.
+func (p *lineParser) json(line []byte) (r record.Record, err error) {
+	for parsed, failure := range p.jsonLines(line) {
+		r, err = *parsed, failure
+	}
+	return r, err
+}
+
+func TestTheLinesOfALargeBlockKeepTheirOrder(t *testing.T) {
+	var block []string
+	for i := range 1000 {
+		block = append(block, fmt.Sprintf(`{"value":"v%d","time":%d}`, i, i))
+	}
+	block[700] = `{"value":`
+	parser, i := lineParser{now: time.Now, warn: t.Errorf}, 0
+	for r, err := range parser.jsonLines([]byte(strings.Join(block, "\n"))) {
+		if require.Equal(t, i == 700, err != nil); err == nil {
+			require.Equal(t, record.Record{Timestamp: int64(i), Value: fmt.Appendf(nil, "v%d", i)}, *r)
+		}
+		i++
+	}
+	require.Equal(t, 1000, i)
 }

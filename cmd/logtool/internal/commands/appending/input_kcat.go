@@ -56,20 +56,18 @@ func (in *kcatRecord) setMember(name, value []byte) (known bool, err error) {
 	return true, err
 }
 
-// kcat parses a line of kcat -J. kcat copies binary data into its strings, so the line need not be UTF-8.
-func (p *lineParser) kcat(text []byte) (record.Record, error) {
+// decodeKcat parses a line of kcat -J. kcat copies binary data into its strings, so the line need not be UTF-8.
+func (l *jsonLine) decodeKcat() error {
 	var in kcatRecord
-	if err := unmarshalObject(text, &in); err != nil {
-		return record.Record{}, fmt.Errorf("it has a payload, but is not a record of kcat -J: %w", err)
+	if err := unmarshalObject(l.text, &in); err != nil {
+		return fmt.Errorf("it has a payload, but is not a record of kcat -J: %w", err)
 	}
 	if cause := cmp.Or(in.KeyError, in.PayloadError); cause != nil { // kcat then prints null, which is no tombstone
-		return record.Record{}, fmt.Errorf("kcat could not decode the record: %.300q", *cause)
+		return fmt.Errorf("kcat could not decode the record: %.300q", *cause)
 	}
-	timestamp, err := p.timestamp(in.Time)
-	if err != nil {
-		return record.Record{}, err
-	}
-	return p.encode(record.Record{Timestamp: timestamp, Key: in.Key, Value: in.Payload, Headers: in.Headers})
+	timestamp, err := jsonTime(in.Time)
+	l.record, l.timed = record.Record{Timestamp: timestamp, Key: in.Key, Value: in.Payload, Headers: in.Headers}, in.Time != nil
+	return err
 }
 
 // kcatHeaders is a list in which names and values alternate, as kcat prints it, or an object, as its help
