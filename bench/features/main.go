@@ -107,7 +107,7 @@ func main() {
 	findTools(root)
 
 	lines := make([]string, len(rows))
-	header := "| work | beside | target | time, " + shapes[0].String() + " |"
+	header := "| work | beside | target | time, first input |"
 	for i, s := range shapes {
 		header += " " + s.String() + " |"
 		in := newInput(root, s)
