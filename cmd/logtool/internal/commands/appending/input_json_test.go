@@ -1,6 +1,7 @@
 package appending
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -77,7 +78,7 @@ func BenchmarkJSONLine(b *testing.B) {
 
 // json parses a block of one line.
 func (p *lineParser) json(line []byte) (r record.Record, err error) {
-	for parsed, failure := range p.jsonLines(line) {
+	for parsed, failure := range p.jsonLines(bytes.TrimSuffix(line, []byte("\n"))) {
 		r, err = *parsed, failure
 	}
 	return r, err
