@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -180,4 +181,28 @@ func TestEmptyJournalRemovesEarlierBytesWhileAppendsContinue(t *testing.T) {
 		require.NoError(t, l.emptyJournal())
 		require.False(t, journaled(value))
 	}
+}
+
+// A look-up reads a record, and then its outcome. Retention between the two must not look like compaction.
+func TestTheOutcomeOfARecordBelowTheLogStartIsOutOfRange(t *testing.T) {
+	l, err := Open(t.TempDir(), Options{})
+	require.NoError(t, err)
+	defer l.Close()
+	producer := Producer{ID: 1, Transactional: true}
+	_, err = l.Append([]Record{{Value: []byte("aborted")}}, &AppendOptions{Producer: &producer})
+	require.NoError(t, err)
+	_, err = l.EndTransaction(producer, Abort, nil)
+	require.NoError(t, err)
+	_, err = l.Roll()
+	require.NoError(t, err)
+	_, err = l.Append([]Record{{Value: []byte("plain")}}, nil)
+	require.NoError(t, err)
+	require.ErrorIs(t, l.reader.Outcome(t.Context(), 0, math.MaxInt64), ErrAborted)
+
+	require.NoError(t, l.DeleteBefore(2))
+	_, err = l.ApplyRetention(t.Context())
+	require.NoError(t, err)
+	var outside *OffsetError
+	require.ErrorAs(t, l.reader.Outcome(t.Context(), 0, math.MaxInt64), &outside)
+	require.Equal(t, OffsetError{Offset: 0, Start: 2, End: 3}, *outside)
 }

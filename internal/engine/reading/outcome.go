@@ -21,7 +21,8 @@ import (
 // last stable offset.
 
 // Outcome returns nil if the record at offset belongs to no transaction, or to one with a commit marker below `limit`.
-// Otherwise it returns fault.ErrAborted, fault.ErrTransactionOpen, or fault.ErrNoRecord if the record is gone.
+// Otherwise it returns fault.ErrAborted or fault.ErrTransactionOpen. If the record is gone, it returns
+// fault.ErrNoRecord, or a *fault.OffsetError below the log start.
 func (l *Reader) Outcome(ctx context.Context, offset, limit int64) error {
 	return l.Log.Damaged(l.Retrying(func() error { return l.outcome(ctx, l.version(), offset, limit) }))
 }
@@ -39,7 +40,7 @@ func (l *Reader) outcome(ctx context.Context, read version, offset, limit int64)
 	if l.version() != read {
 		return ErrStale
 	}
-	return err
+	return cmp.Or(l.overtaken(offset), err)
 }
 
 // clearlyCommitted reports whether offset is known to lie outside all open and aborted transactions. It reads nothing.
