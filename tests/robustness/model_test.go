@@ -386,8 +386,13 @@ func (m *model) Retention(t *rapid.T) {
 	}
 	if m.opts.RetentionTime >= 0 { // a week
 		week := time.Now().Add(-7 * testkit.Day).UnixMilli()
-		for removable(gone) && all[gone].MaxTimestamp >= 0 && all[gone].MaxTimestamp < week {
+		bySize, dated := gone, gone > 0
+		for removable(gone) && (all[gone].Size == 0 || all[gone].MaxTimestamp >= 0 && all[gone].MaxTimestamp < week) {
+			dated = dated || all[gone].Size > 0
 			gone++
+		}
+		if !dated { // an empty segment has no age, and goes only with another one
+			gone = bySize
 		}
 	}
 	res, err := m.log.ApplyRetention(t.Context())
