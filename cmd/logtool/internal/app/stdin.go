@@ -8,6 +8,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/base/waiting"
 )
 
 // LineBuffer is the size of the buffer through which lines are read.
@@ -15,6 +18,13 @@ const LineBuffer = 64 << 10
 
 // ErrLongLine is the error for a line that exceeds the limit of ReadLines.
 var ErrLongLine = errors.New("the line is too long")
+
+// Ctrl-C also ends the writer of a pipe, whose buffered output then stops within a line. That end of the input can be
+// seen before the signal. So after leastBuffered bytes, a last line without a newline waits signalDelay for an interrupt.
+const (
+	leastBuffered = 1 << 10
+	signalDelay   = 200 * time.Millisecond
+)
 
 // lineReader reads lines of limited length.
 type lineReader struct {
@@ -24,8 +34,8 @@ type lineReader struct {
 	ahead int
 }
 
-// next returns a newly allocated line without its newline. The last line may lack a newline. It adds
-// the whole lines that have already arrived, within l.ahead bytes.
+// next returns a newly allocated line without its newline. It adds the whole lines that have already
+// arrived, within l.ahead bytes. A last line that lacks a newline comes with io.EOF.
 func (l lineReader) next() ([]byte, error) {
 	var pieces [][]byte
 	for size := int64(0); ; {
@@ -44,7 +54,7 @@ func (l lineReader) next() ([]byte, error) {
 				pieces = append(pieces, []byte("\n"), more[:end])
 				_, _ = l.r.Discard(end + 1)
 			}
-			return bytes.Join(pieces, nil), nil
+			return bytes.Join(pieces, nil), err
 		default:
 			return nil, err
 		}
@@ -76,10 +86,14 @@ func (l lineReader) start(ctx context.Context, queue int) <-chan InputLine {
 	lines := make(chan InputLine, queue)
 	go func() {
 		defer close(lines)
-		for {
+		for read := int64(0); ; {
 			text, err := l.next()
+			read += int64(len(text)) + 1
 			if errors.Is(err, io.EOF) {
-				return
+				if len(text) == 0 || read > leastBuffered && waiting.Sleep(ctx, signalDelay) != nil {
+					return
+				}
+				err = nil
 			}
 			line := InputLine{Text: text, Err: err}
 			if len(text) > LineBuffer+l.ahead {
