@@ -240,7 +240,8 @@ func (f *Forwarder) Stats() Stats {
 }
 
 // Flush waits until the cluster has all that was appended before the call. So it waits for open
-// transactions too, and through an outage until ctx ends. It fails if anything is in Stats.Stopped.
+// transactions too, and through an outage until ctx ends. It fails if anything is in Stats.Stopped,
+// or a partition cannot be opened.
 func (f *Forwarder) Flush(ctx context.Context) error {
 	f.source.scan()
 	ends := map[offsetslog.TopicPartition]int64{}
@@ -252,9 +253,9 @@ func (f *Forwarder) Flush(ctx context.Context) error {
 		if len(s.Stopped) > 0 {
 			return fmt.Errorf("forward: %w", errors.Join(s.Stopped...))
 		}
-		if !slices.ContainsFunc(s.Partitions, func(p PartitionStats) bool {
-			return p.Next < min(p.End, ends[offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}])
-		}) {
+		if some, err := f.source.lacks(ends); err != nil {
+			return fmt.Errorf("forward: %w", err)
+		} else if !some {
 			return nil
 		}
 		if err := waiting.Sleep(ctx, min(f.interval, 20*time.Millisecond)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -46,7 +47,9 @@ type progress struct {
 	hold   *seglog.Hold // nil until the partition has been opened
 	// origin is the log's start when the forwarder began, or 0 for a later partition.
 	origin int64
-	next   int64 // guarded by source.mu
+	// The rest is guarded by source.mu. Until the copier has checked the cluster's position, next is only origin.
+	next    int64
+	checked bool
 }
 
 func (h *held) Bounds() (mirror.Bounds, error) {
@@ -149,7 +152,7 @@ func (s *source) advance(l mirror.Log, next int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := l.(*held)
-	p.next = next
+	p.next, p.checked = next, true
 	if next >= p.hold.Info().Offset {
 		p.hold.Advance(next)
 	} else if lower, err := p.log.Hold("forward", next, s.holdBytes); err == nil { // otherwise the copier finds the cause
@@ -170,6 +173,20 @@ func (s *source) stats() (all []PartitionStats) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all
+}
+
+// lacks reports whether the cluster may lack a record below the given ends. It fails for a partition that cannot be read.
+func (s *source) lacks(ends map[offsetslog.TopicPartition]int64) (some bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for tp, p := range s.parts {
+		if u, unreadable := p.Log.(*mirror.Unreadable); unreadable {
+			err = errors.Join(err, fmt.Errorf("%s: %w", tp, u.Err))
+		} else if end := min(p.log.Offsets().End, ends[tp]); p.next < end || !p.checked && end > 0 {
+			some = true
+		}
+	}
+	return some, err
 }
 
 // Topics lists the Dir even if its revision is the same, because a repair replaces a log.
