@@ -31,6 +31,8 @@ type Partition struct {
 	sequence           int32     // of the next record to append
 	appended           time.Time // when the leader last acknowledged all batches of Client.Append
 	leaderless         bool      // the last request has found no leader, so the next one does not wait for it
+	sampled            int64     // the offset below which skipTo has last sampled batches
+	untimed            bool      // one of them lacked its largest timestamp
 }
 
 func (p *Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Number) }

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -35,12 +36,44 @@ func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOp
 		return p.batches(ctx, from, end, false)
 	}
 	return func(yield func(record.Batch, error) bool) {
-		if at, found, err := p.OffsetForTime(ctx, opts.Since.UnixMilli()); err != nil {
+		if first, err := p.skipTo(ctx, from, opts.Since.UnixMilli()); err != nil {
 			yield(record.Batch{}, fmt.Errorf("find the start of a range by time: %w", err))
-		} else if found {
-			p.batches(ctx, max(from, at.Offset), end, false)(yield)
+		} else {
+			p.batches(ctx, first, end, false)(yield)
 		}
 	}
+}
+
+// skipTo returns an offset from `from` on, below which the records are older than a time.
+//
+// A broker finds no record in a batch that lacks its largest timestamp. Sarama wrote such batches until 2025. Kafka
+// corrects them, but Redpanda did not before 25.2. If the first or the last skipped batch is one, nothing is skipped.
+func (p *Partition) skipTo(ctx context.Context, from, timestamp int64) (int64, error) {
+	at, found, err := p.OffsetForTime(ctx, timestamp)
+	if !found {
+		at.Offset = p.end
+	}
+	if err != nil || at.Offset <= from {
+		return from, err
+	}
+	if !p.untimed && at.Offset != p.sampled {
+		for _, offset := range []int64{from, at.Offset - 1} {
+			for b, err := range p.batches(ctx, offset, at.Offset, false) {
+				if err != nil && !errors.Is(err, seglog.ErrCorrupt) && !errors.Is(err, seglog.ErrOffsetOutOfRange) {
+					return from, err
+				}
+				if err == nil && !b.IsControl() && b.Count() > 0 {
+					p.untimed = p.untimed || b.Magic() == record.MagicV2 && b.MaxTimestamp() == record.NoTimestamp && b.BaseTimestamp() >= 0
+					break
+				}
+			}
+		}
+		p.sampled = at.Offset
+	}
+	if p.untimed {
+		return from, nil
+	}
+	return at.Offset, nil
 }
 
 // CommittedBatches yields the batches in [from, to) without those of aborted transactions. It stops at the

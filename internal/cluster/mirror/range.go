@@ -79,31 +79,14 @@ func (c *Copier) firstOffset(ctx context.Context, p *partition) (from int64, err
 		return from, nil
 	}
 	t := newTimeRange(since, noUntil, from)
-	search := func(log Log, to int64) (int64, error) {
-		for r, err := range t.records(log.Batches(ctx, from, to, false), from, to, &c.it) {
-			if err != nil {
-				return 0, err
-			}
-			return r.Offset, nil
-		}
-		return max(from, to), nil
-	}
-	first, err := search(p.log.within(t), p.bounds.Stable)
-	if err != nil || first == from || p.log.local() != nil {
-		return first, err
-	}
-	// A broker finds no record in a batch that lacks its largest timestamp. If the first or the last batch that it has
-	// skipped is such a one, read them all.
-	for _, offset := range []int64{from, first - 1} {
-		b, found, err := firstData(p.log.Batches(ctx, offset, first, false))
+	to := p.bounds.Stable
+	for r, err := range t.records(p.log.within(t).Batches(ctx, from, to, false), from, to, &c.it) {
 		if err != nil {
 			return 0, err
 		}
-		if found && b.Magic() == record.MagicV2 && b.MaxTimestamp() == record.NoTimestamp && b.BaseTimestamp() >= 0 {
-			return search(p.log, first)
-		}
+		return r.Offset, nil
 	}
-	return first, nil
+	return max(from, to), nil
 }
 
 // records yields the records of the range with offsets in [from, to), without control records.

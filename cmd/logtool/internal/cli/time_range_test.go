@@ -92,10 +92,11 @@ func TestEveryCommandSelectsExactlyARangeByTime(t *testing.T) {
 			require.Equal(t, want, hoursIn(succeeds(t, "cat", recovered, "--format", "%k ")))
 			require.Equal(t, want, hoursIn(succeeds(t, "cat", recovered, "--format", "%k ", "--uncommitted")))
 
-			paths, consoles := []string{log}, []*browser{startConsole(t, "console", data)}
+			consoles := []*browser{startConsole(t, "console", data)}
+			server := startConsole(t, "serve", data)
+			paths := []string{log, server.broker() + "/hours"}
 			if name != "without largest times" { // a broker's look-up relies on them
-				server := startConsole(t, "serve", data)
-				paths, consoles = append(paths, server.broker()+"/hours"), append(consoles, server, startConsole(t, "console", server.broker()))
+				consoles = append(consoles, server, startConsole(t, "console", server.broker()))
 			}
 			for _, path := range paths {
 				cat := func(args ...string) string {
