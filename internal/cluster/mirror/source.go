@@ -74,6 +74,14 @@ func (l *Listing) Add(tp offsetslog.TopicPartition, id [16]byte, log Log) {
 	l.topics[t.Name] = t
 }
 
+// CountLost counts a lost partition of a topic that has been added, so that no key moves in the target.
+func (l *Listing) CountLost(topic string, partition int32) {
+	if t, added := l.topics[topic]; added {
+		t.Partitions = max(t.Partitions, partition+1)
+		l.topics[topic] = t
+	}
+}
+
 // Topics returns the topics, sorted by name.
 func (l *Listing) Topics() []Topic {
 	return slices.SortedFunc(maps.Values(l.topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })

@@ -139,6 +139,14 @@ func TestACopyLacksThePartitionThatItsSourceHasLost(t *testing.T) {
 	}
 }
 
+func TestALostLastPartitionStillCounts(t *testing.T) {
+	data, broker := twoTopics(t), startConsole(t, "serve", t.TempDir()).broker()
+	require.NoError(t, os.RemoveAll(filepath.Join(data, "orders-1")))
+	require.Regexp(t, `orders +2 `, run(t, "topics", "list", data).stdout)
+	require.Equal(t, 3, run(t, "copy", data, broker).status)
+	require.Regexp(t, `orders +2 `, succeeds(t, "topics", "list", broker))
+}
+
 func TestAServerDoesNotCreateALostTopicAgain(t *testing.T) {
 	data, partition, _ := withoutOrders(t)
 	s := startServing(t, data, "--topic", "orders")

@@ -110,6 +110,9 @@ func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
 		f.logs[tp] = l
 		list.Add(tp, l.id, l)
 	}
+	for p := range f.lost {
+		list.CountLost(p.Topic, p.Partition)
+	}
 	return list.Topics(), nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/engine/properties"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // topic is what a broker or a directory tells of a topic.
@@ -87,6 +88,10 @@ func findInDirectory(a *app.App, path, name string) (all []topic, err error) {
 			return nil, notALogDirectory(path)
 		}
 	}
+	missing := map[*logdir.Dir][]layout.Dir{}
+	for _, d := range s.Dirs {
+		missing[d] = d.Missing()
+	}
 	for topicName, logs := range s.ByTopic {
 		last := logs[len(logs)-1]
 		if name != "" && topicName != name || last.Home == nil {
@@ -99,6 +104,11 @@ func findInDirectory(a *app.App, path, name string) (all []topic, err error) {
 		t := topic{name: topicName, id: dir.Incarnation(topicName, last.Partition).TopicID, partitions: int(last.Partition) + 1, replicas: len(last.OtherReplicas()) + 1}
 		if cluster, _ := last.Home.Cluster(); cluster.Topic(topicName) != nil { // some partitions may be on other brokers
 			t.partitions = max(t.partitions, len(cluster.Topic(topicName).Partitions))
+		}
+		for _, p := range missing[last.Home] {
+			if p.Topic == topicName {
+				t.partitions = max(t.partitions, int(p.Partition)+1)
+			}
 		}
 		settings, own := dir.TopicProperties(topicName), dir.TopicSettings(topicName)
 		if used := last.Settings(); used.Recorded { // a program can have options for a single topic
