@@ -65,9 +65,10 @@ func ReadFile(fsys vfs.FS, path string, limit int64, other OtherBytes) ([]byte, 
 }
 
 // HasMark reports whether data begins with a byte order mark.
-func HasMark(data []byte) bool { return bytes.HasPrefix(data, []byte(string(Mark))) || isUTF16(data) }
+func HasMark(data []byte) bool { return bytes.HasPrefix(data, []byte(string(Mark))) || IsUTF16(data) }
 
-func isUTF16(data []byte) bool {
+// IsUTF16 reports whether data begins with a byte order mark of UTF-16.
+func IsUTF16(data []byte) bool {
 	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
 }
 
@@ -112,7 +113,7 @@ func (c *checker) Transform(dst, src []byte, atEOF bool) (written, read int, err
 		switch {
 		case r == utf8.RuneError && !atEOF && !utf8.FullRune(src[read:]):
 			return written, read, transform.ErrShortSrc
-		case r == utf8.RuneError && isUTF16(c.in.head):
+		case r == utf8.RuneError && IsUTF16(c.in.head):
 			return written, read, &Error{c.line, "the UTF-16 is cut off or invalid"}
 		case r == utf8.RuneError && size == 1 && c.other == Refuse:
 			return written, read, &Error{c.line, fmt.Sprintf("the byte %#x is not UTF-8", src[read])}

@@ -96,6 +96,20 @@ func TestEveryCommandReadsServerPropertiesAlike(t *testing.T) {
 	require.Contains(t, run(t, "cat", path).stderr, "line 1: it has a zero byte")
 }
 
+func TestTextThatIsAppendedToPropertiesInUTF16IsRefused(t *testing.T) {
+	path, broker := filepath.Join(t.TempDir(), "server.properties"), startConsole(t, "serve", t.TempDir()).broker()
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		for _, appended := range []string{"log.retention.ms=-1\n", "log.retention.ms=1\n", "a=1\r\nb=2\r\n"} {
+			require.NoError(t, os.WriteFile(path, []byte(inUTF16("\ufeff# für\r\na=\\\r\n ü\r\n", order)+appended), 0o644))
+			for _, args := range [][]string{{"cat", path}, {"ls", broker, "--client-config", path}} {
+				got := run(t, args...)
+				require.NotZero(t, got.status, args)
+				require.Regexp(t, "line 4: .*UTF-16.*; save the file as UTF-8", got.stderr, args)
+			}
+		}
+	}
+}
+
 func TestPasswordsUsersAndSchemasAreReadAsText(t *testing.T) {
 	dir := t.TempDir()
 	wide := func(text string) string { return inUTF16("\ufeff"+text, binary.LittleEndian) }

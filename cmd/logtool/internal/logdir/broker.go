@@ -120,10 +120,29 @@ func (d *Dir) Checkpointed(file string, p layout.Dir) (int64, bool) {
 // ParseServerProperties parses a server.properties file.
 func ParseServerProperties(data []byte) (map[string]string, error) {
 	text, err := forJava(data)
-	if err != nil {
+	if err = cmp.Or(err, checkWideKeys(data)); err != nil {
 		return nil, err
 	}
 	return checkpoint.ParseProperties(text)
+}
+
+// checkWideKeys refuses a file in UTF-16 with a key that no setting can have. A line that was appended in another
+// encoding decodes to such a key, which would be ignored.
+func checkWideKeys(data []byte) error {
+	if !textfile.IsUTF16(data) {
+		return nil
+	}
+	text, err := forJava(data)
+	first := 0
+	for key, line := range checkpoint.LinesOfProperties(text) {
+		if key != "" && key[0] >= utf8.RuneSelf && (first == 0 || line < first) {
+			first = line
+		}
+	}
+	if err == nil && first > 0 {
+		return &textfile.Error{Line: first, Cause: "the key is not ASCII, as after appending other text to a file in UTF-16"}
+	}
+	return err
 }
 
 // forJava converts the text that editors save to Java's format, which is ISO 8859-1 with \uXXXX escapes. A file with

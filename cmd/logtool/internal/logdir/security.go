@@ -26,7 +26,10 @@ type clientFile struct {
 }
 
 func (f *clientFile) read(a *app.App) (s kafka.Security, err error) {
-	text, err := readSmall(f.path, textfile.Keep)
+	text, err := readSmall(f.path, func(data []byte) ([]byte, error) {
+		text, err := textfile.Decode(data, textfile.Keep)
+		return text, cmp.Or(err, checkWideKeys(data))
+	})
 	if err != nil {
 		return s, err
 	}
@@ -129,7 +132,7 @@ func Security(a *app.App) (s kafka.Security, err error) {
 	s.Key, s.User, s.Mechanism = cmp.Or(flags.Key, s.Key), cmp.Or(flags.User, s.User), cmp.Or(strings.ToUpper(flags.Mechanism), s.Mechanism)
 	s.Password = cmp.Or(s.Password, a.Getenv(kafka.PasswordVariable))
 	if a.PasswordFile != "" {
-		text, err := readSmall(a.PasswordFile, textfile.Refuse)
+		text, err := readSmall(a.PasswordFile, func(data []byte) ([]byte, error) { return textfile.Decode(data, textfile.Refuse) })
 		if err != nil {
 			return s, err
 		}
@@ -143,19 +146,23 @@ func Security(a *app.App) (s kafka.Security, err error) {
 }
 
 // readSmall reads a file of settings. It may be a pipe, as from a shell's <(command).
-func readSmall(path string, other textfile.OtherBytes) ([]byte, error) {
+func readSmall(path string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	const limit = 1 << 20
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(f, other), limit+1))
-	if errors.As(err, new(*textfile.Error)) {
-		return nil, app.UsageErrorf("%s: %v", path, err)
+	data, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err != nil {
+		return nil, err
 	}
-	if len(text) > limit {
+	if len(data) > limit {
 		return nil, app.UsageErrorf("%s is larger than %s", path, app.SizeText(limit))
 	}
-	return text, err
+	text, err := decode(data)
+	if err != nil {
+		return nil, app.UsageErrorf("%s: %v", path, err)
+	}
+	return text, nil
 }
