@@ -172,11 +172,20 @@ func (l *Log) notifyRemoved(r RetentionResult) {
 
 // notifyHeld logs, once, a future timestamp that blocks retention. The caller holds maintain.
 func (l *Log) notifyHeld(by *TimestampOffset) {
-	if by == nil || *by == l.maintain.blockedBy {
-		return
+	blocked := &l.maintain.blocked
+	if by == nil {
+		blocked.Store(nil)
+	} else if last := blocked.Load(); last == nil || last.by != *by || time.Since(last.at) >= condition.Renewal {
+		blocked.Store(&futureReport{*by, time.Now()})
+		lasts := func() bool { return blocked.Load() != nil && !l.closed() }
+		condition.BlockedRetention(l.logger(), l.files.Path, lasts, by.Offset, time.UnixMilli(by.Timestamp))
 	}
-	l.maintain.blockedBy = *by
-	condition.Notice.Warn(l.logger(), "a timestamp in the future blocks retention", "offset", by.Offset, "until", time.UnixMilli(by.Timestamp).UTC())
+}
+
+// futureReport is the last report of notifyHeld.
+type futureReport struct {
+	by TimestampOffset
+	at time.Time
 }
 
 func (l *Log) notifyCompacted(r CompactResult, dryRun bool, err error) {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/wallclock"
+	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/engine/retention"
 	"github.com/seglog/seglog/internal/engine/rewrite"
@@ -24,7 +26,7 @@ import (
 // maintaining is the lock for removing segments from the log and for moving the log start.
 type maintaining struct {
 	sync.Mutex
-	blockedBy TimestampOffset // the future timestamp that was last reported
+	blocked atomic.Pointer[futureReport] // nil unless a timestamp in the future blocks retention
 
 	rolled   atomic.Bool   // the log has rolled since the last RetentionBytes check; see retainAfterRoll
 	checking chan struct{} // semaphore, held during a RetentionBytes check
@@ -351,7 +353,7 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	if policy != retention.Unlimited {
 		facts.Groups = l.groupHolds()
 	}
-	plan, planErr := facts.Plan(ctx, policy, time.Now().UnixMilli())
+	plan, planErr := l.planRetention(ctx, facts, policy)
 	res, err := l.detachFromBoth(v.view, l.shippedOf(plan.Segments, policy))
 	if res.Segments > 0 && plan.Reason != retention.BelowStart {
 		l.holds.Lose(min(l.logStart(), l.set().First().Base()))
@@ -366,6 +368,20 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 		return more, err
 	}
 	return res, errors.Join(planErr, err, removeErr)
+}
+
+// planRetention plans without the recent steps of the clock, and reports a step that would have removed more.
+func (l *Log) planRetention(ctx context.Context, facts retention.Log, policy retention.Policy) (retention.Plan, error) {
+	now, extended := time.Now().UnixMilli(), policy // a step after this reading only keeps more
+	step, left := wallclock.Step(policy.Time)
+	extended.Time += step
+	plan, err := facts.Plan(ctx, extended, now)
+	if step > 0 && err == nil {
+		if byClock, _ := facts.Plan(ctx, policy, now); len(byClock.Segments) > len(plan.Segments) {
+			condition.SteppedClock(l.logger(), step, left, func() bool { return wallclock.Extend(policy.Time) > policy.Time })
+		}
+	}
+	return plan, err
 }
 
 // detachLeading detaches segments from the log, oldest first, as long as remove returns true. It

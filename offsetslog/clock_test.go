@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/wallclock"
 	"github.com/seglog/seglog/internal/files/deletions"
 )
 
@@ -154,11 +155,12 @@ func TestDefaultOffsetRetentionFollowsTopicRetention(t *testing.T) {
 
 func TestClockJumpDoesNotExpireCommitsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		began, step := time.Now(), time.Duration(0)
+		defer wallclock.Simulate(func() (time.Time, time.Duration) { return time.Now(), time.Since(began) - step })()
 		h := newHarness(t, quiet)
 		h.commit("g", orders, 1)
-		// To the store, the wall clock appears to jump ahead by a year.
-		h.clock.began = h.clock.began.Add(year)
 		time.Sleep(year) // on the test's own clock
+		step = year
 		for days := range 8 {
 			n, err := h.Expire(ctx)
 			require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/base/wallclock"
 )
 
 // Expired counts what a round of Expire has removed.
@@ -31,12 +32,14 @@ type Expired struct {
 // open transaction has a pending offset for the same partition, or while its topic names the group in
 // seglog.retention.groups. Nothing expires while a group is
 // rebalancing, has members whose protocol type is not "consumer", or is held by HoldOffsets. Share
-// groups never expire. If the wall clock jumps forward while the Store is open, the jump does not count
+// groups never expire. If the wall clock jumps forward while the process runs, the jump does not count
 // toward the age of offsets. (ClassicGroup.offsetExpirationCondition,
 // OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
-	now := s.clock.now(max(s.retention(""), leastRetention))
+	now := time.Now().UnixMilli()
+	step, _ := wallclock.Step(max(s.retention(""), leastRetention))
+	now -= step.Milliseconds()
 	err := s.each(ctx, func(p *partition) error {
 		n, err := p.expire(now)
 		all.add(n)

@@ -197,8 +197,7 @@ type Store struct {
 	dir        *seglog.Dir // the same object as s.logs; nil for a read-only Store
 	opts       Options
 	partitions []*partition
-	whole      bool // no partition of the topic is elsewhere, so the Store finds a group in any of them
-	clock      expiryClock
+	whole      bool           // no partition of the topic is elsewhere, so the Store finds a group in any of them
 	remote     *waiting.Limit // nil unless the Dir has Remote.Sync
 
 	rewinds   *rewinds.List // nil for a read-only Store
@@ -243,7 +242,6 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	s := &Store{logs: dir, dir: dir, opts: opts, rewinds: rewinds.New(dir)}
-	s.clock.start()
 	if remote := dir.Hooks().RemoteOptions(); remote.Sync {
 		s.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
 	}
@@ -390,7 +388,6 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 			partitions = max(partitions, min(dir.PartitionCounts()[Topic], maxPartitions))
 		}
 	}
-	s.clock.start()
 	for i := range partitions {
 		s.partitions = append(s.partitions, newPartition(s, i, true))
 	}

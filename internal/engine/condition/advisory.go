@@ -22,13 +22,17 @@ const (
 	ChangedPolicy  Cause = "changed_policy"
 	UnknownGroup   Cause = "unknown_group"
 	FutureTime     Cause = "future_time"
+	ClockStep      Cause = "clock_step"
 )
 
 // Advisories lists the causes that fail no probe.
-var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy, UnknownGroup, FutureTime}
+var Advisories = []Cause{OvertakenGroup, DeliveryLimit, HeldSpace, ChangedPolicy, UnknownGroup, FutureTime, ClockStep}
 
 // IsAdvisory reports whether c is in Advisories.
 func (c Cause) IsAdvisory() bool { return slices.Contains(Advisories, c) }
+
+// Renewal is the time after which an advisory that still applies is raised again, before health would drop it.
+const Renewal = Recent * 2 / 3
 
 // subjectsPerMinute is how many subjects of one cause get a line and a report in a minute.
 const subjectsPerMinute = 50
@@ -61,6 +65,19 @@ func AdviseOfPolicy(log *slog.Logger, path, message string, args ...any) {
 func BlockedCompaction(log *slog.Logger, path string, lasts func() bool, from, offset int64, until time.Time) {
 	advisory(FutureTime, path, lasts).Raise(log, "a timestamp in the future blocks compaction", "from", from, "offset", offset, "until", until.UTC(),
 		"advice", "logtool compact --active --min-lag 0 compacts past it once")
+}
+
+// BlockedRetention reports that a record with a timestamp in the future keeps its segment and all later ones.
+func BlockedRetention(log *slog.Logger, path string, lasts func() bool, offset int64, until time.Time) {
+	advisory(FutureTime, path+" retention", lasts).Raise(log, "a timestamp in the future blocks retention", "offset", offset, "until", until.UTC(),
+		"advice", "logtool trim deletes past it")
+}
+
+// SteppedClock reports that retention keeps records which have expired only by a step of the clock. All logs of a
+// directory share one report.
+func SteppedClock(log *slog.Logger, step, left time.Duration, lasts func() bool) {
+	advisory(ClockStep, "", lasts).Raise(log, "the clock has stepped forward, or the machine was suspended; retention does not count that time yet",
+		"step", step.Round(time.Second), "counts_in", left.Round(time.Second), "advice", "correct the clock; if it is right, wait or restart")
 }
 
 // Overtaken reports that a group will never get the offsets [from, to).

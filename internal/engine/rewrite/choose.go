@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/base/wallclock"
 	"github.com/seglog/seglog/internal/engine/condition"
 	"github.com/seglog/seglog/internal/engine/lookup"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -76,6 +77,7 @@ func (w *Rewriter) chooseLocked(v View, stable int64, policy compaction.Policy, 
 		}
 		b.Sealed = append(b.Sealed, e)
 	}
+	policy.MinLag = wallclock.Extend(policy.MinLag)
 	choice := compaction.Choose(b, firstDirty, policy, now.UnixMilli())
 	switch next := v.endOf(set.Floor(choice.FirstUncleanable)); {
 	case choice.FirstUncleanable >= v.End:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/base/fault"
+	"github.com/seglog/seglog/internal/base/wallclock"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 )
 
@@ -227,9 +228,11 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 	if err != nil {
 		return err
 	}
-	r.FirstDirty, r.Now = d.FirstDirty, c.opts.Now
 	o := c.settings()
-	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
+	r.FirstDirty, r.SegmentBytes = d.FirstDirty, o.SegmentBytes
+	// Stored horizons are compared with the time without a step of the clock. New ones, the sum, follow the clock.
+	step, _ := wallclock.Step(o.DeleteRetention)
+	r.Now, r.DeleteRetention = c.opts.Now.Add(-step), o.DeleteRetention+step
 	if held := c.log.HeldFrom(); held < d.FirstUncleanable {
 		r.HeldOffsets = d.FirstUncleanable - held
 		c.noteHeld(d.FirstUncleanable)

@@ -24,7 +24,7 @@ type stall struct {
 func (w *Rewriter) reportStall(choice compaction.Choice, now time.Time) {
 	by, blocked := w.futureRecordAt(choice.FirstUncleanable, now)
 	w.mu.Lock()
-	due := blocked && (by != w.stall.by || now.Sub(w.stall.reported) >= condition.Recent*2/3)
+	due := blocked && (by != w.stall.by || now.Sub(w.stall.reported) >= condition.Renewal)
 	if due {
 		w.stall = stall{by, now}
 	} else if !blocked {

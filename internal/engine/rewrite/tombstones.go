@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/wallclock"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -70,7 +71,7 @@ func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
 		t = w.tombstones
 		w.mu.Unlock()
 	}
-	if t.horizon <= t.swept || t.horizon > now.UnixMilli() {
+	if step, _ := wallclock.Step(w.log.Settings().DeleteRetention); t.horizon <= t.swept || t.horizon > now.Add(-step).UnixMilli() {
 		return 0
 	}
 	return t.horizon

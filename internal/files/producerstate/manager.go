@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/wallclock"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -177,6 +178,8 @@ func (m *Manager) RemoveIdle(now int64, limit int) (removed int, done bool) {
 }
 
 func (m *Manager) sweep(now int64, running time.Duration, limit int) (removed int, done bool) {
+	step, _ := wallclock.Step(time.Duration(m.opts.ProducerIDExpiration) * time.Millisecond)
+	now -= step.Milliseconds()
 	if m.swept == 0 || m.swept > len(m.all) {
 		m.swept = len(m.all)
 	}

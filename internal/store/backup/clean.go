@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/base/wallclock"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/remote"
 )
@@ -192,8 +193,9 @@ func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 	if window <= 0 {
 		return len(snapshots) - 1
 	}
+	extended := wallclock.Extend(window)
 	for i, ref := range snapshots {
-		if age := now.Sub(ref.written); age >= window {
+		if age := now.Sub(ref.written); age >= extended {
 			n = i
 		} else if age > -window {
 			break
