@@ -143,6 +143,8 @@ func TestALostLastPartitionStillCounts(t *testing.T) {
 	data, broker := twoTopics(t), startConsole(t, "serve", t.TempDir()).broker()
 	require.NoError(t, os.RemoveAll(filepath.Join(data, "orders-1")))
 	require.Regexp(t, `orders +2 `, run(t, "topics", "list", data).stdout)
+	require.Contains(t, appendStdin(t, "more", filepath.Join(data, "orders")).stderr, "also matches a lost partition")
+	require.Len(t, recordsOf(t, filepath.Join(data, "orders-0")), 6)
 	require.Equal(t, 3, run(t, "copy", data, broker).status)
 	require.Regexp(t, `orders +2 `, succeeds(t, "topics", "list", broker))
 }

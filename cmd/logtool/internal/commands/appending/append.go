@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/cluster/kafka"
 	"github.com/seglog/seglog/internal/files/brokermeta"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/record"
 )
 
@@ -170,7 +171,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 func (o *appendOptions) open(a *appender, dir string) (batchSink, error) {
 	if !o.create {
 		var err error
-		if dir, err = logdir.OnePath(o.app, dir); err != nil {
+		if dir, err = o.onePartition(dir); err != nil {
 			return nil, err
 		}
 	}
@@ -200,6 +201,19 @@ func (o *appendOptions) open(a *appender, dir string) (batchSink, error) {
 		opts.Sync = seglog.SyncAlways
 	}
 	return o.app.OpenToWrite(dir, opts)
+}
+
+// onePartition is logdir.OnePath, but does not take the name of a topic for the only partition that is not lost.
+func (o *appendOptions) onePartition(arg string) (string, error) {
+	path, err := logdir.OnePath(o.app, arg)
+	if _, absent := o.app.FS.Stat(arg); err != nil || path == arg || absent == nil {
+		return path, err
+	}
+	t := logdir.TargetAt(o.app, path)
+	if t.Home != nil && slices.ContainsFunc(t.Home.Missing(), func(p layout.Dir) bool { return p.Topic == t.Topic }) {
+		return "", app.UsageErrorf("%s also matches a lost partition: pass one, such as %s", arg, path)
+	}
+	return path, nil
 }
 
 // print reports the records that were appended, even if a later line failed. named adds the partition.
