@@ -194,8 +194,9 @@ func (s *Segment) Newest() TimestampOffset {
 }
 
 // Seal makes the segment reject further appends. It also adds the closing entry to the time index,
-// which is the entry for the segment's largest timestamp. Seal can run under the append lock, because
-// it does not wait for readers and fsyncs only if the disk is full. Trim does the remaining work.
+// which is the entry for the segment's largest timestamp, and removes the preallocated space of the log file.
+// Seal can run under the append lock, because it does not wait for readers and fsyncs only if the disk is full.
+// Trim does the remaining work.
 func (s *Segment) Seal() error {
 	if !s.is(active) {
 		return nil
@@ -211,11 +212,25 @@ func (s *Segment) Seal() error {
 			err = s.closingEntry()
 		}
 	}
+	if err == nil {
+		err = s.cutZeros()
+	}
 	if err != nil {
 		return fmt.Errorf("seal segment %d: %w", s.base, err)
 	}
 	s.become(sealed)
 	return nil
+}
+
+// cutZeros must come before the first append to the next segment: after a kill, Kafka takes zeros for damage, and
+// deletes all later segments. It fails only if the file is unusable. Trim repeats a call that has failed otherwise.
+func (s *Segment) cutZeros() error {
+	cut, err := s.open.writer.trim(s.open.log, s.size.Load())
+	s.cutUnsynced = s.cutUnsynced || cut
+	if s.open.writer.fault == nil {
+		return nil
+	}
+	return s.logFault(err)
 }
 
 func (s *Segment) closingEntry() error {

@@ -148,7 +148,7 @@ type Segment struct {
 	mode     atomic.Int32 // a mode; see is and become
 	trimming sync.Mutex   // held while files are trimmed
 	// cutUnsynced means that the log was trimmed but not fsynced. To access it, hold s.open
-	// exclusively, or hold s.open shared together with s.trimming.
+	// exclusively, or hold s.open shared together with s.trimming, or be the writer of an active segment.
 	cutUnsynced bool
 	used        atomic.Bool // acquired or appended to since the last CloseIdle or Park
 

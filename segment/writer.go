@@ -32,8 +32,8 @@ import (
 // length fields of a set last, in file order. Batches are still validated, because a power failure
 // may persist any subset of the pages.
 //
-// The preallocated space is removed before the file is closed, parked or truncated, and after the
-// segment is sealed (Trim). So the file is longer than the log in only two cases: while it is being
+// The preallocated space is removed before the file is closed, parked or truncated, and when the
+// segment is sealed. So the file is longer than the log in only two cases: while it is being
 // written, and after a crash, until recovery truncates it.
 //
 // Like Append, a logWriter is used only by the segment's writer. After Seal, the caller must hold

@@ -61,7 +61,8 @@ func TestNegativeAheadBytesDisablesPreallocation(t *testing.T) {
 	require.Zero(t, preallocatedBytes(t, l.Disk, 0))
 }
 
-// A file that is no longer being written contains only its batches.
+// A file that is no longer being written contains only its batches. A roll must not leave that to the background:
+// after a kill, Kafka would take the zeros for damage, and delete all later segments.
 func TestPreallocatedSpaceIsTruncated(t *testing.T) {
 	for _, row := range []struct {
 		name string
@@ -69,7 +70,6 @@ func TestPreallocatedSpaceIsTruncated(t *testing.T) {
 	}{
 		{"by a roll", func(l *testkit.AheadLog) error {
 			_, err := l.Roll()
-			testkit.Eventually(t, func() bool { return preallocatedBytes(t, l.Disk, 0) == 0 })
 			return err
 		}},
 		{"by closing", func(l *testkit.AheadLog) error { return l.Close() }},
@@ -79,7 +79,6 @@ func TestPreallocatedSpaceIsTruncated(t *testing.T) {
 			if err == nil {
 				_, err = l.Roll()
 			}
-			testkit.Eventually(t, func() bool { return preallocatedBytes(t, l.Disk, 0) == 0 })
 			return err
 		}},
 	} {
