@@ -97,6 +97,7 @@ func (l *Log) Erase(ctx context.Context, opts *EraseOptions) (EraseResult, error
 // CoverGaps prepares a log for Kafka, whose replicas copy only batches, and so would use the offsets of a gap at the
 // log end again. It covers that gap with an empty batch. If the log has had an erasure, CoverGaps also reads the part
 // that was never compacted, and covers the gaps there: release 0.9.0 left one for each run of erased batches.
+// It also merges the segments there that an erasure has emptied at what was then the log end; see EraseClients.Emptied.
 // It rewrites segments as Erase does, but removes no record. It leaves offloaded segments alone.
 func (l *Log) CoverGaps(ctx context.Context) (clients EraseClients, err error) {
 	l.tiers.erasures.Add(1)
@@ -105,7 +106,7 @@ func (l *Log) CoverGaps(ctx context.Context) (clients EraseClients, err error) {
 	generation, end := l.generation(), l.writes.End()
 	l.maintain.Unlock()
 	covering := rewrite.Erasure{
-		Gaps: l.gapsAbove(end - 1), Generation: generation, Begin: l.untierFrom,
+		Gaps: l.gapsAbove(end - 1), MergeAll: true, Generation: generation, Begin: l.untierFrom,
 		Choose:   func(record.Batch) ([]int64, error) { return nil, nil },
 		Done:     func(s rewrite.Erased) { clients.add(s, true) },
 		Progress: func(bool, int64, int64) {},

@@ -3,6 +3,7 @@ package erase_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,9 +89,9 @@ func TestCoverGapsLeavesOneEmptyBatchForEachGap(t *testing.T) {
 		}
 
 		before := testkit.Traces(t, dir)
-		clients, err = l.CoverGaps(t.Context())
+		again, err := l.CoverGaps(t.Context())
 		require.NoError(t, err)
-		require.Zero(t, clients)
+		require.Equal(t, clients.Emptied, again.Emptied)
 		testkit.RequireUntouched(t, dir, before)
 		testkit.CloseLog(t, l)
 		requireIntact(t, vfs.OS, dir)
@@ -125,6 +126,28 @@ func TestACoveredGapKeepsItsLeaderEpochs(t *testing.T) {
 }
 
 // Such gaps may come from the compaction of another log, and an empty batch for each would only stop clients.
+// Kafka's retention would delete a segment without records at once, and so reset the groups that are in it.
+func TestCoverGapsMergesASegmentThatWasEmptiedAtTheLogEnd(t *testing.T) {
+	t.Parallel()
+	for shape, base := range map[string]int64{"x xx": 0, ". . | x": 2} {
+		l := shaped(t, unrolled, shape)
+		erase(t, l, byKey(victim))
+		clients, err := l.CoverGaps(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, ranges(base, 3), clients.Emptied, shape)
+
+		appendShape(t, l, ". .")
+		keys := keysOf(t, l, 0, nil)
+		clients, err = l.CoverGaps(t.Context())
+		require.NoError(t, err)
+		require.Zero(t, clients, shape)
+		require.Equal(t, slices.Compact([]int64{0, base, 5}), testkit.Bases(t, l), shape)
+		require.Equal(t, keys, keysOf(t, l, 0, nil), shape)
+		testkit.CloseLog(t, l)
+		requireIntact(t, vfs.OS, l.Dir())
+	}
+}
+
 func TestCoverGapsLeavesTheInnerGapsOfALogWithoutErasures(t *testing.T) {
 	t.Parallel()
 	l := shaped(t, unrolled, ".")

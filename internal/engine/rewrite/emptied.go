@@ -37,12 +37,19 @@ func (e *eraseRun) mergeEmptied(ctx context.Context, plan []Erased) (merged []Er
 				return err
 			})
 			if err == nil && found.Next > 0 {
-				group = []Erased{found}
+				merged, m.done = append(merged, found), max(span.Next, found.Next)
+				continue
 			} else if err != nil && !errors.Is(err, segment.ErrCorrupt) { // a damaged neighbour must not prevent the erasure
 				return nil, cmp.Or(waiting.Err(ctx), e.truncation(), err)
 			}
 		}
-		merged = append(merged, group...)
+		for _, alone := range group {
+			if alone.changes() {
+				merged = append(merged, alone)
+			} else {
+				e.Done(alone)
+			}
+		}
 		m.done = max(span.Next, group[len(group)-1].Next)
 	}
 	return merged, nil

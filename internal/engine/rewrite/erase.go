@@ -30,6 +30,8 @@ type Erasure struct {
 	Choose func(record.Batch) ([]int64, error)
 	// Gaps chooses the gaps in Ranges that are covered too. Ranges need not include a gap at the log end.
 	Gaps compaction.Gaps
+	// MergeAll also merges the segments in Ranges that had no records before. Done reports one that has to stay.
+	MergeAll bool
 	// Generation is that of the log for which the caller has chosen. After a truncation Erase returns ErrTruncated.
 	Generation     int64
 	DryRun         bool
@@ -212,7 +214,7 @@ func (e *eraseRun) eachSegment(ctx context.Context, ranges []segment.OffsetRange
 			if found.Next == 0 {
 				break
 			}
-			if found.changes() || rewriting {
+			if found.changes() || rewriting || found.Emptied && e.MergeAll {
 				report(found)
 			}
 			seen = found.Next
