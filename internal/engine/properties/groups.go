@@ -14,7 +14,7 @@ import (
 const RetentionGroups = "seglog.retention.groups"
 
 // NoGroupsInKafka says what a topic with RetentionGroups loses on its way to Kafka.
-const NoGroupsInKafka = "Kafka has no such setting, so its retention also deletes records that these groups have not consumed"
+const NoGroupsInKafka = "Kafka has no such setting, so it also deletes the expired records and tombstones that these groups have not consumed"
 
 // RefuseUnstoredGroups is the error for RetentionGroups among settings that are not stored.
 func RefuseUnstoredGroups() error {
