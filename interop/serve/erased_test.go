@@ -38,6 +38,8 @@ const (
 	transactional = "transactional"
 	// emptied is a log as release 0.8.0 left it, with an empty batch for each erased batch of a producer.
 	emptied = "emptied"
+	// gapped has no batch for those offsets, as after a repair, a copy by time, or a truncation among compacted offsets.
+	gapped = "gapped"
 )
 
 type erasedPartition struct {
@@ -100,11 +102,17 @@ func (p *erasedPartition) write(t *testing.T, dir string, heedsStalls bool) {
 		require.NoError(t, err)
 		p.kept = append(p.kept, seglog.Record{Offset: r.Offset, Timestamp: r.Timestamp, Value: slices.Clone(r.Value)})
 	}
+	if end := p.end; log.Offsets().End < end { // after the erasure, which would cover this gap
+		p.end++
+		p.appendBatch(t, log, ".", nil)
+		require.NoError(t, log.TruncateTo(end))
+	}
 	p.end = log.Offsets().End
 }
 
 func (p *erasedPartition) appendBatch(t *testing.T, log *seglog.Log, word string, producer *seglog.Producer) {
-	base := log.Offsets().End
+	base := max(p.end, log.Offsets().End)
+	p.end = base + int64(len(word))
 	var records []seglog.Record
 	for i, kind := range word {
 		offset := base + int64(i)
@@ -117,7 +125,17 @@ func (p *erasedPartition) appendBatch(t *testing.T, log *seglog.Log, word string
 			BaseOffset: base, LastOffsetDelta: int32(len(word) - 1), MaxTimestamp: records[len(word)-1].Timestamp,
 			ProducerID: producer.ID, BaseSequence: producer.Sequence,
 		}), nil)
-	} else {
+	} else if p.writer == gapped && strings.Contains(word, ".") {
+		var b record.Builder
+		b.Reset(record.BuilderOptions{BaseOffset: base, Codec: p.codec})
+		for _, r := range records {
+			require.NoError(t, b.Append(r))
+		}
+		var batch []byte
+		batch, err = b.Build()
+		require.NoError(t, err)
+		_, err = log.AppendReplicated(batch, nil)
+	} else if p.writer != gapped {
 		_, err = log.Append(records, &seglog.AppendOptions{Producer: producer})
 	}
 	require.NoError(t, err)
@@ -132,7 +150,7 @@ func TestEveryClientReadsAnErasedLog(t *testing.T) {
 	t.Parallel()
 	eachReader(t, func(t *testing.T, library string, read reader) {
 		s := interop.StartServer(t, "", quickHeartbeats)
-		partitions := erasedPartitions(noProducer, idempotent, twoProducers, transactional, emptied)
+		partitions := erasedPartitions(noProducer, idempotent, twoProducers, transactional, emptied, gapped)
 		at(t, s.Addr).create(library, int32(len(partitions)))
 		s.Stop()
 		for n, p := range partitions {
