@@ -97,6 +97,18 @@ func (c Credential) check(m Mechanism) error {
 	return nil
 }
 
+// The salts of SetPassword have this form, and those of Kafka's clients do not.
+const (
+	saltAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+	saltLength   = 26
+)
+
+// FromSetPassword reports whether [Policy.SetPassword] has made the credential. All such credentials of a user are
+// hashes of one password.
+func (c Credential) FromSetPassword() bool {
+	return len(c.Salt) == saltLength && len(bytes.Trim(c.Salt, saltAlphabet)) == 0
+}
+
 // SetPassword sets a user's password for all mechanisms. It adds a user who is new.
 func (p *Policy) SetPassword(user, password string) (err error) {
 	if password == "" || len(password) > maxSecretBytes || !utf8.ValidString(password) || strings.ContainsRune(password, 0) {
@@ -104,7 +116,7 @@ func (p *Policy) SetPassword(user, password string) (err error) {
 	}
 	u := User{p.Users[user].Admin, map[Mechanism]Credential{}}
 	for _, m := range []Mechanism{ScramSHA256, ScramSHA512} {
-		u.Credentials[m], err = derive(m, password, []byte(rand.Text()), MinIterations)
+		u.Credentials[m], err = derive(m, password, []byte(rand.Text()[:saltLength]), MinIterations)
 		if err != nil {
 			return err
 		}

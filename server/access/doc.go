@@ -19,7 +19,7 @@
 //	version  1
 //	users    A User for each name: "admin", and "credentials" for SCRAM-SHA-256 and SCRAM-SHA-512. A
 //	         credential has the "salt", "stored_key" and "server_key" of RFC 5802 in base64, and from
-//	         4,096 to 16,384 "iterations".
+//	         4,096 to 16,384 "iterations". Salts of 26 characters from A-Z and 2-7 mark the hashes of one password.
 //	acls     A list of ACLs, as in the example below.
 //	quotas   For each name, or "*" for the default: "producer_byte_rate" and "consumer_byte_rate".
 //

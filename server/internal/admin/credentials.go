@@ -98,6 +98,8 @@ func alterUser(p *access.Policy, name string, changes []credentialChange) (err e
 		}
 		seen[m] = true
 	}
+	// An admin who knows Kafka names one mechanism, and does not expect that the password works with the other too.
+	maps.DeleteFunc(u.Credentials, func(m access.Mechanism, c access.Credential) bool { return !seen[m] && c.FromSetPassword() })
 	// Kafka's tools cannot see the Admin flag, so a later user of this name must not inherit it.
 	u.Admin = p.Users[name].Admin && len(u.Credentials) > 0
 	p.Users[name] = u
