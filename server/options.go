@@ -79,6 +79,9 @@ type Options struct {
 
 	// Security has the users and their rights.
 	Security Security
+	// IgnoreEarlierUsers lets New serve a directory without Security.Users although it has been served with them.
+	// New then neither checks that record nor makes it. "logtool serve --without-users" removes it.
+	IgnoreEarlierUsers bool
 	// AllowUnauthenticatedNetwork allows any listener beyond loopback. Without
 	// Security.Users, everybody who reaches it can read, write and delete everything.
 	AllowUnauthenticatedNetwork bool

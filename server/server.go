@@ -123,6 +123,11 @@ func (s *Server) open(nodeGiven bool) (err error) {
 	if err := s.takeIdentity(nodeGiven); err != nil {
 		return err
 	}
+	if !s.opts.IgnoreEarlierUsers {
+		if err := s.topics.KeepUsers(s.opts.Security.Users != nil); err != nil {
+			return err
+		}
+	}
 	if err := s.openSettings(); err != nil {
 		return err
 	}

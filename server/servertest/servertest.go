@@ -141,6 +141,7 @@ func (b *Broker) start() {
 	listener, err := b.port.Lend()
 	b.check(err)
 	b.config.dir.Served = true
+	b.config.server.IgnoreEarlierUsers = true // tests may share a directory, and differ in their security
 	dir, err := seglog.OpenDir(b.config.path, b.config.dir)
 	b.check(err)
 	srv, err := server.New(dir, b.config.server)

@@ -16,7 +16,7 @@
 //	                               local.retention.bytes, as strings.
 //	defaults.offsets_retention_ms  How long committed offsets stay: -1 for ever, and 0 for the default.
 //	defaults.message_max_bytes     An optional string, for "logtool copy".
-//	access                         "users" if the last "logtool serve" had users, and "certificates" if it
+//	access                         "users" if the last server had users, and "certificates" if "logtool serve"
 //	                               only required client certificates. It is "unknown" after a repair has
 //	                               accepted the loss of the file, which counts as "users". A start with less
 //	                               is refused. It is missing otherwise, and releases before 0.10.0 drop it.

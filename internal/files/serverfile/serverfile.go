@@ -36,7 +36,7 @@ type file struct {
 	Checksum string `json:"crc32c,omitempty"`
 }
 
-// Access is how the last "logtool serve" has restricted its clients. It is empty if that server admitted everyone.
+// Access is how the last server has restricted its clients. It is empty if that server admitted everyone.
 type Access string
 
 const (

@@ -88,6 +88,23 @@ func (c *Catalog) Identity(cluster string, node int32) (clusterID string, nodeID
 	return m.ClusterID, m.NodeID
 }
 
+// KeepUsers records that the server has users, or refuses a server without users if an earlier one had them. Call it
+// before Start.
+func (c *Catalog) KeepUsers(hasUsers bool) error {
+	next := c.state
+	switch {
+	case hasUsers:
+		next.Access = serverfile.Users
+	case next.Access == serverfile.Users:
+		return &seglog.OptionError{Field: "Security.Users", Value: "nil",
+			Want: "users, because the directory was served with them, and every client could read and change all topics; if that is meant, set IgnoreEarlierUsers"}
+	}
+	if err := c.save(next); !vfs.IsNoSpace(err) { // a server must start on a full disk, and the next start tries again
+		return err
+	}
+	return nil
+}
+
 // OffsetsPartitions returns what Start stored, or 0. Call it before serving.
 func (c *Catalog) OffsetsPartitions() int32 { return c.state.OffsetsPartitions }
 

@@ -102,6 +102,7 @@ func (h *handover) settle(ctx context.Context, dir *seglog.Dir) error {
 	opts.Groups.Retention, opts.Groups.RetentionCheckInterval = h.served.offsetsRetention(), -1
 	opts.Transactions.IDExpiration, opts.Transactions.CheckInterval, opts.Transactions.NoProducers = -1, -1, true
 	opts.Shares.HoldDeadLetters, opts.Shares.PruneInterval = true, -1
+	opts.IgnoreEarlierUsers = true // it has no listener
 	srv, err := server.New(dir, opts)
 	if err != nil {
 		return err

@@ -82,6 +82,7 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	srv, err := server.New(dir, server.Options{
 		NoAutoCreate: true, Groups: offsetslog.Options{Retention: -1, RetentionCheckInterval: -1}, Transactions: txn.Options{NoProducers: true},
+		IgnoreEarlierUsers: true, // it has no listener outside this process
 	})
 	if err != nil {
 		return err
