@@ -92,6 +92,9 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 // BackupTo is like the function [BackupTo] for a Dir that is open for writing. Appends and reads continue,
 // and the point has all partitions as they were at one moment. Offloaded segments are downloaded, as in
 // Backup. The store must not be that of DirOptions.Remote. BackupTo ignores opts.FS.
+//
+// If a partition is offline or cannot be read, the store keeps any earlier copy of it. BackupTo then backs up the
+// others, and returns their result with an error that matches ErrCorrupt.
 func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptions) (res BackupResult, err error) {
 	if err := opts.check(store); err != nil {
 		return res, fmt.Errorf("back up: %w", err)
@@ -103,10 +106,12 @@ func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptio
 		if err := refuseStoreInside(d.opts.FS, d.path, store, "store"); err != nil {
 			return err
 		}
+		source := d.newSource(backup.OnceOpen)
+		source.Partial = true
 		res, err = backupOnce(ctx, backup.Config{
 			Store: store, FS: d.opts.FS, Source: d.path, Directory: true, Mode: backup.OnceOpen,
 			Window: cmp.Or(opts.Window, defaultRemoteWindow), WindowOmitted: opts.Window == 0, Timeout: opts.Timeout, Progress: opts.Progress,
-		}, d.newSource(backup.OnceOpen))
+		}, source)
 		return err
 	})
 	if err != nil {
@@ -157,6 +162,9 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 			delete(absent, p.Folder())
 		}
 		res.Absent = slices.Compact(slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(absent)), s.LeftOut...))))
+		if skipped := source.Skipped(); skipped != nil {
+			w.Refusal = errors.Join(w.Refusal, fmt.Errorf("%w: %w", ErrCorrupt, skipped))
+		}
 	}
 	if err != nil {
 		res.CleanupRefused = err.Error()
@@ -201,8 +209,6 @@ type BackupOptions struct {
 //     segments, or the log was compacted since the last backup, that is the error above.
 //   - Recreated: it was created again. Only earlier points have the old partition.
 //   - Damaged: its first backup has damage in the last segment. Only the other topics can be restored.
-//
-// The backup of an open Dir fails instead while that keeps an absent partition offline.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
 	if err := opts.check(store); err != nil {
 		return BackupResult{}, fmt.Errorf("back up: %w", err)

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/files/partitionlist"
 	"github.com/seglog/seglog/internal/store/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -217,10 +218,32 @@ func (r *Restore) run(ctx context.Context, p *Point) error {
 			return err
 		}
 	}
-	if err := r.restore(ctx, p, logs); err != nil || !p.Async {
+	if err := r.restore(ctx, p, logs); err != nil {
+		return err
+	}
+	if err := r.listAbsent(p.State); err != nil || !p.Async {
 		return err
 	}
 	return r.writeRewoundFile()
+}
+
+// listAbsent records the partitions that the point has left out and has no copy of. They are then lost in the target
+// too. Otherwise their topic could look whole with fewer partitions, and its keys would move.
+func (r *Restore) listAbsent(s *State) error {
+	absent := slices.DeleteFunc(s.Lacking(), func(name string) bool {
+		_, notPartition := layout.ParseDir(name)
+		return notPartition != nil || s.Folders[name] != nil
+	})
+	if len(absent) == 0 {
+		return nil
+	}
+	list, err := partitionlist.Read(r.FS, r.Target)
+	if err != nil {
+		return err
+	}
+	return list.Change(absent, func(_ string, e partitionlist.Entry) partitionlist.Entry {
+		return partitionlist.Entry{State: partitionlist.Present, TopicID: e.TopicID}
+	})
 }
 
 // restore downloads the given folders. It finishes each folder as soon as the folder has all its bytes.

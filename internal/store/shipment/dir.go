@@ -21,6 +21,8 @@ type DirConfig struct {
 	FS   vfs.FS
 	Path string
 	Mode backup.Mode
+	// Partial makes a one-time backup leave out a partition that cannot be opened or read, as continuous shipping does.
+	Partial bool
 	// Sync says that appends are acknowledged only after their shipment.
 	Sync bool
 	// Lock is the directory's lock, or nil.
@@ -60,6 +62,8 @@ func NewDirSource(dir Dir, c DirConfig) *DirSource {
 }
 
 func (s *DirSource) continuous() bool { return s.Mode == backup.Continuous }
+
+func (s *DirSource) leavesOut() bool { return s.continuous() || s.Partial }
 
 // Top returns the files at the top of the directory.
 func (s *DirSource) Top() *backup.TopFiles { return s.top }
@@ -133,7 +137,9 @@ func (s *DirSource) Capture(full bool) (m backup.Capture, err error) {
 		m.Refused = chosen.refuse
 	}
 	for _, p := range chosen.sortedLeftOut() {
-		m.LeftOut = append(m.LeftOut, p.Folder())
+		if !slices.Contains(m.LeftOut, p.Folder()) {
+			m.LeftOut = append(m.LeftOut, p.Folder())
+		}
 	}
 	m.Shipped = func() {
 		s.keepFingerprints(chosen.changed, parts)

@@ -31,7 +31,7 @@ func (s *selection) openAll(all []Partition, wait bool) (parts []Partition, logs
 	open := func(p Partition) error {
 		if s.continuous() {
 			p.TryOpen()
-		} else if err := p.Open(); err != nil {
+		} else if err := p.Open(); err != nil && (!s.Partial || p.SetAside() == nil) {
 			return fmt.Errorf("partition %s: %w", p.Folder(), err)
 		}
 		return nil
@@ -42,7 +42,7 @@ func (s *selection) openAll(all []Partition, wait bool) (parts []Partition, logs
 	parts, logs = make([]Partition, 0, len(all)), make([]Log, 0, len(all))
 	for _, p := range all {
 		switch l, aside := p.Log(), p.SetAside(); {
-		case aside != nil && s.continuous() && p.Phase() == Live:
+		case aside != nil && s.leavesOut() && p.Phase() == Live:
 			s.skip(p, l, aside)
 		case l == nil && (p.Phase() == Deleting || s.opening[p] != nil): // it was never opened, so it has not changed
 			s.skip(p, l, nil)

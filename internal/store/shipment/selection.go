@@ -117,9 +117,9 @@ func (s *selection) refuse(r *backup.RefusedError) {
 }
 
 // noteFault records that the files of a captured partition could not be read. It returns false if the cause
-// lies outside the partition, or if this is a single backup. The whole shipment then fails.
+// lies outside the partition, or if the backup must be whole. The whole shipment then fails.
 func (s *selection) noteFault(p Partition, err error) bool {
-	if !s.continuous() || vfs.IsShortage(err) || s.checkLock() != nil {
+	if !s.leavesOut() || vfs.IsShortage(err) || s.checkLock() != nil {
 		return false
 	}
 	f, files := s.faults[p], s.captured[p].files
@@ -167,6 +167,9 @@ func (s *selection) finish(parts []Partition) (folders []backup.FolderCapture) {
 
 // awaited tells the logs that are left out, and returns those on whose unshipped records other writes depend.
 func (s *selection) awaited() (parts []Partition) {
+	if !s.continuous() { // no write waits for a one-time backup, and the point names what it lacks
+		return nil
+	}
 	for _, p := range s.sortedLeftOut() {
 		l, end := s.unopened[p], int64(math.MaxInt64)
 		if c := s.captured[p]; c != nil {
@@ -238,7 +241,7 @@ func (s *selection) report() {
 	var all []error
 	for _, p := range s.sortedLeftOut() {
 		all = append(all, fmt.Errorf("partition %s is not shipped: %w", p.Folder(), s.leftOut[p]))
-		if s.captured[p] != nil && !s.reported[p] { // a partition that does not open has been reported
+		if s.continuous() && s.captured[p] != nil && !s.reported[p] { // a partition that does not open has been reported
 			s.reported[p] = true
 			topic, n := p.Name()
 			of(p).Raise(s.Logger, "cannot ship a partition; the store keeps its last state", "topic", topic, "partition", n, "cause", s.leftOut[p])
