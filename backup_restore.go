@@ -113,7 +113,8 @@ type RestorePoint struct {
 	// Gaps are the ranges of offsets that retention removed before they were shipped.
 	Gaps []BackupGap
 	// LeftOut names the partitions that the writer could not ship at this point. They are restored as they were
-	// last shipped, so they may lack records of transactions that are committed in other partitions.
+	// last shipped, so they may lack records of transactions that are committed in other partitions. One that was never
+	// shipped is lost in the restored directory too.
 	LeftOut []string
 }
 
@@ -158,6 +159,20 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 	return r.result(), r.End()
 }
 
+// InitStore declares that an empty store is meant to be new, so that [TakeOver] and [OpenStandby] begin a history
+// there with an empty directory. Without it they fail, because a store whose name is mistyped, or whose disk is
+// not mounted, is empty too. Call it when you set up a deployment, and not at each start: it fails with
+// fs.ErrExist once the store is in use. "logtool init" does the same.
+func InitStore(ctx context.Context, store remote.Store) error {
+	if err := checkStore(store, 0); err != nil {
+		return fmt.Errorf("initialize: %w", err)
+	}
+	if err := backup.Init(ctx, store, 0); err != nil {
+		return fmt.Errorf("initialize %s: %w", store, err)
+	}
+	return nil
+}
+
 // TakeOver prepares the directory dir to become the writer of a store, so that dir's shipments continue
 // the store's history. Call TakeOver first, and then call OpenDir or Open with the same store.
 //
@@ -171,8 +186,8 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 //     the store's current writer.
 //
 // A fenced writer can add nothing to the history. The result `restored` is nil unless TakeOver has
-// restored a point. If both dir and the store are empty, as with a mistyped store, TakeOver logs a warning
-// and the directory starts without records. The options DryRun, At and Topics are errors, and KeepRemote is implied.
+// restored a point. If both dir and the store are empty, TakeOver fails with ErrNoPoint, unless [InitStore] has
+// prepared the store. The options DryRun, At and Topics are errors, and KeepRemote is implied.
 func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreFromOptions) (restored *RestorePoint, err error) {
 	if err := opts.checkTakeOver(store); err != nil {
 		return nil, fmt.Errorf("take over: %w", err)
@@ -185,7 +200,17 @@ func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreF
 }
 
 func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string) (_ *RestorePoint, err error) {
-	err = r.begin(store, dir)
+	if err := r.locate(store, dir); err != nil {
+		return nil, err
+	}
+	needed, err := r.NeedsRestore()
+	if err == nil && needed {
+		err = backup.RefuseUnused(ctx, store, r.opts.Timeout)
+	}
+	if err != nil {
+		return nil, err
+	}
+	err = r.Begin()
 	c := backup.Config{Store: store, FS: r.FS, Source: r.Target, Timeout: r.opts.Timeout}
 	if errors.Is(err, fs.ErrExist) {
 		return nil, backup.TakeOver(ctx, c, false)
@@ -256,13 +281,18 @@ func (r *restoring) download(ctx context.Context) error {
 func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
 	some, found := *all, map[string]bool{}
 	some.Folders = maps.Clone(all.Folders)
+	unwanted := func(dir string) bool {
+		name, err := layout.ParseDir(dir)
+		return err == nil && !slices.Contains(topics, name.Topic) && !brokermeta.HasCoordinator(name.Topic)
+	}
+	some.LeftOut = slices.DeleteFunc(slices.Clone(all.LeftOut), unwanted)
 	for dir, folder := range all.Folders {
 		name, err := layout.ParseDir(dir)
 		if folder.Log == nil || err != nil {
 			continue
 		}
 		found[name.Topic] = true
-		if !slices.Contains(topics, name.Topic) && name.Topic != brokermeta.OffsetsTopic && name.Topic != brokermeta.TransactionsTopic && name.Topic != brokermeta.ShareTopic {
+		if unwanted(dir) {
 			delete(some.Folders, dir)
 		}
 	}

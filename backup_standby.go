@@ -51,6 +51,8 @@ type StandbyStatus = standby.Status
 // has every record that was durable. It opens the directory without that wait if the store is empty, or if the
 // directory is the last writer's. It does not take over from a writer that OpenDir has opened.
 //
+// If both the directory and the store are empty, it fails with ErrNoPoint, unless [InitStore] has prepared the store.
+//
 // A writer whose disk has failed lets a standby take over. Without one it goes on with the partitions that work.
 // A standby never follows a store that has lost entries which its copy has; see [Promote].
 //

@@ -69,7 +69,7 @@
 //
 // To back up continuously, set [DirOptions.Remote]: the Dir then ships its changes to that store once a
 // second. With [Options.Tiered], older segments can leave the disk and are read from the store.
-// Call [TakeOver] before OpenDir, so that a lost directory is restored.
+// Call [TakeOver] before OpenDir, so that a lost directory is restored, and [InitStore] once before the first run.
 //
 //	call                    from                    to                       use it to
 //	Dir.Ship, Log.Ship      an open Dir or Log      its own store            wait until the store has everything

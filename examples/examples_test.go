@@ -39,7 +39,7 @@ func TestTheFirstProgramPrintsWhatThePageSays(t *testing.T) {
 
 func TestTheTieredProgramOutlivesItsDirectory(t *testing.T) {
 	p := build(t, "tiered")
-	require.Contains(t, p.finish(""), "100 records; the first has 100000 bytes, and is on the disk: false")
+	require.Contains(t, p.finish("", "init"), "100 records; the first has 100000 bytes, and is on the disk: false")
 	require.NoError(t, os.RemoveAll(filepath.Join(p.dir, "data")))
 	require.Equal(t, outputOn(t, "library/remote-store.md", "tiered"), p.finish(""))
 }

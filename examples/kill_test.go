@@ -48,8 +48,8 @@ func build(t *testing.T, name string) program {
 }
 
 // finish runs the program to the end of its input.
-func (p program) finish(input string) string {
-	cmd := exec.Command(p.binary)
+func (p program) finish(input string, args ...string) string {
+	cmd := exec.Command(p.binary, args...)
 	cmd.Dir, cmd.Stdin = p.dir, strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
 	require.NoError(p.t, err, string(out))

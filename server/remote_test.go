@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/record"
@@ -33,6 +34,7 @@ type shipped struct {
 // startShipped takes the store over. Without remote.Sync only Dir.Ship ships.
 func startShipped(t *testing.T, store *simstore.Store, remote seglog.RemoteOptions, edits ...func(*server.Options)) *shipped {
 	path := t.TempDir()
+	testkit.InitStore(t, store.Client())
 	_, err := seglog.TakeOver(t.Context(), store.Client(), path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
 	return serveShipped(t, path, store, remote, edits...)

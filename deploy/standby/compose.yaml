@@ -1,5 +1,7 @@
 # Two servers and HAProxy on one host, to try a takeover. In production each has a machine of its own.
-#   SEGLOG_REMOTE=s3://bucket/prefix docker compose -f deploy/standby/compose.yaml up
+#   export SEGLOG_REMOTE=s3://bucket/prefix
+#   docker compose -f deploy/standby/compose.yaml run --rm a init "$SEGLOG_REMOTE"   # only before the first start
+#   docker compose -f deploy/standby/compose.yaml up
 # No container engine has run this file. A test runs its command line and haproxy.cfg.
 services:
   a: &server

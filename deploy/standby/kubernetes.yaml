@@ -5,7 +5,9 @@
 # 2. kubectl apply -f deploy/standby/kubernetes.yaml
 # 3. kubectl -n seglog create secret generic store --from-env-file=FILE
 #    FILE has STORE_URL=s3://bucket/prefix, and the AWS_ variables for the bucket.
-# 4. kubectl label namespace NAME seglog-client=true
+# 4. logtool init s3://bucket/prefix
+#    Run it once, from any machine. The pods refuse an empty store until then, because its URL may be mistyped.
+# 5. kubectl label namespace NAME seglog-client=true
 #    Every pod there can then read, write and delete everything. If the cluster does not enforce network
 #    policies, every pod in the cluster can.
 apiVersion: v1

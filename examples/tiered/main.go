@@ -1,11 +1,13 @@
-// Command tiered keeps a log in a remote store, with only its newest segments on the disk. Run it,
-// remove the directory "data" as if the disk were lost, and run it again.
+// Command tiered keeps a log in a remote store, with only its newest segments on the disk. Run it with
+// the argument "init", remove the directory "data" as if the disk were lost, and run it without an argument.
 package main
 
 import (
 	"context"
 	"fmt"
 	"log"
+	"os"
+	"slices"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
@@ -22,6 +24,11 @@ func run(ctx context.Context) error {
 	store, err := remote.NewDirectory("bucket", nil) // or s3.Open(ctx, "s3://bucket/prefix")
 	if err != nil {
 		return err
+	}
+	if slices.Contains(os.Args[1:], "init") { // only for the first run
+		if err := seglog.InitStore(ctx, store); err != nil {
+			return err
+		}
 	}
 	// If the directory is missing or empty, TakeOver fences the store's last writer and restores it.
 	restored, err := seglog.TakeOver(ctx, store, "data", seglog.RestoreFromOptions{})

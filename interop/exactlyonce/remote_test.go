@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/interop"
 	"github.com/seglog/seglog/remote"
@@ -56,6 +57,7 @@ type acknowledged struct {
 
 // loseDisks kills the server under load, deletes its directory and restores it, while the tellers go on.
 func loseDisks(t *testing.T, store remote.Store, policy string) {
+	testkit.InitStore(t, store)
 	server := interop.StartServer(t, "", "--set", "group.min.session.timeout.ms=500",
 		"--remote", store.String(), "--restore", "--sync", policy, "--remote-interval", shippingInterval.String())
 	hire := func(addr, id string) *interop.Process { return startSelf(t, "franz", addr, id) }
@@ -177,6 +179,7 @@ func raceForStore(t *testing.T, store remote.Store) {
 			}
 		}
 	}
+	testkit.InitStore(t, store)
 	var rivals []*rival
 	for range interop.Size(2, 20) {
 		for range 2 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/storetest"
 	"github.com/seglog/seglog/interop"
@@ -74,6 +75,7 @@ type writer struct {
 
 func startWriter(t *testing.T, shipping seglog.RemoteOptions, from model) *writer {
 	path := filepath.Join(t.TempDir(), "data")
+	testkit.InitStore(t, shipping.Store)
 	_, err := seglog.TakeOver(t.Context(), shipping.Store, path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
 	w := &writer{t: t, random: rand.New(rand.NewPCG(1+level.Seed(), uint64(from.Position))), want: model{map[int64]string{}, map[string]string{}, 0}}

@@ -79,6 +79,7 @@ func TestBothServersOfTheManifestPassItsProbes(t *testing.T) {
 	t.Parallel()
 	container := resourceOf(t, "StatefulSet").Spec.Template.Spec.Containers[0]
 	store := "file://" + t.TempDir()
+	(&node{t: t}).run("", "init", store)
 	for _, ready := range []int{http.StatusOK, http.StatusServiceUnavailable} {
 		n := &node{t: t, port: freePort(), statusPort: freePort()}
 		local := strings.NewReplacer("/data", t.TempDir(), "$(STORE_URL)", store, "kafka.seglog.svc", "127.0.0.1",

@@ -69,6 +69,7 @@ func startPair(t *testing.T, store *interop.S3Server, flags ...string) *pair {
 	p := &pair{t: t, addr: "127.0.0.1:" + freePort()}
 	config := strings.NewReplacer("bind :9092", "bind "+p.addr, ":9091", ":"+freePort(),
 		"parse-resolv-conf", serveDNS(t, new(atomic.Int32))).Replace(read(t, "deploy/standby/haproxy.cfg"))
+	(&node{t: t, environ: store.Environ()}).run("", "init", store.URL(t.Name()))
 	for i, name := range []string{"a", "b"} {
 		n := &node{t: t, environ: store.Environ(), port: freePort(), statusPort: freePort()}
 		command := strings.NewReplacer("/data", t.TempDir(), "${SEGLOG_REMOTE:?}", store.URL(t.Name()), "localhost:9092", p.addr,

@@ -48,6 +48,9 @@ func newAlone(t *testing.T, store *s3test.Mock, flags ...string) *alone {
 		store.ServeHTTP(w, r)
 	})
 	a.node = &node{t: t, environ: endpoint.Environ(), port: freePort(), statusPort: freePort()}
+	if status, out := a.logtool(interop.LogtoolPath(t), "", "init", storeURL); status != 0 {
+		require.Contains(t, out, "the store is in use")
+	}
 	a.args = append([]string{"serve", a.dir, "--remote", storeURL, "--sync", "remote", "--disk-reserve", "0",
 		"--listen", a.addr(), "--metrics", "127.0.0.1:" + a.statusPort}, flags...)
 	return a

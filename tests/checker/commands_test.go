@@ -38,9 +38,10 @@ var commands = []action{
 		w.start()
 	}},
 	{"recover", []string{"recover"}, (*world).recoverAll},
-	{"backup", []string{"backup"}, func(w *world) {
+	{"backup", []string{"init", "backup"}, func(w *world) {
 		at, store, dir := time.Now(), "file://"+filepath.Join(w.root, "backup"), w.newPath("restored")
 		w.must(os.RemoveAll(filepath.Join(w.root, "backup")))
+		w.run("init", store)
 		w.run("backup", w.server.dir, store)
 		w.run("verify", store)
 		w.run("restore", store, dir)

@@ -257,6 +257,9 @@ func newMachine(t *testing.T, seed uint64, alone bool) *machine {
 	m := &machine{t: t, random: rand.New(rand.NewPCG(seed, 5)), history: newHistory(), found: violations{},
 		disk: crashfs.New(crashfs.Options{}), store: newUnevenStore(), syncRemote: seed%2 == 0, alone: alone}
 	m.application = newApplication(m.history)
+	if !alone {
+		m.must(seglog.InitStore(t.Context(), m.store.Client()))
+	}
 	m.open()
 	if !alone {
 		m.must(m.node.Dir().Ship(t.Context()))

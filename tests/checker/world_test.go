@@ -178,6 +178,7 @@ func (w *world) startTarget() {
 // setUp starts the servers, and creates the topics and the share group.
 func (w *world) setUp() {
 	w.startTarget()
+	w.run("init", storeURL)
 	w.start()
 	create := func(topic string, partitions int, settings ...string) {
 		args := []any{w.server.url(), topic, "--partitions", partitions, "--set", "segment.bytes=4000"}

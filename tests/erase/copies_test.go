@@ -378,6 +378,7 @@ func TestAStandbyLosesARecordThatWasDeletedBeforeTheErasure(t *testing.T) {
 	for _, start := range []int64{3, 30} {
 		synctest.Test(t, func(t *testing.T) {
 			store := simstore.New()
+			require.NoError(t, seglog.InitStore(t.Context(), store.Client()))
 			open := func(fsys vfs.FS) (*seglog.Dir, error) {
 				return seglog.OpenStandby(t.Context(), "data", seglog.DirOptions{
 					FS: fsys, ManualMaintenance: true,

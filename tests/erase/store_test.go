@@ -281,6 +281,7 @@ func TestAStandbyGetsARewriteThatKeepsTheSizeAndKeepsTheDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const window = 4 * time.Minute
 		store := simstore.New()
+		require.NoError(t, seglog.InitStore(t.Context(), store.Client()))
 		open := func(fsys vfs.FS) (*seglog.Dir, error) {
 			return seglog.OpenStandby(t.Context(), "data", seglog.DirOptions{
 				FS: fsys, ManualMaintenance: true,

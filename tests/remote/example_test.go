@@ -11,14 +11,9 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-func appendOne(ctx context.Context, path, backupPath string, firstRun bool) error {
-	store, err := remote.NewDirectory(backupPath, nil) // or s3.Open(ctx, "s3://bucket/prefix")
-	if err != nil {
-		return err
-	}
+func appendOne(ctx context.Context, path string, store remote.Store) error {
 	// This restores the directory if it is empty, and otherwise does nothing.
-	restored, err := seglog.TakeOver(ctx, store, path, seglog.RestoreFromOptions{})
-	if err != nil {
+	if _, err := seglog.TakeOver(ctx, store, path, seglog.RestoreFromOptions{}); err != nil {
 		return err
 	}
 	opts := seglog.AppDirOptions()
@@ -26,9 +21,6 @@ func appendOne(ctx context.Context, path, backupPath string, firstRun bool) erro
 	dir, err := seglog.OpenDir(path, opts)
 	if err != nil {
 		return err
-	}
-	if restored == nil && len(dir.Topics()) == 0 && !firstRun { // a mistyped store is empty too
-		return errors.Join(fmt.Errorf("%s has nothing to restore", store), dir.Close())
 	}
 	orders, err := dir.EnsurePartition("orders", 0)
 	if err == nil {
@@ -46,8 +38,15 @@ func Example_lostDisk() {
 	}
 	defer os.RemoveAll(home)
 	path := filepath.Join(home, "data")
-	for run := range 2 {
-		if err := errors.Join(appendOne(context.Background(), path, filepath.Join(home, "backup"), run == 0), os.RemoveAll(path)); err != nil {
+	store, err := remote.NewDirectory(filepath.Join(home, "backup"), nil) // or s3.Open(ctx, "s3://bucket/prefix")
+	if err != nil {
+		panic(err)
+	}
+	if err := seglog.InitStore(context.Background(), store); err != nil { // once, when you set the store up
+		panic(err)
+	}
+	for range 2 {
+		if err := errors.Join(appendOne(context.Background(), path, store), os.RemoveAll(path)); err != nil {
 			panic(err)
 		}
 	}
@@ -83,6 +82,9 @@ func Example_standby() {
 	defer os.RemoveAll(home)
 	store, err := remote.NewDirectory(filepath.Join(home, "store"), nil)
 	if err != nil {
+		panic(err)
+	}
+	if err := seglog.InitStore(context.Background(), store); err != nil { // once, when you set the store up
 		panic(err)
 	}
 	for _, machine := range []string{"a", "b", "a"} {

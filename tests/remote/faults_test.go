@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/simstore"
@@ -31,6 +32,7 @@ func runHistory(t *testing.T, seed uint64, steps int, tiered, losesDisk bool, fa
 func runHistoryOf(w *world, steps int, tiered, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
 	t := w.T
 	w.store.Page, w.tiered = 3, tiered
+	testkit.InitStore(t, w.store.Client())
 	first := w.client
 	first.SetFaults(faults)
 	var confirmed []confirmedPoint

@@ -109,6 +109,8 @@ func TestAnUnfinishedRestoreStaysMarkedWhenTheStoreIsEmpty(t *testing.T) {
 		require.ErrorIs(t, err, context.Canceled)
 
 		next.client = simstore.New().Client()
+		require.ErrorIs(t, next.takeOver(), seglog.ErrNoPoint)
+		require.NoError(t, seglog.InitStore(t.Context(), next.client))
 		require.ErrorContains(t, next.takeOver(), "unfinished restore from another store")
 		_, err = seglog.OpenDir("data", dirOptions(next.disk, nil))
 		require.ErrorContains(t, err, "has not finished")

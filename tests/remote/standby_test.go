@@ -54,6 +54,7 @@ func syncsRemotely(o *seglog.DirOptions) { o.Remote.Sync = true }
 
 func newMember(w *world) *member {
 	m := &member{world: w}
+	testkit.InitStore(w.T, w.store.Client())
 	w.Cleanup(m.kill)
 	return m
 }

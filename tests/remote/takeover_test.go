@@ -155,6 +155,7 @@ func TestOldWritersCleanUpPreservesTheNewHistory(t *testing.T) {
 func TestRacingWritersLoseNoAcknowledgedRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := newWorld(t, 1, syncRemote)
+		require.NoError(t, seglog.InitStore(t.Context(), first.client))
 		first.store.Latency = time.Millisecond
 		var mu sync.Mutex
 		acknowledged := map[int64]string{}

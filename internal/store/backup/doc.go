@@ -41,6 +41,7 @@
 //	shipper.go         Shipper, which runs a Writer in the background
 //	writer.go          Writer, and adding one entry to the chain
 //	claim.go           which directory may continue a history; the file seglog.remote
+//	init.go            telling a new store from a mistyped one
 //	yield.go           making a busy writer pause, so that another process can claim the store
 //	heartbeat.go       telling standbys that the writer is alive
 //	handover.go        giving the role to a standby when the disk has failed
@@ -102,6 +103,9 @@
 // SEQ, CLAIM, N, FROM and BASE have 20 digits. FROM is the number of the next entry when the upload began.
 // TOPICID and ID are 16 bytes in URL-safe base64. ID has 4 bytes of the history's id, 6 bytes of FROM, and 6
 // random bytes.
+//
+// The object packs/00000000000000000000-init says that an empty store is meant to be new. Its content has no
+// meaning. Without it, neither a takeover nor a standby begins a history with an empty directory.
 //
 // A store in a local directory also has two lock files: .seglog-store.lock is held for each rename, and
 // seglog-backup.lock is held by a one-time backup.

@@ -84,7 +84,7 @@ type BehindError struct {
 func (e *BehindError) Unwrap() error { return ErrInvalid }
 
 func (e *BehindError) Error() string {
-	keep := "serve it with an empty store, the first time with --new-remote and not as a standby"
+	keep := "prepare an empty store with logtool init, and serve it with that, the first time not as a standby"
 	if e.IsCopy {
 		keep = "stop its server and run logtool promote " + e.Dir
 	}

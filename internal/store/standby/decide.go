@@ -38,8 +38,8 @@ const (
 
 var (
 	errOtherStore = fmt.Errorf("%w: this directory belongs to a history that the store does not hold, and would become "+
-		"a second writer; check the store's URL, or to move to this store, stop all servers and start this one once "+
-		"not as a standby", backup.ErrInvalid)
+		"a second writer; check the store's URL, or to move to this store, run logtool init, stop all servers, "+
+		"and start this one once not as a standby", backup.ErrInvalid)
 	errSingleLog = fmt.Errorf("%w: it holds one log, and not a log directory", backup.ErrInvalid)
 	errOnlyCopy  = fmt.Errorf("%w: this directory has acknowledged writes without waiting for the store, so it may have "+
 		"the only copy of some; move it away, and start the standby on an empty directory", backup.ErrTakenOver)

@@ -293,7 +293,12 @@ func (s *standby) begin(ctx context.Context) (outcome, error) {
 		}
 		return pollAtOnce, r.End()
 	case beginHistory:
-		if found.empty { // as with a mistyped store
+		if found.empty {
+			if err := backup.RefuseUnused(ctx, s.Store, s.StoreTimeout); errors.Is(err, backup.ErrUnused) {
+				return pollLater, fatal{err}
+			} else if err != nil {
+				return pollLater, err
+			}
 			condition.Notice.Warn(s.Logger, "the store is empty, so there is nothing to restore")
 		}
 		return s.open(f.Copy())

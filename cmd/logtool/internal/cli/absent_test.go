@@ -103,13 +103,13 @@ func TestARepairWithTheWrongStoreKeepsTheCopyInTheRightOne(t *testing.T) {
 		if served && staysLocked(t) {
 			return
 		}
-		right, wrong, data := urlOfStore(t, t.TempDir()), urlOfStore(t, t.TempDir()), t.TempDir()
+		right, wrong, data := newStore(t, t.TempDir()), urlOfStore(t, t.TempDir()), t.TempDir()
 		partition := filepath.Join(data, "t-0")
 		if strings.HasPrefix(kind, "former") {
 			succeeds(t, "topics", "create", data, "t")
 			require.Zero(t, startServing(t, data, "--remote", wrong).stop())
 		}
-		s := startServing(t, data, "--remote", right, "--new-remote")
+		s := startServing(t, data, "--remote", right)
 		require.Zero(t, s.produce("one"))
 		require.Zero(t, s.produce("two"))
 		require.Zero(t, s.stop())

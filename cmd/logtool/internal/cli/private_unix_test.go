@@ -144,7 +144,7 @@ func TestOnePrivateTopicStaysPrivate(t *testing.T) {
 func TestCopiesOfADirectoryArePrivate(t *testing.T) {
 	top := openDirectory(t)
 	in := func(name string) string { return filepath.Join(top, name) }
-	writer := startServing(t, standbyArgs(in("data"), urlOfStore(t, in("store")))...)
+	writer := startServing(t, standbyArgs(in("data"), newStore(t, in("store")))...)
 	require.Zero(t, writer.produce("a record"))
 	standby := launch(t, standbyArgs(in("standby"), urlOfStore(t, in("store")))...)
 	require.Zero(t, writer.stop())

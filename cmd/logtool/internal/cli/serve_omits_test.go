@@ -43,12 +43,82 @@ func TestServeRefusesToEndTheBackupUnasked(t *testing.T) {
 	require.Zero(t, startServing(t, data, "--remote", url).stop())
 	refused := startServing(t, data, "--remote", next)
 	require.Equal(t, app.StatusUsage, refused.stop())
-	require.Contains(t, refused.text(), "start once with --new-remote")
+	require.Contains(t, refused.text(), "first run logtool init")
 	require.Contains(t, startOnce(t, data), "has shipped to "+url, "the refusal changes nothing")
-	require.Contains(t, startOnce(t, data, "--new-remote"), "needs --remote")
-	require.Zero(t, startServing(t, data, "--remote", next, "--new-remote").stop())
+	succeeds(t, "init", next)
+	require.Zero(t, startServing(t, data, "--remote", next).stop())
 	require.Empty(t, startOnce(t, data, "--remote", next))
 	require.Contains(t, startOnce(t, data), "has shipped to "+next)
+}
+
+// newStore returns the URL of a store that logtool init has prepared.
+func newStore(t *testing.T, path string) string {
+	url := urlOfStore(t, path)
+	succeeds(t, "init", url)
+	return url
+}
+
+func TestServeRefusesToFillADirectoryFromAnUnusedStore(t *testing.T) {
+	for _, flags := range [][]string{{"--restore"}, {"--standby", "--sync", "remote"}} {
+		data, url := filepath.Join(t.TempDir(), "data"), urlOfStore(t, t.TempDir())
+		args := append(flags, data, "--remote", url)
+		for range 2 {
+			refused := launch(t, args...)
+			<-refused.done
+			require.Equal(t, app.StatusUsage, refused.status)
+			require.Contains(t, refused.text(), "try: logtool init ")
+			require.NoDirExists(t, data)
+		}
+		require.Contains(t, succeeds(t, "init", url), "initialized "+url)
+		for _, value := range []string{"one", "two"} {
+			require.NoError(t, os.RemoveAll(data))
+			s := startServing(t, args...)
+			require.Zero(t, s.produce(value))
+			require.Zero(t, s.stop())
+		}
+		require.Equal(t, "one\ntwo\n", succeeds(t, "cat", filepath.Join(data, "t-0")))
+		again := run(t, "init", url)
+		require.Equal(t, app.StatusFailed, again.status)
+		require.Contains(t, again.stderr, "the store is in use")
+	}
+}
+
+func TestABackupBesideAServerStoresTheHealthyPartitions(t *testing.T) {
+	data, url := t.TempDir(), urlOfStore(t, t.TempDir())
+	succeeds(t, "topics", "create", data, "lost", "--partitions", "2")
+	appendToErase(t, filepath.Join(data, "lost-1"))
+	require.NoError(t, os.Remove(filepath.Join(data, "lost-1", "00000000000000000000.log")))
+	s := startServing(t, data)
+	require.Zero(t, s.produce("one"))
+	if staysLocked(t) {
+		require.Zero(t, s.stop())
+	}
+	got := run(t, "backup", data, url)
+	require.Equal(t, app.StatusDamage, got.status, got.stderr)
+	require.Contains(t, got.stderr, "lost-1")
+
+	restored := t.TempDir()
+	require.Equal(t, app.StatusDamage, run(t, "restore", url, restored).status)
+	require.Equal(t, "one\n", succeeds(t, "cat", filepath.Join(restored, "t-0")))
+	require.Equal(t, app.StatusDamage, run(t, "verify", restored).status, "the topic must not look whole with one partition less")
+}
+
+func TestTheRestoreOfAFirstBackupKnowsOfALostPartition(t *testing.T) {
+	data, url, restored := t.TempDir(), urlOfStore(t, t.TempDir()), t.TempDir()
+	succeeds(t, "topics", "create", data, "t", "--partitions", "2")
+	succeeds(t, "topics", "create", data, "other")
+	require.NoError(t, os.RemoveAll(filepath.Join(data, "t-1")))
+	for _, args := range [][]string{{"backup", data, url}, {"restore", url, restored}, {"verify", restored}} {
+		got := run(t, args...)
+		require.Equal(t, app.StatusDamage, got.status, args)
+		require.Contains(t, got.stdout+got.stderr, "t-1", args)
+	}
+	succeeds(t, "repair", filepath.Join(restored, "t-1"), "--yes")
+	succeeds(t, "verify", restored)
+
+	other := t.TempDir()
+	succeeds(t, "restore", url, other, "--topic", "other")
+	succeeds(t, "verify", other)
 }
 
 func TestServeAcceptsItsStoreUnderAnotherName(t *testing.T) {

@@ -120,7 +120,7 @@ func urlOfStore(t *testing.T, path string) string {
 }
 
 func TestServeRestoresAndTakesOver(t *testing.T) {
-	url, first, second := urlOfStore(t, t.TempDir()), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	url, first, second := newStore(t, t.TempDir()), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
 	old := startServing(t, first, "--remote", url, "--restore", "--sync", "remote")
 	require.Zero(t, old.produce("acknowledged"))
 	require.Contains(t, old.text(), "the store is empty")
@@ -153,7 +153,7 @@ func TestServeRestoresAndTakesOver(t *testing.T) {
 }
 
 func TestServeRestoresItsUsersAndSettings(t *testing.T) {
-	url, data := urlOfStore(t, t.TempDir()), t.TempDir()
+	url, data := newStore(t, t.TempDir()), t.TempDir()
 	users, config := filepath.Join(data, "users.json"), filepath.Join(data, "server.properties")
 	require.NoError(t, os.WriteFile(users, []byte(`{"version": 1}`), 0o600))
 	require.NoError(t, os.WriteFile(config, []byte("num.partitions=3\n"), 0o600))

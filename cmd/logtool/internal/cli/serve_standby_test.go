@@ -23,7 +23,7 @@ func (s *served) prints(text string) *served {
 }
 
 func TestAStandbyTakesOverWithTheLastGoodConfiguration(t *testing.T) {
-	url, a, b := urlOfStore(t, t.TempDir()), t.TempDir(), t.TempDir()
+	url, a, b := newStore(t, t.TempDir()), t.TempDir(), t.TempDir()
 	args := func(dir string) []string {
 		return standbyArgs(dir, url, "--config", filepath.Join(dir, "server.properties"), "--users", filepath.Join(dir, "users.json"))
 	}
@@ -60,7 +60,7 @@ func TestCommandsWaitForTheServersStore(t *testing.T) {
 	if staysLocked(t) {
 		return
 	}
-	url, dir := urlOfStore(t, t.TempDir()), t.TempDir()
+	url, dir := newStore(t, t.TempDir()), t.TempDir()
 	s := startServing(t, standbyArgs(dir, url, "--remote-interval", "1h")...)
 	require.Equal(t, []int16{0, 0}, []int16{s.produce("a"), s.produce("b")})
 	restored := func(name string) string {
@@ -76,7 +76,7 @@ func TestCommandsWaitForTheServersStore(t *testing.T) {
 
 func TestACopyIsOnlyReadUntilItIsPromoted(t *testing.T) {
 	store, a, b := t.TempDir(), t.TempDir(), t.TempDir()
-	url := urlOfStore(t, store)
+	url := newStore(t, store)
 	writer := startServing(t, standbyArgs(a, url)...)
 	require.Zero(t, writer.produce("kept"))
 	standby := launch(t, standbyArgs(b, url)...).prints("ready to take over")

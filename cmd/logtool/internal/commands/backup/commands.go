@@ -1,4 +1,4 @@
-// Package backup has the commands that work on a remote store: backup, restore, promote, and the part of
+// Package backup has the commands that work on a remote store: init, backup, restore, promote, and the part of
 // verify that takes a URL.
 package backup
 
@@ -21,7 +21,7 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{newBackupCommand(a), newRestoreCommand(a), newPromoteCommand(a)}
+	return []*cobra.Command{newInitCommand(a), newBackupCommand(a), newRestoreCommand(a), newPromoteCommand(a)}
 }
 
 const urlHelp = `A URL is file:///path or s3://bucket/prefix. S3 takes its credentials, region and endpoint

@@ -21,11 +21,10 @@ import (
 // or that names another store.
 
 // withoutFlags say that such an omission is meant. The directory records that, so one start with the flag is enough.
-type withoutFlags struct{ remote, oldRemote, users bool }
+type withoutFlags struct{ remote, users bool }
 
 func (w *withoutFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&w.remote, "without-remote", false, "end the backup of a DIR that has had --remote")
-	cmd.Flags().BoolVar(&w.oldRemote, "new-remote", false, "move the backup of a DIR that has had another --remote to this empty store")
 	cmd.Flags().BoolVar(&w.users, "without-users", false, "serve a DIR without the --users or --tls-client-ca it has had")
 }
 
@@ -33,8 +32,6 @@ func (s *serve) checkOmitted(config server.Config) error {
 	switch {
 	case s.without.remote && s.remote.store != nil:
 		return app.UsageErrorf("--without-remote cannot be combined with --remote")
-	case s.without.oldRemote && s.remote.store == nil:
-		return app.UsageErrorf("--new-remote needs --remote")
 	case config.Path == "":
 		return logdir.CheckAccess("", config, s.without.users)
 	}
@@ -53,19 +50,18 @@ func (s *serve) checkOmitted(config server.Config) error {
 // with a history may be the same one under another name, and the open finds out whose history it is. A standby checks
 // the store itself.
 func (s *serve) checkOtherStore(ctx context.Context, config server.Config) error {
-	if s.remote.store == nil || s.without.oldRemote || s.standby.on || config.Path == "" {
+	if s.remote.store == nil || s.standby.on || config.Path == "" {
 		return nil
 	}
 	url := backup.ShipsTo(vfs.OS, config.Path)
 	if url == "" || url == s.remote.store.String() {
 		return nil
 	}
-	_, err := backup.Find(ctx, s.remote.store, s.remote.timeout, time.Time{})
-	if !errors.Is(err, backup.ErrNoPoint) {
+	if err := backup.RefuseUnused(ctx, s.remote.store, s.remote.timeout); !errors.Is(err, backup.ErrUnused) {
 		return s.explainRefusal(err, config.Path)
 	}
-	return app.Hint(app.UsageErrorf("%s has shipped to %s, and %s is empty; to move the backup there, start once with --new-remote",
-		config.Path, url, s.remote.store), "the same command with --remote "+typed.ShellWord(url))
+	return app.Hint(app.UsageErrorf("%s has shipped to %s, and %s is empty; to move the backup there, first run logtool init %s",
+		config.Path, url, s.remote.store, typed.ShellWord(s.remote.store.String())), "the same command with --remote "+typed.ShellWord(url))
 }
 
 // checkStoredAccess is for a directory that is about to be filled from the store. The later check of the directory

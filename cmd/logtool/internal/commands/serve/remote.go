@@ -187,6 +187,9 @@ func (s *serve) explainRefusal(err error, dir string) error {
 		return app.Hint(refusal, "the same command with "+flag)
 	case s.remote.store == nil || err == nil:
 		return err
+	case errors.Is(err, backup.ErrUnused):
+		return app.Hint(app.UsageErrorf("%s has no records, and %s has nothing to restore; check the URL, and that the store is mounted", dir, s.remote.store),
+			"logtool init "+typed.ShellWord(s.remote.store.String())+", but only if this is the first start")
 	case errors.As(err, &damage) && backup.IsPromoted(vfs.OS, dir):
 		return app.Hint(app.Damagef("%w", err), "the same command with an empty store as --remote, and without --restore")
 	case errors.As(err, &damage):

@@ -94,7 +94,8 @@ them there, and DIR then cannot be served without --remote.
 
 A DIR that has had --remote, --users or --tls-client-ca is refused without it. To end the
 backup or the access control, start once with --without-remote or --without-users.
-To move the backup to an empty store, start once with --new-remote.
+Run "logtool init URL" once before the first start with --restore or --standby on an empty
+DIR, and before you move the backup to an empty store.
 
 With --standby, several servers share one store. One serves. The others keep their DIR current
 with the clients' ports closed, and one of them takes over when the writer has stopped, its disk
@@ -311,6 +312,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 		return err
 	}
 	resumeRetention := dir.PauseRetention() // until a forwarder has its holds
+	config.Server.IgnoreEarlierUsers = true // recordStart also knows of certificates and --without-users
 	srv, err := server.New(dir, config.Server)
 	if err != nil {
 		return err
