@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -98,7 +99,37 @@ func (s *Segment) truncateLocked(offset int64, writeTail func(pos int64) error) 
 	if err := s.truncateAborted(offset); err != nil {
 		return err
 	}
-	return s.findEndLocked()
+	if err := s.findEndLocked(); err != nil {
+		return err
+	}
+	return s.checkUntimedLocked()
+}
+
+// checkUntimedLocked checks the batches after the last time index entry. A truncation takes the largest timestamp from
+// their headers, so no later entry may claim that a damaged one is older. See replay.skip.
+func (s *Segment) checkUntimedLocked() error {
+	first := s.base
+	if last, ok := s.lastTimeEntry(); ok {
+		first = last.Offset + 1
+	}
+	var c Scanner
+	err := s.SeekOffset(&c, first)
+	for err == nil {
+		if err = c.passChecked(); err == nil {
+			first = c.last + 1
+		}
+	}
+	if err == io.EOF {
+		return nil
+	} else if !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	newest := s.Newest()
+	newest.Offset = min(newest.Offset, first)
+	s.forgetNewest() // and that it was checked
+	s.setNewest(newest)
+	s.inherited = true
+	return nil
 }
 
 // overwrite writes a batch at pos, and makes it the last one. The file is truncated only afterwards, so that a
