@@ -624,7 +624,7 @@ func (o *opening) refuseLostTail() error {
 	loses, err := o.recoverer().LosesRecords(p, segments)
 	if err == nil && !loses && o.files.WasPlain() { // no state says how much was synced
 		_, loses, err = s.Hooks().LostEnd(math.MaxInt64)
-		loses = loses || tail.Cut > 0
+		loses = loses || tail.Cut > 0 && !s.Hooks().LeftOpen()
 	}
 	if err != nil || !loses {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
+	"github.com/seglog/seglog/internal/engine/recovery"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/internal/engine/segmentset"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -322,9 +323,13 @@ func (l *Log) findEnd(remote *tier.List) error {
 		l.distrustAborted(set)
 	}
 	var r segment.Recovery
+	want := l.files.State.DurableEnd
 	if !set.Active.Hooks().IsAbsent() {
 		var err error
 		if r, err = set.Active.Hooks().BoundTail(l.onDisk(set.Active)); err != nil {
+			return err
+		}
+		if want, err = (&recovery.Log{Files: l.files}).RequiredEnd(set.Active, r); err != nil {
 			return err
 		}
 	}
@@ -361,7 +366,7 @@ func (l *Log) findEnd(remote *tier.List) error {
 		l.publish(func(v *view) { v.PastEnd = true })
 	}
 	l.nothingLost(end)
-	if want := l.files.State.DurableEnd; end < want && !l.files.WriterMayHaveCut() && !l.files.Changed() {
+	if end < want && !l.files.WriterMayHaveCut() && !l.files.Changed() {
 		lost := OffsetRange{First: end, Next: want}
 		l.files.NoteMissing(lost)
 		l.publishSegments(l.files.ShowLosses(set.Slice(), []OffsetRange{lost}, 0))

@@ -17,13 +17,44 @@ func (s *Segment) leftOpen() bool {
 	return offsets != nil && times != nil && (offsets.Padding() > 0 || times.Padding() > 0 || offsets.Len()+times.Len() == 0)
 }
 
-// LeftOpen reports whether the indexes of a read-only segment show that its writer has not closed it.
-func (s segmentHooks) LeftOpen() bool {
-	if s.Acquire() != nil {
-		return false
+// withTwin calls `read` with an acquired, read-only Segment for the same files.
+func (s *Segment) withTwin(read func(twin *Segment) error) error {
+	twin := Open(s.dir, s.base, Options{FS: s.opts.FS, ReadOnly: true, Suffix: *s.logSuffix.Load()})
+	defer twin.Retire()
+	if err := twin.Acquire(); err != nil {
+		return err
 	}
-	defer s.Release()
-	return s.leftOpen()
+	defer twin.Release()
+	return read(twin)
+}
+
+// LeftOpen reports whether the indexes show that the segment's last writer has not closed it.
+func (s segmentHooks) LeftOpen() (open bool) {
+	_ = s.withTwin(func(twin *Segment) error { // the caller's own read reports the error
+		open = twin.leftOpen()
+		return nil
+	})
+	return open
+}
+
+// FileLostEnd reports whether a File had completed a batch after those that Plan or BoundTail has accepted in r. It is
+// false if an index is absent, since a File makes both, and if a File is still writing.
+func (s segmentHooks) FileLostEnd(r Recovery) (lost bool, err error) {
+	err = s.withTwin(func(twin *Segment) (err error) {
+		size := r.Bytes + r.Cut
+		if twin.open.index == nil || twin.open.time == nil || twin.open.seen.size != size {
+			return nil
+		}
+		lost = r.Stranded
+		if newest, timed := twin.lastTimeEntry(); !lost && !twin.leftOpen() {
+			lost = twin.open.lostOffset > 0 || r.Cut > 0 && timed && newest.Offset >= s.nextOffset
+		}
+		if !lost && !r.Zeros && r.Cut >= record.HeaderSize {
+			lost, err = tailcheck.WasWritten(twin.open.log, r.Bytes, size)
+		}
+		return err
+	})
+	return lost && !(s.opts.ReadOnly && s.hasWriter()), err
 }
 
 // interruptedWrite returns the position of the write that a crash has interrupted, or -1. The segment must be read-only
@@ -58,13 +89,12 @@ func (s *Segment) planResume(o RecoverOptions) (*Plan, error) {
 	if !errors.Is(damage, ErrCorrupt) {
 		return plan, damage
 	}
-	twin := Open(s.dir, s.base, Options{FS: s.opts.FS, ReadOnly: true})
-	defer twin.Retire()
-	if twin.Acquire() != nil {
-		return nil, damage
-	}
-	defer twin.Release()
-	if position, err := twin.interruptedWrite(); err != nil || position != plan.Bytes {
+	var position int64
+	err := s.withTwin(func(twin *Segment) (err error) {
+		position, err = twin.interruptedWrite()
+		return err
+	})
+	if err != nil || position != plan.Bytes {
 		return nil, errors.Join(damage, err)
 	}
 	o.Durable = plan.NextOffset

@@ -358,9 +358,7 @@ func (v *verification) leftByFile(base int64) bool {
 	if v.log != nil && v.log.HasOwnState() || plaindir.Check(v.opts.FS, v.dir) != nil || v.files().InBrokersDirectory() {
 		return false
 	}
-	s := segment.Open(v.dir, base, segment.Options{FS: v.opts.FS, ReadOnly: true})
-	defer s.Retire()
-	return s.Hooks().LeftOpen()
+	return segment.Open(v.dir, base, segment.Options{FS: v.opts.FS, ReadOnly: true}).Hooks().LeftOpen()
 }
 
 // writerMayHaveCut reports whether a writer may have removed records during the check.

@@ -81,6 +81,14 @@ func (d *Dir) notePlain() (err error) {
 // WasPlain reports whether the directory had segments, but no other file of a log, when it was locked.
 func (d *Dir) WasPlain() bool { return d.plainSegments > 0 }
 
+// IsPlain reports whether nothing beside the segments says how far they were synced, as in the directory of a segment.File.
+func (d *Dir) IsPlain() bool {
+	if d.HasOwnState() || d.State.RecoveryPoint < UnknownOffset {
+		return false
+	}
+	return (d.WasPlain() || d.readOnly && plaindir.Check(d.FS, d.Path) == nil) && !d.InBrokersDirectory()
+}
+
 // checkDirectory rejects a directory that is not a log: a backup, a log directory, or a directory
 // that holds only unrelated files.
 func (d *Dir) checkDirectory() error {

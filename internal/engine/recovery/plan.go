@@ -181,22 +181,34 @@ func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, later []*segment
 // that, because a truncation lowers the durable end before it removes data. Continuing would assign offsets twice.
 // Offsets below the log start offset are not a loss.
 func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
-	st, damaged := &l.Files.State, r.Cut > 0 && !r.Zeros
-	end, want := max(s.NextOffset(), st.LogStartOffset), st.DurableEnd
-	if damaged && end >= want && end < l.Files.WrittenEnd() {
-		if whole, err := l.tail(s, r, s.NextOffset()).WasWritten(!l.Files.Foreign()); err != nil {
-			return err
-		} else if whole {
-			want = l.Files.WrittenEnd()
-		}
-	}
+	want, err := l.RequiredEnd(s, r)
 	switch {
-	case end >= want:
-		return nil
-	case damaged:
+	case err != nil || max(s.NextOffset(), l.Files.State.LogStartOffset) >= want:
+		return err
+	case r.Cut > 0 && !r.Zeros:
 		return &syncedDamage{r.Reason, l.MissingEnd(s.Name(), s.NextOffset(), want), want}
 	}
 	return l.MissingEnd(s.Name(), s.NextOffset(), want)
+}
+
+// RequiredEnd returns an offset that the log must reach, if its valid batches end in s as r says. It exceeds the durable
+// end if the writer has left other evidence of a later batch.
+func (l *Log) RequiredEnd(s *segment.Segment, r segment.Recovery) (int64, error) {
+	end, want := max(s.NextOffset(), l.Files.State.LogStartOffset), l.Files.State.DurableEnd
+	if end < want {
+		return want, nil
+	}
+	if r.Cut > 0 && !r.Zeros && end < l.Files.WrittenEnd() {
+		if whole, err := l.tail(s, r, s.NextOffset()).WasWritten(!l.Files.Foreign()); whole || err != nil {
+			return l.Files.WrittenEnd(), err
+		}
+	}
+	if l.Files.IsPlain() {
+		if lost, err := s.Hooks().FileLostEnd(r); lost || err != nil {
+			return end + 1, err
+		}
+	}
+	return want, nil
 }
 
 // syncedDamage is damage below the durable end. It also matches the error for a missing end, because the same
