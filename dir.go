@@ -68,6 +68,8 @@ type Dir struct {
 		closed     bool
 		// doubtful is set while the deletion of a partition is not known to be durable.
 		doubtful bool
+		// lastDeletion is when a partition was last renamed for its deletion.
+		lastDeletion time.Time
 	}
 	// ending makes Close run only once, and stores its result in err.
 	ending struct {

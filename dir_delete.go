@@ -9,6 +9,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/checkpoint"
@@ -188,6 +189,7 @@ func (d *Dir) finishDeletion(topic string, parts []*partition, leftovers []Parti
 	d.mu.Lock()
 	d.mu.doubtful = d.mu.doubtful || err != nil
 	d.mu.others = append(d.mu.others, leftovers...)
+	d.mu.lastDeletion = time.Now()
 	d.mu.Unlock()
 	for _, leftover := range leftovers {
 		d.maintenance.removals.AddDir(d.opts.Log.FileDeleteDelay, d.file(leftover.Name))

@@ -386,9 +386,13 @@ func (p *partition) removeLater(delay time.Duration, paths ...string) {
 	p.dir.maintenance.removals.AddFiles(delay, paths...)
 }
 
-// removeDeletedPartitions ends the delay for the deleted partitions of all topics, since no erasure can name those.
-func (p *partition) removeDeletedPartitions() error {
-	return p.dir.maintenance.removals.RemoveDirsNow()
+// removeDeletedPartitions ends the delay for the deleted partitions of all topics, since no erasure can name those. It
+// returns the time of the last deletion.
+func (p *partition) removeDeletedPartitions() (time.Time, error) {
+	p.dir.mu.RLock()
+	last := p.dir.mu.lastDeletion
+	p.dir.mu.RUnlock()
+	return last, p.dir.maintenance.removals.RemoveDirsNow()
 }
 
 func (p *partition) brokerMetadata() *brokermeta.Metadata { return p.dir.metadata }

@@ -71,8 +71,12 @@ func (e *erasing) emptyCaches() error {
 // removeDeleted removes the files with records that wait for their removal.
 func (e *erasing) removeDeleted() error {
 	if e.owner != nil {
-		if err := e.owner.removeDeletedPartitions(); err != nil {
+		last, err := e.owner.removeDeletedPartitions()
+		if err != nil {
 			return err
+		}
+		if known := last.Add(erasureWait); known.After(e.readersKnow) { // see storedErasures
+			e.readersKnow = known
 		}
 	}
 	return e.maintaining(func(*view) error {

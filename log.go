@@ -257,7 +257,7 @@ type dirServices interface {
 	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)
 	emptyJournal() error
-	removeDeletedPartitions() error
+	removeDeletedPartitions() (last time.Time, _ error)
 
 	// The following methods keep the directory's checkpoints consistent with the log.
 	lowerCheckpoints(offset int64) error

@@ -38,8 +38,10 @@ type visible struct {
 	// erasureWatch is for read-only logs only; see noticeErasure.
 	erasureWatch struct {
 		began      time.Time
-		validUntil atomic.Int64 // the time since `began` from which a read must check again
-		seen       atomic.Int64 // the segments reflect this checkpoint.State.Erasures
+		validUntil atomic.Int64  // the time since `began` from which a read must check again
+		seen       atomic.Int64  // the segments reflect this checkpoint.State.Erasures
+		directory  atomic.Uint64 // they are in the directory with this vfs.BirthID
+		failed     atomic.Bool   // the last refresh for a change of these has failed
 	}
 }
 

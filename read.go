@@ -462,6 +462,18 @@ var errErased = fmt.Errorf("another process has erased records: %w", segment.Err
 func (l *Log) watchErasures() {
 	l.erasureWatch.began = time.Now()
 	l.erasureWatch.seen.Store(l.files.StateNow().Erasures)
+	l.erasureWatch.directory.Store(vfs.BirthID(l.opts.FS, l.files.Path))
+}
+
+// storedErasures returns the current values for erasureWatch, and whether they differ from it. The directory counts because an
+// erasure also removes deleted partitions, in which it cannot record that.
+func (l *Log) storedErasures() (erasures int64, directory uint64, changed bool) {
+	w := &l.erasureWatch
+	erasures, directory = w.seen.Load(), vfs.BirthID(l.opts.FS, l.files.Path)
+	if st, ok := l.files.StoredState(); ok {
+		erasures = st.Erasures
+	}
+	return erasures, directory, erasures != w.seen.Load() || directory != w.directory.Load()
 }
 
 // noticeErasure returns errErased if a read-only log must be refreshed.
@@ -471,7 +483,7 @@ func (l *Log) noticeErasure() error {
 	if now < time.Duration(w.validUntil.Load()) {
 		return nil
 	}
-	if st, ok := l.files.StoredState(); ok && st.Erasures != w.seen.Load() {
+	if _, _, changed := l.storedErasures(); changed {
 		return errErased
 	}
 	w.validUntil.Store(int64(now + erasureCheckInterval))
@@ -480,15 +492,23 @@ func (l *Log) noticeErasure() error {
 
 // refreshAfterErasure refreshes the log, unless another read has just done so.
 func (l *Log) refreshAfterErasure() error {
-	st, ok := l.files.StoredState()
-	if !ok || st.Erasures == l.erasureWatch.seen.Load() {
+	erasures, directory, changed := l.storedErasures()
+	if !changed {
 		return nil
 	}
 	if err := l.Refresh(); err != nil {
+		if !l.erasureWatch.failed.Swap(true) { // only once, because a cursor repeats a read after each new generation
+			l.publish(func(v *view) { // iterations drop what they have read ahead, and then meet the error
+				v.Swaps++
+				v.Generation++
+			})
+		}
 		return err
 	}
 	l.publish(func(v *view) { v.Swaps++ })
-	l.erasureWatch.seen.Store(st.Erasures)
+	l.erasureWatch.seen.Store(erasures)
+	l.erasureWatch.directory.Store(directory)
+	l.erasureWatch.failed.Store(false)
 	return nil
 }
 
