@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -80,14 +82,28 @@ func (l *losses) describe(ctx context.Context, t logdir.Target, spans []span) (a
 		if log != nil {
 			one.before, one.after = neighbours(ctx, log, s)
 		}
+		trimmed := log != nil && l.isTrimmed(log, s)
 		for _, p := range groups.of[offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}] {
-			if s.last < 0 || p.Offset <= s.last {
+			if s.last < 0 || p.Offset <= s.last && !trimmed {
 				one.unread = append(one.unread, p)
 			}
 		}
 		all = append(all, one)
 	}
 	return all
+}
+
+// isTrimmed reports whether the offsets are below the log start, but in a segment that still exists. A repair also moves the
+// log start past lost first segments.
+func (l *losses) isTrimmed(log *seglog.Log, s span) bool {
+	if s.last >= log.Offsets().Start {
+		return false
+	}
+	entries, _ := l.app.FS.ReadDir(log.Dir()) // in doubt, the groups are named
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		f, _ := layout.ParseFile(e.Name())
+		return f.Kind == layout.Log && f.State == layout.Live && f.Base <= s.first
+	})
 }
 
 func (l *losses) groupsOf(ctx context.Context, t logdir.Target) positions {

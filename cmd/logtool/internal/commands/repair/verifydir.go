@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -107,6 +108,9 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 		}
 		o.place = fmt.Sprintf(" %s (%d of %d)", t.Name(), i+1, len(logs))
 		one, err := o.check(ctx, t, func(p seglog.Problem) error {
+			if p.Severity == seglog.Damage && o.wasDeleted(t) {
+				return nil
+			}
 			f := health.OfLog(p, t.Path, cluster)
 			f.Dir = o.app.Shown(f.Dir)
 			if isRemote(o.app, t.Path, p) {
@@ -116,6 +120,10 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 		})
 		if errors.Is(err, errWriting) || errors.Is(err, context.Canceled) {
 			return nil, err
+		}
+		if (err != nil || one.Damage > 0) && o.wasDeleted(t) {
+			o.app.Notef("%s: deleted during the check", t.Name())
+			continue
 		}
 		if app.IsDamage(err) { // an object of a store is missing
 			f := health.Finding{Dir: o.app.Shown(filepath.Dir(t.Path)), Partition: t.Name(), Lost: true}
@@ -138,6 +146,18 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 		r.bytes += one.Bytes
 	}
 	return r, nil
+}
+
+// wasDeleted reports whether a partition is gone since it was selected, and its log directory does not miss it.
+func (o *verifyOptions) wasDeleted(t logdir.Target) bool {
+	if t.Home == nil || stores.IsURL(t.Home.Path) {
+		return false
+	}
+	_, err := o.app.FS.Stat(t.Path)
+	if _, unmounted := o.app.FS.Stat(t.Home.Path); unmounted != nil || !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	return !app.IsDamage(logdir.ExplainAbsent(o.app, t.Path, err))
 }
 
 func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(health.Finding) error) error {
