@@ -43,6 +43,8 @@ type ShareHeartbeatResult struct {
 	Changed    bool
 	// Unlisted means that SharedTopics lacks some of these partitions.
 	Unlisted bool
+	// Subscribed has the topics to which the member had subscribed before this heartbeat, sorted. Do not change it.
+	Subscribed []string
 }
 
 // SharedTopic lists the partitions of a topic for which a share group has a state in __share_group_state.
@@ -159,6 +161,9 @@ func (p *partition) shareHeartbeat(g *group, members *consumergroup.Share, r *Sh
 		return result, fmt.Errorf("%w: the member's epoch is %d, not %d", ErrFencedMemberEpoch, old.Epoch, epoch)
 	default:
 		m = *old
+	}
+	if epoch != JoinEpoch {
+		result.Subscribed = m.Topics
 	}
 	known, before := epoch == m.Epoch && r.Topics == nil, m.Assigned
 	m.ClientID, m.ClientHost, m.Rack = r.ClientID, r.ClientHost, cmp.Or(r.Rack, m.Rack)

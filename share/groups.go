@@ -33,7 +33,7 @@ func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeat
 	result, err := c.store.Hooks().ShareHeartbeat(ctx, r, offsetslog.ShareLimits{SessionTimeout: set.SessionTimeout, MaxMembers: c.opts.MaxMembers})
 	lock.RUnlock()
 	if err == nil && (result.Unlisted || len(c.missing(r.Group, result.Assignment)) > 0) {
-		err = c.prepare(ctx, r.Group, result.Assignment)
+		err = c.prepare(ctx, r.Group, result.Assignment, result.Subscribed)
 	}
 	switch {
 	case err != nil:
@@ -63,8 +63,9 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 // prepare creates a state for each assigned partition that has none. A partition gets the start offset 0 if the
 // group already reads other partitions of the same topic, because the partition must then be newer than the
 // group's subscription. This way the group also receives the records that were appended to the partition before
-// this heartbeat. Kafka 4.4 does the same.
-func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
+// this heartbeat. Kafka 4.4 does the same. Unlike in Kafka, that also holds for the topics to which the member had
+// subscribed before: they were created, or created again, since its last heartbeat.
+func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions, subscribed []string) error {
 	lock := c.lockOf(group)
 	lock.Lock()
 	defer lock.Unlock()
@@ -75,7 +76,8 @@ func (c *Coordinator) prepare(ctx context.Context, group string, assignment []of
 	keys := c.missing(group, assignment)
 	starts := make([]int64, len(keys))
 	for i, k := range keys {
-		if !slices.ContainsFunc(listed, func(t offsetslog.SharedTopic) bool { return t.ID == k.TopicID }) {
+		_, created := slices.BinarySearch(subscribed, c.topics.Name(k.TopicID))
+		if !created && !slices.ContainsFunc(listed, func(t offsetslog.SharedTopic) bool { return t.ID == k.TopicID }) {
 			starts[i] = noStart
 		}
 	}

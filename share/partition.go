@@ -84,9 +84,9 @@ func (p *partition) replace(start int64) {
 // lost offsets, and without this move the group would skip them.
 func (p *partition) adjustToLog(src source) {
 	// The log was re-created, but its topic id is unchanged. This happens if a program re-creates a topic
-	// that has no id.
+	// that has no id. All of its records are new to a group that has a state for the old one.
 	if p.serial != 0 && p.serial != src.serial {
-		p.replace(noStart)
+		p.replace(0)
 	}
 	p.serial = src.serial
 	p.topic = src.topic
