@@ -632,6 +632,10 @@ func TestTheLastStableOffsetIsNeverBelowTheLogStart(t *testing.T) {
 
 // A hanging transaction blocks read-committed readers until it is aborted.
 func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
+	synctest.Test(t, findAndAbortAHangingTransaction)
+}
+
+func findAndAbortAHangingTransaction(t *testing.T) {
 	reported := make(chan seglog.Transaction, 10)
 	o := testkit.Quick
 	o.TransactionMaxTimeout = time.Millisecond
@@ -646,6 +650,9 @@ func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
 		other.Send(1)
 		other.End(seglog.Commit)
 	}
+	testkit.Maintain(4 * time.Minute)
+	require.Empty(t, reported, "its record is old, but it was appended four minutes ago")
+	testkit.Maintain(3 * time.Minute)
 	want := seglog.Transaction{ProducerID: 9, ProducerEpoch: 3, FirstOffset: 10, Started: then, LastWrite: then}
 	require.Equal(t, want, <-reported)
 	require.Equal(t, int64(10), testkit.Stable(t, l))

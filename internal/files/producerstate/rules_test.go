@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -283,6 +284,8 @@ func TestKafkasRules(t *testing.T) {
 		{"row 135: a transaction is late", func(b *bench) {
 			const late = defaultTimeout + lateBuffer
 			b.appends(txn(data(39, 2, 0, 100, 100).at(b.now)), txn(data(57, 9, 0, 150, 150).at(b.now+500)))
+			require.False(b, b.HasLateTransaction(b.now+late+1), "the records were appended just now")
+			b.began = b.began.Add(-time.Hour)
 			require.False(b, b.HasLateTransaction(b.now+late))
 			require.True(b, b.HasLateTransaction(b.now+late+1))
 			b.take(151)
@@ -301,6 +304,7 @@ func TestKafkasRules(t *testing.T) {
 				func() { require.NoError(b, b.TruncateFullyAndStartAt(150)) },
 			} {
 				b.appends(txn(data(39, 2, 0, 100, 100)))
+				b.began = b.began.Add(-time.Hour)
 				require.True(b, b.HasLateTransaction(day))
 				truncate()
 				require.False(b, b.HasLateTransaction(day))

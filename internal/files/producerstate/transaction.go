@@ -2,6 +2,7 @@ package producerstate
 
 import (
 	"iter"
+	"time"
 
 	"github.com/seglog/seglog/record"
 )
@@ -83,9 +84,14 @@ func (m *Manager) OpenTransactions() iter.Seq[OpenTxn] {
 
 // HasLateTransaction reports whether the oldest open transaction has been idle for five minutes
 // longer than the maximum transaction timeout. No coordinator will end such a transaction.
+// A record may be much older than its append, so its timestamp is enough only for a producer from a snapshot.
 func (m *Manager) HasLateTransaction(now int64) bool {
-	p := m.oldest
-	return p != nil && p.lastTimestamp > 0 && p.lastTimestamp < now-m.opts.MaxTransactionTimeout-lateBuffer
+	p, limit := m.oldest, m.opts.MaxTransactionTimeout+lateBuffer
+	if p == nil || p.lastTimestamp <= 0 || p.lastTimestamp >= now-limit {
+		return false
+	}
+	applied := p.safeUntil - m.retryWindow()
+	return p.safeUntil == 0 || (time.Since(m.began)-applied).Milliseconds() > limit
 }
 
 // complete ends the transaction of p with the marker at offset.
