@@ -35,6 +35,8 @@ func (d dirHooks) Revised(topic string, n int32, log *Log) (r revisions.Partitio
 	if p, err := d.partition(topicPartition{topic, n}); err == nil {
 		r = revisions.Partition{Serial: p.serial, TopicID: p.readTopicID(), Rewinds: p.tracker()}
 		log = cmp.Or(log, p.log.Load())
+	} else {
+		r.Absent = errors.Is(err, ErrNoPartition)
 	}
 	if log != nil {
 		r.Log = revised{log}

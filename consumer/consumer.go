@@ -429,7 +429,7 @@ func (c *Consumer) Member() (m offsetslog.Member, ok bool) {
 	return m, m.Generation >= 0
 }
 
-// Pause has Poll deliver nothing from these partitions until Resume. A new assignment is
+// Pause has Poll and Records deliver nothing from these partitions until Resume. A new assignment is
 // not paused.
 func (c *Consumer) Pause(partitions ...offsetslog.TopicPartition) error {
 	return c.each(partitions, func(p *partition) { p.paused = true })

@@ -317,16 +317,21 @@ func (d *Dedup) trimLocked() int64 {
 // there are any, remembers them, and commits. An error of work ends it before that, and
 // the batch has to be delivered again: Seek to its first record before the next Poll, or give
 // the partition up. Options.ManualCommit has to be set, or a next Poll without that Seek
-// commits a batch whose work has failed.
+// commits a batch whose work has failed. Records that were erased or replaced since the Poll are left out.
 func (d *Dedup) Process(ctx context.Context, c *Consumer, b *Batch, work func([]seglog.Record) error) error {
-	fresh := d.Filter(b.Records)
+	records, err := c.withoutRemoved(ctx, b)
+	if err != nil {
+		return err
+	}
+	fresh := d.Filter(records)
 	if len(fresh) > 0 {
 		if err := work(fresh); err != nil {
 			return err
 		}
 	}
-	if err := d.Done(fresh, b.Next); err != nil {
+	next := min(b.Next, c.keptSince(b.TopicPartition, b.origin))
+	if err := d.Done(fresh, next); err != nil {
 		return err
 	}
-	return c.CommitSync(ctx, map[offsetslog.TopicPartition]OffsetAndMetadata{b.TopicPartition: {Offset: b.Next}})
+	return c.CommitSync(ctx, map[offsetslog.TopicPartition]OffsetAndMetadata{b.TopicPartition: {Offset: next}})
 }

@@ -74,8 +74,9 @@ func (c *Consumer) refreshDue() error {
 	return c.dir.Refresh()
 }
 
-// notYetOpen reports whether err is about a partition that is offline for a repair, or whose writer, in
+// notYetOpen reports whether err is about a partition that is being repaired or truncated, or whose writer, in
 // another process, has made the directory and no segment yet. The consumer looks again later.
 func (c *Consumer) notYetOpen(err error) bool {
-	return errors.Is(err, seglog.ErrOffline) || c.readOnly && errors.Is(err, seglog.ErrNotALog) && !errors.Is(err, seglog.ErrCorrupt)
+	return errors.Is(err, seglog.ErrOffline) || errors.Is(err, errTruncating) ||
+		c.readOnly && errors.Is(err, seglog.ErrNotALog) && !errors.Is(err, seglog.ErrCorrupt)
 }

@@ -164,7 +164,7 @@ func (l *loop) round(ctx context.Context) error {
 	if len(in) == 0 {
 		return l.tx.Abort(ctx)
 	}
-	if err := l.checkInput(ctx); errors.Is(err, errErased) { // Begin may have taken long
+	if err := l.checkInput(ctx); errors.Is(err, errRemoved) { // Begin may have taken long
 		l.c.forgetPositions()
 		return l.abort(ctx)
 	} else if err != nil {
@@ -237,18 +237,13 @@ func (l *loop) poll(ctx context.Context) ([]Record, error) {
 	return in, err
 }
 
-// checkInput returns errErased if a record of the last poll was erased.
+// checkInput returns errRemoved if a record of the last poll was erased or replaced.
 func (l *loop) checkInput(ctx context.Context) error {
-	for _, b := range l.input {
-		if !l.c.erasedSince(b.TopicPartition, b.origin) {
-			continue
-		}
-		for _, r := range b.Records {
-			if erased, _, err := l.c.isErased(ctx, b.TopicPartition, b.origin, r.Offset); err != nil {
-				return err
-			} else if erased {
-				return errErased
-			}
+	for i := range l.input {
+		if left, err := l.c.withoutRemoved(ctx, &l.input[i]); err != nil {
+			return err
+		} else if len(left) < len(l.input[i].Records) {
+			return errRemoved
 		}
 	}
 	return nil

@@ -194,7 +194,13 @@ func (c *Consumer) yieldBatch(f *fetched, yield func(Record, error) bool) (bool,
 		if !goesOn {
 			return false, nil
 		}
-		holds = c.step(f, i, now)
+		var err error
+		if c.readOnly && now >= c.refreshAt.Sub(c.began) { // only a refresh shows a truncation
+			err = c.refreshDue()
+		}
+		if holds = c.step(f, i, now); err != nil {
+			return true, err
+		}
 	}
 	return true, nil
 }
@@ -352,12 +358,9 @@ func (c *Consumer) readable(p *partition) (f fetched, ok bool) {
 // read appends up to most records to f.records, which is empty.
 func (c *Consumer) read(f *fetched, most int) error {
 	p := f.p
-	log, err := c.dir.Partition(p.Topic, p.Partition)
+	log, err := c.logToRead(p.TopicPartition)
 	if c.notYetOpen(err) {
-		p.reader.close()
-		p.reader.log = nil // await then looks again after RetryBackoff
-		f.to = f.from
-		return nil
+		return f.postpone()
 	}
 	if err != nil {
 		return &PartitionError{p.TopicPartition, f.from.position, err}
@@ -377,10 +380,9 @@ func (c *Consumer) read(f *fetched, most int) error {
 		most = min(most, c.opts.MaxInFlight-p.safe.InFlight())
 	}
 	f.records, err = r.read(f.records, most, c.opts.MaxPartitionBytes)
-	f.origin = origin{log, r.erasures}
 	c.noteRead(f)
-	if errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated) {
-		c.awaitTruncation(p.TopicPartition)
+	if (errors.Is(err, seglog.ErrOffsetOutOfRange) || errors.Is(err, seglog.ErrTruncated)) && c.isTruncating(p.TopicPartition) {
+		return f.postpone()
 	}
 	f.to = r.place
 	check := f.revision.Check
@@ -394,6 +396,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 	if changed, err := c.follow(f, log, u); changed {
 		return f.drop(err)
 	}
+	f.origin = origin{log, r.erasures, u.Now}
 	if len(f.records) > 0 {
 		f.revision = f.revision.WithRecords()
 	}
@@ -431,6 +434,12 @@ func (f *fetched) drop(err error) error {
 	f.p.reader.close()
 	f.records, f.to = nil, f.from
 	return err
+}
+
+// postpone discards what was read, and makes await look again after Options.RetryBackoff.
+func (f *fetched) postpone() error {
+	f.p.reader.log = nil
+	return f.drop(nil)
 }
 
 // reopened reports whether the partition has got another log, or is about to.
@@ -483,8 +492,8 @@ func (c *Consumer) holds(f *fetched) bool {
 }
 
 func (c *Consumer) holdsLocked(f *fetched) bool {
-	return f.p.seeks == f.seeks && !c.mu.group.lost && !c.mu.closed &&
-		(f.revision.Unrewound() || c.check(f.p.TopicPartition, f.to.position, f.revision).Kept >= f.to.position)
+	return f.p.seeks == f.seeks && !f.p.paused && !c.mu.group.lost && !c.mu.closed &&
+		c.keptSince(f.p.TopicPartition, f.origin) >= f.to.position
 }
 
 // await waits until something may have changed: there are records, somebody has called a

@@ -172,7 +172,7 @@ func (c *Consumer) locate(ctx context.Context, only ...offsetslog.TopicPartition
 		return c.later(err)
 	}
 	for _, u := range missing {
-		if one := c.locateOne(&u.fetched, u.reset, committed[u.p.TopicPartition]); err == nil {
+		if one := c.locateOne(ctx, &u.fetched, u.reset, committed[u.p.TopicPartition]); err == nil {
 			err = one
 		}
 	}
@@ -209,12 +209,12 @@ func (c *Consumer) committed(ctx context.Context, ask []offsetslog.TopicPartitio
 }
 
 // locateOne finds the position of one partition. stored is the zero value if nothing was asked.
-func (c *Consumer) locateOne(f *fetched, reset *OffsetReset, stored offsetslog.Fetched) error {
+func (c *Consumer) locateOne(ctx context.Context, f *fetched, reset *OffsetReset, stored offsetslog.Fetched) error {
 	if stored.Err != nil {
 		return c.later(stored.Err)
 	}
 	tp := f.p.TopicPartition
-	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	log, err := c.logToRead(tp)
 	if c.notYetOpen(err) {
 		return c.later(err)
 	}
@@ -243,8 +243,8 @@ func (c *Consumer) locateOne(f *fetched, reset *OffsetReset, stored offsetslog.F
 		if err = c.rewind(f, log, u.Now, to); err == nil {
 			c.reportOvertaken(tp, stored.Offset, to)
 		}
-	default:
-		c.settle(f, f.from, u.Now)
+	case c.settle(f, f.from, u.Now):
+		c.resumeRelease(ctx, f, log)
 	}
 	return err
 }

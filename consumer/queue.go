@@ -22,7 +22,8 @@ import (
 // not committed yet, and does not count them.
 //
 // Once [seglog.Log.Erase] has removed a job's record, no attempt begins, and a running attempt leaves no retry and no
-// dead letter. The retries and dead letters that exist stay on disk until you erase them too. If Topic is compacted,
+// dead letter. A truncation or the deletion of Topic does the same to first attempts.
+// The retries and dead letters that exist stay on disk until you erase them too. If Topic is compacted,
 // or has deleted the original record, a waiting retry is stopped only by an erasure in its retry topic.
 // Erase waits for a retry or a dead letter that is being written. A job in memory whose record was deleted before an
 // erasure in its partition is dropped too, and Events.Overtaken reports it.
@@ -193,9 +194,9 @@ func (r *queueRun) poll(ctx context.Context) error {
 
 func (r *queueRun) serve(ctx context.Context) error {
 	for t := new(task); r.waiting.take(t) && ctx.Err() == nil; *t = (task{}) {
-		if erased, err := r.isErased(ctx, t); err != nil {
+		if removed, err := r.isRemoved(ctx, t); err != nil {
 			return err
-		} else if !erased {
+		} else if !removed && !r.comesAgain(t) {
 			if failure := r.attempt(ctx, &t.Job); failure != nil {
 				if ctx.Err() != nil {
 					return nil
@@ -216,14 +217,24 @@ func (r *queueRun) serve(ctx context.Context) error {
 	return nil
 }
 
-// isErased reports whether the task's record was erased, or the original record of a retry.
-func (r *queueRun) isErased(ctx context.Context, t *task) (bool, error) {
-	erased, deleted, err := r.consumer.isErased(ctx, t.from.TopicPartition, t.from.origin, t.offset)
+// comesAgain reports whether the consumer reads the task's record once more. A reset of its position forgets the jobs in
+// flight, and goes back to the first unfinished one that the log has.
+func (r *queueRun) comesAgain(t *task) bool {
+	if t.from.safe.Generation() == t.from.generation {
+		return false
+	}
+	log := r.consumer.current(t.from.TopicPartition, nil).Log
+	return log != nil && t.offset >= log.Start()
+}
+
+// isRemoved reports whether the task's record was erased or replaced, or the original record of a retry was erased.
+func (r *queueRun) isRemoved(ctx context.Context, t *task) (bool, error) {
+	removed, deleted, err := r.consumer.isRemoved(ctx, t.from.TopicPartition, t.from.origin, t.offset)
 	if deleted {
 		r.consumer.reportOvertaken(t.from.TopicPartition, t.offset, t.offset+1)
 	}
-	if erased || err != nil || t.from.Topic == r.Topic {
-		return erased, err
+	if removed || err != nil || t.from.Topic == r.Topic {
+		return removed, err
 	}
 	original, err := r.consumer.awaitLog(ctx, t.TopicPartition)
 	if err != nil { // a retry does not need its original partition

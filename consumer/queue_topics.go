@@ -157,11 +157,11 @@ func deleteUnheld(log *seglog.Log, offset int64) error {
 }
 
 // putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before
-// the failed attempt is committed. It stores nothing for a job that was erased while it ran.
+// the failed attempt is committed. It stores nothing for a job that was removed while it ran.
 func (r *queueRun) putBack(ctx context.Context, t *task, failure error) error {
 	endDelay := r.consumer.delayErasuresOf(t.from.TopicPartition, t.TopicPartition)
 	defer endDelay()
-	if erased, err := r.isErased(ctx, t); erased || err != nil {
+	if removed, err := r.isRemoved(ctx, t); removed || err != nil {
 		return err
 	}
 	job := t.Job

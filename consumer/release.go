@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -47,6 +48,29 @@ func (c *Consumer) watchCommitsLocked(p *partition) {
 	}
 	recheck.Store(false)
 	p.released = p.delivered // so that it stays due until it succeeds
+}
+
+// resumeRelease follows the first position of a partition, if that is a committed offset. An earlier consumer may have
+// released the offsets before it, and the program may repeat the commit that it had made then.
+func (c *Consumer) resumeRelease(ctx context.Context, f *fetched, log *seglog.Log) {
+	p, start := f.p, log.Offsets().Start
+	if !c.opts.ManualCommit || c.ownsCommits || c.readOnly || f.from.position <= start ||
+		!slices.Contains(c.dir.RetentionGroups(p.Topic), c.opts.Group) || f.from.position > end(log, c.opts.Isolation) {
+		return
+	}
+	delivered := start
+	for r, err := range log.RecordsBackward(ctx, seglog.FromStart, &seglog.IterOptions{Isolation: c.opts.Isolation, To: f.from.position}) {
+		if err != nil { // the consumer does not need these records
+			return
+		}
+		delivered = r.Offset + 1
+		break
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.seeks == f.seeks+1 && p.delivered == f.from.position { // nothing has happened since settle
+		p.delivered, p.released = delivered, delivered
+	}
 }
 
 // passed is a commit that is allowed if the group has committed the offset `delivered`.

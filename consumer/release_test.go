@@ -358,3 +358,48 @@ func TestACommitIsNotRaisedOverRecordsThatReplaceAbortedOnes(t *testing.T) {
 		require.EqualValues(t, 1, h.committed(orders))
 	})
 }
+
+func TestANewConsumerMayRepeatTheCommitOfItsPredecessor(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, "job")
+		h.bound("orders", "g")
+		var end int64
+		for producer := range int64(3) {
+			c := h.assigned(h.grouped(Options{ManualCommit: true}), orders)
+			commit := func(offset int64) int64 {
+				require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: offset}}))
+				for range 10 {
+					require.Empty(t, poll(t, c))
+				}
+				return h.committed(orders)
+			}
+			poll(t, c)
+			require.Equal(t, max(end, 1), commit(1))
+			h.fill(orders, &seglog.Producer{ID: producer, Transactional: true})
+			h.end(orders, producer, seglog.Abort)
+			end = h.log(orders).Offsets().End
+			require.Equal(t, end, commit(1))
+			h.closeConsumer(c)
+		}
+	})
+}
+
+func TestANewConsumerMayCommitBeforeARecord(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, "job")
+		h.bound("orders", "g")
+		abort := seglog.Abort
+		h.transaction(orders, 1, &abort, "aborted")
+		first := h.assigned(h.grouped(Options{ManualCommit: true}), orders)
+		require.Equal(t, []string{"job"}, poll(t, first))
+		finish(t, first)
+		c := h.assigned(h.grouped(Options{ManualCommit: true}), orders)
+		defer h.closeConsumer(c)
+		require.Empty(t, poll(t, c))
+		require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: 0}}))
+		for range 10 {
+			require.Empty(t, poll(t, c))
+		}
+		require.Zero(t, h.committed(orders))
+	})
+}

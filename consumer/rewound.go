@@ -1,6 +1,9 @@
 package consumer
 
 import (
+	"errors"
+
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/engine/revisions"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -53,12 +56,22 @@ func (c *Consumer) forgetDeletedLocked() {
 	}
 }
 
-// awaitTruncation waits until a running truncation has ended. A truncation changes the log before it notes its rewind,
-// and only the rewind says where the consumer must continue.
-func (c *Consumer) awaitTruncation(tp offsetslog.TopicPartition) {
-	truncations := c.dir.Hooks().Rewinds(tp.Topic, tp.Partition)
-	truncations.Hold()
-	truncations.Release()
+// errTruncating makes the consumer look again later; see notYetOpen.
+var errTruncating = errors.New("a truncation is running")
+
+// logToRead returns the log of a partition, or errTruncating. A truncation holds locks of the log, and no context ends
+// a wait for those.
+func (c *Consumer) logToRead(tp offsetslog.TopicPartition) (*seglog.Log, error) {
+	if c.isTruncating(tp) {
+		return nil, errTruncating
+	}
+	return c.dir.Partition(tp.Topic, tp.Partition)
+}
+
+// isTruncating reports whether a truncation is running. It changes the log before it notes its rewind, and only the
+// rewind says where the consumer must continue.
+func (c *Consumer) isTruncating(tp offsetslog.TopicPartition) bool {
+	return c.dir.Hooks().Rewinds(tp.Topic, tp.Partition).Locked()
 }
 
 // lowered returns the commit of o, lowered if the partition was rewound since its position was read.

@@ -3,9 +3,11 @@ package consumer
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/logtest"
@@ -44,4 +46,36 @@ func TestAPollDuringATruncationContinuesAtItsOffset(t *testing.T) {
 	polling.Wait()
 	require.NoError(t, err)
 	require.Equal(t, []string{"a", "b", "c"}, values(batches))
+}
+
+// A Poll that waited for the truncation would wait for ever here, so a timer of the real clock ends the test.
+func TestAPollDuringATruncationEndsWithItsContext(t *testing.T) {
+	h := newHouse(t)
+	h.writeN(orders, 0, 4)
+	c := h.assigned(h.grouped(Options{}), orders)
+	defer h.closeConsumer(c)
+	require.Len(t, values(mustPoll(t, c)), 4)
+	log := h.log(orders)
+	var begun atomic.Bool
+	h.disk.OnOp(func(logtest.Op) {
+		if log.Offsets().End != 2 || begun.Swap(true) {
+			return
+		}
+		ended := make(chan error, 1)
+		go func() {
+			_, err := tryPoll(c)
+			ended <- err
+		}()
+		select {
+		case err := <-ended:
+			assert.ErrorIs(t, err, context.DeadlineExceeded)
+		case <-time.After(time.Minute):
+			t.Error("the Poll waits for the truncation")
+		}
+	})
+	require.NoError(t, log.TruncateTo(2))
+	h.disk.OnOp(nil)
+	require.True(t, begun.Load())
+	h.write(orders, "a", "b", "c")
+	require.Equal(t, []string{"a", "b", "c"}, values(mustPoll(t, c)))
 }

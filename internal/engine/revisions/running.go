@@ -10,8 +10,9 @@ import (
 // This file has the check for a consumer of a Dir. The Dir has seen each change since it was opened, so that check
 // needs no samples.
 
-// Partition is what a Dir has in memory of a partition. It is the zero value if there is none of that name.
+// Partition is what a Dir has in memory of a partition. Serial is 0 if there is none of that name, or if the Dir is closed.
 type Partition struct {
+	Absent  bool // the Dir is open, and has none of that name
 	Serial  int64
 	TopicID [16]byte
 	Rewinds *rewound.Tracker

@@ -77,6 +77,15 @@ func (t *Tracker) Lock() { t.gate.Lock() }
 // Unlock ends a Lock.
 func (t *Tracker) Unlock() { t.gate.Unlock() }
 
+// Locked reports whether Hold would wait.
+func (t *Tracker) Locked() bool {
+	if t != nil && !t.gate.TryRLock() {
+		return true
+	}
+	t.Release()
+	return false
+}
+
 // Begin says that the rewind with this id is about to be stored, and that its records still exist until End.
 func (t *Tracker) Begin(id int64) { t.running.Store(id) }
 
