@@ -3,8 +3,9 @@
 // nothing between the two for a crash to fall into. The offsets of the group are not
 // needed for that; what the group does is to say who owns which partition.
 //
-//	progress   topic  partition | next offset  leader epoch  owner
+//	progress   topic  partition | next offset  leader epoch  revision  owner
 //
+// The leader epoch shows a truncation, and the revision a topic that was created again.
 // The owner is the generation of the group in which a member got the partition. One that
 // has lost it, and does not know yet, finds a higher one there, and is refused.
 //
@@ -32,6 +33,7 @@ const Schema = `CREATE TABLE IF NOT EXISTS progress (
 	partition    INTEGER NOT NULL,
 	next_offset  INTEGER NOT NULL, -- -1: nothing yet
 	leader_epoch INTEGER NOT NULL,
+	revision     TEXT    NOT NULL,
 	owner        INTEGER NOT NULL,
 	PRIMARY KEY (topic, partition)
 )`
@@ -43,21 +45,32 @@ type Sink struct {
 	Apply func(ctx context.Context, tx *sql.Tx, r seglog.Record) error
 }
 
-// Claim makes a generation the owner of a partition, and returns where it goes on;
-// a next offset of -1 says that it begins.
-func (s *Sink) Claim(ctx context.Context, p offsetslog.TopicPartition, generation int32) (next int64, epoch int32, err error) {
-	err = s.DB.QueryRowContext(ctx, `INSERT INTO progress VALUES (?, ?, -1, -1, ?)
+// Position is where a partition goes on. A next offset of -1 says that it begins.
+type Position struct {
+	Next     int64
+	Epoch    int32
+	Revision string
+}
+
+// Claim makes a generation the owner of a partition, and returns where it goes on.
+func (s *Sink) Claim(ctx context.Context, p offsetslog.TopicPartition, generation int32) (at Position, err error) {
+	err = s.DB.QueryRowContext(ctx, `INSERT INTO progress VALUES (?, ?, -1, -1, '', ?)
 		ON CONFLICT (topic, partition) DO UPDATE SET owner = excluded.owner WHERE owner <= excluded.owner
-		RETURNING next_offset, leader_epoch`, p.Topic, p.Partition, generation).Scan(&next, &epoch)
+		RETURNING next_offset, leader_epoch, revision`, p.Topic, p.Partition, generation).Scan(&at.Next, &at.Epoch, &at.Revision)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = ErrStaleOwner
 	}
-	return next, epoch, err
+	return at, err
 }
 
 // Put does the work of a batch, and moves the progress behind it: both, or neither. The
 // condition on next_offset refuses a batch that was put before, should it come again.
-func (s *Sink) Put(ctx context.Context, b *consumer.Batch, generation int32) error {
+func (s *Sink) Put(ctx context.Context, dir *seglog.Dir, b *consumer.Batch, generation int32) error {
+	log, err := dir.Partition(b.Topic, b.Partition)
+	if err != nil {
+		return err
+	}
+	revision := log.Revision(b.Next)
 	tx, err := s.DB.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -65,9 +78,9 @@ func (s *Sink) Put(ctx context.Context, b *consumer.Batch, generation int32) err
 	defer func() { _ = tx.Rollback() }() // of no effect after Commit
 	// The update comes first: it locks the row, so that a Claim has to wait for what is
 	// done under the old owner, and not the other way round.
-	moved, err := tx.ExecContext(ctx, `UPDATE progress SET next_offset = ?, leader_epoch = ?
+	moved, err := tx.ExecContext(ctx, `UPDATE progress SET next_offset = ?, leader_epoch = ?, revision = ?
 		WHERE topic = ? AND partition = ? AND owner = ? AND next_offset <= ?`,
-		b.Next, b.LeaderEpoch, b.Topic, b.Partition, generation, b.Records[0].Offset)
+		b.Next, b.LeaderEpoch, revision, b.Topic, b.Partition, generation, b.Records[0].Offset)
 	if err != nil {
 		return err
 	}
@@ -89,7 +102,7 @@ func (s *Sink) Run(ctx context.Context, dir *seglog.Dir, opts consumer.Options, 
 	var claimed error
 	opts.ManualCommit = true // the truth is in the database
 	opts.Listener.Assigned = func(partitions []offsetslog.TopicPartition) {
-		claimed = s.resume(ctx, c, partitions)
+		claimed = s.resume(ctx, dir, c, partitions)
 	}
 	if c, err = consumer.New(dir, opts); err != nil {
 		return err
@@ -105,7 +118,7 @@ func (s *Sink) Run(ctx context.Context, dir *seglog.Dir, opts consumer.Options, 
 		}
 		m, _ := c.Member()
 		for i := range batches {
-			if err := s.Put(ctx, &batches[i], m.Generation); err != nil {
+			if err := s.Put(ctx, dir, &batches[i], m.Generation); err != nil {
 				return err
 			}
 		}
@@ -113,21 +126,33 @@ func (s *Sink) Run(ctx context.Context, dir *seglog.Dir, opts consumer.Options, 
 }
 
 // resume claims partitions and goes to where the database says.
-func (s *Sink) resume(ctx context.Context, c *consumer.Consumer, partitions []offsetslog.TopicPartition) error {
+func (s *Sink) resume(ctx context.Context, dir *seglog.Dir, c *consumer.Consumer, partitions []offsetslog.TopicPartition) error {
 	m, _ := c.Member()
 	for _, p := range partitions {
-		next, epoch, err := s.Claim(ctx, p, m.Generation)
+		at, err := s.Claim(ctx, p, m.Generation)
 		switch {
 		case err != nil:
 			return fmt.Errorf("claim %v: %w", p, err)
-		case next < 0:
+		case at.Next < 0:
 			err = c.SeekToBeginning(p)
 		default:
-			err = c.SeekToEpoch(p, next, epoch)
+			err = seek(dir, c, p, at)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// seek goes to a stored position, unless that belongs to an earlier topic of the same name.
+func seek(dir *seglog.Dir, c *consumer.Consumer, p offsetslog.TopicPartition, at Position) error {
+	log, err := dir.Partition(p.Topic, p.Partition)
+	if err != nil {
+		return err
+	}
+	if _, recreated := log.ReplacedSince(at.Revision); recreated {
+		return fmt.Errorf("%v: %w; delete its row of progress to read it from the start", p, seglog.ErrRecreated)
+	}
+	return c.SeekToEpoch(p, at.Next, at.Epoch)
 }

@@ -170,23 +170,44 @@ func TestStaleOwnerIsRefused(t *testing.T) {
 	batches, err := c.Poll(t.Context())
 	require.NoError(t, err)
 
-	next, _, err := s.Claim(t.Context(), orders, 1)
+	at, err := s.Claim(t.Context(), orders, 1)
 	require.NoError(t, err)
-	require.EqualValues(t, -1, next)
-	_, _, err = s.Claim(t.Context(), orders, 2)
+	require.EqualValues(t, -1, at.Next)
+	_, err = s.Claim(t.Context(), orders, 2)
 	require.NoError(t, err)
-	require.ErrorIs(t, s.Put(t.Context(), &batches[0], 1), ErrStaleOwner)
+	require.ErrorIs(t, s.Put(t.Context(), h.dir, &batches[0], 1), ErrStaleOwner)
 	require.Empty(t, h.balances())
-	_, _, err = s.Claim(t.Context(), orders, 1)
+	_, err = s.Claim(t.Context(), orders, 1)
 	require.ErrorIs(t, err, ErrStaleOwner, "nor can it come back")
 
-	require.NoError(t, s.Put(t.Context(), &batches[0], 2))
-	require.ErrorIs(t, s.Put(t.Context(), &batches[0], 2), ErrStaleOwner, "delivered twice")
+	require.NoError(t, s.Put(t.Context(), h.dir, &batches[0], 2))
+	require.ErrorIs(t, s.Put(t.Context(), h.dir, &batches[0], 2), ErrStaleOwner, "delivered twice")
 	require.Equal(t, map[string]int{"a": 1, "b": 1, "c": 1}, h.balances())
-	next, epoch, err := s.Claim(t.Context(), orders, 3)
+	at, err = s.Claim(t.Context(), orders, 3)
 	require.NoError(t, err)
-	require.EqualValues(t, 3, next)
-	require.Zero(t, epoch)
+	require.EqualValues(t, 3, at.Next)
+	require.Zero(t, at.Epoch)
+}
+
+func TestARecreatedTopicIsNotReadFromTheOldOffset(t *testing.T) {
+	h := newHouse(t)
+	s := &Sink{DB: h.db, Apply: deposit}
+	h.write("old")
+	for total(h.balances()) < 1 {
+		require.ErrorIs(t, h.runUntil(s, 1), context.Canceled)
+	}
+	require.NoError(t, h.dir.DeletePartition(orders.Topic, orders.Partition))
+	_, err := h.dir.EnsurePartition(orders.Topic, orders.Partition)
+	require.NoError(t, err)
+	h.write("a", "b")
+	require.ErrorIs(t, h.runUntil(s, 2), seglog.ErrRecreated)
+
+	_, err = h.db.Exec(`DELETE FROM progress`)
+	require.NoError(t, err)
+	for total(h.balances()) < 3 {
+		require.ErrorIs(t, h.runUntil(s, 3), context.Canceled)
+	}
+	require.Equal(t, map[string]int{"old": 1, "a": 1, "b": 1}, h.balances())
 }
 
 // Members come and go while records are written, and end at any moment.
