@@ -29,6 +29,7 @@ type Batch struct {
 	LeaderEpoch int32
 
 	delivery
+	origin origin
 }
 
 // delivery is when records were delivered.
@@ -36,7 +37,6 @@ type delivery struct {
 	c          *Consumer
 	safe       *SafePosition
 	generation Generation
-	origin     origin
 }
 
 // Complete says that the record at an offset is finished, with Options.MaxInFlight. It may
@@ -464,7 +464,7 @@ func (c *Consumer) accept(f fetched) (b Batch, ok bool, err error) {
 		p.delivered = f.records[n-1].Offset + 1
 		p.handOutLocked(f.from)
 	}
-	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation, f.origin}}, true, nil
+	return Batch{p.TopicPartition, f.records, f.to.position, f.to.epoch, delivery{c, p.safe, p.generation}, f.origin}, true, nil
 }
 
 func (f *fetched) registerLocked() error {
