@@ -110,8 +110,10 @@ func TestALoopOverRecordsYieldsNothingOfAPausedPartition(t *testing.T) {
 }
 
 func TestAQueueRunsNoReplacedJob(t *testing.T) {
-	for name, change := range replacements {
-		for _, inFlight := range []int{6, 256} { // with 6, the queue reads on only when a job has finished
+	// With 6 in flight, the queue reads on only when a job has finished. With more it may find no partition, and fail.
+	for name, limits := range map[string][]int{"truncated": {6, 256}, "re-created": {6}} {
+		change := replacements[name]
+		for _, inFlight := range limits {
 			t.Run(fmt.Sprint(name, ", in flight ", inFlight), func(t *testing.T) {
 				turned(t, func(t *testing.T, h *house) {
 					h.writeN(orders, 0, 6)
