@@ -12,7 +12,42 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/record"
 )
+
+// latestCommitted finds each key's last committed record from the markers of the only transactional producer. Unlike
+// a committed read, it goes on after the records of an open transaction.
+func latestCommitted(ctx context.Context, t require.TestingT, l *seglog.Log) map[string]seglog.Record {
+	var committed, open []seglog.Record
+	start := l.Offsets().Start
+	for b, err := range l.Batches(ctx, start, &seglog.IterOptions{Isolation: seglog.ReadUncommitted}) {
+		require.NoError(t, err)
+		for r, err := range b.Records(new(record.Iterator)) {
+			require.NoError(t, err)
+			switch {
+			case r.Offset < start:
+			case b.IsControl():
+				kind, _, err := record.ParseControl(r.Key)
+				require.NoError(t, err)
+				if kind == record.Commit {
+					committed = append(committed, open...)
+				}
+				open = nil
+			case b.IsTransactional():
+				open = append(open, r.Clone())
+			default:
+				committed = append(committed, r.Clone())
+			}
+		}
+	}
+	latest := map[string]seglog.Record{}
+	for _, r := range committed {
+		if r.Offset >= latest[string(r.Key)].Offset {
+			latest[string(r.Key)] = r
+		}
+	}
+	return latest
+}
 
 func TestTheLatestRecordOfAKeyIsFound(t *testing.T) {
 	t.Parallel()
@@ -25,11 +60,7 @@ func TestTheLatestRecordOfAKeyIsFound(t *testing.T) {
 		require.NoError(rt, err)
 		defer func() { require.NoError(rt, l.Close()) }()
 		check := func() {
-			want := map[string]seglog.Record{}
-			for r, err := range l.Records(t.Context(), l.Offsets().Start, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
-				require.NoError(rt, err)
-				want[string(r.Key)] = r.Clone()
-			}
+			want := latestCommitted(t.Context(), rt, l)
 			for i := range 9 {
 				key := fmt.Sprint("k", i)
 				r, found, err := l.LatestByKey(t.Context(), []byte(key))
