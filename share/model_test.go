@@ -46,6 +46,16 @@ func (m *model) start() int64 {
 	return int64(len(m.records))
 }
 
+// hiddenAhead counts the batches without records to deliver that no fetch has passed yet.
+func (m *model) hiddenAhead() (batches int) {
+	for i, r := range m.records {
+		if r.hidden && !r.finished && r.batch == int64(i) {
+			batches++
+		}
+	}
+	return batches
+}
+
 func (m *model) produce() {
 	n, first := 1+m.IntN(6), int64(len(m.records))
 	var producer *seglog.Producer
@@ -53,6 +63,7 @@ func (m *model) produce() {
 	if m.IntN(4) == 0 {
 		m.producer++
 		producer, aborted = &seglog.Producer{ID: m.producer, Transactional: true}, m.IntN(2) == 0
+		aborted = aborted && m.hiddenAhead()+2 < maxReads // the model has no fetch that stops at that limit
 	}
 	m.addAs(producer, n)
 	m.records = append(m.records, slices.Repeat([]modelRecord{{batch: first, hidden: aborted && !m.set.ReadUncommitted}}, n)...)

@@ -32,7 +32,7 @@ func serverRows() []row {
 		{"server: n idle connections time out", 2, 100, false, idleConnections, ""},
 		{"server: n half-sent requests time out", 2, 100, false, slowTransfers, ""},
 		{"server: n produces at once, 4 in flight", 5, 2000, false, inFlight, ""},
-		{"server: n requests of 100 KB at once, memory for 10", 3, 50, false, requestMemory, ""},
+		{"server: n requests of 100 KB at once, memory for 10", 2, 50, false, requestMemory, ""},
 		{"server: n fetch sessions, memory for a few", 5, 50, false, fetchSessions, ""},
 		{"server: n batches of 100 KB, two in a fetch", 4, 200, false, fetchSize, ""},
 		{"server: n KB through a quota of 500 KB/s", 2, 50, false, quota, ""},
