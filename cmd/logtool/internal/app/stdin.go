@@ -19,12 +19,10 @@ const LineBuffer = 64 << 10
 // ErrLongLine is the error for a line that exceeds the limit of ReadLines.
 var ErrLongLine = errors.New("the line is too long")
 
-// Ctrl-C also ends the writer of a pipe, whose buffered output then stops within a line. That end of the input can be
-// seen before the signal. So after leastBuffered bytes, a last line without a newline waits signalDelay for an interrupt.
-const (
-	leastBuffered = 1 << 10
-	signalDelay   = 200 * time.Millisecond
-)
+// Ctrl-C also ends the writer of a pipe, whose output may then stop within a line. That end of the input can be seen
+// before the signal. So a last line without a newline waits for an interrupt: as long as the input has taken, which
+// does not delay a short one, and signalDelay at most.
+const signalDelay = 200 * time.Millisecond
 
 // lineReader reads lines of limited length.
 type lineReader struct {
@@ -86,11 +84,10 @@ func (l lineReader) start(ctx context.Context, queue int) <-chan InputLine {
 	lines := make(chan InputLine, queue)
 	go func() {
 		defer close(lines)
-		for read := int64(0); ; {
+		for began := time.Now(); ; {
 			text, err := l.next()
-			read += int64(len(text)) + 1
 			if errors.Is(err, io.EOF) {
-				if len(text) == 0 || read > leastBuffered && waiting.Sleep(ctx, signalDelay) != nil {
+				if len(text) == 0 || waiting.Sleep(ctx, min(time.Since(began), signalDelay)) != nil {
 					return
 				}
 				err = nil
