@@ -456,6 +456,11 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	if err != nil {
 		return err
 	}
+	return l.replaceAborted(set, s, txns)
+}
+
+// replaceAborted makes txns the transaction index of s.
+func (l *Log) replaceAborted(set *segmentset.Set, s *segment.Segment, txns []segment.AbortedTxn) (err error) {
 	if err := l.acquireHere(s); err != nil {
 		// The replay may have closed s to stay within the limit on open segments.
 		return err

@@ -320,7 +320,7 @@ func (l *Log) retrying(read func() error) error { return l.reader.Retrying(read)
 func (l *Log) retry(a *reading.Attempt, err error) error {
 	var lost *replay.UnlistedError
 	if errors.As(err, &lost) {
-		err = l.listAborted(lost.Segment)
+		err = l.settleAborted(lost.Segment)
 	}
 	if l.tiers.cache != nil {
 		err = l.judgeRemote(a, err)

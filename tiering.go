@@ -396,9 +396,7 @@ func (l *Log) abortedIn(s *segment.Segment) (txns []segment.AbortedTxn, err erro
 			return err
 		}
 		defer s.Release()
-		if txns, _, err = s.Aborted(nil, s.Base(), math.MaxInt64); errors.Is(err, segment.ErrUnlisted) {
-			return &replay.UnlistedError{Segment: s}
-		}
+		txns, _, err = replay.ListedIn(nil, s, s.Base(), math.MaxInt64)
 		return err
 	})
 	return txns, err

@@ -58,7 +58,11 @@ func (s segmentHooks) Listed(info fs.FileInfo, next int64) {
 
 // Follows carries over to s any evidence that the segment has lost data. The argument `earlier`
 // represents the same segment in a previous directory listing. Call Follows after Listed.
+// It also carries over the checksum of the aborted transactions, so that an unchanged list is checked only once.
 func (s segmentHooks) Follows(earlier *Segment) {
+	if s.earlierSum = earlier.listSum.Load(); s.earlierSum == nil {
+		s.earlierSum = earlier.earlierSum
+	}
 	earlier.open.RLock()
 	was := earlier.open.id
 	earlier.open.RUnlock()

@@ -128,7 +128,9 @@ type Segment struct {
 	absent      bool                    // see OpenAbsent
 	distrusted  bool                    // see DistrustAborted
 	keepAborted atomic.Bool             // see KeepAborted
+	listTrust   atomic.Uint32           // listTrusted, listUnchecked or listUncheckable
 	listSum     atomic.Pointer[listSum] // nil until the list is read or written
+	earlierSum  *listSum                // see Follows
 
 	misplaced func(want, first, next int64) bool // see CheckGapsWith
 

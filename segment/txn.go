@@ -167,6 +167,7 @@ func (s segmentHooks) ListAborted(txns []AbortedTxn) error {
 		return nil
 	}
 	if err == nil {
+		s.listTrust.Store(listTrusted)
 		err = s.openTxnIndex(s.is(active))
 	}
 	if err == nil && s.open.resting {
@@ -264,5 +265,6 @@ func (s *Segment) openTxnIndex(writable bool) error {
 func (s *Segment) beginAborted() error {
 	s.open.aborted = listOnDisk
 	s.forgetListSum()
+	s.listTrust.Store(listTrusted)
 	return s.open.txn.Reset()
 }

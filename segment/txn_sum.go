@@ -8,6 +8,14 @@ import (
 
 // A transaction index has no checksum, and a wrong entry would show aborted records or hide committed ones. So a segment
 // keeps a checksum of its list, which its log records. A list that does not match counts as lost, and is rebuilt.
+// Entries that no checksum covers, such as Kafka's, get one only after the log has compared them with its batches.
+
+// The values of Segment.listTrust.
+const (
+	listTrusted     = iota
+	listUnchecked   // some entries had no checksum when the list was first opened
+	listUncheckable // and damaged batches have prevented the comparison
+)
 
 // listSum is the CRC-32C of the first entries of a list.
 type listSum struct {
@@ -26,6 +34,31 @@ func (s segmentHooks) AbortedSum() (entries int64, crc uint32, known bool) {
 		return sum.entries, sum.crc, true
 	}
 	return 0, 0, false
+}
+
+// Unchecked reports whether the list must be compared with the batches before a reader relies on it. The segment must
+// be acquired.
+func (s segmentHooks) Unchecked() bool {
+	return s.listTrust.Load() == listUnchecked && s.open.aborted.usesFile()
+}
+
+// AcceptAborted lets readers rely on an unchecked list. If the batches have confirmed it, it also gets a checksum.
+// The segment must be acquired, and the caller must prevent concurrent appends and truncations.
+func (s segmentHooks) AcceptAborted(confirmed bool) error {
+	if !confirmed {
+		s.listTrust.Store(listUncheckable)
+		return nil
+	}
+	var sum listSum
+	for t, err := range s.open.txn.All() {
+		if err != nil {
+			return err
+		}
+		sum = sum.with(t)
+	}
+	s.listSum.Store(&sum)
+	s.listTrust.Store(listTrusted)
+	return nil
 }
 
 // appendToList appends an entry to the list's file.
@@ -48,10 +81,11 @@ func (s *Segment) appendToList(t AbortedTxn) error {
 // forgetListSum precedes a change of the list's entries.
 func (s *Segment) forgetListSum() { s.listSum.Store(new(listSum)) }
 
-// matchesSum compares the opened list with its checksum, and extends that to all entries.
+// matchesSum compares the opened list with its checksum, and extends that to all entries if they are trusted.
 func (s *Segment) matchesSum() (bool, error) {
 	var want, sum listSum
-	if known := s.listSum.Load(); known != nil {
+	known := s.listSum.Load()
+	if known != nil {
 		want = *known
 	} else if s.opts.AbortedSum != nil && s.opts.Suffix == "" {
 		want.entries, want.crc = s.opts.AbortedSum(s.base)
@@ -66,6 +100,14 @@ func (s *Segment) matchesSum() (bool, error) {
 	}
 	if sum.entries < want.entries {
 		return false, nil
+	}
+	// Without AbortedSum there is no log that could check the list. A writer opens a suffix only on its own output.
+	checks := s.opts.AbortedSum != nil && (s.opts.Suffix == "" || s.opts.ReadOnly)
+	if known == nil && checks && sum != want && (s.earlierSum == nil || sum != *s.earlierSum) {
+		s.listTrust.Store(listUnchecked)
+	}
+	if s.listTrust.Load() != listTrusted {
+		sum = want
 	}
 	s.listSum.Store(&sum)
 	return true, nil

@@ -69,24 +69,32 @@ func (a *Aborted) Collect(from, to int64, list func([]segment.AbortedTxn) ([]seg
 // the offset `from`, and the caller must have acquired s. If a later segment has been removed from
 // the log, the error matches segment.ErrRetired.
 func Listed(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) ([]segment.AbortedTxn, error) {
-	dst, complete, err := s.Aborted(dst, from, to)
+	dst, complete, err := ListedIn(dst, s, from, to)
 	for err == nil && !complete {
 		if s = set.After(s.Base()); s == nil {
 			return dst, nil
 		}
 		if err = acquire(s); err == nil {
-			dst, complete, err = s.Aborted(dst, from, to)
+			dst, complete, err = ListedIn(dst, s, from, to)
 			s.Release()
 		}
-	}
-	if errors.Is(err, segment.ErrUnlisted) {
-		err = &UnlistedError{s}
 	}
 	return dst, err
 }
 
-// UnlistedError names a segment whose transaction index must be rebuilt. The reader rebuilds the
-// index after it has released all segments.
+// ListedIn is like s.Aborted, but returns an *UnlistedError unless a reader may rely on the transaction index.
+func ListedIn(dst []segment.AbortedTxn, s *segment.Segment, from, to int64) (_ []segment.AbortedTxn, complete bool, err error) {
+	if s.Hooks().Unchecked() {
+		return dst, false, &UnlistedError{s}
+	}
+	if dst, complete, err = s.Aborted(dst, from, to); errors.Is(err, segment.ErrUnlisted) {
+		err = &UnlistedError{s}
+	}
+	return dst, complete, err
+}
+
+// UnlistedError names a segment whose transaction index must be rebuilt or checked. The reader does that
+// after it has released all segments.
 type UnlistedError struct{ Segment *segment.Segment }
 
 func (e *UnlistedError) Error() string { return e.Segment.Name() + ": " + segment.ErrUnlisted.Error() }

@@ -46,6 +46,6 @@
 // seglog rebuilds the file if its length is not a multiple of 34. It also does so if an entry has another
 // version, a first offset above its last, or a last offset that does not rise or is below the base offset.
 // It does so too if the file does not match the checksum in seglog.manifest, which a segment gets when seglog seals,
-// rewrites or closes it.
+// rewrites or closes it. Entries without a checksum are compared with the segment's batches before their first use.
 // Kafka checks only the base offset and the first byte of the version.
 package txnindex
