@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/level"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
@@ -293,4 +294,42 @@ func TestADamagedMarkerDoesNotDiscreditATransactionIndexWithoutAChecksum(t *test
 		testkit.CloseLog(t, l)
 	}
 	require.Zero(t, testkit.SummedAborts(t, dir, 0))
+}
+
+func TestADamagedTransactionIndexWithoutAChecksumMisleadsNoRestoreOrOffloadedRead(t *testing.T) {
+	for _, tiered := range []bool{false, true} {
+		dir, store := t.TempDir(), simstore.New()
+		l := testkit.OpenLog(t, dir, testkit.Quick)
+		producer := &testkit.Producer{T: t, Log: l, ID: 5, Txn: true}
+		for _, result := range []seglog.TransactionResult{seglog.Abort, seglog.Commit} {
+			producer.Send(1)
+			producer.End(result)
+		}
+		testkit.Roll(t, l)
+		testkit.CloseLog(t, l)
+		testkit.RemoveAbortedSums(t, dir)
+		testkit.Edit(t, testkit.SegmentFile(dir, 0, ".txnindex"), func(b []byte) []byte {
+			b[9] ^= 1 // the producer id
+			return b
+		})
+
+		opts := testkit.Quick
+		opts.Remote.Store = store.Client()
+		if tiered {
+			opts.Tiered, opts.LocalRetentionBytes = true, 1
+		}
+		l = testkit.OpenLog(t, dir, opts)
+		if tiered {
+			testkit.Plain(t, l, 1)
+			require.NoError(t, l.Offload(t.Context()))
+			require.NotContains(t, testkit.Names(t, dir), "00000000000000000000.log")
+			require.Equal(t, []int64{2, 4}, testkit.Committed(t, l))
+			continue
+		}
+		require.NoError(t, l.Ship(t.Context()))
+		restored := filepath.Join(t.TempDir(), "copy")
+		_, err := seglog.RestoreFrom(t.Context(), store.Client(), restored, seglog.RestoreFromOptions{})
+		require.NoError(t, err)
+		require.Equal(t, []int64{2}, testkit.Committed(t, testkit.OpenLog(t, restored, seglog.Options{ReadOnly: true})))
+	}
 }
