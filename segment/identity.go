@@ -60,7 +60,8 @@ func (s segmentHooks) Listed(info fs.FileInfo, next int64) {
 // represents the same segment in a previous directory listing. Call Follows after Listed.
 // It also carries over the checksum of the aborted transactions, so that an unchanged list is checked only once.
 func (s segmentHooks) Follows(earlier *Segment) {
-	if s.earlierSum = earlier.listSum.Load(); s.earlierSum == nil {
+	s.earlierSum = earlier.listSum.Load()
+	if s.earlierSum == nil {
 		s.earlierSum = earlier.earlierSum
 	}
 	earlier.open.RLock()
