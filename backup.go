@@ -38,7 +38,7 @@ type BackupResult struct {
 	// backup keeps an earlier copy of such a partition, if it has one. A restore does not set Absent.
 	Absent []string
 	// Incomplete names the logs that have lost segments, and were backed up without them. The backup keeps
-	// its earlier copy of lost first segments. A restore does not set Incomplete.
+	// its earlier copy of lost first segments. After a restore, such a log stays offline until it is repaired.
 	Incomplete []string
 	// Recreated names the logs that were created again since the last backup. Only earlier restore points have the
 	// records of the old log. A restore does not set Recreated.
@@ -52,7 +52,7 @@ type BackupResult struct {
 }
 
 func backupResult(s *backup.State, copied int64) BackupResult {
-	res := BackupResult{Time: s.Time, Logs: map[string]Offsets{}, Bytes: s.Bytes(), Copied: copied}
+	res := BackupResult{Time: s.Time, Logs: map[string]Offsets{}, Bytes: s.Bytes(), Copied: copied, Incomplete: s.Incomplete()}
 	for dir, folder := range s.Folders {
 		if l := folder.Log; l != nil {
 			res.Logs[filepath.Base(filepath.Join(s.Claim.Source, dir))] = Offsets{Start: l.Start, Durable: l.End, End: l.End}
@@ -206,7 +206,8 @@ type BackupOptions struct {
 //     partition counts as absent only if the checkpoints have listed it.
 //   - Incomplete: it has lost a segment that the store lacks too, or its first segments. The new point has the stored
 //     first segments and the new records, until a repair accepts the loss. If the store has only a part of those
-//     segments, or the log was compacted since the last backup, that is the error above.
+//     segments, or the log was compacted since the last backup, that is the error above. A restored log reports
+//     the loss of what the point lacks, as the original does.
 //   - Recreated: it was created again. Only earlier points have the old partition.
 //   - Damaged: its first backup has damage in the last segment. Only the other topics can be restored.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
@@ -297,6 +298,8 @@ type BackupReport struct {
 	Damage []*BackupDamage
 	// Gaps are the ranges of offsets that retention removed before they were shipped.
 	Gaps []BackupGap
+	// Incomplete names the logs that the newest point has without their lost segments.
+	Incomplete []string
 }
 
 // BackupDamage is the error for an object that is missing or has the wrong content. Its field Object

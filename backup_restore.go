@@ -367,7 +367,7 @@ func (r *restoring) checkLog(dir string, want backup.Log, head *backup.State) er
 		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
 	}
 	l, err := open(path, opts)
-	if errors.As(err, new(*lostError)) { // the other logs are still worth having
+	if errors.As(err, new(*lostError)) || want.Lost != (backup.Loss{}) && isLoss(err) { // the other logs are still worth having
 		condition.Covered.Warn(cmp.Or(r.opts.Logger, slog.Default()), "a restored log lacks records, and stays offline until it is repaired", "cause", err)
 		return nil
 	} else if err != nil {

@@ -157,7 +157,7 @@ func (d *Dir) measure(s Segments, sealed []manifest.Segment, all bool) (_ []mani
 		var other bool
 		switch {
 		case found.Next <= d.State.LogStartOffset:
-		case all || was.Next > 0 && was.Next < found.Next || s.hasOrphan(found.Base, found.Next):
+		case all || was.Next > 0 && was.Next < found.Next || s.hasOrphan(found.Base, found.Next) || d.State.HasLost(found.Base, found.Next):
 			if found, other, err = d.measureOne(s, i, was); err != nil {
 				return nil, nil, err
 			}

@@ -35,7 +35,7 @@ func (d *Dir) rebuild(s Segments) error {
 		first = s.Bases[0]
 	}
 	unexplained, _ := old.Explain(old.Now(), manifest.Range{First: st.LogStartOffset, Next: first})
-	if first <= st.LogStartOffset || d.brokerHadIt && len(unexplained) == 0 || !d.startIsRecorded(first) {
+	if !st.HasLost(st.LogStartOffset, first) && (first <= st.LogStartOffset || d.brokerHadIt && len(unexplained) == 0 || !d.startIsRecorded(first)) {
 		st.LogStartOffset = max(st.LogStartOffset, first)
 	} else {
 		missing = slices.Insert(missing, 0, manifest.Range{First: st.LogStartOffset, Next: first})
@@ -94,7 +94,7 @@ func (d *Dir) lostAfter(s Segments, i int) (bool, error) {
 	hole := manifest.Range{First: found.End, Next: found.Next}
 	if hole.First >= hole.Next || hole.Next <= st.LogStartOffset {
 		return false, nil
-	} else if d.Findings.ManifestLost {
+	} else if d.Findings.ManifestLost || st.HasLost(hole.First, hole.Next) {
 		return true, nil
 	}
 	// A compaction that removes a segment rewrites the one before it, although perhaps with the same bytes.

@@ -228,6 +228,9 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	} else if !d.brokerHadIt {
 		next.Manifest = d.State.Manifest
 	}
+	if next.Manifest != 0 { // the manifest has the losses
+		next.LostFrom, next.LostTo = 0, 0
+	}
 	if err := d.writeState(next); err != nil {
 		return err
 	}

@@ -72,6 +72,8 @@
 //	                    It rises before the swap, and to the offset of a truncation in the compacted part.
 //	high-watermark      since 0.10.0: that of a replicated log without a Dir. It falls before the log
 //	                    uses an offset again, and rises up to five seconds late.
+//	lost-from, lost-to  since 0.10.0: a gap among these offsets is a loss. A restore writes them for a log
+//	                    that was backed up with lost segments. They are removed once it has a manifest.
 //	timed-above         since 0.10.0: one more than an offset from which each batch has its largest
 //	                    timestamp in its header. An open for writing sets it if it is absent. It is
 //	                    removed before a batch without that timestamp is copied.

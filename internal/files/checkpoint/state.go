@@ -40,6 +40,8 @@ const (
 	keyHighWatermark  = "high-watermark"
 	keyTimedAbove     = "timed-above"
 	keyExpired        = "expired-offset"
+	keyLostFrom       = "lost-from"
+	keyLostTo         = "lost-to"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
 
@@ -84,6 +86,8 @@ type State struct {
 	// KnownGaps is the offset below which there may be gaps between segments that are not data loss. It
 	// matters only if the manifest must be rebuilt.
 	KnownGaps int64
+	// A gap among the offsets [LostFrom, LostTo) is a loss. Only a restored log has them, until it has a manifest.
+	LostFrom, LostTo int64
 	// Joined is the offset below which packing may have merged batches. Packed is the offset below
 	// which background packing is complete.
 	Joined, Packed int64
@@ -118,6 +122,9 @@ type State struct {
 
 // IsTimedFrom reports whether the time indexes lead to each record from an offset on.
 func (s State) IsTimedFrom(offset int64) bool { return s.TimedAbove != 0 && offset >= s.TimedAbove-1 }
+
+// HasLost reports whether a gap from `first` to `next` is known to be a loss.
+func (s State) HasLost(first, next int64) bool { return max(first, s.LostFrom) < min(next, s.LostTo) }
 
 // Erasing reports whether an erasure has begun, and has not yet told the readers that it is done.
 func (s State) Erasing() bool { return s.Erasures%2 == 1 }
@@ -237,7 +244,7 @@ func knownStateKey(key string) bool {
 		keyOffloaded, keyTruncations, keyTruncatedTo, keyManifest, keyEpochs, keyDurableEnd,
 		keyForeignEpoch, keyAutomaticEnd, keyRelabeling, keyEpochZeroEnd,
 		keyCompact, keyCompactLag, keyTombstones, keySegmentFiles, keyErasures, keyErasedAfter, keyErasedFrom, keyExpired,
-		keyHighWatermark, keyTimedAbove,
+		keyHighWatermark, keyTimedAbove, keyLostFrom, keyLostTo,
 		keyCleanEndOffset, keyCleanSegment, keyCleanSize, keyCleanCRC, keySequence:
 		return true
 	}
@@ -262,6 +269,8 @@ func stateOf(values map[string]int64) (State, error) {
 		DurableEnd:     values[keyDurableEnd],
 		FirstDirty:     values[keyFirstDirty],
 		KnownGaps:      values[keyKnownGaps],
+		LostFrom:       values[keyLostFrom],
+		LostTo:         values[keyLostTo],
 		Joined:         values[keyJoined],
 		Packed:         values[keyPacked],
 		Offloaded:      values[keyOffloaded] != 0,
@@ -333,6 +342,8 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	addUnlessZero(keyFirstDirty, s.FirstDirty)
 	addUnlessZero(keyKnownGaps, s.KnownGaps)
+	addUnlessZero(keyLostFrom, s.LostFrom)
+	addUnlessZero(keyLostTo, s.LostTo)
 	if s.Offloaded {
 		lines = append(lines, stateLine{keyOffloaded, "1"})
 	}
@@ -394,6 +405,10 @@ func AppendState(dst []byte, s State) []byte {
 	if padding < 0 && (s.Epochs != 0 || s.Marks != EpochMarks{}) {
 		s.Epochs = 0
 		s.Marks = EpochMarks{}
+		return AppendState(dst, s)
+	}
+	if padding < 0 && (s.LostFrom != 0 || s.LostTo != 0) { // a restore writes too few other keys to get here
+		s.LostFrom, s.LostTo = 0, 0
 		return AppendState(dst, s)
 	}
 	lines[len(lines)-1].value = strings.Repeat(".", padding)

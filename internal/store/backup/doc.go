@@ -147,6 +147,9 @@
 // that, and rebuilds all indexes. The folder's key "remote" lists the tiered segments, as seglog.tiers does.
 // Those below the log's "local_start" are not among the files.
 //
+// In "log", the key "lost" is a [Loss]. A backup of a closed directory writes it for a log that has lost segments. The
+// restored log then reports the loss until it is repaired. Releases before 0.10.0 ignore the key.
+//
 // In "log", the key "erasures" is rounded up to an even number, and "exact_erasures" is not. If only
 // "erasures" is there, version 0.8.0 has shipped the log, and may have missed an erasure that kept a
 // segment's size. The next writer then compares all segments of that log once.

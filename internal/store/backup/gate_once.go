@@ -29,14 +29,37 @@ func (s *shipment) noteExceptions(stored *Folder, captured *FolderCapture) {
 	if len(captured.Missing) > 0 {
 		s.Incomplete = append(s.Incomplete, name)
 	}
-	if captured.Manifest == nil || stored == nil || stored.Log == nil || s.state.Claim.Owner != "" {
-		return
-	}
-	if replaces(stored.Log, captured, false) {
+	switch {
+	case captured.Manifest == nil || stored == nil || stored.Log == nil || s.state.Claim.Owner != "":
+	case replaces(stored.Log, captured, false):
 		s.Recreated = append(s.Recreated, name)
-	} else {
+	default:
 		keepFirstSegments(stored, captured)
 	}
+	if s.Mode == OnceClosed && captured.Log != nil { // a log that is open for writing has no loss to accept
+		captured.Log.Lost = lossOf(captured)
+	}
+}
+
+// lossOf returns what the point lacks of a log.
+func lossOf(captured *FolderCapture) (loss Loss) {
+	log := captured.Log
+	for _, r := range append(manifest.Without(captured.Missing, captured.keptOffsets), captured.keptLoss) {
+		if r.Next > log.End {
+			loss.End, r.Next = max(loss.End, r.Next), log.End
+		}
+		if r.Next > log.Start { // a replaced segment may begin with deleted records
+			r.First = max(r.First, log.Start)
+		}
+		if r.First >= r.Next || captured.Remote.Covers(r.First, r.Next) {
+			continue
+		}
+		if loss.To == 0 || r.First < loss.From {
+			loss.From = r.First
+		}
+		loss.To = max(loss.To, r.Next)
+	}
+	return loss
 }
 
 // noteDamage checks the last segment of a log that the store has no copy of. The backup takes it all the same, because
@@ -71,7 +94,8 @@ func keepFirstSegments(stored *Folder, captured *FolderCapture) {
 			names = append(names, layout.LogName(old.First))
 		}
 		if old.Next == head.Next {
-			captured.kept = names
+			captured.kept, captured.keptOffsets = names, head
+			captured.keptLoss = manifest.Range{First: max(stored.Log.Lost.From, head.First), Next: min(stored.Log.Lost.To, head.Next)}
 			captured.Log.Start = head.First
 			return
 		}

@@ -411,9 +411,9 @@ func (r *Restore) finish(ctx context.Context, f *targetFolder, p *Point) error {
 // writeCheckpoints writes the four offset checkpoints of a log directory.
 func (r *Restore) writeCheckpoints(s *State, logs []string) error {
 	for name, offset := range map[string]func(*Log) int64{
-		layout.LogStartName:      func(l *Log) int64 { return l.Start },
+		layout.LogStartName:      func(l *Log) int64 { return l.RequiredStart() },
 		layout.HighWatermarkName: func(l *Log) int64 { return l.HighWatermark },
-		layout.RecoveryPointName: func(l *Log) int64 { return l.RecoveryPoint },
+		layout.RecoveryPointName: func(l *Log) int64 { return max(l.RecoveryPoint, l.Lost.End) },
 		layout.CleanerOffsetName: func(l *Log) int64 { return l.FirstDirty },
 	} {
 		var lines []checkpoint.OffsetEntry

@@ -71,6 +71,8 @@ type FolderCapture struct {
 	Replaces bool
 
 	kept []string // the stored segments that the point keeps, although Files lacks them
+	// keptOffsets are the offsets of those segments. keptLoss includes the ones that they lack too.
+	keptOffsets, keptLoss manifest.Range
 }
 
 // Source is the first Size bytes of a local file.

@@ -103,6 +103,36 @@ type Log struct {
 	Change   int64 `json:"change,omitempty"`
 	// Unsynced is how many of the last offsets were neither on the local disk nor acknowledged as durable.
 	Unsynced int64 `json:"unsynced,omitempty"`
+	// Lost is zero unless the log was backed up with a loss that no repair had accepted.
+	Lost Loss `json:"lost,omitzero"`
+}
+
+// Loss describes the records that a log should have, and lacks.
+type Loss struct {
+	// The offsets [From, To) include all lost ones below the log end. From is below Log.Start if first segments are lost.
+	From int64 `json:"from,omitempty"`
+	To   int64 `json:"to,omitempty"`
+	// End is 0, or an offset above Log.End that the log may have reached.
+	End int64 `json:"end,omitempty"`
+}
+
+// RequiredStart returns the log start offset from before any loss.
+func (l *Log) RequiredStart() int64 {
+	if l.Lost.To > 0 {
+		return min(l.Start, l.Lost.From)
+	}
+	return l.Start
+}
+
+// Incomplete returns the sorted paths of the logs that were backed up with a loss.
+func (s *State) Incomplete() (dirs []string) {
+	for dir, f := range s.Folders {
+		if f.Log != nil && f.Log.Lost != (Loss{}) {
+			dirs = append(dirs, dir)
+		}
+	}
+	slices.Sort(dirs)
+	return dirs
 }
 
 // mayLackErasure reports whether version 0.8.0 has shipped the log after an erasure. It knew a segment by its Stamp
@@ -117,10 +147,10 @@ func (l *Log) Point() manifest.Point {
 // State returns the content of seglog.state for a restored log.
 func (l *Log) State() checkpoint.State {
 	return checkpoint.State{
-		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
+		LogStartOffset: max(l.RequiredStart(), l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: max(l.RecoveryPoint, l.Lost.End), Producers: l.Producers,
 		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
 		Compaction: l.Compaction, Epochs: l.Epochs, Marks: l.EpochMarks, Erasures: l.Erasures, Expired: l.Expired,
-		TimedAbove: l.TimedAbove,
+		TimedAbove: l.TimedAbove, LostFrom: l.Lost.From, LostTo: l.Lost.To,
 	}
 }
 

@@ -25,6 +25,7 @@ type Report struct {
 	Objects, Bytes int64 // how many objects and bytes were read
 	Damage         []*DamageError
 	Gaps           []Gap
+	Incomplete     []string // see State.Incomplete
 }
 
 type verifying struct {
@@ -129,7 +130,7 @@ func (v *verifying) run(ctx context.Context) error {
 	}
 	v.last = s
 	if s != nil {
-		v.report.Gaps = s.Gaps
+		v.report.Gaps, v.report.Incomplete = s.Gaps, s.Incomplete()
 		for dir, folder := range s.Folders {
 			v.addSegments(dir, folder, func(int64, bool) bool { return true })
 		}

@@ -165,7 +165,7 @@ func (l *Log) adoptStart(found logfiles.Segments) error {
 	if l.Copy == nil || l.DryRun || l.validBelow() < math.MaxInt64 {
 		return nil
 	}
-	start := l.Copy.Log.Start
+	start := l.Copy.Log.RequiredStart()
 	if l.Copy.Log.Manifest != l.Files.Manifest().ID && !l.Files.HasOwnState() {
 		start = l.Copy.Log.State().LogStartOffset
 	} else if start <= baseAt(found, 0) && len(found.Bases) > 0 && l.Copy.Log.Manifest == l.Files.Manifest().ID {
@@ -265,7 +265,8 @@ func (l *Log) Accept(found logfiles.Segments, before *manifest.Manifest) error {
 		point = l.Copy.Log.Point()
 		lost := slices.DeleteFunc(slices.Clone(f.Findings.Missing), func(r manifest.Range) bool {
 			_, changed := before.Explain(point, r)
-			return (changed || point.ID != m.ID) && r.Next <= min(l.Copy.Log.KnownGaps, l.validBelow()) && l.hasSameGap(found, r)
+			return (changed || point.ID != m.ID) && r.Next <= min(l.Copy.Log.KnownGaps, l.validBelow()) && l.hasSameGap(found, r) &&
+				!l.Copy.Log.State().HasLost(r.First, r.Next)
 		})
 		if len(lost) < len(f.Findings.Missing) && f.Findings.LostSegment == 0 && len(f.Findings.Replaced) == 0 {
 			if err := errors.Join(f.Relist(found, math.MaxInt64, max(f.GapsBelow, f.State.RecoveryPoint), lost), f.Check(found)); err != nil {

@@ -29,7 +29,7 @@ func IsVacant(fsys vfs.FS, dir string) (bool, error) {
 // and says which offsets are absent, so Fetch then fetches them, also after a crash.
 func (l *Log) Seed() error {
 	state := l.Copy.Log.State()
-	state.DurableEnd = l.Copy.Log.End
+	state.DurableEnd = max(l.Copy.Log.End, l.Copy.Log.Lost.End)
 	return l.seed(l.Copy.Log.Start, state)
 }
 

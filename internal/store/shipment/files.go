@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/base/fault"
+	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/files/producerstate"
@@ -43,6 +44,11 @@ func (c *capture) folder(path string, topicID [16]byte, mode backup.Mode, grown 
 	if !continuous || !traits.Compared { // otherwise the store has no intact copy of them
 		folder.Missing = slices.Concat(dir.Findings.Missing, dir.ReplacedOffsets())
 	}
+	if mode == backup.OnceClosed {
+		if next := requiredEnd(dir, set.Active, state.End); next > state.End {
+			folder.Missing = append(folder.Missing, segment.OffsetRange{First: state.End, Next: next})
+		}
+	}
 	err := dir.CheckPath()
 	from := int64(math.MinInt64)
 	if v := c.files.view; mode != backup.OnceOpen {
@@ -72,6 +78,18 @@ func (c *capture) folder(path string, topicID [16]byte, mode backup.Mode, grown 
 	return folder, err
 }
 
+// requiredEnd returns an offset above `end` if a read-only log has lost last records that Findings.Missing may not list.
+func requiredEnd(dir *logfiles.Dir, active *segment.Segment, end int64) int64 {
+	st, lost := dir.LastState(), dir.Findings.LostSegment
+	if lost > 0 || active.Hooks().IsAbsent() && st.Clean == nil && logfiles.IsEmptied(dir.FS, dir.Path) {
+		end = max(end+1, lost+1, st.DurableEnd) // after a crash, only the segment's first offset may be known
+	}
+	if flushed := dir.BrokerState().RecoveryPoint; !dir.Untouched() && flushed < logfiles.UnknownOffset {
+		return max(end, flushed)
+	}
+	return end
+}
+
 // SegmentID is the backup.Source.ID of a segment.
 type SegmentID struct {
 	Segment    *segment.Segment
@@ -85,6 +103,9 @@ func SegmentSource(l Log, v *reading.View, s *segment.Segment, size int64) backu
 
 func (f files) segmentSource(s *segment.Segment, size int64) backup.Source {
 	l, sealed := f.log, s != f.view.Set.Active
+	if s.Hooks().IsAbsent() { // a read-only log without segments; the name keeps its end offset
+		return backup.Source{Name: layout.LogName(s.Base()), Data: []byte{}}
+	}
 	return backup.Source{
 		Name: layout.LogName(s.Base()), Size: size, ID: SegmentID{s, f.view.Generation}, Valid: f.valid,
 		Sealed: sealed, Closed: !sealed && (f.closed || l.Traits().ReadOnly),

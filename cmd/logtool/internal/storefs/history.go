@@ -58,7 +58,7 @@ func (v *View) SettingsFiles() vfs.FS {
 
 func (v *View) loadLog(point *backup.Point, name string) *Partition {
 	f := point.Folders[name]
-	p := &Partition{Start: f.Log.Start, End: f.Log.End, files: folder{}}
+	p := &Partition{Start: f.Log.RequiredStart(), End: f.Log.End, files: folder{}}
 	for _, name := range slices.Sorted(maps.Keys(f.Files)) {
 		stored := f.Files[name]
 		p.files[name] = &node{stored.Size, time.Unix(0, stored.Modified), func() (io.ReaderAt, error) { return v.openStored(name, stored), nil }}
@@ -77,6 +77,7 @@ func (v *View) loadLog(point *backup.Point, name string) *Partition {
 	v.complete(p, point.RemoteList(name), checkpoint.State{
 		Producers: f.Log.Producers, FirstDirty: f.Log.FirstDirty, KnownGaps: f.Log.KnownGaps, Joined: f.Log.Joined, Packed: f.Log.Packed,
 		Erasures: f.Log.Erasures, Expired: f.Log.Expired, TimedAbove: f.Log.TimedAbove,
+		LostFrom: f.Log.Lost.From, LostTo: f.Log.Lost.To, DurableEnd: f.Log.Lost.End,
 	})
 	return p
 }

@@ -247,7 +247,10 @@ func (v *View) complete(p *Partition, list *tier.List, state checkpoint.State) {
 	if p.padded {
 		p.files[layout.LogName(p.End)] = nodeOf(nil)
 	}
-	state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = max(p.Start, local), p.End, p.End
+	state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = max(p.Start, local), p.End, max(p.End, state.DurableEnd)
+	if len(tiered) == 0 && state.HasLost(p.Start, local) {
+		state.LogStartOffset = p.Start
+	}
 	state.Clean = &checkpoint.CleanClose{EndOffset: p.End, Segment: p.End}
 	p.files[layout.SeglogStateName] = nodeOf(checkpoint.AppendState(nil, state))
 }

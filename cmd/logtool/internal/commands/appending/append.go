@@ -261,11 +261,13 @@ func (o *appendOptions) check(dir string) error {
 	return o.Allow([]logdir.Target{t}, checks...)
 }
 
-// checkNew warns or refuses if a broker would not accept the new partition directory.
+// checkNew warns or refuses if a broker would not accept the new partition directory, or if it has a lost topic's name.
 func (o *appendOptions) checkNew(t logdir.Target) error {
 	home := logdir.At(o.app, filepath.Dir(filepath.Clean(t.Path)))
 	switch {
 	case home == nil:
+	case t.Home == nil && slices.ContainsFunc(home.Missing(), func(p layout.Dir) bool { return p.Topic == filepath.Base(t.Path) }):
+		return app.Hint(app.Damagef("%s names a topic whose partitions are lost", t.Path), "logtool verify "+home.Path)
 	case !brokermeta.HadBroker(o.app.FS, home.Path):
 		if home.Marked && t.Home == nil {
 			o.app.Warnf("%s is not named TOPIC-NUMBER, so it is not a partition of %s and will not be listed or served", t.Path, home.Path)

@@ -253,6 +253,9 @@ func (o *restoreOptions) print(point seglog.RestorePoint) error {
 			o.app.Incomplete("%.300q could not be shipped at this point, so it is absent or older, and may lack records of committed transactions", name)
 		}
 	}
+	for _, name := range point.Incomplete {
+		o.app.Incomplete("%.300q was backed up without its lost segments; in the restored directory, logtool verify shows which offsets are missing", name)
+	}
 	var err error
 	switch {
 	case out.JSON():

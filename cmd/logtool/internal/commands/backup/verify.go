@@ -31,11 +31,29 @@ func Verify(ctx context.Context, a *app.App, url string, timeout time.Duration) 
 		a.Notef("%v", oneLine{err})
 	}
 	printGaps(a.Out, report.Gaps)
-	if err := printSummary(a.Out, report, err == nil); err != nil || len(report.Damage) == 0 {
+	printIncomplete(a.Out, report.Incomplete)
+	if err := printSummary(a.Out, report, err == nil); err != nil || len(report.Damage)+len(report.Incomplete) == 0 {
 		return err
 	}
-	a.Suggest("logtool restore " + shellURL(store) + " DIR, also with --at or --topic, works unless it needs a damaged object")
+	if len(report.Damage) > 0 {
+		a.Suggest("logtool restore " + shellURL(store) + " DIR, also with --at or --topic, works unless it needs a damaged object")
+	} else {
+		a.Suggest("put the lost segments back or repair the partition, and back up again")
+	}
 	return app.Silent(app.ErrDamage)
+}
+
+// printIncomplete lists the logs that have lost records. A write error is returned by the next write.
+func printIncomplete(out *app.Output, logs []string) {
+	const detail = "it was backed up without its lost segments"
+	for _, name := range logs {
+		if !out.JSON() {
+			out.Linef("%s: %s", app.Visible(name), out.Paint(app.Bad, detail))
+			continue
+		}
+		out.Emit(out.Object("problem").String("severity", seglog.Damage.String()).String("kind", "log_incomplete").
+			Text("log", name).Text("detail", detail))
+	}
 }
 
 // printDamage lists the damaged objects. A write error is returned by the next write.
@@ -60,7 +78,7 @@ func printSummary(out *app.Output, r seglog.BackupReport, complete bool) error {
 		addTime(obj, "oldest", r.Oldest)
 		addTime(obj, "newest", r.Newest)
 		return out.Emit(obj.Int("objects", r.Objects).Int("bytes", r.Bytes).
-			Int("problems", int64(len(r.Damage))).Int("gaps", int64(len(r.Gaps))).Bool("complete", complete))
+			Int("problems", int64(len(r.Damage)+len(r.Incomplete))).Int("gaps", int64(len(r.Gaps))).Bool("complete", complete))
 	}
 	points := app.Plural(r.Points, "point", "points")
 	if r.Points == 1 {
@@ -72,6 +90,8 @@ func printSummary(out *app.Output, r seglog.BackupReport, complete bool) error {
 	switch {
 	case len(r.Damage) > 0:
 		return out.Linef("%s", app.Plural(int64(len(r.Damage)), "object is damaged or missing", "objects are damaged or missing"))
+	case len(r.Incomplete) > 0:
+		return out.Linef("%s", app.Plural(int64(len(r.Incomplete)), "partition lacks records", "partitions lack records"))
 	case len(r.Gaps) > 0:
 		return out.Linef("%s, %s", out.Paint(app.Good, "ok"), app.Plural(int64(len(r.Gaps)), "gap", "gaps"))
 	}
