@@ -4,10 +4,12 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/files/partitionlist"
 )
@@ -63,4 +65,46 @@ func TestAForwarderWithoutAPositionSendsNothingTwice(t *testing.T) {
 
 	require.ErrorIs(t, flush(t, start(t, dir, central.url, forward.Options{Name: "mistyped"})), forward.ErrOccupied)
 	require.Equal(t, want, values(t, central.Dir()))
+}
+
+func TestATruncationOfForwardedRecordsNeedsNoFurtherAppendToBeFound(t *testing.T) {
+	for _, c := range []struct{ kept, added int }{{2, 3}, {2, 1}, {0, 0}} {
+		central := newLink(t)
+		dir, log := open(t, t.TempDir(), nil)
+		want := add(t, log, 0, 5)
+		f := start(t, dir, central.url, forward.Options{})
+		require.NoError(t, flush(t, f))
+		replaceTail(t, log, c.kept, c.added)
+		require.ErrorIs(t, flush(t, f), forward.ErrDiverged, c)
+		require.Len(t, f.Stats().Stopped, 1)
+		require.Equal(t, want, values(t, central.Dir()))
+	}
+}
+
+func TestFlushWaitsForRecordsThatReplaceAnAbortedTail(t *testing.T) {
+	central := newLink(t)
+	dir, log := open(t, t.TempDir(), nil)
+	want := add(t, log, 0, 2)
+	begin(t, log, 1, "aborted")(log, seglog.Abort)
+	f := start(t, dir, central.url, forward.Options{})
+	require.NoError(t, flush(t, f))
+	want = append(want, replaceTail(t, log, 2, 2)...)
+	require.NoError(t, flush(t, f))
+	require.Equal(t, want, values(t, central.Dir()))
+}
+
+func TestFlushWaitsForAForcedTopicToBeginAgain(t *testing.T) {
+	central := newLink(t)
+	dir, log := open(t, t.TempDir(), nil)
+	want := add(t, log, 0, 5)
+	f := start(t, dir, central.url, forward.Options{Force: []string{"orders"}})
+	require.NoError(t, flush(t, f))
+	want = slices.Concat(want, want[:2], replaceTail(t, log, 2, 3))
+	require.NoError(t, flush(t, f))
+	require.Equal(t, want, values(t, central.Dir()))
+}
+
+func replaceTail(t *testing.T, log *seglog.Log, kept, added int) []string {
+	require.NoError(t, log.TruncateTo(int64(kept)))
+	return add(t, log, 10, 10+added)
 }

@@ -241,7 +241,8 @@ func (f *Forwarder) Stats() Stats {
 
 // Flush waits until the cluster has all that was appended before the call. So it waits for open
 // transactions too, and through an outage until ctx ends. It fails if anything is in Stats.Stopped,
-// or a partition cannot be opened.
+// or a partition cannot be opened. It does not wait for the records of a deleted partition, so call it
+// before you delete one.
 func (f *Forwarder) Flush(ctx context.Context) error {
 	f.source.scan()
 	ends := map[offsetslog.TopicPartition]int64{}

@@ -39,6 +39,10 @@ type held struct {
 	id  [16]byte
 	log *seglog.Log
 	*progress
+	// The rest is guarded by source.mu. `checked` says that the copier has compared the cluster's position with this
+	// log, and `lowerings` is the log's count of truncations at the last comparison.
+	checked   bool
+	lowerings int64
 }
 
 // progress belongs to a partition, and stays the same when its log is opened again.
@@ -47,15 +51,19 @@ type progress struct {
 	hold   *seglog.Hold // nil until the partition has been opened
 	// origin is the log's start when the forwarder began, or 0 for a later partition.
 	origin int64
-	// The rest is guarded by source.mu. Until the copier has checked the cluster's position, next is only origin.
-	next    int64
-	checked bool
+	// next is guarded by source.mu. Until the copier has checked the cluster's position, it is only origin.
+	next int64
 }
 
 func (h *held) Bounds() (mirror.Bounds, error) {
 	b, err := h.Log.Bounds()
 	b.Missed = max(0, b.Start-h.origin)
 	return b, err
+}
+
+// truncated reports whether the log may have replaced records since the copier's last comparison.
+func (h *held) truncated() bool {
+	return h.checked && h.lowerings != h.log.Hooks().Invalidations().Lowerings()
 }
 
 func newSource(dir *seglog.Dir, opts Options) *source {
@@ -107,7 +115,7 @@ func (s *source) listLocked() {
 		case known != nil && known.log == log:
 			s.parts[tp] = known
 		default:
-			s.parts[tp] = &held{mirror.Local{Log: log, Sync: true}, in.TopicID, log, at}
+			s.parts[tp] = &held{Log: mirror.Local{Log: log, Sync: true}, id: in.TopicID, log: log, progress: at}
 		}
 		if errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrCorrupt) {
 			s.revision = -1 // a repair may bring the partition back, and does not change the revision
@@ -148,11 +156,11 @@ func (s *source) release() {
 	releaseAll(s.parts)
 }
 
-func (s *source) advance(l mirror.Log, next int64) {
+func (s *source) advance(l mirror.Log, next, lowerings int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := l.(*held)
-	p.next, p.checked = next, true
+	p.next, p.checked, p.lowerings = next, true, lowerings
 	if next >= p.hold.Info().Offset {
 		p.hold.Advance(next)
 	} else if lower, err := p.log.Hold("forward", next, s.holdBytes); err == nil { // otherwise the copier finds the cause
@@ -182,7 +190,7 @@ func (s *source) lacks(ends map[offsetslog.TopicPartition]int64) (some bool, err
 	for tp, p := range s.parts {
 		if u, unreadable := p.Log.(*mirror.Unreadable); unreadable {
 			err = errors.Join(err, fmt.Errorf("%s: %w", tp, u.Err))
-		} else if end := min(p.log.Offsets().End, ends[tp]); p.next < end || !p.checked && end > 0 {
+		} else if end := min(p.log.Offsets().End, ends[tp]); p.next < end || !p.checked && end > 0 || p.truncated() {
 			some = true
 		}
 	}

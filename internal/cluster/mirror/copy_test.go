@@ -208,7 +208,7 @@ func TestAFollowingCopyLeavesOutLateRecords(t *testing.T) {
 		r.singles(1, 3, 0)
 		ctx, stop := context.WithCancel(r.Context())
 		defer stop()
-		err := r.copier(Options{Since: hour(2), Follow: true, Advanced: func(_ Log, next int64) {
+		err := r.copier(Options{Since: hour(2), Follow: true, Advanced: func(_ Log, next, _ int64) {
 			switch next {
 			case 3:
 				r.singles(1)

@@ -63,7 +63,8 @@ type Options struct {
 	// partition is waiting.
 	Trouble func(error)
 	// Advanced reports a position: the target has all records of the source log `l` below the offset `next`.
-	Advanced func(l Log, next int64)
+	// For a local log, that holds as long as its Invalidations().Lowerings() equals `lowerings`.
+	Advanced func(l Log, next, lowerings int64)
 	// Progress gets the bytes written so far and an estimate of the total, which is 0 if there is none.
 	Progress func(done, total int64)
 }
@@ -439,7 +440,9 @@ func (c *Copier) attach(ctx context.Context, s sink, parts []*partition) error {
 	return nil
 }
 
-// refresh reads the bounds of partitions, and returns those that have not failed.
+// refresh reads the bounds of partitions, and returns those that have not failed. It deactivates a partition whose log
+// may have been truncated, so that attaching it again checks the position. The bounds do not show a truncation once the
+// log has grown again.
 func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*partition, err error) {
 	logs := make([]Log, len(parts))
 	for i, p := range parts {
@@ -449,7 +452,11 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 		return nil, err
 	}
 	for _, p := range parts {
+		lowerings := p.bounds.lowerings
 		p.bounds, err = p.log.Bounds()
+		if err == nil && c.opts.Follow && p.bounds.lowerings != lowerings {
+			p.active = false
+		}
 		if err == nil && p.goal < 0 && c.opts.To != nil {
 			p.goal = p.seek(c.opts.To)
 		}
@@ -469,7 +476,7 @@ func (c *Copier) begin(p *partition, next int64) {
 	}
 	p.active, p.first, p.next, c.begun[p.TopicPartition] = true, next, next, true
 	if c.opts.Advanced != nil {
-		c.opts.Advanced(p.log, next)
+		c.opts.Advanced(p.log, next, p.bounds.lowerings)
 	}
 }
 
@@ -480,7 +487,7 @@ func (c *Copier) advance(p *partition, next, records, bytes int64) {
 	c.succeed(p)
 	c.count(records, bytes)
 	if c.opts.Advanced != nil {
-		c.opts.Advanced(p.log, next)
+		c.opts.Advanced(p.log, next, p.bounds.lowerings)
 	}
 }
 
