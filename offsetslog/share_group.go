@@ -43,8 +43,8 @@ type ShareHeartbeatResult struct {
 	Changed    bool
 	// Unlisted means that SharedTopics lacks some of these partitions.
 	Unlisted bool
-	// Subscribed has the topics to which the member had subscribed before this heartbeat, sorted. Do not change it.
-	Subscribed []string
+	// Subscribed has the topics to which any member had subscribed before this heartbeat. It is nil unless Unlisted is set.
+	Subscribed map[string]bool
 }
 
 // SharedTopic lists the partitions of a topic for which a share group has a state in __share_group_state.
@@ -162,21 +162,25 @@ func (p *partition) shareHeartbeat(g *group, members *consumergroup.Share, r *Sh
 	default:
 		m = *old
 	}
-	if epoch != JoinEpoch {
-		result.Subscribed = m.Topics
-	}
 	known, before := epoch == m.Epoch && r.Topics == nil, m.Assigned
 	m.ClientID, m.ClientHost, m.Rack = r.ClientID, r.ClientHost, cmp.Or(r.Rack, m.Rack)
 	if r.Topics != nil {
 		m.Topics = slices.Compact(slices.Sorted(slices.Values(r.Topics)))
 	}
 	m.Assigned = p.store.allPartitions(m.Topics)
+	if result.Unlisted = !members.Lists(m.Assigned); result.Unlisted {
+		result.Subscribed = map[string]bool{}
+		for _, member := range members.Members {
+			for _, topic := range member.Topics {
+				result.Subscribed[topic] = true
+			}
+		}
+	}
 	if err := p.storeShare(g, members.Put(&m, epoch)); err != nil {
 		return result, err
 	}
 	p.watchShareMember(g, m.ID, limits.SessionTimeout)
 	result.Member.Generation, result.Changed = m.Epoch, !known || !maps.Equal(before, m.Assigned)
-	result.Unlisted = !g.share().Lists(m.Assigned)
 	for _, t := range m.Assigned.ByTopic() {
 		result.Assignment = append(result.Assignment, TopicPartitions(t))
 	}

@@ -29,10 +29,23 @@ const emptyInterval = 500 * time.Millisecond
 // Leaving does not release the member's records; see ReleaseAll.
 func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeatRequest) (offsetslog.ShareHeartbeatResult, time.Duration, error) {
 	set, lock := c.Settings(r.Group), c.lockOf(r.Group)
-	lock.RLock()
+	// No other member may see a subscription before its topics have states, or it would take them for new topics.
+	exclusive := slices.ContainsFunc(r.Topics, func(topic string) bool { return c.lacksState(r.Group, topic) })
+	if exclusive {
+		lock.Lock()
+		defer lock.Unlock()
+	} else {
+		lock.RLock()
+	}
 	result, err := c.store.Hooks().ShareHeartbeat(ctx, r, offsetslog.ShareLimits{SessionTimeout: set.SessionTimeout, MaxMembers: c.opts.MaxMembers})
-	lock.RUnlock()
+	if !exclusive {
+		lock.RUnlock()
+	}
 	if err == nil && (result.Unlisted || len(c.missing(r.Group, result.Assignment)) > 0) {
+		if !exclusive {
+			lock.Lock()
+			defer lock.Unlock()
+		}
 		err = c.prepare(ctx, r.Group, result.Assignment, result.Subscribed)
 	}
 	switch {
@@ -44,6 +57,13 @@ func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeat
 		return result, min(set.HeartbeatInterval, emptyInterval), nil
 	}
 	return result, set.HeartbeatInterval, nil
+}
+
+// lacksState reports whether a topic exists, and the group has no state for it.
+func (c *Coordinator) lacksState(group, topic string) bool {
+	id, partitions := c.topics.Lookup(topic)
+	_, err := c.find(group, Partition{id, 0})
+	return partitions > 0 && err != nil
 }
 
 // missing returns the assigned partitions that have no state yet. It leaves out a partition if key.home assigns
@@ -63,12 +83,10 @@ func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartiti
 // prepare creates a state for each assigned partition that has none. A partition gets the start offset 0 if the
 // group already reads other partitions of the same topic, because the partition must then be newer than the
 // group's subscription. This way the group also receives the records that were appended to the partition before
-// this heartbeat. Kafka 4.4 does the same. Unlike in Kafka, that also holds for the topics to which the member had
-// subscribed before: they were created, or created again, since its last heartbeat.
-func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions, subscribed []string) error {
-	lock := c.lockOf(group)
-	lock.Lock()
-	defer lock.Unlock()
+// this heartbeat. Kafka 4.4 does the same. Unlike in Kafka, that also holds for the topics to which any member had
+// subscribed before: they were created, or created again, since that member's last heartbeat. The group's lock must
+// be held.
+func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions, subscribed map[string]bool) error {
 	listed, epoch, err := c.store.Hooks().SharedTopics(ctx, group)
 	if err != nil {
 		return err
@@ -76,7 +94,7 @@ func (c *Coordinator) prepare(ctx context.Context, group string, assignment []of
 	keys := c.missing(group, assignment)
 	starts := make([]int64, len(keys))
 	for i, k := range keys {
-		_, created := slices.BinarySearch(subscribed, c.topics.Name(k.TopicID))
+		created := subscribed[c.topics.Name(k.TopicID)]
 		if !created && !slices.ContainsFunc(listed, func(t offsetslog.SharedTopic) bool { return t.ID == k.TopicID }) {
 			starts[i] = noStart
 		}

@@ -58,7 +58,9 @@ type Settings struct {
 	// Lookback is share.auto.offset.reset: where the group begins in a partition for which it has no start
 	// offset. A positive value means the first record that is no older than Lookback, Latest means the end of the
 	// log, and any other negative value means its start. Default: the start, but Latest in a server, as in Kafka.
-	// A topic that is created while a member subscribes to it is always read from its start.
+	// A topic that is created after a member's heartbeat has subscribed to it is read from its start, unless all such
+	// members are gone before the group's next heartbeat for that topic. franz-go sends no heartbeat while none of
+	// its topics exists.
 	Lookback time.Duration
 	// ReadUncommitted is share.isolation.level=read_uncommitted: the group also gets the records of open and aborted
 	// transactions. A server sets it by default, as Kafka does.

@@ -1,8 +1,10 @@
 package share
 
 import (
+	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/offsetslog"
@@ -43,6 +45,7 @@ func TestAGroupGetsAllOfATopicThatIsRecreatedWithoutAnID(t *testing.T) {
 				require.NoError(t, err)
 				w.add(3)
 			}
+			w.leave("a")
 			recreate()
 			w.join("b")
 			require.Empty(t, w.fetch("b", 5))
@@ -68,4 +71,31 @@ func TestLookbackDecidesForATopicThatIsOlderThanTheSubscription(t *testing.T) {
 	require.Empty(t, w.fetch("a", 5))
 	w.add(1)
 	require.Equal(t, []Acquired{{3, 3, 1}}, w.fetch("a", 5))
+}
+
+func TestAGroupGetsAllOfANewTopicThatAnotherMemberFindsFirst(t *testing.T) {
+	clocked(t, Settings{Lookback: Latest}, func(t *testing.T, w *world) {
+		w.join("a")
+		require.NoError(t, w.dir.DeletePartition("jobs", 0))
+		w.create("jobs", nil)
+		w.add(2)
+		w.join("b")
+		require.Equal(t, []Acquired{{0, 1, 1}}, w.fetch("b", 5))
+	})
+}
+
+func TestLookbackDecidesForMembersThatJoinTogether(t *testing.T) {
+	for range 20 {
+		w := newWorld(t, Settings{Lookback: Latest}, on(newDisk()))
+		w.add(3)
+		var joining sync.WaitGroup
+		for _, member := range []string{"a", "b", "c", "d"} {
+			joining.Go(func() {
+				_, err := w.beat(member, offsetslog.JoinEpoch, "jobs")
+				assert.NoError(t, err)
+			})
+		}
+		joining.Wait()
+		require.Empty(t, w.fetch("a", 5))
+	}
 }
