@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"errors"
 	"html"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -73,5 +75,63 @@ func TestCatStopsFollowingALogThatWasCreatedAgain(t *testing.T) {
 		require.False(t, f.lines.Scan(), f.lines.Text())
 		require.Equal(t, 4, <-f.status)
 		require.Contains(t, f.stderr.String(), "was deleted")
+	}
+}
+
+func TestCatFollowsAPartitionThatIsAddedLater(t *testing.T) {
+	t.Parallel()
+	served := t.TempDir()
+	server := startConsole(t, "serve", served, "--topic", "orders")
+	appendLines(t, server.broker()+"/orders", "old", "first")
+	var whole []*follower
+	for _, path := range []string{served, filepath.Join(served, "orders"), filepath.Join(served, "orders-*"), server.broker(), server.broker() + "/orders"} {
+		whole = append(whole, follow(t, path, "--from", "-1"))
+	}
+	var single []*follower
+	for _, path := range []string{filepath.Join(served, "orders-0"), server.broker() + "/orders-0"} {
+		single = append(single, follow(t, path, "--from", "-1"))
+	}
+	for _, f := range slices.Concat(whole, single) {
+		require.Equal(t, "first", f.next())
+	}
+	succeeds(t, "topics", "alter", server.broker()+"/orders", "--partitions", "2")
+	appendLines(t, server.broker()+"/orders-1", "a", "b")
+	for _, f := range whole {
+		require.Equal(t, []string{"a", "b"}, []string{f.next(), f.next()})
+	}
+	appendLines(t, server.broker()+"/orders-0", "last")
+	for _, f := range slices.Concat(whole, single) {
+		require.Equal(t, "last", f.next())
+		f.cancel(errors.New("enough"))
+		<-f.status
+	}
+}
+
+// The follower waits in its first write while the log is changed.
+func TestCatSaysWhatHasHappenedToTheFollowedLog(t *testing.T) {
+	t.Parallel()
+	cases := map[string]func(log, other string){}
+	if runtime.GOOS != "windows" { // it moves no directory with an open file
+		cases["orders-0 was deleted or moved"] = func(log, _ string) { require.NoError(t, os.RemoveAll(log)) }
+		cases["truncated"] = func(log, other string) {
+			require.NoError(t, os.Rename(log, log+".old"))
+			require.NoError(t, os.Rename(other, log))
+		}
+	}
+	for want, change := range cases {
+		log, other := filepath.Join(t.TempDir(), "orders-0"), filepath.Join(t.TempDir(), "orders-0")
+		require.Zero(t, runWithInput(t, "one\n", "append", log, "--create").status)
+		require.NoError(t, os.CopyFS(other, os.DirFS(log)))
+		appendLines(t, log, "old2")
+		appendLines(t, other, "new2", "new3")
+		f := follow(t, log)
+		_, err := f.output.Read(make([]byte, 1))
+		require.NoError(t, err)
+		change(log, other)
+		require.Equal(t, []string{"ne", "old2"}, []string{f.next(), f.next()})
+		require.False(t, f.lines.Scan(), f.lines.Text())
+		require.NotZero(t, <-f.status)
+		require.Contains(t, f.stderr.String(), want)
+		require.NotContains(t, f.stderr.String(), "typo")
 	}
 }

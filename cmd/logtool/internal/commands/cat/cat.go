@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -19,6 +20,12 @@ import (
 // followEvery is the polling interval of --follow. The writer is another process, so its files are the
 // only source of changes.
 const followEvery = 250 * time.Millisecond
+
+// listPasses is after how many polls --follow looks for added partitions again.
+const listPasses = 4
+
+// openAttempts is how often --follow tries to open an added partition, which may still lack its files or its leader.
+const openAttempts = 10
 
 // patientPasses is after how many polls --follow says that it waits for an open transaction.
 const patientPasses = 20
@@ -53,6 +60,7 @@ values may be outdated, and the exit status is 3.
 
 --follow says on stderr if records were deleted, or a tombstone has expired, before it could
 print them; a broker does not tell of the latter. It fails if printed records are truncated.
+It reads a partition that is added to a topic from its start, but takes up no new topic.
 
 --format sets the output for each record. No newline is added:
 
@@ -280,7 +288,7 @@ func (c *catter) result() error {
 func (c *catter) read(ctx context.Context) error {
 	var together []*source
 	for _, t := range c.selection.Logs {
-		s, err := c.openSource(t)
+		s, err := c.openSource(t, false)
 		switch {
 		case err != nil:
 		case c.follow || c.reverse:
@@ -377,7 +385,8 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 
 // followAll polls the logs and prints new records until each log has reached --to.
 func (c *catter) followAll(ctx context.Context, sources []*source) error {
-	for {
+	failures := map[string]int{}
+	for pass := 1; ; pass++ {
 		for _, s := range sources {
 			if err := s.forward(ctx); err != nil {
 				return err
@@ -408,5 +417,33 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 				return err
 			}
 		}
+		if pass%listPasses == 0 {
+			added, err := c.openAdded(failures)
+			for _, s := range added {
+				defer s.close()
+			}
+			if err != nil {
+				return err
+			}
+			sources = append(sources, added...)
+		}
 	}
+}
+
+// openAdded opens the partitions that were added to the followed topics. It counts failed attempts in `failures`.
+func (c *catter) openAdded(failures map[string]int) (sources []*source, _ error) {
+	added, err := c.selection.Added()
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range added {
+		s, err := c.openSource(t, true)
+		if err == nil {
+			c.selection.Logs, c.selection.Single = append(c.selection.Logs, t), false
+			sources = append(sources, s)
+		} else if failures[t.Path]++; failures[t.Path] == openAttempts {
+			return sources, fmt.Errorf("the added partition %s: %w", t.Name(), err)
+		}
+	}
+	return sources, nil
 }

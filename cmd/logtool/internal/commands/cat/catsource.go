@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"path/filepath"
 	"slices"
@@ -33,6 +34,9 @@ type source struct {
 	place    recordPlace
 	topicID  checkpoint.UUID // this and the next field are only for --follow and --latest
 	revision string
+	// scanning is the revision at the end of the last scan of --follow, taken before that scan. `revision` is renewed
+	// only afterwards, when another copy may have replaced the log.
+	scanning string
 	// Only --latest sets these two. It selects records, and reads damage twice.
 	only     func(*record.Record) bool
 	reported map[string]bool
@@ -63,7 +67,8 @@ const maxReported = 1000
 // errEnough ends a scan at --limit.
 var errEnough = errors.New("enough records")
 
-func (c *catter) openSource(t logdir.Target) (*source, error) {
+// openSource opens a log. One that was added during --follow is read from its start.
+func (c *catter) openSource(t logdir.Target, added bool) (*source, error) {
 	if t.File != "" && !logdir.IsLogFile(t.File) {
 		return nil, app.Hint(fmt.Errorf("%s has no record batch at its beginning, and is no file of a log", t.File),
 			"if it is compressed, an archive or a pipe, save its segment as a file")
@@ -79,7 +84,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
 		outcomes: logdir.NewOutcomes(log), consumed: -1, awaited: -1, decoder: c.decoderOf(t, log)}
-	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
+	if err := cmp.Or(s.bound(added), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -123,13 +128,16 @@ func (s *source) close() {
 }
 
 // bound resolves --from and --to in this log.
-func (s *source) bound() (err error) {
+func (s *source) bound(added bool) (err error) {
 	span := s.span
 	if s.group == nil { // for a group a time is only a start, because it commits whatever it passes
 		span, s.times, err = span.Split()
 		if err != nil {
 			return err
 		}
+	}
+	if added {
+		span.From = app.OffsetFlag{}
 	}
 	from, to, at := s.group.start(s, span.From), span.To, s.log.Offsets()
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
@@ -301,6 +309,9 @@ func (s *source) forward(ctx context.Context) error {
 	}
 	from := s.next
 	s.next = max(from, end)
+	if s.follow && from < end {
+		s.scanning = s.log.Revision(end)
+	}
 	if err = s.scan(ctx, from, end, s.print); err == nil {
 		s.consumed = s.next
 	}
@@ -369,11 +380,19 @@ func (s *source) refresh() (seglog.PositionCheck, error) {
 	}
 	failed := s.log.Refresh()
 	check, err := s.log.CheckPosition(s.next, s.revision)
+	if err == nil && s.scanning != "" && !errors.Is(check.Cause, seglog.ErrRecreated) {
+		if read, _ := s.log.CheckPosition(s.next, s.scanning); errors.Is(read.Cause, seglog.ErrTruncated) {
+			check = read
+		}
+	}
+	s.scanning = ""
 	id := s.TopicID(s.app) // a broker's directory has no other identity
 	var cut *seglog.TruncationError
 	switch {
 	case errors.Is(check.Cause, seglog.ErrRecreated), !s.topicID.IsZero() && !id.IsZero() && id != s.topicID:
 		return check, app.NotFoundf("%s was deleted and created again, so its offsets start from 0", s.Name())
+	case errors.Is(failed, fs.ErrNotExist) && s.isGone():
+		return check, app.NotFoundf("%s was deleted or moved while it was read", s.Name())
 	case failed != nil || err != nil:
 		return check, cmp.Or(failed, err)
 	case errors.As(check.Cause, &cut):
@@ -385,6 +404,11 @@ func (s *source) refresh() (seglog.PositionCheck, error) {
 		s.revision = s.log.Revision(s.next)
 	}
 	return check, nil
+}
+
+func (s *source) isGone() bool {
+	_, err := s.app.FS.Stat(s.Path)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // catchUp is refresh for --follow. It says what can no longer be shown, even with --quiet. An erasure hides nothing
