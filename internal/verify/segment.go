@@ -438,6 +438,9 @@ func (s *segmentCheck) enter(b record.Batch, pos, begins int64) error {
 	if err := s.offsets.batch(pos, begins, b); err != nil {
 		return err
 	}
+	if err := s.times.checkBase(b, pos); err != nil {
+		return err
+	}
 	if err := s.times.batch(b, s.newest); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 type timeIndexCheck struct {
 	entries
 	again record.Iterator
+	after int64 // the offset after the previous batch
 }
 
 func newTimeIndexCheck(s *segmentCheck) timeIndexCheck {
@@ -37,6 +38,23 @@ func (x *timeIndexCheck) batch(b record.Batch, newest int64) error {
 		}
 	}
 	return nil
+}
+
+// checkBase warns if the log's last batch follows a gap, and the entry for its timestamp has the offset at which it would
+// end without that gap. The directory of a segment.File has no other evidence of a damaged base offset. There is no such
+// entry if an earlier batch is as new. It is no proof, because the index may be older than a compaction.
+func (x *timeIndexCheck) checkBase(b record.Batch, pos int64) error {
+	s, want := x.s, max(x.after, x.s.base)
+	x.after = b.NextOffset()
+	if !s.last || pos+int64(b.Size()) != s.end || b.BaseOffset() <= want || b.MaxTimestamp() <= s.newest || x.Count == 0 || s.live() {
+		return nil
+	}
+	entry, err := x.read(x.Count - 1)
+	if err != nil || entry != (pair{b.MaxTimestamp(), want + b.LastOffset() - b.BaseOffset()}) {
+		return err
+	}
+	return s.report(Warning, "end_offset", pos, want, 0,
+		"the last batch begins at offset %d, but the time index has it at %d: its base offset is probably wrong", b.BaseOffset(), want)
 }
 
 // newestUpTo returns the largest timestamp among the records of b at or below offset. b must already
