@@ -168,7 +168,8 @@ func (p *partition) shareHeartbeat(g *group, members *consumergroup.Share, r *Sh
 		m.Topics = slices.Compact(slices.Sorted(slices.Values(r.Topics)))
 	}
 	m.Assigned = p.store.allPartitions(m.Topics)
-	if result.Unlisted = !members.Lists(m.Assigned); result.Unlisted {
+	result.Unlisted = !members.Lists(m.Assigned)
+	if result.Unlisted {
 		result.Subscribed = map[string]bool{}
 		for _, member := range members.Members {
 			for _, topic := range member.Topics {

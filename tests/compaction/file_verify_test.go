@@ -1,4 +1,4 @@
-package segment_test
+package compaction_test
 
 import (
 	"os"
