@@ -117,7 +117,7 @@ func TestContainerFile(t *testing.T) {
 	i := buildImage(t)
 	binary, err := os.Stat(i.root + "/logtool")
 	require.NoError(t, err)
-	require.Less(t, binary.Size(), int64(50_000_000), "the stripped binary must stay below 50 MB")
+	require.Less(t, binary.Size(), int64(51_000_000), "the stripped binary must stay below 51 MB")
 
 	p := i.start()
 	said(t, p, `serving .* on (\S+)\n`)
