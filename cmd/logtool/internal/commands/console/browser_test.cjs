@@ -36,7 +36,7 @@ function fill(broker) {
     key: `customer-${(i * 7919) % 1000}`, time: new Date(Date.now() - (n - i) * 500).toISOString(),
     value: JSON.stringify({ order: i, item: items[i % 4], cents: 150 + ((i * 37) % 400) }),
   }));
-  topic("orders", 3, "segment.bytes=1048576", "remote.storage.enable=true", "local.retention.bytes=2500000");
+  topic("orders", 3, "segment.bytes=1048576", "remote.storage.enable=true", "local.retention.bytes=2200000");
   append("orders", orders(300_000), "--batch", "20");
   topic("payments", 1, "segment.bytes=1048576");
   append("payments", orders(70_000), "--batch", "20");
