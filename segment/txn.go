@@ -218,7 +218,7 @@ func (s *Segment) syncList() error {
 		return ErrNotActive
 	}
 	if s.keepAborted.Load() {
-		if err := s.open.txn.Create(); err != nil {
+		if err := s.createList(); err != nil {
 			return err
 		}
 	}

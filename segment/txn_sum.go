@@ -13,15 +13,18 @@ import (
 // The values of Segment.listTrust.
 const (
 	listTrusted     = iota
-	listUnchecked   // some entries had no checksum when the list was first opened
+	listUnchecked   // no checksum covered the whole list when it was first opened
 	listUncheckable // and damaged batches have prevented the comparison
 )
 
-// listSum is the CRC-32C of the first entries of a list.
+// listSum is the CRC-32C of the first entries of a list. The zero value is no checksum.
 type listSum struct {
 	entries int64
 	crc     uint32
 }
+
+// emptyList is the checksum of a list that is known to be empty. An empty file without it may have lost its entries.
+var emptyList = listSum{crc: 1}
 
 func (sum listSum) with(t AbortedTxn) listSum {
 	var entry [txnindex.EntrySize]byte
@@ -49,7 +52,7 @@ func (s segmentHooks) AcceptAborted(confirmed bool) error {
 		s.listTrust.Store(listUncheckable)
 		return nil
 	}
-	var sum listSum
+	sum := emptyList
 	for t, err := range s.open.txn.All() {
 		if err != nil {
 			return err
@@ -67,12 +70,23 @@ func (s *Segment) appendToList(t AbortedTxn) error {
 	if err := s.open.txn.Append(t); err != nil {
 		return err
 	}
-	var sum listSum
-	if known := s.listSum.Load(); known != nil {
+	sum := emptyList
+	if known := s.listSum.Load(); known != nil && before > 0 {
 		sum = *known
 	}
-	if sum.entries == before {
+	if sum.entries == before && s.listTrust.Load() == listTrusted {
 		sum = sum.with(t)
+		s.listSum.Store(&sum)
+	}
+	return nil
+}
+
+// createList creates the list's file if it is missing, and gives an empty list its checksum.
+func (s *Segment) createList() error {
+	if err := s.open.txn.Create(); err != nil {
+		return err
+	}
+	if sum := emptyList; s.open.txn.Len() == 0 && s.listTrust.Load() == listTrusted {
 		s.listSum.Store(&sum)
 	}
 	return nil
@@ -83,7 +97,7 @@ func (s *Segment) forgetListSum() { s.listSum.Store(new(listSum)) }
 
 // matchesSum compares the opened list with its checksum, and extends that to all entries if they are trusted.
 func (s *Segment) matchesSum() (bool, error) {
-	var want, sum listSum
+	want, sum := listSum{}, emptyList
 	known := s.listSum.Load()
 	if known != nil {
 		want = *known

@@ -100,6 +100,32 @@ func TestNoFlippedBitOfATransactionIndexWithoutAChecksumChangesWhatIsCommitted(t
 	}
 }
 
+func TestNoCutOfATransactionIndexWithoutAChecksumChangesWhatIsCommitted(t *testing.T) {
+	const aborts = "d:a t4:b abort:4 t5:c commit:5 t4:d abort:4 t4:e commit:4 "
+	for name, script := range map[string]string{"active": aborts, "sealed": aborts + "| t4:f commit:4"} {
+		for _, size := range []int{0, 34} {
+			for _, abortFirst := range []bool{false, true} {
+				h := testkit.NewTxnHistory(t).Run(script)
+				want := testkit.Committed(t, h.Log)
+				dir := unsummed(t, h)
+				testkit.Edit(t, testkit.SegmentFile(dir, 0, ".txnindex"), func(b []byte) []byte { return b[:size] })
+				l := testkit.OpenLog(t, dir, testkit.Quick) // a run that reads nothing must not vouch for the file
+				if abortFirst {
+					producer := &testkit.Producer{T: t, Log: l, ID: 9, Txn: true}
+					producer.Send(1)
+					producer.End(seglog.Abort)
+				}
+				testkit.CloseLog(t, l)
+				for _, opts := range []seglog.Options{{ReadOnly: true}, h.Opts, {ReadOnly: true}} {
+					l := testkit.OpenLog(t, dir, opts)
+					requireCommitted(t, l, want, fmt.Sprintf("%s, %d bytes, abort %t, read-only %t", name, size, abortFirst, opts.ReadOnly))
+					testkit.CloseLog(t, l)
+				}
+			}
+		}
+	}
+}
+
 // requireIndexesPass reads a log, and returns how many transaction indexes it has. None may be rebuilt.
 func requireIndexesPass(t *testing.T, dir string, opts seglog.Options) int {
 	indexes := abortIndexes(t, dir)
@@ -236,6 +262,34 @@ func TestATransactionIndexIsComparedOnceAndOnlyForAnOutcome(t *testing.T) {
 		testkit.CloseLog(t, l)
 	}
 	require.False(t, scans(testkit.OpenLog(t, dir, opts), 1, seglog.ErrAborted))
+}
+
+func TestAnEmptyTransactionIndexIsComparedOnlyWithoutItsChecksum(t *testing.T) {
+	dir := t.TempDir()
+	l := testkit.OpenLog(t, dir, testkit.Quick)
+	producer := &testkit.Producer{T: t, Log: l, ID: 5, Txn: true}
+	producer.Send(1)
+	producer.End(seglog.Commit)
+	for i := range 2 << 10 {
+		if i == 1<<10 {
+			testkit.Roll(t, l)
+		}
+		_, err := l.Append([]seglog.Record{{Value: testkit.Noise(4 << 10)}}, nil)
+		require.NoError(t, err)
+	}
+	testkit.CloseLog(t, l)
+	scannedSegments := func() int64 {
+		var read atomic.Int64
+		l := testkit.OpenLog(t, dir, seglog.Options{FS: meteredFS{vfs.OS, &read}})
+		defer testkit.CloseLog(t, l)
+		_, err := l.Get(0)
+		require.NoError(t, err)
+		return read.Load() / (4 << 20)
+	}
+	require.Zero(t, scannedSegments())
+	testkit.RemoveAbortedSums(t, dir)
+	require.EqualValues(t, 2, scannedSegments())
+	require.Zero(t, scannedSegments())
 }
 
 func TestAppendsGoOnWhileATransactionIndexIsCompared(t *testing.T) {

@@ -31,7 +31,8 @@
 //	                                "unlist", and a change of those offsets that is no swap, end it.
 //	segment BASE 0 0 ENTRIES CRC    Since 0.10.0: the CRC-32C of the first entries of a .txnindex. It is
 //	                                written after a roll, a swap and a clean close. Earlier releases
-//	                                ignore it. An index that does not match is rebuilt.
+//	                                ignore it. An index that does not match is rebuilt. The CRC begins
+//	                                at 1, so an empty index has "0 1", and "0 0" is no checksum.
 //	segment OFFSET -1 0 ID          Since 0.10.0: an open of the log, with a random id, has begun to
 //	                                append at the offset. The last 64 are kept. Earlier releases ignore it.
 //	unlist OFFSET                   Forgets the segments that reach beyond the offset.
