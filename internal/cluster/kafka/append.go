@@ -69,6 +69,9 @@ const unacknowledged = math.MinInt64
 
 // appendError returns the error for the batches of a partition from the first that it has not acknowledged.
 func appendError(p *Partition, cause error, batches []record.Batch, bases []int64) error {
+	if errors.Is(cause, context.Canceled) { // which callers do not print
+		cause = errors.New("interrupted while waiting for the broker")
+	}
 	// A broker reports a failed sync as a storage error, when the batch is already in the log.
 	refused := errors.As(cause, new(*MissingError)) || IsRefusal(cause) && !passing(cause) && !errors.Is(cause, kerr.KafkaStorageError)
 	switch {

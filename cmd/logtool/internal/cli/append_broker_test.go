@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -143,6 +145,28 @@ func TestAppendSaysWhatIsUncertainWhenABrokerStopsAnswering(t *testing.T) {
 	require.Equal(t, app.StatusFailed, got.status)
 	require.Contains(t, got.stderr, "may or may not be stored")
 	require.Less(t, s.requirePrefixes(input, 3, got), 1000)
+}
+
+func TestAnInterruptedAppendSaysWhatIsUncertain(t *testing.T) {
+	t.Parallel()
+	for _, answers := range []bool{true, false} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		s := withFaults(t, 3, func(n int64) server.Fault {
+			if n > 8 {
+				cancel(interrupt.Error{Signal: syscall.SIGINT})
+			}
+			return server.Fault{DropResponse: n > 8 && !answers}
+		})
+		input := numberedLines(0, 3000)
+		var stdout, stderr strings.Builder
+		env := app.System()
+		env.Stdin, env.Stdout, env.Stderr = strings.NewReader(input), &stdout, &stderr
+		require.Equal(t, 130, Run(ctx, env, []string{"append", s.url + "/orders", "--key-delim", ":", "--batch", "10"}))
+		require.Less(t, s.requirePrefixes(input, 3, result{stdout: stdout.String(), stderr: stderr.String()}), 1500)
+		if !answers {
+			require.Regexp(t, "interrupted while waiting for the broker; .* may or may not be stored", stderr.String())
+		}
+	}
 }
 
 // A broker that has forgotten the producer stores the batches that follow a refused one.

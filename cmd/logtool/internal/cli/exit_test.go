@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -26,6 +27,14 @@ func TestInterruptedRunIsSilentAndExitsWithTheSignal(t *testing.T) {
 		require.Equal(t, 130, Run(ctx, env, args), "%v", args)
 	}
 	require.Empty(t, stderr.String())
+}
+
+func TestAnInterruptHidesNoOtherFailure(t *testing.T) {
+	signal, failed := interrupt.Error{Signal: syscall.SIGINT}, errors.New("sync failed")
+	require.EqualError(t, besidesInterrupt(errors.Join(errors.Join(context.Canceled, signal), failed)), "sync failed")
+	require.EqualError(t, besidesInterrupt(errors.Join(errors.Join(failed, signal))), "sync failed")
+	require.NoError(t, besidesInterrupt(fmt.Errorf("read: %w", signal)))
+	require.NoError(t, besidesInterrupt(fmt.Errorf("%w: %w", errors.New("the store is unavailable"), context.Canceled)))
 }
 
 func TestClosedPipeEndsQuietly(t *testing.T) {

@@ -80,6 +80,7 @@ func Run(ctx context.Context, env app.Env, args []string) int {
 	a.UsageHint = cmd.CommandPath() + " --help"
 	// An interrupted command returns a wrapped context.Canceled. The signal is in the context's cause.
 	if err != nil && errors.Is(err, context.Canceled) && ctx.Err() != nil {
+		a.Report(besidesInterrupt(err))
 		err = context.Cause(ctx)
 	}
 	if flushed := a.Out.Flush(); err == nil {
@@ -88,6 +89,21 @@ func Run(ctx context.Context, env app.Env, args []string) int {
 	err = a.Result(err)
 	a.Report(err)
 	return app.Status(err)
+}
+
+// besidesInterrupt returns the other failures that errors.Join has put beside an interruption, such as that of a Close.
+func besidesInterrupt(err error) error {
+	if !errors.Is(err, context.Canceled) {
+		return err
+	}
+	var others []error
+	// fmt.Errorf with several %w has this method too, but describes one failure.
+	if all, ok := err.(interface{ Unwrap() []error }); ok && errors.Join(all.Unwrap()...).Error() == err.Error() {
+		for _, part := range all.Unwrap() {
+			others = append(others, besidesInterrupt(part))
+		}
+	}
+	return errors.Join(others...)
 }
 
 // NewRoot returns the command tree, for generating documentation.

@@ -88,10 +88,12 @@ func (l *lane) appended(base int64, records int) {
 func (a *appender) all(ctx context.Context, blocks <-chan app.InputLine, parse blockParser) error {
 	cause := a.read(ctx, blocks, parse)
 	if a.wait(); a.failed != nil { // this has happened before the cause
-		return a.failed
+		cause = nil
 	}
 	a.flush()
-	a.wait()
+	if a.wait(); a.failed != nil {
+		cause = cmp.Or(cause, app.Interrupted(ctx))
+	}
 	return errors.Join(a.failed, cause)
 }
 
@@ -108,7 +110,7 @@ func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse 
 			// The batches of a log wait until the input pauses. For a broker, a steady input must not hold back
 			// the records of a partition that gets few.
 			restart := a.waiting == 0 || a.lanes[0].partition == nil
-			if err := a.addLines(block, parse); err != nil {
+			if err := a.addLines(ctx, block, parse); err != nil {
 				return err
 			} else if restart {
 				timer.Reset(appendLinger)
@@ -124,8 +126,8 @@ func (a *appender) read(ctx context.Context, blocks <-chan app.InputLine, parse 
 	return nil
 }
 
-// addLines returns an error for bad input.
-func (a *appender) addLines(block app.InputLine, parse blockParser) error {
+// addLines returns an error for bad input, or for an interrupt while the broker is behind.
+func (a *appender) addLines(ctx context.Context, block app.InputLine, parse blockParser) error {
 	switch {
 	case block.Err == nil:
 	case errors.Is(block.Err, app.ErrLongLine):
@@ -149,6 +151,9 @@ func (a *appender) addLines(block app.InputLine, parse blockParser) error {
 			return rejectedLine(a.lines+1, err)
 		}
 		a.lines++
+		if len(a.sender.queue) > 0 && ctx.Err() != nil { // the whole block could outlast the wait after an interrupt
+			return app.Interrupted(ctx)
+		}
 	}
 	return nil
 }
