@@ -28,6 +28,7 @@ type Partition struct {
 
 	topicID            [16]byte
 	start, stable, end int64
+	epoch              int32     // the leader epoch at `end`, or -1
 	sequence           int32     // of the next record to append
 	appended           time.Time // when the leader last acknowledged all batches of Client.Append
 	leaderless         bool      // the last request has found no leader, so the next one does not wait for it
@@ -48,14 +49,23 @@ func (p *Partition) Offsets() seglog.Offsets {
 	return seglog.Offsets{Start: p.start, Durable: p.end, End: p.end}
 }
 
+// LeaderEpoch returns the leader epoch at the high watermark, or -1 if the broker does not tell it.
+func (p *Partition) LeaderEpoch() int32 { return p.epoch }
+
 // LastStableOffset returns the offset below which every transaction has ended.
 func (p *Partition) LastStableOffset() (int64, error) { return p.stable, nil }
+
+// listedOffset is a broker's answer to an offsetQuery.
+type listedOffset struct {
+	seglog.TimestampOffset
+	epoch int32
+}
 
 // offsetQuery is a timestamp to look up. found gets the result for each partition.
 type offsetQuery struct {
 	timestamp int64
 	committed bool
-	found     func(*Partition, seglog.TimestampOffset)
+	found     func(*Partition, listedOffset)
 }
 
 // listOffsets runs the queries in each partition, in their order.
@@ -85,7 +95,7 @@ func (c *Client) listOffsets(ctx context.Context, parts []*Partition, queries ..
 					continue
 				}
 				if q := queries[step]; out.ErrorCode == 0 && (q.timestamp != seglog.MaxTimestamp || resp.GetVersion() >= 7) {
-					q.found(p, seglog.TimestampOffset{Offset: out.Offset, Timestamp: out.Timestamp})
+					q.found(p, listedOffset{seglog.TimestampOffset{Offset: out.Offset, Timestamp: out.Timestamp}, out.LeaderEpoch})
 				}
 				done(p, refused(out.ErrorCode, nil))
 			}
@@ -99,9 +109,9 @@ func (c *Client) Refresh(ctx context.Context, parts []*Partition) error {
 	c.DropPrefetched()
 	// In this order start <= stable <= end, and the markers of all stable records are below the end.
 	failed, err := c.listOffsets(ctx, parts,
-		offsetQuery{seglog.EarliestTimestamp, false, func(p *Partition, at seglog.TimestampOffset) { p.start = at.Offset }},
-		offsetQuery{seglog.LatestTimestamp, true, func(p *Partition, at seglog.TimestampOffset) { p.stable = at.Offset }},
-		offsetQuery{seglog.LatestTimestamp, false, func(p *Partition, at seglog.TimestampOffset) { p.end = at.Offset }},
+		offsetQuery{seglog.EarliestTimestamp, false, func(p *Partition, at listedOffset) { p.start = at.Offset }},
+		offsetQuery{seglog.LatestTimestamp, true, func(p *Partition, at listedOffset) { p.stable = at.Offset }},
+		offsetQuery{seglog.LatestTimestamp, false, func(p *Partition, at listedOffset) { p.end, p.epoch = at.Offset, at.epoch }},
 	)
 	for _, p := range parts {
 		p.Err = failed[p]
@@ -114,8 +124,8 @@ func (p *Partition) OffsetForTime(ctx context.Context, timestamp int64) (at segl
 	if timestamp < 0 { // the protocol has no times before 1970
 		return seglog.TimestampOffset{Offset: p.start}, true, nil
 	}
-	failed, err := p.Client.listOffsets(ctx, []*Partition{p}, offsetQuery{timestamp, false, func(_ *Partition, result seglog.TimestampOffset) {
-		at, found = result, result.Offset >= 0 && result.Offset < p.end
+	failed, err := p.Client.listOffsets(ctx, []*Partition{p}, offsetQuery{timestamp, false, func(_ *Partition, result listedOffset) {
+		at, found = result.TimestampOffset, result.Offset >= 0 && result.Offset < p.end
 	}})
 	return at, found, cmp.Or(err, failed[p])
 }
@@ -185,7 +195,7 @@ func (c *Client) Figures(ctx context.Context, parts []*Partition) (map[*Partitio
 		all[p] = &Figures{Size: -1, LastTime: record.NoTimestamp}
 	}
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Partition) bool { return p.Err != nil })
-	_, err := c.listOffsets(ctx, parts, offsetQuery{seglog.MaxTimestamp, false, func(p *Partition, at seglog.TimestampOffset) { all[p].LastTime = at.Timestamp }})
+	_, err := c.listOffsets(ctx, parts, offsetQuery{seglog.MaxTimestamp, false, func(p *Partition, at listedOffset) { all[p].LastTime = at.Timestamp }})
 	if err != nil {
 		return nil, err
 	}

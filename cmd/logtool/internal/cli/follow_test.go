@@ -3,12 +3,14 @@ package cli
 import (
 	"errors"
 	"html"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -63,10 +65,7 @@ func TestCatStopsFollowingALogThatWasCreatedAgain(t *testing.T) {
 	}
 	for path, createAgain := range cases {
 		appendLines(t, path, "1", "2", "3", "4", "5")
-		f := follow(t, path, "--from", "-5")
-		var first [1]byte
-		_, err := f.output.Read(first[:])
-		require.NoError(t, err)
+		f := held(t, path, "--from", "-5")
 		createAgain()
 		appendLines(t, path, "a", "b", "c", "d", "e", "f", "g")
 		for _, want := range []string{"", "2", "3", "4", "5"} {
@@ -124,9 +123,7 @@ func TestCatSaysWhatHasHappenedToTheFollowedLog(t *testing.T) {
 		require.NoError(t, os.CopyFS(other, os.DirFS(log)))
 		appendLines(t, log, "old2")
 		appendLines(t, other, "new2", "new3")
-		f := follow(t, log)
-		_, err := f.output.Read(make([]byte, 1))
-		require.NoError(t, err)
+		f := held(t, log)
 		change(log, other)
 		require.Equal(t, []string{"ne", "old2"}, []string{f.next(), f.next()})
 		require.False(t, f.lines.Scan(), f.lines.Text())
@@ -134,4 +131,62 @@ func TestCatSaysWhatHasHappenedToTheFollowedLog(t *testing.T) {
 		require.Contains(t, f.stderr.String(), want)
 		require.NotContains(t, f.stderr.String(), "typo")
 	}
+}
+
+// held returns a follower that waits in its write of the first line.
+func held(t *testing.T, args ...string) *follower {
+	f := follow(t, args...)
+	_, err := f.output.Read(make([]byte, 1))
+	require.NoError(t, err)
+	return f
+}
+
+func TestFollowersOfABrokerNoticeARestoreAfterTheLogHasGrownAgain(t *testing.T) {
+	t.Parallel()
+	data, restored, store := t.TempDir(), filepath.Join(t.TempDir(), "restored"), urlOfStore(t, t.TempDir())
+	succeeds(t, "topics", "create", data, "orders")
+	appendLines(t, filepath.Join(data, "orders-0"), "1", "2", "3")
+	succeeds(t, "backup", data, store)
+	s := startServing(t, data)
+	addr, orders := s.addr, "kafka://"+s.addr+"/orders"
+	appendLines(t, orders, "lost", "lost")
+	console := startConsole(t, "console", "kafka://"+addr)
+	link := console.followLink("/topics/orders?follow=on")
+	beyond, within := held(t, orders), held(t, orders, "--to", "3")
+
+	require.Zero(t, s.stop())
+	succeeds(t, "restore", store, restored)
+	appendLines(t, filepath.Join(restored, "orders-0"), "a", "b", "c", "d")
+	startServing(t, restored, "--listen", addr)
+
+	for _, want := range []string{"", "2", "3"} {
+		require.Equal(t, []string{want, want}, []string{beyond.next(), within.next()})
+	}
+	require.Zero(t, <-within.status)
+	require.Equal(t, []string{"lost", "lost"}, []string{beyond.next(), beyond.next()})
+	require.False(t, beyond.lines.Scan(), beyond.lines.Text())
+	require.Equal(t, 1, <-beyond.status)
+	require.Contains(t, beyond.stderr.String(), "truncated to offset 3, below the read position 5")
+	require.Eventually(t, func() bool { // the console's connections to the first server have ended
+		response, _ := console.request(link, nil)
+		return response.StatusCode == http.StatusOK
+	}, time.Minute, 10*time.Millisecond)
+	require.Regexp(t, ` d 1 B .* a 1 B .*Its offsets continue at 3, and not at 5`, console.get(link))
+}
+
+func TestCatSaysWhatItHasMissedOfAnAddedPartition(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	succeeds(t, "topics", "create", data, "orders")
+	appendLines(t, filepath.Join(data, "orders-0"), "first")
+	f := held(t, filepath.Join(data, "orders"))
+	succeeds(t, "topics", "alter", data, "orders", "--partitions", "3")
+	appendLines(t, filepath.Join(data, "orders-1"), "a", "b", "c")
+	succeeds(t, "trim", filepath.Join(data, "orders-1"), "--before", "2", "--yes")
+	require.NoError(t, os.RemoveAll(filepath.Join(data, "orders-2")))
+	require.Equal(t, []string{"irst", "c"}, []string{f.next(), f.next()})
+	f.cancel(errors.New("enough"))
+	<-f.status
+	require.Contains(t, f.stderr.String(), "orders-1: offsets 0 to 1 were deleted before they could be shown")
+	require.Contains(t, f.stderr.String(), "lacks partitions of its topics: orders-2")
 }

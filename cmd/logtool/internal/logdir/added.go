@@ -6,25 +6,26 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/internal/cluster/kafka"
+	"github.com/seglog/seglog/internal/files/layout"
 )
 
 // Added returns the partitions that the topics of s.Logs have got since Select, if the arguments name them. It does not
 // change s. The partitions of brokers are refreshed.
 func (s *Selection) Added() ([]Target, error) {
+	topics, known := map[string]bool{}, map[string]bool{}
+	for _, t := range s.Logs {
+		topics[t.Topic], known[t.Name()] = true, true
+	}
 	now := &Selection{App: s.App}
 	for _, d := range s.Dirs {
-		if err := now.addMatches(d.Path, "*"); err != nil {
+		if err := now.addMatches(d.Path, "*", topics); err != nil {
 			return nil, err
 		}
 	}
 	for _, arg := range s.Args {
-		if err := now.addAgain(arg); err != nil {
+		if err := now.addAgain(arg, topics); err != nil {
 			return nil, err
 		}
-	}
-	topics, known := map[string]bool{}, map[string]bool{}
-	for _, t := range s.Logs {
-		topics[t.Topic], known[t.Name()] = true, true
 	}
 	added := slices.DeleteFunc(now.Logs, func(t Target) bool {
 		old := known[t.Name()] || !topics[t.Topic]
@@ -35,7 +36,7 @@ func (s *Selection) Added() ([]Target, error) {
 }
 
 // addAgain adds the partitions that a URL, a topic, a glob or a list of them names now.
-func (s *Selection) addAgain(arg string) error {
+func (s *Selection) addAgain(arg string, topics map[string]bool) error {
 	if kafka.IsURL(arg) {
 		return s.addBroker(arg)
 	}
@@ -48,14 +49,14 @@ func (s *Selection) addAgain(arg string) error {
 			parents = []string{filepath.Dir(filepath.Clean(arg))}
 		}
 		for _, parent := range parents {
-			if err := s.addMatches(parent, filepath.Base(arg)); err != nil {
+			if err := s.addMatches(parent, filepath.Base(arg), topics); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	for _, item := range splitList(arg) {
-		if err := s.addAgain(item); err != nil {
+		if err := s.addAgain(item, topics); err != nil {
 			return err
 		}
 	}
@@ -63,7 +64,8 @@ func (s *Selection) addAgain(arg string) error {
 }
 
 // addMatches lists a log directory again, and adds the partitions of a topic, or those whose names match a glob.
-func (s *Selection) addMatches(path, name string) error {
+// It warns of those that are lost, if they belong to the given topics.
+func (s *Selection) addMatches(path, name string, topics map[string]bool) error {
 	if info, err := s.App.FS.Stat(path); err != nil || !info.IsDir() {
 		return nil // the logs in it report that it is gone
 	}
@@ -71,8 +73,13 @@ func (s *Selection) addMatches(path, name string) error {
 	if !ok {
 		return err
 	}
+	named := func(p layout.Dir) bool {
+		matches, _ := filepath.Match(name, filepath.Base(d.PartitionPath(p)))
+		return matches || p.Topic == name
+	}
+	d.leaveOut(func(p layout.Dir) bool { return topics[p.Topic] && named(p) })
 	for _, p := range d.Partitions {
-		if matches, _ := filepath.Match(name, filepath.Base(d.PartitionPath(p))); matches || p.Topic == name {
+		if named(p) {
 			s.Logs = append(s.Logs, Target{Dir: p, Path: d.PartitionPath(p), Home: At(s.App, path)})
 		}
 	}

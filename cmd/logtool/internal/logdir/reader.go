@@ -3,6 +3,7 @@ package logdir
 import (
 	"context"
 	"iter"
+	"strconv"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -48,20 +49,31 @@ func (r brokerReader) Transactions() ([]seglog.Transaction, error) {
 	return r.Partition.Transactions(r.ctx)
 }
 
-// CheckPosition checks only the bounds, because a broker tells nothing of its compactions and erasures.
-func (r brokerReader) CheckPosition(position int64, _ string) (seglog.PositionCheck, error) {
-	switch at := r.Offsets(); {
-	case position > at.End:
-		cause := &seglog.TruncationError{Offset: position, TruncatedTo: at.End, End: at.End}
-		return seglog.PositionCheck{Advice: seglog.GoBack, Cause: cause, Offset: at.End, Unread: at.End}, nil
+// CheckPosition checks the bounds and the leader epoch. A broker tells nothing of its compactions and erasures.
+func (r brokerReader) CheckPosition(position int64, revision string) (seglog.PositionCheck, error) {
+	at := r.Offsets()
+	kept := at.End // the offset up to which the log is the one that was read
+	if epoch, err := strconv.ParseInt(revision, 10, 32); err == nil && epoch >= 0 && revision != r.Revision(position) {
+		shared, err := r.EndOffsetForEpoch(r.ctx, int32(epoch))
+		if err != nil {
+			return seglog.PositionCheck{}, err
+		} else if shared.EndOffset >= 0 {
+			kept = min(kept, shared.EndOffset)
+		}
+	}
+	switch {
+	case position > kept:
+		cause, back := &seglog.TruncationError{Offset: position, TruncatedTo: kept, End: at.End}, max(kept, at.Start)
+		return seglog.PositionCheck{Advice: seglog.GoBack, Cause: cause, Offset: back, Unread: back}, nil
 	case position < at.Start:
 		cause := &seglog.OffsetError{Offset: position, Start: at.Start, End: at.End}
 		return seglog.PositionCheck{Advice: seglog.ReadAgain, Cause: cause, Offset: at.Start, Unread: at.Start}, nil
 	}
-	return seglog.PositionCheck{Offset: position, Unread: position}, nil
+	return seglog.PositionCheck{Offset: position, Unread: position, Revision: r.Revision(position)}, nil
 }
 
-func (brokerReader) Revision(int64) string { return "" }
+// Revision is the leader epoch at the end of the log. The offsets that a reader has passed belong to it or to earlier ones.
+func (r brokerReader) Revision(int64) string { return strconv.Itoa(int(r.LeaderEpoch())) }
 
 func (r brokerReader) Refresh() error { return r.Err }
 func (brokerReader) Close() error     { return nil }

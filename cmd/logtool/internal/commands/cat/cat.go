@@ -441,6 +441,9 @@ func (c *catter) openAdded(failures map[string]int) (sources []*source, _ error)
 		if err == nil {
 			c.selection.Logs, c.selection.Single = append(c.selection.Logs, t), false
 			sources = append(sources, s)
+			if s.next > 0 {
+				c.app.Notef("warning: %s: offsets 0 to %d were deleted before they could be shown", s.Name(), s.next-1)
+			}
 		} else if failures[t.Path]++; failures[t.Path] == openAttempts {
 			return sources, fmt.Errorf("the added partition %s: %w", t.Name(), err)
 		}
