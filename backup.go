@@ -300,6 +300,8 @@ type BackupReport struct {
 	Gaps []BackupGap
 	// Incomplete names the logs that the newest point has without their lost segments.
 	Incomplete []string
+	// LeftOut names the partitions that could not be shipped at the newest point. It has an older copy of them, or none.
+	LeftOut []string
 }
 
 // BackupDamage is the error for an object that is missing or has the wrong content. Its field Object

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -63,6 +64,10 @@ func (r *repairing) fetchCopy(l *closedLog) (done bool, err error) {
 		err = r.store.find()
 	}
 	if _, absent := l.FS.Stat(l.Path); err == nil && r.store.Copy == nil && errors.Is(absent, fs.ErrNotExist) {
+		// Only the store that the directory ships to can show that there is no copy.
+		if top, err := r.store.Store.FindCopy(r.store.Ctx, l.FS, filepath.Dir(l.Path)); top != nil || err != nil {
+			return false, err
+		}
 		return false, fmt.Errorf("%w, and it was not shipped to this store; a whole partition of a one-time backup needs a restore", absent)
 	}
 	if err != nil || r.store.Copy == nil {

@@ -26,6 +26,7 @@ type Report struct {
 	Damage         []*DamageError
 	Gaps           []Gap
 	Incomplete     []string // see State.Incomplete
+	LeftOut        []string // see State.LeftOut
 }
 
 type verifying struct {
@@ -130,7 +131,7 @@ func (v *verifying) run(ctx context.Context) error {
 	}
 	v.last = s
 	if s != nil {
-		v.report.Gaps, v.report.Incomplete = s.Gaps, s.Incomplete()
+		v.report.Gaps, v.report.Incomplete, v.report.LeftOut = s.Gaps, s.Incomplete(), s.LeftOut
 		for dir, folder := range s.Folders {
 			v.addSegments(dir, folder, func(int64, bool) bool { return true })
 		}

@@ -133,3 +133,53 @@ func TestAppendCreatesNoLogWithTheNameOfALostTopic(t *testing.T) {
 	require.Contains(t, got.stderr, "partitions are lost")
 	require.NoDirExists(t, filepath.Join(data, "orders"))
 }
+
+func TestABackupKeepsTheLossOfAPartition(t *testing.T) {
+	for _, lost := range [][]string{{"orders-0"}, {"orders-1"}, {"orders-0", "orders-1"}} {
+		data := twoTopics(t)
+		for _, name := range lost {
+			require.NoError(t, os.RemoveAll(filepath.Join(data, name)))
+		}
+		requireLossIsKept(t, data, lost[0])
+	}
+}
+
+func TestRepairGivesUpAPartitionThatTheStoreNeverHad(t *testing.T) {
+	for _, served := range []bool{false, true} {
+		if served && staysLocked(t) {
+			return
+		}
+		data, url, restored := twoTopics(t), urlOfStore(t, t.TempDir()), filepath.Join(t.TempDir(), "restored")
+		require.NoError(t, os.RemoveAll(filepath.Join(data, "orders-1")))
+		require.Equal(t, 3, run(t, "backup", data, url).status)
+		s, partition := startServing(t, restored, "--remote", url, "--restore"), filepath.Join(restored, "orders-1")
+		repair := []string{"repair", partition, "--yes"}
+		if !served {
+			s.stop()
+			require.Equal(t, 3, run(t, append(repair, "--remote", urlOfStore(t, t.TempDir()))...).status)
+			repair = append(repair, "--remote", url)
+		}
+		require.Contains(t, succeeds(t, repair...), "all segments on the disk are lost")
+		if !served {
+			s = startServing(t, restored, "--remote", url)
+		}
+		appendLines(t, "kafka://"+s.addr+"/orders-1", "new")
+		require.Zero(t, s.stop())
+		succeeds(t, "verify", url)
+		require.Equal(t, "new\n", succeeds(t, "cat", url+"/orders-1"))
+	}
+}
+
+func TestRepairReportsEachLostPartitionAmongSeveral(t *testing.T) {
+	data := twoTopics(t)
+	first, second := filepath.Join(data, "orders-0"), filepath.Join(data, "orders-1")
+	require.Zero(t, startServing(t, data, "--remote", urlOfStore(t, t.TempDir())).stop())
+	for _, lost := range []string{second, first} {
+		require.NoError(t, os.RemoveAll(lost))
+		for _, flag := range []string{"--yes", "--dry-run"} {
+			got := run(t, "repair", first, second, flag)
+			require.Equal(t, 3, got.status, got.stderr)
+			require.Contains(t, got.stderr, filepath.Base(lost)+": it is absent")
+		}
+	}
+}

@@ -198,9 +198,11 @@ func (s *Selection) HandleError(ctx context.Context, t Target, err error) error 
 }
 
 // CannotRead prints why a partition cannot be read, and returns its state. A partition that has
-// disappeared counts as deleted, because a broker may be running. So does one whose creation is unfinished.
+// disappeared counts as deleted, unless its directory expects it, because a broker may be running. So does one whose
+// creation is unfinished.
 func (s *Selection) CannotRead(t Target, err error) (state string) {
-	if _, serr := s.App.FS.Stat(t.Path); t.Broker == nil && errors.Is(serr, fs.ErrNotExist) || errors.As(err, new(*kafka.MissingError)) {
+	_, serr := s.App.FS.Stat(t.Path)
+	if t.Broker == nil && errors.Is(serr, fs.ErrNotExist) && !isMissing(s.App, t.Path) || errors.As(err, new(*kafka.MissingError)) {
 		return layout.Deleted.String()
 	}
 	if errors.Is(err, seglog.ErrNotALog) && logfiles.New(s.App.FS, t.Path, true).IsUnfinished() {

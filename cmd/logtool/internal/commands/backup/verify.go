@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -31,27 +32,31 @@ func Verify(ctx context.Context, a *app.App, url string, timeout time.Duration) 
 		a.Notef("%v", oneLine{err})
 	}
 	printGaps(a.Out, report.Gaps)
-	printIncomplete(a.Out, report.Incomplete)
-	if err := printSummary(a.Out, report, err == nil); err != nil || len(report.Damage)+len(report.Incomplete) == 0 {
+	printLogs(a.Out, report.Incomplete, "log_incomplete", "it was backed up without its lost segments")
+	printLogs(a.Out, report.LeftOut, "log_left_out", "it could not be shipped at the newest point, which has an older copy of it or none")
+	if err := printSummary(a.Out, report, err == nil); err != nil || problems(report) == 0 {
 		return err
 	}
 	if len(report.Damage) > 0 {
 		a.Suggest("logtool restore " + shellURL(store) + " DIR, also with --at or --topic, works unless it needs a damaged object")
 	} else {
-		a.Suggest("put the lost segments back or repair the partition, and back up again")
+		a.Suggest("put the lost files back or repair the partition, and back up again")
 	}
 	return app.Silent(app.ErrDamage)
 }
 
-// printIncomplete lists the logs that have lost records. A write error is returned by the next write.
-func printIncomplete(out *app.Output, logs []string) {
-	const detail = "it was backed up without its lost segments"
+func problems(r seglog.BackupReport) int64 {
+	return int64(len(r.Damage) + len(r.Incomplete) + len(r.LeftOut))
+}
+
+// printLogs lists logs that lack records. A write error is returned by the next write.
+func printLogs(out *app.Output, logs []string, kind, detail string) {
 	for _, name := range logs {
 		if !out.JSON() {
 			out.Linef("%s: %s", app.Visible(name), out.Paint(app.Bad, detail))
 			continue
 		}
-		out.Emit(out.Object("problem").String("severity", seglog.Damage.String()).String("kind", "log_incomplete").
+		out.Emit(out.Object("problem").String("severity", seglog.Damage.String()).String("kind", kind).
 			Text("log", name).Text("detail", detail))
 	}
 }
@@ -78,7 +83,7 @@ func printSummary(out *app.Output, r seglog.BackupReport, complete bool) error {
 		addTime(obj, "oldest", r.Oldest)
 		addTime(obj, "newest", r.Newest)
 		return out.Emit(obj.Int("objects", r.Objects).Int("bytes", r.Bytes).
-			Int("problems", int64(len(r.Damage)+len(r.Incomplete))).Int("gaps", int64(len(r.Gaps))).Bool("complete", complete))
+			Int("problems", problems(r)).Int("gaps", int64(len(r.Gaps))).Bool("complete", complete))
 	}
 	points := app.Plural(r.Points, "point", "points")
 	if r.Points == 1 {
@@ -90,8 +95,9 @@ func printSummary(out *app.Output, r seglog.BackupReport, complete bool) error {
 	switch {
 	case len(r.Damage) > 0:
 		return out.Linef("%s", app.Plural(int64(len(r.Damage)), "object is damaged or missing", "objects are damaged or missing"))
-	case len(r.Incomplete) > 0:
-		return out.Linef("%s", app.Plural(int64(len(r.Incomplete)), "partition lacks records", "partitions lack records"))
+	case problems(r) > 0:
+		lacking := slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Incomplete, r.LeftOut))))
+		return out.Linef("%s", app.Plural(int64(len(lacking)), "partition may lack records", "partitions may lack records"))
 	case len(r.Gaps) > 0:
 		return out.Linef("%s, %s", out.Paint(app.Good, "ok"), app.Plural(int64(len(r.Gaps)), "gap", "gaps"))
 	}

@@ -360,9 +360,12 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 	if r.UnshippedLost {
 		o.app.Out.Linef("%s", o.app.Out.Paint(app.Bad, "records that were not shipped may be lost; groups and transactional producers "+o.word("are reset", "would be reset (dry run)")))
 	}
-	if r.EndLost {
-		text := fmt.Sprintf("the end of the log is lost, with any records from offset %d on; "+
-			"groups and transactional producers %s", r.End, o.word("are reset", "would be reset"))
+	if r.EndLost || beginsAgain(r) {
+		text := fmt.Sprintf("the end of the log is lost, with any records from offset %d on", r.End)
+		if beginsAgain(r) {
+			text = fmt.Sprintf("all segments on the disk are lost, with their records, and the log %s at offset %d", o.word("continues", "would continue"), r.End)
+		}
+		text += "; groups and transactional producers " + o.word("are reset", "would be reset")
 		o.app.Out.Linef("%s", o.app.Out.Paint(app.Bad, text))
 	}
 	if len(r.Downloaded) > 0 && !losesRecords(r) && !r.EndLost {
