@@ -62,8 +62,8 @@ func TestOpenFilesAreBoundedAcrossAllLogs(t *testing.T) {
 			requireBounded := func() {
 				t.Helper()
 				require.LessOrEqual(t, d.Stats().OpenSegments, limit+limit/8+1)
-				require.LessOrEqual(t, descriptorsIn(t, dir), 3*(limit+limit/8+1)+32) // plus background tasks' files
-				require.LessOrEqual(t, openMappings(t, dir), 4*(limit+limit/8+1))     // an active segment adds the durable end
+				require.LessOrEqual(t, descriptorsIn(t, dir), 3*(limit+limit/8+1)+32)  // plus background tasks' files
+				require.LessOrEqual(t, openMappings(t, dir), 3*(limit+limit/8+1)+logs) // plus each log's durable end
 			}
 			want := make([]int, logs)
 			for i := range logs {

@@ -689,10 +689,12 @@ func (m *producersModel) Reopen(t *rapid.T) {
 	}
 	m.epochs = slices.DeleteFunc(slices.Clone(m.epochs), func(e pEpoch) bool { return e.start >= m.end })
 	m.epochsFrom(m.start)
-	if epoch := m.log.LeaderEpoch(); m.start == m.end && m.opts.Replicated && epoch <= m.leader {
+	// Only a replica is asked. After the loss of its state, another log would answer with an automatic epoch, and then
+	// refuse replicated batches.
+	if m.opts.Replicated && m.start == m.end && m.log.LeaderEpoch() <= m.leader {
 		// No readable record remains, so the log may or may not keep the epoch of the deleted ones.
 		m.epochs = nil
-		if m.log.EndOffsetForEpoch(epoch).Epoch >= 0 {
+		if epoch := m.log.LeaderEpoch(); m.log.EndOffsetForEpoch(epoch).Epoch >= 0 {
 			m.epochs = []pEpoch{{epoch, m.end}}
 		}
 	}
