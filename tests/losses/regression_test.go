@@ -265,6 +265,7 @@ func TestOneRepairResolvesAConflictThatOnlyTheStoreReveals(t *testing.T) {
 		{setup: setup{aLog, ships, deletion, true}, losses: []string{"last-cut-at-batch", "manifest"}},
 		{setup: setup{aLog, ships, truncation, true}, losses: []string{"state", "manifest"}},
 		{setup: setup{aDir, syncs, compacting, false}, losses: []string{"state", "older-manifest"}},
+		{setup: setup{aDir, ships, truncation, true}, losses: []string{"last-cut-at-batch", "state"}},
 	} {
 		t.Run(c.setup.String(), func(t *testing.T) {
 			c.setup.run(t, func(w *world) {

@@ -120,6 +120,14 @@ func TestDamageBelowTheDurableEndIsAnErrorUntilARepair(t *testing.T) {
 			require.NoError(t, l.Sync())
 			return disk.Kill()
 		},
+		"a lost state": func(t *testing.T, disk *logtest.Disk) *logtest.Disk {
+			appendSingles(t, testkit.OpenLog(t, notedLog, seglog.Options{FS: disk.FS()}), 100)
+			disk = disk.Kill()
+			for _, name := range []string{"seglog.state", "seglog.state.copy"} {
+				require.NoError(t, disk.FS().Remove(notedLog+"/"+name))
+			}
+			return disk
+		},
 		"a truncation": func(t *testing.T, disk *logtest.Disk) *logtest.Disk {
 			l := testkit.OpenLog(t, notedLog, seglog.Options{FS: disk.FS()})
 			appendSingles(t, l, 120)

@@ -35,7 +35,7 @@ func (d *Dir) readDurableEnd() (int64, error) {
 		return 0, err
 	}
 	m := d.Manifest()
-	if note == nil || d.Foreign() || !d.recorded || note.Manifest != m.ID || uint32(note.Truncations) != uint32(m.Truncations) {
+	if note == nil || !d.recorded || note.Manifest != m.ID || uint32(note.Truncations) != uint32(m.Truncations) {
 		return 0, nil
 	}
 	d.found.note, d.found.binds = note, !note.MayBeAhead(d.FS, d.Path)
