@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/embedded"
-	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/level"
 	"github.com/seglog/seglog/internal/testkit/storetest"
 	"github.com/seglog/seglog/interop"
@@ -75,7 +75,9 @@ type writer struct {
 
 func startWriter(t *testing.T, shipping seglog.RemoteOptions, from model) *writer {
 	path := filepath.Join(t.TempDir(), "data")
-	testkit.InitStore(t, shipping.Store)
+	if err := seglog.InitStore(t.Context(), shipping.Store); err != nil {
+		require.ErrorIs(t, err, fs.ErrExist) // a successor takes over the store of the first writer
+	}
 	_, err := seglog.TakeOver(t.Context(), shipping.Store, path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
 	w := &writer{t: t, random: rand.New(rand.NewPCG(1+level.Seed(), uint64(from.Position))), want: model{map[int64]string{}, map[string]string{}, 0}}
