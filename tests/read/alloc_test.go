@@ -4,6 +4,7 @@ package read_test
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -114,6 +115,9 @@ func TestAppendingAllocatesNothingInSteadyState(t *testing.T) {
 }
 
 func TestAppendingDurablyAllocatesNothingInSteadyState(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("without mappings, each sync opens the file of the durable end")
+	}
 	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncAlways})
 	records := testkit.Many(10, 1)
 	perCall := testing.AllocsPerRun(200, func() {

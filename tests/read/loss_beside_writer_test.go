@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -75,7 +76,7 @@ func TestAReaderReportsALossBesideARunningWriter(t *testing.T) {
 	remove := func(bases ...int64) func(string) {
 		return func(dir string) {
 			for _, base := range bases {
-				require.NoError(t, os.Remove(testkit.SegmentFile(dir, base, ".log")))
+				require.NoError(t, vfs.OS.Remove(testkit.SegmentFile(dir, base, ".log"))) // after os.Remove, Windows may still list an open file
 			}
 		}
 	}

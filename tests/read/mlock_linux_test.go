@@ -21,14 +21,19 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// lockFutureMemory calls mlockall. The Go runtime ends the process if ulimit -l then keeps it from growing, so the heap and the
-// threads grow first.
-func lockFutureMemory(t *testing.T) {
+// inLockingChild runs a test that calls lockFutureMemory in a process of its own.
+func inLockingChild(t *testing.T, test func(*testing.T)) {
 	var limit unix.Rlimit
 	require.NoError(t, unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit))
 	if limit.Cur < 8<<20 || os.Getenv("SEGLOG_EMULATED") != "" {
 		t.Skip("it needs a ulimit -l of 8 MiB, and the kernel's own list of mappings")
 	}
+	mappedtest.InChild(t, test)
+}
+
+// lockFutureMemory calls mlockall. The Go runtime ends the process if ulimit -l then keeps it from growing, so the heap and the
+// threads grow first.
+func lockFutureMemory(t *testing.T) {
 	runtime.GOMAXPROCS(2)
 	runtime.KeepAlive(make([]byte, 128<<20))
 	runtime.GC()
@@ -49,7 +54,7 @@ func lockFutureMemory(t *testing.T) {
 }
 
 func TestMlockallLocksNoFileOfALog(t *testing.T) {
-	mappedtest.InChild(t, func(t *testing.T) {
+	inLockingChild(t, func(t *testing.T) {
 		dir := t.TempDir()
 		opts := testkit.Quick
 		opts.SegmentBytes = 4 << 20
@@ -84,7 +89,7 @@ func TestMlockallLocksNoFileOfALog(t *testing.T) {
 
 // A locked mapping would load the pages about which these calls ask.
 func TestMlockallLoadsNoPageForAProbe(t *testing.T) {
-	mappedtest.InChild(t, func(t *testing.T) {
+	inLockingChild(t, func(t *testing.T) {
 		f, err := vfs.OS.OpenFile(t.TempDir()+"/sparse", os.O_RDWR|os.O_CREATE, 0o644)
 		require.NoError(t, err)
 		defer f.Close()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +42,9 @@ func (c *changing) erase(key string) {
 
 // replace closes the log, and opens what `fill` leaves in its place.
 func (c *changing) replace(fill func(dir string)) {
+	if runtime.GOOS == "windows" {
+		c.Skip("Windows removes no directory in which a reader has a file open")
+	}
 	dir := c.log.Dir()
 	require.NoError(c, c.log.Close())
 	require.NoError(c, os.RemoveAll(dir))
