@@ -108,15 +108,27 @@ func wordsOfPage(body string) string {
 // search returns the words of all pages of a search. A page ends after some time, and a browser then requests the next.
 func (b *browser) search(path string) string {
 	b.t.Helper()
+	return b.pages(path, `data-continue="([^"]*)`)
+}
+
+// list returns the words of all pages of a list of records. On a busy machine, even a short list may have several.
+func (b *browser) list(path string) string {
+	b.t.Helper()
+	return b.pages(path, `rel="next" href="([^"]*)`)
+}
+
+// pages returns the words of a page and of those that follow it. The pattern captures the link to the next one.
+func (b *browser) pages(path, pattern string) string {
+	b.t.Helper()
 	resp, body := b.request(path, nil)
 	require.Equal(b.t, http.StatusOK, resp.StatusCode, path)
-	link := regexp.MustCompile(`data-continue="([^"]*)`).FindStringSubmatch(body)
+	link := regexp.MustCompile(pattern).FindStringSubmatch(body)
 	if link == nil {
 		return wordsOfPage(body)
 	}
 	next, err := resp.Request.URL.Parse(html.UnescapeString(link[1]))
 	require.NoError(b.t, err)
-	return wordsOfPage(body) + " " + b.search(next.RequestURI())
+	return wordsOfPage(body) + " " + b.pages(next.RequestURI(), pattern)
 }
 
 // page returns the words of a page, which must have the given status.
@@ -465,7 +477,7 @@ func TestTheConsoleShowsTheCommandThatFixesDamage(t *testing.T) {
 	testkit.Edit(t, testkit.SegmentFile(filepath.Join(data, "orders-0"), 0, ".log"), func(b []byte) []byte { b[70] ^= 1; return b })
 
 	b = startConsole(t, "serve", data)
-	require.Regexp(t, `crc mismatch .* order 0\.`, b.get("/topics/orders?go=start"))
+	require.Regexp(t, `crc mismatch .* order 0\.`, b.list("/topics/orders?go=start"))
 	require.Regexp(t, `crc.* To fix it: logtool repair \S*orders-0`, b.get("/health?check=on"))
 	require.NotContains(t, b.get("/health?check=on"), "Healthy")
 	require.Regexp(t, `crc.* To fix it: logtool repair \S*orders-0`, b.get("/health"))

@@ -112,7 +112,7 @@ func TestEveryCommandSelectsExactlyARangeByTime(t *testing.T) {
 			}
 			for _, b := range consoles {
 				require.Equal(t, want, hoursIn(b.export("hours", "go", twoOClock, "until", fiveOClock)))
-				require.Equal(t, "h9 h3 h0 h4 h8 h2", hoursIn(b.get("/topics/hours?go=@2026-09-01T06:00:00Z")))
+				require.Equal(t, "h9 h3 h0 h4 h8 h2", hoursIn(b.list("/topics/hours?go=@2026-09-01T06:00:00Z")))
 			}
 		})
 	}
