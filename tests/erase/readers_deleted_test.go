@@ -3,6 +3,7 @@ package erase_test
 import (
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"testing/synctest"
 
@@ -13,6 +14,9 @@ import (
 )
 
 func TestNoReaderReturnsAnErasedRecordOfADeletedPartition(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows deletes no partition while a reader has one of its files open")
+	}
 	t.Parallel()
 	for reader, read := range lateReaders {
 		for _, erased := range []string{"the same name", "another topic"} {

@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -94,7 +93,7 @@ func TestCommandsReportALostSegmentBesideAWriter(t *testing.T) {
 	testkit.Roll(t, l)
 	testkit.Plain(t, l, 10)
 	testkit.WaitForRecoveryPoint(t, l, 10)
-	require.NoError(t, os.Remove(testkit.SegmentFile(dir, 10, ".log")))
+	require.NoError(t, vfs.OS.Remove(testkit.SegmentFile(dir, 10, ".log"))) // after os.Remove, Windows may still list an open file
 	for _, command := range []string{"cat", "ls", "stat", "dump", "verify"} {
 		require.Equal(t, app.StatusDamage, run(t, command, dir).status, command)
 	}

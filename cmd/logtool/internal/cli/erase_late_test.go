@@ -2,6 +2,7 @@ package cli
 
 import (
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,11 +31,20 @@ func TestEraseTellsAReaderOfARecordThatHadAlreadyLeftTheLog(t *testing.T) {
 		require.NoError(t, err)
 		remove(l)
 		require.NoError(t, l.Close())
-		require.Empty(t, testkit.FilesWith(t, vfs.OS, partition, "secret"), name)
+		left := testkit.FilesWith(t, vfs.OS, partition, "secret")
+		if runtime.GOOS != "windows" { // without NTFS, a removed file stays while the reader has it open
+			require.Empty(t, left, name)
+		}
 
-		succeeds(t, "erase", partition, "--key", "x", "--yes")
+		erased := run(t, "erase", partition, "--key", "x", "--yes")
+		if len(left) > 0 && erased.status != 0 {
+			require.Contains(t, erased.stderr, left[0], name)
+			continue
+		}
+		require.Zero(t, erased.status, erased.stderr)
 		r, err := reader.Get(0)
 		require.Error(t, err, name)
 		require.Empty(t, r.Value, name)
+		require.Empty(t, testkit.FilesWith(t, vfs.OS, partition, "secret"), name)
 	}
 }
