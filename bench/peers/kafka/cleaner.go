@@ -140,6 +140,15 @@ func (r *CleanerReport) cleanTheirs(d *Driver, source, dir string) (float64, err
 	if err := copyLog(source, dir); err != nil {
 		return 0, err
 	}
+	// Outside a broker's directory nothing records that Kafka has had the log, so seglog's manifest would report the
+	// removed records as lost.
+	own, err := filepath.Glob(filepath.Join(dir, "seglog.*"))
+	for _, name := range own {
+		err = errors.Join(err, os.Remove(name))
+	}
+	if err != nil {
+		return 0, err
+	}
 	res, err := d.Do(Request{Op: "clean", Dir: dir, SegmentBytes: cleanSegment})
 	r.KafkaPeakRSS = max(r.KafkaPeakRSS, res.PeakRSSBytes)
 	return res.RecordsPerSecond, err
