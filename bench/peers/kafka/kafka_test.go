@@ -72,6 +72,15 @@ func TestBothCleanersLeaveTheSameRecords(t *testing.T) {
 	}
 }
 
+// The log has two sealed segments, which are too large for Kafka to merge. Its cleaner empties the first.
+func TestASegmentThatKafkasCleanerEmptiesIsNoLoss(t *testing.T) {
+	o := CleanerOptions{Dir: t.TempDir(), Records: 600_000, Keys: 100}
+	r, err := classes(t).RunCleaner(t.Context(), o)
+	if err != nil || r.Survivors.Records != 100 || r.Bytes <= cleanSegment {
+		t.Fatalf("%+v: %v", r, err)
+	}
+}
+
 func TestADifferenceBetweenCleanersIsAnError(t *testing.T) {
 	dir := t.TempDir()
 	a, b := filepath.Join(dir, "a-0"), filepath.Join(dir, "b-0")
