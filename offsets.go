@@ -221,6 +221,8 @@ type tiers struct {
 
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything
+	// outdated is the latest backup.ErrChanged. That is no failure, but its round must be repeated.
+	outdated atomic.Pointer[error]
 
 	opened   time.Time   // see awaitsHolds
 	retained atomic.Bool // retention or Offload has run since the open

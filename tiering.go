@@ -29,6 +29,8 @@ const (
 	// tieringPause is how many intervals pass before a log that has not changed checks its local limits
 	// again, or repeats work that has failed.
 	tieringPause = 10
+	// maxOffloadRepeats is how many rounds of Offload in a row may end because a file or an object has changed.
+	maxOffloadRepeats = 16
 )
 
 // Offload does now what a tiered log does in the background: it uploads the sealed segments, records them
@@ -53,10 +55,10 @@ func (l *Log) offload(ctx context.Context) error {
 	if err == nil {
 		_, err = l.flushSealed()
 	}
-	// Repeat until two rounds in a row have tiered nothing. The first of them may have found an object
+	// Repeat until two rounds in a row have had nothing to tier. The first of them may have found an object
 	// lost, which the second then replaces.
-	for target, idle := l.set().Active.Base(), 0; err == nil && idle < 2; {
-		before := l.view.Load()
+	for target, idle, repeats := l.set().Active.Base(), 0, 0; err == nil && idle < 2; {
+		before, outdated := l.view.Load(), l.tiers.outdated.Load()
 		err = l.shipping.to.Wait(ctx)
 		earlier := l.tiers.failed.Load() // the store may have been away then
 		if err == nil {
@@ -66,8 +68,14 @@ func (l *Log) offload(ctx context.Context) error {
 		if failed := l.tiers.failed.Load(); err == nil && failed != nil && failed != earlier {
 			err = *failed
 		}
-		if idle++; before.Remote.End() < target && l.view.Load().Remote != before.Remote {
-			idle = 0
+		switch idle++; {
+		case err != nil || before.Remote.End() >= target:
+		case l.view.Load().Remote != before.Remote:
+			idle, repeats = 0, 0
+		case l.tiers.outdated.Load() != outdated:
+			if idle, repeats = 0, repeats+1; repeats == maxOffloadRepeats {
+				err = *l.tiers.outdated.Load()
+			}
 		}
 	}
 	return err
@@ -115,7 +123,9 @@ func (l *Log) keepTiers(ctx context.Context, folder string) {
 	err := l.tierOnce(ctx, folder, due)
 	if err == nil {
 		t.failed.Store(nil)
-	} else if ctx.Err() == nil && !l.closed() && !errors.Is(err, backup.ErrChanged) {
+	} else if errors.Is(err, backup.ErrChanged) {
+		t.outdated.Store(&err)
+	} else if ctx.Err() == nil && !l.closed() {
 		t.checked = time.Now()
 		if before := t.failed.Swap(&err); before == nil || (*before).Error() != err.Error() {
 			condition.Covered.Error(l.logger(), "cannot tier segments", "cause", err)

@@ -3,9 +3,11 @@ package tiered_test
 import (
 	"bytes"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -229,4 +231,25 @@ func TestCorruptCacheFilesAreDownloadedAgain(t *testing.T) {
 			require.Equal(t, want, contents(t, w.tiered, 0, seglog.ReadUncommitted))
 		}
 	})
+}
+
+// A crash can leave an indexes object that differs from the one which the next run makes.
+func TestOffloadUploadsEverySegmentOrFailsIfTheStoreHasOtherIndexes(t *testing.T) {
+	for _, conflicts := range []int64{1, 2, 5, math.MaxInt64} {
+		w := newTwins(t, 3, 1<<20)
+		var met atomic.Int64
+		w.client.SetFaults(func(r simstore.Request) simstore.Fault {
+			if r.Verb == "create" && filepath.Ext(r.Key) == ".indexes" && met.Add(1) <= conflicts {
+				w.store.Set(r.Key, []byte("of an earlier run"))
+			}
+			return simstore.None
+		})
+		testkit.Plain(t, w.tiered, 3)
+		testkit.Roll(t, w.tiered)
+		if conflicts == math.MaxInt64 {
+			require.ErrorContains(t, w.tiered.Offload(t.Context()), "have changed")
+			w.client.SetFaults(nil)
+		}
+		require.Equal(t, 1, w.offload().RemoteSegments, conflicts)
+	}
 }
