@@ -23,7 +23,8 @@ const (
 
 // Batches yields the batches from the one that holds the offset from, up to opts.To or the end. Those of
 // aborted and open transactions are included, whatever opts.Isolation is. A batch with a wrong checksum gives an
-// error that matches seglog.ErrCorrupt, and the iteration continues. Any other error ends it.
+// error that matches seglog.ErrCorrupt, and the iteration continues. Any other error ends it, such as
+// seglog.ErrTruncated if records have been replaced since Refresh.
 //
 // With opts.Since it begins where the broker finds that time. As in a log, it may yield batches without a record in
 // the range. A broker cannot tell where a range ends, so opts.Until skips nothing.
@@ -84,6 +85,7 @@ func (p *Partition) CommittedBatches(ctx context.Context, from, to int64) iter.S
 
 func (p *Partition) batches(ctx context.Context, from, end int64, committed bool) iter.Seq2[record.Batch, error] {
 	return func(yield func(record.Batch, error) bool) {
+		checked := p.epoch
 		for next, size := from, int32(minFetchBytes); next < end; size = min(4*size, maxFetchBytes) {
 			got, err := p.fetch(ctx, Read{p, next, size}, committed)
 			if err != nil {
@@ -93,6 +95,13 @@ func (p *Partition) batches(ctx context.Context, from, end int64, committed bool
 			for _, b := range got.batches {
 				if next >= end || b.Magic() >= 2 && b.BaseOffset() >= end {
 					return
+				}
+				if p.epoch >= 0 && b.LeaderEpoch() > checked {
+					if err := p.checkUntruncated(ctx, next); err != nil {
+						yield(record.Batch{}, err)
+						return
+					}
+					checked = b.LeaderEpoch()
 				}
 				if err := b.Check(); err != nil {
 					if !yield(record.Batch{}, fmt.Errorf("%w: the batch at offset %d: %v", seglog.ErrCorrupt, b.BaseOffset(), err)) {
@@ -107,6 +116,19 @@ func (p *Partition) batches(ctx context.Context, from, end int64, committed bool
 			}
 		}
 	}
+}
+
+// checkUntruncated fails if the log has lost offsets below the end that Refresh has found. It is for a reader that
+// meets a newer leader epoch below that end. No checksum covers the epoch of a batch, so the broker must confirm it.
+func (p *Partition) checkUntruncated(ctx context.Context, position int64) error {
+	shared, err := p.EndOffsetForEpoch(ctx, p.epoch)
+	if err != nil {
+		return fmt.Errorf("check the leader epoch at offset %d: %w", position, err)
+	}
+	if shared.EndOffset >= 0 && shared.EndOffset < p.end {
+		return fmt.Errorf("%w: the offsets from %d on were replaced before offset %d could be read", seglog.ErrTruncated, shared.EndOffset, position)
+	}
+	return nil
 }
 
 // AbortedAcross reports whether an aborted transaction begins below `offset` and has its marker at or after it.

@@ -73,7 +73,10 @@ func (r brokerReader) CheckPosition(position int64, revision string) (seglog.Pos
 }
 
 // Revision is the leader epoch at the end of the log. The offsets that a reader has passed belong to it or to earlier ones.
-func (r brokerReader) Revision(int64) string { return strconv.Itoa(int(r.LeaderEpoch())) }
+func (r brokerReader) Revision(int64) string { return BrokerRevision(r.LeaderEpoch()) }
+
+// BrokerRevision returns the revision of a position that was reached in a leader epoch, which is -1 if it is unknown.
+func BrokerRevision(epoch int32) string { return strconv.Itoa(int(epoch)) }
 
 func (r brokerReader) Refresh() error { return r.Err }
 func (brokerReader) Close() error     { return nil }

@@ -250,7 +250,7 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.result()
+	return c.result(cmd.Context())
 }
 
 // catter is one run of cat.
@@ -269,11 +269,15 @@ type catter struct {
 	line    []byte
 }
 
-func (c *catter) result() error {
+func (c *catter) result(ctx context.Context) error {
 	if c.unmarked > 0 {
 		c.app.Warnf("%s from aborted or open transactions: %%a in --format marks them", app.Plural(c.unmarked, "record is", "records are"))
 	}
-	switch err := cmp.Or(c.selection.Unread(), c.decodeError()); {
+	err := cmp.Or(c.selection.Unread(), c.decodeError())
+	if err == nil {
+		err = checkTopics(ctx, c.selection.Logs)
+	}
+	switch {
 	case err != nil:
 		return err
 	case c.damage != nil:

@@ -18,8 +18,14 @@ type group struct {
 	app       *app.App
 	name      string
 	groups    *kafka.Groups
-	committed map[offsetslog.TopicPartition]int64
+	committed map[offsetslog.TopicPartition]place
 	sources   []*source
+}
+
+// place is a committed offset. Its leader epoch tells whether the records below it have been replaced since.
+type place struct {
+	offset int64
+	epoch  int32
 }
 
 func partitionOf(t logdir.Target) offsetslog.TopicPartition {
@@ -35,7 +41,7 @@ func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, e
 	if slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Broker == nil || t.Broker.Client != first.Client }) {
 		return nil, app.Hint(app.UsageErrorf("--group needs the topics of one running broker"), "kafka://HOST:PORT/TOPIC")
 	}
-	g := &group{app: s.App, name: name, groups: first.Client.Groups(), committed: map[offsetslog.TopicPartition]int64{}}
+	g := &group{app: s.App, name: name, groups: first.Client.Groups(), committed: map[offsetslog.TopicPartition]place{}}
 	if d, err := g.groups.DescribeGroup(ctx, name); err == nil && d.Type == offsetslog.ShareGroup { // CheckEmpty meets an error again
 		return nil, app.Hint(app.NotFoundf("--group %s: it is a share group, which has no committed offsets", name),
 			"another group; or --from with a start offset that logtool offsets list shows")
@@ -48,31 +54,38 @@ func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, e
 	fetched, err := g.groups.Fetch(ctx, offsetslog.FetchRequest{Group: name})
 	for _, f := range fetched {
 		if f.Offset >= 0 {
-			g.committed[f.TopicPartition] = f.Offset
+			g.committed[f.TopicPartition] = place{f.Offset, f.LeaderEpoch}
 		}
 	}
 	return g, err
 }
 
 // start returns where a source begins: at the committed offset, or else at from.
-func (g *group) start(s *source, from app.OffsetFlag) app.OffsetFlag {
+func (g *group) start(s *source, from app.OffsetFlag) (app.OffsetFlag, error) {
 	if g == nil {
-		return from
+		return from, nil
 	}
 	g.sources = append(g.sources, s)
-	offset, ok := g.committed[partitionOf(s.Target)]
+	committed, ok := g.committed[partitionOf(s.Target)]
 	if !ok {
-		return from
+		return from, nil
 	}
 	if s.span.From.IsSet() {
 		g.app.WarnOnce("--from applies only to partitions in which group %q has no offset; see logtool offsets reset", g.name)
 	}
-	at := s.log.Offsets()
-	held := min(max(offset, at.Start), at.End)
-	if held != offset {
-		g.app.Warnf("the group's offset %d is outside of %s, which holds [%d, %d): starting at %d", offset, s.Name(), at.Start, at.End, held)
+	check, err := s.log.CheckPosition(committed.offset, logdir.BrokerRevision(committed.epoch))
+	if err != nil {
+		return from, err
 	}
-	return app.OffsetFlag{Base: app.OffsetAbsolute, N: held}
+	if at := s.log.Offsets(); committed.offset < at.Start || committed.offset > at.End {
+		g.app.Warnf("the group's offset %d is outside of %s, which holds [%d, %d): starting at %d", committed.offset, s.Name(), at.Start, at.End, check.Offset)
+	} else if check.Offset != committed.offset {
+		g.app.Warnf("%s was truncated below the group's offset %d: starting at %d", s.Name(), committed.offset, check.Offset)
+	}
+	if check.Offset != committed.offset { // the next commit must replace the epoch, even if it has the same offset
+		delete(g.committed, partitionOf(s.Target))
+	}
+	return app.OffsetFlag{Base: app.OffsetAbsolute, N: check.Offset}, nil
 }
 
 // commit writes the output, and then commits what was read. If the output fails, nothing is committed.
@@ -84,19 +97,25 @@ func (g *group) commit(ctx context.Context) error {
 		return err
 	}
 	r := offsetslog.CommitRequest{Group: g.name}
+	var read []logdir.Target
 	for _, s := range g.sources {
-		if before, ok := g.committed[partitionOf(s.Target)]; s.consumed >= 0 && (!ok || before != s.consumed) {
-			r.Offsets = append(r.Offsets, offsetslog.Commit{TopicPartition: partitionOf(s.Target), Offset: s.consumed, LeaderEpoch: -1})
+		if before, ok := g.committed[partitionOf(s.Target)]; s.consumed >= 0 && (!ok || before.offset != s.consumed) {
+			r.Offsets = append(r.Offsets, offsetslog.Commit{TopicPartition: partitionOf(s.Target), Offset: s.consumed, LeaderEpoch: s.epoch})
+			read = append(read, s.Target)
 		}
 	}
 	ctx, cancel := kafka.Lingering(ctx)
 	defer cancel()
-	if err := g.groups.Commit(ctx, r); err != nil {
+	err := checkTopics(ctx, read)
+	if err == nil {
+		err = g.groups.Commit(ctx, r)
+	}
+	if err != nil {
 		g.sources = nil // the run ends, and must not report this twice
 		return fmt.Errorf("--group %s: the last records were printed, but are not committed: %w", g.name, err)
 	}
 	for _, o := range r.Offsets {
-		g.committed[o.TopicPartition] = o.Offset
+		g.committed[o.TopicPartition] = place{o.Offset, o.LeaderEpoch}
 	}
 	return nil
 }

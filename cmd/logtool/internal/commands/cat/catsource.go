@@ -46,6 +46,7 @@ type source struct {
 	heldPasses int   // how many passes in a row an open transaction has kept from advancing
 	scanned    int   // bytes read by the last scan
 	consumed   int64 // for --group: all below this offset was printed or filtered out; -1 at first
+	epoch      int32 // for --group: the broker's leader epoch before that was read
 	awaited    int64 // the offset N of --from N, until the scan has reached a record; otherwise -1
 }
 
@@ -139,7 +140,11 @@ func (s *source) bound(added bool) (err error) {
 	if added {
 		span.From = app.OffsetFlag{}
 	}
-	from, to, at := s.group.start(s, span.From), span.To, s.log.Offsets()
+	from, err := s.group.start(s, span.From)
+	if err != nil {
+		return err
+	}
+	to, at := span.To, s.log.Offsets()
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
 		from.N = min(max(from.N, at.Start), at.End)
 	}
@@ -312,6 +317,9 @@ func (s *source) forward(ctx context.Context) error {
 	if s.follow && from < end {
 		s.scanning = s.log.Revision(end)
 	}
+	if s.group != nil {
+		s.epoch = s.Broker.LeaderEpoch()
+	}
 	if err = s.scan(ctx, from, end, s.print); err == nil {
 		s.consumed = s.next
 	}
@@ -404,6 +412,22 @@ func (s *source) refresh() (seglog.PositionCheck, error) {
 		s.revision = s.log.Revision(s.next)
 	}
 	return check, nil
+}
+
+// checkTopics fails if the topic of a broker's partition was deleted while it was read. A fetch names its topic, so it
+// may have got records of a new topic with the same name.
+func checkTopics(ctx context.Context, read []logdir.Target) error {
+	for client, parts := range logdir.ByBroker(read) {
+		if err := client.CheckTopics(ctx, parts); err != nil {
+			return err
+		}
+	}
+	for _, t := range read {
+		if t.Broker != nil && t.Broker.Err != nil {
+			return fmt.Errorf("%s: %w", t.Name(), t.Broker.Err)
+		}
+	}
+	return nil
 }
 
 func (s *source) isGone() bool {
