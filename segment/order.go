@@ -163,6 +163,10 @@ func (c *Scanner) compare(h record.Summary) error {
 	if err := c.walked(w); err != nil {
 		return err
 	}
+	// A damaged batch looks like a gap, into which wrong offsets would fit. So its frame is a witness too.
+	if next, ok := c.nextOffset(); ok && (n == 0 || at[0] != c.pos+c.size) && next <= h.LastOffset && next > c.last+width(h) {
+		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d, where the next, damaged batch begins", h.LastOffset, next))
+	}
 	n, present, other := contradicted(c.last, h, after[:n], c.bound.Upper)
 	if other {
 		c.suspect = at[n]

@@ -111,6 +111,14 @@ func TestScanSkipsBothBatchesIfEitherOffsetMayBeWrong(t *testing.T) {
 	require.Equal(t, 2, damage)
 }
 
+func TestScanSkipsBatchWithTheOffsetsOfADamagedNeighbour(t *testing.T) {
+	log, positions := batches(t, 0, 4)
+	binary.BigEndian.PutUint64(log[positions[1]:], 4)
+	log[positions[3]-1] ^= 1
+	got, _ := scanned(t, log, 0, Bound{Upper: 8, Sealed: true})
+	require.Equal(t, []int64{0, 6}, got)
+}
+
 // counting counts the bytes that are read.
 type counting struct {
 	r io.ReaderAt

@@ -304,11 +304,12 @@ func (f *findings) sortBadRanges(i int) error {
 
 // reorder replaces Verify's offset_order findings with the errors that a reader gets. The two can
 // differ when the offsets of two batches conflict. Verify always reports just one of the batches as
-// wrong. A reader returns neither batch if it cannot determine which is wrong. A repair must keep only
-// the batches that readers return.
+// wrong. A reader returns neither batch if it cannot determine which is wrong, and it also compares a batch
+// with a damaged one that follows. A repair must keep only the batches that readers return.
 func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	inOrder := func(s badRange) bool { return s.kind != "offset_order" }
-	if !slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) }) {
+	conflicts := slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) })
+	if !conflicts && !slices.ContainsFunc(all, func(s badRange) bool { return s.kind == "crc_mismatch" }) {
 		return all, nil
 	}
 	var kept []badRange
@@ -321,6 +322,9 @@ func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	}
 	err := f.misread(i, func(e *segment.CorruptionError) {
 		if slices.ContainsFunc(kept, func(s badRange) bool { return s.pos <= e.Position && e.Position < max(s.end, s.pos+1) }) {
+			return
+		}
+		if !conflicts && !slices.ContainsFunc(all, func(s badRange) bool { return s.pos == e.Position+e.Length }) {
 			return
 		}
 		f.goodBatches--
