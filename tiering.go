@@ -74,7 +74,8 @@ func (l *Log) offload(ctx context.Context) error {
 			idle, repeats = 0, 0
 		case l.tiers.outdated.Load() != outdated:
 			if idle, repeats = 0, repeats+1; repeats == maxOffloadRepeats {
-				err = *l.tiers.outdated.Load()
+				err = fmt.Errorf("%d attempts to upload a segment have failed, because it or its objects in the store keep changing: %w",
+					repeats, *l.tiers.outdated.Load())
 			}
 		}
 	}

@@ -247,7 +247,7 @@ func TestOffloadUploadsEverySegmentOrFailsIfTheStoreHasOtherIndexes(t *testing.T
 		testkit.Plain(t, w.tiered, 3)
 		testkit.Roll(t, w.tiered)
 		if conflicts == math.MaxInt64 {
-			require.ErrorContains(t, w.tiered.Offload(t.Context()), "have changed")
+			require.ErrorContains(t, w.tiered.Offload(t.Context()), "16 attempts to upload a segment have failed")
 			w.client.SetFaults(nil)
 		}
 		require.Equal(t, 1, w.offload().RemoteSegments, conflicts)
