@@ -160,7 +160,7 @@ func (s *standaloneShipping) closeStandalone() error {
 }
 
 // Ship waits until the remote store has everything that the log held when Ship was called. See [Dir.Ship].
-// It returns ErrNotShipped if shipments leave the log out.
+// It returns ErrNotShipped if shipments leave the log out, and ErrCorrupt if the store has refused a standalone log.
 func (l *Log) Ship(ctx context.Context) error {
 	end := l.writes.End()
 	if err := shipNow(ctx, l.shipping.to); err != nil {

@@ -209,3 +209,30 @@ func TestNothingIsOffloadedWhileUploadsFail(t *testing.T) {
 		w.requireSameReads(w.tiered)
 	})
 }
+
+func TestShipAndOffloadFailOnceTheStoreHasRefusedTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSimulated(t)
+		testkit.AppendEach(t, s.Log, testkit.One(1, "in both"))
+		require.NoError(t, s.Ship(t.Context()))
+		synctest.Wait()
+		older := s.disk.Kill()
+		testkit.AppendEach(t, s.Log, testkit.One(2, "only in the store"))
+		require.NoError(t, s.Ship(t.Context()))
+		s.kill()
+
+		s.opts.FS = older.FS()
+		s.remote.Connect(&s.opts)
+		s.remote.Client.SetFaults(func(simstore.Request) simstore.Fault { return simstore.Fail })
+		l, err := seglog.Open("log", s.opts)
+		require.NoError(t, err)
+		s.remote.Client.SetFaults(nil)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		require.ErrorContains(t, l.Ship(ctx), "the remote store refuses the log")
+		require.ErrorContains(t, l.Offload(ctx), "the remote store refuses the log")
+		require.NoError(t, ctx.Err(), "the calls have waited")
+		require.ErrorContains(t, l.Close(), "the remote store refuses the log")
+	})
+}

@@ -182,7 +182,7 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 	}
 }
 
-// shipRound ships until it succeeds, or the shipper stops.
+// shipRound ships until it succeeds, the gate has refused the only log, or the shipper stops.
 func (s *Shipper) shipRound(ctx context.Context) {
 	s.mu.Lock()
 	r := s.mu.next
@@ -196,6 +196,9 @@ func (s *Shipper) shipRound(ctx context.Context) {
 			return
 		}
 		s.noteFailure(r.err)
+		if errors.As(r.err, new(*RefusedError)) { // that lasts until the log is opened again
+			return
+		}
 		waiting.Nudge(s.tidyDue)
 		r.err = waiting.Sleep(ctx, backoff.Next())
 		if r.err != nil {
