@@ -132,10 +132,11 @@ func (l *Log) recordOffloaded(offloaded bool) error {
 
 func (l *Log) publishRemote(list *tier.List) {
 	l.publish(func(v *view) {
-		if v.OffloadsIn(list) {
-			v.Start = max(v.Start, list.Start)
-		} else {
+		if !v.OffloadsIn(list) {
 			v.Start, v.Local = v.LocalStart(), 0
+		}
+		if list != nil {
+			v.Start = max(v.Start, list.Start)
 		}
 		v.Remote = list
 	})

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,6 +22,8 @@ type simulated struct {
 	disk   *logtest.Disk
 	remote *testkit.Remote
 	opts   seglog.Options
+
+	onRequest bool // only calls of Offload and Ship use the store
 }
 
 func newSimulated(t *testing.T) *simulated {
@@ -33,6 +36,9 @@ func newSimulated(t *testing.T) *simulated {
 func (s *simulated) open() {
 	s.opts.FS = s.disk.FS()
 	s.remote.Connect(&s.opts)
+	if s.onRequest {
+		s.opts.Remote.Interval, s.opts.Remote.Window = time.Hour, 0
+	}
 	s.Log = testkit.OpenLog(s.t, "log", s.opts)
 }
 

@@ -180,8 +180,8 @@ func replaces(stored *Log, captured *FolderCapture, fetchable bool) bool {
 // change a stored segment. `fetchable` says that the log can take lost records back from this store.
 func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manifest.Range) bool {
 	m, point := *captured.Manifest, stored.Point()
-	// A manifest ignores the changes below its start. The capture has files there if they are offloaded, or were
-	// deleted after it was taken.
+	// A manifest ignores the changes below its start. The capture has files there if they were offloaded or deleted
+	// after it was taken.
 	m.Start = min(m.Start, max(captured.Log.Start, captured.Log.LocalStart))
 	lost := captured.Missing
 	if fetchable {

@@ -73,12 +73,14 @@ func (l *Log) Compare(found logfiles.Segments, end int64) error {
 }
 
 // hasUnrecordedChange reports whether a segment differs from the copy, although the log has recorded no change
-// of it. A segment that is not the listed version does not count, because Fetch replaces it.
+// of it. A segment that is not the listed version does not count, because Fetch replaces it. Nor does a file that
+// a crash has left below the start, where the manifest explains no change.
 func (l *Log) hasUnrecordedChange(found logfiles.Segments, end int64) (bool, error) {
+	start := max(l.Copy.Log.State().LogStartOffset, l.Files.Manifest().Start)
 	for i, base := range found.Bases {
 		r := manifest.Range{First: base, Next: min(baseAt(found, i+1), end)}
 		_, changed := l.Files.Manifest().Explain(l.Copy.Log.Point(), r)
-		if changed || base >= l.Copy.Log.End || r.Next <= l.Copy.Log.State().LogStartOffset || slices.Contains(l.Files.Findings.Replaced, base) {
+		if changed || base >= l.Copy.Log.End || r.Next <= start || slices.Contains(l.Files.Findings.Replaced, base) {
 			continue
 		}
 		if differing, err := l.differing(logfiles.Segments{Bases: []int64{base}}); len(differing) > 0 || err != nil {

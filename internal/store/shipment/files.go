@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -50,11 +49,13 @@ func (c *capture) folder(path string, topicID [16]byte, mode backup.Mode, grown 
 		}
 	}
 	err := dir.CheckPath()
-	from := int64(math.MinInt64)
+	// A crash may have left files of offloaded segments. No restore reads them, and the manifest does not explain
+	// their changes.
+	from := state.LocalStart
 	if v := c.files.view; mode != backup.OnceOpen {
 		folder.Remote = v.Remote
 	} else if v.Offloads() {
-		from, state.LocalStart = v.Local, 0
+		state.LocalStart = 0
 		for s := range v.Offloaded(v.Start) {
 			if len(folder.Files) == 1 { // an empty first segment has no remote copy
 				state.Start = max(state.Start, s.BaseOffset)

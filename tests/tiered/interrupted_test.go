@@ -1,0 +1,144 @@
+package tiered_test
+
+import (
+	"math"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/files/layout"
+	"github.com/seglog/seglog/internal/store/tier"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/record"
+)
+
+// This file tests removals that a failure or a crash has interrupted.
+
+// withLocalCopies returns a log with three tiered segments of four batches each, which may be offloaded after a minute.
+func withLocalCopies(t *testing.T) *simulated {
+	s := newSimulated(t)
+	require.NoError(t, s.Close())
+	s.opts.SegmentBytes, s.opts.LocalRetentionBytes, s.opts.RetentionBytes = 1<<20, -1, -1
+	s.opts.LocalRetentionTime, s.onRequest = time.Minute, true
+	s.open()
+	for range 3 {
+		testkit.AppendEach(t, s.Log, testkit.Many(4, time.Now().UnixMilli())...)
+		testkit.Roll(t, s.Log)
+	}
+	testkit.AppendEach(t, s.Log, testkit.One(time.Now().UnixMilli(), "last"))
+	require.NoError(t, s.Offload(t.Context()))
+	require.NoError(t, s.Ship(t.Context()))
+	require.Equal(t, []int{3, 0}, []int{s.Tiers().RemoteSegments, s.Tiers().OffloadedSegments})
+	return s
+}
+
+func (s *simulated) failToSaveStart(offset int64) {
+	s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.EIO)
+	require.ErrorIs(s.t, s.DeleteBefore(offset), syscall.EIO)
+	s.disk.Heal()
+}
+
+func TestTieringGoesOnAfterADeletionThatOnlyTheTierListHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withLocalCopies(t)
+		s.failToSaveStart(6)
+		require.EqualValues(t, 6, s.Offsets().Start, "the next open would have this start too")
+
+		testkit.Roll(t, s.Log)
+		require.NoError(t, s.Offload(t.Context()))
+		for _, info := range testkit.Segments(t, s.Log) {
+			require.True(t, info.Remote || info.Active || info.NextOffset <= 6, "segment %d is not tiered", info.BaseOffset)
+		}
+		s.remote.RequireRestores(t, s.Log)
+		s.kill()
+		s.open()
+		require.EqualValues(t, 6, s.Offsets().Start)
+		require.Len(t, testkit.ReadAll(t, s.Log, 6), 7)
+	})
+}
+
+func TestARepeatedDeletionOutlastsTheTierList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withLocalCopies(t)
+		s.failToSaveStart(6)
+		require.NoError(t, s.DeleteBefore(6))
+		s.remote.Disconnect() // so the store does not learn of the deletion
+		require.NoError(t, s.TruncateTo(7))
+		require.Zero(t, s.Tiers().RemoteSegments)
+		s.kill()
+		s.open()
+		require.Equal(t, []int64{6, 7}, []int64{s.Offsets().Start, s.Offsets().End})
+	})
+}
+
+func failUploads(r simstore.Request) simstore.Fault {
+	if r.Verb == "create" {
+		return simstore.Fail
+	}
+	return simstore.None
+}
+
+// The store has the segments from before the packing, and the manifest explains no change below its start.
+func TestPackedFilesThatARemovalHasLeftAreNoConflict(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		delete, repair bool
+	}{
+		{"offload", false, false}, {"offload and repair", false, true},
+		{"delete", true, false}, {"delete and repair", true, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := withLocalCopies(t)
+				s.disk.Fail(logtest.Calls{Name: "*.log", Kind: logtest.Remove}, syscall.EIO)
+				pack := sync.OnceFunc(func() {
+					s.remote.Client.SetFaults(failUploads)
+					_, err := s.Pack(t.Context(), &seglog.PackOptions{Compression: record.Snappy})
+					assert.NoError(t, err)
+				})
+				if c.delete {
+					pack()
+					require.NoError(t, s.DeleteBefore(12))
+				} else {
+					// An offload checks the objects of the segments just before it removes their files.
+					s.remote.Client.SetFaults(func(r simstore.Request) simstore.Fault {
+						if r.Verb == "read" && strings.HasSuffix(r.Key, tier.IndexesSuffix) {
+							pack()
+						}
+						return simstore.None
+					})
+					testkit.Pass(2 * time.Minute)
+					testkit.AppendEach(t, s.Log, testkit.One(time.Now().UnixMilli(), "keeps the last segment active"))
+					require.ErrorIs(t, s.Offload(t.Context()), syscall.EIO)
+				}
+				require.EqualValues(t, 12, s.Tiers().LocalStart)
+				want := testkit.Readable(t, s.Log, math.MaxInt64)
+				s.kill()
+				s.disk.Heal()
+				_, err := s.disk.ReadFile("log/" + layout.LogName(8))
+				require.NoError(t, err)
+
+				if c.repair {
+					report, err := seglog.Repair(t.Context(), "log", seglog.RepairOptions{FS: s.disk.FS(), Remote: s.remote.Store.Client(), Apply: true})
+					require.NoError(t, err)
+					require.Empty(t, report.SetAside)
+					require.False(t, report.UnshippedLost)
+					require.Empty(t, report.Downloaded)
+				}
+				s.opts.RemoteCopyDisabled = true // so the files stay
+				s.open()
+				s.remote.RequireRestores(t, s.Log)
+				require.Equal(t, want, testkit.Readable(t, s.Log, math.MaxInt64))
+			})
+		})
+	}
+}
