@@ -201,6 +201,7 @@ func TestCommandsWarnOfAMissingPartition(t *testing.T) {
 		require.Equal(t, 3, got.status, "%v", got)
 		require.Equal(t, 1, strings.Count(got.stderr, "lacks partitions of its topics: orders-0"), "%v: %v", args, got)
 	}
+	require.Regexp(t, `run logtool repair \S+orders-0`, run(t, "repair", dir).stderr)
 }
 
 func TestCommandsWarnOfAMissingPartitionBesideAWriter(t *testing.T) {

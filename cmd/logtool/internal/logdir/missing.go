@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/engine/journal"
 	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/files/brokermeta"
@@ -197,8 +198,8 @@ func (d *Dir) describe(missing []layout.Dir) string {
 
 // leaveOut gives the run exit status 3 if any of the wanted partitions is missing.
 func (d *Dir) leaveOut(wanted func(layout.Dir) bool) {
-	if text := d.describe(d.missingAmong(wanted)); text != "" {
-		d.App.Incomplete("%s", text)
+	if missing := d.missingAmong(wanted); len(missing) > 0 {
+		d.App.Incomplete("%s; to see what you can do, run logtool repair %s", d.describe(missing), typed.ShellWord(d.PartitionPath(missing[0])))
 	}
 }
 
