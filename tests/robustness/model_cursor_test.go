@@ -31,6 +31,8 @@ type cursorModel struct {
 	newest          int64 // the highest offset that it has returned since the seek, or -1
 
 	mayFail, mustFail bool // with ErrTruncated
+	// A truncation into compacted records can remove the last value of a key, as an expired tombstone does.
+	expired int64 // the offset of such a truncation since the seek, or 0
 }
 
 func drawIterOptions(t *rapid.T, start, end int64, isolations ...seglog.Isolation) seglog.IterOptions {
@@ -87,7 +89,7 @@ func (c *cursorModel) truncated(lowest, to int64) {
 
 func (c *cursorModel) place(offset int64) {
 	c.placed, c.low, c.high, c.reach, c.farthest = true, offset, offset, offset, offset
-	c.newest, c.mayFail, c.mustFail = -1, false, false
+	c.newest, c.mayFail, c.mustFail, c.expired = -1, false, false, 0
 }
 
 // move makes some seeks and steps. `limit` is the offset at which the isolation ends.
@@ -146,6 +148,9 @@ func (c *cursorModel) check(t *rapid.T, found, forward bool, readable []seglog.R
 		return
 	case c.mustFail:
 		t.Fatalf("the truncation was not reported: %v, %v", found, err)
+	case errors.Is(err, seglog.ErrTombstoneExpired):
+		require.True(t, forward && !found && at < c.expired, "at %d, below %d", at, c.expired)
+		return
 	case err != nil:
 		require.ErrorIs(t, err, seglog.ErrOffsetOutOfRange)
 		require.Less(t, at, start)
@@ -207,6 +212,7 @@ type readerModel struct {
 
 	records   []storedRecord
 	end       int64
+	compacted int64 // the log end at the last compaction, or that of a truncation below it
 	producers int64
 	open      map[int64]*transaction // by producer id
 	cursors   [2]cursorModel
@@ -299,6 +305,7 @@ func (m *readerModel) Maintain(t *rapid.T) {
 		_, err := m.log.Compact(t.Context(), &seglog.CompactOptions{Active: true})
 		require.NoError(t, err)
 		m.dropCompacted(t)
+		m.compacted = m.end
 	}
 }
 
@@ -366,8 +373,12 @@ func (m *readerModel) Truncate(t *rapid.T) {
 		lowest = m.records[n-1].Offset + 1
 	}
 	for i := range m.cursors {
-		m.cursors[i].truncated(lowest, m.end)
+		c := &m.cursors[i]
+		if c.truncated(lowest, m.end); m.end < m.compacted {
+			c.expired = m.end
+		}
 	}
+	m.compacted = min(m.compacted, m.end)
 }
 
 func (m *readerModel) limit(isolation seglog.Isolation) int64 {
