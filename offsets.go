@@ -209,7 +209,7 @@ type tiers struct {
 
 	opening  *tier.List                // the stored list, until the open has added it to the view
 	recorded atomic.Pointer[tier.List] // the list in the store's newest point
-	unsaved  atomic.Bool               // the file seglog.tiers may differ from the view
+	unsaved  atomic.Bool               // the file seglog.tiers, or the start in the state, may differ from the view
 
 	// replaces says that the store may still have a deleted partition of this name. compared says that the
 	// open has compared the log with its copy in the claimed store.

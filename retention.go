@@ -118,9 +118,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	if err := l.checkNewStart(offset); err != nil {
 		return removed, err
 	}
-	// After a failure, only the list of remote segments may have the start, and a truncation can remove that list.
-	saved := max(l.files.StateNow().LogStartOffset, l.set().First().Base())
-	if offset <= min(l.logStart(), saved) { // still remove segments that a crash has left below the start
+	if offset <= l.logStart() { // still remove segments that a crash has left below the start
 		removed, err = l.retain(context.Background(), retention.Unlimited)
 		return removed, cmp.Or(err, l.files.SaveManifest())
 	}

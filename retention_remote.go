@@ -79,8 +79,13 @@ func (l *Log) writeRemote(list *tier.List) error {
 	if err := l.files.CheckPath(); err != nil {
 		return err
 	}
-	// After an error the file may hold either list.
-	l.tiers.unsaved.Store(true)
+	// After an error the file may hold either list. The state may then have a start that was never published,
+	// which the next open would take for the end of the offloaded segments.
+	if l.tiers.unsaved.Swap(true) {
+		if err := l.files.ChangeState(func(*checkpoint.State) {}); err != nil && !vfs.IsNoSpace(err) {
+			return err
+		}
+	}
 	if list == nil { // a marker without a list means damage
 		if err := l.setMarker(false); err != nil {
 			return err
@@ -89,7 +94,7 @@ func (l *Log) writeRemote(list *tier.List) error {
 	if err := tier.WriteList(l.opts.FS, l.files.Path, list); err != nil {
 		return err
 	}
-	if list != nil && list.Start > l.files.Manifest().Deleted {
+	if list != nil && list.Start != l.files.Manifest().Deleted {
 		l.files.Note(manifest.Delete(list.Start))
 	}
 	if err := l.setMarker(l.view.Load().OffloadsIn(list)); err != nil {
@@ -132,11 +137,10 @@ func (l *Log) recordOffloaded(offloaded bool) error {
 
 func (l *Log) publishRemote(list *tier.List) {
 	l.publish(func(v *view) {
-		if !v.OffloadsIn(list) {
-			v.Start, v.Local = v.LocalStart(), 0
-		}
-		if list != nil {
+		if v.OffloadsIn(list) {
 			v.Start = max(v.Start, list.Start)
+		} else {
+			v.Start, v.Local = v.LocalStart(), 0
 		}
 		v.Remote = list
 	})

@@ -519,19 +519,25 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	l.publishTruncated(left, end, end)
 }
 
-// moveStart saves the new log start offset on disk, and then publishes it. If only the list of remote segments
-// is saved, the start moves despite the error, as it would at the next open. The caller holds the maintain lock.
+// moveStart saves the new log start offset on disk, and then publishes it. The caller holds the
+// maintain lock.
 func (l *Log) moveStart(offset int64) error {
-	defer func() { l.raiseStart(l.logStart()) }()
-	if old := l.view.Load().Remote; old != nil || l.tiers.unsaved.Load() {
-		if err := l.saveRemote(old.From(offset)); err != nil {
+	old := l.view.Load().Remote
+	list := old.From(offset)
+	if old != nil || l.tiers.unsaved.Load() {
+		if err := l.writeRemote(list); err != nil {
 			return err
 		}
 	}
 	if err := l.saveStart(offset); err != nil {
+		l.tiers.unsaved.Store(l.hasTiering()) // tiering writes the old start again
 		return err
 	}
+	if list != old {
+		l.publishRemote(list)
+	}
 	l.publish(func(v *view) { v.Start = max(v.Start, offset) })
+	l.raiseStart(l.logStart())
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package tiered_test
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -41,42 +42,56 @@ func withLocalCopies(t *testing.T) *simulated {
 	return s
 }
 
-func (s *simulated) failToSaveStart(offset int64) {
-	s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.EIO)
-	require.ErrorIs(s.t, s.DeleteBefore(offset), syscall.EIO)
-	s.disk.Heal()
-}
-
-func TestTieringGoesOnAfterADeletionThatOnlyTheTierListHas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := withLocalCopies(t)
-		s.failToSaveStart(6)
-		require.EqualValues(t, 6, s.Offsets().Start, "the next open would have this start too")
-
-		testkit.Roll(t, s.Log)
-		require.NoError(t, s.Offload(t.Context()))
-		for _, info := range testkit.Segments(t, s.Log) {
-			require.True(t, info.Remote || info.Active || info.NextOffset <= 6, "segment %d is not tiered", info.BaseOffset)
+// A deletion that fails may or may not have reached the disk. Once tiering has run again, the writer, the disk and
+// the store agree on the old start.
+func TestAFailedDeletionIsUndoneInBothTiers(t *testing.T) {
+	for _, offloaded := range []bool{false, true} {
+		for _, offset := range []int64{6, 13} {
+			for _, kind := range []logtest.Kind{logtest.Write, logtest.Sync, logtest.Close} {
+				t.Run(fmt.Sprintf("offloaded %v, offset %d, %s", offloaded, offset, kind), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { undoFailedDeletion(t, offloaded, offset, kind) })
+				})
+			}
 		}
-		s.remote.RequireRestores(t, s.Log)
-		s.kill()
-		s.open()
-		require.EqualValues(t, 6, s.Offsets().Start)
-		require.Len(t, testkit.ReadAll(t, s.Log, 6), 7)
-	})
+	}
 }
 
-func TestARepeatedDeletionOutlastsTheTierList(t *testing.T) {
+func undoFailedDeletion(t *testing.T, offloaded bool, offset int64, kind logtest.Kind) {
+	s := withLocalCopies(t)
+	require.NoError(t, s.Close())
+	s.onRequest, s.opts.LocalRetentionTime = false, time.Hour
+	if offloaded {
+		s.opts.LocalRetentionBytes = 600
+	}
+	s.open()
+	require.NoError(t, s.Offload(t.Context()))
+	require.Equal(t, offloaded, s.Tiers().LocalStart == 4)
+	s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: kind}, syscall.EIO)
+	require.ErrorIs(t, s.DeleteBefore(offset), syscall.EIO)
+	s.disk.Heal()
+
+	testkit.Pass(testkit.RemoteWindow)
+	require.Equal(t, 3, s.Tiers().RemoteSegments)
+	s.remote.RequireRestores(t, s.Log)
+	s.kill()
+	s.open()
+	require.Len(t, testkit.ReadAll(t, s.Log, 0), 13)
+
+	require.NoError(t, s.DeleteBefore(offset))
+	require.Equal(t, offset, s.Offsets().Start)
+}
+
+func TestATruncationAfterAFailedDeletionKeepsTheRecordsBelowIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := withLocalCopies(t)
-		s.failToSaveStart(6)
-		require.NoError(t, s.DeleteBefore(6))
-		s.remote.Disconnect() // so the store does not learn of the deletion
-		require.NoError(t, s.TruncateTo(7))
-		require.Zero(t, s.Tiers().RemoteSegments)
+		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.EIO)
+		require.ErrorIs(t, s.DeleteBefore(6), syscall.EIO)
+		s.disk.Heal()
+		require.NoError(t, s.TruncateTo(6))
+		require.Len(t, testkit.ReadAll(t, s.Log, 0), 6)
 		s.kill()
 		s.open()
-		require.Equal(t, []int64{6, 7}, []int64{s.Offsets().Start, s.Offsets().End})
+		require.Len(t, testkit.ReadAll(t, s.Log, 0), 6)
 	})
 }
 
