@@ -144,7 +144,8 @@ func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.S
 //   - ErrTruncated: the log was truncated below an offset that the cursor has reached since its last seek. Each step
 //     fails until the next seek.
 //   - ErrTombstoneExpired: compaction has removed a tombstone ahead of the cursor, which may have deleted a record that
-//     the cursor has returned since its last seek. Each step forwards fails until the next seek.
+//     the cursor has returned since its last seek. A truncation into compacted records ahead of the cursor counts
+//     too. Each step forwards fails until the next seek.
 //   - *CorruptionError: a batch is damaged. With IterOptions.SkipDamaged, the next step continues beyond it.
 //   - ErrRemoteUnavailable, ErrClosed, an *OptionError, or the error of ctx.
 //

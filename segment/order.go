@@ -163,8 +163,9 @@ func (c *Scanner) compare(h record.Summary) error {
 	if err := c.walked(w); err != nil {
 		return err
 	}
-	// A damaged batch looks like a gap, into which wrong offsets would fit. So its frame is a witness too.
-	if next, ok := c.nextOffset(); ok && (n == 0 || at[0] != c.pos+c.size) && next <= h.LastOffset && next > c.last+width(h) {
+	// A damaged batch looks like a gap, into which wrong offsets would fit. So its base offset is a witness too,
+	// even if its magic or its length is wrong.
+	if next, _ := c.nextOffset(); (n == 0 || at[0] != c.pos+c.size) && next <= h.LastOffset && next > c.last+width(h) {
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d, where the next, damaged batch begins", h.LastOffset, next))
 	}
 	n, present, other := contradicted(c.last, h, after[:n], c.bound.Upper)

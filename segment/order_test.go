@@ -112,11 +112,13 @@ func TestScanSkipsBothBatchesIfEitherOffsetMayBeWrong(t *testing.T) {
 }
 
 func TestScanSkipsBatchWithTheOffsetsOfADamagedNeighbour(t *testing.T) {
-	log, positions := batches(t, 0, 4)
-	binary.BigEndian.PutUint64(log[positions[1]:], 4)
-	log[positions[3]-1] ^= 1
-	got, _ := scanned(t, log, 0, Bound{Upper: 8, Sealed: true})
-	require.Equal(t, []int64{0, 6}, got)
+	for field, at := range map[string]int{"length": 9, "magic": 16, "records": 62} {
+		log, positions := batches(t, 0, 4)
+		binary.BigEndian.PutUint64(log[positions[1]:], 4)
+		log[positions[2]:][at] ^= 8
+		got, _ := scanned(t, log, 0, Bound{Upper: 8, Sealed: true})
+		require.Equal(t, []int64{0, 6}, got, field)
+	}
 }
 
 // counting counts the bytes that are read.

@@ -309,7 +309,7 @@ func (f *findings) sortBadRanges(i int) error {
 func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	inOrder := func(s badRange) bool { return s.kind != "offset_order" }
 	conflicts := slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) })
-	if !conflicts && !slices.ContainsFunc(all, func(s badRange) bool { return s.kind == "crc_mismatch" }) {
+	if !conflicts && !slices.ContainsFunc(all, func(s badRange) bool { return s.kind == "crc_mismatch" || s.kind == "bad_magic" }) {
 		return all, nil
 	}
 	var kept []badRange

@@ -54,19 +54,22 @@ func TestAWrongBaseOffsetDoesNotDisplaceTheNextSegment(t *testing.T) {
 	}
 }
 
-// After a compaction, the batch need not fill the space before the next segment.
 func TestABatchWithTheOffsetsOfADamagedNeighbourIsRemoved(t *testing.T) {
-	v := specimen.New(t, 4, 10, 1<<20)
-	at := specimen.Positions(t, v.Read(specimen.FirstLog))
-	v.Edit(specimen.FirstLog, specimen.Put(at[1], binary.BigEndian.AppendUint64(nil, 20)...))
-	v.Edit(specimen.FirstLog, specimen.Put(at[3]-1, 0xff))
+	const magic, records = 16, 62
+	for _, damaged := range []int64{magic, records} {
+		v := specimen.New(t, 4, 10, 1<<20)
+		at := specimen.Positions(t, v.Read(specimen.FirstLog))
+		v.Edit(specimen.FirstLog, specimen.Put(at[1], binary.BigEndian.AppendUint64(nil, 20)...))
+		v.Edit(specimen.FirstLog, specimen.Put(at[2]+damaged, 0xff))
 
-	r := v.Repaired()
-	require.Len(t, r.Removed, 1)
-	require.Equal(t, "offsets 10 to 29", r.Removed[0].Offsets())
-	require.EqualValues(t, 20, r.Records)
+		r := v.Repaired()
+		require.Len(t, r.Removed, 1)
+		require.Equal(t, "offsets 10 to 29", r.Removed[0].Offsets())
+		require.EqualValues(t, 20, r.Records)
+	}
 }
 
+// After a compaction, the batch need not fill the space before the next segment.
 func TestAWrongBaseOffsetAfterAGapDoesNotDisplaceTheNextSegment(t *testing.T) {
 	t.Run("with a manifest", func(t *testing.T) { wrongBaseOffsetAfterAGap(t, true) })
 	t.Run("without one", func(t *testing.T) { wrongBaseOffsetAfterAGap(t, false) })
