@@ -464,7 +464,9 @@ func (l *Log) restartLocked(offset int64) error {
 	}
 	fresh, err := l.replaceAll(old, offset)
 	if err != nil {
+		before := l.view.Load().Point
 		l.publishRemains(old, offset)
+		l.publish(func(v *view) { v.Point = before }) // as in truncateLocked
 		return err
 	}
 	l.publishEmpty(fresh)

@@ -80,6 +80,13 @@ func TestALogOpensIfOnlyTheStoreKnowsOfItsLastOffload(t *testing.T) {
 	}
 }
 
+// With these seeds, a log ships what a failed truncation has left, and its next open finds other records.
+func TestAPointFromAFailedTruncationIsNoConflict(t *testing.T) {
+	for _, seed := range []uint64{2566, 2895} {
+		synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
+	}
+}
+
 func runFaultHistory(t *testing.T, seed uint64, remote *testkit.Remote) {
 	h := &faultHistory{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
 	h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})

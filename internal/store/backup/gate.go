@@ -201,7 +201,8 @@ func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manif
 			return false
 		}
 		_, changed := m.Explain(point, r)
-		return changed
+		// A point from a truncation that has failed ends at its offset, but its last file still has the later batches.
+		return changed || r.Next == point.End && m.TruncatedAt(point) == point.End
 	}
 }
 
