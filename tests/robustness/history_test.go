@@ -87,6 +87,11 @@ func TestAPointFromAFailedTruncationIsNoConflict(t *testing.T) {
 	}
 }
 
+// With this seed, an fsync of the manifest fails before a kill, and the next process packs before a power loss.
+func TestAChangeSurvivesAFailedFsyncOfTheLastProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { runFaultHistory(t, 4271, testkit.NewRemote(4271)) })
+}
+
 func runFaultHistory(t *testing.T, seed uint64, remote *testkit.Remote) {
 	h := &faultHistory{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
 	h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})

@@ -43,6 +43,7 @@ type File struct {
 	written int    // the file has data[:written]
 	used    int    // the file has only zeros after this position; 0 if it must be created
 	owed    bool   // the next Flush must fsync
+	unsure  bool   // the disk may lack lines that Read has found in the page cache
 
 	unlistedAt int64 // the Manifest.Number at the last Unlist that Read has found, or -1
 }
@@ -108,10 +109,12 @@ func (f *File) Read(durable int64) error {
 
 // AfterCrash makes the next Flush write and fsync the file again if an Unlist follows the last change. That edit
 // has no number, so nothing shows that it is on disk, and its segments are about to change.
+//
+// Otherwise the next Flush that fsyncs writes the file again. A failed fsync of the last writer may have dropped
+// lines, and that hole would hide all later ones after a power loss.
 func (f *File) AfterCrash() {
-	if f.unlistedAt == f.Manifest().Number {
-		f.written, f.owed = 0, true
-	}
+	f.unsure = true
+	f.owed = f.owed || f.unlistedAt == f.Manifest().Number
 }
 
 // parseLine appends the edits of a line, which it gets as text and as bytes. It returns nil for a damaged line.
@@ -195,6 +198,9 @@ func (f *File) Unwritten() bool { return f.written < len(f.data) || f.owed }
 func (f *File) Flush() error {
 	if !f.Unwritten() {
 		return nil
+	}
+	if f.unsure && f.owed {
+		f.written, f.unsure = 0, false
 	}
 	m := f.Manifest()
 	err := errReplace
