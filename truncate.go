@@ -532,7 +532,7 @@ func (l *Log) moveStart(offset int64) error {
 		}
 	}
 	if err := l.saveStart(offset); err != nil {
-		l.tiers.unsaved.Store(l.hasTiering()) // tiering writes the old start again
+		l.tiers.unsaved.Store(old != nil || l.settings().Tiered) // tiering writes the old start again
 		return err
 	}
 	if list != old {
