@@ -150,7 +150,7 @@ func Rows() []Row {
 	for _, id := range []string{"get-cached-events-lz4", "get-cached-events-zstd"} {
 		add(resources, id, "anon", "MiB", mib, false, "peak anonymous memory")
 	}
-	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction, JSON events and large logs",
+	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction, JSON events, tables and large logs",
 		Unit: "MiB", Figure: "anon", PerUnit: mib, MostOf: notCompaction()})
 	for _, id := range []string{"fill-100", "fill-1", "packed", "packed-zstd"} {
 		add(resources, id, "bytes/rec", "B/rec", 1, false, "disk per record")
@@ -184,7 +184,7 @@ func Rows() []Row {
 func notCompaction() func(workID string) bool {
 	found := map[string]bool{}
 	for _, w := range work.Works() {
-		found[w.ID] = !w.Large && !w.Lookup && w.Keys == 0 && w.Codec == ""
+		found[w.ID] = !w.Large && !w.Lookup && w.Keys == 0 && w.Codec == "" && w.Log != "table"
 	}
 	return func(workID string) bool { return found[workID] }
 }
