@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/testkit"
 )
 
 // role is a running leader or follower.
@@ -58,8 +57,10 @@ func (r *role) send(t *testing.T, line string) {
 }
 
 func (p program) records(name string) (all []string) {
-	l := testkit.OpenLog(p.t, filepath.Join(p.dir, name), seglog.Options{ReadOnly: true})
-	for _, r := range testkit.ReadAll(p.t, l, seglog.FromStart) {
+	l, err := seglog.Open(filepath.Join(p.dir, name), seglog.Options{ReadOnly: true})
+	require.NoError(p.t, err)
+	for r, err := range l.Records(p.t.Context(), seglog.FromStart, nil) {
+		require.NoError(p.t, err)
 		all = append(all, fmt.Sprintf("%s %s", r.Key, r.Value))
 	}
 	require.NoError(p.t, l.Close())
@@ -97,19 +98,32 @@ func TestFollowerSurvivesKillsErasuresAndAnOlderLeader(t *testing.T) {
 	require.Subset(t, p.records("follower-0"), acknowledged)
 
 	leader.send(t, "erase secret")
-	require.Empty(t, testkit.FilesWith(t, seglog.OSFS(), p.dir, "secret"))
+	require.NoError(t, filepath.WalkDir(p.dir, func(path string, e os.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		require.False(t, bytes.Contains(content, []byte("secret")), path)
+		return err
+	}))
 	require.Equal(t, p.records("leader-0"), p.records("follower-0"))
 
 	// An older copy of the leader uses the same offsets, in the same epoch, for other records.
 	leader.kill()
 	dir := filepath.Join(p.dir, "leader-0")
-	older := testkit.CopyDir(t, dir, filepath.Join(t.TempDir(), "older"))
+	older := t.TempDir()
+	require.NoError(t, os.CopyFS(older, os.DirFS(dir)))
 	leader = p.start("lead", address)
 	leader.send(t, "k only on the follower")
 	leader.kill()
 	require.NoError(t, os.RemoveAll(dir))
-	l := testkit.OpenLog(t, testkit.CopyDir(t, older, dir), seglog.Options{Replicated: true})
-	testkit.AppendEach(t, l, testkit.KV("k", "other"), testkit.KV("k", "another"))
+	require.NoError(t, os.CopyFS(dir, os.DirFS(older)))
+	l, err := seglog.Open(dir, seglog.Options{Replicated: true})
+	require.NoError(t, err)
+	for _, value := range []string{"other", "another"} {
+		_, err := l.Append([]seglog.Record{{Key: []byte("k"), Value: []byte(value)}}, nil)
+		require.NoError(t, err)
+	}
 	require.NoError(t, l.Close())
 	p.start("lead", address)
 	require.Error(t, follower.cmd.Wait())
