@@ -80,10 +80,13 @@ func TestALogOpensIfOnlyTheStoreKnowsOfItsLastOffload(t *testing.T) {
 	}
 }
 
-// With these seeds, a log ships what a failed truncation has left, and its next open finds other records.
+// With these seeds, a log ships what a failed truncation has left, and its next open finds other records. The second
+// reaches that state only in some runs, depending on when its background shipment begins.
 func TestAPointFromAFailedTruncationIsNoConflict(t *testing.T) {
-	for _, seed := range []uint64{2566, 2895} {
-		synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
+	for seed, runs := range map[uint64]int{2566: 1, 2895: effort.Long(30, 300)} {
+		for range runs {
+			synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
+		}
 	}
 }
 
