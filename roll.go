@@ -216,16 +216,17 @@ func (l *Log) withdrawLocked() error {
 
 // unrollLocked removes the segment that was started after a gap, if it was created, and reactivates
 // the old segment. It lowers the recovery point first. If the process crashes after that step,
-// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. If the
-// segment is `listed` in the manifest and that cannot be undone, the segment must stay.
+// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. Once the
+// gap is `listed` in the manifest, the disk may have the raised recovery point. If that cannot be lowered, the
+// gap and the segment must stay, or they would look like a loss.
 func (l *Log) unrollLocked(old, next *segment.Segment, listed bool) error {
 	end := l.writes.End()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
 	err := l.files.ChangeState(lower)
-	full := vfs.IsNoSpace(err)
+	full := vfs.IsNoSpace(err) && !listed
 	if (err == nil || full) && l.files.Manifest().End() > old.Base() {
 		if failed := l.files.RecordEdits(manifest.Unlist(old.Base())); failed != nil {
-			err, full = failed, vfs.IsNoSpace(failed) && !(listed && full)
+			err, full = failed, vfs.IsNoSpace(failed)
 		}
 	}
 	if next != nil && (err == nil || full) {

@@ -590,3 +590,36 @@ func TestALogWhoseDirectoryFailedToSyncOnceSurvivesAPowerCut(t *testing.T) {
 		require.EqualValues(t, 1, testkit.OpenLog(t, "data/orders-0", opts).Offsets().End, after)
 	}
 }
+
+// A failed fsync leaves its write visible, so neither the roll at a gap nor its undoing is known to have happened.
+func TestALogOpensAfterItsDiskHasFailedDuringARollAtAGap(t *testing.T) {
+	var failures int
+	for _, kind := range []logtest.Kind{logtest.Sync, logtest.Write, logtest.Create, logtest.SyncDir} {
+		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
+			for calls, hit := (logtest.Calls{Kind: kind, Nth: 1, Onwards: true}), true; hit; calls.Nth++ {
+				disk := logtest.NewDisk(logtest.DiskOptions{})
+				l, err := seglog.Open("log", seglog.Options{FS: disk.FS(), SegmentBytes: 760})
+				require.NoError(t, err)
+				testkit.AppendEach(t, l, testkit.Many(10, 0)...)
+				require.NoError(t, l.Sync())
+				disk.Fail(calls, cause)
+				_, failure := l.AppendReplicated(testkit.PlainBatch(t, 100, 100), nil)
+				hit = disk.Failed() > 0
+				killed := disk.Kill()
+				_ = l.Close() // the disk still fails
+
+				l, err = seglog.Open("log", seglog.Options{FS: killed.FS()})
+				require.NoError(t, err, "%+v: %v", calls, cause)
+				counts := []int{11}
+				if errors.Is(failure, seglog.ErrUnconfirmed) || errors.Is(failure, seglog.ErrFailed) {
+					counts, failures = []int{10, 11}, failures+1
+				} else if failure != nil {
+					counts = []int{10}
+				}
+				require.Contains(t, counts, len(testkit.ReadAll(t, l, 0)), "%+v: %v", calls, cause)
+				require.NoError(t, l.Close())
+			}
+		}
+	}
+	require.Greater(t, failures, 10)
+}
