@@ -42,6 +42,9 @@ func (l shippedLog) OpenRemote(list *tier.List, s *tier.Segment) vfs.File {
 }
 
 func (l shippedLog) State() (shipment.State, error) {
+	if err := l.Refusal(); err != nil { // the next capture leaves the log out
+		return shipment.State{}, fmt.Errorf("%w: %v", backup.ErrChanged, err)
+	}
 	s := &l.settled
 	// Tiering changes the view without the append lock. The newer view fits, except during a roll or a truncation.
 	if now := l.view.Load(); now.Set.Active == s.view.Set.Active && now.Generation == s.view.Generation {
@@ -83,6 +86,6 @@ func (l *Log) noteRefusal(r *backup.RefusedError) error {
 	if l.tiers.compared && r.Damage == nil {
 		err = errors.Join(err, l.files.RecordChange(manifest.Conflict, r.Offsets.First, r.Offsets.Next))
 	}
-	l.shipping.refused.Store(&err)
+	l.withhold(err)
 	return err
 }

@@ -160,7 +160,8 @@ func (s *standaloneShipping) closeStandalone() error {
 }
 
 // Ship waits until the remote store has everything that the log held when Ship was called. See [Dir.Ship].
-// It returns ErrNotShipped if shipments leave the log out, and ErrCorrupt if the store has refused a standalone log.
+// It returns ErrNotShipped if shipments leave the log out. For a standalone log it returns ErrCorrupt if the store has
+// refused the log, and ErrFailed after a failed truncation.
 func (l *Log) Ship(ctx context.Context) error {
 	end := l.writes.End()
 	if err := shipNow(ctx, l.shipping.to); err != nil {

@@ -22,7 +22,7 @@ type shipping struct {
 	byTime    atomic.Bool           // a retention run kept an unshipped segment while applying the time limit
 	overtake  atomic.Bool           // the disk is full, so retention must not wait for uploads
 	overtaken atomic.Bool           // retention has removed unshipped records since the last shipment
-	refused   atomic.Pointer[error] // why the gate has refused the log; see noteRefusal
+	refused   atomic.Pointer[error] // why the log must not be shipped; see withhold
 
 	// syncFirst is the offset after the last batch with AppendOptions.ShipAfterSync. The append lock guards it.
 	syncFirst int64
@@ -118,6 +118,9 @@ func (l *Log) leaveOut(cause error) {
 	l.settled.Unlock()
 	l.arrivals.announce()
 }
+
+// withhold keeps the log out of shipments and backups until it is opened again.
+func (l *Log) withhold(cause error) { l.shipping.refused.Store(&cause) }
 
 // isAwaited reports whether writes to other logs may depend on unshipped records below offset.
 func (l *Log) isAwaited(offset int64) bool {

@@ -185,11 +185,8 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSpli
 	if split != nil {
 		l.applyKeptLocked(split, offset)
 	}
-	before := l.view.Load().Point
 	l.publishEndLocked(all[:keep], end, offset)
 	if err := l.cutFiles(last, all[keep:], offset, split); err != nil {
-		// The next open may complete the truncation, so a shipment must not say that it is done.
-		l.publish(func(v *view) { v.Point = before })
 		return err
 	}
 	if last.NextOffset() < offset {
@@ -464,9 +461,7 @@ func (l *Log) restartLocked(offset int64) error {
 	}
 	fresh, err := l.replaceAll(old, offset)
 	if err != nil {
-		before := l.view.Load().Point
 		l.publishRemains(old, offset)
-		l.publish(func(v *view) { v.Point = before }) // as in truncateLocked
 		return err
 	}
 	l.publishEmpty(fresh)

@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -53,6 +54,9 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		err = l.files.Rewinds().WhileEmptying(cut)
 	} else {
 		err = cut()
+	}
+	if err != nil { // only the next open can tell which records the files have
+		l.withhold(fmt.Errorf("%w: a truncation has failed: %w", ErrFailed, err))
 	}
 	if err == nil && target != nil {
 		err = target.LowerLines(offset, layout.LogStartName)

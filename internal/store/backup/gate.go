@@ -201,8 +201,7 @@ func permission(stored *Log, captured *FolderCapture, fetchable bool) func(manif
 			return false
 		}
 		_, changed := m.Explain(point, r)
-		// A point from a truncation that has failed ends at its offset, but its last file still has the later batches.
-		return changed || r.Next == point.End && m.TruncatedAt(point) == point.End
+		return changed
 	}
 }
 

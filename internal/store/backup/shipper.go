@@ -182,7 +182,13 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 	}
 }
 
-// shipRound ships until it succeeds, the gate has refused the only log, or the shipper stops.
+// WithheldError is the result of Live.Capture if the only log must not be shipped until it is opened again.
+type WithheldError struct{ Cause error }
+
+func (e *WithheldError) Error() string { return e.Cause.Error() }
+func (e *WithheldError) Unwrap() error { return e.Cause }
+
+// shipRound ships until it succeeds, the only log is withheld, or the shipper stops.
 func (s *Shipper) shipRound(ctx context.Context) {
 	s.mu.Lock()
 	r := s.mu.next
@@ -196,7 +202,7 @@ func (s *Shipper) shipRound(ctx context.Context) {
 			return
 		}
 		s.noteFailure(r.err)
-		if errors.As(r.err, new(*RefusedError)) { // that lasts until the log is opened again
+		if errors.As(r.err, new(*WithheldError)) {
 			return
 		}
 		waiting.Nudge(s.tidyDue)

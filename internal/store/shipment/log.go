@@ -65,8 +65,10 @@ func (s *LogSource) Capture(full bool) (m backup.Capture, err error) {
 }
 
 func (s *LogSource) prepareCapture() error {
-	if s.mode == backup.Continuous {
-		return s.log.Refusal()
+	if err := s.log.Refusal(); err != nil {
+		return &backup.WithheldError{Cause: err}
+	} else if s.mode == backup.Continuous {
+		return nil
 	}
 	if err := s.check(); err != nil {
 		return err

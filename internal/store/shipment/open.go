@@ -49,7 +49,7 @@ func (s *selection) openAll(all []Partition, wait bool) (parts []Partition, logs
 		case l == nil:
 			return nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.Folder())
 		default:
-			if refused := l.Refusal(); refused != nil && s.continuous() {
+			if refused := l.Refusal(); refused != nil && s.leavesOut() {
 				s.skip(p, l, refused)
 				continue
 			}

@@ -59,7 +59,7 @@ type Log interface {
 	LeaveOut(cause error)
 	// IsAwaited reports whether writes to other logs may depend on unshipped records below an offset.
 	IsAwaited(offset int64) bool
-	// Refusal returns the reason why the store has refused the log, or nil.
+	// Refusal returns the reason why the log must not be shipped until it is opened again, or nil.
 	Refusal() error
 }
 
