@@ -80,9 +80,9 @@ func TestALogOpensIfOnlyTheStoreKnowsOfItsLastOffload(t *testing.T) {
 	}
 }
 
-// With these seeds, a log ships what a failed truncation has left, and its next open finds other records. The second
-// reaches that state only in some runs, depending on when its background shipment begins.
-func TestAPointFromAFailedTruncationIsNoConflict(t *testing.T) {
+// With these seeds, the next open finds other records than a failed truncation has shown. In the second, a background
+// shipment begins between the two only in some runs.
+func TestAFailedTruncationCausesNoConflict(t *testing.T) {
 	for seed, runs := range map[uint64]int{2566: 1, 2895: effort.Long(30, 300)} {
 		for range runs {
 			synctest.Test(t, func(t *testing.T) { runFaultHistory(t, seed, testkit.NewRemote(seed)) })
@@ -267,9 +267,8 @@ func (h *faultHistory) mustOpen() {
 // acceptUnrecordedRemoval repairs a tiered log that does not open after a removal that a full disk did not record. The
 // open has fetched the shipped segments again, so the others are a hole, which it cannot tell from a loss.
 func (h *faultHistory) acceptUnrecordedRemoval() {
-	var hole *seglog.CorruptionError
-	isHole := h.remote != nil && errors.As(h.refusal, &hole) && hole.LastOffset >= 0
-	h.require(isHole && hole.LastOffset < h.unrecorded, "the log does not open")
+	hole := h.unrecordedHole()
+	h.require(hole != nil, "the log does not open")
 	h.unrecorded = 0
 	report, err := seglog.Repair(h.t.Context(), "log", seglog.RepairOptions{FS: h.disk.FS(), Apply: true})
 	require.NoError(h.t, err)
@@ -277,6 +276,14 @@ func (h *faultHistory) acceptUnrecordedRemoval() {
 	h.require(h.open(), "the repaired log does not open")
 	require.NoError(h.t, h.log.DeleteBefore(hole.LastOffset+1))
 	require.NoError(h.t, h.close())
+}
+
+// unrecordedHole returns the error of the last open, if it names only offsets of such a removal.
+func (h *faultHistory) unrecordedHole() (hole *seglog.CorruptionError) {
+	if h.remote != nil && errors.As(h.refusal, &hole) && hole.LastOffset >= 0 && hole.LastOffset < h.unrecorded {
+		return hole
+	}
+	return nil
 }
 
 func (h *faultHistory) requireClosed() {
@@ -485,7 +492,7 @@ func (h *faultHistory) crashWhileOpening() crashState {
 			h.fail()
 		}
 		if opened := h.open(); !opened {
-			h.require(h.faulty, "the log does not open")
+			h.require(h.faulty || h.unrecordedHole() != nil, "the log does not open")
 		} else if len(crashed) == 0 && h.oneIn(2) {
 			_ = h.close()
 		}
