@@ -122,6 +122,22 @@ func (l *Log) leaveOut(cause error) {
 // withhold keeps the log out of shipments and backups until it is opened again.
 func (l *Log) withhold(cause error) { l.shipping.refused.Store(&cause) }
 
+// beginUnshipping precedes a truncation. If that fails, call `abandon`, which withholds the log. The store then keeps the
+// records from before the truncation, so the same ones count as shipped, and writes to other logs depend on the same ones.
+func (l *Log) beginUnshipping() (abandon func(cause error)) {
+	l.settled.Lock()
+	shipped, ordered := l.writes.Shipped(), l.shipping.ordered
+	l.settled.Unlock()
+	return func(cause error) {
+		l.withhold(cause)
+		l.leaveOut(cause)
+		l.settled.Lock()
+		defer l.settled.Unlock()
+		l.writes.SetShipped(max(l.writes.Shipped(), shipped))
+		l.shipping.ordered = max(l.shipping.ordered, ordered)
+	}
+}
+
 // isAwaited reports whether writes to other logs may depend on unshipped records below offset.
 func (l *Log) isAwaited(offset int64) bool {
 	l.settled.Lock()

@@ -49,6 +49,9 @@ import (
 // they start. Without a coordinator, a transaction that loses its marker is open again: end it
 // before its producer goes on.
 //
+// After an I/O error, even a full disk, the log may have failed (ErrFailed), and may still have some of the records.
+// The groups' offsets may be lowered all the same, so open the log again if it has failed, and repeat the call.
+//
 // With Options.Replicated, an offset below the high watermark is refused with ErrCommitted, because
 // other replicas rely on those records. Without that option any offset is allowed: the high watermark
 // is the log end, and matters only for a batch that cannot be split. See ForceTruncateTo.

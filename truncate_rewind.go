@@ -49,6 +49,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	if err := l.storeTruncationLocked(r, fully); err != nil {
 		return err
 	}
+	abandon := l.beginUnshipping()
 	var err error
 	if fully || offset < l.files.StateNow().LogStartOffset || offset < l.set().First().Base() {
 		err = l.files.Rewinds().WhileEmptying(cut)
@@ -56,7 +57,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		err = cut()
 	}
 	if err != nil { // only the next open can tell which records the files have
-		l.withhold(fmt.Errorf("%w: a truncation has failed: %w", ErrFailed, err))
+		abandon(fmt.Errorf("%w: a truncation has failed: %w", ErrFailed, err))
 	}
 	if err == nil && target != nil {
 		err = target.LowerLines(offset, layout.LogStartName)

@@ -227,13 +227,19 @@ func hasTransactions(p Partition) bool {
 	return topic == brokermeta.TransactionsTopic
 }
 
+// isOpen reports whether a partition is captured, or skipped only because its log is withheld.
+func (s *selection) isOpen(p Partition) bool {
+	l := s.unopened[p]
+	return s.captured[p] != nil || l != nil && l.Refusal() != nil && p.SetAside() == nil
+}
+
 // report runs once the store has the shipment. It reports the partitions that were left out.
 func (s *selection) report() {
 	of := func(p Partition) condition.Condition {
 		return condition.Condition{Cause: condition.RemoteStore, Subject: "ship " + p.Folder()}
 	}
 	for p := range s.reported {
-		if s.leftOut[p] == nil || s.captured[p] == nil {
+		if s.leftOut[p] == nil || !s.isOpen(p) {
 			of(p).Clear(s.Logger)
 			delete(s.reported, p)
 		}
@@ -241,7 +247,7 @@ func (s *selection) report() {
 	var all []error
 	for _, p := range s.sortedLeftOut() {
 		all = append(all, fmt.Errorf("partition %s is not shipped: %w", p.Folder(), s.leftOut[p]))
-		if s.continuous() && s.captured[p] != nil && !s.reported[p] { // a partition that does not open has been reported
+		if s.continuous() && s.isOpen(p) && !s.reported[p] { // a partition that does not open has been reported
 			s.reported[p] = true
 			topic, n := p.Name()
 			of(p).Raise(s.Logger, "cannot ship a partition; the store keeps its last state", "topic", topic, "partition", n, "cause", s.leftOut[p])
