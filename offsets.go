@@ -218,6 +218,8 @@ type tiers struct {
 	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
 	// maintain lock guards both fields.
 	marked, markerInDoubt bool
+	// shortened says that an unsaved list may lack segments of the view. The maintain lock guards it.
+	shortened bool
 
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything

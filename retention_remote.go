@@ -79,6 +79,7 @@ func (l *Log) writeRemote(list *tier.List) error {
 	if err := l.files.CheckPath(); err != nil {
 		return err
 	}
+	l.tiers.shortened = l.mayLackRemote() || list.Len() < l.view.Load().Remote.Len()
 	// After an error the file may hold either list. The state may then have a start that was never published,
 	// which the next open would take for the end of the offloaded segments.
 	if l.tiers.unsaved.Swap(true) {
@@ -103,6 +104,9 @@ func (l *Log) writeRemote(list *tier.List) error {
 	l.tiers.unsaved.Store(false)
 	return nil
 }
+
+// mayLackRemote reports whether a failed change may have left a list on disk that lacks segments of the view.
+func (l *Log) mayLackRemote() bool { return l.tiers.unsaved.Load() && l.tiers.shortened }
 
 // setMarker creates or removes the marker of offloaded segments.
 func (l *Log) setMarker(marked bool) error {
@@ -322,6 +326,11 @@ func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local in
 
 // offloadBelow makes readers use the remote copies below the offset `local`, and removes the local files.
 func (l *Log) offloadBelow(local int64) error {
+	if l.mayLackRemote() { // the next open needs the list to find the offloaded records
+		if err := l.saveRemote(l.view.Load().Remote); err != nil {
+			return err
+		}
+	}
 	if err := l.setMarker(true); err != nil {
 		return err
 	}

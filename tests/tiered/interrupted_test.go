@@ -157,3 +157,31 @@ func TestPackedFilesThatARemovalHasLeftAreNoConflict(t *testing.T) {
 		})
 	}
 }
+
+// The deletion has shortened the list on the disk, and tiering cannot write the old one again.
+func TestNothingIsOffloadedUntilAFailedDeletionIsUndone(t *testing.T) {
+	for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
+		for _, offset := range []int64{6, 13} {
+			synctest.Test(t, func(t *testing.T) {
+				s := withLocalCopies(t)
+				s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
+				require.ErrorIs(t, s.DeleteBefore(offset), syscall.EIO)
+				s.disk.Fail(logtest.Calls{Name: "seglog.tiers*", Kind: logtest.Write}, cause)
+				time.Sleep(2 * time.Minute)
+				require.ErrorIs(t, s.Offload(t.Context()), cause)
+				require.Zero(t, s.Tiers().OffloadedSegments)
+
+				l, err := seglog.Open("log", seglog.Options{FS: s.disk.Kill().FS()})
+				require.NoError(t, err)
+				require.Contains(t, []int64{0, offset}, l.Offsets().Start)
+				require.Len(t, testkit.ReadAll(t, l, offset), int(13-offset))
+				require.NoError(t, l.Close())
+
+				s.disk.Heal()
+				require.NoError(t, s.Offload(t.Context()))
+				require.GreaterOrEqual(t, s.Tiers().OffloadedSegments, 3)
+				require.Len(t, testkit.ReadAll(t, s.Log, 0), 13)
+			})
+		}
+	}
+}
