@@ -80,7 +80,7 @@ func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
 
 // Backup is like Log.Backup, but opens and saves all partitions. It captures all partitions at the
 // same moment, so committed offsets and transactions are consistent with the records. It fails if a
-// partition cannot be opened. To back up continuously, or to S3, set DirOptions.Remote.
+// partition cannot be opened, or its truncation has failed. To back up continuously, or to S3, set DirOptions.Remote.
 func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 	if err := d.begin(); err != nil {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
@@ -93,8 +93,8 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 // and the point has all partitions as they were at one moment. Offloaded segments are downloaded, as in
 // Backup. The store must not be that of DirOptions.Remote. BackupTo ignores opts.FS.
 //
-// If a partition is offline or cannot be read, the store keeps any earlier copy of it. BackupTo then backs up the
-// others, and returns their result with an error that matches ErrCorrupt.
+// If a partition is offline, cannot be read, or its truncation has failed, the store keeps any earlier copy of it.
+// BackupTo then backs up the others, and returns their result with an error that matches ErrCorrupt.
 func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptions) (res BackupResult, err error) {
 	if err := opts.check(store); err != nil {
 		return res, fmt.Errorf("back up: %w", err)

@@ -87,8 +87,10 @@ func TestAFailedTruncationLeavesTheNewestPointRestorable(t *testing.T) {
 			require.Equal(t, testkit.ReadAll(t, orders, orders.Offsets().Start), restored(t, once, time.Time{})["orders-0"].Records)
 		} else {
 			require.ErrorContains(t, err, "a truncation has failed")
+			_, err := w.Backup(t.Context(), "whole") // it must have all partitions
+			require.ErrorContains(t, err, "a truncation has failed")
 			disk := logtest.NewDisk(logtest.DiskOptions{})
-			_, err := seglog.RestoreFrom(t.Context(), once, "copy", seglog.RestoreFromOptions{FS: disk.FS(), Topics: []string{"healthy"}})
+			_, err = seglog.RestoreFrom(t.Context(), once, "copy", seglog.RestoreFromOptions{FS: disk.FS(), Topics: []string{"healthy"}})
 			require.NoError(t, err)
 			require.Equal(t, got["healthy-0"], viewAt(t, disk, "copy")["healthy-0"])
 		}

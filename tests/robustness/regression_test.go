@@ -602,6 +602,7 @@ func TestALogOpensAfterItsDiskHasFailedDuringARollAtAGap(t *testing.T) {
 				require.NoError(t, err)
 				testkit.AppendEach(t, l, testkit.Many(10, 0)...)
 				require.NoError(t, l.Sync())
+				before := testkit.ReadAll(t, l, 0)
 				disk.Fail(calls, cause)
 				_, failure := l.AppendReplicated(testkit.PlainBatch(t, 100, 100), nil)
 				hit = disk.Failed() > 0
@@ -616,7 +617,12 @@ func TestALogOpensAfterItsDiskHasFailedDuringARollAtAGap(t *testing.T) {
 				} else if failure != nil {
 					counts = []int{10}
 				}
-				require.Contains(t, counts, len(testkit.ReadAll(t, l, 0)), "%+v: %v", calls, cause)
+				got := testkit.ReadAll(t, l, 0)
+				require.Contains(t, counts, len(got), "%+v: %v", calls, cause)
+				require.Equal(t, before, got[:10])
+				for _, r := range got[10:] {
+					require.EqualValues(t, 100, r.Offset)
+				}
 				require.NoError(t, l.Close())
 			}
 		}

@@ -164,23 +164,24 @@ func TestNothingIsOffloadedUntilAFailedDeletionIsUndone(t *testing.T) {
 		for _, offset := range []int64{6, 13} {
 			synctest.Test(t, func(t *testing.T) {
 				s := withLocalCopies(t)
+				want := testkit.ReadAll(t, s.Log, 0)
 				s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
 				require.ErrorIs(t, s.DeleteBefore(offset), syscall.EIO)
 				s.disk.Fail(logtest.Calls{Name: "seglog.tiers*", Kind: logtest.Write}, cause)
-				time.Sleep(2 * time.Minute)
+				testkit.Pass(2 * time.Minute) // on the fake clock, so that the segments exceed LocalRetentionTime
 				require.ErrorIs(t, s.Offload(t.Context()), cause)
 				require.Zero(t, s.Tiers().OffloadedSegments)
 
 				l, err := seglog.Open("log", seglog.Options{FS: s.disk.Kill().FS()})
 				require.NoError(t, err)
 				require.Contains(t, []int64{0, offset}, l.Offsets().Start)
-				require.Len(t, testkit.ReadAll(t, l, offset), int(13-offset))
+				require.ElementsMatch(t, want[l.Offsets().Start:], testkit.ReadAll(t, l, l.Offsets().Start))
 				require.NoError(t, l.Close())
 
 				s.disk.Heal()
 				require.NoError(t, s.Offload(t.Context()))
 				require.GreaterOrEqual(t, s.Tiers().OffloadedSegments, 3)
-				require.Len(t, testkit.ReadAll(t, s.Log, 0), 13)
+				require.Equal(t, want, testkit.ReadAll(t, s.Log, 0))
 			})
 		}
 	}
