@@ -365,7 +365,8 @@ func TestANewConsumerMayRepeatTheCommitOfItsPredecessor(t *testing.T) {
 		h.bound("orders", "g")
 		var end int64
 		for producer := range int64(3) {
-			c := h.assigned(h.grouped(Options{ManualCommit: true}), orders)
+			// With a multiple of poll's timeout, each attempt to release would begin just as its context ends.
+			c := h.assigned(h.grouped(Options{ManualCommit: true, RetryBackoff: 70 * time.Millisecond}), orders)
 			commit := func(offset int64) int64 {
 				require.NoError(t, c.CommitSync(t.Context(), map[tp]OffsetAndMetadata{orders: {Offset: offset}}))
 				for range 10 {
