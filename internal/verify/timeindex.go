@@ -11,7 +11,8 @@ import (
 type timeIndexCheck struct {
 	entries
 	again record.Iterator
-	after int64 // the offset after the previous batch
+	// after and afterPos are the offset and the position after the previous intact batch.
+	after, afterPos int64
 }
 
 func newTimeIndexCheck(s *segmentCheck) timeIndexCheck {
@@ -45,8 +46,9 @@ func (x *timeIndexCheck) batch(b record.Batch, newest int64) error {
 // entry if an earlier batch is as new. It is no proof, because the index may be older than a compaction.
 func (x *timeIndexCheck) checkBase(b record.Batch, pos int64) error {
 	s, want := x.s, max(x.after, x.s.base)
-	x.after = b.NextOffset()
-	if !s.last || pos+int64(b.Size()) != s.end || b.BaseOffset() <= want || b.MaxTimestamp() <= s.newest || x.Count == 0 || s.live() {
+	followsDamage := pos != x.afterPos // the damaged bytes may have the offsets of the gap
+	x.after, x.afterPos = b.NextOffset(), pos+int64(b.Size())
+	if !s.last || followsDamage || x.afterPos != s.end || b.BaseOffset() <= want || b.MaxTimestamp() <= s.newest || x.Count == 0 || s.live() {
 		return nil
 	}
 	entry, err := x.read(x.Count - 1)

@@ -34,3 +34,25 @@ func TestVerifyFindsAWrongBaseOffsetOfAFilesLastBatchByTheTimeIndex(t *testing.T
 	require.NoError(t, os.WriteFile(f.Path(), data, 0o644))
 	require.Equal(t, []string{"the last batch begins at offset 4104, but the time index has it at 8: its base offset is probably wrong"}, verify())
 }
+
+func TestVerifyDoesNotBlameTheLastBatchForTheDamageBeforeIt(t *testing.T) {
+	dir := t.TempDir()
+	f, err := segment.CreateFile(dir, 0, nil)
+	require.NoError(t, err)
+	var lastBegins int64
+	for _, timestamp := range []int64{1000, 1001, 1001} { // the time index has the second batch
+		lastBegins = f.Size()
+		_, err := f.Append(seglog.Record{Timestamp: timestamp})
+		require.NoError(t, err)
+	}
+	require.NoError(t, f.Close())
+	data, err := os.ReadFile(f.Path())
+	require.NoError(t, err)
+	data[lastBegins-1] ^= 1
+	require.NoError(t, os.WriteFile(f.Path(), data, 0o644))
+
+	var kinds []string
+	_, err = seglog.Verify(t.Context(), dir, seglog.VerifyOptions{OnProblem: func(p seglog.Problem) { kinds = append(kinds, p.Kind) }})
+	require.NoError(t, err)
+	require.Equal(t, []string{"crc_mismatch"}, kinds)
+}
