@@ -220,6 +220,8 @@ type tiers struct {
 	marked, markerInDoubt bool
 	// shortened says that an unsaved list may lack segments of the view. The maintain lock guards it.
 	shortened bool
+	// unpublished is the highest start that a failed deletion may have left in the state. The maintain lock guards it.
+	unpublished int64
 
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything

@@ -79,11 +79,9 @@ func (l *Log) writeRemote(list *tier.List) error {
 	if err := l.files.CheckPath(); err != nil {
 		return err
 	}
-	l.tiers.shortened = l.mayLackRemote() || list.Len() < l.view.Load().Remote.Len()
-	// After an error the file may hold either list. The state may then have a start that was never published,
-	// which the next open would take for the end of the offloaded segments.
-	if l.tiers.unsaved.Swap(true) {
-		if err := l.files.ChangeState(func(*checkpoint.State) {}); err != nil && !vfs.IsNoSpace(err) {
+	l.tiers.shortened = l.mayLackRemote()
+	if l.tiers.unsaved.Swap(true) { // after an error the file may hold either list
+		if err := l.undoUnpublishedStart(list); err != nil {
 			return err
 		}
 	}
@@ -92,7 +90,11 @@ func (l *Log) writeRemote(list *tier.List) error {
 			return err
 		}
 	}
-	if err := tier.WriteList(l.opts.FS, l.files.Path, list); err != nil {
+	err := tier.WriteList(l.opts.FS, l.files.Path, list)
+	if listed := l.view.Load().Remote.Len(); list.Len() < listed && (err == nil || !l.listsAtLeast(listed)) {
+		l.tiers.shortened = true
+	}
+	if err != nil {
 		return err
 	}
 	if list != nil && list.Start != l.files.Manifest().Deleted {
@@ -103,6 +105,25 @@ func (l *Log) writeRemote(list *tier.List) error {
 	}
 	l.tiers.unsaved.Store(false)
 	return nil
+}
+
+// undoUnpublishedStart writes the state again before `list` is written. The state may have the start of a failed
+// deletion, which the next open would take for the end of the offloaded segments. A full disk is an error only if the list
+// does not reach that start.
+func (l *Log) undoUnpublishedStart(list *tier.List) error {
+	err := l.files.ChangeState(func(*checkpoint.State) {})
+	if err == nil {
+		l.tiers.unpublished = 0
+	} else if hole := tier.Hole(list, l.tiers.unpublished, 0); vfs.IsNoSpace(err) && hole.First >= hole.Next {
+		return nil
+	}
+	return err
+}
+
+// listsAtLeast reports whether the list on disk is known to have that many segments.
+func (l *Log) listsAtLeast(segments int) bool {
+	list, err := tier.ReadList(l.opts.FS, l.files.Path)
+	return err == nil && list.Len() >= segments
 }
 
 // mayLackRemote reports whether a failed change may have left a list on disk that lacks segments of the view.

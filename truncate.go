@@ -531,6 +531,7 @@ func (l *Log) moveStart(offset int64) error {
 	}
 	if err := l.saveStart(offset); err != nil {
 		l.tiers.unsaved.Store(old != nil || l.settings().Tiered) // tiering writes the old start again
+		l.tiers.unpublished = max(l.tiers.unpublished, offset)
 		return err
 	}
 	if list != old {

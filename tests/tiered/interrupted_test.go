@@ -186,3 +186,46 @@ func TestNothingIsOffloadedUntilAFailedDeletionIsUndone(t *testing.T) {
 		}
 	}
 }
+
+// The state on the disk has the deletion's start, which the old list does not reach.
+func TestTheOldListIsNotWrittenBeforeTheOldStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withLocalCopies(t)
+		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
+		require.ErrorIs(t, s.DeleteBefore(13), syscall.EIO)
+		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.ENOSPC)
+		require.ErrorIs(t, s.Offload(t.Context()), syscall.ENOSPC)
+
+		l, err := seglog.Open("log", seglog.Options{FS: s.disk.Kill().FS()})
+		require.NoError(t, err)
+		require.EqualValues(t, 13, l.Offsets().Start)
+		require.NoError(t, l.Close())
+
+		s.disk.Heal()
+		require.NoError(t, s.Offload(t.Context()))
+		require.Equal(t, 3, s.Tiers().RemoteSegments)
+	})
+}
+
+// The list on the disk is unchanged, so offloading can free the disk.
+func TestADeletionThatAFullDiskRefusesDoesNotStopOffloading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withLocalCopies(t)
+		require.NoError(t, s.Close())
+		s.onRequest, s.opts.LocalRetentionTime, s.opts.LocalRetentionBytes = false, time.Hour, 600
+		s.open()
+		require.NoError(t, s.Offload(t.Context()))
+		require.EqualValues(t, 4, s.Tiers().LocalStart)
+		want := testkit.ReadAll(t, s.Log, 0)
+
+		s.disk.SetCapacity(1)
+		require.ErrorIs(t, s.DeleteBefore(6), syscall.ENOSPC)
+		testkit.Pass(12 * time.Hour)
+		require.EqualValues(t, 12, s.Tiers().LocalStart)
+
+		s.kill()
+		s.disk.SetCapacity(1 << 30)
+		s.open()
+		require.Equal(t, want, testkit.ReadAll(t, s.Log, 0))
+	})
+}
