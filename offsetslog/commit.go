@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"time"
-
-	"github.com/seglog/seglog/internal/engine/revisions"
 )
 
 // Member identifies a member of a group, as returned by JoinGroup.
@@ -203,14 +201,14 @@ func (s *Store) encode(e *encoder, group string, offsets []Commit, now, expire i
 			refused.add(c.TopicPartition, err)
 			continue
 		}
-		elsewhere := c.Revision != "" && !revisions.IsShort(c.Revision) // the partition is in another Dir
-		if c.Offset > 0 && c.RewoundFrom == 0 && !elsewhere && s.tracker(c.TopicPartition).Has(c.Offset) {
-			e.seen = append(e.seen, e.len())
-		}
-		e.offset(group, c.TopicPartition, Committed{
+		value := Committed{
 			Offset: c.Offset, LeaderEpoch: max(c.LeaderEpoch, -1), Metadata: c.Metadata,
 			CommitTimestamp: now, ExpireTimestamp: expire, TopicID: c.TopicID, RewoundFrom: c.RewoundFrom, Revision: c.Revision,
-		})
+		}
+		if value.mayBeSeen() && s.tracker(c.TopicPartition).Has(c.Offset) {
+			e.seen = append(e.seen, e.len())
+		}
+		e.offset(group, c.TopicPartition, value)
 	}
 	return refused
 }

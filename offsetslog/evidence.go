@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/engine/revisions"
 )
 
 // This file uses committed offsets as evidence that a log has lost its end.
@@ -20,18 +21,36 @@ var seenHeaders = []seglog.Header{{Key: "seglog.seen.v1"}}
 type seenRecords []seglog.OffsetRange
 
 func (s *seenRecords) note(r *seglog.Record) {
-	switch n := len(*s); {
-	case len(r.Headers) == 0 || r.Headers[0].Key != seenHeaders[0].Key:
-	case n > 0 && (*s)[n-1].Next == r.Offset:
-		(*s)[n-1].Next++
-	default:
-		*s = append(*s, seglog.OffsetRange{First: r.Offset, Next: r.Offset + 1})
+	if len(r.Headers) > 0 && r.Headers[0].Key == seenHeaders[0].Key {
+		s.add(r.Offset)
 	}
+}
+
+func (s *seenRecords) add(offset int64) {
+	if n := len(*s); n > 0 && (*s)[n-1].Next == offset {
+		(*s)[n-1].Next++
+	} else {
+		*s = append(*s, seglog.OffsetRange{First: offset, Next: offset + 1})
+	}
+}
+
+// below drops the records from `end` on. It reuses the slice.
+func (s seenRecords) below(end int64) seenRecords {
+	s = slices.DeleteFunc(s, func(r seglog.OffsetRange) bool { return r.First >= end })
+	if n := len(s); n > 0 {
+		s[n-1].Next = min(s[n-1].Next, end)
+	}
+	return s
 }
 
 func (s seenRecords) has(offset int64) bool {
 	i := sort.Search(len(s), func(i int) bool { return s[i].Next > offset })
 	return i < len(s) && s[i].First <= offset
+}
+
+// mayBeSeen reports whether the offset can be evidence. That of a partition in another Dir cannot.
+func (c *Committed) mayBeSeen() bool {
+	return c.Offset > 0 && (c.Revision == "" || revisions.IsShort(c.Revision))
 }
 
 // awaitChecked is awaitRewinds. Once after loading, it also rewinds the logs that end below a committed offset.
@@ -53,14 +72,13 @@ func (p *partition) awaitChecked(ctx context.Context) error {
 
 // seenEnds returns the offset that each log is known to have reached before the Dir was opened.
 func (p *partition) seenEnds(seen seenRecords) map[TopicPartition]int64 {
-	earlier := p.store.tracker(TopicPartition{Topic, p.n}).FirstEnd()
 	ends := map[TopicPartition]int64{}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for _, g := range p.mu.groups {
 		for _, offsets := range slices.AppendSeq([]*table{&g.offsets}, maps.Values(g.pending)) {
 			for tp, e := range offsets.all() {
-				if e.record < earlier && seen.has(e.record) && !otherTopic(e.TopicID, p.store.logs.Incarnation(tp.Topic, tp.Partition).TopicID) {
+				if seen.has(e.record) && !otherTopic(e.TopicID, p.store.logs.Incarnation(tp.Topic, tp.Partition).TopicID) {
 					ends[tp] = max(ends[tp], e.Offset)
 				}
 			}

@@ -27,7 +27,8 @@ type partition struct {
 	loaded  atomic.Bool
 	// `hasMisplaced` is set while the partition has groups that belong in another one; see gather.
 	hasMisplaced atomic.Bool
-	// `unchecked` is set from loading until the offsets have been compared with their logs.
+	// `unchecked` is set from loading until the offsets have been compared with their logs. It has the records from
+	// before the Dir was opened, and those with which a rewind has replaced them.
 	unchecked atomic.Pointer[seenRecords]
 
 	// `order` is held from the validation of a change until its append, so that each change is
@@ -141,6 +142,9 @@ func (p *partition) load(ctx context.Context) error {
 	}
 	if p.store.opts.MembersGone && p.store.dir == nil {
 		l.state.forgetMembers()
+	}
+	if p.store.dir != nil {
+		l.seen = l.seen.below(p.store.tracker(TopicPartition{Topic, p.n}).FirstEnd())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -106,15 +106,33 @@ func (p *partition) rewind(r rewound.Rewind) error {
 	if err := p.drain(); err != nil {
 		return err
 	}
-	for _, c := range p.commitsBeyond(r) {
-		if err := p.rewrite(log, c); err != nil {
-			return err
-		}
+	if err := p.lowerOffsets(log, r); err != nil {
+		return err
 	}
 	if err := p.drain(); err != nil {
 		return err
 	}
 	return log.SyncLocal(log.Offsets().End) // also with SyncNever: if this were lost, the group would skip records
+}
+
+// lowerOffsets appends the lowered offsets. They stay evidence, because a restored log may end even below r.End.
+// p.order must be held.
+func (p *partition) lowerOffsets(log *seglog.Log, r rewound.Rewind) error {
+	var unchecked seenRecords
+	if before := p.unchecked.Load(); before != nil {
+		unchecked = slices.Clone(*before)
+		defer p.unchecked.CompareAndSwap(before, &unchecked)
+	}
+	for _, c := range p.commitsBeyond(r) {
+		at, err := p.rewrite(log, c, c.mayBeSeen() && c.Offset <= r.End)
+		if err != nil {
+			return err
+		}
+		if at >= 0 && unchecked.has(c.record) {
+			unchecked.add(at)
+		}
+	}
+	return nil
 }
 
 // mustRejoin reports whether a rewind removes the group's members. A truncation concerns only the readers of its
@@ -200,20 +218,23 @@ func (p *partition) commitsBeyond(r rewound.Rewind) (all []storedCommit) {
 	return all
 }
 
-// rewrite appends c again. A pending offset stays part of its transaction. p.order must be held.
-func (p *partition) rewrite(log *seglog.Log, c storedCommit) error {
+// rewrite appends c again, and returns the offset of the record. A pending offset stays part of its transaction. If its
+// producer is unknown, the result is -1. p.order must be held.
+func (p *partition) rewrite(log *seglog.Log, c storedCommit, seen bool) (at int64, err error) {
 	var producer *seglog.Producer
 	if c.producerID != record.NoProducerID {
 		known, err := log.Producers()
 		i := slices.IndexFunc(known, func(k seglog.ProducerInfo) bool { return k.ID == c.producerID })
 		if i < 0 {
-			return err
+			return -1, err
 		}
 		producer = &seglog.Producer{ID: c.producerID, Epoch: known[i].Epoch, Sequence: record.IncrementSequence(known[i].LastSequence, 1), Transactional: true}
 		delete(p.sequences, c.producerID)
 	}
 	e := newEncoder()
+	if seen {
+		e.seen = append(e.seen, e.len())
+	}
 	e.offset(c.group, c.tp, c.Committed)
-	_, err := p.append(e, producer)
-	return err
+	return p.append(e, producer)
 }

@@ -74,8 +74,9 @@
 //
 //	seglog.rewound.v1   A rewind has lowered the offset. The value is the offset that the group had
 //	                    reached, in decimal.
-//	seglog.seen.v1      The partition was open at the commit, and had reached that offset. If it later
-//	                    opens with a lower end, it is rewound. The header has no value.
+//	seglog.seen.v1      The partition had reached that offset at the commit, or at the rewind that has
+//	                    lowered it. If it later opens with a lower end, it is rewound. The header has no
+//	                    value, and comes first.
 //	seglog.revision.v1  Takes the place of seglog.seen.v1 if the consumer reads the files of another
 //	                    process. Package revisions describes the value.
 package rewound
