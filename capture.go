@@ -31,6 +31,7 @@ func (l shippedLog) Synced() int64               { return l.safeOffset() }
 func (l shippedLog) SyncTo(offset int64) error   { return l.commitLocally(offset) }
 func (l shippedLog) SyncAll() error              { return l.syncTo(l.writes.End()) }
 func (l shippedLog) LeaveOut(cause error)        { l.leaveOut(cause) }
+func (l shippedLog) Lacking(cause error)         { l.noteLacking(cause) }
 func (l shippedLog) IsAwaited(offset int64) bool { return l.isAwaited(offset) }
 
 func (l shippedLog) Traits() shipment.Traits {

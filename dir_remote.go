@@ -169,8 +169,8 @@ func (d *Dir) hasUnshipped() bool {
 // While the store is unreachable, Ship keeps waiting until ctx ends.
 // The other possible errors are ErrTakenOver, ErrClosed, and an *OptionError if the Dir does not ship.
 //
-// Ship does not wait for a partition that cannot be opened or read, or whose truncation has failed. RemoteStats.Err
-// names such partitions, and Log.Ship fails for them.
+// Ship does not wait for a partition that cannot be opened or read, or whose truncation has failed, nor for those that
+// are held back because they may depend on it. RemoteStats.Err names such partitions, and Log.Ship fails for them.
 func (d *Dir) Ship(ctx context.Context) error {
 	if d.remote.source != nil {
 		d.remote.source.Top().Expire()

@@ -181,7 +181,7 @@ func (c *eraseCall) awaitStore(s *shipping) error {
 		return storeIsBehind(err)
 	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(e *erasing) bool {
-		err := e.shipmentRefusal()
+		err := e.lackingInStore()
 		if refused := e.shipping.refused.Load(); refused != nil {
 			err = *refused
 		}

@@ -163,14 +163,10 @@ func (s *standaloneShipping) closeStandalone() error {
 // It returns ErrNotShipped if shipments leave the log out. For a standalone log it returns ErrCorrupt if the store has
 // refused the log, and ErrFailed after a failed truncation.
 func (l *Log) Ship(ctx context.Context) error {
-	end := l.writes.End()
 	if err := shipNow(ctx, l.shipping.to); err != nil {
 		return err
 	}
-	if l.shipping.sync { // a change such as DeleteBefore may be unshipped although all records are shipped
-		return l.shipmentRefusal()
-	}
-	return l.leftOut(end)
+	return l.lackingInStore()
 }
 
 func shipNow(ctx context.Context, to *backup.Shipper) error {

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -27,9 +28,13 @@ type shipping struct {
 	// syncFirst is the offset after the last batch with AppendOptions.ShipAfterSync. The append lock guards it.
 	syncFirst int64
 
-	// The settled lock guards the next two fields.
+	// The settled lock guards the remaining fields.
 	ordered int64 // later writes to other logs depend on the records below this offset; see OrderShipment
-	refusal error // why shipments leave this log out, or nil
+	refusal error // why no write may wait for a shipment of this log, or nil
+	lacking error // why the last shipment lacks changes of this log, or nil
+
+	lastEnd, lastGeneration int64 // the arguments of the last call of noteShipped
+	untruncated             *view // the view before a truncation that has failed, or nil
 }
 
 // hasUnshipped reports whether the log has records that the store is not known to have.
@@ -101,7 +106,26 @@ func (l *Log) leftOut(offset int64) error {
 	return l.shipping.refusal
 }
 
-// shipmentRefusal returns an error while shipments leave the log out.
+// lackingInStore returns an error if the last shipment lacks changes of the log. That includes a healthy log which is
+// held back because of another one, and a log of which only the new records could be read.
+func (l *Log) lackingInStore() error {
+	l.settled.Lock()
+	lacking := l.shipping.lacking
+	l.settled.Unlock()
+	if lacking != nil && l.life.next.Load() == nil {
+		return lacking
+	}
+	return l.shipmentRefusal()
+}
+
+// noteLacking follows a shipment that lacks changes of the log.
+func (l *Log) noteLacking(cause error) {
+	l.settled.Lock()
+	defer l.settled.Unlock()
+	l.shipping.lacking = fmt.Errorf("%w: %v", ErrNotShipped, cause)
+}
+
+// shipmentRefusal returns an error while no write may wait for a shipment of the log.
 func (l *Log) shipmentRefusal() error {
 	l.settled.Lock()
 	defer l.settled.Unlock()
@@ -126,14 +150,15 @@ func (l *Log) withhold(cause error) { l.shipping.refused.Store(&cause) }
 // records from before the truncation, so the same ones count as shipped, and writes to other logs depend on the same ones.
 func (l *Log) beginUnshipping() (abandon func(cause error)) {
 	l.settled.Lock()
-	shipped, ordered := l.writes.Shipped(), l.shipping.ordered
+	shipped, ordered, before := l.writes.Shipped(), l.shipping.ordered, l.view.Load()
 	l.settled.Unlock()
 	return func(cause error) {
 		l.withhold(cause)
 		l.leaveOut(cause)
 		l.settled.Lock()
 		defer l.settled.Unlock()
-		l.writes.SetShipped(max(l.writes.Shipped(), shipped))
+		l.shipping.untruncated = before
+		l.writes.SetShipped(max(l.lastShippedLocked(), shipped))
 		l.shipping.ordered = max(l.shipping.ordered, ordered)
 	}
 }
@@ -183,13 +208,23 @@ func (l *Log) awaitShipped(offset int64) error {
 	}
 }
 
+// lastShippedLocked returns the end of the last shipment, or the point of a successful truncation since its capture if
+// that is lower. The caller holds the settled lock.
+func (l *Log) lastShippedLocked() int64 {
+	s := &l.shipping
+	return min(s.lastEnd, cmp.Or(s.untruncated, l.view.Load()).TruncatedSince(s.lastGeneration))
+}
+
 // noteShipped updates the shipped offset after a shipment. The shipment covered the records below the
-// offset `end`, and was captured when the log had the given generation. If the log has been truncated
-// since then, the offsets from the truncation point onward do not count as shipped.
+// offset `end`, and was captured when the log had the given generation.
 func (l *Log) noteShipped(end, generation int64) {
 	l.settled.Lock()
-	l.writes.SetShipped(min(end, l.truncatedSince(generation)))
-	l.shipping.refusal = nil
+	s := &l.shipping
+	s.lastEnd, s.lastGeneration = end, generation
+	l.writes.SetShipped(l.lastShippedLocked())
+	if s.untruncated == nil {
+		s.refusal, s.lacking = nil, nil
+	}
 	l.settled.Unlock()
 	if l.shipping.holdsBack.Load() {
 		l.maintain.rolled.Store(true) // the next append applies RetentionBytes again

@@ -23,16 +23,18 @@ type shippingNode struct {
 	t      *testing.T
 	disk   *logtest.Disk
 	store  *simstore.Store
+	client *simstore.Client
 	orders *seglog.Log
 }
 
 func newShippingNode(t *testing.T, sync bool) *shippingNode {
 	n := &shippingNode{t: t, disk: logtest.NewDisk(logtest.DiskOptions{}), store: simstore.New()}
+	n.client = n.store.Client()
 	var err error
 	n.Node, err = embedded.Open("data", func(o *embedded.Options) {
 		o.Dir.FS, o.Dir.Log.SegmentIndexBytes, o.Dir.ManualMaintenance = n.disk.FS(), 1024, true
 		o.Dir.Logger = slog.New(slog.DiscardHandler)
-		o.Dir.Remote = seglog.RemoteOptions{Store: n.store.Client(), Interval: time.Hour, Sync: sync}
+		o.Dir.Remote = seglog.RemoteOptions{Store: n.client, Interval: time.Hour, Sync: sync}
 		o.Groups.Partitions, o.Transactions.Partitions = 1, 1
 	})
 	require.NoError(t, err)

@@ -171,10 +171,7 @@ func (s *selection) awaited() (parts []Partition) {
 		return nil
 	}
 	for _, p := range s.sortedLeftOut() {
-		l, end := s.unopened[p], int64(math.MaxInt64)
-		if c := s.captured[p]; c != nil {
-			l, end = c.files.log, c.state.End
-		}
+		l, end := s.logOf(p)
 		if l == nil || s.changed[p] != nil {
 			continue
 		}
@@ -187,6 +184,14 @@ func (s *selection) awaited() (parts []Partition) {
 		}
 	}
 	return parts
+}
+
+// logOf returns the log of a partition that is left out, or nil, and the end of its capture.
+func (s *selection) logOf(p Partition) (l Log, end int64) {
+	if c := s.captured[p]; c != nil {
+		return c.files.log, c.state.End
+	}
+	return s.unopened[p], math.MaxInt64
 }
 
 var errHeldBack = errors.New("it may depend on records that cannot be shipped")
@@ -247,6 +252,9 @@ func (s *selection) report() {
 	var all []error
 	for _, p := range s.sortedLeftOut() {
 		all = append(all, fmt.Errorf("partition %s is not shipped: %w", p.Folder(), s.leftOut[p]))
+		if l, _ := s.logOf(p); l != nil && s.continuous() {
+			l.Lacking(s.leftOut[p])
+		}
 		if s.continuous() && s.isOpen(p) && !s.reported[p] { // a partition that does not open has been reported
 			s.reported[p] = true
 			topic, n := p.Name()

@@ -55,8 +55,10 @@ type Log interface {
 
 	// Shipped tells the log that the store has a capture with this state and view. `overtaken` is from the State.
 	Shipped(state backup.Log, v *reading.View, overtaken bool)
-	// LeaveOut tells the log that shipments leave it out, until the next call of Shipped.
+	// LeaveOut tells the log that no write may wait for its shipment, until the next call of Shipped.
 	LeaveOut(cause error)
+	// Lacking tells the log that the store has a shipment which lacks some or all of its changes.
+	Lacking(cause error)
 	// IsAwaited reports whether writes to other logs may depend on unshipped records below an offset.
 	IsAwaited(offset int64) bool
 	// Refusal returns the reason why the log must not be shipped until it is opened again, or nil.

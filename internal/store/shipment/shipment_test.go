@@ -34,6 +34,7 @@ type log struct {
 	shipped int64
 	ordered int64 // writes to other logs depend on the records below it
 	leftOut error
+	lacking error
 	refusal error
 }
 
@@ -51,11 +52,12 @@ func (l *log) Thaw()                                         { l.frozen = false 
 func (l *log) Synced() int64                                 { return l.synced }
 func (l *log) SyncAll() error                                { return l.SyncTo(l.state.End) }
 func (l *log) LeaveOut(cause error)                          { l.leftOut = cause }
+func (l *log) Lacking(cause error)                           { l.lacking = cause }
 func (l *log) IsAwaited(offset int64) bool                   { return min(l.ordered, offset) > l.shipped }
 func (l *log) Refusal() error                                { return l.refusal }
 
 func (l *log) Shipped(state backup.Log, _ *reading.View, _ bool) {
-	l.shipped, l.leftOut = state.End, nil
+	l.shipped, l.leftOut, l.lacking = state.End, nil, nil
 }
 
 func (l *log) State() (shipment.State, error) {
@@ -221,6 +223,7 @@ func TestWhatAShipmentTakes(t *testing.T) {
 				require.ErrorIs(t, s.Skipped(), errDisk)
 				require.ErrorIs(t, d.orders.log.leftOut, errDisk)
 				require.NoError(t, d.offsets.log.leftOut, "a log that is held back goes on as in an outage")
+				require.Equal(t, slices.Contains(tt.leftOut, offsets), d.offsets.log.lacking != nil)
 			} else {
 				require.NoError(t, s.Skipped())
 			}
