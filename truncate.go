@@ -221,7 +221,8 @@ func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit)
 		}
 	}
 	return l.recordTruncation(rewritten, kept, offset, func(st *checkpoint.State) {
-		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
+		// If offset is in a gap, the files end at rewritten.Next until the log has rolled.
+		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, rewritten.Next))
 		if offset < st.FirstDirty { // a removed record may have replaced a tombstone that a reader has yet to get
 			st.FirstDirty, st.Expired = offset, offset
 		}
@@ -268,8 +269,8 @@ func isGapBelow(s *segment.Segment, offset int64) bool {
 }
 
 // recordTruncation records that the records after `rewritten` are removed. That range has the rest of a split batch,
-// or is empty. No record below `kept` is removed. It changes the state, and caps the checkpoints at `end`. The
-// manifest lists the segments until then, so a crash leaves a whole log.
+// or is empty. No record below `kept` is removed. It changes the state, and caps the checkpoints where the files
+// end. The manifest lists the segments until then, so a crash leaves a whole log.
 func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change func(*checkpoint.State)) error {
 	from := rewritten.Next
 	count := l.files.Manifest().Truncations + 1
@@ -288,7 +289,7 @@ func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change fu
 		})
 	}
 	if err == nil {
-		err = l.lowerCheckpoints(end)
+		err = l.lowerCheckpoints(min(from, end))
 	}
 	if err == nil && from < l.files.Manifest().End() {
 		err = l.files.RecordEdits(manifest.Unlist(from))
