@@ -80,7 +80,7 @@ func (l *Log) writeRemote(list *tier.List) error {
 		return err
 	}
 	l.tiers.shortened = l.mayLackRemote()
-	if l.tiers.unsaved.Swap(true) { // after an error the file may hold either list
+	if l.tiers.unsaved.Swap(true) || l.tiers.unpublished > 0 { // after an error the file may hold either list
 		if err := l.undoUnpublishedStart(list); err != nil {
 			return err
 		}

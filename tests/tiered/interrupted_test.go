@@ -229,3 +229,21 @@ func TestADeletionThatAFullDiskRefusesDoesNotStopOffloading(t *testing.T) {
 		require.Equal(t, want, testkit.ReadAll(t, s.Log, 0))
 	})
 }
+
+// The old list reaches the failed deletion's start, but the truncation's list does not.
+func TestATruncationWaitsForTheOldStartToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withLocalCopies(t)
+		want := testkit.ReadAll(t, s.Log, 6)
+		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Sync, Nth: 1}, syscall.EIO)
+		require.ErrorIs(t, s.DeleteBefore(6), syscall.EIO)
+		s.disk.Fail(logtest.Calls{Name: "seglog.state*", Kind: logtest.Write}, syscall.ENOSPC)
+		require.NoError(t, s.Offload(t.Context()))
+		require.ErrorIs(t, s.TruncateTo(5), syscall.ENOSPC)
+
+		s.kill()
+		s.disk.Heal()
+		s.open()
+		require.Equal(t, want, testkit.ReadAll(t, s.Log, 6))
+	})
+}
