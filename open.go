@@ -569,6 +569,7 @@ func (l *Log) succeed(earlier *Log) {
 	l.shipping.overtaken.Store(earlier.shipping.overtaken.Load())
 	l.append.Lock()
 	l.append.lastStamp = earlier.append.lastStamp
+	l.producers.transactional = l.producers.transactional || earlier.settledNow().transactional // a clean open reads no batch
 	l.append.Unlock()
 	if l.writes.End() < earlier.writes.End() { // other records may get the offsets that callers wait for
 		earlier.life.resumes.Store(false)
@@ -577,6 +578,7 @@ func (l *Log) succeed(earlier *Log) {
 	earlier.settled.Lock()
 	l.settled.Lock()
 	l.shipping.ordered = min(earlier.shipping.ordered, l.writes.End())
+	l.shipping.lacking = earlier.shipping.lacking
 	l.settled.Unlock()
 	earlier.life.next.Store(l)
 	earlier.settled.Unlock()

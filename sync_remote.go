@@ -110,12 +110,11 @@ func (l *Log) leftOut(offset int64) error {
 // held back because of another one, and a log of which only the new records could be read.
 func (l *Log) lackingInStore() error {
 	l.settled.Lock()
-	lacking := l.shipping.lacking
-	l.settled.Unlock()
-	if lacking != nil && l.life.next.Load() == nil {
-		return lacking
+	defer l.settled.Unlock()
+	if next := l.life.next.Load(); next != nil {
+		return next.lackingInStore()
 	}
-	return l.shipmentRefusal()
+	return cmp.Or(l.shipping.lacking, l.shipping.refusal)
 }
 
 // noteLacking follows a shipment that lacks changes of the log.

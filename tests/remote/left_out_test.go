@@ -171,3 +171,20 @@ func TestAShipmentThatEndsAfterAFailedTruncationCounts(t *testing.T) {
 		})
 	}
 }
+
+func TestAHeldBackLogStaysSoWhenItIsOpenedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newShippingNode(t, false)
+		n.commit("orders", "payments")
+		n.failTruncation(9)
+		closed := testkit.Partition(t, n.Dir(), "payments", 0)
+		require.ErrorIs(t, closed.Ship(t.Context()), seglog.ErrNotShipped)
+		require.NoError(t, closed.Close())
+
+		require.ErrorIs(t, testkit.Partition(t, n.Dir(), "payments", 0).Ship(t.Context()), seglog.ErrNotShipped)
+		require.ErrorIs(t, closed.Ship(t.Context()), seglog.ErrNotShipped)
+		got := restored(t, n.store.Client(), time.Time{})
+		require.EqualValues(t, 12, got["orders-0"].End)
+		require.Len(t, got["payments-0"].Committed, 1)
+	})
+}
