@@ -148,7 +148,7 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
 	}
-	if err := gone[0].Retire(); err != nil { // RecordRemoval may rename its time index
+	if err := gone[0].Retire(); err != nil { // RecordRemoval may rename one of its indexes
 		return err
 	}
 	// Retention must work on a disk that refuses even this write. It is repeated once there is space.

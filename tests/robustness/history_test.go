@@ -90,6 +90,11 @@ func TestAFailedTruncationCausesNoConflict(t *testing.T) {
 	}
 }
 
+// With this seed, a full disk refuses to record a deletion, and the first rename to seglog.removing fails.
+func TestAFailedRenameDoesNotHideARemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { runFaultHistory(t, 548241880, nil) })
+}
+
 // With this seed, an fsync of the manifest fails before a kill, and the next process packs before a power loss.
 func TestAChangeSurvivesAFailedFsyncOfTheLastProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { runFaultHistory(t, 4271, testkit.NewRemote(4271)) })

@@ -150,7 +150,7 @@ func RepairCommand(path string) string {
 // RecordRemoval precedes the removal of the segments from `first` up to the offset `start`. If the disk refuses even
 // that write, it marks the log instead.
 func (d *Dir) RecordRemoval(first, start int64) error {
-	return d.recordRemoval(start, []string{layout.TimeIndexName(first)})
+	return d.recordRemoval(start, []string{layout.TimeIndexName(first), layout.OffsetIndexName(first)})
 }
 
 func (d *Dir) recordRemoval(start int64, spare []string) error {

@@ -107,7 +107,7 @@
 //   - A compaction.Cleaner or Packer appends "swap" to the manifest of a closed log, so a program may swap
 //     the files itself. They refuse sources that have lost records.
 //   - At least 1 KiB of zeros follows the last line, so a removal needs no free space. If the file system
-//     refuses even that write, retention creates the file seglog.removing, if need be by renaming a time index, and
+//     refuses even that write, retention creates the file seglog.removing, if need be by renaming an index, and
 //     removes the segments. While that file exists, absent first segments count as removed. It is deleted once
 //     the manifest has the new start.
 //   - The file is replaced when it has more than 256 outdated edits plus one for every two current ones, when
