@@ -60,8 +60,8 @@ func (p *partition) CheckpointState() checkpoint.State {
 	return p.dir.checkpoints.State(p.checkpointed)
 }
 
-func (p *partition) lowerCheckpoints(offset int64) error {
-	return p.dir.checkpoints.LowerEnd(p.checkpointed, offset)
+func (p *partition) lowerCheckpoints(filesEnd, offset int64) error {
+	return p.dir.checkpoints.LowerEnd(p.checkpointed, filesEnd, offset)
 }
 
 func (p *partition) lowerStart(offset int64) error {

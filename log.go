@@ -260,7 +260,7 @@ type dirServices interface {
 	removeDeletedPartitions() (last time.Time, _ error)
 
 	// The following methods keep the directory's checkpoints consistent with the log.
-	lowerCheckpoints(offset int64) error
+	lowerCheckpoints(filesEnd, offset int64) error
 	lowerStart(offset int64) error
 	compacted()
 

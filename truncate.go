@@ -269,8 +269,8 @@ func isGapBelow(s *segment.Segment, offset int64) bool {
 }
 
 // recordTruncation records that the records after `rewritten` are removed. That range has the rest of a split batch,
-// or is empty. No record below `kept` is removed. It changes the state, and caps the checkpoints where the files
-// end. The manifest lists the segments until then, so a crash leaves a whole log.
+// or is empty. No record below `kept` is removed. It changes the state, and caps the checkpoints at `end`. The
+// manifest lists the segments until then, so a crash leaves a whole log.
 func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change func(*checkpoint.State)) error {
 	from := rewritten.Next
 	count := l.files.Manifest().Truncations + 1
@@ -289,7 +289,7 @@ func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change fu
 		})
 	}
 	if err == nil {
-		err = l.lowerCheckpoints(min(from, end))
+		err = l.lowerCheckpoints(min(from, end), end)
 	}
 	if err == nil && from < l.files.Manifest().End() {
 		err = l.files.RecordEdits(manifest.Unlist(from))
@@ -370,12 +370,12 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 }
 
 // lowerCheckpoints must run before any file is truncated: the checkpoints of a log directory must
-// not point past the data that remains.
-func (l *Log) lowerCheckpoints(offset int64) error {
+// not point past the data that remains. The files will end at filesEnd, which is below offset if that is in a gap.
+func (l *Log) lowerCheckpoints(filesEnd, offset int64) error {
 	if l.owner == nil {
-		return l.files.LowerLines(offset, layout.RecoveryPointName, layout.CleanerOffsetName)
+		return errors.Join(l.files.LowerLines(filesEnd, layout.RecoveryPointName), l.files.LowerLines(offset, layout.CleanerOffsetName))
 	}
-	return l.owner.lowerCheckpoints(offset)
+	return l.owner.lowerCheckpoints(filesEnd, offset)
 }
 
 // lowerStart must run after the truncation is durable and before the next append. If it ran first,

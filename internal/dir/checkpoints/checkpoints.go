@@ -228,15 +228,15 @@ func (c *Files) Forget(parts []*Partition) error {
 	return errors.Join(errs...)
 }
 
-// LowerEnd lowers the recovery point and the cleaner checkpoint to offset, before a truncation. The log has already
-// lowered its own state.
-func (c *Files) LowerEnd(p *Partition, offset int64) error {
+// LowerEnd lowers the recovery point to filesEnd and the cleaner checkpoint to offset, before a truncation. The log has
+// already lowered its own state.
+func (c *Files) LowerEnd(p *Partition, filesEnd, offset int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p.log() == nil && p.recoveryPoint < logfiles.UnknownOffset { // its first open is running
-		p.recoveryPoint = min(p.recoveryPoint, offset)
+		p.recoveryPoint = min(p.recoveryPoint, filesEnd)
 	}
-	return errors.Join(c.lower(RecoveryPoint, p, offset), c.lower(Cleaned, p, offset))
+	return errors.Join(c.lower(RecoveryPoint, p, filesEnd), c.lower(Cleaned, p, offset))
 }
 
 // LowerStart lowers the log start checkpoint to offset, after a truncation.

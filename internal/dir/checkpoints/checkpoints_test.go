@@ -82,7 +82,7 @@ func writeAll(c *checkpoints.Files, _ *checkpoints.Partition) error {
 
 func TestWhatTheFilesList(t *testing.T) {
 	type change = func(*checkpoints.Files, *checkpoints.Partition) error
-	lowerEnd := func(c *checkpoints.Files, p *checkpoints.Partition) error { return c.LowerEnd(p, 25) }
+	lowerEnd := func(c *checkpoints.Files, p *checkpoints.Partition) error { return c.LowerEnd(p, 25, 25) }
 	lowerStart := func(c *checkpoints.Files, p *checkpoints.Partition) error { return c.LowerStart(p, 5) }
 	forget := func(c *checkpoints.Files, p *checkpoints.Partition) error {
 		return c.Forget([]*checkpoints.Partition{p})
