@@ -332,14 +332,17 @@ func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local in
 	v := l.view.Load()
 	past, err := l.pastLocalRetention(ctx)
 	recorded, local := l.tiers.recorded.Load(), v.LocalStart()
+	from := local
 	for _, s := range past {
-		more := slices.Collect(v.Remote.Between(local, s.Next))
+		more := slices.Collect(v.Remote.Between(from, s.Next))
 		switch {
-		case s.Next <= local:
-		case s.Active, s.Size > 0 && !v.Remote.Covers(local, s.Next), slices.ContainsFunc(more, func(r *tier.Segment) bool { return !recorded.Has(r) }):
+		case s.Next <= from:
+		case s.Active, s.Size > 0 && !v.Remote.Covers(from, s.Next), slices.ContainsFunc(more, func(r *tier.Segment) bool { return !recorded.Has(r) }):
 			return copies, local, err
+		case s.Size == 0 && len(more) == 0: // it goes with the next segment, or only the state would explain the gap between the tiers
+			from = s.Next
 		default:
-			copies, local = append(copies, more...), s.Next
+			copies, from, local = append(copies, more...), s.Next, s.Next
 		}
 	}
 	return copies, local, err

@@ -247,3 +247,25 @@ func TestATruncationWaitsForTheOldStartToo(t *testing.T) {
 		require.Equal(t, want, testkit.ReadAll(t, s.Log, 6))
 	})
 }
+
+// An empty segment has no remote copy. If it were offloaded last, only the state would explain its offsets.
+func TestAGapBetweenTheTiersSurvivesTheLossOfTheState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withLocalCopies(t)
+		require.NoError(t, s.TruncateTo(12))
+		_, err := s.Append(testkit.Many(4, time.Now().UnixMilli()), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 7}})
+		require.NoError(t, err)
+		require.NoError(t, s.ForceTruncateTo(14)) // it removes the whole batch, which leaves the segment 12 empty
+		want := testkit.ReadAll(t, s.Log, 0)
+		testkit.Pass(2 * time.Minute)
+		require.NoError(t, s.Offload(t.Context()))
+		require.Equal(t, 3, s.Tiers().OffloadedSegments)
+		require.NoError(t, s.Close())
+
+		require.NoError(t, s.disk.FS().Remove("log/seglog.state"))
+		require.NoError(t, s.disk.FS().Remove("log/seglog.state.copy"))
+		s.open()
+		require.Equal(t, want, testkit.ReadAll(t, s.Log, 0))
+		require.EqualValues(t, 14, s.Offsets().End)
+	})
+}
