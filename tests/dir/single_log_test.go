@@ -17,7 +17,8 @@ import (
 
 // When a log in a log directory is opened standalone and truncated, it lowers its checkpoint entries
 // before it removes data. Otherwise a broker or Dir would treat new records as already compacted and
-// durable. Only the log start offset is lowered after the data is removed.
+// durable. Only the log start offset is lowered after the data is removed. Until the log is closed, the recovery point
+// is at the end of the records that stay, because a crash can leave the log there.
 func TestTruncatingAStandaloneLogLowersTheCheckpoints(t *testing.T) {
 	effort.Slow(t)
 	names := []string{"cleaner-offset-checkpoint", "recovery-point-offset-checkpoint", "log-start-offset-checkpoint"}
@@ -26,11 +27,11 @@ func TestTruncatingAStandaloneLogLowersTheCheckpoints(t *testing.T) {
 		truncate func(l *seglog.Log) error
 		want     [3]int64
 	}{
-		{"below the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(5) }, [3]int64{5, 5, 3}},
-		{"below the start", func(l *seglog.Log) error { return l.TruncateTo(1) }, [3]int64{1, 1, 1}},
+		{"below the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(5) }, [3]int64{5, 4, 3}},
+		{"below the start", func(l *seglog.Log) error { return l.TruncateTo(1) }, [3]int64{1, 0, 1}},
 		{"above the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(11) }, [3]int64{10, 10, 3}},
-		{"completely", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(2) }, [3]int64{2, 2, 2}},
-		{"completely, to a higher start", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(50) }, [3]int64{10, 10, 3}},
+		{"completely", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(2) }, [3]int64{2, 0, 2}},
+		{"completely, to a higher start", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(50) }, [3]int64{10, 0, 3}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -93,7 +94,10 @@ func TestTruncatingAStandaloneLogLowersTheCheckpoints(t *testing.T) {
 			require.NoError(t, row.truncate(l))
 			disk.OnOp(nil)
 			require.Equal(t, want(row.want), lines(disk))
+			closed := row.want
+			closed[1] = l.Offsets().End
 			require.NoError(t, l.Close())
+			require.Equal(t, want(closed), lines(disk))
 		})
 	}
 }
