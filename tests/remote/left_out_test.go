@@ -181,7 +181,9 @@ func TestAHeldBackLogStaysSoWhenItIsOpenedAgain(t *testing.T) {
 		require.ErrorIs(t, closed.Ship(t.Context()), seglog.ErrNotShipped)
 		require.NoError(t, closed.Close())
 
-		require.ErrorIs(t, testkit.Partition(t, n.Dir(), "payments", 0).Ship(t.Context()), seglog.ErrNotShipped)
+		err := testkit.Partition(t, n.Dir(), "payments", 0).Ship(t.Context())
+		require.ErrorIs(t, err, seglog.ErrNotShipped)
+		require.ErrorContains(t, err, "orders-0", "the error names the partition to look at")
 		require.ErrorIs(t, closed.Ship(t.Context()), seglog.ErrNotShipped)
 		got := restored(t, n.store.Client(), time.Time{})
 		require.EqualValues(t, 12, got["orders-0"].End)

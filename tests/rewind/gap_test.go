@@ -1,7 +1,6 @@
 package rewind_test
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,7 +28,8 @@ func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
 				w.start()
 				end := w.log(debit).Offsets().End
 				ends[end] = true
-				require.LessOrEqual(w, w.offset("billing"), end, fmt.Sprint("kill ", i))
+				// The truncation is recorded first, so the group may be at 11 although all records are left.
+				require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
 				w.kill()
 			}
 		}
