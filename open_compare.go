@@ -312,7 +312,7 @@ func (l *Log) applyRewinds(crashed bool) error {
 // passToDirectory gives the log directory a rewind that the log has kept for it.
 func (l *Log) passToDirectory(r rewound.Rewind) error {
 	if r.Truncated {
-		if err := errors.Join(l.lowerCheckpoints(r.End, r.End), l.lowerStart(l.files.State.LogStartOffset)); err != nil {
+		if err := errors.Join(l.lowerCheckpoints(min(r.End, l.writes.End()), r.End), l.lowerStart(l.files.State.LogStartOffset)); err != nil {
 			return err
 		}
 	}

@@ -372,8 +372,13 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 // lowerCheckpoints must run before any file is truncated: the checkpoints of a log directory must
 // not point past the data that remains. The files will end at filesEnd, which is below offset if that is in a gap.
 func (l *Log) lowerCheckpoints(filesEnd, offset int64) error {
+	if target := l.files.LinkTarget(); target != nil {
+		if err := target.LowerEnd(filesEnd, offset); err != nil {
+			return err
+		}
+	}
 	if l.owner == nil {
-		return errors.Join(l.files.LowerLines(filesEnd, layout.RecoveryPointName), l.files.LowerLines(offset, layout.CleanerOffsetName))
+		return l.files.LowerEnd(filesEnd, offset)
 	}
 	return l.owner.lowerCheckpoints(filesEnd, offset)
 }

@@ -93,11 +93,8 @@ func (l *Log) storeTruncationLocked(r rewound.Rewind, fully bool) error {
 	return l.addRewind(r)
 }
 
-// tellLinkTargetLocked prepares the log directory of a link's target for the truncation r.
+// tellLinkTargetLocked stores the truncation r for the coordinators in the log directory of a link's target.
 func (l *Log) tellLinkTargetLocked(target *logfiles.Dir, r rewound.Rewind, fully bool) error {
-	if err := target.LowerLines(r.End, layout.RecoveryPointName, layout.CleanerOffsetName); err != nil {
-		return err
-	}
 	if used, err := target.HasCoordinators(); err != nil || !used {
 		return err
 	}

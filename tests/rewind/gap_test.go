@@ -1,38 +1,93 @@
 package rewind_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 )
 
-// The truncation removes the batch 9 to 12 whole, and then rolls at 11. After a kill in between the log ends at 9.
+// addWholeBatch gives debit the offsets 0 to 12, which the group has read. A truncation to 11 removes the batch from 9 on
+// whole, and then rolls at 11. After a kill in between the log ends at 9.
+func (w *world) addWholeBatch() {
+	w.add("old", 9)
+	_, err := w.log(debit).Append(testkit.Many(4, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 77}})
+	w.must(err)
+	w.commit("billing", 13)
+}
+
 func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
-	onKinds(t, []string{plain}, func(w *world) {
-		w.add("old", 9)
-		_, err := w.log(debit).Append(testkit.Many(4, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 77}})
-		w.must(err)
-		w.commit("billing", 13)
-		w.stop()
+	for name, path := range map[string]string{"in a Dir": "", "opened alone": debitPath, "moved away": "moved"} {
+		t.Run(name, func(t *testing.T) {
+			onKinds(t, []string{plain}, func(w *world) {
+				w.addWholeBatch()
+				w.stop()
+				ends := map[int64]bool{}
+				for i, disk := range w.killsDuringTruncation(path) {
+					w.disk = disk
+					for range 2 {
+						w.start()
+						end := w.log(debit).Offsets().End
+						ends[end] = true
+						// The truncation is recorded first, so the group may be at 11 although all records are left.
+						require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+						w.kill()
+					}
+				}
+				require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
+			})
+		})
+	}
+}
+
+// killsDuringTruncation opens debit at path, or in its Dir if that is empty. In each disk it is back in its place.
+func (w *world) killsDuringTruncation(path string) []*crashfs.FS {
+	if path == "" {
 		w.start()
-		disks := killsDuring(w.disk, func(*crashfs.FS) {}, func() { w.must(w.log(debit).ForceTruncateTo(11)) })
-		w.kill()
-		ends := map[int64]bool{}
-		for i, disk := range disks {
-			w.disk = disk
-			for range 2 {
-				w.start()
-				end := w.log(debit).Offsets().End
-				ends[end] = true
-				// The truncation is recorded first, so the group may be at 11 although all records are left.
-				require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
-				w.kill()
-			}
+		defer w.kill()
+		return killsDuring(w.disk, func(*crashfs.FS) {}, func() { w.must(w.log(debit).ForceTruncateTo(11)) })
+	}
+	move := func(disk *crashfs.FS, from, to string) {
+		if from != to {
+			w.must(disk.Rename(from, to))
 		}
-		require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
-	})
+	}
+	move(w.disk, debitPath, path)
+	l, err := seglog.Open(path, w.logOptions())
+	w.must(err)
+	disks := killsDuring(w.disk, func(*crashfs.FS) {}, func() { w.must(l.ForceTruncateTo(11)) })
+	w.must(l.Close())
+	for _, disk := range disks {
+		move(disk, path, debitPath)
+	}
+	return disks
+}
+
+// The simulated disk has no links, so this test reads the checkpoint that a kill would leave.
+func TestATruncationThroughALinkLowersTheRecoveryPointBelowAGap(t *testing.T) {
+	w := &world{T: t}
+	home, other := t.TempDir(), t.TempDir()
+	for _, root := range []string{home, other} {
+		var err error
+		w.node, err = embedded.Open(root)
+		w.must(err)
+		if root == home {
+			w.addWholeBatch()
+		}
+		w.must(w.node.Close())
+	}
+	link := filepath.Join(other, "debit-0")
+	symlink(t, filepath.Join(home, "debit-0"), link)
+	w.must(testkit.OpenLog(t, link, seglog.AppOptions()).ForceTruncateTo(11))
+
+	lines, err := os.ReadFile(filepath.Join(home, layout.RecoveryPointName))
+	w.must(err)
+	require.Contains(t, string(lines), "debit 0 9\n")
 }

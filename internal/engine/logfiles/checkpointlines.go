@@ -18,6 +18,11 @@ func (d *Dir) LowerLines(offset int64, names ...string) error {
 	return d.changeLines(func(old int64) int64 { return min(old, offset) }, names...)
 }
 
+// LowerEnd lowers this log's recovery point to filesEnd, and its entry in the cleaner checkpoint to offset.
+func (d *Dir) LowerEnd(filesEnd, offset int64) error {
+	return errors.Join(d.LowerLines(filesEnd, layout.RecoveryPointName), d.LowerLines(offset, layout.CleanerOffsetName))
+}
+
 // RaiseRecoveryLine raises or adds this log's entry in the recovery point checkpoint of its log directory. A standalone log
 // calls it after a clean close, as a Dir does, so that an older copy of the partition is not taken for it. A broker's
 // checkpoint stays as it is.
