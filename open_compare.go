@@ -268,6 +268,11 @@ func (o *opening) recordOpen() error {
 // applyRewinds acts on the rewinds in the log's own directory: it passes them to the log directory, and puts the open
 // transactions in doubt. After a rewind or a crash it begins a leader epoch.
 func (l *Log) applyRewinds(crashed bool) error {
+	if crashed {
+		if err := l.rewindToCut(); err != nil {
+			return err
+		}
+	}
 	all, err := l.files.Rewinds().Pending(l.writes.End())
 	if err != nil {
 		return err

@@ -220,7 +220,7 @@ func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit)
 			kept = end
 		}
 	}
-	return l.recordTruncation(rewritten, kept, offset, func(st *checkpoint.State) {
+	return l.recordTruncation(rewritten, kept, rewritten.Next, offset, func(st *checkpoint.State) {
 		// If offset is in a gap, the files end at rewritten.Next until the log has rolled.
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, rewritten.Next))
 		if offset < st.FirstDirty { // a removed record may have replaced a tombstone that a reader has yet to get
@@ -269,9 +269,9 @@ func isGapBelow(s *segment.Segment, offset int64) bool {
 }
 
 // recordTruncation records that the records after `rewritten` are removed. That range has the rest of a split batch,
-// or is empty. No record below `kept` is removed. It changes the state, and caps the checkpoints at `end`. The
+// or is empty. No record below `kept` is removed. It changes the state, and calls lowerCheckpoints. The
 // manifest lists the segments until then, so a crash leaves a whole log.
-func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change func(*checkpoint.State)) error {
+func (l *Log) recordTruncation(rewritten OffsetRange, kept, filesEnd, end int64, change func(*checkpoint.State)) error {
 	from := rewritten.Next
 	count := l.files.Manifest().Truncations + 1
 	marks := l.epochs.NoteTruncation(end)
@@ -289,7 +289,7 @@ func (l *Log) recordTruncation(rewritten OffsetRange, kept, end int64, change fu
 		})
 	}
 	if err == nil {
-		err = l.lowerCheckpoints(min(from, end), end)
+		err = l.lowerCheckpoints(filesEnd, end)
 	}
 	if err == nil && from < l.files.Manifest().End() {
 		err = l.files.RecordEdits(manifest.Unlist(from))
@@ -458,7 +458,7 @@ func (l *Log) restartLocked(offset int64) error {
 	// records where the log starts.
 	err := l.forgetProducers(offset)
 	if err == nil {
-		err = l.recordTruncation(OffsetRange{}, 0, offset, func(st *checkpoint.State) {
+		err = l.recordTruncation(OffsetRange{}, 0, offset, offset, func(st *checkpoint.State) {
 			st.LogStartOffset = max(st.LogStartOffset, offset)
 			st.RecoveryPoint, st.Producers = offset, false
 			st.FirstDirty, st.KnownGaps, st.Expired, st.HighWatermark = 0, 0, 0, 0

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/seglog/seglog/internal/engine/logfiles"
 	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -40,13 +39,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 		l.owner.tracker().Begin(r.ID)
 		defer l.owner.tracker().End()
 	}
-	target := l.files.LinkTarget()
-	if target != nil {
-		if err := l.tellLinkTargetLocked(target, r, fully); err != nil {
-			return err
-		}
-	}
-	if err := l.storeTruncationLocked(r, fully); err != nil {
+	if err := l.storeTruncation(func() (rewound.Rewind, bool) { return l.describeTruncationLocked(r, fully) }); err != nil {
 		return err
 	}
 	abandon := l.beginUnshipping()
@@ -59,7 +52,7 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	if err != nil { // only the next open can tell which records the files have
 		abandon(fmt.Errorf("%w: a truncation has failed: %w", ErrFailed, err))
 	}
-	if err == nil && target != nil {
+	if target := l.files.LinkTarget(); err == nil && target != nil {
 		err = target.LowerLines(offset, layout.LogStartName)
 	}
 	if err == nil && reusesOffsets {
@@ -80,28 +73,45 @@ func (l *Log) rewindLocked(offset int64, fully bool, cut func() error) error {
 	return nil
 }
 
-// storeTruncationLocked stores r, unless no group and no transaction can depend on the records that go.
-func (l *Log) storeTruncationLocked(r rewound.Rewind, fully bool) error {
+// storeTruncation stores a rewind for the coordinators of the log's directory, and of that of a link's target. The
+// function `describe` returns it, and reports whether a group or a transaction can depend on the records that go.
+func (l *Log) storeTruncation(describe func() (r rewound.Rewind, needed bool)) error {
+	if target := l.files.LinkTarget(); target != nil {
+		used, err := target.HasCoordinators()
+		if err == nil && used {
+			if r, needed := describe(); needed {
+				err = target.AddRewind(r)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
 	detached := l.files.IsDetached() // its log directory must also lower its checkpoints
 	if used, err := l.hasCoordinators(); err != nil || (!used && !detached) {
 		return err
 	}
-	r, needed := l.describeTruncationLocked(r, fully)
+	r, needed := describe()
 	if !needed && !detached {
 		return nil
 	}
 	return l.addRewind(r)
 }
 
-// tellLinkTargetLocked stores the truncation r for the coordinators in the log directory of a link's target.
-func (l *Log) tellLinkTargetLocked(target *logfiles.Dir, r rewound.Rewind, fully bool) error {
-	if used, err := target.HasCoordinators(); err != nil || !used {
+// rewindToCut is for the open after a crash. If the log ends where its last truncation has cut the files, that
+// truncation may have been about to roll at a higher offset, which its rewind names. The offsets in between will get
+// records now, so the groups must go back to the log end.
+func (l *Log) rewindToCut() error {
+	if st := l.files.StateNow(); st.Truncations == 0 || st.TruncatedTo != l.writes.End() {
+		return nil
+	}
+	r := rewound.New(l.writes.End())
+	r.Truncated = true
+	r.Done = []string{brokermeta.TransactionsTopic} // the first rewind has named the producers
+	if err := l.storeTruncation(func() (rewound.Rewind, bool) { return r, true }); !vfs.IsNoSpace(err) {
 		return err
 	}
-	if r, needed := l.describeTruncationLocked(r, fully); needed {
-		return target.AddRewind(r)
-	}
-	return nil
+	return nil // a log must open on a full disk
 }
 
 // describeTruncationLocked completes r, and reports whether a group or a transaction can depend on the records that go.

@@ -30,8 +30,8 @@ func TestTruncatingAStandaloneLogLowersTheCheckpoints(t *testing.T) {
 		{"below the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(5) }, [3]int64{5, 4, 3}},
 		{"below the start", func(l *seglog.Log) error { return l.TruncateTo(1) }, [3]int64{1, 0, 1}},
 		{"above the checkpoints", func(l *seglog.Log) error { return l.TruncateTo(11) }, [3]int64{10, 10, 3}},
-		{"completely", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(2) }, [3]int64{2, 0, 2}},
-		{"completely, to a higher start", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(50) }, [3]int64{10, 0, 3}},
+		{"completely", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(2) }, [3]int64{2, 2, 2}},
+		{"completely, to a higher start", func(l *seglog.Log) error { return l.TruncateFullyAndStartAt(50) }, [3]int64{10, 10, 3}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})

@@ -23,8 +23,11 @@ func (w *world) addWholeBatch() {
 	w.commit("billing", 13)
 }
 
+// truncatedAt has the arguments for killsDuringTruncation.
+var truncatedAt = map[string]string{"in a Dir": "", "opened alone": debitPath, "moved away": "moved"}
+
 func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
-	for name, path := range map[string]string{"in a Dir": "", "opened alone": debitPath, "moved away": "moved"} {
+	for name, path := range truncatedAt {
 		t.Run(name, func(t *testing.T) {
 			onKinds(t, []string{plain}, func(w *world) {
 				w.addWholeBatch()
@@ -42,6 +45,35 @@ func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
 					}
 				}
 				require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
+			})
+		})
+	}
+}
+
+// The log has passed the group's offset again when the groups are opened, so that offset shows nothing.
+func TestAGroupReadsWhatIsAppendedAfterAKillInATruncationIntoAGap(t *testing.T) {
+	for name, path := range truncatedAt {
+		t.Run(name, func(t *testing.T) {
+			onKinds(t, []string{plain}, func(w *world) {
+				w.addWholeBatch()
+				w.stop()
+				inGap := 0
+				for i, disk := range w.killsDuringTruncation(path) {
+					w.disk = disk
+					l, err := seglog.Open(debitPath, w.logOptions())
+					w.must(err)
+					end := l.Offsets().End
+					testkit.AppendEach(w.T, l, testkit.Many(6, 1)...)
+					w.must(l.Close())
+					w.start()
+					w.log(debit)
+					require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+					w.kill()
+					if end == 9 {
+						inGap++
+					}
+				}
+				require.Positive(w, inGap)
 			})
 		})
 	}
