@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -339,6 +340,8 @@ func TestSoak(t *testing.T) {
 	}
 	loopUntilDone(t, &all, &s.done, s.maintain(ctx, rand.New(rand.NewPCG(3+level.Seed(), 3))))
 	timer := time.AfterFunc(*testkit.SoakTime, func() {
+		// On a busy machine the followers may not have had a turn yet.
+		assert.Eventually(t, func() bool { return s.followed.Load() > 0 || s.done.Load() }, time.Minute, time.Millisecond)
 		s.done.Store(true)
 		cancel()
 	})
