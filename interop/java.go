@@ -147,7 +147,7 @@ func (p *javaProject) fingerprint() (string, error) {
 }
 
 func run(name string, args ...string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute) // a first build beside other jobs takes more than five
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
