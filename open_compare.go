@@ -268,12 +268,11 @@ func (o *opening) recordOpen() error {
 // applyRewinds acts on the rewinds in the log's own directory: it passes them to the log directory, and puts the open
 // transactions in doubt. After a rewind or a crash it begins a leader epoch.
 func (l *Log) applyRewinds(crashed bool) error {
-	if crashed {
-		if err := l.rewindToCut(); err != nil {
-			return err
-		}
-	}
 	all, err := l.files.Rewinds().Pending(l.writes.End())
+	if err == nil && len(all) > 0 {
+		all, err = l.files.Rewinds().LowerTruncations(l.writes.End())
+		err = l.unlessFullAndUnused(err)
+	}
 	if err != nil {
 		return err
 	}
@@ -316,12 +315,13 @@ func (l *Log) applyRewinds(crashed bool) error {
 
 // passToDirectory gives the log directory a rewind that the log has kept for it.
 func (l *Log) passToDirectory(r rewound.Rewind) error {
-	if r.Truncated {
-		if err := errors.Join(l.lowerCheckpoints(min(r.End, l.writes.End()), r.End), l.lowerStart(l.files.State.LogStartOffset)); err != nil {
-			return err
-		}
+	if !r.Truncated {
+		return l.unlessFullAndUnused(l.addRewind(r))
 	}
-	return l.unlessFullAndUnused(l.addRewind(r))
+	if err := errors.Join(l.lowerCheckpoints(r.End, r.End), l.lowerStart(l.files.State.LogStartOffset)); err != nil {
+		return err
+	}
+	return l.storeTruncation(func() (rewound.Rewind, bool) { return r, true })
 }
 
 // tracked is a partition's log, as the partition's rewound.Tracker uses it.

@@ -70,16 +70,6 @@ func (l *Log) rewindIfCut(p *recovery.Plan) error {
 	return l.unlessFullAndUnused(l.files.Rewinds().RecordLoss(end))
 }
 
-// unlessFullAndUnused drops the error of a rewind that a full disk has no room for, if no coordinator needs it.
-func (l *Log) unlessFullAndUnused(err error) error {
-	if vfs.IsNoSpace(err) {
-		if used, failed := l.hasCoordinators(); !used {
-			return failed
-		}
-	}
-	return err
-}
-
 func (l *Log) recoverSegment(p *recovery.Plan, segments []*segment.Segment, i int) (r segment.Recovery, err error) {
 	plan := p.Segments[i-p.First]
 	if plan.Options.From == nil {

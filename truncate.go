@@ -178,8 +178,16 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSpli
 	if split != nil {
 		end = split.next
 	}
+	rewritten, kept := describeCut(last, offset, split)
+	endGap := func() error { return nil }
+	if rewritten.Next < offset {
+		var err error
+		if endGap, err = l.beginGap(offset); err != nil {
+			return err
+		}
+	}
 	l.writes.Unsync(end)
-	if err := l.lowerState(last, offset, split); err != nil {
+	if err := l.lowerState(last, offset, rewritten, kept); err != nil {
 		return err
 	}
 	if err := l.truncateProducers(all[:keep], offset); err != nil {
@@ -193,10 +201,13 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64, split *batchSpli
 		return err
 	}
 	if last.NextOffset() < offset {
-		return l.keepGapLocked(offset)
+		if err := l.keepGapLocked(offset); err != nil {
+			return err
+		}
+	} else {
+		l.savePointLocked()
 	}
-	l.savePointLocked()
-	return nil
+	return endGap()
 }
 
 // publishEndLocked is publishTruncated for a log whose producers are truncated already.
@@ -206,20 +217,21 @@ func (l *Log) publishEndLocked(keep []*segment.Segment, end, lowest int64) {
 	l.publishStableLocked(l.HighWatermark())
 }
 
+// describeCut returns the arguments of recordTruncation for a truncation at offset, which is in the segment `last`.
+func describeCut(last *segment.Segment, offset int64, split *batchSplit) (rewritten OffsetRange, kept int64) {
+	if split != nil {
+		return OffsetRange{First: split.kept.BaseOffset(), Next: split.kept.NextOffset()}, offset
+	}
+	end, kept := endBelow(last, offset), offset
+	if end < offset && !isGapBelow(last, offset) {
+		kept = end
+	}
+	return OffsetRange{First: end, Next: end}, kept
+}
+
 // lowerState caps the offsets in the state file and in the checkpoints at offset. The argument `last`
 // is the segment that contains offset.
-func (l *Log) lowerState(last *segment.Segment, offset int64, split *batchSplit) error {
-	var rewritten OffsetRange
-	kept := offset
-	if split != nil {
-		rewritten = OffsetRange{First: split.kept.BaseOffset(), Next: split.kept.NextOffset()}
-	} else {
-		end := endBelow(last, offset)
-		rewritten = OffsetRange{First: end, Next: end}
-		if end < offset && !isGapBelow(last, offset) {
-			kept = end
-		}
-	}
+func (l *Log) lowerState(last *segment.Segment, offset int64, rewritten OffsetRange, kept int64) error {
 	return l.recordTruncation(rewritten, kept, rewritten.Next, offset, func(st *checkpoint.State) {
 		// If offset is in a gap, the files end at rewritten.Next until the log has rolled.
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, rewritten.Next))

@@ -98,20 +98,15 @@ func (l *Log) storeTruncation(describe func() (r rewound.Rewind, needed bool)) e
 	return l.addRewind(r)
 }
 
-// rewindToCut is for the open after a crash. If the log ends where its last truncation has cut the files, that
-// truncation may have been about to roll at a higher offset, which its rewind names. The offsets in between will get
-// records now, so the groups must go back to the log end.
-func (l *Log) rewindToCut() error {
-	if st := l.files.StateNow(); st.Truncations == 0 || st.TruncatedTo != l.writes.End() {
-		return nil
-	}
-	r := rewound.New(l.writes.End())
+// beginGap precedes a truncation that cuts the files below its offset, and then rolls there. If a crash comes in
+// between, the offsets of the gap get records, so the groups must go back further than the stored rewind says. Until
+// `done` is called, the log therefore keeps a second rewind, which the next open would lower to the log end.
+func (l *Log) beginGap(offset int64) (done func() error, _ error) {
+	r := rewound.New(offset)
 	r.Truncated = true
-	r.Done = []string{brokermeta.TransactionsTopic} // the first rewind has named the producers
-	if err := l.storeTruncation(func() (rewound.Rewind, bool) { return r, true }); !vfs.IsNoSpace(err) {
-		return err
-	}
-	return nil // a log must open on a full disk
+	r.Done = []string{rewound.ThisLog, brokermeta.TransactionsTopic} // the stored rewind names the producers
+	own := l.files.Rewinds()
+	return func() error { return own.Remove(r) }, l.unlessFullAndUnused(own.Keep(r))
 }
 
 // describeTruncationLocked completes r, and reports whether a group or a transaction can depend on the records that go.
@@ -141,6 +136,16 @@ func (l *Log) hasCoordinators() (bool, error) {
 		return l.owner.hasCoordinators(), nil
 	}
 	return l.files.HasCoordinators()
+}
+
+// unlessFullAndUnused drops the error of a rewind that a full disk has no room for, if no coordinator needs it.
+func (l *Log) unlessFullAndUnused(err error) error {
+	if vfs.IsNoSpace(err) {
+		if used, failed := l.hasCoordinators(); !used {
+			return failed
+		}
+	}
+	return err
 }
 
 // cutsTransactionsLocked reports whether a transaction may lose a record, a marker or its state if the records

@@ -1,9 +1,12 @@
 package rewind_test
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -53,28 +56,75 @@ func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
 // The log has passed the group's offset again when the groups are opened, so that offset shows nothing.
 func TestAGroupReadsWhatIsAppendedAfterAKillInATruncationIntoAGap(t *testing.T) {
 	for name, path := range truncatedAt {
-		t.Run(name, func(t *testing.T) {
-			onKinds(t, []string{plain}, func(w *world) {
-				w.addWholeBatch()
-				w.stop()
-				inGap := 0
-				for i, disk := range w.killsDuringTruncation(path) {
-					w.disk = disk
-					l, err := seglog.Open(debitPath, w.logOptions())
-					w.must(err)
-					end := l.Offsets().End
-					testkit.AppendEach(w.T, l, testkit.Many(6, 1)...)
-					w.must(l.Close())
-					w.start()
-					w.log(debit)
-					require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
-					w.kill()
-					if end == 9 {
-						inGap++
+		for _, start := range []int64{0, 10} {
+			t.Run(fmt.Sprint(name, ", start ", start), func(t *testing.T) {
+				onKinds(t, []string{plain}, func(w *world) {
+					w.addWholeBatch()
+					w.must(w.log(debit).DeleteBefore(start))
+					w.stop()
+					inGap := 0
+					for i, disk := range w.killsDuringTruncation(path) {
+						w.disk = disk
+						end := w.appendAlone(cmp.Or(path, debitPath))
+						w.start()
+						w.log(debit)
+						require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+						w.kill()
+						if end < 11 {
+							inGap++
+						}
 					}
-				}
-				require.Positive(w, inGap)
+					require.Positive(w, inGap)
+				})
 			})
+		}
+	}
+}
+
+// appendAlone opens debit at path, and appends six records. It returns the offset of the first.
+func (w *world) appendAlone(path string) int64 {
+	w.moveUnlessSame(w.disk, debitPath, path)
+	l, err := seglog.Open(path, w.logOptions())
+	w.must(err)
+	end := l.Offsets().End
+	testkit.AppendEach(w.T, l, testkit.Many(6, 1)...)
+	w.must(l.Close())
+	w.moveUnlessSame(w.disk, path, debitPath)
+	return end
+}
+
+func (w *world) moveUnlessSame(disk *crashfs.FS, from, to string) {
+	if from != to {
+		w.must(disk.Rename(from, to))
+	}
+}
+
+// The log ends at the truncation's offset again, but that truncation had finished, and explains nothing.
+func TestALossBackToAFinishedTruncationIsReported(t *testing.T) {
+	for _, offset := range []int64{5, 11} {
+		onKinds(t, []string{plain}, func(w *world) {
+			w.addWholeBatch()
+			w.must(w.log(debit).ForceTruncateTo(offset))
+			never := seglog.SyncNever
+			_, err := w.log(debit).Append(testkit.Many(4, 1), &seglog.AppendOptions{Sync: &never})
+			w.must(err)
+			w.commit("billing", offset+4)
+			states := w.disk.States(8, 1)
+			w.kill()
+			losses := 0
+			for state := range states {
+				w.disk = state.FS()
+				w.start()
+				end := w.log(debit).Offsets().End
+				require.Equal(w, end, w.offset("billing"))
+				synctest.Wait()
+				if end == offset {
+					losses++
+					require.Contains(w, w.problems(), "may have lost acknowledged records")
+				}
+				w.kill()
+			}
+			require.Positive(w, losses)
 		})
 	}
 }
@@ -86,18 +136,13 @@ func (w *world) killsDuringTruncation(path string) []*crashfs.FS {
 		defer w.kill()
 		return killsDuring(w.disk, func(*crashfs.FS) {}, func() { w.must(w.log(debit).ForceTruncateTo(11)) })
 	}
-	move := func(disk *crashfs.FS, from, to string) {
-		if from != to {
-			w.must(disk.Rename(from, to))
-		}
-	}
-	move(w.disk, debitPath, path)
+	w.moveUnlessSame(w.disk, debitPath, path)
 	l, err := seglog.Open(path, w.logOptions())
 	w.must(err)
 	disks := killsDuring(w.disk, func(*crashfs.FS) {}, func() { w.must(l.ForceTruncateTo(11)) })
 	w.must(l.Close())
 	for _, disk := range disks {
-		move(disk, path, debitPath)
+		w.moveUnlessSame(disk, path, debitPath)
 	}
 	return disks
 }

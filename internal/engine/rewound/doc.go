@@ -61,6 +61,9 @@
 // A partition that is opened outside its log directory, for example through the target of a link, keeps these
 // entries. It adds its truncations, with "." in Done.
 //
+// During a truncation into a gap, the file has an entry for it. An open lowers the End of each truncation in the file
+// to the log end.
+//
 // During a truncation of all records, the file has an entry with "Emptying":true. It says that absent
 // segments are no loss.
 //

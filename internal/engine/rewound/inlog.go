@@ -44,6 +44,31 @@ func (l InLog) RecordTruncation(r Rewind) error {
 	return err
 }
 
+// Keep adds r, and merges it with no other entry, so that Remove can find it.
+func (l InLog) Keep(r Rewind) error {
+	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind { return append(all, r) })
+	return err
+}
+
+// Remove undoes Keep.
+func (l InLog) Remove(r Rewind) error {
+	_, err := update(l.FS, l.Path, func(all []Rewind) []Rewind { return slices.DeleteFunc(all, r.Is) })
+	return err
+}
+
+// LowerTruncations caps the truncations that await the log directory at the end of the opened log. That end is lower if
+// a crash has interrupted a truncation into a gap. It returns all rewinds, also if it cannot write them.
+func (l InLog) LowerTruncations(end int64) ([]Rewind, error) {
+	return update(l.FS, l.Path, func(all []Rewind) []Rewind {
+		for i, r := range all {
+			if r.Truncated && r.AwaitsDirectory() {
+				all[i].End = min(r.End, end)
+			}
+		}
+		return all
+	})
+}
+
 // TruncatedTo returns the lowest offset of the truncations of which the log directory has yet to learn, or Never.
 func (l InLog) TruncatedTo() int64 {
 	all, _ := read(l.FS, l.Path) // an unreadable file explains nothing
