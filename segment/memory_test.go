@@ -61,10 +61,17 @@ func TestAfterAMajorFaultAllPagesAreCheckedAgain(t *testing.T) {
 func TestWithoutMincoreALookUpMapsWhatPreadHasRead(t *testing.T) {
 	s := mappableSegment(t, 20_000)
 	require.NotNil(t, s.mappedTo(s.size.Load()))
-	s.memory.current.Load().hidden.Store(true)
+	m := s.memory.current.Load()
+	m.hidden.Store(true)
 	require.Less(t, int64(8*vfs.PageSize()), s.size.Load())
 	for _, offset := range []int64{1005, 19_005} {
 		require.False(t, lookUp(t, s, offset))
-		require.True(t, lookUp(t, s, offset))
+		for { // after a major fault of the process, a look-up forgets the pages and reads them again
+			faults := m.faults.Load()
+			if copied := lookUp(t, s, offset); m.faults.Load() == faults {
+				require.True(t, copied)
+				break
+			}
+		}
 	}
 }
