@@ -76,6 +76,24 @@ func (l Ledger) RecordRestore() error {
 	return err
 }
 
+// LowerTruncations caps each truncation at the end of its log, if `ends` has that log. A restored log ends below its
+// truncation if the copy is older, or was made after a crash in a truncation into a gap. A damaged file is left for
+// the open to report.
+func (l Ledger) LowerTruncations(ends map[string]int64) error {
+	_, err := l.change(func(all []Rewind) []Rewind {
+		for i, r := range all {
+			if end, known := ends[r.Log]; known && r.Truncated {
+				all[i].End = min(r.End, end)
+			}
+		}
+		return all
+	})
+	if errors.Is(err, ErrDamaged) {
+		return nil
+	}
+	return err
+}
+
 // ReplaceDamaged keeps a damaged file under the name `saved`, and records a restore in its place: any log may have had a
 // rewind. The caller has the directory to itself.
 func (l Ledger) ReplaceDamaged(saved string) error {

@@ -99,6 +99,15 @@ func (r *Restore) writeRewoundFile() error {
 	return err
 }
 
+// lowerTruncations makes the groups go back to the end of each restored log that ends below a pending truncation.
+func (r *Restore) lowerTruncations(s *State, logs []string) error {
+	ends := map[string]int64{}
+	for _, dir := range logs {
+		ends[dir] = s.Folders[dir].Log.End
+	}
+	return ledgerOf(r.FS, r.Target).LowerTruncations(ends)
+}
+
 // NoteSync records Config.Sync in the directory. If Config.Sync is true, NoteSync creates the file
 // layout.SyncedName. If Config.Sync is false, NoteSync removes the file, but only once the writer has claimed
 // the store. Before the claim, the store does not know that it may lack acknowledged writes (see

@@ -214,7 +214,7 @@ func (r *Restore) run(ctx context.Context, p *Point) error {
 		}
 	}
 	if p.Claim.Directory {
-		if err := r.writeEpochFloor(p); err != nil {
+		if err := errors.Join(r.writeEpochFloor(p), r.lowerTruncations(p.State, logs)); err != nil {
 			return err
 		}
 	}
