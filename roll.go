@@ -181,17 +181,20 @@ func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 	if err != nil {
 		return l.failLocked(err)
 	}
-	next, err := l.nextSegmentLocked(base)
+	// List the gap before its segment exists. An open drops a listed gap that has no segment, but takes a
+	// segment after an unlisted gap for a loss.
+	var next *segment.Segment
+	err = l.files.ListSealed(l.set().From, old.NextOffset(), base)
+	if err == nil {
+		next, err = l.nextSegmentLocked(base)
+	}
 	if err == nil {
 		// Fsync the directory first, or the recovery point could refer to a file that a crash
 		// loses.
 		err = l.opts.FS.SyncDir(l.files.Path)
 	}
-	if err == nil {
-		err = l.files.ListSealed(l.set().From, old.NextOffset(), base)
-	}
-	listed := err == nil
-	if listed {
+	raised := err == nil
+	if raised {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
 			st.RecoveryPoint = max(st.RecoveryPoint, base)
 			st.KnownGaps = max(st.KnownGaps, base)
@@ -199,7 +202,7 @@ func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 		})
 	}
 	if err != nil {
-		return l.cannotRollLocked(errors.Join(err, l.unrollLocked(old, next, listed)))
+		return l.cannotRollLocked(errors.Join(err, l.unrollLocked(old, next, raised)))
 	}
 	l.activateLocked(next)
 	return nil
@@ -216,14 +219,14 @@ func (l *Log) withdrawLocked() error {
 
 // unrollLocked removes the segment that was started after a gap, if it was created, and reactivates
 // the old segment. It lowers the recovery point first. If the process crashes after that step,
-// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. Once the
-// gap is `listed` in the manifest, the disk may have the raised recovery point. If that cannot be lowered, the
-// gap and the segment must stay, or they would look like a loss.
-func (l *Log) unrollLocked(old, next *segment.Segment, listed bool) error {
+// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap. If the
+// disk may have the `raised` recovery point, and that cannot be lowered, the gap and the segment must stay, or they
+// would look like a loss.
+func (l *Log) unrollLocked(old, next *segment.Segment, raised bool) error {
 	end := l.writes.End()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
 	err := l.files.ChangeState(lower)
-	full := vfs.IsNoSpace(err) && !listed
+	full := vfs.IsNoSpace(err) && !raised
 	if (err == nil || full) && l.files.Manifest().End() > old.Base() {
 		if failed := l.files.RecordEdits(manifest.Unlist(old.Base())); failed != nil {
 			err, full = failed, vfs.IsNoSpace(failed)

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 )
 
@@ -44,6 +45,8 @@ func TestKillsDuringAndAfterATruncationIntoAGap(t *testing.T) {
 						ends[end] = true
 						// The truncation is recorded first, so the group may be at 11 although all records are left.
 						require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+						synctest.Wait()
+						require.Empty(w, w.problems(), "kill %d", i)
 						w.kill()
 					}
 				}
@@ -78,6 +81,65 @@ func TestAGroupReadsWhatIsAppendedAfterAKillInATruncationIntoAGap(t *testing.T) 
 				})
 			})
 		}
+	}
+}
+
+// The backup is made before the log is opened again.
+func TestAGroupReadsWhatIsAppendedToABackupOfAKilledTruncationIntoAGap(t *testing.T) {
+	onKinds(t, []string{plain, ownEpochs}, func(w *world) {
+		w.addWholeBatch()
+		w.stop()
+		ends := map[int64]bool{}
+		for i, disk := range w.killsDuringTruncation("") {
+			store := simstore.New().Client()
+			_, err := seglog.BackupTo(w.Context(), "data", store, seglog.BackupOptions{FS: disk})
+			require.NoError(w, err, "kill %d", i)
+			w.disk = crashfs.New(crashfs.Options{})
+			_, err = seglog.RestoreFrom(w.Context(), store, "data", seglog.RestoreFromOptions{FS: w.disk})
+			w.must(err)
+			end := w.appendAlone(debitPath)
+			ends[end] = true
+			w.start()
+			w.log(debit)
+			require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+			w.kill()
+		}
+		require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
+	})
+}
+
+// A reader that saw a higher end than the writer continues at would skip the records in between.
+func TestAReaderAndTheWriterAgreeOnTheEndAfterAKillInARollAfterAGap(t *testing.T) {
+	rolls := map[string]func(*world){
+		"truncation": func(w *world) { w.must(w.log(debit).ForceTruncateTo(11)) },
+		"replication": func(w *world) {
+			const far = 1 << 32 // too far for the segment's index
+			_, err := w.log(debit).AppendReplicated(testkit.PlainBatch(w.T, far, far), nil)
+			w.must(err)
+		},
+	}
+	for name, roll := range rolls {
+		t.Run(name, func(t *testing.T) {
+			onKinds(t, []string{ownEpochs}, func(w *world) {
+				w.addWholeBatch()
+				disks := killsDuring(w.disk, func(*crashfs.FS) {}, func() { roll(w) })
+				w.kill()
+				ends := map[int64]bool{}
+				for i, disk := range disks {
+					w.disk = disk
+					o := w.logOptions()
+					o.ReadOnly = true
+					seen := testkit.OpenLog(w.T, debitPath, o).Offsets().End
+					ends[seen] = true
+					w.start()
+					require.Equal(w, seen, w.log(debit).Offsets().End, "kill %d", i)
+					synctest.Wait()
+					require.Empty(w, w.problems(), "kill %d", i)
+					w.kill()
+				}
+				require.Len(w, ends, 3)
+			})
+		})
 	}
 }
 

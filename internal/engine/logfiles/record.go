@@ -72,8 +72,9 @@ func (d *Dir) flushManifest() error {
 	return d.manifest.Flush()
 }
 
-// ListSealed lists the segments below the segment `next`, which has a durable name, and the gap that begins at
-// `end`. The function `from` yields the log's segments from an offset on. The segments must be trimmed and synced.
+// ListSealed lists the segments below the segment `next`, and the gap that begins at `end`. Without a gap, that
+// segment must have a durable name; with one, see isUndoneRoll. The function `from` yields the log's segments from an
+// offset on. The segments must be trimmed and synced.
 // A crash may lose the edits, unless there is a gap: Check then reads where these segments end.
 func (d *Dir) ListSealed(from func(int64) iter.Seq[*segment.Segment], end, next int64) error {
 	d.mu.Lock()

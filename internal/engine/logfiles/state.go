@@ -88,7 +88,7 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 			st.Truncations, st.TruncatedTo = m.Truncations, 0
 		}
 		if d.isUndoneRoll(m) {
-			d.manifest.Note(false, manifest.Unlist(m.End()-1))
+			d.manifest.Note(true, manifest.Unlist(m.End()-1))
 			m = d.Manifest()
 		}
 		st.LogStartOffset, st.KnownGaps = max(st.LogStartOffset, m.Start), max(st.KnownGaps, m.GapsBelow())
@@ -112,7 +112,7 @@ func (d *Dir) readState(cleanedElsewhere bool) (err error) {
 }
 
 // isUndoneRoll reports whether m ends with a roll after a gap that the state has not confirmed, and whose new
-// segment was removed again. A full disk can keep the log from recording that.
+// segment is absent. A crash has come before its creation, or a full disk has kept the log from recording its removal.
 func (d *Dir) isUndoneRoll(m *manifest.Manifest) bool {
 	if end := m.End(); end <= d.State.RecoveryPoint || end > m.GapsBelow() {
 		return false
