@@ -187,14 +187,12 @@ func Promote(ctx context.Context, path string, opts PromoteOptions) (Promotion, 
 	fsys := cmp.Or(opts.FS, FS(vfs.OS))
 	p, err := standby.Promote(ctx, standby.PromoteConfig{
 		Restore: &backup.Restore{FS: fsys, Target: path}, DryRun: opts.DryRun, DropTiered: opts.DropTiered,
-		OpenLog: func(path string) error {
+		OpenLog: func(path string) (end int64, _ error) {
 			l, err := open(path, Options{FS: fsys, keepsPolicy: true, ProducerIDExpiration: noTimeLimit})
-			if errors.Is(err, ErrNeedsStore) {
-				return nil
-			} else if err != nil {
-				return err
+			if err != nil {
+				return 0, err
 			}
-			return l.Close()
+			return l.writes.End(), l.Close()
 		},
 	})
 	if err != nil {

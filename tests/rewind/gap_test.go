@@ -2,11 +2,13 @@ package rewind_test
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -86,26 +88,46 @@ func TestAGroupReadsWhatIsAppendedAfterAKillInATruncationIntoAGap(t *testing.T) 
 
 // The backup is made before the log is opened again.
 func TestAGroupReadsWhatIsAppendedToABackupOfAKilledTruncationIntoAGap(t *testing.T) {
-	onKinds(t, []string{plain, ownEpochs}, func(w *world) {
-		w.addWholeBatch()
-		w.stop()
-		ends := map[int64]bool{}
-		for i, disk := range w.killsDuringTruncation("") {
-			store := simstore.New().Client()
-			_, err := seglog.BackupTo(w.Context(), "data", store, seglog.BackupOptions{FS: disk})
-			require.NoError(w, err, "kill %d", i)
-			w.disk = crashfs.New(crashfs.Options{})
-			_, err = seglog.RestoreFrom(w.Context(), store, "data", seglog.RestoreFromOptions{FS: w.disk})
-			w.must(err)
-			end := w.appendAlone(debitPath)
-			ends[end] = true
-			w.start()
-			w.log(debit)
-			require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
-			w.kill()
-		}
-		require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
-	})
+	for name, bringBack := range map[string]func(*world){"restored": (*world).restoreBackup, "promoted": (*world).promoteBackup} {
+		t.Run(name, func(t *testing.T) {
+			onKinds(t, []string{plain, ownEpochs}, func(w *world) {
+				w.addWholeBatch()
+				w.stop()
+				ends := map[int64]bool{}
+				for i, disk := range w.killsDuringTruncation("") {
+					w.disk, w.store = crashfs.New(crashfs.Options{}), simstore.New()
+					_, err := seglog.BackupTo(w.Context(), "data", w.store.Client(), seglog.BackupOptions{FS: disk})
+					require.NoError(w, err, "kill %d", i)
+					bringBack(w)
+					end := w.appendAlone(debitPath)
+					ends[end] = true
+					w.start()
+					w.log(debit)
+					require.Contains(w, []int64{end, min(end, 11)}, w.offset("billing"), "kill %d", i)
+					w.kill()
+				}
+				require.Equal(w, map[int64]bool{9: true, 11: true, 13: true}, ends)
+			})
+		})
+	}
+}
+
+func (w *world) restoreBackup() {
+	_, err := seglog.RestoreFrom(w.Context(), w.store.Client(), "data", seglog.RestoreFromOptions{FS: w.disk})
+	w.must(err)
+}
+
+// promoteBackup lets a standby copy the store. It does not take over, because the store has no writer.
+func (w *world) promoteBackup() {
+	o := seglog.AppDirOptions()
+	o.FS, o.Log.SegmentIndexBytes = w.disk, 1024
+	o.Remote = seglog.RemoteOptions{Store: w.store.Client(), Sync: true}
+	ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
+	defer cancel()
+	_, err := seglog.OpenStandby(ctx, "data", o, seglog.StandbyOptions{})
+	require.ErrorIs(w, err, context.DeadlineExceeded)
+	_, err = seglog.Promote(w.Context(), "data", seglog.PromoteOptions{FS: w.disk})
+	w.must(err)
 }
 
 // A reader that saw a higher end than the writer continues at would skip the records in between.

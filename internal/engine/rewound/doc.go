@@ -49,7 +49,7 @@
 // A restore waits only for __transaction_state. Opened entries with the same Log, Done and Truncated are
 // merged into the newest, which gets the lowest End. In a Kafka broker's directory up to four stay apart.
 //
-// A restore lowers the End of each truncation to the end of the restored log.
+// A restore, a takeover and a promotion lower the End of each truncation to the end of the copied log.
 //
 // docs/reference/format/directory-layout.md#a-damaged-list-of-rewinds says what happens if the file is
 // damaged.

@@ -287,7 +287,7 @@ func (f *Follower) Complete(r *Restore) error {
 	}
 	slices.Sort(logs)
 	p := &Point{State: f.State, Head: f.State}
-	if err := errors.Join(r.writeCheckpoints(f.State, logs), r.writeEpochFloor(p), r.Tie(p, false)); err != nil {
+	if err := errors.Join(r.writeCheckpoints(f.State, logs), r.writeEpochFloor(p), r.lowerTruncations(f.State, logs), r.Tie(p, false)); err != nil {
 		return err
 	}
 	return r.End()
@@ -326,8 +326,8 @@ func (f *Follower) Tie(r *Restore) error {
 }
 
 // Detach ends the following of r.Target without a store. The directory becomes like one that was restored to an
-// earlier time. `epoch` is the highest leader epoch in its logs. It calls r.End.
-func (r *Restore) Detach(epoch int32) error {
+// earlier time. `epoch` is the highest leader epoch in its logs, and `ends` has their ends. It calls r.End.
+func (r *Restore) Detach(epoch int32, ends map[string]int64) error {
 	t, err := readTies(r.FS, r.Target)
 	if err != nil {
 		return err
@@ -337,7 +337,7 @@ func (r *Restore) Detach(epoch int32) error {
 		return err
 	}
 	lost := &Point{State: &State{LeaderEpoch: max(epoch, floor), Time: time.Now()}}
-	if err := errors.Join(r.writeEpochFloor(lost), r.writeRewoundFile()); err != nil {
+	if err := errors.Join(r.writeEpochFloor(lost), r.writeRewoundFile(), ledgerOf(r.FS, r.Target).LowerTruncations(ends)); err != nil {
 		return err
 	}
 	for history := range t.Histories {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
 	"github.com/seglog/seglog/internal/files/checkpoint"
 	"github.com/seglog/seglog/internal/files/layout"
@@ -36,8 +37,8 @@ type Promotion struct {
 type PromoteConfig struct {
 	Restore            *backup.Restore
 	DryRun, DropTiered bool
-	// OpenLog opens and closes the log at a path.
-	OpenLog func(path string) error
+	// OpenLog opens and closes the log at a path, and returns its end.
+	OpenLog func(path string) (end int64, _ error)
 }
 
 // Promote makes a standby's copy a log directory, without the store. A call can be repeated.
@@ -68,6 +69,7 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 	}
 	p = Promotion{Point: at.Time, Whole: at.Stage == backup.Copied, Repeated: repeated}
 	var epoch int32
+	ends := map[string]int64{}
 	for _, e := range entries {
 		if !isPartition(r, e) {
 			continue
@@ -87,7 +89,9 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 		if ctx.Err() != nil || vfs.IsNoSpace(err) {
 			return p, errors.Join(err, waiting.Err(ctx))
 		}
-		if err := c.OpenLog(path); err != nil { // it also finds what has made the reindex fail
+		if end, err := c.OpenLog(path); err == nil { // it also finds what has made the reindex fail
+			ends[e.Name()] = end
+		} else if !errors.Is(err, fault.ErrNeedsStore) {
 			p.Damaged = append(p.Damaged, fmt.Errorf("partition %s: %w", e.Name(), err))
 		}
 		epochs, _ := leaderepoch.ReadFile(r.FS, filepath.Join(path, layout.LeaderEpochCheckpointName)) // Detach adds a margin
@@ -101,7 +105,7 @@ func Promote(ctx context.Context, c PromoteConfig) (p Promotion, err error) {
 	if c.DryRun {
 		return p, nil
 	}
-	return p, r.Detach(epoch)
+	return p, r.Detach(epoch, ends)
 }
 
 // resetLog gives a log the files that a restore would have before it opens the log, and makes them durable.
