@@ -102,6 +102,8 @@
 //     already has that offset on disk.
 //   - The background flush after a roll appends "segment", without an fsync. If a crash loses the line, the
 //     next open reads where that segment ends.
+//   - A roll after a gap appends and syncs "segment" before it creates the segment at NEXT. If that segment is
+//     absent, and the recovery point is still below NEXT, an open drops the entry and reports no loss.
 //   - Only the first append after an open writes here, without an fsync. So only the store can show that the last segment has lost
 //     records since the last recovery point.
 //   - A compaction.Cleaner or Packer appends "swap" to the manifest of a closed log, so a program may swap
