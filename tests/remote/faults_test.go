@@ -314,12 +314,7 @@ func TestShippingFollowsTheDirectoryAfterAPowerLoss(t *testing.T) {
 				confirmed = append(confirmed, confirmedPoint{time.Now(), viewOf(t, w.Dir)})
 				advanceClock(time.Second)
 			}
-			var after *logtest.Disk
-			for state := range w.disk.States(3, w.rand.Uint64()) {
-				after = state
-			}
-			w.killProcess()
-			w.disk = after
+			w.losePower()
 			w.client.SetFaults(func(simstore.Request) simstore.Fault { return simstore.Fail })
 			require.NoError(t, w.open())
 			w.step()

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -143,6 +144,8 @@ type world struct {
 
 	tiered  bool        // step also changes tiered topics
 	viewing atomic.Bool // true while the view method runs
+
+	shortened map[string]bool // the logs that have lost records in a power loss, by directory
 }
 
 // link is the store as the Dir of a world sees it.
@@ -171,7 +174,7 @@ func (w *world) view() view {
 
 func newWorld(t *testing.T, seed uint64, change func(*seglog.DirOptions)) *world {
 	w := &world{T: t, store: simstore.New(), disk: logtest.NewDisk(logtest.DiskOptions{}), change: change, rand: rand.New(rand.NewPCG(seed, 1))}
-	w.client = w.store.Client()
+	w.client, w.shortened = w.store.Client(), map[string]bool{}
 	t.Cleanup(w.killProcess)
 	return w
 }
@@ -214,6 +217,23 @@ func (w *world) killProcess() {
 		_ = w.Close() // it cannot reach the store
 	}
 	w.Dir, w.disk, w.client = nil, after, w.store.Client()
+}
+
+// losePower kills the process, and leaves one of the disks that a power loss may leave.
+func (w *world) losePower() {
+	before := w.view()
+	var after *logtest.Disk
+	for state := range w.disk.States(3, w.rand.Uint64()) {
+		after = state
+	}
+	w.killProcess()
+	w.disk = after
+	left := viewAt(w.T, after.Kill(), "data")
+	for name, p := range before {
+		if left[name].End < p.End {
+			w.shortened[name] = true
+		}
+	}
 }
 
 func (w *world) log(topic string, n int32) *seglog.Log {
@@ -326,7 +346,7 @@ func (w *world) tieredStep() {
 	}
 }
 
-// transact continues the transaction of a producer, and may end it.
+// transact continues the transaction of a producer, and may end it. It aborts one that a power loss has put in doubt.
 func (w *world) transact(l *seglog.Log) {
 	p := seglog.Producer{ID: w.rand.Int64N(2), Transactional: true}
 	known, err := l.Producers()
@@ -337,6 +357,11 @@ func (w *world) transact(l *seglog.Log) {
 		}
 	}
 	_, err = l.Append(w.records(2), &seglog.AppendOptions{Producer: &p})
+	if errors.Is(err, seglog.ErrInvalidTxnState) && w.shortened[filepath.Base(l.Dir())] {
+		_, err = l.EndTransaction(p, seglog.Abort, nil)
+		require.NoError(w, err)
+		return
+	}
 	require.NoError(w, err)
 	if n := w.rand.IntN(3); n < 2 {
 		_, err = l.EndTransaction(p, []seglog.TransactionResult{seglog.Commit, seglog.Abort}[n], nil)
