@@ -49,7 +49,8 @@
 // A restore waits only for __transaction_state. Opened entries with the same Log, Done and Truncated are
 // merged into the newest, which gets the lowest End. In a Kafka broker's directory up to four stay apart.
 //
-// A restore, a takeover and a promotion lower the End of each truncation to the end of the copied log.
+// A restore, a takeover and a promotion lower the End of each truncation to the end of the copied log. A promotion
+// does not know that end if the log is damaged, or needs its store.
 //
 // docs/reference/format/directory-layout.md#a-damaged-list-of-rewinds says what happens if the file is
 // damaged.
@@ -58,7 +59,8 @@
 //
 // Recovery and logtool's commands repair and recover write a file of the same name and format into the log's
 // own directory, so that the fact moves with the log. The next open for writing begins a leader epoch, copies
-// each entry whose Log is "." to the log directory, and removes the file.
+// each entry whose Log is "." to the log directory, and removes the file. A backup that is made before that open has
+// those entries in the file of the log directory.
 //
 // A partition that is opened outside its log directory, for example through the target of a link, keeps these
 // entries. It adds its truncations, with "." in Done.

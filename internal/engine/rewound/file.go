@@ -93,10 +93,14 @@ func write(fsys vfs.FS, dir string, all []Rewind) error {
 	case len(all) == 1 && all[0].Log == "":
 		return vfs.WriteFileAtomic(fsys, pathIn(dir), nil)
 	}
-	data, _ := json.Marshal(all) // cannot fail for this type
-	data = fmt.Appendf(nil, "%s\n%s\n", header, data)
+	data := encode(all)
 	lastWritten.Store(&content{data, slices.Clone(all)})
 	return vfs.WriteFileAtomic(fsys, pathIn(dir), data)
+}
+
+func encode(all []Rewind) []byte {
+	list, _ := json.Marshal(all) // cannot fail for this type
+	return fmt.Appendf(nil, "%s\n%s\n", header, list)
 }
 
 // update durably replaces the rewinds of a directory with the result of edit, and returns that.

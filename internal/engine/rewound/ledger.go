@@ -2,6 +2,8 @@ package rewound
 
 import (
 	"errors"
+	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -92,6 +94,40 @@ func (l Ledger) LowerTruncations(ends map[string]int64) error {
 		return nil
 	}
 	return err
+}
+
+// Completed returns the content of the ledger's file with the rewinds added that closed logs still keep for it. `ends`
+// has the ends of those logs. It changes no file. The result is nil if there is nothing to add, or if the ledger is
+// damaged, which an open reports.
+func (l Ledger) Completed(ends map[string]int64) ([]byte, error) {
+	all, err := l.Pending()
+	if errors.Is(err, ErrDamaged) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	stored := len(all)
+	for _, name := range slices.Sorted(maps.Keys(ends)) {
+		kept, err := read(l.FS, filepath.Join(l.Dir, name))
+		if errors.Is(err, ErrDamaged) {
+			kept = []Rewind{New(ends[name])}
+		} else if err != nil {
+			return nil, err
+		}
+		for _, r := range kept {
+			if !r.AwaitsDirectory() {
+				continue
+			}
+			r.Log = name
+			if !slices.ContainsFunc(all, r.Is) {
+				all = append(all, r)
+			}
+		}
+	}
+	if len(all) == stored {
+		return nil, nil
+	}
+	return encode(all), nil
 }
 
 // ReplaceDamaged keeps a damaged file under the name `saved`, and records a restore in its place: any log may have had a

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/base/fault"
 	"github.com/seglog/seglog/internal/base/waiting"
+	"github.com/seglog/seglog/internal/engine/rewound"
 	"github.com/seglog/seglog/internal/files/brokermeta"
 	"github.com/seglog/seglog/internal/files/layout"
 	"github.com/seglog/seglog/internal/store/backup"
@@ -122,6 +123,9 @@ func (s *DirSource) Capture(full bool) (m backup.Capture, err error) {
 		if err != nil {
 			return m, err
 		}
+		if err := s.addRewindsOfLogs(&m.Folders[0], parts, captures); err != nil {
+			return m, err
+		}
 		for _, p := range all {
 			m.AllFolders = append(m.AllFolders, p.Folder())
 		}
@@ -215,4 +219,22 @@ func (s *DirSource) topFolder() backup.FolderCapture {
 		folder.Files = append(folder.Files, backup.Source{Name: layout.RewoundName, Data: []byte{}, ID: layout.RewoundName})
 	}
 	return folder
+}
+
+// addRewindsOfLogs adds the rewinds that closed logs keep in their own directories to the top folder's file
+// layout.RewoundName, because only that file is shipped. A log that is open for writing has passed them on itself.
+func (s *DirSource) addRewindsOfLogs(top *backup.FolderCapture, parts []Partition, captures []capture) error {
+	if s.Mode != backup.OnceClosed {
+		return nil
+	}
+	ends := make(map[string]int64, len(parts))
+	for i, p := range parts {
+		ends[p.Folder()] = captures[i].state.End
+	}
+	data, err := rewound.Ledger{FS: s.FS, Dir: s.Path}.Completed(ends)
+	if data != nil {
+		top.Files = slices.DeleteFunc(top.Files, func(f backup.Source) bool { return f.Name == layout.RewoundName })
+		top.Files = append(top.Files, backup.Source{Name: layout.RewoundName, Size: int64(len(data)), Data: data})
+	}
+	return err
 }
