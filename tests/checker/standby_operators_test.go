@@ -63,21 +63,14 @@ func (c *cluster) changeCopy(writer *member, standbys []*member) {
 
 // failDisk returns a fault after which the running writer must give up its role, and return as a standby.
 func failDisk(fail func(w *world) error) func(*cluster, *member, []*member) {
-	return func(c *cluster, writer *member, _ []*member) {
+	return func(c *cluster, writer *member, standbys []*member) {
+		// The writer pauses for three timeouts. On a busy machine, the checker's own are too short to check a copy.
+		c.restartWithLongTimeout(writer, standbys)
 		c.w.must(fail(c.w))
-		// With the checker's short timeout, the writer pauses for less than 3 s, about four times a minute. On a busy
-		// machine the standbys can miss several pauses, so this wait is five times as long as the others.
-		replaced := func() (yes bool) {
-			c.locked(func() { yes = c.claimant != writer })
-			return yes
-		}
-		for range 4 {
-			if eventually(replaced) {
-				break
-			}
-		}
 		c.writer(writer)
 		c.w.auditServer("the successor of a failed disk")
+		c.roles()
+		c.stop(writer, "TERM") // it starts again with the usual timeout
 	}
 }
 
