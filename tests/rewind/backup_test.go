@@ -49,6 +49,12 @@ func TestNoGroupSkipsRecordsInABackupMadeAfterALoss(t *testing.T) {
 				require.Equal(w, next, w.offset("client"))
 				require.Equal(w, next, w.shareStart())
 				require.EqualValues(w, 3, w.offset("behind"))
+
+				w.commit("client", next+6)
+				w.kill()
+				w.start()
+				w.log(debit)
+				require.Equal(w, next+6, w.offset("client"), "the loss is applied only once")
 			})
 		})
 	}
