@@ -78,7 +78,7 @@ func BenchmarkSpringTest(b *testing.B) {
 		"seglog": springProject(b, "io.github.seglog.spring.EmbeddedSeglogBroker"),
 		"Kafka": springProject(b, "org.springframework.kafka.test.EmbeddedKafkaKraftBroker",
 			"io.github.seglog.spring.EmbeddedSeglog", "org.springframework.kafka.test.context.EmbeddedKafka", "EmbeddedSeglog", "EmbeddedKafka",
-			"io.github.seglog", "org.springframework.boot", "seglog-spring-boot", "spring-boot-starter-kafka-test", "<version>0.10.1</version>", ""),
+			"io.github.seglog", "org.springframework.boot", "seglog-spring-boot", "spring-boot-starter-kafka-test", "<version>0.11.0</version>", ""),
 	}
 	withoutBroker := springProject(b, "io.github.seglog.spring.EmbeddedSeglogBroker", `@EmbeddedSeglog(topics = "orders")`, "")
 	ready := func(classpath string) float64 {

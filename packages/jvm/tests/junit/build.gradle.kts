@@ -10,7 +10,7 @@ repositories {
 }
 
 dependencies {
-    testImplementation("io.github.seglog:seglog-junit:0.10.1")
+    testImplementation("io.github.seglog:seglog-junit:0.11.0")
     testImplementation("org.apache.kafka:kafka-clients:4.4.0")
     testImplementation("org.junit.jupiter:junit-jupiter:6.1.3")
     testImplementation("org.junit.platform:junit-platform-launcher")

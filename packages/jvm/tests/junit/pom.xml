@@ -17,7 +17,7 @@
     <dependency>
       <groupId>io.github.seglog</groupId>
       <artifactId>seglog-junit</artifactId>
-      <version>0.10.1</version>
+      <version>0.11.0</version>
       <scope>test</scope>
     </dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${kafka.version}</version></dependency>

@@ -12,7 +12,7 @@
   </properties>
 
   <dependencies>
-    <dependency><groupId>io.github.seglog</groupId><artifactId>seglog-spring</artifactId><version>0.10.1</version><scope>test</scope></dependency>
+    <dependency><groupId>io.github.seglog</groupId><artifactId>seglog-spring</artifactId><version>0.11.0</version><scope>test</scope></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId><version>3.3.0</version></dependency>
     <dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId><version>5.11.4</version><scope>test</scope></dependency>
     <dependency><groupId>org.junit.vintage</groupId><artifactId>junit-vintage-engine</artifactId><version>5.11.4</version><scope>test</scope></dependency>

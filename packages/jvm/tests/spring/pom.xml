@@ -16,7 +16,7 @@
     <dependency>
       <groupId>io.github.seglog</groupId>
       <artifactId>seglog-spring-boot</artifactId>
-      <version>0.10.1</version>
+      <version>0.11.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
