@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seglog/seglog/internal/base/bound"
 	"github.com/seglog/seglog/internal/engine/reading"
 	"github.com/seglog/seglog/record"
 )
@@ -23,7 +24,9 @@ type IterOptions struct {
 	// through [Before].
 	To int64
 	// Since and Until, unless zero, leave out the records with a timestamp before Since, and those at or after Until.
-	// The others come in the order of their offsets, even if their timestamps have none. So with Follow the iteration
+	// Like a timestamp, each is rounded down to a millisecond, as by UnixMilli.
+	//
+	// Records come in the order of their offsets, even if their timestamps have none. So with Follow the iteration
 	// does not end at Until, because a late record may still come. A record without a timestamp counts as one of 1969.
 	//
 	// The log reads little besides the matching records. It first scans a part whose timestamps it does not know,
@@ -58,19 +61,13 @@ func (o *IterOptions) timeRange() reading.TimeRange {
 	}
 	r := reading.TimeRange{Limited: true, Oldest: math.MinInt64, Newest: math.MaxInt64}
 	if !o.Since.IsZero() {
-		r.Oldest = firstTimestampAt(o.Since)
+		r.Oldest = bound.Timestamp(o.Since)
 	}
 	if !o.Until.IsZero() {
-		r.Newest, r.Reversed = firstTimestampAt(o.Until)-1, !o.Since.IsZero() && o.Until.Before(o.Since)
+		until := bound.Timestamp(o.Until)
+		r.Newest, r.Reversed = until-1, until < r.Oldest
 	}
 	return r
-}
-
-// firstTimestampAt returns the first timestamp that is not before t.
-func firstTimestampAt(t time.Time) int64 {
-	const mostSeconds = math.MaxInt64/1000 - 1
-	seconds := min(max(t.Unix(), -mostSeconds), mostSeconds)
-	return 1000*seconds + (int64(t.Nanosecond())+999_999)/1_000_000
 }
 
 // Records yields records in offset order, starting at the offset `from`, which may be FromStart. It

@@ -63,7 +63,7 @@ func (l *Log) OffsetForTimeContext(ctx context.Context, timestamp int64) (at Tim
 // OffsetAtOrAfter is like OffsetForTime, but accepts any time and has no special timestamps. As in
 // Kafka, the indexes hold no time before 1970, so for such a time it scans the log from the start.
 func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err error) {
-	timestamp := t.UnixMilli()
+	timestamp := bound.Timestamp(t)
 	if timestamp >= 0 {
 		return l.OffsetForTime(timestamp)
 	}

@@ -41,7 +41,7 @@ func requireRange(t *testing.T, l *seglog.Log, from int64, opts seglog.IterOptio
 	var want []int64
 	for r, err := range l.Records(ctx, from, &all) {
 		require.NoError(t, err)
-		if at := time.UnixMilli(r.Timestamp); (opts.Since.IsZero() || !at.Before(opts.Since)) && (opts.Until.IsZero() || at.Before(opts.Until)) {
+		if at := r.Timestamp; (opts.Since.IsZero() || at >= opts.Since.UnixMilli()) && (opts.Until.IsZero() || at < opts.Until.UnixMilli()) {
 			want = append(want, r.Offset)
 		}
 	}
@@ -177,7 +177,8 @@ func TestTheEndsOfARange(t *testing.T) {
 		want         []int64
 	}{
 		{at(1002), at(1005), []int64{2, 4, 6, 8}},
-		{at(1002).Add(1), at(1005).Add(1), []int64{1, 4, 6}},
+		{at(1002).Add(1), at(1005).Add(999_999), []int64{2, 4, 6, 8}},
+		{at(1002).Add(2), at(1002).Add(1), nil},
 		{at(1002), at(1002), nil},
 		{time.Time{}, at(1001), []int64{5}},
 		{at(1009), time.Unix(math.MaxInt64/2, 0), []int64{3}},
@@ -187,6 +188,23 @@ func TestTheEndsOfARange(t *testing.T) {
 	}
 	_, err := l.Count(ctx, 0, between(1005, 1002))
 	require.ErrorIs(t, err, seglog.ErrOption)
+}
+
+func TestARangeThatBeginsBeforeAnAppendHasItsRecord(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+	for offset := range int64(200) {
+		start := time.Now()
+		testkit.AppendEach(t, l, seglog.Record{Value: []byte("v")})
+		requireRange(t, l, offset, seglog.IterOptions{Since: start}, 0)
+		require.Equal(t, []int64{offset}, offsetsIn(t, l.Records(t.Context(), offset, &seglog.IterOptions{Since: start})))
+		require.Empty(t, offsetsIn(t, l.Records(t.Context(), offset, &seglog.IterOptions{Until: start})), "the adjacent range")
+		at, found, err := l.OffsetAtOrAfter(start)
+		require.NoError(t, err)
+		require.True(t, found && at.Offset <= offset)
+	}
+	_, found, err := l.OffsetAtOrAfter(time.Unix(math.MaxInt64/2, 0))
+	require.NoError(t, err)
+	require.False(t, found, "a time that has no timestamp")
 }
 
 func TestFollowWaitsForLateRecordsOfARange(t *testing.T) {

@@ -1,7 +1,10 @@
-// Package bound encodes the upper offset bound in the options that are named To.
+// Package bound encodes the bounds of a range: the offset in the options that are named To, and times.
 package bound
 
-import "math"
+import (
+	"math"
+	"time"
+)
 
 // empty is the To that excludes every offset. Other negative values are invalid, and this one is far from any
 // result of offset arithmetic.
@@ -24,4 +27,10 @@ func End(to int64) int64 {
 		return 0
 	}
 	return to
+}
+
+// Timestamp returns the timestamp that a record gets at the time t. It is t.UnixMilli, except that it does not overflow.
+func Timestamp(t time.Time) int64 {
+	const mostSeconds = math.MaxInt64/1000 - 1
+	return 1000*min(max(t.Unix(), -mostSeconds), mostSeconds) + int64(t.Nanosecond())/1_000_000
 }

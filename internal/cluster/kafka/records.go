@@ -33,11 +33,11 @@ func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOp
 	if opts != nil {
 		end = min(end, bound.End(opts.To))
 	}
-	if opts == nil || opts.Since.UnixMilli() <= 0 || from >= end {
+	if opts == nil || bound.Timestamp(opts.Since) <= 0 || from >= end {
 		return p.batches(ctx, from, end, false)
 	}
 	return func(yield func(record.Batch, error) bool) {
-		if first, err := p.skipTo(ctx, from, opts.Since.UnixMilli()); err != nil {
+		if first, err := p.skipTo(ctx, from, bound.Timestamp(opts.Since)); err != nil {
 			yield(record.Batch{}, fmt.Errorf("find the start of a range by time: %w", err))
 		} else {
 			p.batches(ctx, first, end, false)(yield)
